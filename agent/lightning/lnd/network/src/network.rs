@@ -217,6 +217,8 @@ impl LndNetwork {
             "node_pubkey_string": other.key,
             "local_funding_amount": new.capacity_sat,
             "push_sat": pushed_sat,
+            // lnd takes its largest coin first: a large channel may need a small one's change.
+            "spend_unconfirmed": true,
             "sat_per_vbyte": 2,
         });
         until("a peer to take a channel", || async {

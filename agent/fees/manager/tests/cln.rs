@@ -336,3 +336,31 @@ async fn only_what_settled_since_is_read_and_an_opening_is_asked_for_once() {
     assert_eq!(applied.stopped, None);
     assert_eq!(world.node.remarks().len(), 2);
 }
+
+#[tokio::test]
+async fn failed_forwards_are_read_once_and_leave_with_their_window() {
+    let world = World::new().await;
+    let refuse = |numbers: std::ops::Range<u64>, ago_s: u64| {
+        world.fake.with(|node| {
+            for number in numbers {
+                node.settle(number, NOW_S.unsigned_abs() - ago_s, 50_000_000, 0);
+                let forward = node.forwards.get_mut(&number).unwrap();
+                (forward["status"], forward["failcode"]) = ("local_failed".into(), 4_103.into());
+            }
+        });
+    };
+    let mut manager = world.manager();
+    let mut failed = async |failed_s, now_s| {
+        let needs = Needs { failed_s, ..Needs::default() };
+        manager.snapshot(now_s, &needs).await.unwrap().node.failed_forwards.len()
+    };
+    refuse(10..20, 5_000);
+    refuse(20..2_520, 3_000);
+    assert_eq!(failed(3_600, NOW_S).await, 2_500);
+    refuse(3_000..3_002, 10);
+    world.fake.forget_calls();
+    assert_eq!(failed(3_600, NOW_S).await, 2_502);
+    assert_eq!(world.fake.count("listforwards"), 1);
+    assert_eq!(failed(3_600, NOW_S + 1_000).await, 2);
+    assert_eq!(failed(7_200, NOW_S + 1_000).await, 2_512, "a longer window reads further back");
+}

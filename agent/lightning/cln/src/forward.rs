@@ -21,6 +21,8 @@ const NUMBER_MAX: u64 = 1 << 62;
 const LONGEST_S: u64 = 14 * 86_400;
 /// One that fails here does so at once, or as soon as the next peer has answered.
 const LONGEST_HERE_S: u64 = 86_400;
+/// A forward that is refused at once is never updated, so it has only its first number.
+const REFUSED: (ForwardStatus, Index) = (ForwardStatus::LocalFailed, Index::Created);
 
 /// Which forwards to read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -204,10 +206,29 @@ impl Cln {
     /// # Errors
     /// Those of any read.
     pub async fn settled_after(&self, number: u64) -> Result<Resolved> {
-        let list = (ForwardStatus::Settled, Index::Updated);
+        self.after((ForwardStatus::Settled, Index::Updated), number).await
+    }
+
+    /// As [`Cln::settled_before`], for [`Cln::refused_after`].
+    ///
+    /// # Errors
+    /// Those of any read.
+    pub async fn refused_before(&self, second: u64) -> Result<u64> {
+        Ok(self.first_since(REFUSED, second).await?.saturating_sub(1))
+    }
+
+    /// A page of the forwards that failed here and came in after the one with this number.
+    ///
+    /// # Errors
+    /// Those of any read.
+    pub async fn refused_after(&self, number: u64) -> Result<Resolved> {
+        self.after(REFUSED, number).await
+    }
+
+    async fn after(&self, list: (ForwardStatus, Index), number: u64) -> Result<Resolved> {
         let page = self.page(list, number.saturating_add(1), PAGE).await?;
         Ok(Resolved {
-            last: page.last().map_or(number, |raw| Index::Updated.of(raw)),
+            last: page.last().map_or(number, |raw| list.1.of(raw)),
             more: page.len() as u64 == PAGE,
             forwards: page.iter().filter_map(Raw::forward).collect(),
         })

@@ -3,6 +3,8 @@
 //! It has no inbound fees, no switch and no time lock per channel: its state says so, and rules
 //! that ask for these are told. It must never turn a lost answer into a refusal.
 
+mod missed;
+
 use crate::error::NodeError;
 use crate::node::{FeeNode, Page, Place, Target};
 use async_trait::async_trait;
@@ -16,8 +18,6 @@ use debal_fees_history::ForwardRow;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-/// BOLT 4's temporary_channel_failure: what the node says for want of balance or of HTLC slots.
-const MISSED: u32 = 0x1007;
 /// The bookkeeper writes an opening down when it is confirmed: so long before the channel comes
 /// into use, and after it, seconds.
 const CONFIRMED_S: (u64, u64) = (6 * 3_600, 3_600);
@@ -34,6 +34,7 @@ pub struct ClnNode {
     /// When each channel came into use, by the last look.
     in_use_s: Mutex<BTreeMap<u64, u64>>,
     remarks: Mutex<Vec<String>>,
+    missed: tokio::sync::Mutex<missed::Missed>,
 }
 
 impl ClnNode {
@@ -43,7 +44,13 @@ impl ClnNode {
     /// [`NodeError`] if it does not say, or is too old.
     pub async fn connect(cln: Cln) -> Result<Self, NodeError> {
         let own = cln.get_info().await?.node;
-        Ok(Self { cln, own, in_use_s: Mutex::default(), remarks: Mutex::default() })
+        Ok(Self {
+            cln,
+            own,
+            in_use_s: Mutex::default(),
+            remarks: Mutex::default(),
+            missed: Default::default(),
+        })
     }
 
     /// An answer about one channel or one peer, or about something that only some rules look at:
@@ -146,22 +153,11 @@ impl ClnNode {
         Ok(Some(others.map(of).collect()))
     }
 
-    /// Forwards that our own channels could not carry. What failed further on, or for its fee or
-    /// its expiry, lacked nothing here.
     async fn failed(&self, needs: &Needs, now_s: i64) -> Result<Vec<FailedForward>, NodeError> {
         if needs.failed_s == 0 {
             return Ok(Vec::new());
         }
-        let from_s = now_s.saturating_sub(needs.failed_s).max(0).unsigned_abs();
-        let to_s = now_s.max(0).unsigned_abs();
-        let found = self.cln.forwards(ForwardStatus::LocalFailed, from_s, to_s).await;
-        let missed = found?.into_iter().filter(|it| it.fail_code == Some(MISSED));
-        let of = |forward: debal_cln::Forward| FailedForward {
-            timestamp: signed(forward.at_ns / 1_000_000_000),
-            chan_id_out: forward.channel_out,
-            amt_msat: signed(forward.amount_out_msat),
-        };
-        Ok(missed.map(of).collect())
+        Ok(self.missed.lock().await.within(&self.cln, needs.failed_s, now_s).await?)
     }
 
     async fn channel(

@@ -13,7 +13,7 @@ use crate::fees::{self, Fees};
 use crate::keeping::{Keeping, Setup};
 use crate::legs::SmallestLeg;
 use crate::lightning::{self, Attached};
-use crate::metrics::{self, Budgets, Metrics};
+use crate::metrics::Metrics;
 use crate::payments::{Beliefs, Payer};
 use crate::shutdown::{self, Signals};
 use crate::steering::{Insights, Limits, Steering};
@@ -33,7 +33,7 @@ use debal_protocol::{Node, NodeId, Planner, config::Config};
 use debal_store::{DirLock, Journal, RealDisk};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
-use tokio::net::{TcpListener, UnixListener};
+use tokio::net::UnixListener;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
@@ -125,7 +125,7 @@ impl Agent {
         let (listener, socket) = open_socket(&directory)?;
         tasks.push(tokio::spawn(api::serve(listener, Arc::clone(&service) as _)));
         tasks.push(tokio::spawn(steering.run()));
-        tasks.extend(show(&config, cookie_key, &socket, &service).await?);
+        tasks.extend(show(&config, cookie_key, &socket, &service, beside.clone()).await?);
         tasks.extend(crate::discovery::start_as_member(&config, &founding, &service));
         tracing::info!(node = %node_id, network = %founding.name, "agent started");
         Ok(Self { service, backend, net, ended, stop, tasks, socket, beside, _lock: lock })
@@ -242,13 +242,14 @@ async fn show(
     cookie_key: [u8; 32],
     socket: &Path,
     service: &Arc<Service>,
+    beside: Option<Arc<dyn HtlcNode>>,
 ) -> Result<Vec<JoinHandle<()>>, StartError> {
     let shown = web::start(config, cookie_key, socket).await?;
     // Nobody else sets them.
     let _ = shown.door.map(|door| service.door.set(door));
     let _ = shown.teller.map(|teller| service.teller.set(teller));
     let mut tasks = shown.tasks;
-    tasks.extend(serve_metrics(config, service).await?);
+    tasks.extend(crate::scrape::serve(config, service, beside).await?);
     Ok(tasks)
 }
 
@@ -447,34 +448,6 @@ fn planner(config: &AgentConfig, node: NodeId) -> CirculationPlanner {
         ..PlanLimits::default()
     };
     CirculationPlanner { limits, members: MemberCaps::known_to(node, &config.caps) }
-}
-
-async fn serve_metrics(
-    config: &AgentConfig,
-    service: &Arc<Service>,
-) -> Result<Option<JoinHandle<()>>, StartError> {
-    let Some(address) = config.metrics_listen else { return Ok(None) };
-    let listener = TcpListener::bind(address)
-        .await
-        .map_err(StartError::io(format!("metrics_listen: listen on {address}")))?;
-    let service = Arc::clone(service);
-    let budgets =
-        Budgets { hour_msat: config.caps.fees_hour_msat.0, day_msat: config.caps.fees_day_msat.0 };
-    let text = move || {
-        let service = Arc::clone(&service);
-        async move {
-            let metrics = Arc::clone(&service.metrics);
-            let observe = move |node: &Node, now: debal_protocol::Now| {
-                metrics.observe(&node.status(now), budgets);
-                metrics.observe_durable(node.durable(), now.wall_ms);
-            };
-            if service.driver.look(observe).await.is_err() {
-                tracing::debug!("scraped while stopping: gauges are of the last scrape");
-            }
-            service.metrics.text().unwrap_or_default()
-        }
-    };
-    Ok(Some(tokio::spawn(metrics::serve(listener, text))))
 }
 
 /// The identity of a running or stopped agent.

@@ -56,7 +56,7 @@ pub fn setup(config: &AgentConfig, feed: &Feed) -> Option<Setup> {
 
 async fn serve_metrics(listener: TcpListener, service: Arc<Lone>, metrics: Arc<Metrics>) {
     let text = move || {
-        metrics.observe_alone(&service.status());
+        metrics.observe_beside(service.keeping.node.kind(), &service.status());
         std::future::ready(metrics.text().unwrap_or_default())
     };
     metrics::serve(listener, text).await;

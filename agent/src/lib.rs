@@ -24,6 +24,7 @@ pub mod metrics;
 mod names;
 pub mod payments;
 pub mod ring;
+mod scrape;
 mod shutdown;
 mod start_error;
 pub mod steering;

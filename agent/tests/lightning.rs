@@ -22,6 +22,8 @@ const LIMIT: Duration = Duration::from_secs(120);
 struct Agents {
     running: Vec<Option<Child>>,
     directory: tempfile::TempDir,
+    /// The port of each one's metrics.
+    metrics: [u16; NODES],
 }
 
 impl Drop for Agents {
@@ -46,7 +48,8 @@ impl Agents {
     /// is given an address: the agents find each other through their nodes.
     fn found(lab: &lab::Lab) -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let agents = Self { running: (0..NODES).map(|_| None).collect(), directory };
+        let metrics = std::array::from_fn(|_| free_port());
+        let agents = Self { running: (0..NODES).map(|_| None).collect(), directory, metrics };
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
         let genesis = (now.as_millis() + 5_000).to_string();
         let network =
@@ -93,6 +96,7 @@ impl Agents {
         let place = self.place(node);
         let log = std::fs::File::options().create(true).append(true).open(place.join("log"));
         let mut command = Command::new(env!("CARGO_BIN_EXE_debal"));
+        command.env("DEBAL_METRICS_LISTEN", format!("127.0.0.1:{}", self.metrics[node]));
         command.arg("agent").arg("--config").arg(place.join("debal.toml"));
         if let Some(macaroon) = macaroon {
             let set = format!("lightning.macaroon_path={}", macaroon.display());
@@ -235,6 +239,18 @@ fn a_ring_of_real_nodes_settles_all_or_nothing_whatever_is_killed() {
 
     a_second_agent_is_refused(&agents);
     an_old_copy_loses_nothing(&lab, &mut agents);
+
+    assert_eq!(lnd_is_up(&agents), "1");
+    lab.without(0, || assert_eq!(lnd_is_up(&agents), "0"));
+}
+
+/// What the alert for a node that is away looks at.
+fn lnd_is_up(agents: &Agents) -> String {
+    let mut stream = std::net::TcpStream::connect(("127.0.0.1", agents.metrics[0])).unwrap();
+    stream.write_all(b"GET /metrics HTTP/1.1\r\n\r\n").unwrap();
+    let text = std::io::read_to_string(stream).unwrap();
+    let up = text.lines().find_map(|line| line.strip_prefix("debal_backend_up{kind=\"lnd\"} "));
+    up.expect(&text).to_owned()
 }
 
 fn every_channel_has_a_forecast(agents: &Agents) {

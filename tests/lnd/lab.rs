@@ -172,7 +172,13 @@ impl Lab {
 
     /// Kills a node and starts it again; returns when both channels are usable.
     pub fn restart(&mut self, node: usize) {
+        self.without(node, || {});
+    }
+
+    /// The same, with something done while the node is away.
+    pub fn without(&mut self, node: usize, meanwhile: impl FnOnce()) {
         self.ground.end(node);
+        meanwhile();
         self.ground.begin(node).unwrap();
         self.until_usable();
     }

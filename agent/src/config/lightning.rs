@@ -45,6 +45,17 @@ pub enum NodeAccess {
     },
 }
 
+impl NodeAccess {
+    /// Its label in metrics.
+    pub(crate) const fn kind(&self) -> &'static str {
+        match self {
+            Self::Lnd(_) => "lnd",
+            Self::Cln { .. } => "cln",
+            Self::Ldk { .. } => "ldk",
+        }
+    }
+}
+
 pub(super) fn lightning(read: &Reader) -> Result<Option<LightningConfig>, ConfigError> {
     let text = |key| Some(read.text(key)).filter(|text| !text.is_empty());
     let path = |key| text(key).map(|_| read.path(key));

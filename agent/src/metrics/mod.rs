@@ -321,14 +321,19 @@ impl Metrics {
         gauges.legs_back_by_height.set(i64::from(back_by.0));
         gauges.round_leader.set(status.leader.map_or(-1, |(epoch, _)| signed(epoch.0)));
         gauges.gossip_peers.set(i64::try_from(status.peers).unwrap_or(i64::MAX));
-        gauges.backend_up.get_or_create(&vec![("kind", "ledger".to_owned())]).set(1);
+        self.backend_up("ledger", true);
+    }
+
+    pub(crate) fn backend_up(&self, kind: &str, up: bool) {
+        self.gauges.backend_up.get_or_create(&vec![("kind", kind.to_owned())]).set(up.into());
     }
 
     /// Sets the gauges that need more than a status.
     pub fn observe_durable(&self, durable: &Durable, wall_ms: u64) {
         let gauges = &self.gauges;
         let locks = durable.channels.values().map(|channel| channel.state().locks.len());
-        gauges.htlcs_inflight.set(i64::try_from(locks.sum::<usize>()).unwrap_or(i64::MAX));
+        let locks = i64::try_from(locks.sum::<usize>()).unwrap_or(i64::MAX);
+        gauges.htlcs_inflight.set(locks.saturating_add(gauges.legs_open.get()));
         let oldest = durable.open_transfers().map(|(_, transfer)| transfer.began_ms);
         let oldest = oldest.filter(|began_ms| *began_ms > 0).min().unwrap_or(wall_ms);
         gauges.htlc_oldest_age_seconds.set(signed(wall_ms.saturating_sub(oldest) / 1_000));
@@ -341,6 +346,11 @@ impl Metrics {
 
     /// Sets the gauges of an agent in no network, from what its control socket says.
     pub fn observe_alone(&self, status: &Value) {
+        self.observe_beside("lnd", status);
+    }
+
+    /// The same for any kind of node.
+    pub(crate) fn observe_beside(&self, kind: &str, status: &Value) {
         let gauges = &self.gauges;
         let number = |value: &Value, field: &str| value[field].as_u64().unwrap_or(0);
         for window in ["hour", "day"] {
@@ -354,8 +364,7 @@ impl Metrics {
             let local = signed(number(channel, "local_msat"));
             gauges.channel_local_msat.get_or_create(&labels).set(local);
         }
-        let up = i64::from(status["trouble"].is_null());
-        gauges.backend_up.get_or_create(&vec![("kind", "lnd".to_owned())]).set(up);
+        self.backend_up(kind, status["trouble"].is_null());
     }
 
     /// Counts a change of a forwarding policy.

@@ -4,6 +4,7 @@
 
 pub mod genesis;
 pub mod keeping;
+mod knobs;
 pub mod lightning;
 pub mod raw;
 pub mod resolved;

@@ -1,0 +1,461 @@
+//! Every knob of the agent: unit, range, default and reason.
+//!
+//! No default may be written anywhere else.
+
+use super::table::{Kind, Knob};
+
+const fn knob(
+    key: &'static str,
+    kind: Kind,
+    unit: &'static str,
+    default: &'static str,
+    reason: &'static str,
+) -> Knob {
+    Knob { key, kind, unit, default, reason }
+}
+
+const fn whole(min: u64, max: u64) -> Kind {
+    Kind::Whole { min, max }
+}
+
+const SHARE: Kind = Kind::Share { min_ppm: 0, max_ppm: 1_000_000 };
+const SAT: Kind = whole(0, 1_000_000_000_000);
+
+/// The table.
+pub const KNOBS: &[Knob] = &[
+    knob(
+        "data_dir",
+        Kind::Path,
+        "",
+        "\".\"",
+        "Identity, journal, history and control socket live here. One agent per directory. \
+        Default: where the configuration file is.",
+    ),
+    knob(
+        "genesis",
+        Kind::Path,
+        "",
+        "\"genesis.json\"",
+        "The founding file of the network: name, timetable, first members. Equal on every member.",
+    ),
+    knob(
+        "listen",
+        Kind::List,
+        "",
+        "[\"/ip4/127.0.0.1/tcp/0\"]",
+        "Addresses to listen on. Loopback until you decide to be reachable; port 0 takes a free \
+        one.",
+    ),
+    knob(
+        "loopback",
+        Kind::Switch,
+        "",
+        "",
+        "Set to true when the other agents run on this machine too; otherwise they will not find \
+        each other. Not set: true if every address in `listen` is local. Set to false behind a Tor \
+        service.",
+    ),
+    knob(
+        "bootstrap",
+        Kind::Peers,
+        "",
+        "[]",
+        "Members to connect to first, each with its identity, so that nobody can stand in for \
+        them.",
+    ),
+    knob(
+        "log",
+        Kind::Text,
+        "",
+        "\"info\"",
+        "What to log: error, warn, info, debug, trace, or a filter per module.",
+    ),
+    knob(
+        "metrics_listen",
+        Kind::Text,
+        "",
+        "",
+        "host:port of the Prometheus endpoint. Not set: none. It shows balances; do not publish \
+        it.",
+    ),
+    knob(
+        "policy.kappa",
+        SHARE,
+        "share",
+        "0.1",
+        "Ask others for liquidity when outbound / capacity over all channels is below this.",
+    ),
+    knob(
+        "policy.theta",
+        SHARE,
+        "share",
+        "0.2",
+        "Ask others for liquidity when min(out, in) / capacity of a channel is below this.",
+    ),
+    knob(
+        "policy.tau_s",
+        whole(0, 604_800),
+        "s",
+        "7200",
+        "Ask others for liquidity when a channel is predicted to be empty within this time.",
+    ),
+    knob("policy.target", SHARE, "share", "0.5", "Outbound share a channel should have."),
+    knob(
+        "policy.dead_band",
+        SHARE,
+        "share",
+        "0.05",
+        "Distance from the target within which a channel is left as it is: moving so little is not \
+        worth an HTLC.",
+    ),
+    knob(
+        "policy.lend_band",
+        SHARE,
+        "share",
+        "0.2",
+        "Distance from the target up to which others may move a channel.",
+    ),
+    knob(
+        "policy.price_ppm",
+        whole(0, 1_000_000),
+        "ppm",
+        "0",
+        "What others pay for using this node's liquidity, millionths of the amount.",
+    ),
+    knob(
+        "policy.summary_bits",
+        whole(1, 8),
+        "bit",
+        "4",
+        "Precision of published balances: 4 bits are 16 steps. Fewer bits: more privacy, worse \
+        plans.",
+    ),
+    knob("caps.cycle_min_sat", SAT, "sat", "1000", "Smallest amount accepted in a cycle."),
+    knob("caps.cycle_max_sat", SAT, "sat", "10000000", "Largest amount accepted in a cycle."),
+    knob(
+        "caps.exposure_sat",
+        SAT,
+        "sat",
+        "20000000",
+        "Most that may be locked in cycles with one peer, both directions together.",
+    ),
+    knob(
+        "caps.cycles_per_plan",
+        whole(0, 48),
+        "cycles",
+        "32",
+        "Most cycles accepted from one plan.",
+    ),
+    knob(
+        "caps.fees_hour_sat",
+        SAT,
+        "sat",
+        "1000",
+        "Most fees for cycles in an hour; reserved before a cycle begins, released if it fails.",
+    ),
+    knob("caps.fees_day_sat", SAT, "sat", "5000", "Most fees for cycles in a day."),
+    knob(
+        "caps.fee_max_ppm",
+        whole(0, 1_000_000),
+        "ppm",
+        "1000",
+        "Highest fee of one cycle, millionths of its amount.",
+    ),
+    knob(
+        "caps.pair_cooldown_s",
+        whole(0, 3_600),
+        "s",
+        "600",
+        "For this long after a cycle, no other may move liquidity back between the same two \
+        channels; prevents paying fees to move it back and forth. 0: no such rule.",
+    ),
+    knob(
+        "deadlines.gap_ms",
+        whole(10, 86_400_000),
+        "ms",
+        "3000",
+        "Time between the deadlines of neighbouring hops: how long a crashed peer has to restart.",
+    ),
+    knob(
+        "deadlines.last_hop_ms",
+        whole(10, 86_400_000),
+        "ms",
+        "10000",
+        "Time the last hop has from the start of a transfer.",
+    ),
+    knob(
+        "deadlines.accept_ttl_ms",
+        whole(10, 86_400_000),
+        "ms",
+        "5000",
+        "How long amounts stay reserved for a cycle that does not begin.",
+    ),
+    knob(
+        "deadlines.reveal_margin_ms",
+        whole(1, 86_400_000),
+        "ms",
+        "1000",
+        "How long before its deadline an HTLC to this node is given back instead of claimed.",
+    ),
+    knob(
+        "deadlines.retry_ms",
+        whole(10, 60_000),
+        "ms",
+        "1000",
+        "Pause before an unanswered message is sent again.",
+    ),
+    knob(
+        "payments.attempts",
+        whole(1, 20),
+        "routes",
+        "1",
+        "Routes tried per payment when the request names no number.",
+    ),
+    knob(
+        "payments.scores",
+        Kind::Text,
+        "",
+        "\"model\"",
+        "How the success of routes is estimated: model (a trained network, from what members \
+        publish and how your own payments went) or prior (every balance equally likely).",
+    ),
+    knob(
+        "rebalancing.enabled",
+        Kind::Switch,
+        "",
+        "true",
+        "Take part in rebalancing from the start; `debal status` shows it.",
+    ),
+    knob(
+        "rebalancing.mode",
+        Kind::Text,
+        "",
+        "",
+        "What is done for the channels of the Lightning node beside this agent: observe (it reads, \
+        and says what it would do), suggest (each action waits for your word) or act (by itself, \
+        within [caps]). Not set: observe; where lightning.settle is on, nothing beyond that.",
+    ),
+    knob(
+        "rebalancing.floor",
+        SHARE,
+        "share",
+        "0.5",
+        "Outbound share below which none of these channels lends to another.",
+    ),
+    knob(
+        "rebalancing.fees_peer_sat",
+        SAT,
+        "sat",
+        "2000",
+        "Most fees in a day for refills of one peer's channels.",
+    ),
+    knob(
+        "rebalancing.cooldown_h",
+        whole(0, 720),
+        "h",
+        "24",
+        "For so long after a refill, none goes back between the same two channels.",
+    ),
+    knob(
+        "rebalancing.interval_s",
+        whole(1, 86_400),
+        "s",
+        "600",
+        "Pause between two looks at the Lightning node.",
+    ),
+    knob(
+        "learning.policy",
+        Kind::Text,
+        "",
+        "\"margin\"",
+        "Rule by which a channel asks for liquidity and lets others use it (thresholds, if not set \
+        and `lightning.settle` is on): margin (keep the \
+        balance where the forecast calls it safe), thrifty (the same, later and for less), \
+        analytic (by the fees at stake), model (a trained network), thresholds (theta and the \
+        target, with the forecast for tau) or off (thresholds, no forecast). Fee rules, where set, \
+        come first.",
+    ),
+    knob(
+        "learning.watch_epochs",
+        whole(1, 1_000),
+        "epochs",
+        "12",
+        "Epochs of observation before forecasts control a channel.",
+    ),
+    knob(
+        "plan.mode",
+        Kind::Text,
+        "",
+        "\"leader\"",
+        "What this node publishes for the leader's plan: `leader` rounded amounts; `market` \
+        amounts agreed with its neighbours in price rounds, and no balances; `hybrid` the same, \
+        starting at the newest plan's prices. Members may differ; \
+        docs/benchmarks/price-rounds.md compares them.",
+    ),
+    knob(
+        "plan.rounds",
+        whole(2, 64),
+        "rounds",
+        "10",
+        "Price rounds before an epoch, in the last quarter of the one before; the first only shows \
+        what can move. Each is one message to every neighbour.",
+    ),
+    knob(
+        "fees.rules",
+        Kind::Path,
+        "",
+        "",
+        "Rule file for the fees of this node's channels (docs/fees.md). Not set: fees stay as they \
+        are.",
+    ),
+    knob(
+        "fees.interval_s",
+        whole(1, 86_400),
+        "s",
+        "600",
+        "Pause between two passes of the rules. A channel changes at most twice a day.",
+    ),
+    knob(
+        "fees.horizon_h",
+        whole(1, 8_760),
+        "h",
+        "168",
+        "Time over which a refill's expected fee income is counted.",
+    ),
+    knob(
+        "fees.demand_days",
+        whole(1, 90),
+        "d",
+        "7",
+        "Days over which demand is observed: forwards, and those that failed for lack of balance.",
+    ),
+    knob(
+        "fees.margin",
+        SHARE,
+        "share",
+        "0.2",
+        "Smallest gain for which liquidity is moved, as a share of what the move is worth.",
+    ),
+    knob(
+        "planner.max_hops",
+        whole(2, 8),
+        "hops",
+        "6",
+        "Longest cycle planned when this node leads: longer ones fail more often.",
+    ),
+    knob(
+        "planner.min_amount_sat",
+        SAT,
+        "sat",
+        "1000",
+        "Smallest cycle planned when this node leads.",
+    ),
+    knob(
+        "web.listen",
+        Kind::Text,
+        "",
+        "",
+        "host:port of the web page (docs/web.md). Not set: none; `debal agent --web` serves it at \
+        127.0.0.1:8088.",
+    ),
+    knob(
+        "web.hosts",
+        Kind::List,
+        "",
+        "[]",
+        "Names under which a proxy or Tor shows the page; local addresses always work.",
+    ),
+    knob(
+        "web.password",
+        Kind::Text,
+        "",
+        "",
+        "Opens the page as well as a link from `debal web-link` does; at least 10 characters.",
+    ),
+    knob(
+        "lightning.settle",
+        Kind::Switch,
+        "",
+        "false",
+        "Settle cycles over the channels of this Lightning node (docs/lightning.md). Off: no \
+        payment is made and none is held.",
+    ),
+    knob(
+        "lightning.find_peers",
+        Kind::Switch,
+        "",
+        "false",
+        "Find channel peers that run DEBAL and connect to them, without `bootstrap`. Off, because \
+        every channel peer learns that you run it, and agents connect without Tor.",
+    ),
+    knob("lightning.grpc", Kind::Text, "", "", "lnd beside this agent: host:port of its gRPC."),
+    knob("lightning.rest", Kind::Text, "", "", "host:port of lnd's REST, where gRPC is closed."),
+    knob(
+        "lightning.lnddir",
+        Kind::Path,
+        "",
+        "",
+        "lnd's directory, with tls.cert and macaroons. Not set: .lnd in the home directory.",
+    ),
+    knob(
+        "lightning.network",
+        Kind::Text,
+        "",
+        "\"mainnet\"",
+        "The chain whose macaroon is taken from lnd's directory.",
+    ),
+    knob("lightning.cert_path", Kind::Path, "", "", "lnd's certificate, if it lies elsewhere."),
+    knob(
+        "lightning.macaroon_path",
+        Kind::Path,
+        "",
+        "",
+        "The macaroon to use; `debal permissions settle` prints how to bake the smallest one.",
+    ),
+    knob(
+        "lightning.cln_rpc",
+        Kind::Path,
+        "",
+        "",
+        "Core Lightning beside this agent: its socket, lightning-rpc.",
+    ),
+    knob(
+        "lightning.ldk",
+        Kind::Text,
+        "",
+        "",
+        "A node of a test cluster beside this agent, host:port; `sim-cluster` sets it.",
+    ),
+    knob("lightning.ldk_token", Kind::Path, "", "", "The file with that node's token."),
+    knob(
+        "lightning.exposure_sat",
+        SAT,
+        "sat",
+        "500000",
+        "Most that may be locked with one peer. An agent that is away too long can lose it.",
+    ),
+    knob(
+        "lightning.exposure_share",
+        SHARE,
+        "share",
+        "0.01",
+        "Most that may be locked with one peer, as a share of the node's capacity; the smaller \
+        of the two counts.",
+    ),
+    knob(
+        "lightning.sat_blocks",
+        whole(0, 1_000_000_000_000),
+        "sat x blocks",
+        "500000000",
+        "Most that may be locked with one peer, times the blocks it can stay locked: 500,000 sat \
+        for a week.",
+    ),
+    knob(
+        "lightning.leg_min_sat",
+        SAT,
+        "sat",
+        "10000",
+        "Smallest amount moved: ten times what it costs to claim it on the chain at 3 sat per \
+        byte, should the peer vanish. Unless you set it, it rises with the node's fee estimate.",
+    ),
+];

@@ -5,28 +5,8 @@
 use crate::report::{Payment, Report, Row};
 use debal_text::visible;
 
-/// Columns of a terminal.
-const WIDTH: usize = 80;
-
-/// A text in lines that fit a terminal; lines that it has stay.
 pub(crate) fn wrapped(text: &str) -> String {
-    let mut out = String::new();
-    for line in text.lines() {
-        let mut width = 0;
-        for (at, word) in line.split(' ').enumerate() {
-            let letters = word.chars().count();
-            let breaks = at > 0 && width + 1 + letters > WIDTH;
-            out += match (breaks, at) {
-                (true, _) => "\n  ",
-                (false, 0) => "",
-                (false, _) => " ",
-            };
-            width = if breaks { 2 + letters } else { width + usize::from(at > 0) + letters };
-            out += word;
-        }
-        out.push('\n');
-    }
-    out
+    debal_text::wrapped(text, 2)
 }
 
 /// A name in exactly so many columns. Emoji and East Asian letters take two.
@@ -147,7 +127,7 @@ mod tests {
         assert_eq!(words[..4], ["800000x1x0", "ada", "is", "paid"]);
         assert_eq!(words[4..10], ["4", "%", "12", "%", "1,375,000", "250,000"]);
         assert_eq!(shown.lines().nth(2), Some("  needs 672 ppm, you allow 300"));
-        assert!(shown.lines().all(|line| line.len() <= WIDTH), "{shown}");
+        assert!(shown.lines().all(|line| line.len() <= 80), "{shown}");
     }
 
     #[test]
@@ -156,7 +136,7 @@ mod tests {
         let (via, outcome) = (vec!["a-long-name.example\u{1b}[2J".to_owned(); 7], "paid".into());
         let one = Payment { sat: 1, fee_msat: 0, ppm: 0, via, channels: vec![], outcome, at_ms: 0 };
         let shown = payment(&one);
-        assert!(shown.lines().all(|line| line.len() <= WIDTH && !line.contains('\u{1b}')));
+        assert!(shown.lines().all(|line| line.len() <= 80 && !line.contains('\u{1b}')));
         assert!(shown.ends_with(": paid\n"), "{shown}");
     }
 }

@@ -129,20 +129,7 @@ fn wrapped(name: &str, text: &str) -> String {
 }
 
 fn indented(indent: usize, name: &str, text: &str) -> String {
-    let mut out = format!("{name:<indent$}");
-    let mut width = indent;
-    for word in text.split(' ') {
-        let long = word.chars().count() + 1;
-        if width + long > 80 {
-            let _ = write!(out, "\n{:indent$}", "");
-            width = indent;
-        }
-        out.push(' ');
-        out += word;
-        width += long;
-    }
-    out.push('\n');
-    out
+    debal_text::wrapped(&format!("{name:<indent$} {text}"), indent + 1)
 }
 
 /// `debal why` of a Lightning channel.
@@ -157,7 +144,7 @@ pub fn why(why: &Value) -> String {
     let day = |field| sat(number(fees, field));
     let (out_day, in_day) = (day("demand_out_msat_per_day"), day("demand_in_msat_per_day"));
     let _ = writeln!(out, "demand     {out_day} sat out, {in_day} sat in, in a day");
-    super::show::forecast_line(&mut out, &why["forecast"]);
+    super::why::forecast_line(&mut out, &why["forecast"]);
     if let Some(ms) = channel["depletion_ms"].as_u64().filter(|_| why["forecast"].is_null()) {
         let _ = writeln!(out, "empty in   about {} at the present flow", span(ms / 1_000));
     }

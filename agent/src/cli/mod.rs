@@ -17,6 +17,7 @@ mod manual;
 mod members;
 mod paid;
 mod show;
+mod why;
 
 use crate::api::{Op, looks};
 use crate::config::table;
@@ -86,8 +87,7 @@ impl Shown {
 pub fn run(args: impl Iterator<Item = OsString>) -> ExitCode {
     let args: Vec<OsString> = args.collect();
     if let Some(words) = alone(&args) {
-        return debal_rebalance::cli::run(&words, &mut std::io::stdout(), &mut std::io::stderr())
-            .into();
+        return own_line(debal_rebalance::cli::run, &words);
     }
     let cli = match Cli::try_parse_from(args) {
         Ok(cli) => cli,
@@ -98,28 +98,8 @@ pub fn run(args: impl Iterator<Item = OsString>) -> ExitCode {
         }
     };
     let json = cli.json;
-    if let Some(code) = from_elsewhere(&cli) {
+    if let Some(code) = handed_on(&cli) {
         return code;
-    }
-    if let Command::Plan { words } = &cli.command {
-        let json = json.then(|| "--json".to_owned());
-        let words: Vec<String> = json.into_iter().chain(words.iter().cloned()).collect();
-        return debal_plan::run(&words, &mut std::io::stdout(), &mut std::io::stderr()).into();
-    }
-    if let Command::Fees { words } = &cli.command {
-        let json = json.then(|| "--json".to_owned());
-        let words: Vec<String> = json.into_iter().chain(words.iter().cloned()).collect();
-        return debal_fees_cli::run(&words, &mut std::io::stdout(), &mut std::io::stderr()).into();
-    }
-    if let Command::Learn { words } = &cli.command {
-        let json = json.then(|| "--json".to_owned());
-        let words = json.into_iter().chain(words.iter().cloned()).map(OsString::from);
-        return lab::run(std::iter::once(OsString::from("learn")).chain(words));
-    }
-    if let Command::ChargeLnd { words } = &cli.command {
-        let words: Vec<String> =
-            std::iter::once("charge-lnd".to_owned()).chain(words.iter().cloned()).collect();
-        return debal_fees_cli::run(&words, &mut std::io::stdout(), &mut std::io::stderr()).into();
     }
     match dispatch(cli) {
         Ok(shown) => {
@@ -132,7 +112,7 @@ pub fn run(args: impl Iterator<Item = OsString>) -> ExitCode {
             if json {
                 println!("{}", json!({ "error": { "kind": kind, "message": message } }));
             }
-            eprintln!("debal: {message}");
+            let _ = writeln!(debal_text::stderr(), "debal: {message}");
             ExitCode::from(code)
         }
     }
@@ -146,16 +126,27 @@ fn import(words: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     debal_import::run(words, out, err, &|key: &str| table::find(key).is_some())
 }
 
-/// Commands for whoever comes from other tools.
-fn from_elsewhere(cli: &Cli) -> Option<ExitCode> {
-    let (words, run) = match &cli.command {
-        Command::Import { words } => (words, import as Run),
-        Command::Ring { words } => (words, debal_rebalance::ring::run as Run),
+fn own_line(run: Run, words: &[String]) -> ExitCode {
+    run(words, &mut std::io::stdout(), &mut debal_text::stderr()).into()
+}
+
+/// Commands whose words another crate or program reads.
+fn handed_on(cli: &Cli) -> Option<ExitCode> {
+    let json = cli.json.then_some("--json");
+    let (run, first, words): (Run, _, _) = match &cli.command {
+        Command::Plan { words } => (debal_plan::run, json, words),
+        Command::Fees { words } => (debal_fees_cli::run, json, words),
+        Command::ChargeLnd { words } => (debal_fees_cli::run, Some("charge-lnd"), words),
+        Command::Import { words } => (import, json, words),
+        Command::Ring { words } => (debal_rebalance::ring::run, json, words),
+        Command::Learn { words } => {
+            let words = ["learn"].into_iter().chain(json).chain(words.iter().map(String::as_str));
+            return Some(lab::run(words.map(OsString::from)));
+        }
         _ => return None,
     };
-    let json = cli.json.then(|| "--json".to_owned());
-    let words: Vec<String> = json.into_iter().chain(words.iter().cloned()).collect();
-    Some(ExitCode::from(run(&words, &mut std::io::stdout(), &mut std::io::stderr())))
+    let words: Vec<String> = first.map(str::to_owned).into_iter().chain(words.clone()).collect();
+    Some(own_line(run, &words))
 }
 
 /// The words behind `rebalance` if they name a Lightning node: then no agent is asked.

@@ -9,6 +9,7 @@
 mod command;
 mod decode;
 mod json;
+mod lines;
 mod number;
 mod shown;
 mod table;
@@ -17,6 +18,7 @@ mod table;
 pub use command::command;
 pub use decode::{bytes, decode, read};
 pub use json::{NotJson, json};
+pub use lines::{stderr, wrapped};
 pub use number::{ascii_digits, is_space, whole};
 pub use shown::{odd_letter, visible};
 pub use table::{Columns, Row, rows};

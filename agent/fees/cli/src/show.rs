@@ -118,20 +118,7 @@ fn alone(outcome: &Outcome) -> Option<&str> {
 
 /// A text at 80 columns, each line behind an indent.
 pub fn wrapped(indent: &str, text: &str) -> String {
-    let (mut lines, mut columns) = (String::new(), 0);
-    for word in text.split(' ') {
-        let length = word.chars().count();
-        let fits = columns > indent.len() && columns + 1 + length <= 80;
-        if columns > indent.len() && !fits {
-            lines.push('\n');
-            columns = 0;
-        }
-        let before = if fits { " " } else { indent };
-        columns += before.len() + length;
-        lines += before;
-        lines += word;
-    }
-    lines + "\n"
+    debal_text::wrapped(&format!("{indent}{text}"), indent.len())
 }
 
 /// One line on a run.

@@ -1,0 +1,148 @@
+//! `debal why` of a member's channel: what it needs, what stands in the way, when it runs dry.
+
+use super::show::{number, percent, sat, text};
+use serde_json::Value;
+use std::fmt::Write as _;
+
+/// `debal why`.
+#[must_use]
+pub fn why(why: &Value) -> String {
+    if why.get("next").is_some() {
+        return super::kept::why(why);
+    }
+    let channel = &why["channel"];
+    let (capacity, local) = (number(channel, "capacity_msat"), number(channel, "local_msat"));
+    let mut out = String::new();
+    let _ = writeln!(out, "channel    {}", text(channel, "channel"));
+    let _ = writeln!(
+        out,
+        "outbound   {} of {} sat ({})",
+        sat(local),
+        sat(capacity),
+        percent(local, capacity)
+    );
+    let urgency = number(why, "urgency") * 100 / 255;
+    let _ = writeln!(out, "wants      {}, urgency {urgency} %", text(why, "want"));
+    let _ = writeln!(
+        out,
+        "offers     send up to {} sat, receive up to {} sat",
+        sat(number(why, "send_msat")),
+        sat(number(why, "receive_msat"))
+    );
+    let priced = why["priced"].as_bool().unwrap_or(false);
+    let published = if priced { "as agreed in price rounds" } else { "rounded" };
+    let _ = writeln!(out, "published  {published}");
+    let rough = channel["depletion_ms"].as_u64().filter(|_| why["forecast"].is_null());
+    if let Some(ms) = rough {
+        let _ = writeln!(out, "empty in   about {} min at the present flow", ms / 60_000);
+    }
+    forecast_line(&mut out, &why["forecast"]);
+    decision_line(&mut out, &why["decision"]);
+    fee_lines(&mut out, &why["fees"]);
+    carries_line(&mut out, &why["carries"]);
+    let _ = writeln!(out, "blocked by {}", text(why, "blocked_by"));
+    let _ = writeln!(out, "{}", text(why, "explanation"));
+    out
+}
+
+/// When the channel runs dry or full, at 10, 50 and 90 %.
+pub(super) fn forecast_line(out: &mut String, forecast: &Value) {
+    if forecast.is_null() {
+        return;
+    }
+    let hours = |key: &str, index: usize| match forecast[key][index].as_u64() {
+        Some(seconds) => format!("{}.{} h", seconds / 3_600, seconds % 3_600 / 360),
+        None => "over a week".to_owned(),
+    };
+    for (label, key) in [("empty in", "depletion_s"), ("full in", "saturation_s")] {
+        if forecast[key][1].is_null() && forecast[key][0].is_null() {
+            continue;
+        }
+        let [soon, median, late] = [0, 1, 2].map(|index| hours(key, index));
+        let _ = writeln!(out, "{label:<10} {median} (10 %: {soon}, 90 %: {late})");
+    }
+    let _ = writeln!(out, "forecast   by the {} forecast", text(forecast, "by"));
+}
+
+/// How likely payers take the channel to carry shares of its capacity, by what is published.
+fn carries_line(out: &mut String, carries: &Value) {
+    let Some(chances) = carries["chances_ppm"].as_array() else { return };
+    let by = text(carries, "by");
+    let _ = writeln!(out, "payers     expect a payment to pass, by the {by}:");
+    for row in chances {
+        let [share, out_way, in_way] =
+            [0, 1, 2].map(|column| row[column].as_u64().unwrap_or(0) / 10_000);
+        let _ = writeln!(
+            out,
+            "           {share:>3} % of the capacity: {out_way:>3} % out, {in_way:>3} % in"
+        );
+    }
+}
+
+/// What the policy asks for or lends, and which policy it is.
+fn decision_line(out: &mut String, decision: &Value) {
+    if decision.is_null() {
+        return;
+    }
+    let share = |ppm: u64| format!("{} %", ppm / 10_000);
+    let (target, band) = (number(decision, "target_ppm"), number(decision, "lend_ppm"));
+    let by = text(decision, "by");
+    let _ = match number(decision, "bid_ppm") {
+        0 => writeln!(
+            out,
+            "decision   lets others move it between {} and {} outbound ({by})",
+            share(target.saturating_sub(band)),
+            share(target.saturating_add(band))
+        ),
+        bid => {
+            writeln!(out, "decision   pays up to {bid} ppm for {} outbound ({by})", share(target))
+        }
+    };
+}
+
+/// What the fee rules make a channel's liquidity worth.
+fn fee_lines(out: &mut String, fees: &Value) {
+    if fees.is_null() {
+        return;
+    }
+    let day = |key| sat(number(fees, key));
+    let _ = writeln!(
+        out,
+        "demand     {} sat out and {} sat in per day",
+        day("demand_out_msat_per_day"),
+        day("demand_in_msat_per_day")
+    );
+    if let Some(fault) = fees["fault"].as_str() {
+        let _ = writeln!(out, "rules      {fault}");
+        return;
+    }
+    let _ = writeln!(
+        out,
+        "fee        {} ppm now, {} ppm at its target",
+        fees["fee_before_ppm"], fees["fee_after_ppm"]
+    );
+    let _ = writeln!(
+        out,
+        "refill     worth {} ppm; highest fee {} ppm, price for others {} ppm",
+        fees["worth_ppm"], fees["fee_max_ppm"], fees["price_ppm"]
+    );
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn what_payers_expect_of_a_channel_fits_eighty_columns() {
+        let full = [10_000u32, 100_000, 250_000].map(|share| [share, 1_000_000, 990_000]);
+        let by = "model arcs, version 12";
+        let mut shown = String::new();
+        carries_line(&mut shown, &json!({ "by": by, "chances_ppm": full }));
+        assert!(shown.contains("  1 % of the capacity: 100 % out,  99 % in"), "{shown}");
+        assert!(shown.contains(" 25 % of the capacity: 100 % out,  99 % in"), "{shown}");
+        assert!(shown.lines().all(|line| line.len() <= 80), "{shown}");
+        carries_line(&mut shown, &Value::Null);
+        assert_eq!(shown.lines().count(), 4);
+    }
+}

@@ -159,7 +159,7 @@ pub enum Command {
         /// Serve the web page, at 127.0.0.1:8088 unless web.listen says otherwise.
         #[arg(long)]
         web: bool,
-        /// Check the configuration and the founding file, print what applies, and end.
+        /// Check the configuration and the founding file, print what is not default, and end.
         #[arg(long)]
         check: bool,
     },

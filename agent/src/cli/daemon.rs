@@ -29,9 +29,10 @@ pub(super) fn run(
         flags.push(format!("web.listen={}", page_address(file.as_deref())));
     }
     let sources = Sources { file, environment: std::env::vars().collect(), flags };
-    let config = AgentConfig::load(sources).map_err(|e| Failure::invalid(e.to_string()))?;
+    let config = AgentConfig::load(sources.clone()).map_err(|e| Failure::invalid(e.to_string()))?;
     if check {
-        return checked(&config);
+        let changes = sources.changes().map_err(|e| Failure::invalid(e.to_string()))?;
+        return checked(&config, &changes);
     }
     start_log(&config.log)?;
     tracing::debug!(?config, "configuration");
@@ -70,7 +71,7 @@ fn start_failure(error: StartError) -> Failure {
     if error.is_input() { Failure::invalid(message) } else { Failure::failed(message) }
 }
 
-fn checked(config: &AgentConfig) -> Result<Shown, Failure> {
+fn checked(config: &AgentConfig, changes: &str) -> Result<Shown, Failure> {
     if let Some(keeping) = config.keeping.filter(|_| alone::is_meant(config)) {
         let lightning = config.lightning.as_ref().map(|lightning| &lightning.node);
         if let Some(NodeAccess::Lnd(place)) = lightning {
@@ -78,7 +79,7 @@ fn checked(config: &AgentConfig) -> Result<Shown, Failure> {
         }
         let mode = keeping.terms.mode.name();
         let json = json!({ "network": null, "mode": mode, "data_dir": config.data_dir });
-        let text = format!("{config:#?}\nin no network, one Lightning node, {mode}: good\n");
+        let text = format!("{changes}in no network, one Lightning node, {mode}: good\n");
         return Ok(Shown::new(json, text));
     }
     let founding = Founding::load(&config.genesis).map_err(|e| Failure::invalid(e.to_string()))?;
@@ -90,7 +91,7 @@ fn checked(config: &AgentConfig) -> Result<Shown, Failure> {
         "data_dir": config.data_dir,
     });
     let text = format!(
-        "{config:#?}\nnetwork {} with {} members: good\n",
+        "{changes}network {} with {} members: good\n",
         founding.name,
         founding.members.len()
     );

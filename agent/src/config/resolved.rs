@@ -166,6 +166,43 @@ pub struct Sources {
     pub flags: Vec<String>,
 }
 
+impl Sources {
+    /// What the operator wrote, each value from its strongest place.
+    pub(crate) fn written(&self) -> Result<Values, ConfigError> {
+        let mut values = self.file.as_deref().map(raw::from_file).transpose()?.unwrap_or_default();
+        values.extend(raw::from_environment(self.environment.clone())?);
+        for flag in &self.flags {
+            let (key, text) = flag.split_once('=').ok_or_else(|| {
+                ConfigError::Invalid(format!("flag --set {flag}: write it as KEY=VALUE"))
+            })?;
+            let (key, value) = raw::from_words(key, text, Place::Flag)?;
+            values.insert(key, (value, Place::Flag));
+        }
+        Ok(values)
+    }
+
+    /// What differs from the defaults, a line each with its place. No secret is shown.
+    pub(crate) fn changes(&self) -> Result<String, ConfigError> {
+        let (defaults, mut written) = (defaults()?, self.written()?);
+        written.retain(|key, (value, _)| defaults.get(key).is_none_or(|usual| usual.0 != *value));
+        let line = |(key, (value, place)): (&str, (Value, Place))| {
+            let value = match value {
+                _ if key.ends_with("password") => "(not shown)".to_owned(),
+                Value::Text(text) => format!("{text:?}"),
+                Value::List(texts) => format!("{texts:?}"),
+                Value::Switch(on) => on.to_string(),
+                Value::Whole(number) => number.to_string(),
+                Value::Share(ppm) => super::table::share_text(ppm),
+                Value::Peers(peers) => {
+                    format!("{:?}", peers.iter().map(|peer| &peer.address).collect::<Vec<_>>())
+                }
+            };
+            debal_text::wrapped(&format!("{key} = {value} ({place})"), 2)
+        };
+        Ok(written.into_iter().map(line).collect())
+    }
+}
+
 impl AgentConfig {
     /// Reads, merges and validates: flag over environment over file over default.
     ///
@@ -173,21 +210,9 @@ impl AgentConfig {
     /// [`ConfigError`] says where and what to change.
     pub fn load(sources: Sources) -> Result<Self, ConfigError> {
         let mut values = defaults()?;
-        let base = match &sources.file {
-            Some(path) => {
-                values.extend(raw::from_file(path)?);
-                path.parent().unwrap_or(Path::new("")).to_owned()
-            }
-            None => PathBuf::new(),
-        };
-        values.extend(raw::from_environment(sources.environment)?);
-        for flag in &sources.flags {
-            let (key, text) = flag.split_once('=').ok_or_else(|| {
-                ConfigError::Invalid(format!("flag --set {flag}: write it as KEY=VALUE"))
-            })?;
-            let (key, value) = raw::from_words(key, text, Place::Flag)?;
-            values.insert(key, (value, Place::Flag));
-        }
+        values.extend(sources.written()?);
+        let base =
+            sources.file.as_deref().and_then(Path::parent).unwrap_or(Path::new("")).to_owned();
         if let Some(file) = &sources.file {
             super::telling::read(file)?;
         }

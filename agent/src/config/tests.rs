@@ -211,3 +211,13 @@ fn a_founding_file_that_does_not_exist_says_what_to_do() {
     let error = Founding::load(&PathBuf::from("nowhere/genesis.json")).unwrap_err().to_string();
     assert!(error.contains("ask the one who made it"), "{error}");
 }
+
+#[test]
+fn a_check_shows_what_is_not_default_and_never_the_password() {
+    let flags = ["caps.fees_day_sat=70", "log=info", "web.password=correct horse battery"];
+    let sources = Sources { flags: flags.map(str::to_owned).into(), ..Sources::default() };
+    assert_eq!(
+        sources.changes().unwrap(),
+        "caps.fees_day_sat = 70 (flag --set)\nweb.password = (not shown) (flag --set)\n"
+    );
+}

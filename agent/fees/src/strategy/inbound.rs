@@ -1,7 +1,7 @@
 //! Inbound rates by balance: which way they pull, and how far they may go.
 //!
 //! A discount on a channel attracts payments into it, which raises our balance there. The default
-//! must never discount a channel that is already full; the printed table of the seed, which does,
+//! must never discount a channel that is already full; the table of mode `seed`, which does,
 //! has to be asked for by name.
 
 use super::Work;
@@ -14,7 +14,7 @@ use crate::number::truncate;
 pub(super) enum Mode {
     /// A discount where our balance is low.
     Refill,
-    /// The seed's printed table.
+    /// A discount where our balance is high.
     Seed,
     /// A discount where we are dearer than the ways around us.
     Competitive,
@@ -32,9 +32,9 @@ const fn band(above: f64, ppm: f64) -> Band {
     Band { above, ppm }
 }
 
-/// `balance_based`, refill: the discounts of the seed's table at the end where they attract.
+/// `balance_based`, refill: the discounts of mode `seed`, at the end where they attract.
 const BALANCE_REFILL: &[Band] = &[band(0.4, 0.0), band(0.2, -25.0), band(-1.0, -100.0)];
-/// `balance_based`, seed: as printed. It names nothing between 20 and 40 %; nothing applies there.
+/// `balance_based`, seed.
 const BALANCE_SEED: &[Band] =
     &[band(0.8, -100.0), band(0.4, -25.0), band(0.2, 0.0), band(-1.0, 25.0)];
 /// `inbound_discount`, refill.
@@ -90,7 +90,7 @@ impl Work<'_> {
             _ => 1.0,
         };
         let rate = truncate(table * scale).unwrap_or_default();
-        let named = if mode == Mode::Seed { "the seed's table" } else { "refill" };
+        let named = if mode == Mode::Seed { "mode seed" } else { "refill" };
         notes.push(format!("local share {ratio:.4}: {named} gives an inbound rate of {rate} ppm"));
         Ok(Some(rate))
     }

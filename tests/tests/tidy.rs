@@ -23,7 +23,8 @@ fn walk(directory: &Path, found: &mut Vec<PathBuf>) {
         let path = entry.unwrap().path();
         let name = path.file_name().unwrap().to_string_lossy().into_owned();
         if path.is_dir() {
-            if !name.starts_with('.') && !name.starts_with("target") {
+            // What a program wrote is checked by tests/protos.rs.
+            if !name.starts_with('.') && !name.starts_with("target") && name != "generated" {
                 walk(&path, found);
             }
         } else {
@@ -159,7 +160,8 @@ const LAYERS: &[(&str, &str)] = &[
     ("agent/rebalance/keeper", "fees protocol rebalance"),
     ("agent/lightning", "protocol crypto"),
     ("agent/lightning/htlc", "protocol crypto"),
-    ("agent/lightning/ldk", "crypto htlc ldk-client protocol"),
+    ("agent/lightning/ldk", "crypto htlc ldk-client ldk-parts protocol"),
+    ("agent/lightning/ldk/parts", ""),
     ("agent/lightning/ldk/client", "crypto htlc protocol"),
     ("agent/lightning/settle", "protocol htlc lnd cln"),
     ("agent/lightning/hold", ""),

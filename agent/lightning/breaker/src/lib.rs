@@ -20,10 +20,10 @@
 mod client;
 mod transport;
 
-/// The message types written by the build script; they stay inside this crate.
+/// The message types of `proto/`, as tests/tests/protos.rs writes them.
 #[allow(missing_docs, clippy::all, clippy::pedantic)]
 mod proto {
-    include!(concat!(env!("OUT_DIR"), "/circuitbreaker.rs"));
+    include!("../generated/circuitbreaker.rs");
 }
 
 pub use client::{Breaker, Limit, Limits};

@@ -12,7 +12,7 @@ use prost_reflect::{
 use std::sync::LazyLock;
 
 static POOL: LazyLock<std::result::Result<DescriptorPool, String>> = LazyLock::new(|| {
-    let bytes: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));
+    let bytes: &[u8] = include_bytes!("../generated/descriptors.bin");
     DescriptorPool::decode(bytes).map_err(|error| error.to_string())
 });
 

@@ -65,20 +65,20 @@ mod types;
 mod version;
 mod writes;
 
-/// The message types written by the build script; they stay inside this crate.
+/// The message types of `proto/`, as tests/tests/protos.rs writes them.
 #[allow(missing_docs, clippy::all, clippy::pedantic)]
 mod proto {
     pub(crate) mod lnrpc {
-        include!(concat!(env!("OUT_DIR"), "/lnrpc.rs"));
+        include!("../generated/lnrpc.rs");
     }
     pub(crate) mod routerrpc {
-        include!(concat!(env!("OUT_DIR"), "/routerrpc.rs"));
+        include!("../generated/routerrpc.rs");
     }
     pub(crate) mod invoicesrpc {
-        include!(concat!(env!("OUT_DIR"), "/invoicesrpc.rs"));
+        include!("../generated/invoicesrpc.rs");
     }
     pub(crate) mod walletrpc {
-        include!(concat!(env!("OUT_DIR"), "/walletrpc.rs"));
+        include!("../generated/walletrpc.rs");
     }
 }
 

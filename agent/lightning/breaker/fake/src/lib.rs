@@ -9,7 +9,7 @@ mod raw;
 /// The service's messages.
 #[allow(missing_docs, clippy::all, clippy::pedantic)]
 pub mod proto {
-    include!(concat!(env!("OUT_DIR"), "/circuitbreaker.rs"));
+    include!("../../generated/circuitbreaker.rs");
 }
 
 use futures::future::BoxFuture;

@@ -3,11 +3,10 @@
 //! | file | holds |
 //! |---|---|
 //! | `start` | a node from its directory, for the first time or after a crash |
-//! | `persist`, `store` | what is on disk before a message leaves |
 //! | `legs` | promises about legs, kept over restarts |
 //! | `books` | what it paid, was paid and earned |
 //! | `settle` | the port to Lightning nodes: hold, pay a peer, claim, give back |
-//! | `pay`, `router` | payments of many hops |
+//! | `pay` | payments of many hops |
 //! | `open`, `wallet` | channels and coins |
 //! | `events` | what LDK tells |
 //! | `run` | the tasks that keep it going |
@@ -17,31 +16,27 @@ mod books;
 mod events;
 mod legs;
 mod open;
-mod parts;
 mod pay;
-mod persist;
-mod router;
 mod run;
 mod service;
 mod settle;
 mod start;
-mod store;
 mod wallet;
 
+pub use debal_ldk_parts::store::Store;
 pub(crate) use service::NodeService;
-pub use store::Store;
 
 use crate::token;
 use bitcoin::secp256k1::PublicKey;
 use books::Books;
 use debal_htlc::LightningKey;
 use debal_ldk_client::wire::{Closed, Refusal};
+use debal_ldk_parts::persist::Persister;
+use debal_ldk_parts::router::Routes;
+use debal_ldk_parts::{Graph, Manager, Monitors, Peers};
 use debal_protocol::LockHash;
 use legs::Legs;
 use lightning::sign::KeysManager;
-use parts::{Graph, Manager, Monitors, Peers};
-use persist::Persister;
-use router::Routes;
 use std::collections::{HashMap, VecDeque};
 use std::io;
 use std::net::SocketAddr;

@@ -6,9 +6,6 @@
 
 use super::books::Books;
 use super::legs::{Held, Legs};
-use super::parts::{Broadcaster, Fees, Gossip, Graph, Log, Manager, Monitors, Peers};
-use super::persist::{MANAGER, MONITORS, Persister};
-use super::router::Routes;
 use super::wallet::Wallet;
 use super::{CHANGES_KEPT, Node, NodeError, Options, Store, lock, random};
 use bitcoin::consensus::encode::deserialize_hex;
@@ -18,6 +15,9 @@ use bitcoin::{Block, BlockHash, Network, Transaction};
 use debal_htlc::LightningKey;
 use debal_ldk_client::Chain;
 use debal_ldk_client::wire::LedgerFields;
+use debal_ldk_parts::persist::{MANAGER, MONITORS, Persister};
+use debal_ldk_parts::router::Routes;
+use debal_ldk_parts::{Broadcaster, Fees, Gossip, Graph, Log, Manager, Monitors, Peers};
 use lightning::chain::channelmonitor::ChannelMonitor;
 use lightning::chain::{BestBlock, Listen as _};
 use lightning::ln::channelmanager::{ChainParameters, ChannelManagerReadArgs};

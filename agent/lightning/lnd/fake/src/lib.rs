@@ -27,16 +27,16 @@ mod stream;
 #[allow(missing_docs, clippy::all, clippy::pedantic)]
 pub mod proto {
     pub mod lnrpc {
-        include!(concat!(env!("OUT_DIR"), "/lnrpc.rs"));
+        include!("../../generated/lnrpc.rs");
     }
     pub mod routerrpc {
-        include!(concat!(env!("OUT_DIR"), "/routerrpc.rs"));
+        include!("../../generated/routerrpc.rs");
     }
     pub mod invoicesrpc {
-        include!(concat!(env!("OUT_DIR"), "/invoicesrpc.rs"));
+        include!("../../generated/invoicesrpc.rs");
     }
     pub mod walletrpc {
-        include!(concat!(env!("OUT_DIR"), "/walletrpc.rs"));
+        include!("../../generated/walletrpc.rs");
     }
 }
 

@@ -1,7 +1,17 @@
 //! LDK's types put together, and the small pieces it wants from its user.
+//!
+//! LDK is generic, so it is compiled where it is called. A node spends its time on writing channels
+//! and finding routes: those are called here, in a crate that is optimised. Optimising all the
+//! rest, which `debal-ldk` calls, would add minutes to the first build.
 
-use super::persist::Persister;
-use super::router::Routes;
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+pub mod persist;
+pub mod router;
+pub mod store;
+
+use crate::persist::Persister;
+use crate::router::Routes;
 use bitcoin::Transaction;
 use lightning::chain::Filter;
 use lightning::chain::chaininterface::{BroadcasterInterface, ConfirmationTarget, FeeEstimator};
@@ -17,7 +27,8 @@ use lightning_net_tokio::SocketDescriptor;
 use std::sync::Arc;
 use tokio::sync::mpsc;
 
-pub(super) type Monitors = ChainMonitor<
+/// Watches the chain for every channel.
+pub type Monitors = ChainMonitor<
     InMemorySigner,
     Arc<dyn Filter + Send + Sync>,
     Arc<Broadcaster>,
@@ -26,7 +37,8 @@ pub(super) type Monitors = ChainMonitor<
     Arc<Persister>,
     Arc<KeysManager>,
 >;
-pub(super) type Manager = ChannelManager<
+/// All channels and payments of a node.
+pub type Manager = ChannelManager<
     Arc<Monitors>,
     Arc<Broadcaster>,
     Arc<KeysManager>,
@@ -37,10 +49,12 @@ pub(super) type Manager = ChannelManager<
     Arc<NullMessageRouter>,
     Arc<Log>,
 >;
-pub(super) type Graph = NetworkGraph<Arc<Log>>;
+/// The public channels.
+pub type Graph = NetworkGraph<Arc<Log>>;
 /// Announcements are believed: every node here is ours, and so is the chain.
-pub(super) type Gossip = P2PGossipSync<Arc<Graph>, Arc<dyn UtxoLookup + Send + Sync>, Arc<Log>>;
-pub(super) type Peers = PeerManager<
+pub type Gossip = P2PGossipSync<Arc<Graph>, Arc<dyn UtxoLookup + Send + Sync>, Arc<Log>>;
+/// Connections with other nodes.
+pub type Peers = PeerManager<
     SocketDescriptor,
     Arc<Manager>,
     Arc<Gossip>,
@@ -52,7 +66,7 @@ pub(super) type Peers = PeerManager<
 >;
 
 /// LDK's log on standard error, from a level on.
-pub(super) struct Log(pub(super) Level);
+pub struct Log(pub Level);
 
 impl Logger for Log {
     fn log(&self, record: Record) {
@@ -63,7 +77,7 @@ impl Logger for Log {
 }
 
 /// Fee rates in satoshi for 1,000 weight units. Blocks here are never full.
-pub(super) struct Fees;
+pub struct Fees;
 
 impl FeeEstimator for Fees {
     fn get_est_sat_per_1000_weight(&self, target: ConfirmationTarget) -> u32 {
@@ -77,7 +91,7 @@ impl FeeEstimator for Fees {
 }
 
 /// Hands transactions to the task that talks to the chain.
-pub(super) struct Broadcaster(pub(super) mpsc::UnboundedSender<Transaction>);
+pub struct Broadcaster(pub mpsc::UnboundedSender<Transaction>);
 
 impl BroadcasterInterface for Broadcaster {
     fn broadcast_transactions(&self, transactions: &[&Transaction]) {

@@ -1,6 +1,6 @@
 //! Finds routes as LDK does, and remembers what a payer would want to know of them.
 
-use super::parts::{Graph, Log};
+use crate::{Graph, Log};
 use bitcoin::secp256k1::{PublicKey, Secp256k1, Signing, Verification};
 use lightning::blinded_path::payment::{BlindedPaymentPath, ReceiveTlvs};
 use lightning::ln::channel_state::ChannelDetails;
@@ -31,24 +31,25 @@ type Search = DefaultRouter<
 
 /// What was searched for one payment.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Tried {
+pub struct Tried {
     /// Parts sent.
-    pub(super) parts: u64,
+    pub parts: u64,
     /// Hops of the longest.
-    pub(super) hops: u64,
+    pub hops: u64,
     /// How likely the first route was, millionths.
-    pub(super) chance_ppm: u64,
+    pub chance_ppm: u64,
 }
 
 /// The node's routes and what it learned from failures.
-pub(super) struct Routes {
+pub struct Routes {
     search: Search,
     scorer: Arc<RwLock<Scorer>>,
     tried: Mutex<HashMap<PaymentId, Tried>>,
 }
 
 impl Routes {
-    pub(super) fn new(graph: &Arc<Graph>, log: &Arc<Log>, keys: &Arc<KeysManager>) -> Self {
+    /// With nothing learned yet.
+    pub fn new(graph: &Arc<Graph>, log: &Arc<Log>, keys: &Arc<KeysManager>) -> Self {
         let decay = ProbabilisticScoringDecayParameters::default();
         let scorer = Scorer::new(decay, Arc::clone(graph), Arc::clone(log));
         let scorer = Arc::new(RwLock::new(scorer));
@@ -63,28 +64,28 @@ impl Routes {
     }
 
     /// A part arrived: its channels carried it.
-    pub(super) fn arrived(&self, path: &Path) {
+    pub fn arrived(&self, path: &Path) {
         self.learn().payment_path_successful(path, since_epoch());
     }
 
     /// A part failed at this channel.
-    pub(super) fn failed(&self, path: &Path, channel: u64) {
+    pub fn failed(&self, path: &Path, channel: u64) {
         self.learn().payment_path_failed(path, channel, since_epoch());
     }
 
     /// What is known fades.
-    pub(super) fn time_passed(&self) {
+    pub fn time_passed(&self) {
         self.learn().time_passed(since_epoch());
     }
 
     /// From now on what is tried for a payment is remembered.
-    pub(super) fn follow(&self, payment: PaymentId) {
+    pub fn follow(&self, payment: PaymentId) {
         let mut tried = self.tried.lock().unwrap_or_else(PoisonError::into_inner);
         tried.insert(payment, Tried::default());
     }
 
     /// What was tried for a payment that has ended.
-    pub(super) fn take(&self, payment: PaymentId) -> Tried {
+    pub fn take(&self, payment: PaymentId) -> Tried {
         let mut tried = self.tried.lock().unwrap_or_else(PoisonError::into_inner);
         tried.remove(&payment).unwrap_or_default()
     }

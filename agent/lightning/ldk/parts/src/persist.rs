@@ -5,23 +5,23 @@
 //! under way, and [`Persister::flush`] writes the manager first, then the monitors, and only then
 //! lets the channel go on, which releases its messages.
 
-use super::parts::{Manager, Monitors};
-use super::store::Store;
+use crate::store::Store;
+use crate::{Manager, Monitors};
 use lightning::chain::ChannelMonitorUpdateStatus;
 use lightning::chain::chainmonitor::Persist;
 use lightning::chain::channelmonitor::{ChannelMonitor, ChannelMonitorUpdate};
 use lightning::ln::types::ChannelId;
 use lightning::sign::InMemorySigner;
 use lightning::util::persist::MonitorName;
-use lightning::util::ser::Writeable as _;
+use lightning::util::ser::Writeable;
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::sync::Notify;
 
 /// The file of the manager.
-pub(super) const MANAGER: &str = "manager";
+pub const MANAGER: &str = "manager";
 /// The folder of the monitors.
-pub(super) const MONITORS: &str = "monitors";
+pub const MONITORS: &str = "monitors";
 
 /// A monitor that is not on disk yet.
 struct Change {
@@ -33,16 +33,19 @@ struct Change {
 }
 
 /// Writes channels in the order that survives a crash.
-pub(super) struct Persister {
-    pub(super) store: Arc<Store>,
+pub struct Persister {
+    /// Where it writes.
+    pub store: Arc<Store>,
     queue: Mutex<Vec<Change>>,
     /// One flush at a time: a second one must not report what the first has not written.
     flushing: Mutex<()>,
-    pub(super) wake: Arc<Notify>,
+    /// Told when there is something to flush.
+    pub wake: Arc<Notify>,
 }
 
 impl Persister {
-    pub(super) fn new(store: Arc<Store>, wake: Arc<Notify>) -> Self {
+    /// With nothing to write yet.
+    pub fn new(store: Arc<Store>, wake: Arc<Notify>) -> Self {
         Self { store, queue: Mutex::default(), flushing: Mutex::default(), wake }
     }
 
@@ -53,7 +56,7 @@ impl Persister {
         monitor: &ChannelMonitor<InMemorySigner>,
     ) {
         let (file, channel) = (format!("{MONITORS}/{name}"), monitor.channel_id());
-        let change = Change { file, channel, update, bytes: monitor.encode() };
+        let change = Change { file, channel, update, bytes: encoded(monitor) };
         self.queue.lock().unwrap_or_else(PoisonError::into_inner).push(change);
         self.wake.notify_one();
     }
@@ -62,7 +65,7 @@ impl Persister {
     ///
     /// # Errors
     /// The disk's. The node must end then: its channels wait for a write that will not come.
-    pub(super) fn flush(&self, manager: &Manager, monitors: &Monitors) -> io::Result<bool> {
+    pub fn flush(&self, manager: &Manager, monitors: &Monitors) -> io::Result<bool> {
         let _one = self.flushing.lock().unwrap_or_else(PoisonError::into_inner);
         let changes =
             std::mem::take(&mut *self.queue.lock().unwrap_or_else(PoisonError::into_inner));
@@ -71,7 +74,7 @@ impl Persister {
             return Ok(false);
         }
         // The manager knows the changes that are under way, so it may be ahead of its monitors.
-        self.store.write(MANAGER, &manager.encode())?;
+        self.store.write(MANAGER, &encoded(manager))?;
         for (index, change) in changes.iter().enumerate() {
             let newer = changes.iter().skip(index.saturating_add(1));
             // Each one is a whole monitor: the newest is enough.
@@ -90,6 +93,14 @@ impl Persister {
     }
 }
 
+/// In one pass; `Writeable::encode` makes another to learn the length.
+fn encoded(value: &impl Writeable) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    // Writing to memory cannot fail.
+    let _ = value.write(&mut bytes);
+    bytes
+}
+
 impl Persist<InMemorySigner> for Persister {
     fn persist_new_channel(
         &self,
@@ -97,7 +108,7 @@ impl Persist<InMemorySigner> for Persister {
         monitor: &ChannelMonitor<InMemorySigner>,
     ) -> ChannelMonitorUpdateStatus {
         // A manager that knows a channel without its monitor cannot be read again.
-        if self.store.write(&format!("{MONITORS}/{name}"), &monitor.encode()).is_err() {
+        if self.store.write(&format!("{MONITORS}/{name}"), &encoded(monitor)).is_err() {
             return ChannelMonitorUpdateStatus::UnrecoverableError;
         }
         self.push(name, Some(monitor.get_latest_update_id()), monitor);

@@ -49,7 +49,7 @@ impl Store {
     }
 
     /// A file, if it is there.
-    pub(super) fn read(&self, name: &str) -> io::Result<Option<Vec<u8>>> {
+    pub fn read(&self, name: &str) -> io::Result<Option<Vec<u8>>> {
         match std::fs::read(self.directory.join(name)) {
             Ok(bytes) => Ok(Some(bytes)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -58,7 +58,7 @@ impl Store {
     }
 
     /// Replaces a file: whoever reads it finds the old content or the new one, never a part.
-    pub(super) fn write(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
+    pub fn write(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
         let _one = self.writing.lock().unwrap_or_else(PoisonError::into_inner);
         let (path, draft) = (self.directory.join(name), self.directory.join(format!("{name}.new")));
         let mut options = OpenOptions::new();
@@ -75,7 +75,7 @@ impl Store {
     }
 
     /// Names of the whole files in a folder, which is made if it is not there.
-    pub(super) fn list(&self, folder: &str) -> io::Result<Vec<String>> {
+    pub fn list(&self, folder: &str) -> io::Result<Vec<String>> {
         let path = self.directory.join(folder);
         std::fs::create_dir_all(&path)?;
         let mut names = Vec::new();
@@ -91,7 +91,7 @@ impl Store {
 
     /// The lines of a file that grows, each a JSON value. One that a crash cut off was never acted
     /// upon: it is taken out, so that the next one does not continue it.
-    pub(super) fn lines<T: DeserializeOwned>(&self, name: &str) -> io::Result<Vec<T>> {
+    pub fn lines<T: DeserializeOwned>(&self, name: &str) -> io::Result<Vec<T>> {
         let bytes = self.read(name)?.unwrap_or_default();
         let end = bytes.iter().rposition(|byte| *byte == b'\n').map_or(0, |end| end + 1);
         let whole = bytes.get(..end).unwrap_or_default();
@@ -104,7 +104,7 @@ impl Store {
     }
 
     /// Opens a file to write behind its end.
-    pub(super) fn append(&self, name: &str) -> io::Result<Log> {
+    pub fn append(&self, name: &str) -> io::Result<Log> {
         let mut options = OpenOptions::new();
         let file = options.create(true).append(true).mode(0o600).open(self.directory.join(name))?;
         Ok(Log { file, flush: self.flush })
@@ -113,14 +113,14 @@ impl Store {
 
 /// A file that only grows.
 #[derive(Debug)]
-pub(super) struct Log {
+pub struct Log {
     file: File,
     flush: bool,
 }
 
 impl Log {
     /// Adds bytes; they are safe when this returns.
-    pub(super) fn add(&mut self, bytes: &[u8]) -> io::Result<()> {
+    pub fn add(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.file.write_all(bytes)?;
         if self.flush { self.file.sync_data() } else { Ok(()) }
     }

@@ -1,8 +1,0 @@
-//! Compiles the proto with a compiler written in Rust; must never need `protoc` or the network.
-
-fn main() -> Result<(), Box<dyn std::error::Error>> {
-    println!("cargo::rerun-if-changed=proto");
-    let descriptors = protox::compile(["proto/circuitbreaker.proto"], ["proto"])?;
-    prost_build::Config::new().btree_map(["."]).compile_fds(descriptors)?;
-    Ok(())
-}

@@ -209,9 +209,7 @@ impl LndNetwork {
         let [from, to] = new.opener();
         let (from, other) = (&self.member(from)?.rest, self.member(to)?);
         let host = format!("127.0.0.1:{}", self.ground(|ground| ground.node_ports(to)[2]));
-        // Refused once they are connected, which is as good.
         let peer = json!({ "addr": { "pubkey": other.key, "host": host } });
-        drop(from.post("/v1/peers", &peer).await);
         let pushed_sat = new.owned_sat().into_iter().min().unwrap_or_default();
         let words = json!({
             "node_pubkey_string": other.key,
@@ -222,6 +220,9 @@ impl LndNetwork {
             "sat_per_vbyte": 2,
         });
         until("a peer to take a channel", || async {
+            // Each time: a connection without a channel is not dialled again when it is lost.
+            // Refused once they are connected, which is as good.
+            drop(from.post("/v1/peers", &peer).await);
             let opened = from.post("/v1/channels", &words).await?;
             Ok(Some(point(&opened)?))
         })

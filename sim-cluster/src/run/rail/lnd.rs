@@ -11,6 +11,7 @@ use async_trait::async_trait;
 use debal_lnd_network::{Ground, LndAudit, Rest};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
+use std::pin::pin;
 use std::time::{Duration, Instant};
 
 #[async_trait]
@@ -58,7 +59,17 @@ fn audit(found: LndAudit, graph: &Graph) -> ClusterAudit {
 async fn pay(payer: Rest, payee: Rest, payment: Payment) -> PaymentResult {
     let started = Instant::now();
     let paid = match payee.invoice(payment.amount_msat).await {
-        Ok(invoice) => payer.pay(&invoice.request, PAY_LIMIT, max_fee_msat(&payment)).await,
+        Ok(invoice) => {
+            let mut paying = pin!(payer.pay(&invoice.request, PAY_LIMIT, max_fee_msat(&payment)));
+            if let Ok(paid) = tokio::time::timeout(PAY_LIMIT, &mut paying).await {
+                paid
+            } else {
+                // lnd would hold the parts that arrived for another minute, when no more can come.
+                // If it refuses, the payment has just arrived, and the payer says so.
+                drop(payee.withdraw(&invoice).await);
+                paying.await
+            }
+        }
         Err(error) => Err(error),
     };
     match paid {

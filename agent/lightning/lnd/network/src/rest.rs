@@ -142,6 +142,15 @@ impl Rest {
         Ok(Invoice { request, hash: bytes("r_hash")?, address: bytes("payment_addr")? })
     }
 
+    /// Withdraws an invoice; parts that wait for the rest go back.
+    ///
+    /// # Errors
+    /// What lnd says, as of one that is paid.
+    pub async fn withdraw(&self, invoice: &Invoice) -> Result<()> {
+        let words = json!({ "payment_hash": BASE64.encode(invoice.hash) });
+        self.post("/v2/invoices/cancel", &words).await.map(drop)
+    }
+
     /// Pays an invoice; lnd looks for new routes and may split the amount until the time is over.
     ///
     /// # Errors

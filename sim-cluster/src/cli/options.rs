@@ -111,8 +111,11 @@ pub struct RunOptions {
     /// Seconds of payments per arm [default: 75, or ten epochs if that is longer]
     #[arg(long, value_name = "SECONDS", value_parser = duration)]
     pub duration: Option<f64>,
-    /// Mean payments per second over the whole network
+    /// Mean payments per second over the whole network; on lnd 2 unless given
     #[arg(long, value_name = "RATE", default_value_t = 8.0, value_parser = rate)]
+    // A machine holds only a few lnd nodes. Under the traffic of twelve their balances turn over
+    // within an epoch, and every plan comes too late.
+    #[arg(default_value_if("backend", "lnd", "2"))]
     pub payments_per_second: f64,
     /// Factor on every amount: more load, more depleted channels
     #[arg(long, value_name = "FACTOR", default_value_t = 1.0, value_parser = factor)]

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 use debal_lnd_network::{LndNetwork, NewChannel, programs};
+use std::time::Duration;
 
 #[tokio::test]
 async fn a_node_opens_a_large_channel_after_small_ones() {
@@ -19,4 +20,10 @@ async fn a_node_opens_a_large_channel_after_small_ones() {
         policies: Default::default(),
     });
     assert_eq!(network.open(&channels).await.unwrap().len(), channels.len());
+
+    let (payee, payer) = (&network.members[0].rest, &network.members[1].rest);
+    let invoice = payee.invoice(10_000_000).await.unwrap();
+    payee.withdraw(&invoice).await.unwrap();
+    let paid = payer.pay(&invoice.request, Duration::from_secs(20), 0).await.unwrap();
+    assert!(!paid.succeeded, "a withdrawn invoice is not paid");
 }

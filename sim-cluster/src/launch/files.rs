@@ -138,6 +138,7 @@ struct AgentConfig {
     log: &'static str,
     policy: PolicyTable,
     caps: CapsTable,
+    deadlines: DeadlinesTable,
     payments: PaymentsTable,
     rebalancing: RebalancingTable,
     learning: LearningTable,
@@ -152,6 +153,11 @@ struct PolicyTable {
     kappa: f64,
     theta: f64,
     tau_s: u64,
+}
+
+#[derive(Serialize)]
+struct DeadlinesTable {
+    accept_ttl_ms: u64,
 }
 
 #[derive(Serialize)]
@@ -341,6 +347,8 @@ fn write_config(
             tau_s: settings.epoch_ms.saturating_mul(12).div_ceil(1_000),
         },
         caps: CapsTable { pair_cooldown_s: settings.epoch_ms.div_ceil(1_000).min(3_600) },
+        // All agents check a plan on the same few cores: their time grows as the epoch does.
+        deadlines: DeadlinesTable { accept_ttl_ms: settings.epoch_ms.clamp(5_000, 30_000) },
         payments: PaymentsTable { attempts: settings.attempts, scores: settings.learning.scores },
         rebalancing: RebalancingTable { enabled: false },
         learning: LearningTable {
@@ -413,6 +421,7 @@ mod tests {
         assert_eq!(config["learning"]["policy"].as_str(), Some("margin"));
         assert_eq!(config["payments"]["scores"].as_str(), Some("model"));
         assert_eq!(config["policy"]["tau_s"].as_integer(), Some(72), "twelve epochs");
+        assert_eq!(config["deadlines"]["accept_ttl_ms"].as_integer(), Some(6_000), "one epoch");
         let listen = config["listen"][0].as_str().unwrap();
         assert_eq!(listen, format!("/ip4/127.0.0.1/tcp/{}", layout.ports[3]));
         let first = &config["bootstrap"][0];

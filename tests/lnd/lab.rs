@@ -120,6 +120,24 @@ impl Lab {
             self.mine(6);
         }
         self.until_usable();
+        (0..self.nodes).for_each(|node| self.until_priced(node));
+    }
+
+    /// A channel can be used before it is in its node's graph, and its policies come later yet.
+    /// In between, lnd refuses even its fee report.
+    fn until_priced(&self, node: usize) {
+        until("both policies of every channel", || {
+            let own = self.try_cli(node, &["listchannels"])?;
+            let graph = self.try_cli(node, &["describegraph", "--include_unannounced"])?;
+            let edges = graph["edges"].as_array()?;
+            let priced = |channel: &Value| {
+                let edge = edges.iter().find(|edge| edge["chan_point"] == channel["channel_point"]);
+                edge.is_some_and(|it| {
+                    it["node1_policy"].is_object() && it["node2_policy"].is_object()
+                })
+            };
+            own["channels"].as_array()?.iter().all(priced).then_some(())
+        });
     }
 
     /// The first node has the coins of all blocks; whoever else opens a channel gets some.

@@ -8,9 +8,6 @@ use debal_settle::permission::{Task, bake_macaroon};
 use futures::StreamExt as _;
 use std::sync::atomic::{AtomicU8, Ordering};
 
-/// Between two looks.
-const PAUSE: std::time::Duration = std::time::Duration::from_millis(200);
-
 /// What a task's line grants, as `lncli bakemacaroon` takes it.
 pub fn grants(task: Task) -> Vec<String> {
     let line = bake_macaroon(&[task]);
@@ -39,13 +36,7 @@ pub async fn each_task_has_its_rights(config: impl Fn(Task) -> Config) {
     reads(&fees).await;
     let own = fees.get_info().await.unwrap().node;
     let channel = fees.list_channels().await.unwrap().remove(0);
-    let edge = loop {
-        // A new channel reaches the graph a moment after it can be used.
-        match fees.get_chan_info(channel.channel_id).await {
-            Err(Error::NotFound { .. }) => tokio::time::sleep(PAUSE).await,
-            found => break found.unwrap(),
-        }
-    };
+    let edge = fees.get_chan_info(channel.channel_id).await.unwrap();
     let policy = edge.policy_of(&own).unwrap();
     let update = PolicyUpdate {
         point: channel.point,

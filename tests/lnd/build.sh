@@ -11,6 +11,6 @@ if ! command -v go >/dev/null; then
 fi
 mkdir -p "$out"
 go build -o "$out/" github.com/btcsuite/btcd github.com/btcsuite/btcd/cmd/btcctl
-go build -tags "invoicesrpc routerrpc signrpc walletrpc" -o "$out/" \
+go build -tags "chainrpc invoicesrpc routerrpc signrpc walletrpc" -o "$out/" \
   github.com/lightningnetwork/lnd/cmd/lnd github.com/lightningnetwork/lnd/cmd/lncli
 echo "lnd for the tests: $out"

@@ -32,6 +32,7 @@
 
 mod channel;
 mod client;
+pub mod coins;
 mod error;
 mod forward;
 mod graph;

@@ -777,6 +777,16 @@ pub struct CustomMessage {
     #[prost(bytes = "vec", tag = "3")]
     pub data: ::prost::alloc::vec::Vec<u8>,
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WalletBalanceRequest {
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WalletBalanceResponse {
+    #[prost(int64, tag = "2")]
+    pub confirmed_balance: i64,
+    #[prost(int64, tag = "6")]
+    pub reserved_balance_anchor_chan: i64,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum UpdateFailure {

@@ -11,3 +11,67 @@ pub struct EstimateFeeResponse {
     #[prost(int64, tag = "2")]
     pub min_relay_fee_sat_per_kw: i64,
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AddrRequest {
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AddrResponse {
+    #[prost(string, tag = "1")]
+    pub addr: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FundPsbtRequest {
+    #[prost(bytes = "vec", tag = "1")]
+    pub psbt: ::prost::alloc::vec::Vec<u8>,
+    #[prost(uint64, tag = "4")]
+    pub sat_per_vbyte: u64,
+    #[prost(int32, tag = "6")]
+    pub min_confs: i32,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct FundPsbtResponse {
+    #[prost(bytes = "vec", tag = "1")]
+    pub funded_psbt: ::prost::alloc::vec::Vec<u8>,
+    #[prost(message, repeated, tag = "3")]
+    pub locked_utxos: ::prost::alloc::vec::Vec<UtxoLease>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OutPoint {
+    #[prost(bytes = "vec", tag = "1")]
+    pub txid_bytes: ::prost::alloc::vec::Vec<u8>,
+    #[prost(uint32, tag = "3")]
+    pub output_index: u32,
+}
+/// Also the request of ReleaseOutput, which has the same two fields.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UtxoLease {
+    #[prost(bytes = "vec", tag = "1")]
+    pub id: ::prost::alloc::vec::Vec<u8>,
+    #[prost(message, optional, tag = "2")]
+    pub outpoint: ::core::option::Option<OutPoint>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReleaseOutputResponse {
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FinalizePsbtRequest {
+    #[prost(bytes = "vec", tag = "1")]
+    pub funded_psbt: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FinalizePsbtResponse {
+    #[prost(bytes = "vec", tag = "2")]
+    pub raw_final_tx: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Transaction {
+    #[prost(bytes = "vec", tag = "1")]
+    pub tx_hex: ::prost::alloc::vec::Vec<u8>,
+    #[prost(string, tag = "2")]
+    pub label: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PublishResponse {
+    #[prost(string, tag = "1")]
+    pub publish_error: ::prost::alloc::string::String,
+}

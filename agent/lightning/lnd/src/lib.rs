@@ -42,6 +42,7 @@
 mod body;
 mod certificate;
 mod client;
+pub mod coins;
 mod config;
 mod convert;
 mod error;
@@ -76,6 +77,9 @@ mod proto {
     }
     pub(crate) mod invoicesrpc {
         include!("../generated/invoicesrpc.rs");
+    }
+    pub(crate) mod chainrpc {
+        include!("../generated/chainrpc.rs");
     }
     pub(crate) mod walletrpc {
         include!("../generated/walletrpc.rs");

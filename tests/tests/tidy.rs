@@ -162,8 +162,9 @@ const LAYERS: &[(&str, &str)] = &[
     ("agent/lightning/htlc", "protocol crypto"),
     ("agent/lightning/ldk", "crypto htlc ldk-client ldk-parts protocol"),
     ("agent/lightning/ldk/parts", ""),
-    ("agent/lightning/ldk/client", "crypto htlc protocol"),
-    ("agent/lightning/settle", "protocol htlc lnd cln"),
+    ("agent/lightning/ldk/client", "crypto htlc protocol swap"),
+    ("agent/lightning/settle", "protocol htlc lnd cln swap"),
+    ("agent/lightning/swap", "protocol htlc store"),
     ("agent/lightning/hold", ""),
     ("agent/lightning/lnd", ""),
     ("agent/lightning/lnd/fake", ""),
@@ -177,7 +178,7 @@ const LAYERS: &[(&str, &str)] = &[
     (
         "agent",
         "crypto protocol planner plan fees fees-cli fees-history fees-manager learn metrics \
-         net store backends htlc text import rebalance keeper web settle lnd cln ldk-client",
+         net store backends htlc text import rebalance keeper web settle lnd cln ldk-client swap",
     ),
     ("sim-cluster/simulator", "crypto protocol planner store htlc"),
     ("sim-cluster/lab/bench", "crypto protocol planner topology learn train simulator"),
@@ -189,7 +190,7 @@ const LAYERS: &[(&str, &str)] = &[
     (
         "sim-cluster",
         "debal crypto htlc ldk ldk-client lnd lnd-network protocol planner settle simulator \
-         topology web",
+         swap topology web",
     ),
 ];
 

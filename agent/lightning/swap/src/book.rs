@@ -1,0 +1,127 @@
+//! All swaps of a member, in a journal of their own.
+//!
+//! A record is a list of swaps, each replacing the one of its hash; a snapshot is the list of all.
+
+use crate::error::{Result, invalid};
+use crate::swap::{Outcome, Role, Row, Stage, Swap};
+use debal_htlc::LightningKey;
+use debal_protocol::LockHash;
+use debal_protocol::htlc::Height;
+use debal_protocol::wire::codec;
+use debal_store::{Journal, OpenOptions, Space, Storage};
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+const DAY_BLOCKS: u32 = 144;
+/// Swaps that have ended are remembered for two years, for the operator's books.
+const KEPT_BLOCKS: u32 = 730 * DAY_BLOCKS;
+/// The pause after a swap that was rolled back. It doubles with each further one in a row.
+const PAUSE_BLOCKS: u32 = 6;
+
+/// The swaps, as they are on disk.
+pub struct Book {
+    /// Never contended. A journal is not `Sync`, and the book is borrowed across awaits.
+    journal: Mutex<Journal>,
+    swaps: BTreeMap<LockHash, Swap>,
+}
+
+impl Book {
+    /// Reads the journal.
+    ///
+    /// # Errors
+    /// It is damaged, another member's, or of a later release.
+    pub fn open(disk: impl Storage + 'static, options: OpenOptions) -> Result<Self> {
+        let (journal, recovered) = Journal::open(disk, options)?;
+        let mut book = Self { journal: Mutex::new(journal), swaps: BTreeMap::new() };
+        for record in recovered.records {
+            let swaps: Vec<Swap> = codec::decode_record(&record).map_err(invalid)?;
+            swaps.into_iter().for_each(|swap| book.apply(swap));
+        }
+        Ok(book)
+    }
+
+    /// Returns when the swap is on disk.
+    pub(crate) fn record(&mut self, swap: Swap) -> Result<()> {
+        self.journal().append(&codec::encode(&[&swap].as_slice()).map_err(invalid)?)?;
+        self.journal().flush()?;
+        let Row { hash, channel, role, amount_sat, fee_sat, stage, .. } = Row::from(&swap);
+        tracing::info!(hash, channel, ?role, amount_sat, fee_sat, "swap {stage}");
+        let oldest = swap.terms().since.minus(KEPT_BLOCKS);
+        self.apply(swap);
+        if self.journal().wants_rotation() {
+            self.swaps.retain(|_, swap| swap.outcome().is_none() || swap.terms().since >= oldest);
+            let all = codec::encode(&self.all().collect::<Vec<_>>()).map_err(invalid)?;
+            if let Err(error) = self.journal().rotate(&all) {
+                tracing::warn!(%error, "the journal of swaps was not rotated");
+            }
+        }
+        Ok(())
+    }
+
+    fn journal(&self) -> MutexGuard<'_, Journal> {
+        self.journal.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn apply(&mut self, swap: Swap) {
+        let hash = swap.terms().hash;
+        // Asking costs a peer nothing, so what it only asked for must not pile up.
+        if (swap.role, swap.outcome()) == (Role::Seller, Some(Outcome::Void)) {
+            self.swaps.remove(&hash);
+        } else {
+            self.swaps.insert(hash, swap);
+        }
+    }
+
+    /// Whether every swap has ended.
+    #[must_use]
+    pub fn is_settled(&self) -> bool {
+        self.unfinished().next().is_none()
+    }
+
+    pub(crate) fn has_room(&self) -> bool {
+        self.journal().space() == Space::Ample
+    }
+
+    pub(crate) fn get(&self, hash: LockHash) -> Option<&Swap> {
+        self.swaps.get(&hash)
+    }
+
+    /// The swap, if we have this part in it and `peer` has the other.
+    pub(crate) fn with(&self, peer: LightningKey, hash: LockHash, role: Role) -> Option<Swap> {
+        self.get(hash).filter(|swap| swap.peer == peer && swap.role == role).cloned()
+    }
+
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Swap> {
+        self.swaps.values()
+    }
+
+    pub(crate) fn unfinished(&self) -> impl Iterator<Item = &Swap> {
+        self.all().filter(|swap| swap.outcome().is_none())
+    }
+
+    pub(crate) fn exposed_sat(&self, peer: LightningKey) -> u64 {
+        let open = self.unfinished().filter(|swap| swap.peer == peer);
+        open.map(|swap| swap.terms().amount_sat).fold(0, u64::saturating_add)
+    }
+
+    pub(crate) fn fees_today_sat(&self, height: Height) -> u64 {
+        let today = self.all().filter(|swap| swap.terms().since.until(height) < DAY_BLOCKS);
+        today.map(|swap| swap.fee_sat).fold(0, u64::saturating_add)
+    }
+
+    /// A peer that agrees and does not pay costs us fees each time.
+    pub(crate) fn paused_until(&self, peer: LightningKey) -> Height {
+        let ended = |how| {
+            let bought =
+                self.all().filter(move |swap| swap.peer == peer && swap.role == Role::Buyer);
+            bought.filter_map(move |swap| match swap.stage {
+                Stage::Ended(outcome, at) if outcome == how => Some(at),
+                _ => None,
+            })
+        };
+        let good = ended(Outcome::Done).max();
+        let failed = || ended(Outcome::RolledBack).filter(|at| Some(*at) > good);
+        let pause = failed().skip(1).fold(PAUSE_BLOCKS, |pause, _| pause.saturating_mul(2));
+        failed().max().map_or(Height(0), |last| last.plus(pause))
+    }
+}

@@ -1,0 +1,203 @@
+//! The buyer's side: ask, lock coins, then claim the payment or take the coins back.
+//!
+//! The preimage leaves only by claiming a payment that is held in full.
+
+use crate::contract::{Contract, Key, SPEND_WEIGHT, Terms, Unlock, fee_sat, random};
+use crate::error::{Refusal, Result, invalid};
+use crate::message::Message;
+use crate::swap::{LABEL, Outcome, Role, Stage, Swap};
+use crate::swapper::{Asked, Swapper, require};
+use crate::wallet::Funding;
+use crate::watch::Watch;
+use debal_htlc::{Hold, Incoming, LightningChannel, LightningKey};
+use debal_protocol::htlc::{Height, PaymentSecret};
+use debal_protocol::{ChannelId, LockHash, Secret};
+
+/// A funding with one input and change. The real one is checked again.
+const FUNDING_WEIGHT: u64 = 616;
+/// A question that led to nothing is repeated after 2, 4, ... and at last so many blocks.
+const ASK_AGAIN_MAX: u32 = 144;
+/// An answer that takes more blocks leaves the funding too little time.
+const ANSWER_BLOCKS: u32 = 6;
+
+impl Swapper {
+    /// Asks the channel's peer for up to `wanted_sat`, unless it was asked a short while ago.
+    ///
+    /// # Errors
+    /// The limit that stands in the way, or the node's failure.
+    pub async fn buy(&mut self, channel: &LightningChannel, wanted_sat: u64) -> Result<()> {
+        let (peer, id) = (channel.peer, channel.channel);
+        let room_sat = self.room_sat(peer, id)?;
+        require(room_sat > 0, Refusal::Exposure)?;
+        require(channel.usable, Refusal::Channel)?;
+        let since = self.node.info().await?.height;
+        let refunding =
+            |swap: &Swap| swap.peer == peer && swap.role == Role::Buyer && !swap.holds_channel();
+        let paused = since < self.book.paused_until(peer) || self.book.unfinished().any(refunding);
+        require(!paused, Refusal::Pause)?;
+        let last = self.asked.get(&id);
+        let in_vain = last.map_or(0, |last| last.in_vain.saturating_add(1));
+        let pause = 2_u32.saturating_pow(in_vain).min(ASK_AGAIN_MAX);
+        if last.is_some_and(|last| since < last.terms.since.plus(pause)) {
+            return Ok(());
+        }
+        let rate = self.wallet.sat_per_kw().await?;
+        let sweep_sat = fee_sat(SPEND_WEIGHT, rate);
+        let cost_sat = sweep_sat.saturating_add(fee_sat(FUNDING_WEIGHT, rate));
+        let amount_sat = wanted_sat.min(room_sat).min(channel.can_receive_msat.0 / 1_000);
+        self.afford(cost_sat, amount_sat, since)?;
+        // Twice the cost, for a funding that needs more inputs.
+        let coins_sat = self.coins_sat().await?.saturating_sub(cost_sat.saturating_mul(2));
+        let amount_sat = amount_sat.min(coins_sat);
+        require(self.policy.worth(cost_sat, amount_sat), Refusal::Coins)?;
+        // Without blocks there would be no refund.
+        self.wallet.block(since).await?;
+        let (preimage, key) = (random()?, random()?);
+        let (hash, buyer) = (preimage.lock_hash(), Key::of(&key)?);
+        let terms = Terms { hash, channel: id, amount_sat, sweep_sat, since, buyer };
+        self.hashes.all().insert(hash);
+        let asked = Asked { terms, peer, preimage, key, in_vain, answer: None };
+        if let Some(dropped) = self.asked.insert(id, asked) {
+            self.hashes.all().remove(&dropped.terms.hash);
+        }
+        self.outbox.push((peer, Message::Ask(terms)));
+        Ok(())
+    }
+
+    /// What came of the last question about a channel, if no swap did.
+    #[must_use]
+    pub fn answer(&self, channel: ChannelId) -> Option<&str> {
+        let silent = "asked, no answer yet; a peer without swaps gives none";
+        Some(self.asked.get(&channel)?.answer.as_deref().unwrap_or(silent))
+    }
+
+    async fn coins_sat(&self) -> Result<u64> {
+        Ok(self.wallet.spendable_sat().await?.saturating_sub(self.policy.keep_sat))
+    }
+
+    fn afford(&self, cost_sat: u64, amount_sat: u64, height: Height) -> Result<()> {
+        require(self.policy.worth(cost_sat, amount_sat), Refusal::Price)?;
+        let today_sat = self.book.fees_today_sat(height).saturating_add(cost_sat);
+        require(today_sat <= self.policy.fees_day_sat, Refusal::Budget)
+    }
+
+    pub(crate) async fn on_answer(
+        &mut self,
+        peer: LightningKey,
+        hash: LockHash,
+        answer: std::result::Result<Key, Refusal>,
+    ) -> Result<()> {
+        let waits = |it: &&Asked| it.peer == peer && it.terms.hash == hash && it.answer.is_none();
+        let channel = self.asked.values().find(waits).map(|asked| asked.terms.channel);
+        let Some(asked) = channel.and_then(|id| self.asked.remove(&id)) else { return Ok(()) };
+        let (answer, outcome) = match answer {
+            Err(why) => (format!("the peer refused: {why}"), Ok(())),
+            Ok(seller) => match self.fund(&asked, seller).await {
+                Ok(()) => return Ok(()),
+                Err(error) => (error.to_string(), Err(error)),
+            },
+        };
+        self.asked.insert(asked.terms.channel, Asked { answer: Some(answer), ..asked });
+        outcome
+    }
+
+    /// Limits are checked again: other swaps may have begun since we asked.
+    async fn fund(&mut self, asked: &Asked, seller: Key) -> Result<()> {
+        let Asked { terms, peer, .. } = *asked;
+        require(terms.amount_sat <= self.room_sat(peer, terms.channel)?, Refusal::Exposure)?;
+        let height = self.node.info().await?.height;
+        require(terms.since.until(height) <= ANSWER_BLOCKS, Refusal::Chain)?;
+        let (contract, coins_sat) = (Contract { terms, seller }, self.coins_sat().await?);
+        let funding = self.wallet.fund(contract.output(), self.wallet.sat_per_kw().await?).await?;
+        let payment_secret = match self.invoice(&contract, &funding, coins_sat).await {
+            Ok(payment_secret) => payment_secret,
+            Err(error) => {
+                // If this fails too, the wallet frees the coins by itself after a while.
+                let _ = self.wallet.discard(&funding.transaction).await;
+                return Err(error);
+            }
+        };
+        let preimage = asked.preimage.clone();
+        self.book.record(Swap {
+            contract,
+            peer,
+            role: Role::Buyer,
+            key: asked.key.clone(),
+            funding: Some(bitcoin::consensus::serialize(&funding.transaction)),
+            fee_sat: funding.fee_sat.saturating_add(terms.sweep_sat),
+            stage: Stage::Funded { preimage, payment_secret, released: None },
+        })
+    }
+
+    /// Makes the hold invoice, if the funding is what was asked for and within the limits.
+    async fn invoice(
+        &self,
+        contract: &Contract,
+        funding: &Funding,
+        coins_sat: u64,
+    ) -> Result<PaymentSecret> {
+        let terms @ Terms { hash, channel, amount_sat, sweep_sat, since, .. } = contract.terms;
+        if !funding.transaction.output.contains(&contract.output()) {
+            return Err(invalid("the wallet's transaction does not pay the contract"));
+        }
+        let cost_sat = funding.fee_sat.saturating_add(sweep_sat);
+        self.afford(cost_sat, amount_sat, since)?;
+        require(amount_sat.saturating_add(cost_sat) <= coins_sat, Refusal::Coins)?;
+        let hold = Hold { hash, channel, amount_msat: terms.amount_msat(), expiry: terms.expiry() };
+        Ok(self.node.hold_for(LABEL, hold).await?)
+    }
+
+    pub(crate) fn on_release(
+        &mut self,
+        peer: LightningKey,
+        hash: LockHash,
+        key: Secret,
+    ) -> Result<()> {
+        if let Some(mut swap) = self.book.with(peer, hash, Role::Buyer)
+            && Key::of(&key).ok() == Some(swap.contract.seller)
+            && let Stage::Funded { released: released @ None, .. } = &mut swap.stage
+        {
+            *released = Some(key);
+            self.book.record(swap)?;
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn await_payment(
+        &mut self,
+        swap: &Swap,
+        watch: &Watch,
+        height: Height,
+    ) -> Result<()> {
+        let Stage::Funded { preimage, payment_secret, released } = &swap.stage else {
+            return Ok(());
+        };
+        let hash = swap.terms().hash;
+        match self.node.state(hash).await?.incoming {
+            Incoming::Claimed => return self.end(swap, Outcome::Done, height),
+            Incoming::Held { .. } => return Ok(self.node.claim(preimage).await?),
+            Incoming::Unknown | Incoming::Waiting | Incoming::GivenBack => {}
+        }
+        if watch.replaced.is_some_and(|at| watch.is_final(at)) {
+            self.node.give_back(hash).await?;
+            return self.end(&Swap { fee_sat: 0, ..swap.clone() }, Outcome::Void, height);
+        }
+        let late = (height >= swap.terms().timeout()).then_some(Unlock::Timeout);
+        let unlock = released.clone().map(Unlock::SellersKey).or(late);
+        let coin = watch.coin.filter(|(_, at)| watch.is_final(*at));
+        if let Some((unlock, (coin, _))) = unlock.zip(coin) {
+            // First, so that we can never have both the payment and the coins.
+            self.node.give_back(hash).await?;
+            let sweep = self.plan_sweep(coin, height).await?;
+            return self.book.record(swap.at(Stage::Sweeping(sweep, unlock)));
+        }
+        if self.once_a_block(swap, height) {
+            // Even after a release: a signed funding is not over until it or a rival has confirmed.
+            if let Some(funding) = watch.funding().filter(|_| watch.coin.is_none()) {
+                self.publish(funding).await;
+            }
+            self.outbox.push((swap.peer, Message::Funded(hash, payment_secret.clone())));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,54 @@
+//! Why a swap does not begin, or does not go on just now.
+
+use serde::{Deserialize, Serialize};
+
+/// Why a member takes no part. It travels, so new reasons go at the end.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[non_exhaustive]
+#[allow(missing_docs)]
+pub enum Refusal {
+    #[error("swaps are off or paused (swaps.enabled)")]
+    Off,
+    #[error("the channel cannot be used")]
+    Channel,
+    #[error("another swap is under way")]
+    Busy,
+    #[error("too much would be open with one peer (swaps.max_sat)")]
+    Exposure,
+    #[error("the seller cannot spare the amount")]
+    Balance,
+    #[error("the miners' fee is too high for the amount (swaps.max_fee_ppm)")]
+    Price,
+    #[error("today's fees are used up (swaps.fees_day_sat)")]
+    Budget,
+    #[error("too few confirmed coins (swaps.keep_sat)")]
+    Coins,
+    #[error("the two nodes differ on the chain's height or its fees")]
+    Chain,
+    #[error("the last swap with this peer failed; waiting before the next")]
+    Pause,
+}
+
+/// What went wrong. Open swaps are tried again at the next turn.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// This member's own limits.
+    #[error(transparent)]
+    Refused(#[from] Refusal),
+    /// The Lightning node or its wallet.
+    #[error(transparent)]
+    Node(#[from] debal_htlc::Error),
+    /// The disk. Nothing is recorded any more until a restart.
+    #[error("the journal of swaps: {0}")]
+    Journal(#[from] debal_store::JournalError),
+    /// A key, record or transaction that cannot be used.
+    #[error("{0}")]
+    Invalid(String),
+}
+
+pub(crate) type Result<T> = std::result::Result<T, Error>;
+
+pub(crate) fn invalid(error: impl std::fmt::Display) -> Error {
+    Error::Invalid(error.to_string())
+}

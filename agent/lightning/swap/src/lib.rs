@@ -1,0 +1,36 @@
+//! Atomic swaps between two members: coins on the chain for balance in their channel.
+//!
+//! A cycle cannot change what a set of nodes can pay to the rest. A swap can. The *buyer*, whose
+//! end of the channel is drained, locks coins under a hash. Once they are confirmed the *seller*
+//! pays it the same amount over the channel under that hash. Claiming the payment reveals the
+//! preimage, with which the seller sweeps the coins.
+//!
+//! Nothing is published, paid or told before the journal has it. `docs/swaps.md` has the protocol.
+
+#![deny(clippy::indexing_slicing, clippy::arithmetic_side_effects)]
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod book;
+mod buy;
+mod contract;
+mod error;
+mod hashes;
+mod message;
+mod need;
+mod policy;
+mod sell;
+mod swap;
+mod swapper;
+mod wallet;
+mod watch;
+
+pub use book::Book;
+pub use contract::{Key, Terms};
+pub use error::{Error, Refusal};
+pub use hashes::Hashes;
+pub use message::Message;
+pub use need::{Network, shortfall_sat};
+pub use policy::Policy;
+pub use swap::{LABEL, Outcome, Role, Row};
+pub use swapper::Swapper;
+pub use wallet::{Funding, Wallet};

@@ -1,0 +1,170 @@
+//! The seller's side: agree, wait for the coins, pay, sweep.
+//!
+//! It pays only against coins that it has seen confirmed itself, and gives up its key only when
+//! its payment has certainly failed or was never made.
+
+use crate::contract::{Contract, Key, SPEND_WEIGHT, Terms, Unlock, fee_sat, random};
+use crate::error::{Error, Refusal, Result};
+use crate::message::Message;
+use crate::swap::{LABEL, Outcome, Role, Stage, Swap, Sweep};
+use crate::swapper::{Swapper, require};
+use crate::watch::{CONFIRMATIONS, Watch};
+use debal_htlc::{LightningKey, Outgoing, PayPeer};
+use debal_protocol::LockHash;
+use debal_protocol::htlc::{Height, PaymentSecret};
+
+/// How far the two nodes' heights may differ.
+const SKEW_BLOCKS: u32 = 3;
+/// The share of the channel that a seller keeps: well above where it would buy itself.
+const KEEPS_PPM: u32 = 330_000;
+/// How long it waits for the buyer's word after agreeing, and for a channel that cannot pay.
+const PATIENCE_BLOCKS: u32 = 6;
+
+impl Swapper {
+    pub(crate) async fn on_ask(&mut self, peer: LightningKey, terms: Terms) -> Result<()> {
+        if self.book.get(terms.hash).is_some() {
+            return Ok(());
+        }
+        let answer = match self.agree(peer, terms).await {
+            Ok(key) => Message::Agree(terms.hash, key),
+            Err(Error::Refused(why)) => Message::Refuse(terms.hash, why),
+            Err(error) => return Err(error),
+        };
+        self.outbox.push((peer, answer));
+        Ok(())
+    }
+
+    async fn agree(&mut self, peer: LightningKey, terms: Terms) -> Result<Key> {
+        require(self.policy.enabled, Refusal::Off)?;
+        let height = self.node.info().await?.height;
+        require(height.0.abs_diff(terms.since.0) <= SKEW_BLOCKS, Refusal::Chain)?;
+        let channel = self.channel(peer, terms.channel).await?.ok_or(Refusal::Channel)?;
+        let spare = channel.local_msat.minus_or_zero(channel.capacity_msat.ppm(KEEPS_PPM));
+        require(terms.amount_msat() <= spare.min(channel.can_send_msat), Refusal::Balance)?;
+        // Estimates differ; the seller may come to pay the difference.
+        let sweep_sat = fee_sat(SPEND_WEIGHT, self.wallet.sat_per_kw().await?);
+        require(terms.sweep_sat >= sweep_sat.saturating_mul(2) / 3, Refusal::Chain)?;
+        let worth = self.policy.worth(sweep_sat.max(terms.sweep_sat), terms.amount_sat);
+        require(worth, Refusal::Price)?;
+        require(self.book.fees_today_sat(height) <= self.policy.fees_day_sat, Refusal::Budget)?;
+        // Only by a question from a later block, so that a peer cannot keep our disk busy.
+        let replaced = self.book.unfinished().find(|swap| {
+            let Terms { channel, since, .. } = *swap.terms();
+            matches!(swap.stage, Stage::Agreed) && channel == terms.channel && since < terms.since
+        });
+        if let Some(replaced) = replaced.cloned()
+            && self.node.state(replaced.terms().hash).await?.outgoing == Outgoing::Unknown
+        {
+            self.end(&replaced, Outcome::Void, height)?;
+        }
+        require(terms.amount_sat <= self.room_sat(peer, terms.channel)?, Refusal::Exposure)?;
+        // A node that shows no blocks would let the buyer pay miners for nothing.
+        self.wallet.block(height).await?;
+        let key = random()?;
+        let contract = Contract { terms, seller: Key::of(&key)? };
+        let (role, stage) = (Role::Seller, Stage::Agreed);
+        self.book.record(Swap { contract, peer, role, key, funding: None, fee_sat: 0, stage })?;
+        Ok(contract.seller)
+    }
+
+    pub(crate) fn on_funded(
+        &mut self,
+        peer: LightningKey,
+        hash: LockHash,
+        payment_secret: PaymentSecret,
+    ) -> Result<()> {
+        let Some(swap) = self.book.with(peer, hash, Role::Seller) else { return Ok(()) };
+        match swap.stage {
+            Stage::Agreed => self.book.record(swap.at(Stage::Confirming(payment_secret)))?,
+            Stage::Ended(Outcome::RolledBack, _) => {
+                self.outbox.push((peer, Message::Release(hash, swap.key)));
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Gives up on a buyer that is silent. The key is kept for it, in case it has funded.
+    pub(crate) fn lapse(&mut self, swap: &Swap, watch: &Watch, height: Height) -> Result<()> {
+        let terms = swap.terms();
+        let unfunded = watch.coin.is_none() && watch.depth(terms.since) > PATIENCE_BLOCKS;
+        if unfunded || height > terms.pay_by() {
+            self.end(swap, Outcome::RolledBack, height)?;
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn pay(
+        &mut self,
+        swap: &Swap,
+        payment_secret: &PaymentSecret,
+        watch: &Watch,
+    ) -> Result<()> {
+        let terms @ Terms { hash, channel, .. } = *swap.terms();
+        let info = self.node.info().await?;
+        if info.height > terms.pay_by() || watch.spent.is_some() {
+            return self.end(swap, Outcome::RolledBack, info.height);
+        }
+        // To a node that is behind, a contract that has timed out looks fresh.
+        let current = info.synced && watch.next == info.height.plus(1);
+        let Some((coin, at)) = watch.coin.filter(|(_, at)| current && watch.is_final(*at)) else {
+            return Ok(());
+        };
+        let (peer, amount_msat) = (swap.peer, terms.amount_msat());
+        if self.channel(peer, channel).await?.is_none_or(|it| it.can_send_msat < amount_msat) {
+            if watch.depth(at) >= CONFIRMATIONS + PATIENCE_BLOCKS {
+                self.end(swap, Outcome::RolledBack, info.height)?;
+            }
+            return Ok(());
+        }
+        let sweep = self.plan_sweep(coin, info.height).await?;
+        self.book.record(swap.at(Stage::Paying(sweep)))?;
+        let (expiry, payment_secret) = (terms.expiry(), payment_secret.clone());
+        let pay = PayPeer { hash, channel, peer, amount_msat, expiry, payment_secret };
+        match self.node.pay_peer_for(LABEL, pay).await {
+            Err(debal_htlc::Error::NotSent(_)) => self.end(swap, Outcome::RolledBack, info.height),
+            other => Ok(other?),
+        }
+    }
+
+    /// Whether the node has a payment that the journal does not know, as after a start from a
+    /// backup. The swap then goes on from there: rolling it back would give the coins away.
+    pub(crate) async fn paid_before(
+        &mut self,
+        swap: &Swap,
+        watch: &Watch,
+        height: Height,
+    ) -> Result<bool> {
+        let outgoing = self.node.state(swap.terms().hash).await?.outgoing;
+        if matches!(outgoing, Outgoing::Unknown | Outgoing::Failed { .. }) {
+            return Ok(false);
+        }
+        let Some((coin, _)) = watch.coin else {
+            // Without coins in all that time, the buyer named the hash of some other payment.
+            return Ok(watch.next <= swap.terms().pay_by());
+        };
+        let sweep = self.plan_sweep(coin, height).await?;
+        self.book.record(swap.at(Stage::Paying(sweep)))?;
+        Ok(true)
+    }
+
+    pub(crate) async fn follow_payment(
+        &mut self,
+        swap: &Swap,
+        sweep: &Sweep,
+        height: Height,
+    ) -> Result<()> {
+        match self.node.state(swap.terms().hash).await?.outgoing {
+            Outgoing::Paid { secret } => {
+                let sweep = Sweep { since: height, ..sweep.clone() };
+                self.book.record(swap.at(Stage::Sweeping(sweep, Unlock::Preimage(secret))))
+            }
+            Outgoing::Failed { .. } => self.end(swap, Outcome::RolledBack, height),
+            // Until it would have expired, it may be on its way to the node's disk.
+            Outgoing::Unknown if height > swap.terms().expiry() => {
+                self.end(swap, Outcome::RolledBack, height)
+            }
+            Outgoing::Unknown | Outgoing::InFlight => Ok(()),
+        }
+    }
+}

@@ -13,6 +13,7 @@ pub mod lnd;
 pub mod peers;
 pub mod permission;
 mod terms;
+pub mod wallet;
 mod watch;
 
 pub use cln::ClnNode;

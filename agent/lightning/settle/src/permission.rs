@@ -107,6 +107,10 @@ fn together<T: PartialEq>(methods: impl Iterator<Item = T>) -> Vec<T> {
 #[must_use]
 pub fn bake_macaroon(tasks: &[Task]) -> String {
     let names = tasks.iter().flat_map(|task| task.lnd_methods()).map(|(name, _)| name);
+    macaroon(names)
+}
+
+fn macaroon(names: impl Iterator<Item = &'static str>) -> String {
     let uris = together(names).into_iter().map(|name| format!("uri:{name}"));
     let uris: Vec<String> = uris.collect();
     format!("lncli bakemacaroon --save_to debal.macaroon {}", uris.join(" "))
@@ -117,6 +121,20 @@ pub fn bake_macaroon(tasks: &[Task]) -> String {
 #[must_use]
 pub fn create_rune(tasks: &[Task]) -> String {
     let names = tasks.iter().flat_map(|task| task.core_lightning_methods());
+    rune(names)
+}
+
+/// Both commands with the rights of swaps added. **These are a key to the on-chain wallet.**
+#[must_use]
+pub fn with_swaps(tasks: &[Task]) -> (String, String) {
+    let tasks = [tasks, &[Task::Settle]].concat();
+    let uris = tasks.iter().flat_map(|task| task.lnd_methods());
+    let uris = uris.chain(debal_lnd::coins::allow_list()).map(|(name, _)| name);
+    let names = tasks.iter().flat_map(|task| task.core_lightning_methods());
+    (macaroon(uris), rune(names.chain(debal_cln::coins::allow_list())))
+}
+
+fn rune(names: impl Iterator<Item = &'static str>) -> String {
     let methods = together(names).into_iter().map(|name| format!("\"method={name}\""));
     let methods: Vec<String> = methods.collect();
     format!("lightning-cli createrune restrictions='[[{}]]'", methods.join(","))
@@ -136,7 +154,9 @@ mod tests {
             assert_eq!(cln.contains("method=setchannel"), task == Task::Fees, "{cln}");
             assert_eq!(lnd.contains("/SignMessage"), task == Task::Join, "{lnd}");
             assert_eq!(cln.contains("method=signmessage"), task == Task::Join, "{cln}");
-            for word in ["SendPayment", "SendCoins", "OpenChannel", "NewAddress", "offchain:"] {
+            for word in
+                ["SendPayment", "SendCoins", "OpenChannel", "NewAddress", "Psbt", "offchain:"]
+            {
                 assert!(!lnd.contains(word), "{lnd}");
             }
             assert_eq!(task.to_string().parse(), Ok(task));

@@ -4,7 +4,7 @@
 //! without it this says in one line that it was left out. Core Lightning is in no registry:
 //! `DEBAL_TEST_CLN_PAIR` names the sockets of two nodes on a test chain, with a blank between them,
 //! and `DEBAL_TEST_CLN_MINE` a program that is given a number of blocks to make. The nodes need two
-//! common channels with 200,000 sat at each end, and both holding programs.
+//! common channels with 500,000 sat at each end, coins, and both holding programs.
 //!
 //! It must never start, stop or reconfigure a node that it did not make.
 
@@ -14,13 +14,16 @@
 mod books;
 #[path = "../../../../tests/lnd/rights.rs"]
 mod rights;
+mod wallets;
 
 use async_trait::async_trait;
 use debal_htlc::HtlcNode;
 use debal_htlc::conformance::{self, Lab as _};
 use debal_lnd_lab as lab;
-use debal_settle::permission::Task;
+use debal_settle::permission::{Task, with_swaps};
+use debal_settle::wallet::{ClnWallet, LndWallet};
 use debal_settle::{ClnNode, LndNode};
+use debal_swap::Wallet as _;
 use std::sync::{Arc, Mutex};
 
 fn config(lab: &lab::Lab, node: usize, task: Task) -> debal_lnd::Config {
@@ -77,6 +80,7 @@ async fn real_lnd_nodes_keep_the_rules_of_the_port() {
     for node in real.nodes() {
         assert!(node.fee_rate().await.unwrap() >= Some(253), "at least a sat a byte");
     }
+    swap_with_exactly_their_rights(&real).await;
     let checks = conformance::run(&real).await.unwrap();
     assert_eq!(checks.len(), conformance::CHECKS, "{checks:?}");
     let agents = [(); 3].map(|()| {
@@ -85,6 +89,17 @@ async fn real_lnd_nodes_keep_the_rules_of_the_port() {
     });
     books::a_node_takes_one_agent([&agents[0], &agents[1], &agents[2]]).await;
     books::open_legs_are_found_without_a_journal([&*real.nodes[0], &*real.nodes[1]]).await;
+}
+
+async fn swap_with_exactly_their_rights(real: &Real) {
+    let without = LndWallet::new(config(&real.lab.lock().unwrap(), 0, Task::Settle)).unwrap();
+    assert!(without.receive().await.unwrap_err().to_string().contains("settle --swaps"));
+    let line = with_swaps(&[]).0;
+    let grants: Vec<&str> = line.split(' ').filter(|word| word.starts_with("uri:")).collect();
+    let [one, two] = [0, 1].map(|node| real.lab.lock().unwrap().config(node, &grants));
+    let both = [debal_lnd::Config { rest: None, ..one }, debal_lnd::Config { grpc: None, ..two }];
+    let both = both.map(|config| Arc::new(LndWallet::new(config).unwrap()) as _);
+    wallets::swaps_move_exactly_what_they_say(real, both).await;
 }
 
 struct Named {
@@ -126,6 +141,9 @@ async fn real_core_lightning_nodes_keep_the_rules_of_the_port() {
     let node = |socket: &str| Arc::new(ClnNode::new(socket.into(), debal_cln::Limits::default()));
     let named = Named { nodes: [node(one), node(two)], mine };
     assert!(named.nodes[0].fee_rate().await.unwrap() >= Some(253), "at least a sat a byte");
+    let wallet = |socket: &str| ClnWallet::new(socket.into(), debal_cln::Limits::default());
+    let both = [one, two].map(|socket| Arc::new(wallet(socket)) as _);
+    wallets::swaps_move_exactly_what_they_say(&named, both).await;
     // Without restarts, which only who runs the nodes could do.
     let checks = conformance::run(&named).await.unwrap();
     assert_eq!(checks.len(), conformance::CHECKS - 2, "{checks:?}");

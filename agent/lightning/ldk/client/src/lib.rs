@@ -12,6 +12,7 @@ mod chain;
 mod launch;
 mod network;
 mod node;
+mod wallet;
 pub mod wire;
 
 pub use audit::NetworkAudit;
@@ -21,3 +22,4 @@ pub use debal_htlc::HtlcNode;
 pub use launch::{NodePlace, Process, Program, TOKEN_NAME};
 pub use network::{Fee, LdkNetwork, Member, NetworkError, NewChannel};
 pub use node::LdkNode;
+pub use wallet::WalletRequest;

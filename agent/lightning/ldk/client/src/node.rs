@@ -24,13 +24,13 @@ use std::time::Duration;
 use tokio::io::AsyncWriteExt as _;
 
 /// Time of every question but payments.
-const LIMIT: Duration = Duration::from_secs(60);
+pub(crate) const LIMIT: Duration = Duration::from_secs(60);
 /// A payment may take so much longer than its time for new routes: the last part has to end.
 const PAY_MORE: Duration = Duration::from_secs(60);
 
 /// A node process.
 #[derive(Clone, Debug)]
-pub struct LdkNode(Arc<Caller>);
+pub struct LdkNode(pub(crate) Arc<Caller>);
 
 impl LdkNode {
     /// The node that listens at `address` and wants the token in this file. Nothing is dialled yet.

@@ -2,7 +2,10 @@
 
 use super::{Node, lock};
 use crate::serve::{Reply, Service, answer};
+use bitcoin::ScriptBuf;
+use bitcoin::consensus::encode::{deserialize_hex, serialize_hex};
 use debal_htlc::LightningKey;
+use debal_ldk_client::WalletRequest;
 use debal_ldk_client::wire::{Announced, Network, NodeRequest, Refusal};
 use debal_protocol::{ChannelId, LockHash};
 use serde_json::Value;
@@ -22,9 +25,16 @@ impl Service for NodeService {
         match serde_json::from_str(line) {
             Ok(NodeRequest::Changes {}) => Reply::Lines(self.changes()),
             Ok(request) => Reply::Once(self.act(request).await),
-            Err(error) => Reply::Once(Err(Refusal::Refused { message: error.to_string() })),
+            Err(error) => Reply::Once(match serde_json::from_str(line) {
+                Ok(request) => self.wallet(request).await,
+                Err(_) => Err(refusal(error)),
+            }),
         }
     }
+}
+
+fn refusal(error: impl std::fmt::Display) -> Refusal {
+    Refusal::Refused { message: error.to_string() }
 }
 
 impl NodeService {
@@ -64,6 +74,27 @@ impl NodeService {
                 node.end(String::new());
                 answer(&())
             }
+        }
+    }
+
+    async fn wallet(&self, request: WalletRequest) -> Result<Value, Refusal> {
+        let Node { chain, wallet, .. } = &*self.0;
+        let coins = async { chain.coins(wallet.script().to_hex_string()).await.map_err(refusal) };
+        match request {
+            WalletRequest::Balance {} => answer(&wallet.free_sat(&coins.await?)),
+            WalletRequest::Fund { script, sat } => {
+                let script = ScriptBuf::from_hex(&script).map_err(refusal)?;
+                let paid = wallet.pay(&coins.await?, script, sat).map_err(refusal)?;
+                answer(&(serialize_hex(&paid.transaction), paid.fee_sat))
+            }
+            WalletRequest::Discard { transaction } => {
+                wallet.discard(&deserialize_hex(&transaction).map_err(refusal)?);
+                answer(&())
+            }
+            WalletRequest::Publish { transaction } => {
+                answer(&chain.submit(transaction).await.map_err(refusal)?)
+            }
+            WalletRequest::Block { height } => answer(&chain.block(height).await.map_err(refusal)?),
         }
     }
 

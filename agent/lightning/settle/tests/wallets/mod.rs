@@ -1,0 +1,87 @@
+//! Swaps between two real nodes: each buys once, and one swap is rolled back.
+
+use debal_htlc::conformance::Lab;
+use debal_htlc::{LightningChannel, LightningKey};
+use debal_store::{OpenOptions, SimDisk};
+use debal_swap::{Book, Outcome, Policy, Swapper, Wallet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+const POLICY: Policy = Policy {
+    enabled: true,
+    max_sat: 500_000,
+    // On regtest lnd estimates 50 sat a byte.
+    max_fee_ppm: 1_000_000,
+    fees_day_sat: 500_000,
+    keep_sat: 0,
+};
+
+struct Both<'a> {
+    lab: &'a dyn Lab,
+    keys: [LightningKey; 2],
+    agents: [Swapper; 2],
+}
+
+impl Both<'_> {
+    async fn channel(&self, end: usize) -> LightningChannel {
+        let mut all = self.lab.nodes()[end].channels().await.unwrap().channels.into_iter();
+        all.find(|channel| channel.peer == self.keys[1 - end]).unwrap()
+    }
+
+    async fn talk(&mut self) {
+        for end in [0, 1].repeat(3) {
+            if let Err(error) = self.agents[end].turn().await {
+                println!("end {end}: {error}");
+            }
+            for (_, message) in self.agents[end].outgoing() {
+                self.agents[1 - end].hear(self.keys[end], message).await.unwrap();
+            }
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    }
+
+    /// Both agents sleep through `missed` blocks after the funding. Returns the outcome, and the
+    /// fees of the second node.
+    async fn swap(&mut self, buyer: usize, sat: u64, missed: u32) -> (Outcome, u64) {
+        let (channel, started) = (self.channel(buyer).await, Instant::now());
+        self.agents[buyer].buy(&channel, sat).await.unwrap();
+        self.talk().await;
+        assert_eq!(self.agents[buyer].answer(channel.channel), None);
+        self.lab.mine(missed).await;
+        loop {
+            self.talk().await;
+            let [one, two] = self.agents.each_ref().map(|agent| agent.rows().pop().unwrap());
+            if let Some(outcome) = one.outcome.filter(|_| one.outcome == two.outcome) {
+                return (outcome, two.fee_sat);
+            }
+            assert!(started.elapsed() < Duration::from_secs(180), "{one:?} {two:?}");
+            self.lab.mine(1).await;
+        }
+    }
+}
+
+/// The first node needs coins. The second one's are counted: the first may be the miner.
+pub async fn swaps_move_exactly_what_they_say(lab: &dyn Lab, wallets: [Arc<dyn Wallet>; 2]) {
+    let nodes = lab.nodes();
+    let keys = [nodes[0].info().await.unwrap().key, nodes[1].info().await.unwrap().key];
+    let agents = [0, 1].map(|end| {
+        let book = Book::open(SimDisk::new(1), OpenOptions::new([1; 16]).create()).unwrap();
+        Swapper::new(Arc::clone(&nodes[end]), Arc::clone(&wallets[end]), book, POLICY)
+    });
+    let mut both = Both { lab, keys, agents };
+    let balance = both.channel(1).await.local_msat.0;
+    assert_eq!(both.swap(0, 150_000, 3).await.0, Outcome::Done);
+    let coins = wallets[1].spendable_sat().await.unwrap();
+
+    let script_pubkey = wallets[0].receive().await.unwrap();
+    let output = bitcoin::TxOut { value: bitcoin::Amount::from_sat(9_000), script_pubkey };
+    let unused = wallets[1].fund(output, 1_000).await.unwrap();
+    wallets[1].discard(&unused.transaction).await.unwrap();
+    assert_eq!(wallets[1].spendable_sat().await.unwrap(), coins);
+
+    let (bought, fee) = both.swap(1, 40_000, 3).await;
+    let (late, lost_fee) = both.swap(1, 30_000, 80).await;
+    assert_eq!((bought, late), (Outcome::Done, Outcome::RolledBack));
+    assert_eq!(wallets[1].spendable_sat().await.unwrap(), coins - 40_000 - fee - lost_fee);
+    assert_eq!(both.channel(1).await.local_msat.0, balance - 110_000_000);
+}

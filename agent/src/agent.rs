@@ -12,11 +12,12 @@ use crate::driver::{self, DriverHandle, Ended, Fatal, LightningOutbox, NetOutbox
 use crate::fees::{self, Fees};
 use crate::keeping::{Keeping, Setup};
 use crate::legs::SmallestLeg;
-use crate::lightning::{self, Attached};
+use crate::lightning::{self, Attached, attend_beside_swaps};
 use crate::metrics::Metrics;
 use crate::payments::{Beliefs, Payer};
 use crate::shutdown::{self, Signals};
 use crate::steering::{Insights, Limits, Steering};
+use crate::swaps::{self, Swaps};
 use crate::{alone, history, init, web};
 use debal_backends::ChannelBackend;
 use debal_backends::ledger::Ledger;
@@ -31,6 +32,7 @@ use debal_protocol::journal::Record;
 use debal_protocol::wire::codec;
 use debal_protocol::{Node, NodeId, Planner, config::Config};
 use debal_store::{DirLock, Journal, RealDisk};
+use debal_swap::Policy;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 use tokio::net::UnixListener;
@@ -63,6 +65,15 @@ impl Agent {
     /// # Errors
     /// [`StartError`] names what is wrong and what to do.
     pub async fn start(config: AgentConfig) -> Result<Self, StartError> {
+        Self::start_swapping(config, Policy::default()).await
+    }
+
+    /// The same with the limits of [`crate::config::Sources::swaps`]. Without them an agent
+    /// finishes open swaps and begins none.
+    ///
+    /// # Errors
+    /// [`StartError`] names what is wrong and what to do.
+    pub async fn start_swapping(config: AgentConfig, policy: Policy) -> Result<Self, StartError> {
         let directory = config.data_dir.clone();
         let (identity, founding, lock) = enter(&config)?;
         let node_id = identity.node();
@@ -77,26 +88,24 @@ impl Agent {
         let smallest_leg = SmallestLeg::new(config.lightning.as_ref());
         let node = node(&config, &founding, identity, settlement)?;
         let mut node = node.showing(proof).planning(Arc::new(planner));
+        let swapper = swaps::open(&config, policy, attached.as_ref(), options.clone())?;
         let journal = replay(&directory, options, &mut node)?;
         let (net, net_events) = debal_net::start(net_config).await?;
-        let metrics = Arc::new(Metrics::default());
+        let (swaps, net_events) = Swaps::listen(swapper, net_events);
+        let (metrics, trace) = (Arc::new(Metrics::default()), GossipTrace::default());
         metrics.with_registry(|registry| net.register(registry));
-        let trace = GossipTrace::default();
         let (outbox, asked) = outbox(net.clone(), attached.is_some());
-        let parts = Parts {
-            node,
-            journal,
-            clock: Clock::start(),
-            outbox,
-            plan: plan_above(planner, smallest_leg.clone()),
-            metrics: Arc::clone(&metrics),
-            trace: trace.clone(),
+        let (clock, plan) = (Clock::start(), plan_above(planner, smallest_leg.clone()));
+        let parts = {
+            let (metrics, trace) = (Arc::clone(&metrics), trace.clone());
+            Parts { node, journal, clock, outbox, plan, metrics, trace }
         };
         let started = driver::start(parts, net_events);
         let (driver, ended) = started.map_err(StartError::io("start the driver's thread"))?;
         let (stop_in, stop) = watch::channel(false);
         let (beside, members) = attached.as_ref().map(Attached::shared).unzip();
-        let mut tasks = lightning::attend(attached.zip(asked), &driver, founding.network, &stop_in);
+        let (legs, hashes) = (attached.zip(asked), Swaps::hashes(swaps.as_ref()));
+        let mut tasks = attend_beside_swaps(legs, &driver, founding.network, &stop_in, hashes);
         tasks.extend(smallest_leg.follow(beside.clone(), &driver));
         write_history(&directory, node_id, &driver);
         let backend = Arc::new(Ledger::new(Arc::new(driver.clone()), node_id));
@@ -123,7 +132,8 @@ impl Agent {
             stop: stop_in,
         });
         let (listener, socket) = open_socket(&directory)?;
-        tasks.push(tokio::spawn(api::serve(listener, Arc::clone(&service) as _)));
+        let (answers, swapping) = swaps::start(swaps, &service, founding.timetable.epoch_ms);
+        tasks.extend(swapping.into_iter().chain([tokio::spawn(api::serve(listener, answers))]));
         tasks.push(tokio::spawn(steering.run()));
         tasks.extend(show(&config, cookie_key, &socket, &service, beside.clone()).await?);
         tasks.extend(crate::discovery::start_as_member(&config, &founding, &service));

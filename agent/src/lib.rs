@@ -28,6 +28,7 @@ mod scrape;
 mod shutdown;
 mod start_error;
 pub mod steering;
+mod swaps;
 pub mod web;
 mod worth;
 

@@ -15,6 +15,7 @@ use debal_protocol::htlc::{HtlcCaps, HtlcRequest, Settlement};
 use debal_protocol::node::NodeProof;
 use debal_protocol::{Digest, Msat, NodeId};
 use debal_settle::{ClnNode, LndNode};
+use debal_swap::Hashes;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -183,10 +184,20 @@ pub fn attend(
     network: Digest,
     stop: &watch::Sender<bool>,
 ) -> Vec<JoinHandle<()>> {
+    attend_beside_swaps(attached, driver, network, stop, Hashes::default())
+}
+
+pub(crate) fn attend_beside_swaps(
+    attached: Option<(Attached, mpsc::UnboundedReceiver<HtlcRequest>)>,
+    driver: &DriverHandle,
+    network: Digest,
+    stop: &watch::Sender<bool>,
+    swaps: Hashes,
+) -> Vec<JoinHandle<()>> {
     let Some((attached, asked)) = attached else { return Vec::new() };
     let Attached { node, members, replaced, .. } = attached;
     // What is open is finished while the agent stops: only the driver's end ends this.
-    tokio::spawn(Carrier::new(node, members.clone(), driver.clone()).run(asked));
+    tokio::spawn(Carrier::beside_swaps(node, members.clone(), driver.clone(), swaps).run(asked));
     vec![
         tokio::spawn(learn(members, driver.clone(), network)),
         tokio::spawn(give_way(replaced, stop.clone())),

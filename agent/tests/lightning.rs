@@ -246,11 +246,14 @@ fn a_ring_of_real_nodes_settles_all_or_nothing_whatever_is_killed() {
 
 /// What the alert for a node that is away looks at.
 fn lnd_is_up(agents: &Agents) -> String {
+    metric(agents, "debal_backend_up{kind=\"lnd\"} ")
+}
+
+fn metric(agents: &Agents, name: &str) -> String {
     let mut stream = std::net::TcpStream::connect(("127.0.0.1", agents.metrics[0])).unwrap();
     stream.write_all(b"GET /metrics HTTP/1.1\r\n\r\n").unwrap();
     let text = std::io::read_to_string(stream).unwrap();
-    let up = text.lines().find_map(|line| line.strip_prefix("debal_backend_up{kind=\"lnd\"} "));
-    up.expect(&text).to_owned()
+    text.lines().find_map(|line| line.strip_prefix(name)).expect(&text).to_owned()
 }
 
 fn every_channel_has_a_forecast(agents: &Agents) {
@@ -311,4 +314,53 @@ fn an_old_copy_loses_nothing(lab: &lab::Lab, agents: &mut Agents) {
         lab.mine(20);
     }
     assert_eq!(owned_at_rest(lab), before, "the copy has lost nothing");
+}
+
+#[test]
+fn a_node_that_has_spent_its_balance_buys_more_whatever_is_killed() {
+    let Some(programs) = lab::programs() else {
+        println!("skipped: no lnd here; tests/lnd/build.sh makes one, if there is Go");
+        return;
+    };
+    let mut lab = lab::Lab::ring(&programs, NODES);
+    // Node 0 is left with a tenth of each channel, which no cycle can change.
+    lab.pay_next(0, 800_000);
+    let (before, mut agents) = (owned_at_rest(&lab), Agents::found(&lab));
+    for node in 0..NODES {
+        // Node 2 knows nothing of swaps, and node 0 can afford one.
+        if node < 2 {
+            let config = agents.place(node).join("debal.toml");
+            let swaps = "[swaps]\nenabled = true\nmax_fee_ppm = 90000\nfees_day_sat = 20000\n";
+            std::fs::write(&config, std::fs::read_to_string(&config).unwrap() + swaps).unwrap();
+        }
+        agents.start(node, None);
+    }
+    let place = agents.place(0);
+    let ask = |words: &[&str]| debal(&[words, &["--data-dir", place.to_str().unwrap()]].concat());
+    let mine_until = |lab: &lab::Lab, agents: &Agents, words: &str, times: usize| {
+        let started = Instant::now();
+        while agents.said(words) < times {
+            assert!(started.elapsed() < LIMIT, "no {words:?}: {}", ask(&["swaps"]));
+            lab.mine(1);
+            std::thread::sleep(Duration::from_secs(1));
+        }
+    };
+    mine_until(&lab, &agents, "swap confirming", 2);
+    assert!(ask(&["status"]).contains(", confirming"));
+    for (next, times) in [("swap sweeping", 1), ("swap done", 2)] {
+        (0..2).for_each(|node| agents.kill(node));
+        lab.restart(1);
+        let started = agents.said("agent started");
+        (0..2).for_each(|node| agents.start(node, None));
+        agents.wait_for("agent started", started + 2);
+        mine_until(&lab, &agents, next, times);
+    }
+    assert!(ask(&["drain"]).contains("nothing is open"));
+    let listed: Value = serde_json::from_str(&ask(&["swaps", "--json"])).unwrap();
+    let sat = listed["swaps"][0]["amount_sat"].as_u64().unwrap();
+    assert!(sat > 300_000, "{listed}");
+    assert_eq!(owned_at_rest(&lab), [before[0] + sat, before[1] - sat, before[2]]);
+    assert_eq!(metric(&agents, "debal_swaps_moved_sat "), sat.to_string());
+    assert!(ask(&["swaps", "--csv"]).contains(&format!(",buyer,{sat},")));
+    assert!(ask(&["swaps"]).lines().all(|line| line.len() <= 80));
 }

@@ -20,6 +20,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: an HTLC has been open for {{ $value | humanizeDuration }}"
           description: "It should have been resolved within minutes. Keep agent and node running, and see `debal status`."
+      - alert: DebalSwapNotSwept
+        expr: debal_swaps_at_risk_sat > 0
+        for: 24h
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }}: coins of swaps have waited a day for their sweep; see `debal status`"
       - alert: DebalNodeAway
         expr: debal_backend_up == 0
         for: 5m

@@ -169,6 +169,9 @@ pub enum Command {
         /// credential.
         #[arg(required = true, value_name = "TASK")]
         tasks: Vec<debal_settle::permission::Task>,
+        /// Add what swaps need: a key to the on-chain wallet.
+        #[arg(long)]
+        swaps: bool,
     },
     /// Show the node, its leader and its channels.
     Status {
@@ -311,7 +314,15 @@ pub enum Command {
     },
     #[command(flatten)]
     History(Books),
-    /// Begin no more cycles and payments, and wait until the open ones have ended.
+    /// List swaps with members, and why drained channels get none.
+    Swaps {
+        /// Print all of them as CSV.
+        #[arg(long)]
+        csv: bool,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Begin no more cycles, swaps and payments, and wait until the open ones have ended.
     Drain {
         /// Allow them again.
         #[arg(long)]

@@ -30,6 +30,12 @@ pub(super) fn run(
     }
     let sources = Sources { file, environment: std::env::vars().collect(), flags };
     let config = AgentConfig::load(sources.clone()).map_err(|e| Failure::invalid(e.to_string()))?;
+    let swaps = sources.swaps().map_err(|e| Failure::invalid(e.to_string()))?;
+    if swaps.enabled && alone::is_meant(&config) {
+        return Err(Failure::invalid(
+            "swaps.enabled: members swap, and this agent is in no network",
+        ));
+    }
     if check {
         let changes = sources.changes().map_err(|e| Failure::invalid(e.to_string()))?;
         return checked(&config, &changes);
@@ -46,7 +52,7 @@ pub(super) fn run(
             let agent = Alone::start(config).await.map_err(start_failure)?;
             return agent.run().await.map_err(|error| Failure::failed(error.to_string()));
         }
-        let agent = Agent::start(config).await.map_err(start_failure)?;
+        let agent = Agent::start_swapping(config, swaps).await.map_err(start_failure)?;
         agent.run().await.map_err(|fatal| {
             tracing::error!(%fatal, "stopped");
             Failure::failed(format!("stopped: {fatal}"))

@@ -1,9 +1,9 @@
 //! Stopping an agent in order: no new work, what is open ends, and the command waits for it.
 
 use super::args::Target;
-use super::{Failure, Shown, client, show};
+use super::{Failure, Shown, client, show, swaps};
 use crate::api::Op;
-use serde_json::{Value, json};
+use serde_json::json;
 use std::io::IsTerminal;
 use std::time::Duration;
 
@@ -17,8 +17,7 @@ const DRAIN_EVERY: Duration = Duration::from_secs(1);
 /// `debal stop`.
 pub fn stop(target: &Target) -> Result<Shown, Failure> {
     // An older agent tells of no legs.
-    let open =
-        client::ask(target, &Op::Status).map_or(Value::Null, |status| status["legs"].clone());
+    let status = client::ask(target, &Op::Status).unwrap_or_default();
     let answer = client::ask(target, &Op::Stop)?;
     let mut waited = Duration::ZERO;
     while client::runs(target)? {
@@ -31,7 +30,7 @@ pub fn stop(target: &Target) -> Result<Shown, Failure> {
         waited += LOOK_EVERY;
     }
     let mut text = "stopped\n".to_owned();
-    let legs = show::legs(&json!({ "legs": open }));
+    let legs = show::legs(&json!({ "legs": status["legs"] })) + &swaps::open(&status);
     if !legs.is_empty() {
         text += &legs;
         text += "Away for longer, this node can lose what it has to claim. Next time run `debal \
@@ -50,7 +49,8 @@ pub fn drain(target: &Target, off: bool) -> Result<Shown, Failure> {
     let shown = std::io::stderr().is_terminal();
     loop {
         let audit = client::ask(target, &Op::Audit)?;
-        let open = audit["open_transfers"].as_array().map_or(0, Vec::len);
+        let open =
+            audit["open_transfers"].as_array().map_or(0, Vec::len) + swaps::unfinished(&audit);
         if open == 0 {
             let text = "nothing is open, and nothing new begins: `debal stop` ends the agent, \
                         `debal drain --off` goes on\n";

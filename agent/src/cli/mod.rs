@@ -17,6 +17,7 @@ mod manual;
 mod members;
 mod paid;
 mod show;
+mod swaps;
 mod why;
 
 use crate::api::{Op, looks};
@@ -26,7 +27,7 @@ use crate::payments::Invoice;
 use args::{Cli, Command, Target};
 use clap::Parser;
 use debal_protocol::election::verify_file;
-use debal_settle::permission::{bake_macaroon, create_rune};
+use debal_settle::permission::{bake_macaroon, create_rune, with_swaps};
 use serde_json::{Value, json};
 use std::ffi::OsString;
 use std::io::{Read, Write};
@@ -227,8 +228,12 @@ fn look(command: Command) -> Result<Shown, Failure> {
             let text = answer["file"].as_str().unwrap_or_default().to_owned();
             Ok(Shown::new(answer, text))
         }
-        Command::Permissions { tasks } => {
-            let (lnd, cln) = (bake_macaroon(&tasks), create_rune(&tasks));
+        Command::Permissions { tasks, swaps } => {
+            let (lnd, cln) = if swaps {
+                with_swaps(&tasks)
+            } else {
+                (bake_macaroon(&tasks), create_rune(&tasks))
+            };
             let text = format!(
                 "lnd:\n  {lnd}\n\nCore Lightning (whoever may open its socket needs no rune):\n  {cln}\n"
             );
@@ -246,6 +251,7 @@ fn look(command: Command) -> Result<Shown, Failure> {
             Ok(Shown::new(json!({}), String::new()))
         }
         Command::History(what) => books::run(what),
+        Command::Swaps { csv, target } => swaps::list(&target, csv),
         Command::Drain { off, target } => leaving::drain(&target, off),
         Command::Stop { target } => leaving::stop(&target),
         Command::Completions { shell } => Ok(manual::completions(shell)),

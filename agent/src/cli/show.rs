@@ -98,6 +98,7 @@ pub fn status(status: &Value) -> String {
     let _ = writeln!(out, "rebalancing  {on}, {}", need(text(status, "request")));
     prices_line(&mut out, status);
     out += &legs(status);
+    out += &super::swaps::open(status);
     let _ = writeln!(
         out,
         "fees paid    {} in the last hour, {} in the last day",

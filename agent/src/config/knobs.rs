@@ -458,4 +458,28 @@ pub const KNOBS: &[Knob] = &[
         "Smallest amount moved: ten times what it costs to claim it on the chain at 3 sat per \
         byte, should the peer vanish. Unless you set it, it rises with the node's fee estimate.",
     ),
+    knob(
+        "swaps.enabled",
+        Kind::Switch,
+        "",
+        "false",
+        "Where no cycle can refill a channel with a member, buy balance for coins on the chain, \
+        and sell it likewise. Off, because it spends from the node's wallet and pays miners.",
+    ),
+    knob(
+        "swaps.max_sat",
+        SAT,
+        "sat",
+        "500000",
+        "Most in open swaps with one peer: what it could take if this agent were away for days.",
+    ),
+    knob(
+        "swaps.max_fee_ppm",
+        whole(0, 100_000),
+        "ppm",
+        "2500",
+        "Most that a swap's two transactions may cost. Keep it below what the balance earns you.",
+    ),
+    knob("swaps.fees_day_sat", SAT, "sat", "5000", "No swap begins beyond this in 144 blocks."),
+    knob("swaps.keep_sat", SAT, "sat", "200000", "Coins left in the wallet, for closing channels."),
 ];

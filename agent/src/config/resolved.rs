@@ -181,6 +181,27 @@ impl Sources {
         Ok(values)
     }
 
+    /// The limits of swaps, for [`crate::agent::Agent::start_swapping`].
+    ///
+    /// # Errors
+    /// [`ConfigError`] says where and what to change.
+    pub fn swaps(&self) -> Result<debal_swap::Policy, ConfigError> {
+        let mut values = defaults()?;
+        values.extend(self.written()?);
+        let read = Reader { values, base: PathBuf::new() };
+        let enabled = read.switch("swaps.enabled");
+        if enabled && !read.switch("lightning.settle") {
+            return Err(read.wrong("swaps.enabled", "false unless lightning.settle is true"));
+        }
+        Ok(debal_swap::Policy {
+            enabled,
+            max_sat: read.whole("swaps.max_sat"),
+            max_fee_ppm: read.whole("swaps.max_fee_ppm"),
+            fees_day_sat: read.whole("swaps.fees_day_sat"),
+            keep_sat: read.whole("swaps.keep_sat"),
+        })
+    }
+
     /// What differs from the defaults, a line each with its place. No secret is shown.
     pub(crate) fn changes(&self) -> Result<String, ConfigError> {
         let (defaults, mut written) = (defaults()?, self.written()?);

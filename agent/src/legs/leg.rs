@@ -105,6 +105,9 @@ impl Leg {
     async fn carry(&mut self, request: &HtlcRequest) -> Carried {
         let node = Arc::clone(&self.carrier.node);
         let (key, hash) = (self.key, self.hash);
+        if self.belongs_to_swap() {
+            return Carried::Fact(HtlcFact::GivenBack { key });
+        }
         let outcome = match request.clone() {
             HtlcRequest::Watch { .. } => {
                 // The core has forgotten what it was told.
@@ -185,6 +188,9 @@ impl Leg {
 
     async fn state(&self) -> debal_htlc::Result<Option<HtlcFact>> {
         let (node, key) = (&self.carrier.node, self.key);
+        if self.belongs_to_swap() {
+            return Ok(None);
+        }
         if self.side == LegSide::Incoming {
             return Ok(match node.state(self.hash).await?.incoming {
                 Incoming::Unknown | Incoming::Waiting => None,
@@ -208,6 +214,10 @@ impl Leg {
             Outgoing::Paid { secret } => Some(HtlcFact::Paid { key, secret }),
             Outgoing::Failed { .. } => Some(HtlcFact::Returned { key }),
         })
+    }
+
+    fn belongs_to_swap(&self) -> bool {
+        self.side == LegSide::Incoming && self.carrier.swaps.contains(self.hash)
     }
 
     fn log(&mut self, error: &Error) {

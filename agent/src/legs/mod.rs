@@ -17,6 +17,7 @@ use debal_protocol::LockHash;
 use debal_protocol::channel::LockKey;
 use debal_protocol::htlc::{ChannelEnd, HtlcFact, HtlcRequest};
 use debal_protocol::input::Input;
+use debal_swap::Hashes;
 use futures::StreamExt;
 use leg::Leg;
 use std::collections::BTreeMap;
@@ -49,6 +50,8 @@ pub struct Carrier {
     node: Arc<dyn HtlcNode>,
     members: Members,
     driver: DriverHandle,
+    /// What arrives under these pays for a swap, and must not count for a cycle too.
+    swaps: Hashes,
     /// Facts handed over so far. Locked while one is: channels read before it cannot overtake.
     handed: Mutex<u64>,
     /// A fact was handed over: balances have changed.
@@ -61,9 +64,18 @@ impl Carrier {
     /// Carries between `driver` and `node`, whose peers `members` knows by both their names.
     #[must_use]
     pub fn new(node: Arc<dyn HtlcNode>, members: Members, driver: DriverHandle) -> Arc<Self> {
+        Self::beside_swaps(node, members, driver, Hashes::default())
+    }
+
+    pub(crate) fn beside_swaps(
+        node: Arc<dyn HtlcNode>,
+        members: Members,
+        driver: DriverHandle,
+        swaps: Hashes,
+    ) -> Arc<Self> {
         let (changes, _) = broadcast::channel(CHANGES_KEPT);
         let (handed, moved) = (Mutex::new(0), Notify::new());
-        Arc::new(Self { node, members, driver, handed, moved, changes })
+        Arc::new(Self { node, members, driver, swaps, handed, moved, changes })
     }
 
     /// Runs until the driver is gone. The queue needs no cap of its own: the core caps open legs,
@@ -119,7 +131,7 @@ impl Carrier {
     async fn list_legs(&self) -> Result<bool, Error> {
         let before = *self.handed.lock().await;
         let height = self.node.info().await?.height;
-        let found = match self.node.open_legs().await {
+        let mut found = match self.node.open_legs().await {
             Ok(found) => found,
             Err(error) if error.is_passing() => return Err(error),
             Err(error) => {
@@ -127,6 +139,7 @@ impl Carrier {
                 return Ok(true);
             }
         };
+        found.retain(|legs| legs.cycle != Some(debal_swap::LABEL));
         let handed = self.handed.lock().await;
         if *handed != before {
             // One of them may have ended meanwhile.

@@ -22,10 +22,16 @@ struct Core {
 
 impl Core {
     fn beside(node: ModelNode, members: &Members) -> Self {
+        Self::swapping(node, members, Hashes::default())
+    }
+
+    fn swapping(node: ModelNode, members: &Members, swaps: Hashes) -> Self {
         let (requests, told) = mpsc::channel(64);
         let driver = DriverHandle::new(requests, Feed::new(8));
         let (asks, asked) = mpsc::unbounded_channel();
-        tokio::spawn(Carrier::new(Arc::new(node), members.clone(), driver).run(asked));
+        tokio::spawn(
+            Carrier::beside_swaps(Arc::new(node), members.clone(), driver, swaps).run(asked),
+        );
         Self { asks, told, channels: None }
     }
 
@@ -195,4 +201,19 @@ async fn balances_wait_for_an_open_htlc_but_not_for_ever() {
     let held = Instant::now();
     payee.channels().await;
     assert!((SETTLED_MAX..CHANNELS_EVERY).contains(&held.elapsed()), "{:?}", held.elapsed());
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_payment_of_a_swap_is_neither_counted_nor_given_back_for_a_cycle() {
+    let Pair { nodes, members, payer, mut payee } = pair();
+    let hash = secret().lock_hash();
+    payer.ask(pay(ready(&mut payee).await));
+    assert!(matches!(payee.fact().await, HtlcFact::Held { .. }));
+    let mut buyer = Core::swapping(nodes[1].clone(), &members, Hashes::from_iter([hash]));
+    let watch = HtlcRequest::Watch { key: KEY, hash, side: LegSide::Incoming };
+    for request in [hold(), watch, HtlcRequest::GiveBack { key: KEY, hash }] {
+        buyer.ask(request);
+        assert_eq!(buyer.fact().await, HtlcFact::GivenBack { key: KEY });
+    }
+    assert!(matches!(nodes[1].state(hash).await.unwrap().incoming, Incoming::Held { .. }));
 }

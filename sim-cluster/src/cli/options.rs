@@ -24,6 +24,10 @@ const DURATION_EPOCHS: u64 = 10;
 pub enum Command {
     /// Run the same network and payments with rebalancing off, then on, and report the difference
     #[command(mut_arg("backend", |backend| backend.default_value("ldk")))]
+    // docs/cluster.md gives the rule behind this share. The ledger has no chain to serve it with.
+    #[command(mut_arg("dag_share", |share| {
+        share.default_value("0.45").default_value_if("backend", "ledger", "0.05")
+    }))]
     Run(RunOptions),
     /// Kill, pause and partition real agents under load, then check that nothing is missing
     Chaos(ChaosOptions),
@@ -123,9 +127,13 @@ pub struct RunOptions {
     /// Who pays whom
     #[arg(long, value_enum, default_value_t = Pattern::Drift)]
     pub demand: Pattern,
-    /// Share of payments on pairs that never circulate, which no rebalancing can serve for ever
+    /// Share of payments that go one way, as from customers to shops, which no cycles can serve for
+    /// ever; on the ledger 0.05 unless given
     #[arg(long, value_name = "SHARE", default_value_t = 0.05, value_parser = fraction)]
     pub dag_share: f64,
+    /// Rebalance by cycles alone, without swaps on the chain
+    #[arg(long)]
+    pub no_swaps: bool,
     /// Routes a payment may try
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=20))]
     pub attempts: u32,

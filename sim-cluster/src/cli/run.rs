@@ -123,6 +123,7 @@ pub fn plan_on(
         first_msat,
         payments,
         learning: options.learning,
+        swaps: !options.no_swaps,
         directory: agents_directory(&options.out),
     };
     Ok((plan, settings))

@@ -107,6 +107,16 @@ impl Agent {
         self.call("status", Value::Null, READ_LIMIT).await
     }
 
+    /// All its swaps.
+    pub(crate) async fn swaps(&self) -> Result<Vec<debal_swap::Row>, ControlError> {
+        #[derive(serde::Deserialize)]
+        struct Listed {
+            #[serde(default)]
+            swaps: Vec<debal_swap::Row>,
+        }
+        Ok(self.call::<Listed>("audit", Value::Null, READ_LIMIT).await?.swaps)
+    }
+
     /// Tells the acceptor of a channel what to expect.
     ///
     /// # Errors

@@ -135,6 +135,7 @@ fn lightning(outcome: &RunOutcome) -> Option<LightningReport> {
     let (off, on) = (outcome.off.lightning.as_ref()?, outcome.on.lightning.as_ref()?);
     let rss_bytes = [off.rss_bytes.as_slice(), on.rss_bytes.as_slice()].concat();
     Some(LightningReport {
+        swaps: on.swaps.clone(),
         opened_s: rounded(f64::midpoint(off.opened_s, on.opened_s)),
         fees_msat: off.fees_msat.saturating_add(on.fees_msat),
         chain_fees_sat: off.chain_fees_sat.saturating_add(on.chain_fees_sat),

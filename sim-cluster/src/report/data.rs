@@ -203,6 +203,9 @@ pub struct AuditReport {
 /// The Lightning nodes of both arms.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct LightningReport {
+    /// Swaps of the arm with rebalancing.
+    #[serde(default)]
+    pub swaps: crate::run::SwapFigures,
     /// Seconds from the first process to the last channel that every node knows, mean of the arms.
     pub opened_s: f64,
     /// Fees paid to the nodes between, as the nodes themselves count them.

@@ -102,7 +102,12 @@ fn run_rows(report: &Report) -> Vec<[String; 3]> {
         row("wall time, s", format!("{:.0}", report.wall_s)),
     ];
     if let Some(lightning) = &report.lightning {
+        let swaps = &lightning.swaps;
         rows.extend([
+            row("swaps done / rolled back", pair(number(swaps.done), number(swaps.rolled_back))),
+            row("moved by swaps, sat", number(swaps.moved_sat)),
+            row("drawn from wallets, sat", number(swaps.drawn_sat)),
+            row("paid to miners for swaps, sat", number(swaps.fees_sat)),
             row("Lightning: channels open after, s", format!("{:.1}", lightning.opened_s)),
             row("Lightning: memory per node, MiB", rounded(lightning.memory_mib_per_node)),
             row("fees between nodes, both arms, msat", number(lightning.fees_msat)),

@@ -89,7 +89,7 @@ pub async fn run_arm(
         learning: plan.learning,
         market: plan.market,
     };
-    let specs = specs(&rail, &graph, &settings, &plan.directory.join(name)).await?;
+    let specs = specs(&rail, &graph, &settings, plan.swaps, &plan.directory.join(name)).await?;
     let mut cluster = Cluster::start(specs, Arc::clone(starter)).await?;
     let agents = cluster.agents();
     progress.page().inspect(|page| page.begin(rebalancing, &agents));
@@ -104,7 +104,7 @@ pub async fn run_arm(
     switch(&agents, rebalancing).await?;
     let tally = Arc::new(Tally::default());
     let (payments, mut samples) = tokio::try_join!(
-        async { Ok(rail.drive(&agents, &plan.payments, plan.attempts, &tally).await) },
+        rail.mining(async { Ok(rail.drive(&agents, &plan.payments, plan.attempts, &tally).await) }),
         watch(plan, (name, &rail, &graph), &mut cluster, &observer, &tally, progress),
     )?;
     samples.insert(0, first);
@@ -144,13 +144,20 @@ async fn specs(
     rail: &Rail,
     graph: &Graph,
     settings: &Settings,
+    swaps: bool,
     directory: &Path,
 ) -> Result<Vec<NodeSpec>, ClusterError> {
     let layout = Layout::direct(graph)?;
     match rail {
         Rail::Ledger => prepare(graph, settings, &layout, directory),
         Rail::Lightning { nodes, .. } => {
-            prepare_beside(&**nodes, graph, settings, &layout, directory).await
+            let specs = prepare_beside(&**nodes, graph, settings, &layout, directory).await?;
+            if swaps {
+                specs
+                    .iter()
+                    .try_for_each(|spec| super::swaps::allow(spec, nodes.swap_fee_ppm()))?;
+            }
+            Ok(specs)
         }
     }
 }

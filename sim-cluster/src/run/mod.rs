@@ -9,6 +9,7 @@ mod page;
 mod payments;
 mod progress;
 mod rail;
+mod swaps;
 
 pub use arm::{ArmOutcome, Sample, run_arm};
 pub use audit::{ClusterAudit, compare, settle};
@@ -19,6 +20,7 @@ pub use payments::{PaymentResult, Tally, drive};
 pub use progress::{Live, Progress};
 pub use rail::LightningFigures;
 pub(crate) use rail::{audit_of_ldk, hear_agents, pay_over_ldk};
+pub use swaps::SwapFigures;
 
 use crate::demand::Payment;
 use crate::error::ClusterError;
@@ -51,6 +53,8 @@ pub struct RunPlan {
     pub payments: Vec<Payment>,
     /// Forecasts, and who decides by them.
     pub learning: Learning,
+    /// Whether rebalancing includes swaps, where there is a chain.
+    pub swaps: bool,
     /// Where the agents' directories are made; must not exist yet.
     pub directory: PathBuf,
 }

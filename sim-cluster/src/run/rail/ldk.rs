@@ -27,13 +27,37 @@ impl Nodes for LdkNetwork {
     ) -> Result<(ClusterAudit, LightningFigures), ClusterError> {
         let found = Self::settle(self, limit).await.map_err(failed)?;
         let figures = LightningFigures {
-            opened_s: 0.0,
             fees_msat: found.fees_msat,
             chain_fees_sat: found.chain_fees_sat,
             forced_closes: found.forced,
             rss_bytes: self.pids().filter_map(super::rss_bytes).collect(),
+            ..LightningFigures::default()
         };
         Ok((audit(&found, graph), figures))
+    }
+
+    async fn give_coins(&self, coins_sat: &[u64]) -> Result<(), ClusterError> {
+        Self::give_coins(self, coins_sat).await.map_err(failed)
+    }
+
+    async fn coins_sat(&self) -> Result<Vec<i64>, ClusterError> {
+        let mut wallets = Vec::new();
+        for member in &self.members {
+            let coins = async { self.chain.coins(member.node.about().await?.wallet_script).await };
+            let coins = coins.await.map_err(|error| failed(error.into()))?;
+            wallets.push(coins.iter().map(|coin| coin.sat).fold(0, i64::saturating_add_unsigned));
+        }
+        Ok(wallets)
+    }
+
+    async fn next_block(&self) -> Result<(), ClusterError> {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        self.mine(1).await.map(drop).map_err(failed)
+    }
+
+    /// The agent's default.
+    fn swap_fee_ppm(&self) -> u64 {
+        2_500
     }
 
     fn check_alive(&self) -> Result<(), ClusterError> {

@@ -30,13 +30,31 @@ impl Nodes for LndNodes {
         let found = self.network.settle(limit).await.map_err(failed)?;
         let pids: Vec<u32> = self.network.ground(|ground| ground.pids().collect());
         let figures = LightningFigures {
-            opened_s: 0.0,
             fees_msat: found.fees_msat,
             chain_fees_sat: found.chain_fees_sat,
             forced_closes: found.forced,
             rss_bytes: pids.into_iter().filter_map(super::rss_bytes).collect(),
+            ..LightningFigures::default()
         };
         Ok((audit(found, graph), figures))
+    }
+
+    async fn give_coins(&self, coins_sat: &[u64]) -> Result<(), ClusterError> {
+        self.network.give_coins(coins_sat).await.map_err(failed)
+    }
+
+    async fn coins_sat(&self) -> Result<Vec<i64>, ClusterError> {
+        self.network.coins_sat().await.map_err(failed)
+    }
+
+    async fn next_block(&self) -> Result<(), ClusterError> {
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        self.network.mine(1).await.map_err(failed)
+    }
+
+    /// On regtest lnd always estimates 50 sat a byte, twenty times the rate of the LDK cluster.
+    fn swap_fee_ppm(&self) -> u64 {
+        50_000
     }
 
     fn check_alive(&self) -> Result<(), ClusterError> {

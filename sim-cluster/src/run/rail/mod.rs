@@ -10,6 +10,7 @@ pub(crate) use ldk::{audit as audit_of_ldk, pay as pay_over_ldk};
 
 use super::audit::{ClusterAudit, settle};
 use super::payments::{PaymentResult, Tally, drive, drive_by};
+use super::swaps::{self, SwapFigures};
 use crate::control::Status;
 use crate::demand::Payment;
 use crate::error::ClusterError;
@@ -45,6 +46,18 @@ pub(crate) trait Nodes: Beside + Send + Sync {
         limit: Duration,
     ) -> Result<(ClusterAudit, LightningFigures), ClusterError>;
 
+    /// Puts these coins into every wallet.
+    async fn give_coins(&self, coins_sat: &[u64]) -> Result<(), ClusterError>;
+
+    /// What each wallet holds, less what it has mined.
+    async fn coins_sat(&self) -> Result<Vec<i64>, ClusterError>;
+
+    /// Waits as long as these nodes need between two blocks, and makes one.
+    async fn next_block(&self) -> Result<(), ClusterError>;
+
+    /// What a swap may cost on this chain.
+    fn swap_fee_ppm(&self) -> u64;
+
     /// Names the first process that ended by itself.
     fn check_alive(&self) -> Result<(), ClusterError>;
 }
@@ -56,6 +69,8 @@ pub(super) enum Rail {
         nodes: Box<dyn Nodes>,
         /// Seconds from the first process to the last channel that everybody knows.
         opened_s: f64,
+        /// The wallets before the first payment.
+        coins_sat: Vec<i64>,
     },
 }
 
@@ -72,6 +87,8 @@ pub struct LightningFigures {
     pub forced_closes: u64,
     /// Resident memory of every node at the end, bytes.
     pub rss_bytes: Vec<u64>,
+    /// Swaps between the nodes.
+    pub swaps: SwapFigures,
 }
 
 impl Rail {
@@ -94,7 +111,25 @@ impl Rail {
                 (Box::new(nodes), graph)
             }
         };
-        Ok((Self::Lightning { nodes, opened_s: started.elapsed().as_secs_f64() }, graph))
+        let opened_s = started.elapsed().as_secs_f64();
+        nodes.give_coins(&swaps::COINS_SAT).await?;
+        let coins_sat = nodes.coins_sat().await?;
+        Ok((Self::Lightning { nodes, opened_s, coins_sat }, graph))
+    }
+
+    /// Makes blocks while `work` goes on.
+    pub(super) async fn mining<T>(
+        &self,
+        work: impl Future<Output = Result<T, ClusterError>>,
+    ) -> Result<T, ClusterError> {
+        let Self::Lightning { nodes, .. } = self else { return work.await };
+        let mut work = std::pin::pin!(work);
+        loop {
+            tokio::select! {
+                done = &mut work => return done,
+                mined = nodes.next_block() => mined?,
+            }
+        }
     }
 
     /// Mean Gini coefficient of the nodes' outbound ratios.
@@ -134,12 +169,17 @@ impl Rail {
         graph: &Graph,
         limit: Duration,
     ) -> Result<(ClusterAudit, Option<LightningFigures>), ClusterError> {
-        let Self::Lightning { nodes, opened_s } = self else {
+        let Self::Lightning { nodes, opened_s, coins_sat } = self else {
             return Ok((settle(agents, graph, limit).await?, None));
         };
+        let rows = self.mining(swaps::ended(agents)).await?;
         let (mut audit, figures) = nodes.settle(graph, limit).await?;
+        let now = nodes.coins_sat().await?;
+        let gained: Vec<i64> =
+            now.iter().zip(coins_sat).map(|(now, before)| now - before).collect();
+        let swaps = swaps::audit(&mut audit, &rows, &gained);
         hear_agents(&mut audit, agents).await?;
-        Ok((audit, Some(LightningFigures { opened_s: *opened_s, ..figures })))
+        Ok((audit, Some(LightningFigures { opened_s: *opened_s, swaps, ..figures })))
     }
 
     /// What end 0 of every channel owns, in graph order; 0 where it has no such channel.

@@ -193,11 +193,43 @@ impl LndNetwork {
             Ok((number(&wallet, "confirmed_balance") > 0).then_some(()))
         })
         .await?;
-        let mut coins = Map::new();
-        for new in channels {
-            let wallet = &self.member(new.opener()[0])?.rest;
-            let address = wallet.get("/v1/newaddress").await?;
-            let sat = new.capacity_sat.saturating_add(BESIDE_SAT);
+        let coin =
+            |new: &NewChannel| (new.opener()[0], new.capacity_sat.saturating_add(BESIDE_SAT));
+        self.send_coins(channels.iter().map(coin).collect()).await
+    }
+
+    /// Gives every node these coins, in a block.
+    ///
+    /// # Errors
+    /// The first node, which has mined them, refuses.
+    pub async fn give_coins(&self, coins_sat: &[u64]) -> Result<()> {
+        let each = |node| coins_sat.iter().map(move |sat| (node, *sat));
+        self.send_coins((0..self.members.len()).flat_map(each).collect()).await
+    }
+
+    /// What confirmed transactions have brought each wallet, rewards for blocks left out.
+    ///
+    /// # Errors
+    /// A node does not answer.
+    pub async fn coins_sat(&self) -> Result<Vec<i64>> {
+        let no_input = format!("{:064}ffffffff", 0);
+        let counts = |it: &&Value| {
+            number(it, "num_confirmations") > 0 && !text(it, "raw_tx_hex").contains(&no_input)
+        };
+        let mut wallets = Vec::new();
+        for member in &self.members {
+            let listed = member.rest.get("/v1/transactions").await?;
+            let listed = listed["transactions"].as_array().into_iter().flatten().filter(counts);
+            let amounts = listed.map(|it| text(it, "amount").parse::<i64>().map_err(failed));
+            wallets.push(amounts.sum::<Result<i64>>()?);
+        }
+        Ok(wallets)
+    }
+
+    async fn send_coins(&self, to: Vec<(usize, u64)>) -> Result<()> {
+        let (first, mut coins) = (&self.member(0)?.rest, Map::new());
+        for (node, sat) in to {
+            let address = self.member(node)?.rest.get("/v1/newaddress").await?;
             coins.insert(text(&address, "address").to_owned(), json!(sat));
         }
         let words = json!({ "AddrToAmount": coins, "sat_per_vbyte": 2 });

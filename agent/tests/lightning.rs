@@ -327,10 +327,11 @@ fn a_node_that_has_spent_its_balance_buys_more_whatever_is_killed() {
     lab.pay_next(0, 800_000);
     let (before, mut agents) = (owned_at_rest(&lab), Agents::found(&lab));
     for node in 0..NODES {
-        // Node 2 knows nothing of swaps, and node 0 can afford one.
+        // Node 2 knows nothing of swaps. No cycle is large enough to get in the way.
         if node < 2 {
             let config = agents.place(node).join("debal.toml");
-            let swaps = "[swaps]\nenabled = true\nmax_fee_ppm = 90000\nfees_day_sat = 20000\n";
+            let swaps = "leg_min_sat = 990000\n\
+                         [swaps]\nenabled = true\nmax_fee_ppm = 90000\nfees_day_sat = 90000\n";
             std::fs::write(&config, std::fs::read_to_string(&config).unwrap() + swaps).unwrap();
         }
         agents.start(node, None);

@@ -33,6 +33,7 @@ fn wrong_usage_is_exit_code_two() {
     refused(&["run", "--nodes", "1"], 2, "1 is not in 2..=100");
     refused(&["run", "--nodes", "13"], 2, "has 12 nodes, not 13");
     refused(&["run", "--backend", "cln"], 2, "--backend cln");
+    refused(&["run", "--backend", "ledger", "--knowing-arm"], 2, "every arm hear");
     refused(&["chaos", "--minutes", "0"], 2, "not between 0.01 and 1440");
     refused(&["run", "--nodes", "2", "--demand", "drift"], 2, "at least 3 nodes");
 }
@@ -83,6 +84,7 @@ fn a_small_cluster_of_real_agents_pays_and_loses_nothing() {
     assert_eq!(report["audit"]["lost_msat"], 0);
     assert_eq!(report["audit"]["violations"], 0);
     assert_eq!(report["topology"]["nodes"], 4);
+    assert_eq!(report["settings"]["dag_share"], 0.05);
     for arm in ["off", "on"] {
         assert!(report["arms"][arm]["succeeded"].as_u64().unwrap() > 0, "{report}");
     }
@@ -98,13 +100,15 @@ fn a_small_cluster_of_real_agents_pays_and_loses_nothing() {
 #[test]
 fn a_small_cluster_pays_over_real_lightning_nodes_and_loses_nothing() {
     let directory = tempfile::tempdir().unwrap();
-    let line = ["run", "--nodes", "4", "--duration", "8", "--epoch-ms", "2000"];
+    let line = ["run", "--nodes", "4", "--duration", "8", "--epoch-ms", "2000", "--knowing-arm"];
     let output = sim_cluster(directory.path(), &[&line[..], &["--out", "o", "--json"]].concat());
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(report["audit"]["lost_msat"], 0);
     assert_eq!(report["audit"]["violations"], 0);
     assert_eq!(report["lightning"]["forced_closes"], 0);
+    assert_eq!(report["settings"]["dag_share"], 0.45);
+    assert_eq!(report["gain"]["knowing_arm"]["payments"], report["arms"]["off"]["payments"]);
     assert!(report["lightning"]["chain_fees_sat"].as_u64().unwrap() > 0);
     for arm in ["off", "on"] {
         assert!(report["arms"][arm]["succeeded"].as_u64().unwrap() > 0, "{report}");

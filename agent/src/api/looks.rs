@@ -8,7 +8,8 @@ use crate::{clock, fees, history};
 use debal_fees_history::FeeHistory;
 use debal_protocol::election::{VerifiedCertificate, verify_file};
 use debal_protocol::event::Event;
-use debal_protocol::{ChannelId, Epoch};
+use debal_protocol::summary::Summary;
+use debal_protocol::{ChannelId, Epoch, NodeId};
 use debal_store::History;
 use debal_store::history::{MoveKind, MoveRow};
 use debal_web::Moved;
@@ -78,6 +79,7 @@ impl Service {
         let summaries = self.look(|node, _| node.summaries()).await?;
         let mut nodes = BTreeSet::new();
         let mut channels = BTreeMap::new();
+        let balances: Vec<Value> = summaries.iter().flat_map(balances).collect();
         for (node, summary) in summaries {
             nodes.insert(node);
             for channel in &summary.channels {
@@ -90,8 +92,25 @@ impl Service {
         let channels = channels.iter().map(|(channel, (a, b))| {
             json!({ "channel": channel.to_string(), "a": a.to_string(), "b": b.to_string() })
         });
-        Ok(json!({ "nodes": nodes.collect::<Vec<_>>(), "channels": channels.collect::<Vec<_>>() }))
+        let (nodes, channels): (Vec<_>, Vec<_>) = (nodes.collect(), channels.collect());
+        Ok(json!({ "nodes": nodes, "channels": channels, "balances": balances }))
     }
+}
+
+/// The range in which a member says each of its balances lies, for payers.
+fn balances((node, summary): &(NodeId, Summary)) -> impl Iterator<Item = Value> {
+    summary.channels.iter().filter(|_| summary.bits > 0).map(|end| {
+        let bucket = end.capacity_msat.0.checked_shr(summary.bits.into()).unwrap_or(0);
+        let least = bucket.saturating_mul(end.ratio_bucket.into());
+        json!({
+            "channel": end.channel.to_string(),
+            "from": node.to_string(),
+            "to": end.peer.to_string(),
+            "seq": summary.seq,
+            "least_msat": least,
+            "most_msat": least.saturating_add(bucket),
+        })
+    })
 }
 
 /// What the last days earned and cost, by channel and by day.

@@ -134,6 +134,9 @@ pub struct RunOptions {
     /// Rebalance by cycles alone, without swaps on the chain
     #[arg(long)]
     pub no_swaps: bool,
+    /// Measure what knowing gains, in a third arm whose payers hear summaries and nobody rebalances
+    #[arg(long)]
+    pub knowing_arm: bool,
     /// Routes a payment may try
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=20))]
     pub attempts: u32,

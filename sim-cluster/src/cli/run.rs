@@ -71,6 +71,10 @@ fn piece(whole: &Graph, nodes: usize, seed: u64) -> Result<Graph, String> {
 /// Whatever [`network`] refuses, a refused trace, a demand that cannot be.
 pub fn plan(options: &RunOptions) -> Result<(RunPlan, SettingsReport), ClusterError> {
     let graph = network(&options.network)?;
+    if options.knowing_arm && Backend::named(&options.network.backend)? == Backend::Ledger {
+        let text = "--knowing-arm: on the ledger the payers of every arm hear the summaries";
+        return Err(ClusterError::Usage(text.to_owned()));
+    }
     plan_on(options, graph)
 }
 
@@ -159,7 +163,16 @@ pub async fn run(options: &RunOptions) -> Result<(), ClusterError> {
     let outcome = crate::run::run(&plan, &starter, &progress).await;
     progress.finish();
     let outcome = outcome.map_err(|error| kept(error, &plan.directory))?;
-    let report = report::build(&plan, &outcome, settings, started.elapsed().as_secs_f64());
+    let mut knowing = None;
+    if options.knowing_arm {
+        // The page has room for two arms.
+        let progress = Progress::standard();
+        let outcome = crate::run::run_knowing(&plan, &starter, &progress).await;
+        progress.finish();
+        knowing = Some(outcome.map_err(|error| kept(error, &plan.directory))?);
+    }
+    let wall_s = started.elapsed().as_secs_f64();
+    let report = report::build_with(&plan, &outcome, knowing.as_ref(), settings, wall_s);
     let [json, html] = report::write(&report, &options.out)?;
     if options.json {
         print!("{}", report::to_json(&report)?);

@@ -107,6 +107,11 @@ impl Agent {
         self.call("status", Value::Null, READ_LIMIT).await
     }
 
+    /// The network as the members' summaries show it to this agent.
+    pub(crate) async fn network<T: DeserializeOwned>(&self) -> Result<T, ControlError> {
+        self.call("network", Value::Null, READ_LIMIT).await
+    }
+
     /// All its swaps.
     pub(crate) async fn swaps(&self) -> Result<Vec<debal_swap::Row>, ControlError> {
         #[derive(serde::Deserialize)]

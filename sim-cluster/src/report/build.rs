@@ -27,6 +27,17 @@ pub fn build(
     settings: SettingsReport,
     wall_s: f64,
 ) -> Report {
+    build_with(plan, outcome, None, settings, wall_s)
+}
+
+/// The same with the arm in which payers only know, if it was run.
+pub(crate) fn build_with(
+    plan: &RunPlan,
+    outcome: &RunOutcome,
+    knowing: Option<&ArmOutcome>,
+    settings: SettingsReport,
+    wall_s: f64,
+) -> Report {
     let seen = &outcome.on.observations;
     let elections = elections(seen);
     let epochs = elections.certified.saturating_add(elections.skipped);
@@ -49,9 +60,9 @@ pub fn build(
         elections,
         gossip: gossip(&outcome.on, epochs),
         cycles: cycles(seen),
-        gain: Some(gain(plan, outcome, &arms)),
+        gain: Some(gain(plan, outcome, knowing, &arms)),
         arms,
-        audit: audit(outcome),
+        audit: audit(outcome, knowing),
         memory_mib_per_agent: mean_mib(&outcome.on.rss_bytes),
         wall_s: rounded(wall_s),
         lightning: lightning(outcome),
@@ -60,13 +71,19 @@ pub fn build(
     }
 }
 
-fn gain(plan: &RunPlan, outcome: &RunOutcome, Arms { off, on }: &Arms) -> GainReport {
+fn gain(
+    plan: &RunPlan,
+    outcome: &RunOutcome,
+    knowing: Option<&ArmOutcome>,
+    Arms { off, on }: &Arms,
+) -> GainReport {
     // LDK and lnd both ask their peer to keep a hundredth of a channel.
     let reserve_percent = u64::from(plan.backend != Backend::Ledger);
     let ideal = ideal::delivered(&plan.graph, &plan.first_msat, &plan.payments, reserve_percent);
     let ideal_ratio = ratio(count(ideal), count(plan.payments.len()));
     GainReport {
         ideal_ratio,
+        knowing_arm: knowing.map(|outcome| arm(plan, outcome)),
         knowing_points: rounded((ideal_ratio - off.success_ratio) * 100.0),
         rebalancing_points: rounded((on.success_ratio - off.success_ratio) * 100.0),
         drained_off: count(drained(&plan.graph, &outcome.off.final_msat)),
@@ -216,8 +233,9 @@ fn seconds(ms: u64) -> f64 {
     ratio(ms, 1_000)
 }
 
-fn audit(outcome: &RunOutcome) -> AuditReport {
-    let arms = [("off", &outcome.off.audit), ("on", &outcome.on.audit)];
+fn audit(outcome: &RunOutcome, knowing: Option<&ArmOutcome>) -> AuditReport {
+    let mut arms = vec![("off", &outcome.off.audit), ("on", &outcome.on.audit)];
+    arms.extend(knowing.map(|arm| ("off, knowing", &arm.audit)));
     let sum = |get: fn(&crate::run::ClusterAudit) -> u64| {
         arms.iter().fold(0u64, |sum, (_, audit)| sum.saturating_add(get(audit)))
     };

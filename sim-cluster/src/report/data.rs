@@ -147,6 +147,24 @@ pub struct GainReport {
     pub drained_off: u64,
     /// The same with it.
     pub drained_on: u64,
+    /// With `--knowing-arm`: payers hear the summaries, and nobody rebalances.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub knowing_arm: Option<ArmReport>,
+}
+
+impl Report {
+    /// Points of the gain by knowing and by rebalancing. Unless an arm has measured it, knowing is
+    /// credited with all that payers would gain who knew everything.
+    pub(super) fn split(&self, gain: &GainReport) -> (f64, f64) {
+        let all = gain.rebalancing_points;
+        let knowing = match &gain.knowing_arm {
+            Some(arm) => (arm.success_ratio - self.arms.off.success_ratio) * 100.0,
+            // On the ledger the payers of both arms know the same.
+            None if self.lightning.is_none() => 0.0,
+            None => gain.knowing_points.min(all).max(0.0),
+        };
+        (knowing, all - knowing)
+    }
 }
 
 /// One arm.

@@ -75,21 +75,35 @@ fn head(page: &mut String, report: &Report) -> Result<(), DrawingError> {
         after = gini(on.imbalance_after),
         after_off = gini(off.imbalance_after),
     )?;
-    report.gain.as_ref().map_or(Ok(()), |found| gain(page, found))
+    report.gain.as_ref().map_or(Ok(()), |found| gain(page, report, found))
 }
 
-fn gain(page: &mut String, gain: &GainReport) -> Result<(), DrawingError> {
+fn gain(page: &mut String, report: &Report, gain: &GainReport) -> Result<(), DrawingError> {
+    let (knowing, rebalancing) = report.split(gain);
+    let how = if gain.knowing_arm.is_some() { "measured" } else { "at most" };
     write!(
         page,
-        "<p>Drained channels at the end: {} with rebalancing, {} without. Payers who knew every \
-         balance would have delivered {} either way, so knowing is worth {:+.1} points here; \
-         rebalancing made {:+.1}. Other payments lack money that no cycle can bring.</p>",
+        "<p>Payers who knew every balance would have delivered {}, with or without cycles. Of the \
+         difference between the arms, knowing made {knowing:+.1} points ({how}) and rebalancing \
+         {rebalancing:+.1}. Drained channels at the end: {} with rebalancing, {} without.</p>",
+        percent(gain.ideal_ratio),
         gain.drained_on,
         gain.drained_off,
-        percent(gain.ideal_ratio),
-        gain.knowing_points,
-        gain.rebalancing_points,
     )?;
+    let swaps = report.lightning.as_ref().map(|lightning| &lightning.swaps);
+    if let Some(swaps) = swaps.filter(|swaps| swaps.fees_sat > 0) {
+        write!(
+            page,
+            "<p>What cycles cannot bring, members bought from each other for coins on the chain: \
+             {} swaps moved {} sat and drew {} sat from wallets. Miners got {} sat for them; all \
+             forwarding in that arm earned {} sat.</p>",
+            swaps.done,
+            number(swaps.moved_sat),
+            number(swaps.drawn_sat),
+            number(swaps.fees_sat),
+            sat(report.arms.on.fees_msat),
+        )?;
+    }
     Ok(())
 }
 

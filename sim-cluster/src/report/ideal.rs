@@ -1,7 +1,7 @@
 //! What payers would deliver who knew every balance, split without limit and paid no fees.
 //!
 //! A cycle leaves every cut of the network as it was, so this figure is the same with any
-//! rebalancing (decision 014). It shows how much there is to gain at all.
+//! cycles (decision 014). It shows how much there is to gain without swaps.
 
 use crate::demand::Payment;
 use crate::topology::Graph;

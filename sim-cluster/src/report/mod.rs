@@ -13,6 +13,7 @@ mod svg;
 mod table;
 
 pub use build::build;
+pub(crate) use build::build_with;
 pub use data::{
     ArmReport, Arms, AuditReport, ChannelDetail, CycleReport, Detail, ElectionReport, GainReport,
     GossipReport, NodeDetail, Report, SettingsReport, TopologyReport,

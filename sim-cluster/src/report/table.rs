@@ -56,13 +56,19 @@ fn arm_rows(report: &Report) -> Vec<[String; 3]> {
 
 fn gain_rows(report: &Report) -> Vec<[String; 3]> {
     let Some(gain) = &report.gain else { return Vec::new() };
-    let points = format!("{:+.1} / {:+.1}", gain.knowing_points, gain.rebalancing_points);
-    let ideal = percent(gain.ideal_ratio);
-    vec![
-        ["channels drained after".to_owned(), number(gain.drained_off), number(gain.drained_on)],
-        ["success if payers knew everything".to_owned(), ideal.clone(), ideal],
-        ["points by knowing / rebalancing".to_owned(), String::new(), points],
-    ]
+    let (knowing, rebalancing) = report.split(gain);
+    let row = |name: &str, off: String, on: String| [name.to_owned(), off, on];
+    let mut rows = vec![
+        row("channels drained after", number(gain.drained_off), number(gain.drained_on)),
+        row("success if payers knew everything", percent(gain.ideal_ratio), String::new()),
+    ];
+    if let Some(arm) = &gain.knowing_arm {
+        rows.push(row("success with summaries alone", percent(arm.success_ratio), String::new()));
+        rows.push(row("failed attempts with them", number(arm.failed_attempts), String::new()));
+    }
+    let points = format!("{knowing:+.1} / {rebalancing:+.1}");
+    rows.push(row("points by knowing / rebalancing", String::new(), points));
+    rows
 }
 
 /// What only the arm with rebalancing, or the whole run, has.

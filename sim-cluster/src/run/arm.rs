@@ -1,10 +1,11 @@
 //! One arm: start, open, pay, drain, audit, stop.
 //!
-//! Rebalancing is switched on when payments start and off when they end, in the arm that has it;
-//! nothing else distinguishes the arms.
+//! Rebalancing is switched on when payments start and off when they end, in the arm that has it.
+//! Its payers also hear the members' summaries; nothing else distinguishes the arms.
 
 use super::RunPlan;
 use super::audit::ClusterAudit;
+use super::knowing::Told;
 use super::observe::{CycleOutcome, Observations, Observer};
 use super::payments::{PaymentResult, Tally};
 use super::progress::{Live, Progress};
@@ -29,6 +30,20 @@ const SETTLE_LIMIT: Duration = Duration::from_secs(30);
 const SAMPLES: u64 = 75;
 /// Shortest pause between samples.
 const SHORTEST_SAMPLE_MS: u64 = 100;
+
+/// What an arm uses of DEBAL.
+#[derive(Clone, Copy)]
+struct Arm {
+    /// Of its directory.
+    name: &'static str,
+    title: &'static str,
+    knowing: bool,
+    rebalancing: bool,
+}
+
+const OFF: Arm = Arm { name: "off", title: "rebalancing off", knowing: false, rebalancing: false };
+const KNOWING: Arm = Arm { name: "know", title: "knowing alone", knowing: true, ..OFF };
+const ON: Arm = Arm { name: "on", title: "rebalancing on", knowing: true, rebalancing: true };
 
 /// The imbalance at one moment.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -75,12 +90,30 @@ pub async fn run_arm(
     starter: &Arc<dyn Starter>,
     progress: &Progress,
 ) -> Result<ArmOutcome, ClusterError> {
-    let name = if rebalancing { "on" } else { "off" };
+    run_as(plan, if rebalancing { ON } else { OFF }, starter, progress).await
+}
+
+/// Runs the arm between the two: payers hear the summaries, and nobody rebalances.
+pub(crate) async fn run_knowing(
+    plan: &RunPlan,
+    starter: &Arc<dyn Starter>,
+    progress: &Progress,
+) -> Result<ArmOutcome, ClusterError> {
+    run_as(plan, KNOWING, starter, progress).await
+}
+
+async fn run_as(
+    plan: &RunPlan,
+    arm: Arm,
+    starter: &Arc<dyn Starter>,
+    progress: &Progress,
+) -> Result<ArmOutcome, ClusterError> {
+    let Arm { name, title, rebalancing, .. } = arm;
     let count = plan.graph.nodes.len();
     let policy =
         if rebalancing { format!(", policy {}", plan.learning.policy) } else { String::new() };
     let (rail, graph) = rail(plan, name, progress).await?;
-    progress.stage(&format!("rebalancing {name}{policy}: starting {count} agents"));
+    progress.stage(&format!("{title}{policy}: starting {count} agents"));
     let settings = Settings {
         seed: plan.seed,
         epoch_ms: plan.epoch_ms,
@@ -103,9 +136,10 @@ pub async fn run_arm(
     let first = sample(&rail, &agents, 0).await?;
     switch(&agents, rebalancing).await?;
     let tally = Arc::new(Tally::default());
+    let paying = async { Ok(rail.drive(&agents, &plan.payments, plan.attempts, &tally).await) };
     let (payments, mut samples) = tokio::try_join!(
-        rail.mining(async { Ok(rail.drive(&agents, &plan.payments, plan.attempts, &tally).await) }),
-        watch(plan, (name, &rail, &graph), &mut cluster, &observer, &tally, progress),
+        rail.mining(paying),
+        watch(plan, (arm, &rail, &graph), &mut cluster, &observer, &tally, progress),
     )?;
     samples.insert(0, first);
     switch(&agents, false).await?;
@@ -153,9 +187,7 @@ async fn specs(
         Rail::Lightning { nodes, .. } => {
             let specs = prepare_beside(&**nodes, graph, settings, &layout, directory).await?;
             if swaps {
-                specs
-                    .iter()
-                    .try_for_each(|spec| super::swaps::allow(spec, nodes.swap_fee_ppm()))?;
+                specs.iter().try_for_each(super::swaps::allow)?;
             }
             Ok(specs)
         }
@@ -180,7 +212,7 @@ async fn rail(
 /// Samples, shows progress and looks after the processes until every payment has ended.
 async fn watch(
     plan: &RunPlan,
-    (name, rail, graph): (&str, &Rail, &Graph),
+    (arm, rail, graph): (Arm, &Rail, &Graph),
     cluster: &mut Cluster,
     observer: &Observer,
     tally: &Tally,
@@ -194,11 +226,14 @@ async fn watch(
         let index = agents.iter().position(|agent| agent.node() == node)?;
         plan.graph.nodes.get(index).map(|node| node.alias.clone())
     };
-    let mut samples = Vec::new();
+    let (mut samples, mut told) = (Vec::new(), Told::default());
     loop {
         tokio::time::sleep(pause).await;
         cluster.check_alive()?;
         rail.check_alive()?;
+        if arm.knowing {
+            rail.inform(&agents, &mut told).await?;
+        }
         let elapsed_ms = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
         let sample = sample(rail, &agents, elapsed_ms).await?;
         samples.push(sample);
@@ -208,7 +243,7 @@ async fn watch(
             (newest, seen.cycles_with(CycleOutcome::Committed).count())
         });
         let live = Live {
-            arm: format!("rebalancing {name}"),
+            arm: arm.title.to_owned(),
             elapsed_ms: elapsed_ms.min(plan.duration_ms),
             total_ms: plan.duration_ms,
             epoch: newest.as_ref().map(|(epoch, _)| *epoch),

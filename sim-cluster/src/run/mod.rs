@@ -1,9 +1,10 @@
 //! One comparison: the same network, balances and payments twice, rebalancing off and then on.
 //!
-//! The two arms must never differ in anything but whether rebalancing is switched on.
+//! The two arms must never differ in anything but whether DEBAL is used.
 
 mod arm;
 mod audit;
+mod knowing;
 mod observe;
 mod page;
 mod payments;
@@ -11,6 +12,7 @@ mod progress;
 mod rail;
 mod swaps;
 
+pub(crate) use arm::run_knowing;
 pub use arm::{ArmOutcome, Sample, run_arm};
 pub use audit::{ClusterAudit, compare, settle};
 pub use observe::{CycleOutcome, CycleSeen, EpochSeen, Observations};

@@ -34,13 +34,11 @@ pub struct SwapFigures {
     pub drawn_sat: u64,
 }
 
-/// Switches swaps on. A run is weeks of traffic in a few blocks, so a day's budget is lifted.
-pub(super) fn allow(spec: &NodeSpec, max_fee_ppm: u64) -> Result<(), ClusterError> {
+/// Switches swaps on. A run is much traffic in few blocks: of the limits only the price stays.
+pub(super) fn allow(spec: &NodeSpec) -> Result<(), ClusterError> {
     let largest = COINS_SAT[0] / 2;
-    let table = format!(
-        "\n[swaps]\nenabled = true\nmax_sat = {largest}\nmax_fee_ppm = {max_fee_ppm}\n\
-         fees_day_sat = {largest}\n"
-    );
+    let table =
+        format!("\n[swaps]\nenabled = true\nmax_sat = {largest}\nfees_day_sat = {largest}\n");
     let file = std::fs::OpenOptions::new().append(true).open(&spec.config);
     let written = file.and_then(|mut file| file.write_all(table.as_bytes()));
     written.map_err(|error| ClusterError::io("write", &spec.config, &error))

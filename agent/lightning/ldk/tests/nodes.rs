@@ -4,7 +4,7 @@
 use async_trait::async_trait;
 use debal_htlc::{HtlcNode, conformance};
 use debal_ldk_client::wire::{Hop, Paid};
-use debal_ldk_client::{Fee, LdkNetwork, NewChannel, Program};
+use debal_ldk_client::{Fee, Hint, LdkNetwork, NewChannel, Program};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
@@ -131,4 +131,20 @@ async fn a_node_killed_under_payments_loses_nothing_and_no_channel() {
     let moved = succeeded * 5_000_000;
     assert_eq!(audit.owned_msat, [500_000_000 - moved, 1_000_000_000, 500_000_000 + moved]);
     assert!(succeeded > 0);
+}
+
+#[tokio::test]
+async fn a_payer_that_is_told_of_an_empty_channel_does_not_try_it() {
+    let empty = NewChannel { first_msat: 20_000_000, ..even(1, 3) };
+    let toll = NewChannel { fees: [Fee { base_msat: 50_000, ppm: 0, cltv: 48 }; 2], ..even(2, 3) };
+    for (told, attempts) in [(false, 2), (true, 1)] {
+        let (_directory, network) = network(4, &[even(0, 1), even(0, 2), empty, toll]).await;
+        let (via, payee) = (network.members[1].key, &network.members[3]);
+        let channels = payee.node.list().await.unwrap();
+        let channel = channels.iter().find(|channel| channel.peer == via).unwrap().channel;
+        let hint = Hint { channel, to: payee.key, least_msat: 0, most_msat: 62_500_000 };
+        network.members[0].node.hint(Vec::from_iter(told.then_some(hint))).await.unwrap();
+        let paid = pay(&network, 0, 3, 100_000_000).await;
+        assert_eq!((paid.succeeded, paid.attempts), (true, attempts), "{paid:?}");
+    }
 }

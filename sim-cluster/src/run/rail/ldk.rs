@@ -4,10 +4,11 @@ use super::{LightningFigures, Nodes, PAY_LIMIT, came_to_nothing, max_fee_msat, m
 use crate::demand::Payment;
 use crate::error::ClusterError;
 use crate::launch::lightning::failed;
+use crate::run::knowing::Balance;
 use crate::run::{ClusterAudit, PaymentResult};
 use crate::topology::Graph;
 use async_trait::async_trait;
-use debal_ldk_client::{LdkNetwork, LdkNode, NetworkAudit};
+use debal_ldk_client::{Hint, LdkNetwork, LdkNode, NetworkAudit, NetworkError};
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use std::time::{Duration, Instant};
@@ -36,6 +37,17 @@ impl Nodes for LdkNetwork {
         Ok((audit(&found, graph), figures))
     }
 
+    async fn inform(&self, payer: usize, balances: Vec<Balance>) -> Result<(), ClusterError> {
+        let hint = |Balance { channel, to, least_msat, most_msat, .. }| Hint {
+            channel,
+            to: self.members[to].key,
+            least_msat,
+            most_msat,
+        };
+        let told = self.members[payer].node.hint(balances.into_iter().map(hint).collect()).await;
+        told.map_err(|error| failed(NetworkError::Node(payer, error)))
+    }
+
     async fn give_coins(&self, coins_sat: &[u64]) -> Result<(), ClusterError> {
         Self::give_coins(self, coins_sat).await.map_err(failed)
     }
@@ -53,11 +65,6 @@ impl Nodes for LdkNetwork {
     async fn next_block(&self) -> Result<(), ClusterError> {
         tokio::time::sleep(Duration::from_secs(1)).await;
         self.mine(1).await.map(drop).map_err(failed)
-    }
-
-    /// The agent's default.
-    fn swap_fee_ppm(&self) -> u64 {
-        2_500
     }
 
     fn check_alive(&self) -> Result<(), ClusterError> {

@@ -5,6 +5,7 @@ use crate::demand::Payment;
 use crate::error::ClusterError;
 use crate::launch::LndNodes;
 use crate::launch::lnd::failed;
+use crate::run::knowing::Balance;
 use crate::run::{ClusterAudit, PaymentResult};
 use crate::topology::Graph;
 use async_trait::async_trait;
@@ -39,6 +40,18 @@ impl Nodes for LndNodes {
         Ok((audit(found, graph), figures))
     }
 
+    async fn inform(&self, payer: usize, mut balances: Vec<Balance>) -> Result<(), ClusterError> {
+        // lnd remembers pairs of nodes: the fullest of their channels speaks for them.
+        balances.sort_by_key(|it| (it.from, it.to, std::cmp::Reverse(it.most_msat)));
+        balances.dedup_by_key(|it| (it.from, it.to));
+        let members = &self.network.members;
+        for Balance { from, to, least_msat, most_msat, .. } in balances {
+            let pair = [from, to].map(|node| members[node].key.as_str());
+            members[payer].rest.hint(pair, least_msat..most_msat).await.map_err(failed)?;
+        }
+        Ok(())
+    }
+
     async fn give_coins(&self, coins_sat: &[u64]) -> Result<(), ClusterError> {
         self.network.give_coins(coins_sat).await.map_err(failed)
     }
@@ -50,11 +63,6 @@ impl Nodes for LndNodes {
     async fn next_block(&self) -> Result<(), ClusterError> {
         tokio::time::sleep(Duration::from_secs(2)).await;
         self.network.mine(1).await.map_err(failed)
-    }
-
-    /// On regtest lnd always estimates 50 sat a byte, twenty times the rate of the LDK cluster.
-    fn swap_fee_ppm(&self) -> u64 {
-        50_000
     }
 
     fn check_alive(&self) -> Result<(), ClusterError> {

@@ -9,6 +9,7 @@ mod lnd;
 pub(crate) use ldk::{audit as audit_of_ldk, pay as pay_over_ldk};
 
 use super::audit::{ClusterAudit, settle};
+use super::knowing::{Balance, Told};
 use super::payments::{PaymentResult, Tally, drive, drive_by};
 use super::swaps::{self, SwapFigures};
 use crate::control::Status;
@@ -46,6 +47,9 @@ pub(crate) trait Nodes: Beside + Send + Sync {
         limit: Duration,
     ) -> Result<(ClusterAudit, LightningFigures), ClusterError>;
 
+    /// Hands balances to a node's search for routes.
+    async fn inform(&self, payer: usize, balances: Vec<Balance>) -> Result<(), ClusterError>;
+
     /// Puts these coins into every wallet.
     async fn give_coins(&self, coins_sat: &[u64]) -> Result<(), ClusterError>;
 
@@ -54,9 +58,6 @@ pub(crate) trait Nodes: Beside + Send + Sync {
 
     /// Waits as long as these nodes need between two blocks, and makes one.
     async fn next_block(&self) -> Result<(), ClusterError>;
-
-    /// What a swap may cost on this chain.
-    fn swap_fee_ppm(&self) -> u64;
 
     /// Names the first process that ended by itself.
     fn check_alive(&self) -> Result<(), ClusterError>;
@@ -115,6 +116,22 @@ impl Rail {
         nodes.give_coins(&swaps::COINS_SAT).await?;
         let coins_sat = nodes.coins_sat().await?;
         Ok((Self::Lightning { nodes, opened_s, coins_sat }, graph))
+    }
+
+    /// Tells every payer what its agent has heard. On the ledger the agent is the payer.
+    pub(super) async fn inform(
+        &self,
+        agents: &[Arc<Agent>],
+        told: &mut Told,
+    ) -> Result<(), ClusterError> {
+        let Self::Lightning { nodes, .. } = self else { return Ok(()) };
+        for payer in agents {
+            let news = told.news(payer, agents).await?;
+            if !news.is_empty() {
+                nodes.inform(payer.index(), news).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Makes blocks while `work` goes on.

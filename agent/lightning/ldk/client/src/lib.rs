@@ -9,6 +9,7 @@
 mod audit;
 mod call;
 mod chain;
+mod hints;
 mod launch;
 mod network;
 mod node;
@@ -19,6 +20,7 @@ pub use audit::NetworkAudit;
 pub use call::{CallError, Caller};
 pub use chain::{Chain, TreasuryOutput};
 pub use debal_htlc::HtlcNode;
+pub use hints::{Hint, Hints};
 pub use launch::{NodePlace, Process, Program, TOKEN_NAME};
 pub use network::{Fee, LdkNetwork, Member, NetworkError, NewChannel};
 pub use node::LdkNode;

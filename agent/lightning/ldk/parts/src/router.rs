@@ -7,13 +7,14 @@ use lightning::ln::channel_state::ChannelDetails;
 use lightning::ln::channelmanager::PaymentId;
 use lightning::routing::gossip::NodeId;
 use lightning::routing::router::{
-    DefaultRouter, InFlightHtlcs, Path, Route, RouteParameters, Router,
+    DefaultRouter, InFlightHtlcs, Path, Route, RouteHop, RouteParameters, Router,
 };
 use lightning::routing::scoring::{
     ProbabilisticScorer, ProbabilisticScoringDecayParameters, ProbabilisticScoringFeeParameters,
     ScoreUpdate as _,
 };
 use lightning::sign::KeysManager;
+use lightning::types::features::{ChannelFeatures, NodeFeatures};
 use lightning::types::payment::PaymentHash;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
@@ -71,6 +72,25 @@ impl Routes {
     /// A part failed at this channel.
     pub fn failed(&self, path: &Path, channel: u64) {
         self.learn().payment_path_failed(path, channel, since_epoch());
+    }
+
+    /// The range that a channel is said to carry towards `to`. It counts as two probes.
+    pub fn heard(&self, channel: u64, to: PublicKey, least_msat: u64, most_msat: u64) {
+        let probe = |msat| {
+            let hop = RouteHop {
+                pubkey: to,
+                node_features: NodeFeatures::empty(),
+                short_channel_id: channel,
+                channel_features: ChannelFeatures::empty(),
+                fee_msat: msat,
+                cltv_expiry_delta: 0,
+                maybe_announced_channel: true,
+            };
+            Path { hops: vec![hop], blinded_tail: None }
+        };
+        let mut scorer = self.learn();
+        scorer.probe_successful(&probe(least_msat), since_epoch());
+        scorer.probe_failed(&probe(most_msat), channel, since_epoch());
     }
 
     /// What is known fades.

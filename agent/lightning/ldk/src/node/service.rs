@@ -5,8 +5,8 @@ use crate::serve::{Reply, Service, answer};
 use bitcoin::ScriptBuf;
 use bitcoin::consensus::encode::{deserialize_hex, serialize_hex};
 use debal_htlc::LightningKey;
-use debal_ldk_client::WalletRequest;
 use debal_ldk_client::wire::{Announced, Network, NodeRequest, Refusal};
+use debal_ldk_client::{Hint, Hints, WalletRequest};
 use debal_protocol::{ChannelId, LockHash};
 use serde_json::Value;
 use std::sync::Arc;
@@ -25,9 +25,12 @@ impl Service for NodeService {
         match serde_json::from_str(line) {
             Ok(NodeRequest::Changes {}) => Reply::Lines(self.changes()),
             Ok(request) => Reply::Once(self.act(request).await),
-            Err(error) => Reply::Once(match serde_json::from_str(line) {
-                Ok(request) => self.wallet(request).await,
-                Err(_) => Err(refusal(error)),
+            Err(error) => Reply::Once(if let Ok(request) = serde_json::from_str(line) {
+                self.wallet(request).await
+            } else if let Ok(Hints { hints }) = serde_json::from_str(line) {
+                self.hint(hints)
+            } else {
+                Err(refusal(error))
             }),
         }
     }
@@ -96,6 +99,13 @@ impl NodeService {
             }
             WalletRequest::Block { height } => answer(&chain.block(height).await.map_err(refusal)?),
         }
+    }
+
+    fn hint(&self, hints: Vec<Hint>) -> Result<Value, Refusal> {
+        for Hint { channel, to, least_msat, most_msat } in hints {
+            self.0.routes.heard(channel.0, super::pay::public_key(&to)?, least_msat, most_msat);
+        }
+        answer(&())
     }
 
     fn changes(&self) -> mpsc::Receiver<String> {

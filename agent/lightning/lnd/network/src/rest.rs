@@ -142,6 +142,26 @@ impl Rest {
         Ok(Invoice { request, hash: bytes("r_hash")?, address: bytes("payment_addr")? })
     }
 
+    /// Tells mission control what passes from one node to another; keys are in hex.
+    ///
+    /// # Errors
+    /// The node refuses.
+    pub async fn hint(&self, pair: [&str; 2], msat: std::ops::Range<u64>) -> Result<()> {
+        let [from, to] = pair.map(|key| hex::decode(key).map(|key| BASE64.encode(key)));
+        let now = std::time::UNIX_EPOCH.elapsed().map_err(failed)?.as_secs();
+        let history = json!({
+            "fail_time": now,
+            "fail_amt_msat": msat.end,
+            "success_time": now,
+            // lnd refuses a success of nothing.
+            "success_amt_msat": msat.start.max(1),
+        });
+        let (from, to) = (from.map_err(failed)?, to.map_err(failed)?);
+        let pair = json!({ "node_from": from, "node_to": to, "history": history });
+        let words = json!({ "pairs": [pair], "force": true });
+        self.post("/v2/router/x/importhistory", &words).await.map(drop)
+    }
+
     /// Withdraws an invoice; parts that wait for the rest go back.
     ///
     /// # Errors

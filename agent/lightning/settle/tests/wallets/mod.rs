@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 const POLICY: Policy = Policy {
     enabled: true,
     max_sat: 500_000,
-    // On regtest lnd estimates 50 sat a byte.
+    // Estimates on a test chain are anything.
     max_fee_ppm: 1_000_000,
     fees_day_sat: 500_000,
     keep_sat: 0,

@@ -363,5 +363,8 @@ fn a_node_that_has_spent_its_balance_buys_more_whatever_is_killed() {
     assert_eq!(owned_at_rest(&lab), [before[0] + sat, before[1] - sat, before[2]]);
     assert_eq!(metric(&agents, "debal_swaps_moved_sat "), sat.to_string());
     assert!(ask(&["swaps", "--csv"]).contains(&format!(",buyer,{sat},")));
+    let profit: Value = serde_json::from_str(&ask(&["profit", "--json"])).unwrap();
+    let fee_sat = listed["swaps"][0]["fee_sat"].as_u64().unwrap();
+    assert_eq!(profit[0]["spent_msat"], fee_sat * 1_000, "{profit}");
     assert!(ask(&["swaps"]).lines().all(|line| line.len() <= 80));
 }

@@ -10,6 +10,7 @@ use debal_keeper::keeper::Done;
 use debal_protocol::ChannelId;
 use debal_store::History;
 use debal_store::history::{HistoryError, MoveKind, MoveRow};
+use debal_swap::{Outcome, Role, Row};
 use std::path::Path;
 
 /// The node's moves, in the agent's history.
@@ -49,6 +50,25 @@ impl Books {
         if !rows.is_empty() {
             self.write(&rows);
         }
+    }
+
+    /// A swap that has ended: a refill from the chain, or a cost without one.
+    pub fn swap(&mut self, swap: &Row) {
+        let (in_sat, out_sat) = match (swap.role, swap.outcome) {
+            (Role::Buyer, Some(Outcome::Done)) => (swap.amount_sat, swap.amount_sat),
+            (_, Some(Outcome::Lost)) => (0, swap.amount_sat),
+            _ if swap.fee_sat > 0 => (0, 0),
+            _ => return,
+        };
+        self.write(&[MoveRow {
+            transfer_id: format!("swap-{}", swap.hash),
+            kind: MoveKind::Rebalance,
+            channel_in: swap.channel.clone(),
+            in_msat: in_sat.saturating_mul(1_000),
+            channel_out: "chain".to_owned(),
+            out_msat: out_sat.saturating_add(swap.fee_sat).saturating_mul(1_000),
+            done_ms: clock::unix_ms(),
+        }]);
     }
 
     /// A refill, if anything moved.

@@ -3,7 +3,7 @@
 //! It connects [`debal_keeper`] with the node, the fee rules and the histories. It must never
 //! decide what a refill is worth, nor hand the keeper a node that pays while the mode is `observe`.
 
-mod books;
+pub(crate) mod books;
 pub(crate) mod clients;
 mod eyes;
 mod forecasts;

@@ -1,6 +1,7 @@
-//! What operators see of swaps: in `status`, in the audit, and as metrics.
+//! What operators see of swaps: in `status`, in the audit, in the books, and as metrics.
 
 use crate::api::{Answers, ApiError, Op, Service};
+use crate::keeping::books::Books;
 use async_trait::async_trait;
 use debal_swap::{Error, Outcome, Row};
 use prometheus_client::metrics::gauge::Gauge;
@@ -74,6 +75,12 @@ impl Board {
         let (mut seen, error) = (self.seen(), error.map(|error| error.to_string()));
         if error.is_some() && error != seen.error {
             tracing::warn!(error, "a swap is held up");
+        }
+        for open in seen.rows.iter().filter(|row| row.outcome.is_none()) {
+            if let Some(ended) = rows.iter().find(|it| it.hash == open.hash && it.outcome.is_some())
+            {
+                Books::open(&self.service.directory).swap(ended);
+            }
         }
         (seen.rows, seen.error) = (rows, error);
     }

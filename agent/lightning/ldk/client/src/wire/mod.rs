@@ -3,6 +3,11 @@
 //! The first line of a connection is the token. Each request is answered by `{"ok": …}` or
 //! `{"error": …}`. Amounts are msat unless their name says satoshi; hashes and secrets are hex.
 
+mod chain;
+pub mod hex32;
+
+pub use chain::{ChainAudit, ChainRequest, Coin, TreasuryOutput};
+
 use debal_htlc::{Error, Hold, Incoming, LegState, LightningKey, Outgoing, PayPeer};
 use debal_protocol::htlc::{Height, PaymentSecret};
 use debal_protocol::{ChannelId, LockHash, Msat, Secret};
@@ -405,90 +410,6 @@ pub struct Closed {
     pub local_msat: Option<u64>,
 }
 
-/// What the chain can be asked.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
-pub enum ChainRequest {
-    /// Height of the newest block.
-    Tip {},
-    /// Answers once the chain is above this height, or after some seconds: the height.
-    Wait {
-        /// The height.
-        above: u32,
-    },
-    /// One block, hex.
-    Block {
-        /// Its height.
-        height: u32,
-    },
-    /// Takes a transaction for the next block.
-    Submit {
-        /// Hex.
-        transaction: String,
-    },
-    /// Ids of the transactions that wait for a block.
-    Waiting {},
-    /// Makes blocks.
-    Mine {
-        /// How many.
-        blocks: u32,
-    },
-    /// Pays from the miner's coins.
-    Fund {
-        /// To whom.
-        outputs: Vec<TreasuryOutput>,
-    },
-    /// Unspent coins of a script.
-    Coins {
-        /// Hex.
-        script: String,
-    },
-    /// Values of these outputs, nothing for one that is spent or was never there.
-    Unspent {
-        /// `txid:output` each.
-        outputs: Vec<String>,
-    },
-    /// What exists, and what was refused.
-    Audit {},
-    /// End the process.
-    Stop {},
-}
-
-/// A payment of the miner.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct TreasuryOutput {
-    /// Script, hex.
-    pub script: String,
-    /// Satoshi.
-    pub sat: u64,
-}
-
-/// An unspent coin.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Coin {
-    /// `txid:output`.
-    pub output: String,
-    /// Satoshi.
-    pub sat: u64,
-}
-
-/// Answer of `audit`.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ChainAudit {
-    /// Newest block.
-    pub height: u32,
-    /// Made by blocks so far.
-    pub minted_sat: u64,
-    /// In all unspent outputs.
-    pub unspent_sat: u64,
-    /// Paid to miners by transactions.
-    pub fees_sat: u64,
-    /// Transactions that were refused, with the rule they broke; the last hundred.
-    pub refused: Vec<String>,
-    /// Whether scripts are verified.
-    pub verifies_scripts: bool,
-}
-
 /// Why a process did not do what it was asked.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "snake_case")]
@@ -545,61 +466,6 @@ impl From<Refusal> for Error {
             Refusal::Claimed { hash } => Self::Claimed(hash),
             Refusal::Refused { message } => Self::Refused(message),
         }
-    }
-}
-
-/// Thirty-two bytes as hex, for the types that must not print themselves.
-pub mod hex32 {
-    use super::{LockHash, PaymentSecret, Secret};
-    use debal_crypto::bytes::{decode_hex, encode_hex};
-    use serde::{Deserialize, Deserializer, Serializer, de::Error};
-
-    /// A type of 32 bytes.
-    pub trait Bytes32: Sized {
-        /// Its bytes.
-        fn bytes(&self) -> &[u8; 32];
-        /// From its bytes.
-        fn from_bytes(bytes: [u8; 32]) -> Self;
-    }
-
-    impl Bytes32 for LockHash {
-        fn bytes(&self) -> &[u8; 32] {
-            self.as_bytes()
-        }
-        fn from_bytes(bytes: [u8; 32]) -> Self {
-            Self(bytes)
-        }
-    }
-
-    impl Bytes32 for Secret {
-        fn bytes(&self) -> &[u8; 32] {
-            self.expose()
-        }
-        fn from_bytes(bytes: [u8; 32]) -> Self {
-            Self::new(bytes)
-        }
-    }
-
-    impl Bytes32 for PaymentSecret {
-        fn bytes(&self) -> &[u8; 32] {
-            self.expose()
-        }
-        fn from_bytes(bytes: [u8; 32]) -> Self {
-            Self::new(bytes)
-        }
-    }
-
-    /// # Errors
-    /// The serializer's.
-    pub fn serialize<T: Bytes32, S: Serializer>(value: &T, to: S) -> Result<S::Ok, S::Error> {
-        to.serialize_str(&encode_hex(value.bytes()))
-    }
-
-    /// # Errors
-    /// Text that is not 64 hex digits; the text is not repeated, it may be a secret.
-    pub fn deserialize<'de, T: Bytes32, D: Deserializer<'de>>(from: D) -> Result<T, D::Error> {
-        let text = String::deserialize(from)?;
-        decode_hex(&text).map(T::from_bytes).map_err(|_| D::Error::custom("not 64 hex digits"))
     }
 }
 

@@ -1,0 +1,54 @@
+//! Thirty-two bytes as hex, for the types that must not print themselves.
+
+use debal_crypto::bytes::{decode_hex, encode_hex};
+use debal_protocol::htlc::PaymentSecret;
+use debal_protocol::{LockHash, Secret};
+use serde::{Deserialize, Deserializer, Serializer, de::Error};
+
+/// A type of 32 bytes.
+pub trait Bytes32: Sized {
+    /// Its bytes.
+    fn bytes(&self) -> &[u8; 32];
+    /// From its bytes.
+    fn from_bytes(bytes: [u8; 32]) -> Self;
+}
+
+impl Bytes32 for LockHash {
+    fn bytes(&self) -> &[u8; 32] {
+        self.as_bytes()
+    }
+    fn from_bytes(bytes: [u8; 32]) -> Self {
+        Self(bytes)
+    }
+}
+
+impl Bytes32 for Secret {
+    fn bytes(&self) -> &[u8; 32] {
+        self.expose()
+    }
+    fn from_bytes(bytes: [u8; 32]) -> Self {
+        Self::new(bytes)
+    }
+}
+
+impl Bytes32 for PaymentSecret {
+    fn bytes(&self) -> &[u8; 32] {
+        self.expose()
+    }
+    fn from_bytes(bytes: [u8; 32]) -> Self {
+        Self::new(bytes)
+    }
+}
+
+/// # Errors
+/// The serializer's.
+pub fn serialize<T: Bytes32, S: Serializer>(value: &T, to: S) -> Result<S::Ok, S::Error> {
+    to.serialize_str(&encode_hex(value.bytes()))
+}
+
+/// # Errors
+/// Text that is not 64 hex digits; the text is not repeated, it may be a secret.
+pub fn deserialize<'de, T: Bytes32, D: Deserializer<'de>>(from: D) -> Result<T, D::Error> {
+    let text = String::deserialize(from)?;
+    decode_hex(&text).map(T::from_bytes).map_err(|_| D::Error::custom("not 64 hex digits"))
+}

@@ -40,6 +40,9 @@ pub enum Heard {
 /// Listens and tells, until nobody hears it any more. Where `heard` is full the stream waits: what
 /// was told is never dropped. A lost stream is opened again after `first`, then ever later.
 pub async fn listen(node: &dyn FeeNode, heard: Sender<Heard>, first: Duration) {
+    if node.keeps_failures() {
+        return heard.closed().await;
+    }
     let mut pause = first;
     loop {
         let opened = tokio::time::Instant::now();

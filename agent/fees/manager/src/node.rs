@@ -117,6 +117,11 @@ pub trait FeeNode: Send + Sync {
         Vec::new()
     }
 
+    /// Whether the node keeps failed forwards itself, so that nobody has to listen for them.
+    fn keeps_failures(&self) -> bool {
+        false
+    }
+
     /// Opens the stream of forwards that fail on our own links, from now on.
     ///
     /// # Errors

@@ -364,3 +364,11 @@ async fn failed_forwards_are_read_once_and_leave_with_their_window() {
     assert_eq!(failed(3_600, NOW_S + 1_000).await, 2);
     assert_eq!(failed(7_200, NOW_S + 1_000).await, 2_512, "a longer window reads further back");
 }
+
+#[tokio::test]
+async fn no_stream_is_missed_on_a_node_that_lists_its_failed_forwards() {
+    let (world, (tell, mut heard)) = (World::new().await, tokio::sync::mpsc::channel(1));
+    let listening = debal_fees_manager::listen(&world.node, tell, Duration::ZERO);
+    assert!(futures::FutureExt::now_or_never(listening).is_none());
+    assert!(heard.try_recv().is_err());
+}

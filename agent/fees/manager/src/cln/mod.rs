@@ -269,6 +269,10 @@ impl From<Error> for NodeError {
 
 #[async_trait]
 impl FeeNode for ClnNode {
+    fn keeps_failures(&self) -> bool {
+        true
+    }
+
     async fn state(&self, now_s: i64, needs: &Needs) -> Result<NodeState, NodeError> {
         let identity = self.cln.get_info().await?;
         let listed = self.cln.list_channels().await?;

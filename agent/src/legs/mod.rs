@@ -139,7 +139,8 @@ impl Carrier {
                 return Ok(true);
             }
         };
-        found.retain(|legs| legs.cycle != Some(debal_swap::LABEL));
+        // Core Lightning keeps no label with what it holds.
+        found.retain(|it| it.cycle != Some(debal_swap::LABEL) && !self.swaps.contains(it.hash));
         let handed = self.handed.lock().await;
         if *handed != before {
             // One of them may have ended meanwhile.

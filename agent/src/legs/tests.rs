@@ -205,10 +205,13 @@ async fn balances_wait_for_an_open_htlc_but_not_for_ever() {
 
 #[tokio::test(start_paused = true)]
 async fn the_payment_of_a_swap_is_neither_counted_nor_given_back_for_a_cycle() {
-    let Pair { nodes, members, payer, mut payee } = pair();
-    let hash = secret().lock_hash();
-    payer.ask(pay(ready(&mut payee).await));
-    assert!(matches!(payee.fact().await, HtlcFact::Held { .. }));
+    let Pair { nodes, members, .. } = pair();
+    let (hash, channel, amount_msat, expiry) = (secret().lock_hash(), CHANNEL, AMOUNT, EXPIRY);
+    let swap = debal_htlc::Hold { hash, channel, amount_msat, expiry };
+    let payment_secret = nodes[1].hold(swap).await.unwrap();
+    let peer = members.key(&PAYEE).unwrap();
+    let paid = debal_htlc::PayPeer { hash, channel, peer, amount_msat, expiry, payment_secret };
+    nodes[0].pay_peer_for(debal_swap::LABEL, paid).await.unwrap();
     let mut buyer = Core::swapping(nodes[1].clone(), &members, Hashes::from_iter([hash]));
     let watch = HtlcRequest::Watch { key: KEY, hash, side: LegSide::Incoming };
     for request in [hold(), watch, HtlcRequest::GiveBack { key: KEY, hash }] {

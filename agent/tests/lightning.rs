@@ -175,10 +175,19 @@ fn is_even(lab: &lab::Lab) -> bool {
 }
 
 fn until_even(lab: &lab::Lab) {
-    let started = Instant::now();
+    let (started, mut at_rest) = (Instant::now(), Instant::now());
     while !is_even(lab) {
         let seen: Vec<_> = (0..NODES).map(|node| balances(lab, node)).collect();
         assert!(started.elapsed() < LIMIT, "the ring is not even: {seen:?}");
+        if seen.iter().all(|(_, open)| *open == 0) {
+            at_rest = Instant::now();
+        } else if at_rest.elapsed() > Duration::from_secs(15) {
+            // An agent killed between its journal and its node cannot know whether its leg left.
+            // It keeps what it holds until that leg would have expired.
+            println!("a leg waits for blocks: {seen:?}");
+            lab.mine(20);
+            std::thread::sleep(Duration::from_secs(4));
+        }
         std::thread::sleep(Duration::from_millis(200));
     }
 }

@@ -80,7 +80,7 @@ fn head(page: &mut String, report: &Report) -> Result<(), DrawingError> {
 
 fn gain(page: &mut String, report: &Report, gain: &GainReport) -> Result<(), DrawingError> {
     let (knowing, rebalancing) = report.split(gain);
-    let how = if gain.knowing_arm.is_some() { "measured" } else { "at most" };
+    let how = if gain.knowing_arm.is_some() { "measured" } else { "computed" };
     write!(
         page,
         "<p>Payers who knew every balance would have delivered {}, with or without cycles. Of the \

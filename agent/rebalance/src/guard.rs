@@ -6,8 +6,9 @@
 use crate::node::Arrival;
 
 /// An HTLC that expires sooner than this many blocks from now is not taken: the claim must reach
-/// the chain in time if the peer does not cooperate.
-pub const LEFT_BLOCKS: u32 = 18;
+/// the chain in time if the peer does not cooperate. It is also the final CLTV delta of our
+/// invoices, for which lnd 0.21 accepts no less than 24.
+pub const LEFT_BLOCKS: u32 = 24;
 
 /// What was sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -115,8 +116,8 @@ mod tests {
 
     #[test]
     fn an_expiry_too_near_is_refused() {
-        assert_eq!(checked(Arrival { expiry: 818, ..CAME }), Ok(()));
-        assert_eq!(checked(Arrival { expiry: 817, ..CAME }), Err(Refusal::Expiry(17)));
+        assert_eq!(checked(Arrival { expiry: 824, ..CAME }), Ok(()));
+        assert_eq!(checked(Arrival { expiry: 823, ..CAME }), Err(Refusal::Expiry(23)));
         assert_eq!(checked(Arrival { expiry: 700, ..CAME }), Err(Refusal::Expiry(0)));
     }
 }

@@ -230,3 +230,6 @@ impl Node for LndPayer {
         })
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -23,7 +23,7 @@ pub struct HoldInvoice {
     pub hash: PaymentHash,
     /// LND refuses less and takes more.
     pub value_msat: u64,
-    /// Blocks that an HTLC must have left when it comes; LND refuses less than 18.
+    /// Blocks that an HTLC must have left when it comes; LND refuses less than 18 (24 from 0.21).
     pub cltv_expiry: u32,
     /// Seconds until LND cancels it if nothing came.
     pub expiry_s: u32,

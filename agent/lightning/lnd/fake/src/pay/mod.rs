@@ -1,8 +1,9 @@
 //! Invoices that are held, and payments over given channels, between scripted nodes.
 //!
 //! What LND was seen to do, it does: it takes more than was asked for and by any channel, sends a
-//! failed payment again if asked to, gives held payments back 12 blocks before they expire, and
-//! knows a payment only once it is on disk. It must never check for a client what LND does not.
+//! failed payment again if asked to, fails held payments 12 blocks before they expire (18 from
+//! 0.21), and knows a payment only once it is on disk. It must never check for a client what LND
+//! does not.
 
 mod network;
 mod rules;

@@ -2,7 +2,7 @@
 //!
 //! A payment is decided at once, on the network's own lock. Lock order: the network, then one node.
 
-use super::rules::{GIVES_BACK_BEFORE, MAX_CLTV, MIN_CLTV, failure};
+use super::rules::{MAX_CLTV, failure};
 use crate::Inner;
 use crate::answer::{Refusal, unknown};
 use crate::model::Node;
@@ -232,25 +232,23 @@ impl Network {
     /// More blocks for every node. What is held too near its expiry goes back.
     pub fn mine(&self, blocks: u32) {
         self.with(|state| {
-            let heights: Vec<(String, u32)> = state
+            let deadlines: Vec<(String, u32)> = state
                 .nodes
                 .keys()
                 .cloned()
                 .collect::<Vec<_>>()
                 .into_iter()
                 .filter_map(|key| {
-                    let height = state.node(&key, |node| {
+                    let deadline = state.node(&key, |node| {
                         node.block_height += blocks;
-                        node.block_height
+                        node.block_height + node.hold_expiry_delta()
                     })?;
-                    Some((key, height))
+                    Some((key, deadline))
                 })
                 .collect();
-            for (key, height) in heights {
+            for (key, deadline) in deadlines {
                 let late = |(of, invoice): (&(String, Hash), &lnrpc::Invoice)| {
-                    let near = |htlc: &lnrpc::InvoiceHtlc| {
-                        htlc.expiry_height as u32 <= height + GIVES_BACK_BEFORE
-                    };
+                    let near = |htlc: &lnrpc::InvoiceHtlc| htlc.expiry_height as u32 <= deadline;
                     let held = invoice.state() == InvoiceState::Accepted;
                     (of.0 == key && held && invoice.htlcs.iter().any(near)).then_some(of.1)
                 };
@@ -278,11 +276,12 @@ impl Network {
         hash: Hash,
         asked: &AddHoldInvoiceRequest,
     ) -> Result<Vec<u8>, Refusal> {
-        if asked.cltv_expiry < MIN_CLTV {
-            let words = "must be greater than minimum of 18";
-            return Err(unknown(&format!("CLTV delta of {} {words}", asked.cltv_expiry)));
-        }
         self.with(|state| {
+            let (delta, least) = (asked.cltv_expiry, state.node(key, |node| node.min_cltv_delta()));
+            if let Some(least) = least.filter(|least| delta < u64::from(*least)) {
+                let text = format!("CLTV delta of {delta} must be greater than minimum of {least}");
+                return Err(unknown(&text));
+            }
             let place = (key.to_owned(), hash);
             if state.invoices.contains_key(&place) {
                 return Err(unknown("invoice with payment hash already exists"));

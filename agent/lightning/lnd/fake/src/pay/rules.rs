@@ -4,12 +4,20 @@ use crate::model::Node;
 use crate::proto::lnrpc;
 use crate::sample::{OWN_KEY, PEERS, Sample, sample};
 
-/// Blocks before its expiry at which LND gives a held payment back.
-pub(super) const GIVES_BACK_BEFORE: u32 = 12;
-/// Fewest blocks an invoice may ask for.
-pub(super) const MIN_CLTV: u64 = 18;
 /// Most blocks LND locks a payment for.
 pub(super) const MAX_CLTV: u32 = 2_016;
+
+impl Node {
+    /// `MinCLTVDelta`: the smallest CLTV delta of an invoice or a channel policy.
+    pub(crate) fn min_cltv_delta(&self) -> u32 {
+        if self.version() >= (0, 21) { 24 } else { 18 }
+    }
+
+    /// `DefaultHoldInvoiceExpiryDelta`: blocks before its expiry at which a held HTLC is failed.
+    pub(super) fn hold_expiry_delta(&self) -> u32 {
+        if self.version() >= (0, 21) { 18 } else { 12 }
+    }
+}
 
 /// Two nodes with two parallel channels, each balanced and without an HTLC.
 pub fn pair(shape: &Sample) -> [Node; 2] {

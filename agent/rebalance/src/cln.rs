@@ -7,6 +7,7 @@ use crate::map::{Edge, Key, Policy};
 use crate::node::{
     Arrival, Channel, Due, End, Error, Graph, Info, Node, OpenHtlc, Payment, Result, Standing, Why,
 };
+use crate::pay::FINAL_CLTV_DELTA;
 use async_trait::async_trait;
 use debal_cln::Limits;
 use debal_cln::payments::around::{Around, Course, HalfEdge, Hop};
@@ -14,6 +15,7 @@ use debal_cln::payments::{HeldState, Holder, Leg, Payments};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -31,6 +33,8 @@ pub struct ClnPayer {
     holds: Payments,
     /// What each payment that is held has shown: the holding programs take no other.
     secrets: Mutex<BTreeMap<[u8; 32], [u8; 32]>>,
+    /// Blocks added to every expiry, so that the last one is at least the node's `cltv-delta` away.
+    extra_blocks: AtomicU32,
 }
 
 fn hex(bytes: &[u8]) -> String {
@@ -114,7 +118,7 @@ impl ClnPayer {
     pub fn new(socket: PathBuf) -> Self {
         let around = Around::new(socket.clone(), Limits::default());
         let holds = Payments::new(socket, Limits::default());
-        Self { around, holds, secrets: Mutex::default() }
+        Self { around, holds, secrets: Mutex::default(), extra_blocks: AtomicU32::new(0) }
     }
 
     /// What both holding programs say of a hash.
@@ -136,6 +140,8 @@ impl Node for ClnPayer {
     }
 
     async fn ready(&self) -> Result<()> {
+        let synced = || async { Ok(self.around.get_info().await?.synced_to_chain) };
+        crate::sync::wait(synced).await?;
         self.holds.holders().await.map_err(|error| {
             let text = format!(
                 "nothing was paid: Core Lightning alone cannot check by which channel a payment \
@@ -199,11 +205,15 @@ impl Node for ClnPayer {
     async fn expect(&self, due: &Due) -> Result<[u8; 32]> {
         let mut proposed = [0; 32];
         getrandom::fill(&mut proposed).map_err(|error| Error::Refused(error.to_string()))?;
+        // lightningd force-closes the channel if a claimed HTLC is still in it half its
+        // `cltv-delta` before the expiry, so the usual final delta can be too short.
+        let extra_blocks = self.holds.cltv_delta().await?.saturating_sub(FINAL_CLTV_DELTA);
+        self.extra_blocks.store(extra_blocks, Ordering::Relaxed);
         let leg = Leg {
             payment_hash: hex(&due.hash),
             channel_id: due.channel,
             amount_msat: due.msat,
-            expiry: due.expiry,
+            expiry: due.expiry.saturating_add(extra_blocks),
         };
         let secret = self.holds.hold(&leg, &hex(&proposed)).await?;
         let secret = secret.and_then(|secret| bytes(&secret));
@@ -218,7 +228,7 @@ impl Node for ClnPayer {
             channel_id: hop.id,
             to: hex(&hop.to),
             amount_msat: hop.amount_msat,
-            delay: hop.delta,
+            delay: hop.delta.saturating_add(self.extra_blocks.load(Ordering::Relaxed)),
         };
         let hops: Vec<Hop> = payment.hops.iter().map(hop).collect();
         let (hash, last) = (hex(&payment.hash), hops.len());

@@ -47,3 +47,4 @@ pub mod session;
 pub mod show;
 pub mod steps;
 pub mod suggest;
+mod sync;

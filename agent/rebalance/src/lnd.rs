@@ -110,6 +110,10 @@ impl Node for LndPayer {
         Ok(Info { key: info.node.0, name: info.alias, height: info.block_height })
     }
 
+    async fn ready(&self) -> Result<()> {
+        crate::sync::wait(|| async { Ok(self.lnd.get_info().await?.synced_to_chain) }).await
+    }
+
     async fn channels(&self) -> Result<Vec<Channel>> {
         let channels = self.lnd.list_channels().await?;
         let mut ids = self.ids.lock().unwrap_or_else(PoisonError::into_inner);

@@ -160,7 +160,7 @@ pub enum Standing {
 pub trait Node: Send + Sync {
     /// Who it is.
     async fn info(&self) -> Result<Info>;
-    /// Whether it can check what comes back; asked before anything is paid.
+    /// Whether it is synced and can check what comes back; asked before every payment.
     async fn ready(&self) -> Result<()> {
         Ok(())
     }

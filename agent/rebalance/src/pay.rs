@@ -13,6 +13,8 @@ use tokio::time::{sleep, timeout};
 /// A payment that has neither arrived nor come back after this long hangs somewhere. It is refused
 /// in advance then, so that it can only come back, and nobody waits for it.
 pub const HANGS: Duration = Duration::from_secs(60);
+/// CLTV delta of the last hop.
+pub(crate) const FINAL_CLTV_DELTA: u32 = 40;
 /// How often a preimage is handed to a node that does not answer.
 const CLAIMS: u32 = 20;
 
@@ -81,18 +83,23 @@ pub enum Outcome {
 /// Pays, and waits for the end.
 pub async fn pay(node: &dyn Node, order: &Order) -> Outcome {
     let hash = order.preimage.hash();
+    // A run can outlast many blocks, so each payment counts its expiries from the current one.
+    let height = match async { node.ready().await.and(node.info().await) }.await {
+        Ok(info) => info.height.max(order.height),
+        Err(error) => return Outcome::NotSent(error.to_string()),
+    };
     let last = order.hops.last().copied();
     let due = Due {
         hash,
         msat: order.msat,
         channel: last.map_or(0, |hop| hop.id),
-        expiry: order.height.saturating_add(last.map_or(0, |hop| hop.delta)),
+        expiry: height.saturating_add(last.map_or(0, |hop| hop.delta)),
     };
     let secret = match node.expect(&due).await {
         Ok(secret) => secret,
         Err(error) => return Outcome::NotSent(error.to_string()),
     };
-    let payment = Payment { hash, secret, hops: order.hops.clone(), height: order.height };
+    let payment = Payment { hash, secret, hops: order.hops.clone(), height };
     let mut sent = std::pin::pin!(node.send(&payment));
     let came = tokio::select! {
         end = &mut sent => return ended(node, hash, end).await,

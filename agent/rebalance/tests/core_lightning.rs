@@ -123,3 +123,24 @@ async fn without_the_holding_programs_nothing_is_paid_and_the_command_says_why()
     assert!(!lab.fake.calls().iter().any(|call| call == "sendpay"));
     assert_eq!(run(&["--dry-run", "--state-dir", &place]).await.unwrap().0, 0);
 }
+
+#[tokio::test]
+async fn the_last_hop_expires_no_sooner_than_the_cltv_delta_of_the_node() {
+    for (cltv_delta, blocks) in [(34, 40), (144, 144)] {
+        let lab = Lab::start(true);
+        lab.fake.with(|node| node.cltv_delta = cltv_delta);
+        let (seen, expiries) = std::sync::mpsc::channel();
+        lab.network.tamper(move |params| seen.send(params["htlc"]["cltv_expiry"].clone()).unwrap());
+        assert_eq!(lab.half(&Terms::default()).await.unwrap().moved_sat, 900_000);
+        // `sendpay` counts from the next block.
+        assert_eq!(expiries.recv().unwrap(), 850_001 + blocks, "cltv-delta={cltv_delta}");
+    }
+}
+
+#[tokio::test]
+async fn nothing_is_paid_while_the_node_is_behind_the_chain() {
+    let lab = Lab::start(true);
+    lab.fake.with(|node| node.synced = false);
+    assert!(lab.half(&Terms::default()).await.unwrap_err().contains("not synced"));
+    assert!(!lab.fake.calls().iter().any(|call| call == "sendpay"));
+}

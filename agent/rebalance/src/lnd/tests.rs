@@ -47,3 +47,27 @@ async fn a_circular_payment_meets_the_minimum_cltv_delta_of_every_version() {
         assert_eq!(done.moved_sat, 100_000, "{version}: {done:?}");
     }
 }
+
+#[tokio::test]
+async fn nothing_is_paid_while_the_node_is_behind_the_chain() {
+    let fake = node("0.21.2-beta").await;
+    fake.with(|node| node.behind_answers = 3);
+    assert_eq!(run(&fake, &ask(100_000)).await.moved_sat, 100_000, "a short lag is waited out");
+    fake.with(|node| node.behind_answers = u32::MAX);
+    fake.forget_calls();
+    let payer = LndPayer::new(client(&fake));
+    let refused = rebalance(&payer, &ask(100_000), &Terms::default(), &mut |_, _, _| {}).await;
+    assert!(refused.unwrap_err().message.contains("not synced"));
+    assert_eq!(fake.count("/invoicesrpc.Invoices/AddHoldInvoice"), 0);
+}
+
+#[tokio::test]
+async fn every_payment_of_a_long_run_counts_from_the_current_block() {
+    let fake = node("0.21.2-beta").await;
+    fake.with(|node| node.policy(chan_id(0)).max_htlc_msat = 110_000_000);
+    let payer = LndPayer::new(client(&fake));
+    let (ask, terms) = (ask(300_000), Terms::default());
+    let done = rebalance(&payer, &ask, &terms, &mut |_, _, _| fake.network().mine(30)).await;
+    let done = done.unwrap();
+    assert!(done.moved_sat == 300_000 && done.htlcs == 3, "{done:?}");
+}

@@ -10,11 +10,9 @@ use crate::failure::Failure;
 use crate::map::{Arc, Hop, Key};
 use crate::names::Named;
 use crate::node::Channel;
+use crate::pay::FINAL_CLTV_DELTA;
 use debal_protocol::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
-
-/// Blocks between now and the last expiry.
-const LAST_BLOCKS: u32 = 40;
 
 /// One channel of the circle, in the direction in which it pays.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -172,7 +170,7 @@ impl Circle {
     pub fn price(&self, read: &Read, sat: u64) -> Option<(Vec<Hop>, u64)> {
         let (ways, msat) = (self.ways()?, sat.checked_mul(1_000)?);
         // Who has several channels to the next one may take another, dearer one.
-        let hops = read.map.price(&ways, msat, LAST_BLOCKS, true)?;
+        let hops = read.map.price(&ways, msat, FINAL_CLTV_DELTA, true)?;
         let fee = hops.first()?.amount_msat.checked_sub(msat)?;
         Some((hops, fee))
     }

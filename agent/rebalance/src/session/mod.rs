@@ -11,7 +11,7 @@ use crate::guard::Refusal;
 use crate::journal::{Entry, Journal, JournalError, Mark};
 use crate::map::{Hop, Map};
 use crate::node::{Node, Why};
-use crate::pay::{Order, Outcome, Preimage, pay};
+use crate::pay::{FINAL_CLTV_DELTA, Order, Outcome, Preimage, pay};
 use crate::routes::Route;
 use futures::StreamExt;
 use futures::future::BoxFuture;
@@ -19,8 +19,6 @@ use futures::stream::FuturesUnordered;
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::Instant;
 
-/// Blocks between now and the last expiry.
-const LAST_BLOCKS: u32 = 40;
 /// HTLCs of one run, whatever they find.
 const TRIES: usize = 500;
 /// HTLCs under way at once, at most.
@@ -252,7 +250,7 @@ impl<'a> Session<'a> {
         let msat = choice.sat.checked_mul(1_000)?;
         let most = u128::from(msat) * u128::from(self.now.wish.max_ppm) / 1_000_000;
         [true, false].into_iter().find_map(|safe| {
-            let hops = self.now.map.price(&choice.ways, msat, LAST_BLOCKS, safe)?;
+            let hops = self.now.map.price(&choice.ways, msat, FINAL_CLTV_DELTA, safe)?;
             let fee_msat = hops.first()?.amount_msat.checked_sub(msat)?;
             let choice = choice.clone();
             (u128::from(fee_msat) <= most).then_some(Ready { choice, hops, fee_msat })

@@ -431,6 +431,10 @@ pub(crate) async fn answer(inner: &Inner, method: &str, params: &Value) -> Optio
             let channel = node.channels.iter().find(|it| params["id"] == it.scid.as_str());
             Ok(json!({"htlcs": channel.map(|it| it.htlcs.clone()).unwrap_or_default()}))
         }
+        "listconfigs" if params["config"] == "cltv-delta" => {
+            let delta = inner.node.lock().unwrap().cltv_delta;
+            Ok(json!({"configs": {"cltv-delta": {"value_int": delta, "source": "default"}}}))
+        }
         "listconfigs" => network.with(|state| {
             let files =
                 state.nodes[&key].plugins.iter().map(|(file, _)| format!("/plugins/{file}"));

@@ -74,6 +74,20 @@ impl Payments {
         Ok(text(&signed.zbase, 200))
     }
 
+    /// The node's `cltv-delta`, in blocks. lightningd force-closes a channel when a claimed
+    /// incoming HTLC is still in it half this many blocks before its expiry.
+    ///
+    /// # Errors
+    /// Those of any read.
+    pub async fn cltv_delta(&self) -> Result<u32> {
+        let answer: Value = self.cln.call(LIST_CONFIGS, json!({"config": "cltv-delta"})).await?;
+        let delta = answer.pointer("/configs/cltv-delta/value_int").and_then(Value::as_u64);
+        delta.and_then(|delta| u32::try_from(delta).ok()).ok_or_else(|| Error::Protocol {
+            method: LIST_CONFIGS,
+            what: "cltv-delta is missing".to_owned(),
+        })
+    }
+
     /// Files that lightningd cannot run without, by its configuration.
     ///
     /// # Errors

@@ -315,6 +315,9 @@ impl Node {
         if cost == Msat::ZERO {
             return Ok(());
         }
+        if self.exceeds_allowance(cost) {
+            return Err(Refusal::Budget);
+        }
         let over = |window_ms: u64, limit: Msat| {
             let spent = self.durable.fees_since(now.wall_ms.saturating_sub(window_ms));
             spent.plus_capped(cost) > limit

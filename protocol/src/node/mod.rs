@@ -7,6 +7,7 @@
 mod agreement;
 mod ceilings;
 mod claims;
+mod cycle_limits;
 mod elections;
 mod failures;
 mod leading;
@@ -27,6 +28,7 @@ mod view;
 #[cfg(test)]
 mod tests;
 
+pub use cycle_limits::{ChannelLimit, CycleLimits};
 pub use legs::NodeProof;
 pub use outbox::{Step, Verdict};
 
@@ -73,6 +75,7 @@ struct Offers {
     flow: FlowBook,
     /// What the agent has worked out per channel end.
     targets: BTreeMap<ChannelId, ChannelTarget>,
+    limits: CycleLimits,
     rounds: market::Exchange,
     publishing: summaries::Publishing,
     promises: promises::Promises,
@@ -83,6 +86,7 @@ impl Offers {
         Self {
             flow: FlowBook::new(epoch_ms),
             targets: BTreeMap::new(),
+            limits: CycleLimits::default(),
             rounds: market::Exchange::default(),
             publishing: summaries::Publishing::default(),
             promises: promises::Promises::default(),

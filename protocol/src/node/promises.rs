@@ -81,6 +81,13 @@ impl Node {
     /// On what terms a channel end takes part in a plan made from our summary `seq`: as promised
     /// there as far as the channel can still lock it, else as of now.
     pub(super) fn terms(&self, channel: &ChannelView, seq: Option<u64>, now: Now) -> Terms {
+        let terms = self.promised_terms(channel, seq, now);
+        let fee_limit = self.channel_limit(channel.channel).fee_max_ppm.unwrap_or(u32::MAX);
+        let offer = self.limited_offer(channel, terms.offer);
+        Terms { offer, fee_max_ppm: terms.fee_max_ppm.min(fee_limit), ..terms }
+    }
+
+    fn promised_terms(&self, channel: &ChannelView, seq: Option<u64>, now: Now) -> Terms {
         let today = self.terms_now(channel, now);
         let id = channel.channel;
         let promised = seq.and_then(|seq| self.offers.promises.of(self.epoch(now), seq, id));

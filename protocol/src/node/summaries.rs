@@ -80,7 +80,7 @@ impl Node {
         {
             offer.urgency = urgency;
         }
-        offer
+        self.limited_offer(channel, offer)
     }
 
     /// The thresholds of a channel end: the agent's for it, else the configured ones.

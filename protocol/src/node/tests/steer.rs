@@ -7,6 +7,7 @@ use crate::event::Event;
 use crate::ids::ChannelId;
 use crate::input::Operator;
 use crate::message::Refusal;
+use crate::node::{ChannelLimit, CycleLimits};
 use crate::plan::{CyclePlan, Hop, LeaderPlan};
 use crate::steer::{ChannelTarget, Depletion};
 
@@ -110,6 +111,34 @@ fn a_cycle_may_cost_what_it_is_worth_to_this_end_and_no_more() {
         world.lead(hops);
         world.pass(20_000);
         assert_eq!(world.local(0, 1), left, "at most {fee_max_ppm} ppm");
+    }
+}
+
+#[test]
+fn cycle_limits_override_published_offers() {
+    let none = ChannelLimit::default();
+    let all = |others| CycleLimits { others, ..CycleLimits::default() };
+    let allowance = |msat| CycleLimits { allowance_msat: Some(Msat(msat)), ..all(none) };
+    let keeps = |msat| all(ChannelLimit { min_local_msat: Msat(msat), ..none });
+    let free_only = all(ChannelLimit { fee_max_ppm: Some(0), ..none });
+    for (limits, fee_msat, refusal) in [
+        (keeps(600_000), 0, None),
+        (keeps(600_001), 0, Some(Refusal::Insufficient)),
+        (all(ChannelLimit { no_receive: true, ..none }), 0, Some(Refusal::OverTarget)),
+        (free_only.clone(), 0, None),
+        (free_only, 150, Some(Refusal::Fee)),
+        (allowance(0), 0, None),
+        (allowance(149), 150, Some(Refusal::Budget)),
+        (allowance(150), 150, None),
+    ] {
+        let mut world = triangle(900_000);
+        world.elect();
+        world.hosts[0].node.limit_cycles(limits.clone());
+        let hops = around(&world, [300_000, 300_000 - fee_msat, 300_000 - fee_msat]);
+        world.publish(hops);
+        world.pass(20_000);
+        assert_eq!(world.local(0, 1) == 600_000, refusal.is_none(), "{limits:?}");
+        assert_eq!(refusals(&world).first().copied(), refusal, "{limits:?}");
     }
 }
 

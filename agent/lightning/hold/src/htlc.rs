@@ -110,20 +110,19 @@ impl Htlc {
         Some((hash, read))
     }
 
-    /// The same HTLC, asked about again.
-    pub(crate) fn is(&self, channel: &str, id: u64) -> bool {
-        (self.channel.as_str(), self.id) == (channel, id)
-    }
-
     /// Why it is not what was agreed.
     pub(crate) fn misfit(&self, terms: &Terms) -> Option<&'static str> {
+        let other_channel = (self.channel != terms.channel).then_some("it came by another channel");
+        self.misfit_on_any_channel(terms).or(other_channel)
+    }
+
+    /// The same for an HTLC that lightningd replays after a restart. It names the channel by its
+    /// current id, and a splice changes that.
+    pub(crate) fn misfit_on_any_channel(&self, terms: &Terms) -> Option<&'static str> {
         let onion = &self.onion;
         let amount = Some(terms.amount_msat);
         if onion.payment_secret.as_ref() != Some(&terms.payment_secret) {
             return Some("its payer does not know the payment secret");
-        }
-        if self.channel != terms.channel {
-            return Some("it came by another channel");
         }
         if self.amount_msat != terms.amount_msat || onion.forward_msat != amount {
             return Some("its amount is another one");

@@ -10,6 +10,9 @@ use std::collections::BTreeMap;
 const MOST: usize = 10_000;
 /// Blocks after a leg's expiry until it is forgotten: longer than any HTLC lasts.
 const KEPT: u32 = 2_016;
+/// Most failed legs remembered. The whole file is rewritten at each change while lightningd waits,
+/// and forgetting one is safe: lightningd fails an HTLC whose hash nobody knows.
+const FAILED_KEPT: usize = 256;
 
 /// What was decided about a leg.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -28,6 +31,8 @@ pub(crate) struct Leg {
     pub(crate) decision: Decision,
     /// The preimage, once this node's own leg under the hash was paid for it.
     pub(crate) bought: Option<String>,
+    /// Its HTLC was accepted, here or by the other plugin, so this node may have paid on.
+    pub(crate) taken: bool,
 }
 
 /// All legs by payment hash.
@@ -45,11 +50,27 @@ impl Legs {
 
     /// A new leg; `false` if there is no room.
     pub(crate) fn add(&mut self, hash: String, terms: Terms) -> bool {
+        self.forget_oldest_failed();
         if self.0.len() >= MOST {
             return false;
         }
-        self.0.insert(hash, Leg { terms, decision: Decision::None, bought: None });
+        self.0.insert(hash, Leg { terms, decision: Decision::None, bought: None, taken: false });
         true
+    }
+
+    fn forget_oldest_failed(&mut self) {
+        let failed = self.0.iter().filter(|(_, leg)| leg.decision == Decision::GiveBack);
+        let mut failed: Vec<_> =
+            failed.map(|(hash, leg)| (leg.terms.expiry, hash.clone())).collect();
+        failed.sort_unstable();
+        for (_, hash) in failed.iter().rev().skip(FAILED_KEPT) {
+            self.0.remove(hash);
+        }
+    }
+
+    /// Marks a leg as accepted; `false` if that changes nothing.
+    pub(crate) fn take(&mut self, hash: &str) -> bool {
+        self.0.get_mut(hash).is_some_and(|leg| !std::mem::replace(&mut leg.taken, true))
     }
 
     pub(crate) fn remove(&mut self, hash: &str) {
@@ -72,7 +93,11 @@ impl Legs {
     /// Forgets what can no more come; whether there was anything.
     pub(crate) fn forget(&mut self, height: u32) -> bool {
         let before = self.0.len();
-        self.0.retain(|_, leg| leg.terms.expiry.saturating_add(KEPT) > height);
+        self.0.retain(|_, leg| {
+            // A claimed leg stays: an agent that was offline takes an unknown one for lost.
+            let kept = if leg.decision == Decision::GiveBack { 0 } else { KEPT };
+            leg.terms.expiry.saturating_add(kept) > height
+        });
         self.0.len() != before
     }
 
@@ -82,7 +107,8 @@ impl Legs {
             let leg = leg.as_object().filter(|_| is_hash(hash))?;
             let decision = decision(leg)?;
             let bought = leg.get("bought").and_then(Value::as_str).map(str::to_owned);
-            legs.insert(hash.clone(), Leg { terms: Terms::read(leg)?, decision, bought });
+            let taken = leg.contains_key("taken");
+            legs.insert(hash.clone(), Leg { terms: Terms::read(leg)?, decision, bought, taken });
         }
         Some(Self(legs))
     }
@@ -102,6 +128,9 @@ impl Legs {
             }
             if let Some(preimage) = &leg.bought {
                 written["bought"] = preimage.clone().into();
+            }
+            if leg.taken {
+                written["taken"] = true.into();
             }
             (hash.clone(), written)
         });

@@ -8,8 +8,8 @@
 //!   checks of amount and timelock on what a plugin claims;
 //! * say yes before it is on disk;
 //! * keep an HTLC until it expires: the payer's node would close the channel;
-//! * give an HTLC back when this node has paid for its preimage: then it claims by itself at the
-//!   last moment, if the agent is away.
+//! * fail an HTLC back when this node has paid for its preimage: it claims it at once instead,
+//!   whether or not the agent is online.
 //!
 //! [`Program`] is the whole of it but for the pipes: messages in, messages out.
 

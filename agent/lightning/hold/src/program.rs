@@ -172,7 +172,7 @@ impl Program {
                        "Gets ready to hold one leg of a DEBAL cycle"),
                 method("claim", "preimage", "Claims a held leg"),
                 method("giveback", "payment_hash", "Gives a leg back, or refuses it in advance"),
-                method("leg", "payment_hash", "Says how a leg stands"),
+                method("leg", "payment_hash [taken]", "Says how a leg stands"),
                 method("changes", "[after]", "Waits until a leg changes"),
                 method("greetings", "", "Hands over what the agents of peers have sent"),
             ],
@@ -238,30 +238,35 @@ impl Program {
     fn htlc(&mut self, request: &Value, params: &Value) -> Vec<Value> {
         let pass = || vec![reply(request, Ok(json!({"result": "continue"})))];
         let Some((hash, htlc)) = Htlc::read(params) else { return pass() };
-        let Some(Leg { terms, decision, bought }) = self.legs.get(&hash) else { return pass() };
-        match decision {
-            Decision::Claim { preimage, htlc: Some((channel, id)) } if htlc.is(channel, *id) => {
-                return vec![claimed(request, preimage)];
-            }
-            Decision::Claim { preimage, htlc: None } if htlc.misfit(terms).is_none() => {
+        let Some(leg) = self.legs.get(&hash) else { return pass() };
+        let fits_any_channel = htlc.misfit_on_any_channel(&leg.terms).is_none();
+        match &leg.decision {
+            Decision::Claim { preimage, htlc: which }
+                if fits_any_channel && which.as_ref().is_none_or(|(_, id)| *id == htlc.id) =>
+            {
                 return vec![claimed(request, preimage)];
             }
             Decision::Claim { .. } | Decision::GiveBack => return vec![failed(request)],
             Decision::None => {}
         }
-        let taken = self.held.contains_key(&hash).then_some("another one is held already");
-        let late = htlc.late().filter(|_| bought.is_none());
-        if let Some(why) = taken.or_else(|| htlc.misfit(terms)).or(late) {
+        let paid_for = leg.bought.is_some();
+        let misfit = if leg.taken || paid_for {
+            htlc.misfit_on_any_channel(&leg.terms)
+        } else {
+            htlc.misfit(&leg.terms)
+        };
+        let second = self.held.contains_key(&hash).then_some("another one is held already");
+        if let Some(why) = second.or(misfit).or(htlc.late().filter(|_| !paid_for)) {
             let message = format!("an HTLC under the hash {hash} goes back: {why}");
             return vec![note(&message), failed(request)];
         }
-        let late = htlc.late().is_some();
         self.held.insert(hash.clone(), Held { request: request.clone(), htlc });
         self.changed(&hash);
         let mut out = Vec::new();
-        if late {
-            self.conclude(&hash, &mut out);
+        if self.legs.take(&hash) && self.keep().is_err() {
+            out.push(note("an accepted HTLC could not be written to disk"));
         }
+        self.claim_if_paid_for(&hash, &mut out);
         out.extend(self.answer_waiting(WAITING));
         out
     }
@@ -272,21 +277,24 @@ impl Program {
         let text = |name: &str| told.get(name).and_then(Value::as_str).unwrap_or_default();
         let (hash, preimage) = (text("payment_hash"), text("payment_preimage"));
         let opens = is_hash(preimage) && hash_of(preimage).as_deref() == Some(hash);
-        if opens && self.legs.bought(hash, preimage) && self.keep().is_err() {
-            return vec![note("a preimage could not be written to disk")];
+        let mut out = Vec::new();
+        if opens && self.legs.bought(hash, preimage) {
+            if self.keep().is_err() {
+                out.push(note("a preimage could not be written to disk"));
+            }
+            self.claim_if_paid_for(hash, &mut out);
+            out.extend(self.answer_waiting(WAITING));
         }
-        Vec::new()
+        out
     }
 
-    /// The last moment for a leg that nobody decided about. If this node's own leg was paid, the
-    /// agent is away and would claim; giving it back would lose the amount.
-    fn conclude(&mut self, hash: &str, out: &mut Vec<Value>) {
-        let Some(preimage) = self.legs.get(hash).and_then(|leg| leg.bought.clone()) else {
-            out.push(note(&format!("nobody decided about the hash {hash} in time: it goes back")));
-            return self.refuse(hash, out);
-        };
-        out.push(note(&format!("nobody claimed the hash {hash} in time: it is claimed now")));
-        self.open(hash, &preimage, out);
+    /// Claims without waiting for the agent. Every moment counts: if lightningd restarts while the
+    /// channel is closing, it fails the HTLC before it asks any plugin.
+    fn claim_if_paid_for(&mut self, hash: &str, out: &mut Vec<Value>) {
+        let preimage = self.legs.get(hash).and_then(|leg| leg.bought.clone());
+        if let Some(preimage) = preimage.filter(|_| self.held.contains_key(hash)) {
+            self.open(hash, &preimage, out);
+        }
     }
 
     /// Claims a leg, held or not.
@@ -297,7 +305,7 @@ impl Program {
         out.extend(held.map(|held| claimed(&held.request, preimage)));
     }
 
-    /// A new block: what is held too near its expiry is concluded.
+    /// A new block: what is held too near its expiry is failed back.
     fn block(&mut self, params: &Value) -> Vec<Value> {
         let told = params.get("block_added").or_else(|| params.get("block")).unwrap_or(params);
         let Some(height) = told.get("height").and_then(Value::as_u64) else { return Vec::new() };
@@ -306,7 +314,8 @@ impl Program {
         let late = |held: &Held| held.htlc.expiry <= height.saturating_add(GIVES_BACK_BEFORE);
         let due = self.held.iter().filter(|(_, held)| late(held)).map(|(hash, _)| hash.clone());
         for hash in due.collect::<Vec<_>>() {
-            self.conclude(&hash, &mut out);
+            out.push(note(&format!("nobody decided about the hash {hash} in time: it goes back")));
+            self.refuse(&hash, &mut out);
         }
         if self.legs.forget(height) && self.keep().is_err() {
             out.push(note("old legs could not be removed from disk"));
@@ -378,15 +387,23 @@ impl Program {
         Ok(json!({}))
     }
 
-    fn leg(&self, params: &Value) -> Answer {
+    /// `taken` tells the standby plugin that the other one has accepted the HTLC. It is a parameter
+    /// and not a method, so that plugins of earlier releases ignore it.
+    fn leg(&mut self, params: &Value) -> Answer {
         let Some(hash) = named(params) else { return error(WRONG_PARAMETERS, "which leg?") };
+        if params.get("taken") == Some(&Value::Bool(true))
+            && self.legs.take(&hash)
+            && let Err(why) = self.keep()
+        {
+            return error(NOT_KEPT, &format!("the leg cannot be written to disk: {why}"));
+        }
         let Some(leg) = self.legs.get(&hash) else { return Ok(json!({"state": "unknown"})) };
         Ok(match (&leg.decision, self.held.get(&hash)) {
             (Decision::Claim { .. }, _) => json!({"state": "claimed"}),
             (Decision::GiveBack, _) => json!({"state": "given back"}),
             (Decision::None, None) => json!({"state": "waiting"}),
             (Decision::None, Some(Held { htlc, .. })) => json!({
-                "state": "held", "channel": htlc.channel, "amount_msat": htlc.amount_msat,
+                "state": "held", "channel": leg.terms.channel, "amount_msat": htlc.amount_msat,
                 "expiry": htlc.expiry,
             }),
         })

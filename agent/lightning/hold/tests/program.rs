@@ -181,32 +181,85 @@ fn a_leg_goes_back_when_it_is_told_to_and_before_it_expires() {
     assert_eq!(resolved(&ask(&mut program, "htlc_accepted", htlc())), ["fail"], "in advance");
 }
 
+fn own_leg_paid(program: &mut Program) -> Vec<Value> {
+    let params = json!({"status": "complete", "payment_hash": HASH, "payment_preimage": PREIMAGE});
+    let message = json!({"method": "sendpay_success", "params": {"sendpay_success": params}});
+    program.handle(&message).unwrap()
+}
+
+fn spliced() -> Value {
+    let mut replayed = htlc();
+    replayed["htlc"]["short_channel_id"] = "850003x9x0".into();
+    replayed
+}
+
 #[test]
-fn a_leg_whose_preimage_this_node_has_paid_for_is_claimed_at_the_last_moment() {
-    for restarts in [false, true] {
+fn a_held_leg_is_claimed_as_soon_as_our_own_is_paid() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut program = start(directory.path());
+    call(&mut program, "debal1-hold", terms());
+    ask(&mut program, "htlc_accepted", htlc());
+    assert_eq!(resolved(&own_leg_paid(&mut program)), ["resolve"]);
+    assert_eq!(state(&mut program), "claimed");
+    let mut program = start(directory.path());
+    assert_eq!(resolved(&ask(&mut program, "htlc_accepted", spliced())), ["resolve"]);
+}
+
+#[test]
+fn the_standby_plugin_claims_a_leg_that_was_paid_for_however_late_it_comes() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut program = start(directory.path());
+    call(&mut program, "debal1-hold", terms());
+    assert!(own_leg_paid(&mut program).is_empty());
+    assert_eq!(state(&mut program), "waiting", "only the holder knows that there is an HTLC");
+    assert_eq!(call(&mut program, "debal1-giveback", json!({"payment_hash": HASH})), 6);
+    let mut program = start(directory.path());
+    let mut late = spliced();
+    late["htlc"]["cltv_expiry_relative"] = 3.into();
+    assert_eq!(resolved(&ask(&mut program, "htlc_accepted", late)), ["resolve"]);
+}
+
+#[test]
+fn an_accepted_htlc_is_held_again_after_a_splice_and_a_restart() {
+    for standby in [false, true] {
         let directory = tempfile::tempdir().unwrap();
         let mut program = start(directory.path());
         call(&mut program, "debal1-hold", terms());
-        ask(&mut program, "htlc_accepted", htlc());
-        let params =
-            json!({"status": "complete", "payment_hash": HASH, "payment_preimage": PREIMAGE});
-        let params = json!({"sendpay_success": params});
-        let message = json!({"method": "sendpay_success", "params": params});
-        assert!(program.handle(&message).unwrap().is_empty(), "the agent may still decide");
-        assert_eq!(call(&mut program, "debal1-giveback", json!({"payment_hash": HASH})), 6);
-        assert_eq!(state(&mut program), "held");
-        let last = if restarts {
-            program = start(directory.path());
-            let mut late = htlc();
-            late["htlc"]["cltv_expiry_relative"] = 3.into();
-            ask(&mut program, "htlc_accepted", late)
+        if standby {
+            call(&mut program, "debal1-leg", json!({"payment_hash": HASH, "taken": true}));
         } else {
-            let params = json!({"block_added": {"height": HEIGHT + 80 - GIVES_BACK_BEFORE}});
-            program.handle(&json!({"method": "block_added", "params": params})).unwrap()
-        };
-        assert_eq!(resolved(&last), ["resolve"]);
-        assert_eq!(state(&mut program), "claimed");
+            ask(&mut program, "htlc_accepted", htlc());
+        }
+        let mut program = start(directory.path());
+        let mut smaller = spliced();
+        smaller["htlc"]["amount_msat"] = 1.into();
+        assert_eq!(resolved(&ask(&mut program, "htlc_accepted", smaller)), ["fail"]);
+        assert!(resolved(&ask(&mut program, "htlc_accepted", spliced())).is_empty());
+        let held = call(&mut program, "debal1-leg", json!([HASH]));
+        assert_eq!((&held["state"], &held["channel"]), (&json!("held"), &json!("800000x1x0")));
     }
+}
+
+#[test]
+fn failed_attempts_neither_fill_the_file_nor_block_new_legs() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("debal-hold-1.json");
+    let mut failed = terms();
+    failed["give_back"] = true.into();
+    let legs = (0..10_000).map(|number| (format!("{number:064x}"), failed.clone()));
+    let legs: serde_json::Map<String, Value> = legs.collect();
+    std::fs::write(&file, json!({"legs": legs}).to_string()).unwrap();
+    let stored = || {
+        let stored: Value = serde_json::from_slice(&std::fs::read(&file).unwrap()).unwrap();
+        stored["legs"].as_object().unwrap().len()
+    };
+    let mut program = start(directory.path());
+    assert_eq!(call(&mut program, "debal1-hold", terms()), json!({"payment_secret": SECRET}));
+    assert_eq!(stored(), 257);
+    call(&mut program, "debal1-claim", json!({"preimage": PREIMAGE}));
+    let params = json!({"block_added": {"height": HEIGHT + 80}});
+    program.handle(&json!({"method": "block_added", "params": params})).unwrap();
+    assert_eq!((stored(), state(&mut program)), (1, "claimed".to_owned()));
 }
 
 #[test]

@@ -130,10 +130,7 @@ async fn an_agent_that_is_away_too_long_loses_nothing() {
     let on = PayPeer { hash, channel, peer, amount_msat, expiry, payment_secret };
     lab.nodes[1].pay_peer(on).await.unwrap();
     lab.nodes[0].claim(&secret).await.unwrap();
-    // Nobody is there to claim the first leg. Its payee's node does it at the last moment.
-    lab.mine(59).await;
-    assert!(matches!(lab.nodes[1].state(hash).await.unwrap().incoming, Incoming::Held { .. }));
-    lab.mine(1).await;
+    // No agent claims the first leg; the plugin does it at once.
     assert_eq!(lab.nodes[1].state(hash).await.unwrap().incoming, Incoming::Claimed);
     assert_eq!(lab.nodes[0].state(hash).await.unwrap().outgoing, Outgoing::Paid { secret });
 }

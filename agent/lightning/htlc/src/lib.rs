@@ -6,14 +6,18 @@
 //! node that cannot do them does less. The port must never decide: which legs to hold, pay, claim
 //! or give back is the protocol core's word.
 //!
-//! Three rules hold for every implementation, and [`conformance`] checks them:
+//! Five rules hold for every implementation, and [`conformance`] checks them:
 //!
 //! 1. **Nothing is paid twice.** [`HtlcNode::pay_peer`] hands a hash over once. A lost answer is
 //!    [`Error::Ambiguous`]; the truth is [`HtlcNode::state`].
 //! 2. **"Unknown" is not "failed".** A node may not know a payment that is on its way to its disk.
 //!    Only [`Outgoing::Failed`] says that an outgoing leg is back.
-//! 3. **What does not fit is not held.** An HTLC by another channel, of another amount or with too
-//!    near an expiry is given back, never reported as held.
+//! 3. **A mismatched HTLC is not reported as held.** One on another channel, of another amount or
+//!    with too early an expiry is rejected on arrival, or reads as [`Incoming::Waiting`].
+//! 4. **Reading never cancels.** Only [`HtlcNode::give_back`] and the node's own expiry handling
+//!    fail an accepted HTLC back. The caller may have paid for it already.
+//! 5. **A claim needs only the preimage.** [`HtlcNode::claim`] settles whatever is held, without
+//!    reading anything that the payer can change.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
@@ -21,6 +25,7 @@ mod binding;
 pub mod conformance;
 mod error;
 pub mod model;
+mod terms;
 mod types;
 
 use async_trait::async_trait;
@@ -31,9 +36,10 @@ use futures::stream::BoxStream;
 
 pub use binding::{BindingError, KeyBinding};
 pub use error::{Error, Result};
+pub use terms::{AcceptedHtlc, ExpectedHtlc};
 pub use types::{
-    Channels, Hold, Incoming, LegState, LightningChannel, LightningKey, LightningNode, Outgoing,
-    PayPeer,
+    Channels, HashOwner, Hold, Incoming, LegState, LightningChannel, LightningKey, LightningNode,
+    Outgoing, PayPeer,
 };
 
 /// Whether an agent is the only one beside a node.
@@ -79,7 +85,8 @@ pub trait HtlcNode: Send + Sync {
     /// [`Error::NotHeld`] if nothing is held, [`Error::GivenBack`] if it went back.
     async fn claim(&self, secret: &Secret) -> Result<()>;
 
-    /// Gives a held leg back, or refuses it in advance. Repeatable.
+    /// Gives a held leg back, or refuses it in advance. Repeatable. An invoice that DEBAL did not
+    /// create is left untouched.
     ///
     /// # Errors
     /// [`Error::Claimed`] once claimed.
@@ -90,6 +97,33 @@ pub trait HtlcNode: Send + Sync {
     /// # Errors
     /// [`Error::Unavailable`] when it does not answer.
     async fn state(&self, hash: LockHash) -> Result<LegState>;
+
+    /// The incoming half of [`HtlcNode::state`].
+    ///
+    /// # Errors
+    /// [`Error::Unavailable`] when the node does not answer.
+    async fn incoming(&self, hash: LockHash) -> Result<Incoming> {
+        Ok(self.state(hash).await?.incoming)
+    }
+
+    /// The outgoing half of [`HtlcNode::state`]. A payer must use this: its peer can make the
+    /// invoice under the same hash unreadable.
+    ///
+    /// # Errors
+    /// [`Error::Unavailable`] when the node does not answer.
+    async fn outgoing(&self, hash: LockHash) -> Result<Outgoing> {
+        Ok(self.state(hash).await?.outgoing)
+    }
+
+    /// Who created the invoice under this hash. The peer chooses the hash of a cycle, so it may
+    /// name an invoice that belongs to something else.
+    ///
+    /// # Errors
+    /// [`Error::Unavailable`] when the node does not answer.
+    async fn owner(&self, hash: LockHash) -> Result<HashOwner> {
+        let _ = hash;
+        Ok(HashOwner::Unlabelled)
+    }
 
     /// The node key's signature of a text, as lnd, Core Lightning and LDK make it for people: with
     /// [`KeyBinding`] it shows whose node this is.

@@ -6,7 +6,7 @@
 use debal_crypto::HexError;
 use debal_crypto::bytes::{decode_hex, encode_hex};
 use debal_protocol::htlc::{Height, PaymentSecret};
-use debal_protocol::{ChannelId, LockHash, Msat, Secret};
+use debal_protocol::{ChannelId, LockHash, Msat, Secret, TransferId};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
@@ -188,4 +188,18 @@ pub enum Outgoing {
         /// As the node says it.
         reason: String,
     },
+}
+
+/// The creator of the invoice under a payment hash.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum HashOwner {
+    /// The node has no invoice under the hash.
+    Nobody,
+    /// DEBAL, with this label.
+    Leg(TransferId),
+    /// DEBAL without a label, or a node that stores no labels and holds only DEBAL's invoices.
+    Unlabelled,
+    /// The operator or another program; also an invoice that is too large to read.
+    Foreign,
 }

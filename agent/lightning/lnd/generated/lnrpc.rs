@@ -565,6 +565,42 @@ pub struct InvoiceHtlc {
     #[prost(enumeration = "InvoiceHtlcState", tag = "8")]
     pub state: i32,
 }
+/// `Invoice` and `InvoiceHTLC` with more of lnd's fields. The generated types of those two are
+/// released through the scripted node, and cannot grow.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct InvoiceRecord {
+    #[prost(string, tag = "1")]
+    pub memo: ::prost::alloc::string::String,
+    #[prost(bytes = "vec", tag = "4")]
+    pub r_hash: ::prost::alloc::vec::Vec<u8>,
+    #[prost(int64, tag = "11")]
+    pub expiry: i64,
+    #[prost(uint64, tag = "13")]
+    pub cltv_expiry: u64,
+    #[prost(enumeration = "invoice::InvoiceState", tag = "21")]
+    pub state: i32,
+    #[prost(message, repeated, tag = "22")]
+    pub htlcs: ::prost::alloc::vec::Vec<InvoiceHtlcRecord>,
+    #[prost(int64, tag = "23")]
+    pub value_msat: i64,
+    #[prost(bytes = "vec", tag = "26")]
+    pub payment_addr: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InvoiceHtlcRecord {
+    #[prost(uint64, tag = "1")]
+    pub chan_id: u64,
+    #[prost(uint64, tag = "2")]
+    pub htlc_index: u64,
+    #[prost(uint64, tag = "3")]
+    pub amt_msat: u64,
+    #[prost(int32, tag = "7")]
+    pub expiry_height: i32,
+    #[prost(enumeration = "InvoiceHtlcState", tag = "8")]
+    pub state: i32,
+    #[prost(uint64, tag = "10")]
+    pub mpp_total_amt_msat: u64,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Route {
     #[prost(uint32, tag = "1")]

@@ -214,17 +214,39 @@ async fn unfitting(lab: &dyn Lab) -> Outcome {
             _ => Hold { expiry: Height(leg.hold.expiry.0 - 40), ..leg.hold },
         };
         // A payer's node may refuse to send it at all.
-        if leg.pay_as(hold).await?.is_ok() {
-            leg.failed().await.map_err(|error| format!("{hold:?} for {:?}: {error}", leg.hold))?;
+        let sent = leg.pay_as(hold).await?.is_ok();
+        if sent {
+            arrived(&leg).await?;
         }
-        let state = leg.payee.state(leg.hold.hash).await.map_err(text)?.incoming;
-        if matches!(state, Incoming::Held { .. } | Incoming::Claimed) {
-            return Err(format!("{state:?} for {:?}", leg.hold));
+        let state = leg.payee.incoming(leg.hold.hash).await.map_err(text)?;
+        if state != Incoming::Waiting {
+            return Err(format!("{state:?} after {hold:?} for {:?}", leg.hold));
         }
         leg.payee.give_back(leg.hold.hash).await.map_err(text)?;
+        if sent {
+            leg.failed().await.map_err(|error| format!("{hold:?} for {:?}: {error}", leg.hold))?;
+        }
     }
     moved(&before, &balances(lab).await?, Msat::ZERO)?;
     Ok(true)
+}
+
+/// Waits until the payee's node has rejected the HTLC, or has had time to accept it.
+async fn arrived(leg: &Leg) -> Result<(), String> {
+    let (started, mut polls_open) = (std::time::Instant::now(), 0);
+    while polls_open < 10 {
+        let outgoing = leg.payer.outgoing(leg.hold.hash).await.map_err(text)?;
+        if matches!(outgoing, Outgoing::Failed { .. }) {
+            break;
+        }
+        let channels = leg.payee.channels().await.map_err(text)?.channels;
+        polls_open += u32::from(channels.iter().any(|channel| channel.open_htlcs > 0));
+        if started.elapsed() > LIMIT {
+            return Err(format!("{:?} neither arrives nor fails", leg.hold));
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+    Ok(())
 }
 
 async fn twice(lab: &dyn Lab) -> Outcome {

@@ -70,8 +70,22 @@ pub struct Invoice {
     pub htlcs: Vec<HeldHtlc>,
 }
 
+/// An invoice with what [`Invoice`] leaves out.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct InvoiceDetails {
+    /// The invoice.
+    pub invoice: Invoice,
+    /// Whether each of its HTLCs carries an MPP record; a keysend does not.
+    pub mpp: bool,
+}
+
+fn live(raw: &lnrpc::InvoiceRecord) -> impl Iterator<Item = &lnrpc::InvoiceHtlcRecord> {
+    raw.htlcs.iter().filter(|htlc| htlc.state() != lnrpc::InvoiceHtlcState::Canceled)
+}
+
 impl Invoice {
-    fn read(raw: &lnrpc::Invoice) -> Result<Self> {
+    fn read(raw: &lnrpc::InvoiceRecord) -> Result<Self> {
         let reading = Reading(LOOKUP_INVOICE);
         let state = match raw.state() {
             lnrpc::invoice::InvoiceState::Open => InvoiceState::Open,
@@ -79,8 +93,7 @@ impl Invoice {
             lnrpc::invoice::InvoiceState::Settled => InvoiceState::Settled,
             lnrpc::invoice::InvoiceState::Canceled => InvoiceState::Cancelled,
         };
-        let live = |htlc: &&lnrpc::InvoiceHtlc| htlc.state() != lnrpc::InvoiceHtlcState::Canceled;
-        let htlcs = raw.htlcs.iter().filter(live).map(|htlc| {
+        let htlcs = live(raw).map(|htlc| {
             let expiry = u32::try_from(htlc.expiry_height);
             let expiry = expiry.map_err(|_| reading.wrong("negative height"))?;
             Ok(HeldHtlc { channel: htlc.chan_id, amount_msat: htlc.amt_msat, expiry })
@@ -126,9 +139,23 @@ impl Payments {
     /// # Errors
     /// Those of any read.
     pub async fn lookup_invoice(&self, hash: PaymentHash) -> Result<Option<Invoice>> {
+        Ok(self.lookup_invoice_details(hash).await?.map(|details| details.invoice))
+    }
+
+    /// As [`Payments::lookup_invoice`], with details.
+    ///
+    /// # Errors
+    /// Those of any read.
+    pub async fn lookup_invoice_details(
+        &self,
+        hash: PaymentHash,
+    ) -> Result<Option<InvoiceDetails>> {
         let request = lnrpc::PaymentHash { r_hash_str: hash.to_string(), r_hash: Vec::new() };
         match self.lnd.call(LOOKUP_INVOICE, &request).await {
-            Ok(answer) => Invoice::read(&answer).map(Some),
+            Ok(answer) => {
+                let mpp = live(&answer).all(|htlc| htlc.mpp_total_amt_msat > 0);
+                Ok(Some(InvoiceDetails { invoice: Invoice::read(&answer)?, mpp }))
+            }
             Err(Error::NotFound { .. }) => Ok(None),
             Err(error) => Err(error),
         }

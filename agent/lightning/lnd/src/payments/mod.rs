@@ -34,7 +34,7 @@ mod track;
 
 pub use channel::{ChannelHtlc, OpenChannel};
 pub use id::{PaymentAddress, PaymentHash, Preimage};
-pub use invoice::{HeldHtlc, HoldInvoice, Invoice, InvoiceState};
+pub use invoice::{HeldHtlc, HoldInvoice, Invoice, InvoiceDetails, InvoiceState};
 pub use method::allow_list;
 pub use route::{Hop, Outcome, PolicyTold, Route, RouteFailure};
 pub use track::{Payment, PaymentState};

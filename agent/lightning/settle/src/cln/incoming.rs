@@ -33,7 +33,7 @@ impl ClnNode {
         Ok(PaymentSecret::new(secret))
     }
 
-    pub(super) async fn incoming(&self, hash: LockHash) -> Result<Incoming> {
+    pub(super) async fn read_incoming(&self, hash: LockHash) -> Result<Incoming> {
         let name = hash.to_string();
         let [first, second] = Holder::BOTH.map(|holder| self.calls.held(holder, &name));
         let (first, second) = tokio::join!(first, second);
@@ -51,7 +51,9 @@ impl ClnNode {
         }
         let mut found = Vec::new();
         for hash in hashes {
-            if let Incoming::Held { channel, amount_msat, expiry } = self.incoming(hash).await? {
+            if let Incoming::Held { channel, amount_msat, expiry } =
+                self.read_incoming(hash).await?
+            {
                 let incoming = Some(OpenHtlc { channel, amount_msat, expiry });
                 found.push(FoundLegs { hash, cycle: None, incoming, held: true, outgoing: None });
             }
@@ -61,7 +63,7 @@ impl ClnNode {
 
     pub(super) async fn resolve(&self, secret: &Secret) -> Result<()> {
         let hash = secret.lock_hash();
-        match self.incoming(hash).await? {
+        match self.read_incoming(hash).await? {
             Incoming::GivenBack => return Err(Error::GivenBack(hash)),
             Incoming::Unknown | Incoming::Waiting => return Err(Error::NotHeld(hash)),
             // Claimed: perhaps only one of them heard it.

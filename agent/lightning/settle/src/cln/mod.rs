@@ -12,8 +12,8 @@ use async_trait::async_trait;
 use debal_cln::Limits;
 use debal_cln::payments::{OpenChannel, Payments};
 use debal_htlc::{
-    Channels, Error, Hold, HtlcNode, LegState, LightningChannel, LightningKey, LightningNode,
-    Occupied, PayPeer, Result,
+    Channels, Error, Hold, HtlcNode, Incoming, LegState, LightningChannel, LightningKey,
+    LightningNode, Occupied, Outgoing, PayPeer, Result,
 };
 use debal_protocol::htlc::{FoundLegs, Height, PaymentSecret};
 use debal_protocol::{ChannelId, LockHash, Msat, Secret, TransferId};
@@ -168,6 +168,14 @@ impl HtlcNode for ClnNode {
     async fn state(&self, hash: LockHash) -> Result<LegState> {
         let (incoming, outgoing) = tokio::join!(self.incoming(hash), self.outgoing(hash));
         Ok(LegState { incoming: incoming?, outgoing: outgoing? })
+    }
+
+    async fn incoming(&self, hash: LockHash) -> Result<Incoming> {
+        self.read_incoming(hash).await
+    }
+
+    async fn outgoing(&self, hash: LockHash) -> Result<Outgoing> {
+        self.read_outgoing(hash).await
     }
 
     async fn sign(&self, text: &str) -> Result<String> {

@@ -3,7 +3,7 @@
 use super::{ClnNode, hex, port_error, unhex};
 use crate::watch::Watched;
 use debal_cln::payments::{PaymentState, SendPay};
-use debal_htlc::{Error, Outgoing, PayPeer, Result};
+use debal_htlc::{Error, Incoming, Outgoing, PayPeer, Result};
 use debal_protocol::htlc::{Height, LegSide};
 use debal_protocol::{LockHash, Secret, TransferId};
 use std::sync::Arc;
@@ -24,6 +24,10 @@ impl ClnNode {
         let known = self.calls.payment(&hash.to_string(), 0).await.map_err(port_error)?;
         if known != PaymentState::Unknown {
             return Err(Error::HashUsed(hash));
+        }
+        if let Ok(Incoming::Held { .. }) = self.read_incoming(hash).await {
+            let marked = self.calls.mark_taken(&hash.to_string()).await;
+            marked.map_err(|error| Error::NotSent(error.to_string()))?;
         }
         let height = Height(self.calls.get_info().await.map_err(port_error)?.block_height);
         // The HTLC expires one block after what is asked for.
@@ -69,7 +73,7 @@ impl ClnNode {
         });
     }
 
-    pub(super) async fn outgoing(&self, hash: LockHash) -> Result<Outgoing> {
+    pub(super) async fn read_outgoing(&self, hash: LockHash) -> Result<Outgoing> {
         Ok(match self.calls.payment(&hash.to_string(), 0).await.map_err(port_error)? {
             PaymentState::Unknown => Outgoing::Unknown,
             PaymentState::InFlight => {

@@ -3,8 +3,8 @@
 //!
 //! Nothing here may decide about a leg.
 
+use super::incoming::Lookup;
 use super::{LndNode, msat, port_error};
-use crate::terms::Terms;
 use debal_htlc::{Incoming, Result};
 use debal_lnd::payments::{ChannelHtlc, PaymentHash};
 use debal_protocol::htlc::{FoundLegs, Height, OpenHtlc};
@@ -37,8 +37,10 @@ impl LndNode {
 
     async fn legs_under(&self, wire: PaymentHash, htlcs: Open) -> Result<Option<FoundLegs>> {
         let hash = LockHash(wire.0);
-        let invoice = self.calls.lookup_invoice(wire).await.map_err(port_error)?;
-        let terms = invoice.as_ref().and_then(|invoice| invoice.memo.parse::<Terms>().ok());
+        let (terms, details) = match self.lookup(hash).await? {
+            Lookup::Ours(terms, details) => (Some(terms), Some(details)),
+            _ => (None, None),
+        };
         let pays = htlcs.iter().any(|(_, htlc)| !htlc.incoming);
         let payment = if pays { self.calls.payment(wire).await.map_err(port_error)? } else { None };
         let label = payment.as_ref().and_then(|payment| payment.label);
@@ -47,18 +49,16 @@ impl LndNode {
         }
         let noted = terms.and_then(|terms| terms.cycle);
         let cycle = noted.or_else(|| label.map(|label| TransferId(Digest(label))));
-        let mut incoming = terms.zip(invoice).map(|(terms, invoice)| OpenHtlc {
-            channel: terms.channel,
-            amount_msat: Msat(invoice.value_msat),
-            expiry: terms.expiry,
-        });
-        let mut held = false;
-        match self.incoming(hash).await? {
-            Incoming::Claimed => return Ok(None),
-            Incoming::Held { channel, amount_msat, expiry } => {
-                (incoming, held) = (Some(OpenHtlc { channel, amount_msat, expiry }), true);
+        let (mut incoming, mut held) = (None, false);
+        if let Some((terms, details)) = terms.zip(details) {
+            let (channel, amount_msat) = (terms.channel, Msat(details.invoice.value_msat));
+            let mut expiry = terms.expiry;
+            match self.leg_state(hash, terms, &details).await? {
+                Incoming::Claimed => return Ok(None),
+                Incoming::Held { expiry: actual, .. } => (expiry, held) = (actual, true),
+                _ => {}
             }
-            _ => {}
+            incoming = Some(OpenHtlc { channel, amount_msat, expiry });
         }
         let outgoing = payment.and_then(|_| htlcs.iter().find(|(_, htlc)| !htlc.incoming));
         let outgoing = outgoing.map(|(channel, htlc)| OpenHtlc {

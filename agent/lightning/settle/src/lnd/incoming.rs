@@ -1,16 +1,18 @@
 //! The leg that pays this node: an invoice that lnd holds.
 //!
-//! Only what fits its terms may be called held; the rest is cancelled at once.
+//! The payer can add HTLCs to the invoice, close its channel or make it too large to read. None of
+//! that may cancel it or keep it from being settled.
 
 use super::{LndNode, port_error, wire};
 use crate::terms::Terms;
 use crate::watch::Watched;
-use debal_htlc::{Error, Hold, Incoming, Result};
-use debal_lnd::payments::{HeldHtlc, HoldInvoice, Invoice, InvoiceState, Payments, Preimage};
+use debal_htlc::{AcceptedHtlc, Error, ExpectedHtlc, HashOwner, Hold, Incoming, Result};
+use debal_lnd::payments::{HoldInvoice, InvoiceDetails, InvoiceState, Preimage};
 use debal_protocol::htlc::{Height, LegSide, PaymentSecret};
-use debal_protocol::{LockHash, Msat, Secret};
+use debal_protocol::{ChannelId, LockHash, Msat, Secret};
 use futures::StreamExt as _;
-use std::sync::Arc;
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 /// The least that every version of lnd takes; how long a leg must last is checked against its
@@ -21,19 +23,71 @@ const EXPIRY_S: u32 = 86_400;
 /// Pause before a lost stream is opened again.
 const PAUSE: Duration = Duration::from_secs(1);
 
+/// Settled hashes remembered; far more than the legs and swaps that can be open at once.
+const SETTLED_KEPT: usize = 4_096;
+
+/// Hashes that this process has settled. Their invoices are not read again: once the preimage is
+/// public, anybody can grow them past the read limit with keysends.
+#[derive(Default)]
+pub(super) struct Settled(Mutex<VecDeque<LockHash>>);
+
+impl Settled {
+    fn insert(&self, hash: LockHash) {
+        let mut hashes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if hashes.len() >= SETTLED_KEPT {
+            hashes.pop_front();
+        }
+        hashes.push_back(hash);
+    }
+
+    fn contains(&self, hash: LockHash) -> bool {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).contains(&hash)
+    }
+}
+
+/// What lnd has under a payment hash.
+pub(super) enum Lookup {
+    Absent,
+    /// An invoice without DEBAL's note.
+    Foreign,
+    /// An invoice above the read limit.
+    Oversized,
+    Ours(Terms, InvoiceDetails),
+}
+
 impl LndNode {
-    pub(super) async fn prepare(&self, hold: &Hold, terms: Terms) -> Result<PaymentSecret> {
+    pub(super) async fn lookup(&self, hash: LockHash) -> Result<Lookup> {
+        match self.calls.lookup_invoice_details(wire(hash)).await {
+            Ok(Some(details)) => Ok(match details.invoice.memo.parse() {
+                Ok(terms) => Lookup::Ours(terms, details),
+                Err(()) => Lookup::Foreign,
+            }),
+            Ok(None) => Ok(Lookup::Absent),
+            Err(debal_lnd::Error::TooLarge { .. }) => Ok(Lookup::Oversized),
+            Err(error) => Err(port_error(error)),
+        }
+    }
+
+    pub(super) async fn invoice_owner(&self, hash: LockHash) -> Result<HashOwner> {
+        Ok(match self.lookup(hash).await? {
+            Lookup::Absent => HashOwner::Nobody,
+            Lookup::Foreign | Lookup::Oversized => HashOwner::Foreign,
+            Lookup::Ours(terms, _) => terms.cycle.map_or(HashOwner::Unlabelled, HashOwner::Leg),
+        })
+    }
+
+    pub(super) async fn prepare(&self, hold: &Hold, mut terms: Terms) -> Result<PaymentSecret> {
         let hash = wire(hold.hash);
-        let known = self.calls.lookup_invoice(hash).await.map_err(port_error)?;
-        let address = match known {
-            Some(invoice) => {
-                let same = invoice.memo.parse().is_ok_and(|known: Terms| known.same_leg(&terms))
+        let address = match self.lookup(hold.hash).await? {
+            Lookup::Foreign | Lookup::Oversized => return Err(Error::HashUsed(hold.hash)),
+            Lookup::Ours(known, InvoiceDetails { invoice, .. }) => {
+                let same = known.same_leg(&terms)
                     && invoice.value_msat == hold.amount_msat.0
                     && matches!(invoice.state, InvoiceState::Open | InvoiceState::Accepted);
                 same.then_some(invoice.payment_address).ok_or(Error::HashUsed(hold.hash))?
             }
-            None => {
-                self.channel(hold.channel).await?;
+            Lookup::Absent => {
+                terms.alias = self.alias_of(hold.channel).await?;
                 let invoice = HoldInvoice {
                     hash,
                     value_msat: hold.amount_msat.0,
@@ -53,12 +107,13 @@ impl LndNode {
         self.watches.start(Watched::Leg(hash, LegSide::Incoming), |changed| async move {
             loop {
                 if let Ok(mut updates) = calls.subscribe_invoice(wire(hash)).await {
-                    while let Some(Ok(invoice)) = updates.next().await {
+                    while let Some(update) = updates.next().await {
                         // Nobody may be listening.
                         let _ = changed.send(hash);
-                        if matches!(invoice.state, InvoiceState::Settled | InvoiceState::Cancelled)
-                        {
-                            return;
+                        match update.map(|invoice| invoice.state) {
+                            Ok(InvoiceState::Settled | InvoiceState::Cancelled)
+                            | Err(debal_lnd::Error::TooLarge { .. }) => return,
+                            _ => {}
                         }
                     }
                 }
@@ -67,79 +122,87 @@ impl LndNode {
         });
     }
 
-    pub(super) async fn incoming(&self, hash: LockHash) -> Result<Incoming> {
-        let Some(invoice) = self.calls.lookup_invoice(wire(hash)).await.map_err(port_error)? else {
-            return Ok(Incoming::Unknown);
-        };
-        // An invoice of the operator's own is no leg.
-        let Ok(terms) = invoice.memo.parse::<Terms>() else { return Ok(Incoming::Unknown) };
-        match invoice.state {
-            InvoiceState::Open => {
-                self.follow_incoming(hash);
-                Ok(Incoming::Waiting)
-            }
-            InvoiceState::Settled => Ok(Incoming::Claimed),
-            InvoiceState::Cancelled => Ok(Incoming::GivenBack),
-            InvoiceState::Accepted => {
-                if let Some(held) = fitting(&self.calls, &invoice, terms).await? {
-                    self.follow_incoming(hash);
-                    let (channel, expiry) = (terms.channel, Height(held.expiry));
-                    let amount_msat = Msat(held.amount_msat);
-                    return Ok(Incoming::Held { channel, amount_msat, expiry });
-                }
-                tracing::warn!(%hash, %terms, "a payment that does not fit its leg goes back");
-                self.cancel(hash).await?;
-                Ok(Incoming::GivenBack)
-            }
+    /// The id under which lnd records HTLCs of this open channel, if it is not the public one.
+    async fn alias_of(&self, channel: ChannelId) -> Result<Option<ChannelId>> {
+        let id = ChannelId(self.channel(channel).await?.channel.channel_id);
+        Ok((id != channel).then_some(id))
+    }
+
+    pub(super) async fn read_incoming(&self, hash: LockHash) -> Result<Incoming> {
+        if self.settled.contains(hash) {
+            return Ok(Incoming::Claimed);
         }
+        match self.lookup(hash).await? {
+            Lookup::Absent | Lookup::Foreign => Ok(Incoming::Unknown),
+            Lookup::Oversized => Err(Error::Refused("the invoice is too large to read".into())),
+            Lookup::Ours(terms, details) => self.leg_state(hash, terms, &details).await,
+        }
+    }
+
+    pub(super) async fn leg_state(
+        &self,
+        hash: LockHash,
+        terms: Terms,
+        InvoiceDetails { invoice, mpp, .. }: &InvoiceDetails,
+    ) -> Result<Incoming> {
+        let accepted = match invoice.state {
+            InvoiceState::Settled => return Ok(Incoming::Claimed),
+            InvoiceState::Cancelled => return Ok(Incoming::GivenBack),
+            InvoiceState::Open => &[],
+            InvoiceState::Accepted => invoice.htlcs.as_slice(),
+        };
+        self.follow_incoming(hash);
+        let Terms { channel, expiry, mut alias, .. } = terms;
+        if alias.is_none() && accepted.iter().any(|htlc| htlc.channel != channel.0) {
+            // Notes of earlier releases name no alias.
+            alias = match self.alias_of(channel).await {
+                Err(Error::UnknownChannel(_)) => None,
+                resolved => resolved?,
+            };
+        }
+        let accepted = accepted.iter().map(|htlc| {
+            let (channel, amount_msat) = (ChannelId(htlc.channel), Msat(htlc.amount_msat));
+            AcceptedHtlc::new(channel, amount_msat, Height(htlc.expiry), *mpp)
+        });
+        let hold = Hold { hash, channel, amount_msat: Msat(invoice.value_msat), expiry };
+        Ok(ExpectedHtlc::new(hold, alias).state(&accepted.collect::<Vec<_>>()))
     }
 
     pub(super) async fn settle(&self, secret: &Secret) -> Result<()> {
         let hash = secret.lock_hash();
-        match self.incoming(hash).await? {
-            Incoming::Claimed => return Ok(()),
-            Incoming::GivenBack => return Err(Error::GivenBack(hash)),
-            Incoming::Unknown | Incoming::Waiting => return Err(Error::NotHeld(hash)),
-            Incoming::Held { .. } => {}
-        }
         match self.calls.settle_invoice(&Preimage::new(*secret.expose())).await {
-            Err(debal_lnd::Error::Refused { reason, .. }) if reason.contains("canceled") => {
-                Err(Error::GivenBack(hash))
+            Ok(()) => {
+                self.settled.insert(hash);
+                Ok(())
             }
-            answer => answer.map_err(port_error),
+            Err(error) if says(&error, "canceled") => Err(Error::GivenBack(hash)),
+            Err(error) if says(&error, "still open") || is_absent(&error) => {
+                Err(Error::NotHeld(hash))
+            }
+            Err(error) => Err(port_error(error)),
         }
     }
 
     pub(super) async fn cancel(&self, hash: LockHash) -> Result<()> {
+        if self.settled.contains(hash) {
+            return Err(Error::Claimed(hash));
+        }
+        // An oversized invoice may be anybody's. If it is ours, lnd cancels it before it expires.
+        let Lookup::Ours(..) = self.lookup(hash).await? else { return Ok(()) };
         match self.calls.cancel_invoice(wire(hash)).await {
-            Err(debal_lnd::Error::Refused { reason, .. }) if reason.contains("already settled") => {
-                Err(Error::Claimed(hash))
-            }
-            // lnd refuses what it has no invoice for.
-            Err(debal_lnd::Error::Refused { reason, .. })
-                if reason.contains("unable to locate") =>
-            {
-                Ok(())
-            }
+            Err(error) if says(&error, "already settled") => Err(Error::Claimed(hash)),
+            Err(error) if is_absent(&error) => Ok(()),
             answer => answer.map_err(port_error),
         }
     }
 }
 
-/// The one HTLC that pays an invoice, if it came by the right channel, with exactly the amount and
-/// far enough from its expiry.
-async fn fitting(calls: &Payments, invoice: &Invoice, terms: Terms) -> Result<Option<HeldHtlc>> {
-    let [held] = invoice.htlcs.as_slice() else { return Ok(None) };
-    if held.amount_msat != invoice.value_msat || held.expiry < terms.expiry.0 {
-        return Ok(None);
-    }
-    if held.channel == terms.channel.0 {
-        return Ok(Some(*held));
-    }
-    // A zero-conf channel keeps its alias in lnd's own books.
-    let channels = calls.list_channels().await.map_err(port_error)?;
-    let same = channels
-        .iter()
-        .any(|open| open.channel.channel_id == held.channel && open.public_id() == terms.channel.0);
-    Ok(same.then_some(*held))
+/// lnd's invoice errors have no codes, only these texts.
+fn says(error: &debal_lnd::Error, text: &str) -> bool {
+    use debal_lnd::Error::{NotFound, Refused};
+    matches!(error, Refused { reason, .. } | NotFound { reason } if reason.contains(text))
+}
+
+fn is_absent(error: &debal_lnd::Error) -> bool {
+    says(error, "unable to locate") || says(error, "no existing invoices")
 }

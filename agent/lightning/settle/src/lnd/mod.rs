@@ -1,8 +1,8 @@
 //! lnd behind the port: held invoices take legs, payments over one given channel pay them.
 //!
 //! lnd takes more than was asked for, and by any channel. So a held payment is compared with the
-//! note that its invoice carries, and cancelled if it does not fit. lnd also pays a failed hash
-//! again if it is told to: [`HtlcNode::pay_peer`] asks first, and hands a hash over once.
+//! note that its invoice carries. lnd also pays a failed hash again if it is told to:
+//! [`HtlcNode::pay_peer`] asks first, and hands a hash over once.
 
 mod found;
 mod incoming;
@@ -13,8 +13,8 @@ use crate::terms::Terms;
 use crate::watch::Watches;
 use async_trait::async_trait;
 use debal_htlc::{
-    Channels, Error, Hold, HtlcNode, LegState, LightningChannel, LightningKey, LightningNode,
-    Occupied, PayPeer, Result,
+    Channels, Error, HashOwner, Hold, HtlcNode, Incoming, LegState, LightningChannel, LightningKey,
+    LightningNode, Occupied, Outgoing, PayPeer, Result,
 };
 use debal_lnd::payments::{OpenChannel, PaymentHash, Payments};
 use debal_lnd::{Config, Version};
@@ -33,6 +33,7 @@ pub struct LndNode {
     watches: Watches,
     /// Hashes handed to lnd whose payment was not yet seen on its disk.
     asked: Mutex<BTreeSet<LockHash>>,
+    settled: incoming::Settled,
     /// The mark that this agent has set beside lnd.
     post: post::Post,
 }
@@ -50,7 +51,8 @@ impl LndNode {
     /// [`debal_lnd::Error::Invalid`] without any address, or for one that is none.
     pub fn new(config: Config) -> debal_lnd::Result<Self> {
         let (calls, asked) = (Arc::new(Payments::new(config)?), Mutex::default());
-        Ok(Self { calls, watches: Watches::default(), asked, post: post::Post::default() })
+        let (settled, post) = Default::default();
+        Ok(Self { calls, watches: Watches::default(), asked, settled, post })
     }
 
     fn asked(&self) -> MutexGuard<'_, BTreeSet<LockHash>> {
@@ -167,6 +169,18 @@ impl HtlcNode for LndNode {
     async fn state(&self, hash: LockHash) -> Result<LegState> {
         let (incoming, outgoing) = tokio::join!(self.incoming(hash), self.outgoing(hash));
         Ok(LegState { incoming: incoming?, outgoing: outgoing? })
+    }
+
+    async fn incoming(&self, hash: LockHash) -> Result<Incoming> {
+        self.read_incoming(hash).await
+    }
+
+    async fn outgoing(&self, hash: LockHash) -> Result<Outgoing> {
+        self.read_outgoing(hash).await
+    }
+
+    async fn owner(&self, hash: LockHash) -> Result<HashOwner> {
+        self.invoice_owner(hash).await
     }
 
     async fn sign(&self, text: &str) -> Result<String> {

@@ -96,7 +96,7 @@ impl LndNode {
         });
     }
 
-    pub(super) async fn outgoing(&self, hash: LockHash) -> Result<Outgoing> {
+    pub(super) async fn read_outgoing(&self, hash: LockHash) -> Result<Outgoing> {
         let Some(payment) = self.calls.payment(wire(hash)).await.map_err(port_error)? else {
             return Ok(Outgoing::Unknown);
         };

@@ -27,8 +27,9 @@ const LASTS_S: u32 = 30 * 86_400;
 const AT_ONCE: usize = 32;
 /// More starts than any node sees.
 const MARKS_MAX: u32 = 1 << 20;
-/// Nobody is ever shown what a payment to a mark needs, so the amount does not matter.
-const VALUE_MSAT: u64 = 1_000;
+/// 10 BTC. Some lnd versions accept any keysend record in place of the payment secret, so the
+/// amount is what keeps strangers from parking HTLCs on a mark.
+const VALUE_MSAT: u64 = 1_000_000_000_000;
 /// Makes hashes that no cycle has.
 const SALT: &[u8; 32] = b"one DEBAL agent beside each lnd:";
 const NOTE: &str = "DEBAL agent ";
@@ -37,6 +38,15 @@ const REST: &str = " holds legs here; cancel this if it is gone for good";
 /// The mark that this process has set.
 #[derive(Debug, Default)]
 pub(super) struct Post(Arc<Mutex<Option<PaymentHash>>>);
+
+/// How the hashes of marks follow from their seeds.
+#[derive(Clone, Copy)]
+enum Series {
+    /// The seed is the hash, so nobody knows a preimage.
+    Current,
+    /// The seed is the preimage. Earlier releases set these; they are only looked for.
+    Legacy,
+}
 
 /// All marks there ever were.
 struct Marks {
@@ -77,13 +87,13 @@ impl Post {
         let node = calls.get_info().await.map_err(port_error)?.node.0;
         let (agent, mark) = (agent.to_owned(), Arc::clone(&self.0));
         let watchman = Watchman { calls, node, agent, mark };
-        let marks = watchman.marks().await?;
-        for (hash, _) in &marks.open {
+        let open = watchman.open_marks().await?;
+        for (hash, _) in &open {
             watchman.calls.cancel_invoice(*hash).await.map_err(port_error)?;
         }
         let until = Instant::now() + ANSWER_WITHIN;
-        while !marks.open.is_empty() && Instant::now() < until {
-            if let Some((_, other)) = watchman.marks().await?.open.pop() {
+        while !open.is_empty() && Instant::now() < until {
+            if let Some((_, other)) = watchman.open_marks().await?.pop() {
                 return Ok(Occupied::Taken(other));
             }
             tokio::time::sleep(PAUSE).await;
@@ -104,30 +114,46 @@ impl Post {
 }
 
 impl Watchman {
-    fn hash(&self, number: u32) -> PaymentHash {
+    fn hash(&self, series: Series, number: u32) -> PaymentHash {
         let mut seed = *SALT;
         let number = number.to_be_bytes();
         // The first byte of a key is its form only.
         let bytes = self.node.iter().skip(1);
         seed.iter_mut().zip(bytes).for_each(|(byte, key)| *byte ^= key);
         seed.iter_mut().zip(number).for_each(|(byte, part)| *byte ^= part);
-        wire(Secret::new(seed).lock_hash())
+        match series {
+            Series::Current => PaymentHash(seed),
+            Series::Legacy => wire(Secret::new(seed).lock_hash()),
+        }
+    }
+
+    /// Marks that stand, also those of an agent of an earlier release.
+    async fn open_marks(&self) -> Result<Vec<(PaymentHash, String)>> {
+        let mut open = self.marks(Series::Legacy).await?.open;
+        open.extend(self.marks(Series::Current).await?.open);
+        Ok(open)
     }
 
     /// Looks at every mark. Where lnd removes old invoices numbers are free again.
-    async fn marks(&self) -> Result<Marks> {
+    async fn marks(&self, series: Series) -> Result<Marks> {
         let mut marks = Marks { free: 0, open: Vec::new() };
         while marks.free < MARKS_MAX {
-            let numbers = (marks.free..).take(AT_ONCE).map(|number| self.hash(number));
+            let numbers = (marks.free..).take(AT_ONCE).map(|number| self.hash(series, number));
             let asked = numbers.map(|hash| async move {
                 self.calls.lookup_invoice(hash).await.map(|invoice| (hash, invoice))
             });
             let answers: Vec<_> = stream::iter(asked).buffered(AT_ONCE).collect().await;
             for answer in answers {
-                let (hash, invoice) = answer.map_err(port_error)?;
-                let Some(invoice) = invoice else { return Ok(marks) };
+                let found = match answer {
+                    Ok((hash, Some(invoice))) => Some((hash, invoice)),
+                    Ok((_, None)) => return Ok(marks),
+                    // A stranger's keysends under a legacy hash must not keep the agent out.
+                    Err(debal_lnd::Error::TooLarge { .. }) => None,
+                    Err(error) => return Err(port_error(error)),
+                };
                 marks.free = marks.free.saturating_add(1);
-                if invoice.state == InvoiceState::Open {
+                let stands = [InvoiceState::Open, InvoiceState::Accepted];
+                if let Some((hash, invoice)) = found.filter(|(_, it)| stands.contains(&it.state)) {
                     let agent = named(&invoice.memo).unwrap_or("of another release");
                     marks.open.push((hash, agent.to_owned()));
                 }
@@ -139,11 +165,11 @@ impl Watchman {
     /// Sets the next mark, unless one stands: then that agent was faster.
     async fn set(&self) -> Result<Set> {
         loop {
-            let mut marks = self.marks().await?;
+            let mut marks = self.marks(Series::Current).await?;
             if let Some((_, other)) = marks.open.pop() {
                 return Ok(Set::Taken(other));
             }
-            let hash = self.hash(marks.free);
+            let hash = self.hash(Series::Current, marks.free);
             let mark = HoldInvoice {
                 hash,
                 value_msat: VALUE_MSAT,
@@ -190,15 +216,24 @@ impl Watchman {
         loop {
             if let Ok(mut updates) = self.calls.subscribe_invoice(hash).await {
                 while let Some(Ok(invoice)) = updates.next().await {
-                    if invoice.state != InvoiceState::Open {
-                        return;
+                    match invoice.state {
+                        InvoiceState::Open => {}
+                        InvoiceState::Accepted => break,
+                        InvoiceState::Settled | InvoiceState::Cancelled => return,
                     }
                 }
+            }
+            if let Ok(Some(invoice)) = self.calls.lookup_invoice(hash).await
+                && invoice.state == InvoiceState::Accepted
+                && self.calls.cancel_invoice(hash).await.is_ok()
+            {
+                // Somebody paid it: the HTLC is failed back at once.
+                return;
             }
             tokio::time::sleep(PAUSE).await;
             // At a start lnd may remove cancelled invoices, and with them the marks before this
             // one.
-            if let Ok(marks) = self.marks().await
+            if let Ok(marks) = self.marks(Series::Current).await
                 && !marks.open.iter().any(|(open, _)| *open == hash)
             {
                 // It may be cancelled already.

@@ -12,14 +12,14 @@ use std::sync::Arc;
 
 const SEND: &str = "/routerrpc.Router/SendToRouteV2";
 
-struct Scripted {
-    network: Network,
-    fakes: [Fake; 2],
-    nodes: [Arc<LndNode>; 2],
+pub struct Scripted {
+    pub network: Network,
+    pub fakes: [Fake; 2],
+    pub nodes: [Arc<LndNode>; 2],
 }
 
 /// What a client needs, with a macaroon that grants exactly this task's line.
-fn config(fake: &Fake, wire: Wire, task: Task) -> Config {
+pub fn config(fake: &Fake, wire: Wire, task: Task) -> Config {
     let grants = super::rights::grants(task);
     let uris: Vec<(&str, &str)> =
         grants.iter().map(|grant| grant.split_once(':').unwrap()).collect();
@@ -32,12 +32,12 @@ fn config(fake: &Fake, wire: Wire, task: Task) -> Config {
     }
 }
 
-fn node(fake: &Fake, wire: Wire) -> Arc<LndNode> {
+pub fn node(fake: &Fake, wire: Wire) -> Arc<LndNode> {
     Arc::new(LndNode::new(config(fake, wire, Task::Settle)).unwrap())
 }
 
 impl Scripted {
-    async fn start(wire: Wire) -> Self {
+    pub async fn start(wire: Wire) -> Self {
         let network = Network::default();
         let [one, two] = pair(&Sample::default());
         let fakes = [Fake::start_in(&network, one).await, Fake::start_in(&network, two).await];
@@ -46,7 +46,7 @@ impl Scripted {
     }
 
     /// A leg from node 0 to node 1 over the first channel, ready to be paid.
-    async fn leg(&self) -> (Secret, PayPeer) {
+    pub async fn leg(&self) -> (Secret, PayPeer) {
         let secret = Secret::new([3; 32]);
         let (hash, channel) = (secret.lock_hash(), ChannelId(chan_id(0)));
         let (amount_msat, expiry) = (Msat(5_000_000), Height(850_080));

@@ -5,6 +5,7 @@
 mod books;
 mod core_lightning;
 mod lnd;
+mod lnd_payer;
 #[path = "../../../../../tests/lnd/rights.rs"]
 mod rights;
 

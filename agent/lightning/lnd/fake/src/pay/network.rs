@@ -31,7 +31,7 @@ struct Shared {
 #[derive(Default)]
 struct State {
     nodes: BTreeMap<String, Weak<Inner>>,
-    invoices: BTreeMap<(String, Hash), lnrpc::Invoice>,
+    invoices: BTreeMap<(String, Hash), lnrpc::InvoiceRecord>,
     payments: BTreeMap<(String, Hash), Paying>,
     refusals: BTreeMap<u64, lnrpc::Failure>,
     /// What satoshis cannot say, by node, channel and side.
@@ -132,7 +132,7 @@ impl State {
             return Err(failure(FailureCode::UnknownNextPeer, at - 1));
         };
         let record = last.mpp_record.clone().unwrap_or_default();
-        let fits = |invoice: &&mut lnrpc::Invoice| {
+        let fits = |invoice: &&mut lnrpc::InvoiceRecord| {
             invoice.state() == InvoiceState::Open
                 && invoice.payment_addr == record.payment_addr
                 && last.amt_to_forward_msat >= invoice.value_msat
@@ -142,12 +142,13 @@ impl State {
         let wrong = failure(FailureCode::IncorrectOrUnknownPaymentDetails, at);
         let invoice = invoice.ok_or(wrong)?;
         invoice.set_state(InvoiceState::Accepted);
-        invoice.htlcs.push(lnrpc::InvoiceHtlc {
+        invoice.htlcs.push(lnrpc::InvoiceHtlcRecord {
             chan_id: last.chan_id,
             htlc_index: 0,
             amt_msat: last.amt_to_forward_msat as u64,
             expiry_height: last.expiry as i32,
             state: lnrpc::InvoiceHtlcState::Accepted.into(),
+            mpp_total_amt_msat: last.amt_to_forward_msat as u64,
         });
         Ok(())
     }
@@ -247,8 +248,9 @@ impl Network {
                 })
                 .collect();
             for (key, deadline) in deadlines {
-                let late = |(of, invoice): (&(String, Hash), &lnrpc::Invoice)| {
-                    let near = |htlc: &lnrpc::InvoiceHtlc| htlc.expiry_height as u32 <= deadline;
+                let late = |(of, invoice): (&(String, Hash), &lnrpc::InvoiceRecord)| {
+                    let near =
+                        |htlc: &lnrpc::InvoiceHtlcRecord| htlc.expiry_height as u32 <= deadline;
                     let held = invoice.state() == InvoiceState::Accepted;
                     (of.0 == key && held && invoice.htlcs.iter().any(near)).then_some(of.1)
                 };
@@ -257,6 +259,20 @@ impl Network {
                     cancelled(state, &key, hash);
                 }
             }
+        });
+    }
+
+    /// Changes a node's invoice as a payer or lnd's own cleanup could; `None` deletes it.
+    pub fn edit_invoice(
+        &self,
+        key: &str,
+        hash: [u8; 32],
+        edit: impl FnOnce(lnrpc::InvoiceRecord) -> Option<lnrpc::InvoiceRecord>,
+    ) {
+        self.with(|state| {
+            let place = (key.to_owned(), hash);
+            let edited = edit(state.invoices.remove(&place).expect("an invoice"));
+            state.invoices.extend(edited.map(|invoice| (place, invoice)));
         });
     }
 
@@ -288,7 +304,7 @@ impl Network {
             }
             let seed = sha2::Sha256::new().chain_update(key).chain_update(hash);
             let payment_addr = seed.finalize().to_vec();
-            let invoice = lnrpc::Invoice {
+            let invoice = lnrpc::InvoiceRecord {
                 memo: asked.memo.clone(),
                 r_hash: hash.to_vec(),
                 expiry: asked.expiry,
@@ -302,7 +318,7 @@ impl Network {
         })
     }
 
-    pub(super) fn invoice(&self, key: &str, hash: Hash) -> Result<lnrpc::Invoice, Refusal> {
+    pub(super) fn invoice(&self, key: &str, hash: Hash) -> Result<lnrpc::InvoiceRecord, Refusal> {
         let state = self.0.state.lock().unwrap();
         let found = state.invoices.get(&(key.to_owned(), hash)).cloned();
         found.ok_or_else(|| not_found("unable to locate invoice"))
@@ -328,7 +344,7 @@ impl Network {
     pub(super) fn cancel(&self, key: &str, hash: Hash) -> Result<(), Refusal> {
         self.with(|state| {
             let invoice = state.invoices.get(&(key.to_owned(), hash));
-            match invoice.map(lnrpc::Invoice::state) {
+            match invoice.map(lnrpc::InvoiceRecord::state) {
                 None => Err(unknown("unable to locate invoice")),
                 Some(InvoiceState::Settled) => Err(unknown("invoice already settled")),
                 Some(_) => {

@@ -58,13 +58,31 @@ pub enum Mutant {
     UnlistedIsFailed,
 }
 
+/// A planted bug that [`Mutant`], being exhaustive and released, has no room for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Flaw {
+    /// L7: a second cycle may use the payment hash of an open one.
+    SharedHash,
+}
+
 #[cfg(feature = "mutants")]
 mod switch {
-    use super::Mutant;
+    use super::{Flaw, Mutant};
     use std::cell::Cell;
 
     thread_local! {
         static ACTIVE: Cell<Option<Mutant>> = const { Cell::new(None) };
+        static FLAW: Cell<Option<Flaw>> = const { Cell::new(None) };
+    }
+
+    /// Plants a flaw in this thread's nodes, or none.
+    pub fn plant_flaw(flaw: Option<Flaw>) {
+        FLAW.set(flaw);
+    }
+
+    pub(crate) fn planted(flaw: Flaw) -> bool {
+        FLAW.get() == Some(flaw)
     }
 
     /// Plants a bug in this thread's nodes, or none.
@@ -80,7 +98,14 @@ mod switch {
 }
 
 #[cfg(feature = "mutants")]
-pub use switch::{active, plant};
+pub(crate) use switch::planted;
+#[cfg(feature = "mutants")]
+pub use switch::{active, plant, plant_flaw};
+
+#[cfg(not(feature = "mutants"))]
+pub(crate) const fn planted(_: Flaw) -> bool {
+    false
+}
 
 /// Whether this bug is planted: never, in this build.
 #[cfg(not(feature = "mutants"))]

@@ -376,6 +376,11 @@ impl Node {
         }
         let hash = go.accepts.first().and_then(|accept| accept.lock_hash);
         let hash = hash.ok_or(Reject::malformed("go", "the opener gave no lock hash"))?;
+        if self.hash_conflicts(hash) {
+            self.record(Record::CycleLapsed { cycle: id, at_ms: now.wall_ms });
+            self.rail.legs.forget(id);
+            return Err(Reject::unfitting("go", "the payment hash is already in use"));
+        }
         self.record(Record::CycleGo { cycle: id, hash, at_ms: now.wall_ms });
         self.due.insert(id);
         Ok(())

@@ -107,6 +107,10 @@ impl Node {
                 channel: incoming.channel,
                 amount_msat,
             });
+            let payer = transfer.hops.get(usize::from(incoming.hop)).map(|hop| hop.payer);
+            if let Some(payer) = payer.filter(|_| self.over_lightning().is_some()) {
+                self.ban(payer);
+            }
         }
     }
 

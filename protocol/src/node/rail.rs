@@ -11,12 +11,12 @@ use crate::htlc::{ChannelEnd, FoundLegs, Height, HtlcCaps, HtlcFact, Settlement,
 use crate::ids::{ChannelId, TransferId};
 use crate::limits::PAYMENT_HOPS_MAX;
 use crate::message::Refusal;
-use crate::mutant::{Mutant, active};
+use crate::mutant::{Flaw, Mutant, active, planted};
 use crate::plan::CyclePlan;
 use crate::summary::{ChannelView, ForwardPolicy};
 use crate::time::Now;
 use crate::transfer::{Leg, Transfer};
-use debal_crypto::{NodeId, Secret};
+use debal_crypto::{LockHash, NodeId, Secret};
 
 /// A lock further off than this many of our longest ladders is not paid on (T9). Others may allow
 /// more hops or longer gaps than we do, but whoever wants more than this wants to hold our money.
@@ -113,6 +113,15 @@ impl Node {
         match self.rail.settlement {
             Settlement::Ledger => Ok(()),
             Settlement::Htlc { caps, .. } => self.check_legs(cycle, &caps, now),
+        }
+    }
+
+    /// Whether a new cycle may not use this hash. Lightning nodes key invoices by hash, so ending
+    /// one cycle would end the other (L7); the ledger keys its locks by transfer.
+    pub(super) fn hash_conflicts(&self, hash: LockHash) -> bool {
+        match self.rail.settlement {
+            Settlement::Ledger => false,
+            Settlement::Htlc { .. } => self.hash_in_use(hash) && !planted(Flaw::SharedHash),
         }
     }
 

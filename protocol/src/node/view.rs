@@ -117,6 +117,9 @@ impl Node {
             let text = "new cycles wait until the drain is taken back or the agent starts again";
             return ("draining", text.into());
         }
+        if self.is_banned(&entry.peer) {
+            return ("banned", "this peer is banned after a loss; see `debal bans`".into());
+        }
         if self.shuns(&entry.peer, now) {
             let text =
                 "a leg to this peer hangs, or one did a short while ago; it is tried again later";
@@ -138,6 +141,11 @@ impl Node {
                 let text = "a cycle has just moved liquidity the other way; caps.pair_cooldown_s \
                             says for how long it stays";
                 return ("cool_down", text.into());
+            }
+            Some(Withheld::Exposure) if self.cycle_legs().all(|(peer, _)| peer != entry.peer) => {
+                let text = "the limit per peer is below the smallest cycle; raise \
+                            caps.exposure_sat, lightning.exposure_sat or lightning.exposure_share";
+                return ("exposure", text.into());
             }
             Some(Withheld::Exposure) => {
                 let text =

@@ -4,6 +4,7 @@
 
 use super::super::Node;
 use super::LATER_BLOCKS;
+use super::fail_back::OutgoingRisk;
 use crate::amount::Msat;
 use crate::channel::LockKey;
 use crate::htlc::{Height, HtlcFact, HtlcRequest, LegSide};
@@ -139,7 +140,7 @@ impl Node {
         if transfer.is_done() || leg.ended() {
             // An incoming HTLC without a live transfer (T7).
             if let (Some(hash), false) = (transfer.hash, leg.status == LegStatus::Settled) {
-                self.request(HtlcRequest::GiveBack { key, hash });
+                self.fail_back(key, hash, OutgoingRisk::of(transfer));
             }
             return;
         }

@@ -3,7 +3,9 @@
 //! A leg is handed to our node at most once, after the record that says so. Nothing here may
 //! take silence, or "unknown", for a failure: then we would give back what we still have to pay.
 
+mod bans;
 mod facts;
+mod fail_back;
 mod keys;
 mod stakes;
 mod strays;
@@ -24,6 +26,7 @@ use crate::reject::Reject;
 use crate::time::Now;
 use crate::transfer::{Decision, Leg, LegStatus, Transfer};
 use debal_crypto::{LockHash, NodeId, Secret};
+use fail_back::OutgoingRisk;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use keys::NodeProof;
@@ -124,6 +127,12 @@ impl Node {
                 }
             }
         }
+    }
+
+    /// Whether a cycle or a recovered leg has this payment hash already (L7).
+    pub(super) fn hash_in_use(&self, hash: LockHash) -> bool {
+        self.rail.legs.strays.contains_key(&hash)
+            || self.durable.transfers.values().any(|transfer| transfer.hash == Some(hash))
     }
 
     /// The Lightning node's channels and height.
@@ -336,7 +345,7 @@ impl Node {
         let Some(hash) = transfer.hash.filter(|_| self.asks(id, Ask::GiveBack, now)) else {
             return;
         };
-        self.request(HtlcRequest::GiveBack { key: Transfer::key(id, leg), hash });
+        self.fail_back(Transfer::key(id, leg), hash, OutgoingRisk::of(transfer));
     }
 
     /// Asks how the leg we pay stands, again and again: a fact may have been lost.

@@ -3,6 +3,7 @@
 //! A cap is checked before a consent, never after: a leg that is open is finished.
 
 use super::super::Node;
+use super::super::leading::choose_opener;
 use super::SLACK_BLOCKS;
 use crate::amount::Msat;
 use crate::durable::Hung;
@@ -34,6 +35,14 @@ impl Node {
         if usize::from(hops) > CYCLE_HOPS_MAX {
             return Err(Refusal::Malformed);
         }
+        // L7: the opener picks the hash and the time of the claim, so a leader may not pick itself.
+        if choose_opener(cycle.clone()) != *cycle {
+            return Err(Refusal::Malformed);
+        }
+        if cycle.hops.iter().any(|hop| self.is_banned(&hop.payer)) {
+            return Err(Refusal::HungLeg);
+        }
+        self.check_asked_fee(cycle)?;
         let me = self.config.node;
         let ours =
             cycle.hops.iter().zip(0u8..).filter(|(hop, _)| [hop.payer, hop.payee].contains(&me));
@@ -43,7 +52,12 @@ impl Node {
                 (peer, *hop, timelocks.blocks(hops, index))
             })
             .collect();
-        for (peer, hop, _) in &ours {
+        for (peer, hop, blocks) in &ours {
+            // L6: our node must have time to claim before its own deadline for the HTLC.
+            let needed = caps.gives_back_before.saturating_add(SLACK_BLOCKS);
+            if hop.payee == me && *blocks <= needed {
+                return Err(Refusal::Deadline);
+            }
             if hop.amount_msat < caps.leg_min_msat {
                 return Err(Refusal::AmountOutOfRange);
             }
@@ -58,6 +72,28 @@ impl Node {
             if msat > caps.exposure_msat || sat_blocks > caps.sat_blocks {
                 return Err(Refusal::Exposure);
             }
+        }
+        Ok(())
+    }
+
+    /// L8: a cycle costs us no more than the other parties' published prices add up to. A plan
+    /// whose proof we cannot recompute could otherwise pay its leader by unequal legs.
+    fn check_asked_fee(&self, cycle: &CyclePlan) -> Result<(), Refusal> {
+        let me = self.config.node;
+        let amount = |ours: fn(&Hop) -> NodeId| {
+            cycle.hops.iter().find(|hop| ours(hop) == me).map_or(Msat::ZERO, |hop| hop.amount_msat)
+        };
+        let cost = amount(|hop| hop.payer).minus_or_zero(amount(|hop| hop.payee));
+        let largest = cycle.hops.iter().map(|hop| hop.amount_msat).max().unwrap_or_default();
+        let ends = cycle.hops.iter().flat_map(|hop| [(hop.payer, hop), (hop.payee, hop)]);
+        let prices = ends.filter(|(party, _)| *party != me).filter_map(|(party, hop)| {
+            let mut channels = self.plans.book.of(&party)?.channels.iter();
+            channels.find(|end| end.channel == hop.channel).map(|end| end.price_ppm)
+        });
+        // The planner rounds each lender's fee up.
+        let fees = prices.filter(|ppm| *ppm > 0).map(|ppm| largest.ppm(ppm).plus_capped(Msat(1)));
+        if cost > fees.fold(Msat::ZERO, Msat::plus_capped) {
+            return Err(Refusal::Fee);
         }
         Ok(())
     }
@@ -86,12 +122,13 @@ impl Node {
         Some(if hop.payer == self.config.node { hop.payee } else { hop.payer })
     }
 
-    /// Whether no cycle goes over our channels with this peer: a leg to it hangs, or one did a
-    /// short while ago.
+    /// Whether no cycle goes over our channels with this peer: it is banned, or a leg to it is
+    /// stuck or was a short while ago.
     pub(in crate::node) fn left_alone(&self, peer: &NodeId, now: Now) -> bool {
         let left_ms = |hung: &Hung| hung.until_ms.saturating_sub(now.wall_ms);
         // A time further off than the longest one was written by a clock that was wrong.
         self.durable.hung.get(peer).is_some_and(|hung| (1..=ALONE_MAX_MS).contains(&left_ms(hung)))
+            || self.is_banned(peer)
             || self.durable.open_transfers().any(|(_, transfer)| {
                 let out = transfer.outgoing.filter(|leg| leg.status == LegStatus::Locked);
                 let to_peer = out.is_some_and(|leg| self.peer_of(transfer, &leg) == Some(*peer));
@@ -102,7 +139,8 @@ impl Node {
     /// A leg we paid has ended: whoever let it hang is left alone for a while, twice as long each
     /// time. The fault may lie further on; a payer cannot tell.
     pub(super) fn judge_end(&mut self, transfer: &Transfer, leg: &Leg, now: Now) {
-        let Some(peer) = self.peer_of(transfer, leg) else { return };
+        let peer = self.peer_of(transfer, leg).filter(|peer| !self.is_banned(peer));
+        let Some(peer) = peer else { return };
         let before = self.durable.hung.get(&peer).map(|hung| hung.times);
         if now.wall_ms < self.patience_ms(transfer) {
             // One leg that ends in time resets the doubling.

@@ -7,6 +7,7 @@
 
 use super::super::Node;
 use super::SLACK_BLOCKS;
+use super::fail_back::OutgoingRisk;
 use crate::amount::Msat;
 use crate::channel::LockKey;
 use crate::event::Event;
@@ -79,7 +80,7 @@ impl Stray {
         ours.or_else(|| self.found.incoming.map(|leg| leg.expiry.minus(gap_blocks)))
     }
 
-    /// The agreed leg came; what differs from it goes back.
+    /// Whether this is the agreed leg.
     fn fits(&self, came: &OpenHtlc) -> bool {
         self.found.incoming.is_none_or(|agreed| {
             (agreed.channel, agreed.amount_msat) == (came.channel, came.amount_msat)
@@ -87,34 +88,43 @@ impl Stray {
         })
     }
 
-    /// What to ask of the node now, if anything is certain.
-    fn decision(&self, height: Height, margin: u32) -> Option<HtlcRequest> {
-        let (key, hash) = (key(self.found.hash, LegSide::Incoming), self.found.hash);
-        let back = HtlcRequest::GiveBack { key, hash };
+    fn risk(&self) -> OutgoingRisk {
+        let preimage_withheld = self.opener && self.ours != Ours::Paid;
+        if self.ours == Ours::Back || preimage_withheld {
+            OutgoingRisk::None
+        } else {
+            OutgoingRisk::Claimable
+        }
+    }
+
+    /// What to do with the incoming leg now, if anything is certain.
+    fn decision(&self, height: Height, margin: u32) -> Option<Action> {
         let left = self.found.incoming.map_or(0, |leg| height.until(leg.expiry));
         match (self.theirs, self.ours, &self.secret) {
-            (Theirs::Waiting | Theirs::Held, Ours::Back, _) => Some(back),
-            (Theirs::Held, Ours::Paid, Some(secret)) => {
-                Some(HtlcRequest::Claim { key, secret: secret.clone() })
+            (Theirs::Waiting | Theirs::Held, Ours::Back, _) => Some(Action::FailBack),
+            // We have paid: whatever the node holds is claimed, matching or not.
+            (Theirs::Waiting | Theirs::Held, Ours::Paid, Some(secret)) => {
+                Some(Action::Claim(secret.clone()))
             }
             // Until the node is asked to claim, the secret is ours alone: if it is late it stays
             // so.
-            (Theirs::Held, _, Some(secret)) if left > margin => {
-                Some(HtlcRequest::Claim { key, secret: secret.clone() })
-            }
-            (Theirs::Held, _, Some(_)) => Some(back),
+            (Theirs::Held, _, Some(secret)) if left > margin => Some(Action::Claim(secret.clone())),
+            (Theirs::Held, _, Some(_)) => Some(Action::FailBack),
             _ => None,
         }
     }
+}
+
+enum Action {
+    Claim(Secret),
+    FailBack,
 }
 
 impl Node {
     /// The node's own list of our legs. What the journal knows is its cycle's affair.
     pub(in crate::node) fn on_found(&mut self, height: Height, found: &[FoundLegs]) {
         for legs in found.iter().take(OPEN_TRANSFERS_MAX) {
-            let mut all = self.durable.transfers.values();
-            let known = all.any(|transfer| transfer.hash == Some(legs.hash));
-            if known || self.rail.legs.strays.contains_key(&legs.hash) {
+            if self.hash_in_use(legs.hash) {
                 continue;
             }
             self.lapse_forgotten(legs.cycle);
@@ -159,9 +169,12 @@ impl Node {
 
     fn decide_stray(&mut self, hash: LockHash, height: Height) {
         let margin = self.claim_margin();
-        let stray = self.rail.legs.strays.get(&hash);
-        if let Some(request) = stray.and_then(|stray| stray.decision(height, margin)) {
-            self.request(request);
+        let Some(stray) = self.rail.legs.strays.get(&hash) else { return };
+        let key = key(hash, LegSide::Incoming);
+        match stray.decision(height, margin) {
+            Some(Action::Claim(secret)) => self.request(HtlcRequest::Claim { key, secret }),
+            Some(Action::FailBack) => self.fail_back(key, hash, stray.risk()),
+            None => {}
         }
     }
 
@@ -193,8 +206,7 @@ impl Node {
                 let (channel, amount_msat, expiry) = (*channel, *amount_msat, *expiry);
                 let came = OpenHtlc { channel, amount_msat, expiry };
                 if !stray.fits(&came) {
-                    let key = key(hash, LegSide::Incoming);
-                    self.request(HtlcRequest::GiveBack { key, hash });
+                    self.fail_back(key(hash, LegSide::Incoming), hash, stray.risk());
                     return true;
                 }
                 (stray.theirs, stray.found.incoming) = (Theirs::Held, Some(came));
@@ -221,6 +233,9 @@ impl Node {
         };
         if let Some(end) = end {
             self.tell_stray(&stray, end);
+            if let Some(view) = self.channel(stray.stake().0).filter(|_| end == "lost") {
+                self.ban(view.peer);
+            }
             self.rail.legs.strays.remove(&hash);
         } else {
             self.rail.legs.strays.insert(hash, stray);

@@ -180,7 +180,7 @@ const LAYERS: &[(&str, &str)] = &[
         "crypto protocol planner plan fees fees-cli fees-history fees-manager learn metrics \
          net store backends htlc text import rebalance keeper web settle lnd cln ldk-client swap",
     ),
-    ("sim-cluster/simulator", "crypto protocol planner store htlc"),
+    ("sim-cluster/simulator", "crypto protocol planner store htlc swap"),
     ("sim-cluster/lab/bench", "crypto protocol planner topology learn train simulator"),
     (
         "sim-cluster/lab",

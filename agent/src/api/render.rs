@@ -220,6 +220,7 @@ pub fn entry(seq: u64, entry: &Entry) -> Value {
 /// The agent's own words, with how much they matter where that is not the usual.
 fn agents(kind: &str, text: &str) -> Value {
     let weight = match kind {
+        crate::driver::feed::FUNDS_AT_RISK => "alarm",
         "htlc_hangs" | "node_away" => "warning",
         "refill_failed" | "listening" | "warning" => "info",
         _ => return json!({ "kind": kind, "text": text }),

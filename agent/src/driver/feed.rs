@@ -13,6 +13,9 @@ pub const EVENTS_KEPT: usize = 65_536;
 /// Gossip times kept, each way. They only measure latency, so the oldest may be lost.
 pub const TRACE_KEPT: usize = 16_384;
 
+/// The kind of the agent's events that are alarms.
+pub(crate) const FUNDS_AT_RISK: &str = "funds_at_risk";
+
 /// One thing that happened.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FeedEvent {

@@ -3,14 +3,16 @@
 //! Requests wait in one bounded queue; a caller waits for its turn and never gets an answer that is
 //! not durable.
 
-use crate::driver::feed::{Feed, FeedEvent};
+use crate::driver::feed::{Entry, FUNDS_AT_RISK, Feed, FeedEvent};
 use debal_backends::ledger::{Condition, Look, Port, PortError, PortEvent};
 use debal_protocol::effect::{Answer, OperatorError};
 use debal_protocol::input::{Input, Operator};
+use debal_protocol::node::Step;
 use debal_protocol::status::Status;
 use debal_protocol::{Node, Now};
 use futures::future::BoxFuture;
 use futures::stream::{self, BoxStream, StreamExt};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
@@ -24,6 +26,24 @@ const PAGE: usize = 1_024;
 
 /// Reads the node, on the driver's thread.
 pub type LookAtNode = Box<dyn FnOnce(&Node, Now) + Send>;
+
+/// Changes the node on the driver's thread; the step's effects are handled like those of an input.
+type Change = Box<dyn FnOnce(&mut Node, Now) -> Step + Send>;
+
+/// Changes that wait for the driver. [`Request`] is released and cannot gain a variant, so they
+/// queue here, and the driver applies them before each [`Request::Look`].
+#[derive(Clone, Default)]
+pub(super) struct Changes(Arc<Mutex<Vec<Change>>>);
+
+impl Changes {
+    fn push(&self, change: Change) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).push(change);
+    }
+
+    pub(super) fn take(&self) -> Vec<Change> {
+        std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
 
 /// One request to the driver.
 pub enum Request {
@@ -59,11 +79,12 @@ pub enum Request {
 pub struct DriverHandle {
     requests: mpsc::Sender<Request>,
     feed: Feed,
+    pub(super) changes: Changes,
 }
 
 impl DriverHandle {
-    pub(crate) const fn new(requests: mpsc::Sender<Request>, feed: Feed) -> Self {
-        Self { requests, feed }
+    pub(crate) fn new(requests: mpsc::Sender<Request>, feed: Feed) -> Self {
+        Self { requests, feed, changes: Changes::default() }
     }
 
     /// A handle to the same driver, and the number of requests made through it.
@@ -78,13 +99,19 @@ impl DriverHandle {
                 let _ = driver.send(request).await;
             }
         });
-        (Self::new(requests, self.feed.clone()), counted)
+        (Self { requests, ..self.clone() }, counted)
     }
 
     /// What happened.
     #[must_use]
     pub const fn feed(&self) -> &Feed {
         &self.feed
+    }
+
+    /// Alerts the operator, in the log and on every notification channel, that funds are at risk.
+    pub(crate) fn alert(&self, text: String) {
+        tracing::error!("{text}");
+        self.feed.push(Entry::now(FeedEvent::Agent { kind: FUNDS_AT_RISK, text }));
     }
 
     /// Asks the core for something.
@@ -121,6 +148,15 @@ impl DriverHandle {
         });
         self.requests.send(Request::Look(look)).await.map_err(|_| PortError::Stopped)?;
         answer.await.map_err(|_| PortError::Stopped)
+    }
+
+    /// Changes the node in a way that no [`Input`] expresses. Returns once its records are flushed.
+    pub(crate) async fn change(
+        &self,
+        change: impl FnOnce(&mut Node, Now) -> Step + Send + 'static,
+    ) -> Result<(), PortError> {
+        self.changes.push(Box::new(change));
+        self.look(|_, _| ()).await
     }
 
     /// Stops the driver; see [`Request::Stop`].

@@ -64,7 +64,8 @@ impl EventLog {
             Event::HopLost { transfer, channel, amount_msat } => {
                 tracing::error!(
                     transfer = %transfer.short(), %channel, sat = sat(*amount_msat),
-                    "paid and not paid for it: this node was away too long, or its peer cheated"
+                    "funds lost: the outgoing HTLC was claimed and the incoming one was not; \
+                     see `debal bans`"
                 );
             }
             Event::StrayLeg { transfer, channel, amount_msat, what } => {

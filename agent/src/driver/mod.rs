@@ -117,6 +117,7 @@ pub fn start(
         metrics: parts.metrics,
         trace: parts.trace,
         feed,
+        changes: handle.changes.clone(),
         timers: timers::Timers::default(),
         waiting: BTreeMap::new(),
         next_ticket: 0,
@@ -150,6 +151,7 @@ struct Driver {
     metrics: Arc<Metrics>,
     trace: GossipTrace,
     feed: Feed,
+    changes: handle::Changes,
     timers: timers::Timers,
     waiting: BTreeMap<Ticket, oneshot::Sender<Result<Answer, OperatorError>>>,
     next_ticket: u64,
@@ -358,6 +360,11 @@ impl Driver {
                 self.on_request(Request::Operator { request, reply })
             }
             Request::Look(look) => {
+                for change in self.changes.take() {
+                    let step = change(&mut self.node, self.clock.now());
+                    self.absorb(step)?;
+                    self.commit()?;
+                }
                 look(&self.node, self.clock.now());
                 Ok(())
             }

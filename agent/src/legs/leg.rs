@@ -1,10 +1,11 @@
 //! One leg: its requests in their order, and its state until it has ended.
 
+use super::invoice::OwnInvoice;
 use super::{AGAIN_AFTER, Carrier, LOOK_EVERY};
 use debal_htlc::{Error, Hold, Incoming, Outgoing, PayPeer};
-use debal_protocol::LockHash;
 use debal_protocol::channel::LockKey;
 use debal_protocol::htlc::{HtlcFact, HtlcRequest, LegSide};
+use debal_protocol::{LockHash, Secret};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use tokio::sync::broadcast::error::RecvError;
@@ -43,6 +44,14 @@ pub(super) struct Leg {
     key: LockKey,
     hash: LockHash,
     side: LegSide,
+    /// The incoming leg's invoice, once it is known to be ours.
+    invoice: Option<OwnInvoice>,
+    /// The node refused to create the invoice because its hash is in use.
+    hash_used: bool,
+    /// The node has listed the outgoing leg's payment.
+    listed: bool,
+    /// The operator was alerted about this leg.
+    alerted: bool,
     /// What the core was told last, so that it is not told again.
     told: Option<HtlcFact>,
     /// The core wants to know that the leg it pays is on its way, too.
@@ -54,7 +63,8 @@ pub(super) struct Leg {
 impl Leg {
     pub(super) fn new(carrier: Arc<Carrier>, first: &HtlcRequest) -> Self {
         let (key, hash, side) = (first.key(), hash_of(first), side_of(first));
-        Self { carrier, key, hash, side, told: None, asked: false, logged: None }
+        let (invoice, hash_used, listed, alerted, told, asked, logged) = Default::default();
+        Self { carrier, key, hash, side, invoice, hash_used, listed, alerted, told, asked, logged }
     }
 
     pub(super) async fn run(
@@ -104,10 +114,7 @@ impl Leg {
 
     async fn carry(&mut self, request: &HtlcRequest) -> Carried {
         let node = Arc::clone(&self.carrier.node);
-        let (key, hash) = (self.key, self.hash);
-        if self.belongs_to_swap() {
-            return Carried::Fact(HtlcFact::GivenBack { key });
-        }
+        let key = self.key;
         let outcome = match request.clone() {
             HtlcRequest::Watch { .. } => {
                 // The core has forgotten what it was told.
@@ -116,12 +123,7 @@ impl Leg {
             }
             HtlcRequest::Hold { channel, hash, amount_msat, expiry, .. } => {
                 let hold = Hold { hash, channel, amount_msat, expiry };
-                match node.hold_for(key.transfer, hold).await {
-                    Ok(payment_secret) => {
-                        return Carried::Fact(HtlcFact::Ready { key, payment_secret });
-                    }
-                    Err(error) => Err((error, Carried::Done)),
-                }
+                self.hold(hold).await.map_err(|error| (error, Carried::Done))
             }
             HtlcRequest::Pay {
                 channel, peer, hash, amount_msat, expiry, payment_secret, ..
@@ -130,7 +132,8 @@ impl Leg {
                     return Carried::Fact(HtlcFact::Returned { key });
                 };
                 let pay = PayPeer { hash, channel, peer, amount_msat, expiry, payment_secret };
-                node.pay_peer_for(key.transfer, pay).await.map_err(|error| {
+                let sent = node.pay_peer_for(key.transfer, pay).await;
+                sent.map(|()| Carried::Done).map_err(|error| {
                     let carried = if certainly_not_sent(&error) {
                         Carried::Fact(HtlcFact::Returned { key })
                     } else {
@@ -139,29 +142,85 @@ impl Leg {
                     (error, carried)
                 })
             }
-            HtlcRequest::Claim { secret, .. } => node.claim(&secret).await.map_err(|error| {
-                let gone = matches!(error, Error::GivenBack(_));
-                let carried = if gone { Carried::Done } else { Carried::Again };
-                (error, carried)
-            }),
-            HtlcRequest::GiveBack { .. } => match node.give_back(hash).await {
-                Ok(()) => return Carried::Fact(HtlcFact::GivenBack { key }),
-                Err(Error::Claimed(_)) => return Carried::Fact(HtlcFact::Claimed { key }),
-                Err(error) => Err((error, Carried::Again)),
-            },
-        };
-        match outcome {
-            Ok(()) => Carried::Done,
-            Err((error, carried)) => {
-                self.log(&error);
-                carried
+            HtlcRequest::Claim { secret, .. } => {
+                self.claim(&secret).await.map_err(|error| (error, Carried::Again))
             }
+            HtlcRequest::GiveBack { .. } => {
+                self.fail_back().await.map_err(|error| (error, Carried::Again))
+            }
+        };
+        outcome.unwrap_or_else(|(error, carried)| {
+            self.log(&error);
+            carried
+        })
+    }
+
+    async fn hold(&mut self, hold: Hold) -> debal_htlc::Result<Carried> {
+        let key = self.key;
+        match OwnInvoice::create(&self.carrier, key.transfer, hold).await {
+            Ok((invoice, payment_secret)) => {
+                self.invoice = Some(invoice);
+                Ok(Carried::Fact(HtlcFact::Ready { key, payment_secret }))
+            }
+            Err(error @ Error::HashUsed(_)) => {
+                self.log(&error);
+                self.hash_used = true;
+                Ok(match self.invoice().await? {
+                    Some(_) => Carried::Done,
+                    // No leg will ever be accepted; the other owner's invoice stays untouched.
+                    None => Carried::Fact(HtlcFact::GivenBack { key }),
+                })
+            }
+            Err(error) => Err(error),
         }
+    }
+
+    /// Settles first and reads only afterwards: the payer can make the invoice unreadable.
+    async fn claim(&mut self, secret: &Secret) -> debal_htlc::Result<Carried> {
+        let gone = Carried::Fact(HtlcFact::GivenBack { key: self.key });
+        match self.carrier.node.claim(secret).await {
+            Ok(()) => {
+                self.invoice = Some(OwnInvoice::settled(&self.carrier, self.hash));
+                Ok(Carried::Done)
+            }
+            Err(Error::GivenBack(_)) => Ok(gone),
+            // The core claims only a leg that had an invoice, and nodes delete only failed ones.
+            Err(error @ Error::NotHeld(_)) => match self.carrier.node.incoming(self.hash).await? {
+                Incoming::Unknown => Ok(gone),
+                _ => Err(error),
+            },
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn fail_back(&mut self) -> debal_htlc::Result<Carried> {
+        let key = self.key;
+        let cancelled = match self.invoice().await? {
+            Some(invoice) => invoice.cancel().await,
+            None => Ok(()),
+        };
+        match cancelled {
+            Ok(()) => Ok(Carried::Fact(HtlcFact::GivenBack { key })),
+            Err(Error::Claimed(_)) => Ok(Carried::Fact(HtlcFact::Claimed { key })),
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn invoice(&mut self) -> debal_htlc::Result<Option<OwnInvoice>> {
+        if self.invoice.is_none() {
+            let (carrier, cycle) = (&self.carrier, self.key.transfer);
+            self.invoice = OwnInvoice::find(carrier, cycle, self.hash, self.hash_used).await?;
+        }
+        Ok(self.invoice.clone())
     }
 
     /// Tells the core how the leg stands, if that is news; `false` when there is no core any more.
     async fn look(&mut self) -> bool {
-        match self.state().await {
+        let state = self.state().await;
+        if let Ok(Some(fact)) = &state {
+            self.alert_if_at_risk(fact);
+        }
+        match state {
             // Only an answer: what is on its way has not changed.
             Ok(Some(HtlcFact::InFlight { .. })) if !self.asked => true,
             Ok(fact) => {
@@ -178,6 +237,26 @@ impl Leg {
         }
     }
 
+    /// Risks that the agent cannot remove, but the operator can avoid or investigate.
+    fn alert_if_at_risk(&mut self, fact: &HtlcFact) {
+        let cycle = self.key.transfer.short();
+        let text = match fact {
+            HtlcFact::InFlight { .. } => return self.listed = true,
+            HtlcFact::Unlisted { .. } if self.listed => format!(
+                "The payment of open cycle {cycle} was deleted from the node. If it had succeeded, \
+                 its amount is lost. Do not delete payments while `debal status` lists open legs"
+            ),
+            HtlcFact::Held { channel, .. } if self.carrier.is_closed(*channel) => format!(
+                "Channel {channel} is closing with an HTLC of cycle {cycle} pending. Do not restart \
+                 the node until `debal status` lists no open leg: Core Lightning would fail it back"
+            ),
+            _ => return,
+        };
+        if !std::mem::replace(&mut self.alerted, true) {
+            self.carrier.driver.alert(text);
+        }
+    }
+
     async fn tell(&mut self, fact: HtlcFact) -> bool {
         // Readiness is an answer, not a state: it is given as often as it is asked for.
         if !matches!(fact, HtlcFact::Ready { .. }) {
@@ -186,13 +265,11 @@ impl Leg {
         self.carrier.hand(fact).await
     }
 
-    async fn state(&self) -> debal_htlc::Result<Option<HtlcFact>> {
-        let (node, key) = (&self.carrier.node, self.key);
-        if self.belongs_to_swap() {
-            return Ok(None);
-        }
+    async fn state(&mut self) -> debal_htlc::Result<Option<HtlcFact>> {
+        let (node, key) = (Arc::clone(&self.carrier.node), self.key);
         if self.side == LegSide::Incoming {
-            return Ok(match node.state(self.hash).await?.incoming {
+            let Some(invoice) = self.invoice().await? else { return Ok(None) };
+            return Ok(match invoice.state().await? {
                 Incoming::Unknown | Incoming::Waiting => None,
                 Incoming::Held { channel, amount_msat, expiry } => {
                     Some(HtlcFact::Held { key, channel, amount_msat, expiry })
@@ -201,12 +278,12 @@ impl Leg {
                 Incoming::GivenBack => Some(HtlcFact::GivenBack { key }),
             });
         }
-        let mut outgoing = node.state(self.hash).await?.outgoing;
+        let mut outgoing = node.outgoing(self.hash).await?;
         let mut height = None;
         if outgoing == Outgoing::Unknown {
             // The height counts only if the node was asked for the leg after it.
             height = Some(node.info().await?.height);
-            outgoing = node.state(self.hash).await?.outgoing;
+            outgoing = node.outgoing(self.hash).await?;
         }
         Ok(match outgoing {
             Outgoing::Unknown => height.map(|height| HtlcFact::Unlisted { key, height }),
@@ -214,10 +291,6 @@ impl Leg {
             Outgoing::Paid { secret } => Some(HtlcFact::Paid { key, secret }),
             Outgoing::Failed { .. } => Some(HtlcFact::Returned { key }),
         })
-    }
-
-    fn belongs_to_swap(&self) -> bool {
-        self.side == LegSide::Incoming && self.carrier.swaps.contains(self.hash)
     }
 
     fn log(&mut self, error: &Error) {

@@ -4,26 +4,29 @@
 //! may be made out of a lost answer. A payment is handed over once; everything else is tried again
 //! until the node has an answer.
 
+mod invoice;
 mod leg;
 mod members;
 mod smallest;
 
 #[cfg(test)]
+mod faulty_node;
+#[cfg(test)]
 mod tests;
 
 use crate::driver::DriverHandle;
-use debal_htlc::{Error, HtlcNode, LightningChannel};
-use debal_protocol::LockHash;
+use debal_htlc::{Channels, Error, HtlcNode, LightningChannel};
 use debal_protocol::channel::LockKey;
-use debal_protocol::htlc::{ChannelEnd, HtlcFact, HtlcRequest};
+use debal_protocol::htlc::{ChannelEnd, Height, HtlcFact, HtlcRequest};
 use debal_protocol::input::Input;
+use debal_protocol::{ChannelId, LockHash};
 use debal_swap::Hashes;
 use futures::StreamExt;
 use leg::Leg;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Mutex, Notify, broadcast, mpsc};
+use tokio::sync::{Mutex, Notify, broadcast, mpsc, watch};
 use tokio::time::Instant;
 
 pub use members::{Members, learn};
@@ -42,6 +45,8 @@ const SETTLED_MAX: Duration = Duration::from_secs(2);
 /// The node's own list of open legs is read this often. What the core does not know may have come
 /// after the start, to an agent that is gone.
 const LEGS_EVERY: Duration = Duration::from_secs(600);
+/// lnd reports itself as not synced for a moment after each block; only this long counts.
+const SYNC_GRACE: Duration = Duration::from_secs(2);
 /// Changes that a slow leg may miss; then it looks for itself.
 const CHANGES_KEPT: usize = 1_024;
 
@@ -56,6 +61,8 @@ pub struct Carrier {
     handed: Mutex<u64>,
     /// A fact was handed over: balances have changed.
     moved: Notify,
+    /// The node's open channels, once they have been read.
+    open_channels: watch::Sender<Option<BTreeSet<ChannelId>>>,
     /// Hashes under which something may have changed; `None`: under any.
     changes: broadcast::Sender<Option<LockHash>>,
 }
@@ -75,7 +82,8 @@ impl Carrier {
     ) -> Arc<Self> {
         let (changes, _) = broadcast::channel(CHANGES_KEPT);
         let (handed, moved) = (Mutex::new(0), Notify::new());
-        Arc::new(Self { node, members, driver, swaps, handed, moved, changes })
+        let open_channels = watch::Sender::new(None);
+        Arc::new(Self { node, members, driver, swaps, handed, moved, open_channels, changes })
     }
 
     /// Runs until the driver is gone. The queue needs no cap of its own: the core caps open legs,
@@ -153,56 +161,76 @@ impl Carrier {
         Ok(true)
     }
 
+    /// Whether the node is at the chain tip. Judged by an old height, an expired HTLC looks safe.
+    async fn is_synced(&self) -> Result<bool, Error> {
+        if self.node.info().await?.synced {
+            return Ok(true);
+        }
+        tokio::time::sleep(SYNC_GRACE).await;
+        Ok(self.node.info().await?.synced)
+    }
+
     async fn follow_channels(self: Arc<Self>) {
-        let (mut known, mut silent) = (None, false);
+        let (mut known, mut problem) = (None::<(Height, Vec<ChannelEnd>)>, None);
         let mut listed: Option<Instant> = None;
         loop {
-            // No cycle begins before the core knows the channels, and it knows the legs first.
-            let due = listed.is_none_or(|at| at.elapsed() >= LEGS_EVERY);
-            let legs = if due { self.list_legs().await } else { Ok(false) };
-            match legs {
-                Ok(true) => listed = Some(Instant::now()),
-                Ok(false) if listed.is_none() => continue,
-                _ => {}
-            }
-            let before = *self.handed.lock().await;
-            let read = match legs {
-                Ok(_) => self.node.channels().await,
-                Err(error) => Err(error),
-            };
-            match read {
-                Ok(read) => {
-                    if std::mem::take(&mut silent) {
-                        tracing::info!("the Lightning node answers again");
-                    }
-                    let handed = self.handed.lock().await;
-                    if *handed != before {
-                        // A leg ended while they were read: they may be older than that.
-                        drop(handed);
-                        self.until_settled().await;
-                        continue;
-                    }
+            let polled = self.poll(&mut listed).await;
+            log_change(&mut problem, &polled);
+            let handed = self.handed.lock().await;
+            let fresh = match polled {
+                Ok(Poll::Read(read, before)) if *handed == before => {
+                    let ids = read.channels.iter().map(|channel| channel.channel);
+                    self.open_channels.send_replace(Some(ids.collect()));
                     let ends = read.channels.iter().filter_map(|channel| self.end(channel));
-                    let fresh = Some((read.height, ends.collect::<Vec<_>>()));
-                    if fresh != known {
-                        known.clone_from(&fresh);
-                        let Some((height, ends)) = fresh else { continue };
-                        if self.driver.input(Input::Channels { height, ends }).await.is_err() {
-                            return;
-                        }
-                    }
+                    Some((read.height, ends.collect()))
                 }
-                Err(error) => {
-                    if !std::mem::replace(&mut silent, true) {
-                        tracing::warn!(%error, "no channels from the Lightning node");
-                    }
+                // A leg ended while they were read: they may be older than that.
+                Ok(Poll::Read(..)) => {
+                    drop(handed);
+                    self.until_settled().await;
+                    continue;
+                }
+                Ok(Poll::Again) => continue,
+                // The core offers, accepts and pays nothing on an unusable channel; it still claims.
+                Ok(Poll::Behind) => known.clone().map(|(height, mut ends)| {
+                    ends.iter_mut().for_each(|end| end.usable = false);
+                    (height, ends)
+                }),
+                Err(_) => None,
+            };
+            if let Some((height, ends)) = fresh.filter(|fresh| known.as_ref() != Some(fresh)) {
+                known = Some((height, ends.clone()));
+                if self.driver.input(Input::Channels { height, ends }).await.is_err() {
+                    return;
                 }
             }
+            drop(handed);
             tokio::select! {
                 () = self.moved.notified() => self.until_settled().await,
                 () = tokio::time::sleep(CHANNELS_EVERY) => {}
             }
         }
+    }
+
+    /// `listed` is when the core was last told the node's open legs.
+    async fn poll(&self, listed: &mut Option<Instant>) -> Result<Poll, Error> {
+        if !self.is_synced().await? {
+            return Ok(Poll::Behind);
+        }
+        // No cycle begins before the core knows the channels, and it knows the legs first.
+        if listed.is_none_or(|at| at.elapsed() >= LEGS_EVERY) {
+            if self.list_legs().await? {
+                *listed = Some(Instant::now());
+            } else if listed.is_none() {
+                return Ok(Poll::Again);
+            }
+        }
+        let before = *self.handed.lock().await;
+        Ok(Poll::Read(self.node.channels().await?, before))
+    }
+
+    fn is_closed(&self, channel: ChannelId) -> bool {
+        self.open_channels.borrow().as_ref().is_some_and(|open| !open.contains(&channel))
     }
 
     /// A node reports the end of a leg before both commitments have lost its HTLC. Balances read in
@@ -231,4 +259,29 @@ impl Carrier {
             usable: channel.usable,
         })
     }
+}
+
+/// The result of one poll of the node.
+enum Poll {
+    /// Its channels, and the number of facts that had been handed over before they were read.
+    Read(Channels, u64),
+    /// It is not synced to the chain.
+    Behind,
+    /// A leg changed during the poll.
+    Again,
+}
+
+/// Logs when the node stops being usable, and when it recovers.
+fn log_change(problem: &mut Option<String>, polled: &Result<Poll, Error>) {
+    let now = match polled {
+        Ok(Poll::Behind) => Some("the Lightning node is not synced to the chain".to_owned()),
+        Ok(_) => None,
+        Err(error) => Some(error.to_string()),
+    };
+    match (&problem, &now) {
+        (None, Some(problem)) => tracing::warn!("no new cycles: {problem}"),
+        (Some(_), None) => tracing::info!("the Lightning node is usable again"),
+        _ => {}
+    }
+    *problem = now;
 }

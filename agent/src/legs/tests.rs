@@ -1,8 +1,9 @@
 //! A leg between two nodes of the model, as their cores would ask for it.
 
+use super::faulty_node::FaultyNode;
 use super::*;
 use crate::driver::Request;
-use crate::driver::feed::Feed;
+use crate::driver::feed::{FUNDS_AT_RISK, Feed, FeedEvent};
 use debal_htlc::model::{Lightning, ModelNode};
 use debal_htlc::{Incoming, LightningKey};
 use debal_protocol::htlc::{Height, LegSide, PaymentSecret};
@@ -18,6 +19,7 @@ struct Core {
     asks: mpsc::UnboundedSender<HtlcRequest>,
     told: mpsc::Receiver<Request>,
     channels: Option<(Height, Vec<ChannelEnd>)>,
+    feed: Feed,
 }
 
 impl Core {
@@ -25,14 +27,26 @@ impl Core {
         Self::swapping(node, members, Hashes::default())
     }
 
-    fn swapping(node: ModelNode, members: &Members, swaps: Hashes) -> Self {
+    fn swapping(node: impl HtlcNode + 'static, members: &Members, swaps: Hashes) -> Self {
         let (requests, told) = mpsc::channel(64);
         let driver = DriverHandle::new(requests, Feed::new(8));
-        let (asks, asked) = mpsc::unbounded_channel();
+        let (feed, (asks, asked)) = (driver.feed().clone(), mpsc::unbounded_channel());
         tokio::spawn(
             Carrier::beside_swaps(Arc::new(node), members.clone(), driver, swaps).run(asked),
         );
-        Self { asks, told, channels: None }
+        Self { asks, told, channels: None, feed }
+    }
+
+    async fn next_alert(&mut self) -> String {
+        let drain = async { while self.told.recv().await.is_some() {} };
+        let mut page = tokio::select! {
+            page = self.feed.follow(0, 1) => page,
+            () = drain => panic!("the carrier has ended"),
+        };
+        match page.entries.remove(0).1.what {
+            FeedEvent::Agent { kind: FUNDS_AT_RISK, text } => text,
+            other => panic!("{other:?}"),
+        }
     }
 
     fn ask(&self, request: HtlcRequest) {
@@ -214,9 +228,61 @@ async fn the_payment_of_a_swap_is_neither_counted_nor_given_back_for_a_cycle() {
     nodes[0].pay_peer_for(debal_swap::LABEL, paid).await.unwrap();
     let mut buyer = Core::swapping(nodes[1].clone(), &members, Hashes::from_iter([hash]));
     let watch = HtlcRequest::Watch { key: KEY, hash, side: LegSide::Incoming };
-    for request in [hold(), watch, HtlcRequest::GiveBack { key: KEY, hash }] {
+    buyer.ask(watch);
+    for request in [hold(), HtlcRequest::GiveBack { key: KEY, hash }] {
         buyer.ask(request);
         assert_eq!(buyer.fact().await, HtlcFact::GivenBack { key: KEY });
     }
     assert!(matches!(nodes[1].state(hash).await.unwrap().incoming, Incoming::Held { .. }));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_second_cycle_under_a_held_hash_neither_reads_nor_cancels_the_first() {
+    let Pair { nodes, payer, mut payee, .. } = pair();
+    payer.ask(pay(ready(&mut payee).await));
+    assert!(matches!(payee.fact().await, HtlcFact::Held { .. }));
+    let (key, hash) =
+        (LockKey { transfer: TransferId(Digest([4; 32])), hop: 0 }, secret().lock_hash());
+    let small =
+        HtlcRequest::Hold { key, channel: CHANNEL, hash, amount_msat: Msat(1), expiry: EXPIRY };
+    payee.ask(small);
+    payee.ask(HtlcRequest::GiveBack { key, hash });
+    assert_eq!(payee.fact().await, HtlcFact::GivenBack { key });
+    tokio::time::sleep(LOOK_EVERY * 2).await;
+    assert!(matches!(nodes[1].incoming(hash).await, Ok(Incoming::Held { .. })));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_claim_of_an_invoice_that_the_node_has_deleted_reports_the_loss() {
+    let Pair { mut payee, .. } = pair();
+    payee.ask(HtlcRequest::Claim { key: KEY, secret: secret() });
+    assert_eq!(payee.fact().await, HtlcFact::GivenBack { key: KEY });
+}
+
+#[tokio::test(start_paused = true)]
+async fn channels_are_unusable_while_the_node_is_behind_the_chain() {
+    let Pair { nodes, members, .. } = pair();
+    let node = FaultyNode::new(&nodes[0]);
+    node.set(|faults| faults.behind = true);
+    let mut core = Core::swapping(node.clone(), &members, Hashes::default());
+    let told = tokio::time::timeout(Duration::from_secs(60), core.channels()).await;
+    assert!(told.is_err(), "a stale height was reported");
+    for behind in [false, true, false] {
+        node.set(|faults| faults.behind = behind);
+        assert_eq!(core.channels().await.1[0].usable, !behind);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_operator_is_alerted_to_a_closing_channel_and_to_a_deleted_payment() {
+    let Pair { nodes, members, .. } = pair();
+    let faulty = [0, 1].map(|node| FaultyNode::new(&nodes[node]));
+    let [mut payer, mut payee] =
+        faulty.clone().map(|node| Core::swapping(node, &members, Hashes::default()));
+    payer.ask(pay(ready(&mut payee).await));
+    assert!(matches!(payee.fact().await, HtlcFact::Held { .. }));
+    faulty[1].set(|faults| faults.closing = true);
+    assert!(payee.next_alert().await.contains("Do not restart the node"));
+    faulty[0].set(|faults| faults.payments_deleted = true);
+    assert!(payer.next_alert().await.contains("was deleted from the node"));
 }

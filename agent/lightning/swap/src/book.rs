@@ -40,8 +40,13 @@ impl Book {
         Ok(book)
     }
 
-    /// Returns when the swap is on disk.
+    /// Returns when the swap is on disk. A record cannot turn one swap into another: that would
+    /// erase the key to the first one's coins.
     pub(crate) fn record(&mut self, swap: Swap) -> Result<()> {
+        let hash = swap.terms().hash;
+        if self.get(hash).is_some_and(|known| !known.is_same(&swap)) {
+            return Err(invalid(format!("hash {hash} belongs to another swap")));
+        }
         self.journal().append(&codec::encode(&[&swap].as_slice()).map_err(invalid)?)?;
         self.journal().flush()?;
         let Row { hash, channel, role, amount_sat, fee_sat, stage, .. } = Row::from(&swap);
@@ -123,5 +128,33 @@ impl Book {
         let failed = || ended(Outcome::RolledBack).filter(|at| Some(*at) > good);
         let pause = failed().skip(1).fold(PAUSE_BLOCKS, |pause, _| pause.saturating_mul(2));
         failed().max().map_or(Height(0), |last| last.plus(pause))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::contract::tests::contract;
+    use crate::contract::{Contract, Terms};
+    use debal_protocol::Secret;
+    use debal_store::SimDisk;
+
+    #[test]
+    fn a_record_cannot_change_the_role_peer_key_or_contract_of_a_swap() {
+        let mut book = Book::open(SimDisk::new(1), OpenOptions::new([1; 16]).create()).unwrap();
+        let (contract, peer, key) = (contract(), LightningKey([2; 33]), Secret::new([2; 32]));
+        let (role, stage) = (Role::Seller, Stage::Agreed);
+        let sale = Swap { contract, peer, role, key, funding: None, fee_sat: 0, stage };
+        book.record(sale.clone()).unwrap();
+        let terms = Terms { amount_sat: 1, ..contract.terms };
+        for other in [
+            Swap { role: Role::Buyer, ..sale.clone() },
+            Swap { peer: LightningKey([3; 33]), ..sale.clone() },
+            Swap { key: Secret::new([3; 32]), ..sale.clone() },
+            Swap { contract: Contract { terms, ..contract }, ..sale.clone() },
+        ] {
+            assert!(book.record(other).is_err());
+        }
+        assert!(book.get(terms.hash).unwrap().is_same(&sale));
     }
 }

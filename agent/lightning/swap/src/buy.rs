@@ -20,48 +20,111 @@ const ASK_AGAIN_MAX: u32 = 144;
 /// An answer that takes more blocks leaves the funding too little time.
 const ANSWER_BLOCKS: u32 = 6;
 
+/// What a purchase would bring and cost at the current fee rate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Quote {
+    /// The channel balance gained: what was wanted, or less if a limit applies.
+    pub amount_sat: u64,
+    /// On-chain fees for a funding with one input, and for the seller's sweep.
+    pub cost_sat: u64,
+    sweep_sat: u64,
+    height: Height,
+}
+
 impl Swapper {
-    /// Asks the channel's peer for up to `wanted_sat`, unless it was asked a short while ago.
+    /// Prices a purchase of up to `wanted_sat`. Nothing is reserved or sent.
     ///
     /// # Errors
     /// The limit that stands in the way, or the node's failure.
-    pub async fn buy(&mut self, channel: &LightningChannel, wanted_sat: u64) -> Result<()> {
-        let (peer, id) = (channel.peer, channel.channel);
-        let room_sat = self.room_sat(peer, id)?;
+    pub async fn quote(&self, channel: &LightningChannel, wanted_sat: u64) -> Result<Quote> {
+        let peer = channel.peer;
+        let room_sat = self.room_sat(peer, channel.channel)?;
         require(room_sat > 0, Refusal::Exposure)?;
         require(channel.usable, Refusal::Channel)?;
-        let since = self.node.info().await?.height;
+        let height = self.node.info().await?.height;
         let refunding =
             |swap: &Swap| swap.peer == peer && swap.role == Role::Buyer && !swap.holds_channel();
-        let paused = since < self.book.paused_until(peer) || self.book.unfinished().any(refunding);
+        let paused = height < self.book.paused_until(peer) || self.book.unfinished().any(refunding);
         require(!paused, Refusal::Pause)?;
-        let last = self.asked.get(&id);
-        let in_vain = last.map_or(0, |last| last.in_vain.saturating_add(1));
-        let pause = 2_u32.saturating_pow(in_vain).min(ASK_AGAIN_MAX);
-        if last.is_some_and(|last| since < last.terms.since.plus(pause)) {
-            return Ok(());
-        }
         let rate = self.wallet.sat_per_kw().await?;
         let sweep_sat = fee_sat(SPEND_WEIGHT, rate);
         let cost_sat = sweep_sat.saturating_add(fee_sat(FUNDING_WEIGHT, rate));
         let amount_sat = wanted_sat.min(room_sat).min(channel.can_receive_msat.0 / 1_000);
-        self.afford(cost_sat, amount_sat, since)?;
+        self.afford(cost_sat, amount_sat, height)?;
         // Twice the cost, for a funding that needs more inputs.
         let coins_sat = self.coins_sat().await?.saturating_sub(cost_sat.saturating_mul(2));
         let amount_sat = amount_sat.min(coins_sat);
         require(self.policy.worth(cost_sat, amount_sat), Refusal::Coins)?;
+        Ok(Quote { amount_sat, cost_sat, sweep_sat, height })
+    }
+
+    /// As [`Self::buy_within`], limited by the policy alone.
+    ///
+    /// # Errors
+    /// The limit that stands in the way, or the node's failure.
+    pub async fn buy(&mut self, channel: &LightningChannel, wanted_sat: u64) -> Result<()> {
+        self.buy_within(channel, wanted_sat, u64::MAX).await.map(drop)
+    }
+
+    /// Asks the channel's peer for up to `wanted_sat`. The funding is published only if it and the
+    /// prepaid sweep cost at most `max_cost_sat`.
+    ///
+    /// Returns the hash of the request, or `None` while backing off from an unsuccessful one.
+    ///
+    /// # Errors
+    /// The limit that stands in the way, or the node's failure.
+    pub async fn buy_within(
+        &mut self,
+        channel: &LightningChannel,
+        wanted_sat: u64,
+        max_cost_sat: u64,
+    ) -> Result<Option<LockHash>> {
+        let (peer, id) = (channel.peer, channel.channel);
+        let Quote { amount_sat, cost_sat, sweep_sat, height: since } =
+            self.quote(channel, wanted_sat).await?;
+        require(cost_sat <= max_cost_sat, Refusal::Cost)?;
+        if self.is_backing_off(id, since) {
+            return Ok(None);
+        }
+        let in_vain = self.asked.get(&id).map_or(0, |last| last.in_vain.saturating_add(1));
         // Without blocks there would be no refund.
         self.wallet.block(since).await?;
         let (preimage, key) = (random()?, random()?);
         let (hash, buyer) = (preimage.lock_hash(), Key::of(&key)?);
         let terms = Terms { hash, channel: id, amount_sat, sweep_sat, since, buyer };
-        self.hashes.all().insert(hash);
-        let asked = Asked { terms, peer, preimage, key, in_vain, answer: None };
-        if let Some(dropped) = self.asked.insert(id, asked) {
-            self.hashes.all().remove(&dropped.terms.hash);
+        require(self.hashes.reserve_for_swap(hash), Refusal::Busy)?;
+        let asked = Asked { terms, peer, preimage, key, max_cost_sat, in_vain, answer: None };
+        if let Some(dropped) = self.asked.insert(id, asked)
+            && self.book.get(dropped.terms.hash).is_none()
+        {
+            self.hashes.release_swap(dropped.terms.hash);
         }
         self.outbox.push((peer, Message::Ask(terms)));
-        Ok(())
+        Ok(Some(hash))
+    }
+
+    /// Whether the last request for this channel led to no swap, and the next is not due yet.
+    #[must_use]
+    pub fn is_backing_off(&self, channel: ChannelId, height: Height) -> bool {
+        self.asked.get(&channel).is_some_and(|last| {
+            let pause = 2_u32.saturating_pow(last.in_vain.saturating_add(1)).min(ASK_AGAIN_MAX);
+            height < last.terms.since.plus(pause)
+        })
+    }
+
+    /// Whether this request still waits for the peer's answer. One that is neither pending nor in
+    /// [`Self::rows`] has cost nothing and never will.
+    #[must_use]
+    pub fn is_pending(&self, hash: LockHash) -> bool {
+        self.asked.values().any(|asked| asked.terms.hash == hash && asked.answer.is_none())
+    }
+
+    /// Withdraws a pending request, so that a late agreement funds nothing.
+    pub fn withdraw(&mut self, hash: LockHash) {
+        if let Some(asked) = self.asked.values_mut().find(|asked| asked.terms.hash == hash) {
+            asked.answer.get_or_insert_with(|| "the peer did not answer".to_owned());
+        }
     }
 
     /// What came of the last question about a channel, if no swap did.
@@ -109,7 +172,7 @@ impl Swapper {
         require(terms.since.until(height) <= ANSWER_BLOCKS, Refusal::Chain)?;
         let (contract, coins_sat) = (Contract { terms, seller }, self.coins_sat().await?);
         let funding = self.wallet.fund(contract.output(), self.wallet.sat_per_kw().await?).await?;
-        let payment_secret = match self.invoice(&contract, &funding, coins_sat).await {
+        let payment_secret = match self.invoice(asked, &contract, &funding, coins_sat).await {
             Ok(payment_secret) => payment_secret,
             Err(error) => {
                 // If this fails too, the wallet frees the coins by itself after a while.
@@ -132,6 +195,7 @@ impl Swapper {
     /// Makes the hold invoice, if the funding is what was asked for and within the limits.
     async fn invoice(
         &self,
+        asked: &Asked,
         contract: &Contract,
         funding: &Funding,
         coins_sat: u64,
@@ -142,6 +206,7 @@ impl Swapper {
         }
         let cost_sat = funding.fee_sat.saturating_add(sweep_sat);
         self.afford(cost_sat, amount_sat, since)?;
+        require(cost_sat <= asked.max_cost_sat, Refusal::Cost)?;
         require(amount_sat.saturating_add(cost_sat) <= coins_sat, Refusal::Coins)?;
         let hold = Hold { hash, channel, amount_msat: terms.amount_msat(), expiry: terms.expiry() };
         Ok(self.node.hold_for(LABEL, hold).await?)
@@ -173,7 +238,7 @@ impl Swapper {
             return Ok(());
         };
         let hash = swap.terms().hash;
-        match self.node.state(hash).await?.incoming {
+        match self.node.incoming(hash).await? {
             Incoming::Claimed => return self.end(swap, Outcome::Done, height),
             Incoming::Held { .. } => return Ok(self.node.claim(preimage).await?),
             Incoming::Unknown | Incoming::Waiting | Incoming::GivenBack => {}

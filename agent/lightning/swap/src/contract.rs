@@ -118,7 +118,7 @@ pub(crate) enum Unlock {
 }
 
 /// Terms that a seller has agreed to.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Contract {
     pub(crate) terms: Terms,
     pub(crate) seller: Key,

@@ -27,6 +27,8 @@ pub enum Refusal {
     Chain,
     #[error("the last swap with this peer failed; waiting before the next")]
     Pause,
+    #[error("the on-chain fees exceed the cost limit of this purchase")]
+    Cost,
 }
 
 /// What went wrong. Open swaps are tried again at the next turn.

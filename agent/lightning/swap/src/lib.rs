@@ -25,6 +25,7 @@ mod wallet;
 mod watch;
 
 pub use book::Book;
+pub use buy::Quote;
 pub use contract::{Key, Terms};
 pub use error::{Error, Refusal};
 pub use hashes::Hashes;

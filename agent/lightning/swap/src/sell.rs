@@ -9,7 +9,7 @@ use crate::message::Message;
 use crate::swap::{LABEL, Outcome, Role, Stage, Swap, Sweep};
 use crate::swapper::{Swapper, require};
 use crate::watch::{CONFIRMATIONS, Watch};
-use debal_htlc::{LightningKey, Outgoing, PayPeer};
+use debal_htlc::{Incoming, LightningKey, Outgoing, PayPeer};
 use debal_protocol::LockHash;
 use debal_protocol::htlc::{Height, PaymentSecret};
 
@@ -53,15 +53,21 @@ impl Swapper {
             matches!(swap.stage, Stage::Agreed) && channel == terms.channel && since < terms.since
         });
         if let Some(replaced) = replaced.cloned()
-            && self.node.state(replaced.terms().hash).await?.outgoing == Outgoing::Unknown
+            && self.node.outgoing(replaced.terms().hash).await? == Outgoing::Unknown
         {
             self.end(&replaced, Outcome::Void, height)?;
+            self.hashes.release_swap(replaced.terms().hash);
         }
         require(terms.amount_sat <= self.room_sat(peer, terms.channel)?, Refusal::Exposure)?;
         // A node that shows no blocks would let the buyer pay miners for nothing.
         self.wallet.block(height).await?;
         let key = random()?;
         let contract = Contract { terms, seller: Key::of(&key)? };
+        // The buyer chose the hash. The node knows those of the operator, and of legs that have
+        // not been resumed since a restart.
+        let unused = self.node.incoming(terms.hash).await? == Incoming::Unknown
+            && self.node.outgoing(terms.hash).await? == Outgoing::Unknown;
+        require(unused && self.hashes.reserve_for_swap(terms.hash), Refusal::Busy)?;
         let (role, stage) = (Role::Seller, Stage::Agreed);
         self.book.record(Swap { contract, peer, role, key, funding: None, fee_sat: 0, stage })?;
         Ok(contract.seller)
@@ -135,7 +141,7 @@ impl Swapper {
         watch: &Watch,
         height: Height,
     ) -> Result<bool> {
-        let outgoing = self.node.state(swap.terms().hash).await?.outgoing;
+        let outgoing = self.node.outgoing(swap.terms().hash).await?;
         if matches!(outgoing, Outgoing::Unknown | Outgoing::Failed { .. }) {
             return Ok(false);
         }
@@ -154,7 +160,7 @@ impl Swapper {
         sweep: &Sweep,
         height: Height,
     ) -> Result<()> {
-        match self.node.state(swap.terms().hash).await?.outgoing {
+        match self.node.outgoing(swap.terms().hash).await? {
             Outgoing::Paid { secret } => {
                 let sweep = Sweep { since: height, ..sweep.clone() };
                 self.book.record(swap.at(Stage::Sweeping(sweep, Unlock::Preimage(secret))))

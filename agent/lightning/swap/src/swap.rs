@@ -100,6 +100,12 @@ impl Swap {
         !matches!(self.stage, Stage::Sweeping(..) | Stage::Ended(..))
     }
 
+    /// Whether both are records of one swap.
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
+        (self.contract, self.peer, self.role, &self.key)
+            == (other.contract, other.peer, other.role, &other.key)
+    }
+
     pub(crate) fn at(&self, stage: Stage) -> Self {
         Self { stage, ..self.clone() }
     }

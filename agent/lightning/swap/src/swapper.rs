@@ -35,6 +35,8 @@ pub(crate) struct Asked {
     pub(crate) peer: LightningKey,
     pub(crate) preimage: Secret,
     pub(crate) key: Secret,
+    /// The most that the funding and the prepaid sweep may cost.
+    pub(crate) max_cost_sat: u64,
     /// Questions before it that led to nothing.
     pub(crate) in_vain: u32,
     /// What came of it, if the peer has answered.
@@ -66,12 +68,11 @@ impl Swapper {
         policy: Policy,
     ) -> Self {
         let (asked, outbox, watches, repeated) = Default::default();
-        let bought = book.all().filter(|swap| swap.role == Role::Buyer);
-        let hashes = bought.map(|swap| swap.terms().hash).collect();
+        let hashes = book.all().map(|swap| swap.terms().hash).collect();
         Self { policy, node, wallet, book, hashes, asked, outbox, watches, repeated }
     }
 
-    /// The hashes that no cycle on this node may use, now and from now on.
+    /// The owners of payment hashes on this node, to be shared with whatever settles cycles.
     #[must_use]
     pub fn hashes(&self) -> Hashes {
         self.hashes.clone()

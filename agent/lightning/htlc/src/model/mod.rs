@@ -8,6 +8,7 @@
 mod chain;
 mod found;
 mod node;
+mod records;
 
 #[cfg(test)]
 mod tests;
@@ -20,7 +21,7 @@ use crate::{
 };
 use debal_protocol::htlc::{Height, PaymentSecret};
 use debal_protocol::{ChannelId, LockHash, Msat, Secret, TransferId};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Blocks before its expiry at which a node gives a held leg back, as lnd does.
 pub const GIVES_BACK_BEFORE: u32 = 12;
@@ -62,6 +63,9 @@ pub(crate) struct Node {
     sent: BTreeMap<LockHash, Sent>,
     /// Cycles' names, kept with the legs.
     labels: BTreeMap<LockHash, TransferId>,
+    /// Hashes whose invoice cannot be read.
+    bloated: BTreeSet<LockHash>,
+    syncing: bool,
 }
 
 /// A leg that pays a node.

@@ -4,7 +4,8 @@
 
 use super::{GIVES_BACK_BEFORE, Lightning};
 use crate::{
-    Channels, Error, Hold, HtlcNode, LegState, LightningKey, LightningNode, PayPeer, Result,
+    Channels, Error, Hold, HtlcNode, LegState, LightningKey, LightningNode, Outgoing, PayPeer,
+    Result,
 };
 use async_trait::async_trait;
 use debal_protocol::htlc::{FoundLegs, PaymentSecret};
@@ -72,7 +73,7 @@ impl HtlcNode for ModelNode {
                 implementation: "model".to_owned(),
                 chain: "model".to_owned(),
                 height: model.height,
-                synced: true,
+                synced: model.is_synced(self.key),
                 gives_back_before: GIVES_BACK_BEFORE,
             })
         })
@@ -104,7 +105,11 @@ impl HtlcNode for ModelNode {
     }
 
     async fn state(&self, hash: LockHash) -> Result<LegState> {
-        self.up(|model| Ok(model.state(self.key, hash)))
+        self.up(|model| model.read_invoice(self.key, hash).map(|_| model.state(self.key, hash)))
+    }
+
+    async fn outgoing(&self, hash: LockHash) -> Result<Outgoing> {
+        self.up(|model| Ok(model.state(self.key, hash).outgoing))
     }
 
     async fn hold_for(&self, cycle: TransferId, hold: Hold) -> Result<PaymentSecret> {

@@ -1,8 +1,8 @@
 //! What each end refuses, and by which name.
 
 use crate::pair::{BUYER, CHANNEL, KEYS, POLICY, Pair, SELLER};
-use debal_htlc::LightningKey;
-use debal_protocol::{ChannelId, LockHash};
+use debal_htlc::{Hold, HtlcNode, LightningKey, PayPeer};
+use debal_protocol::{ChannelId, LockHash, Msat};
 use debal_swap::{Error, Message, Outcome, Policy, Refusal, Terms};
 
 async fn terms(pair: &mut Pair) -> Terms {
@@ -116,9 +116,50 @@ async fn a_hash_is_kept_from_cycles_before_the_seller_learns_it_and_after_a_rest
     assert!(hashes.contains(terms.hash));
     pair.agent(SELLER).hear(KEYS[BUYER], Message::Ask(terms)).await.unwrap();
     pair.talk().await;
-    for (end, kept) in [(BUYER, true), (SELLER, false)] {
+    for end in [BUYER, SELLER] {
+        assert!(!pair.agent(end).hashes().reserve_for_leg(terms.hash));
         pair.restart(end);
-        // A seller does not choose the hash: listing it would let a buyer cancel a cycle's leg.
-        assert_eq!(pair.agent(end).hashes().contains(terms.hash), kept);
+        assert!(!pair.agent(end).hashes().reserve_for_leg(terms.hash));
+    }
+}
+
+#[tokio::test]
+async fn a_seller_refuses_a_hash_that_a_leg_or_its_node_already_uses() {
+    let mut pair = Pair::new();
+    let (good, hashes) = (terms(&mut pair).await, pair.agent(SELLER).hashes());
+    let [leg, invoice, payment] = [1, 2, 3].map(|byte| LockHash([byte; 32]));
+    assert!(hashes.reserve_for_leg(leg));
+    let (channel, amount_msat, expiry) = (CHANNEL, Msat(1_000), good.since.plus(100));
+    let hold = Hold { hash: invoice, channel, amount_msat, expiry };
+    let payment_secret = pair.nodes[SELLER].hold(hold).await.unwrap();
+    let peer = KEYS[BUYER];
+    let pay = PayPeer { hash: payment, channel, peer, amount_msat, expiry, payment_secret };
+    pair.nodes[SELLER].pay_peer(pay).await.unwrap();
+    for hash in [leg, invoice, payment] {
+        assert_eq!(refusal(&mut pair, peer, Terms { hash, ..good }).await, Some(Refusal::Busy));
+        assert!(!hashes.contains(hash));
+    }
+}
+
+#[tokio::test]
+async fn a_purchase_stays_within_its_cost_limit_and_can_be_withdrawn() {
+    // The estimate is 652 sat; the wallet's funding makes it 744.
+    for (max_cost_sat, withdrawn, funded) in [(743, false, 0), (744, true, 0), (744, false, 1)] {
+        let mut pair = Pair::new();
+        let channel = pair.nodes[BUYER].channels().await.unwrap().channels.remove(0);
+        let buyer = pair.agent(BUYER);
+        let quote = buyer.quote(&channel, 600_000).await.unwrap();
+        assert_eq!((quote.amount_sat, quote.cost_sat), (500_000, 652));
+        let refused = buyer.buy_within(&channel, 600_000, 651).await;
+        assert!(matches!(refused, Err(Error::Refused(Refusal::Cost))));
+        assert!(buyer.outgoing().is_empty());
+        let hash = buyer.buy_within(&channel, 600_000, max_cost_sat).await.unwrap().unwrap();
+        assert!(buyer.is_pending(hash));
+        if withdrawn {
+            buyer.withdraw(hash);
+        }
+        pair.talk().await;
+        assert!(!pair.agent(BUYER).is_pending(hash));
+        assert_eq!((pair.rows(BUYER).len(), pair.ground().published.len()), (funded, funded));
     }
 }

@@ -98,6 +98,10 @@ pub const REQUIRED_OVER_LIGHTNING: [&str; 23] = [
     "record.aborted",
 ];
 
+/// What dishonest members must have tried over Lightning.
+const THEFTS: [&str; 4] =
+    ["theft.late_claim", "theft.extra_htlc", "theft.force_close", "theft.unequal_legs"];
+
 /// One failed seed.
 #[derive(Clone, Debug)]
 pub struct Failure {
@@ -229,7 +233,10 @@ impl Batch {
         if self.seeds < MARKED_SEEDS {
             return Vec::new();
         }
-        self.marks.missing(if self.lightning { &REQUIRED_OVER_LIGHTNING } else { &REQUIRED })
+        if !self.lightning {
+            return self.marks.missing(&REQUIRED);
+        }
+        [self.marks.missing(&REQUIRED_OVER_LIGHTNING), self.marks.missing(&THEFTS)].concat()
     }
 
     /// The summary, at most 80 columns wide.

@@ -4,10 +4,10 @@
 //! compiles decision points into `debal-protocol`; no binary an operator runs enables it. A mutant
 //! must never be active unless a run asks for it by name.
 
-pub use crate::planted::{Driver, Mutant};
+pub use crate::planted::{Driver, LegFlaw, Mutant};
 
 use crate::parallel;
-use crate::run::{Options, run};
+use crate::run::{Options, run, run_with_flaw};
 use crate::scenario::Scenario;
 use debal_protocol::mutant::Mutant as Core;
 use std::ops::ControlFlow;
@@ -57,6 +57,13 @@ pub const OVER_LIGHTNING: [(&str, &str, Mutant); 7] = [
     ("pay-again", "L3", Mutant::Core(Core::PayAgain)),
 ];
 
+/// Planted bugs that only a dishonest member can exploit; hunted by [`hunt_flaw`].
+pub const LEG_FLAWS: &[(&str, &str, LegFlaw)] = &[
+    ("shared-hash", "L7", LegFlaw::SharedHash),
+    ("extra-htlc-cancels", "L2", LegFlaw::ExtraHtlcCancels),
+    ("alias-resolved-late", "L2", LegFlaw::AliasResolvedLate),
+];
+
 /// The bug of that name.
 #[must_use]
 pub fn named(name: &str) -> Option<Mutant> {
@@ -79,23 +86,28 @@ pub struct Found {
 /// `seeds_max`.
 #[must_use]
 pub fn hunt(mutant: Mutant, seeds_max: u64, threads: usize) -> Option<Found> {
-    hunt_in(mutant, seeds_max, threads, Scenario::from_seed)
+    hunt_in(seeds_max, threads, |seed| shows(mutant, &Scenario::from_seed(seed)))
 }
 
 /// As [`hunt`], on a network that settles over Lightning.
 #[must_use]
 pub fn hunt_over_lightning(mutant: Mutant, seeds_max: u64, threads: usize) -> Option<Found> {
-    hunt_in(mutant, seeds_max, threads, |seed| Scenario::from_seed(seed).over_lightning())
+    hunt_in(seeds_max, threads, |seed| shows(mutant, &Scenario::from_seed(seed).over_lightning()))
 }
 
-fn hunt_in(
-    mutant: Mutant,
-    seeds_max: u64,
-    threads: usize,
-    draw: fn(u64) -> Scenario,
-) -> Option<Found> {
+/// As [`hunt_over_lightning`], for a flaw.
+#[must_use]
+pub fn hunt_flaw(flaw: LegFlaw, seeds_max: u64, threads: usize) -> Option<Found> {
+    hunt_in(seeds_max, threads, |seed| {
+        let scenario = Scenario::from_seed(seed).over_lightning();
+        let outcome = run_with_flaw(&scenario, Options::default(), Some(flaw));
+        confirmed(outcome.failure().map(str::to_owned), &scenario)
+    })
+}
+
+fn hunt_in(seeds_max: u64, threads: usize, shows: impl Fn(u64) -> Shown + Sync) -> Option<Found> {
     let (mut found, mut unrelated) = (None, Vec::new());
-    let look = |seed| (shows(mutant, &draw(seed)), seed);
+    let look = |seed| (shows(seed), seed);
     parallel::in_order(0..seeds_max, threads, look, |_, (shown, seed)| match shown {
         Shown::Nothing => ControlFlow::Continue(()),
         Shown::Unrelated => {
@@ -126,6 +138,11 @@ fn shows(mutant: Mutant, scenario: &Scenario) -> Shown {
         let again = maps.then(|| run(scenario, options))?;
         (again.trace != outcome.trace).then(|| "trace".to_owned())
     });
+    confirmed(rule, scenario)
+}
+
+/// A broken rule counts only if the seed holds without the bug.
+fn confirmed(rule: Option<String>, scenario: &Scenario) -> Shown {
     let Some(rule) = rule else { return Shown::Nothing };
     let holds = run(scenario, Options::default()).violations.is_empty();
     if holds { Shown::Broken(rule) } else { Shown::Unrelated }

@@ -1,6 +1,6 @@
 //! What a planted bug is, and how one run switches it on. Their list and the hunt are in `mutants`.
 
-use debal_protocol::mutant::Mutant as Core;
+use debal_protocol::mutant::{Flaw, Mutant as Core};
 
 /// A mistake an agent's driver, disk or operator could make.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -42,6 +42,19 @@ impl Mutant {
     }
 }
 
+/// A planted bug that lets a dishonest member take a leg.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum LegFlaw {
+    /// Two cycles may share a payment hash, and a leg is cancelled by its hash. Needs the feature
+    /// `mutants`.
+    SharedHash,
+    /// A keysend counts as a leg, and a read cancels the invoice once it has a second HTLC.
+    ExtraHtlcCancels,
+    /// A zero-conf alias is looked up among open channels at each read, and a miss cancels.
+    AliasResolvedLate,
+}
+
 /// Plants the core's part of a bug in this thread until dropped; gives back the driver's part.
 pub(crate) struct Planted(pub Option<Driver>);
 
@@ -56,11 +69,17 @@ impl Planted {
             None => Self(None),
         }
     }
+
+    pub(crate) fn with_flaw(self, flaw: Option<LegFlaw>) -> Self {
+        switch_flaw((flaw == Some(LegFlaw::SharedHash)).then_some(Flaw::SharedHash));
+        self
+    }
 }
 
 impl Drop for Planted {
     fn drop(&mut self) {
         switch(None);
+        switch_flaw(None);
     }
 }
 
@@ -71,3 +90,11 @@ fn switch(core: Option<Core>) {
 
 #[cfg(not(feature = "mutants"))]
 const fn switch(_: Option<Core>) {}
+
+#[cfg(feature = "mutants")]
+fn switch_flaw(flaw: Option<Flaw>) {
+    debal_protocol::mutant::plant_flaw(flaw);
+}
+
+#[cfg(not(feature = "mutants"))]
+const fn switch_flaw(_: Option<Flaw>) {}

@@ -4,7 +4,7 @@
 //! the same scenario and options on every machine.
 
 use crate::marks::Marks;
-use crate::planted::{Mutant, Planted};
+use crate::planted::{LegFlaw, Mutant, Planted};
 use crate::scenario::{Payment, PaymentKind, Scenario};
 use crate::streams::stream;
 use crate::watch::Violation;
@@ -74,10 +74,21 @@ impl Outcome {
 /// Runs a scenario to its end or to its first violation.
 #[must_use]
 pub fn run(scenario: &Scenario, options: Options) -> Outcome {
-    let planted = Planted::plant(options.mutant);
+    run_with_flaw(scenario, options, None)
+}
+
+pub(crate) fn run_with_flaw(
+    scenario: &Scenario,
+    options: Options,
+    flaw: Option<LegFlaw>,
+) -> Outcome {
+    let planted = Planted::plant(options.mutant).with_flaw(flaw);
     let Some(mut world) = World::new(scenario.clone(), planted.0, options.story) else {
         return impossible(scenario);
     };
+    if let Some(lightning) = &mut world.lightning {
+        lightning.invoices.flaw = flaw;
+    }
     quiet(&mut world);
     chaos(&mut world);
     heal(&mut world);

@@ -5,18 +5,19 @@
 
 #![allow(clippy::panic)]
 
-use debal_simulator::Mutant;
-use debal_simulator::mutants::{ALL, Found, OVER_LIGHTNING, hunt, hunt_over_lightning};
+use debal_simulator::mutants::{
+    ALL, Found, LEG_FLAWS, OVER_LIGHTNING, hunt, hunt_flaw, hunt_over_lightning,
+};
 use debal_simulator::parallel::default_threads;
 use std::time::Instant;
 
 /// Seeds within which a bug must be found.
 const SEEDS: u64 = 500;
 
-type Hunt = fn(Mutant, u64, usize) -> Option<Found>;
+type Hunt<Bug> = fn(Bug, u64, usize) -> Option<Found>;
 
 /// Hunts each of these bugs and prints one line for it.
-fn hunt_each(hunt: Hunt, bugs: impl Iterator<Item = (&'static str, &'static str, Mutant)>) {
+fn hunt_each<Bug>(hunt: Hunt<Bug>, bugs: impl Iterator<Item = (&'static str, &'static str, Bug)>) {
     let mut missed = Vec::new();
     println!("{:<26} {:<6} {:>5} {:>8}  found by", "planted bug", "breaks", "seed", "seconds");
     for (name, rule, mutant) in bugs {
@@ -40,6 +41,11 @@ fn hunt_all(wanted: impl Fn(&str) -> bool) {
 #[test]
 fn every_planted_bug_over_lightning_is_found_within_500_seeds() {
     hunt_each(hunt_over_lightning, OVER_LIGHTNING.into_iter());
+}
+
+#[test]
+fn every_flaw_that_lets_a_member_take_a_leg_is_found_within_500_seeds() {
+    hunt_each(hunt_flaw, LEG_FLAWS.iter().copied());
 }
 
 /// One bug of each kind: order, clock, secret, disk, caps, votes.

@@ -158,6 +158,13 @@ impl Watch {
                 let settled = |leg: Option<debal_protocol::transfer::Leg>| {
                     leg.is_some_and(|leg| leg.status == LegStatus::Settled)
                 };
+                // Without a published price nobody has agreed to any fee.
+                let amount =
+                    |leg: Option<debal_protocol::transfer::Leg>| leg.map(|it| it.amount_msat);
+                let (sent, received) = (amount(transfer.outgoing), amount(transfer.incoming));
+                self.must(self.priced || !paid || sent <= received, "L8", || {
+                    format!("node {host} pays {sent:?} for {received:?} in {}", id.short())
+                });
                 let known = (settled(transfer.outgoing), settled(transfer.incoming));
                 self.must(!transfer.is_done() || known == (paid, claimed), "I2", || {
                     format!("node {host} transfer {}: believes {known:?}", id.short())

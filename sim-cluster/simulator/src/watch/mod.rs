@@ -61,6 +61,8 @@ pub struct Watch {
     exposure_msat: u64,
     /// What leaders make of the planner's amounts.
     greed_percent: u64,
+    /// Members charge for lending their liquidity.
+    priced: bool,
     /// Newest summary of each sender in each host's book.
     books: BTreeMap<(usize, NodeId), u64>,
     /// Checks signatures, whatever the hosts do.
@@ -90,6 +92,7 @@ impl Watch {
             ids: ids.to_vec(),
             exposure_msat: scenario.wishes.exposure_msat,
             greed_percent: scenario.wishes.greed_percent,
+            priced: scenario.wishes.price_ppm > 0,
             books: BTreeMap::new(),
             judge: suite_of(scenario.seed, 0, scenario.real_curves).ok(),
             ledger: Ledger::new(scenario),

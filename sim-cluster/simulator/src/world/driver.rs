@@ -219,6 +219,8 @@ impl World {
         if greed != 100 {
             cycles.iter_mut().for_each(|cycle| scale(cycle, greed));
         }
+        self.split_for_thieves(cycles);
+        cycles.iter_mut().for_each(|cycle| self.skim(host, cycle));
         if self.plans_left == 0 {
             cycles.clear();
         } else if !cycles.is_empty() {
@@ -299,28 +301,47 @@ pub(crate) const fn record_name(record: &Record) -> &'static str {
     }
 }
 
-/// The suite a host uses: its own, or one that believes everything.
-pub(super) fn checked_suite(suite: Arc<dyn Suite>, mutant: Option<Driver>) -> Arc<dyn Suite> {
-    if mutant == Some(Driver::VerifyNothing) { Arc::new(AcceptAnySignature(suite)) } else { suite }
+/// The suite a host uses: its own, one that believes everything, or one with a single preimage.
+pub(super) fn altered_suite(
+    suite: Arc<dyn Suite>,
+    mutant: Option<Driver>,
+    one_secret: bool,
+) -> Arc<dyn Suite> {
+    let verifies = mutant != Some(Driver::VerifyNothing);
+    if verifies && !one_secret {
+        suite
+    } else {
+        Arc::new(AlteredSuite { suite, verifies, one_secret })
+    }
 }
 
-struct AcceptAnySignature(Arc<dyn Suite>);
+struct AlteredSuite {
+    suite: Arc<dyn Suite>,
+    verifies: bool,
+    one_secret: bool,
+}
 
-impl Suite for AcceptAnySignature {
+impl Suite for AlteredSuite {
     fn node(&self) -> NodeId {
-        self.0.node()
+        self.suite.node()
     }
     fn vrf_key(&self) -> VrfKey {
-        self.0.vrf_key()
+        self.suite.vrf_key()
     }
     fn sign(&self, domain: Domain, bytes: &[u8]) -> Signature {
-        self.0.sign(domain, bytes)
+        self.suite.sign(domain, bytes)
     }
-    fn verify(&self, _: &NodeId, _: Domain, _: &[u8], _: &Signature) -> Result<(), SignatureError> {
-        Ok(())
+    fn verify(
+        &self,
+        node: &NodeId,
+        domain: Domain,
+        bytes: &[u8],
+        signature: &Signature,
+    ) -> Result<(), SignatureError> {
+        if self.verifies { self.suite.verify(node, domain, bytes, signature) } else { Ok(()) }
     }
     fn vrf_prove(&self, input: &Digest, context: &Digest) -> (VrfPreout, VrfProof, VrfOutput) {
-        self.0.vrf_prove(input, context)
+        self.suite.vrf_prove(input, context)
     }
     fn vrf_verify(
         &self,
@@ -330,9 +351,9 @@ impl Suite for AcceptAnySignature {
         preout: &VrfPreout,
         proof: &VrfProof,
     ) -> Result<VrfOutput, VrfError> {
-        self.0.vrf_verify(key, input, context, preout, proof)
+        self.suite.vrf_verify(key, input, context, preout, proof)
     }
     fn transfer_secret(&self, label: &Digest) -> Secret {
-        self.0.transfer_secret(label)
+        self.suite.transfer_secret(if self.one_secret { &Digest([0; 32]) } else { label })
     }
 }

@@ -3,6 +3,7 @@
 //! The nodes are the model behind the agent's port; this file is what an agent does between core
 //! and node. It must never decide: it carries requests over, once, and reads back what is true.
 
+use super::invoices::Invoices;
 use super::queue::Event;
 use super::{Phase, World};
 use crate::scenario::Scenario;
@@ -30,6 +31,7 @@ const CALM_MS: u64 = 10_000;
 /// The nodes, and what each agent knows to ask for in its present life.
 pub(crate) struct Lightning {
     pub(crate) model: Model,
+    pub(crate) invoices: Invoices,
     /// Sum of all balances at the start.
     pub(crate) founded: Msat,
     /// Requests on their way from core to node, by host and life.
@@ -81,6 +83,7 @@ impl Lightning {
         let founded = model.total_msat();
         Some(Self {
             model,
+            invoices: Invoices::new(scenario),
             founded,
             requests: BTreeMap::new(),
             known: BTreeMap::new(),
@@ -196,6 +199,9 @@ impl World {
         let request = lightning.requests.get_mut(&(host, life)).and_then(VecDeque::pop_front);
         let alive = self.hosts[host].up && self.hosts[host].life == life;
         let Some(request) = request.filter(|_| alive) else { return };
+        if !self.thief_lets_pass(host, &request) {
+            return;
+        }
         let (name, key, hash, side) = head(&request);
         let request = self.tamper_leg(host, request);
         self.note(9, host, name.as_bytes(), || {
@@ -204,17 +210,20 @@ impl World {
         self.marks.hit("leg", name);
         self.watch.now_ms = self.now_ms;
         let Some(lightning) = &mut self.lightning else { return };
+        if side == LegSide::Incoming && !lightning.invoices.belongs_to(host, hash, key.transfer) {
+            if matches!(name, "hold" | "give_back") {
+                self.input(host, Input::Htlc(HtlcFact::GivenBack { key }));
+            }
+            return;
+        }
         let nodes = (&lightning.model, key_of(host));
         self.watch.handed_over(host, &self.hosts[host].node, &request, nodes);
         lightning.known.insert((host, hash, side), (life, key));
-        if matches!(name, "hold" | "pay") {
-            lightning.model.label(key_of(host), hash, key.transfer);
-        }
         let payee = match &request {
             HtlcRequest::Pay { peer, .. } => self.founding.index.get(peer).copied(),
             _ => None,
         };
-        let fact = act(&mut lightning.model, host, request, key, payee.map(key_of));
+        let fact = lightning.act((host, life), request, payee.map(key_of));
         if side == LegSide::Outgoing && name == "pay" {
             // Now and then a node takes long until the payment is on its disk.
             let slow = happens(&mut self.streams.disk, 60) && self.phase == Phase::Chaos;
@@ -252,13 +261,13 @@ impl World {
     /// The agent reads how the legs under a hash stand.
     pub(super) fn leg_changed(&mut self, host: usize, life: u64, hash: LockHash) {
         for side in [LegSide::Outgoing, LegSide::Incoming] {
-            let Some(lightning) = &self.lightning else { return };
+            let Some(lightning) = &mut self.lightning else { return };
             if !self.hosts[host].up || self.hosts[host].life != life {
                 return;
             }
             let known = lightning.known.get(&(host, hash, side)).filter(|(of, _)| *of == life);
             let Some((_, key)) = known.copied() else { continue };
-            if let Some(fact) = read(&lightning.model, host, hash, side, key) {
+            if let Some(fact) = lightning.read((host, life), hash, side, key) {
                 // These two only answer who asks.
                 let asked = matches!(fact, HtlcFact::Unlisted { .. } | HtlcFact::InFlight { .. });
                 if !asked {
@@ -266,6 +275,8 @@ impl World {
                 }
             }
         }
+        // With a planted bug, reading changes the node.
+        self.tell_changes();
     }
 
     /// An ordinary payment over members' nodes, which the core hears of by its balances only.
@@ -321,76 +332,81 @@ fn head(request: &HtlcRequest) -> (&'static str, LockKey, LockHash, LegSide) {
     }
 }
 
-/// What the node does, and what the agent learns at once.
-fn act(
-    model: &mut Model,
-    host: usize,
-    request: HtlcRequest,
-    key: LockKey,
-    payee: Option<LightningKey>,
-) -> Option<HtlcFact> {
-    let node = key_of(host);
-    match request {
-        HtlcRequest::Hold { channel, hash, amount_msat, expiry, .. } => {
-            match model.hold(node, Hold { hash, channel, amount_msat, expiry }) {
-                Ok(payment_secret) => Some(HtlcFact::Ready { key, payment_secret }),
-                Err(Error::Unavailable(_)) => None,
-                Err(_) => Some(HtlcFact::GivenBack { key }),
-            }
-        }
-        HtlcRequest::Pay {
-            channel, peer: _, hash, amount_msat, expiry, payment_secret, ..
-        } => {
-            let peer = payee?;
-            let pay = PayPeer { hash, channel, peer, amount_msat, expiry, payment_secret };
-            match model.ask(node, pay) {
-                Err(Error::UnknownChannel(_) | Error::Unavailable(_)) => {
-                    Some(HtlcFact::Returned { key })
+impl Lightning {
+    /// What the node does, and what the agent learns at once.
+    fn act(
+        &mut self,
+        (host, life): (usize, u64),
+        request: HtlcRequest,
+        payee: Option<LightningKey>,
+    ) -> Option<HtlcFact> {
+        let (node, key, model) = (key_of(host), request.key(), &mut self.model);
+        match request {
+            HtlcRequest::Hold { channel, hash, amount_msat, expiry, .. } => {
+                match model.hold(node, Hold { hash, channel, amount_msat, expiry }) {
+                    Ok(payment_secret) => {
+                        model.label(node, hash, key.transfer);
+                        self.invoices.created(host, life, hash, key.transfer);
+                        Some(HtlcFact::Ready { key, payment_secret })
+                    }
+                    Err(Error::Unavailable(_) | Error::HashUsed(_)) => None,
+                    Err(_) => Some(HtlcFact::GivenBack { key }),
                 }
-                // On its way, or nobody knows: the leg's state will tell.
-                _ => None,
             }
+            HtlcRequest::Pay { channel, hash, amount_msat, expiry, payment_secret, .. } => {
+                let peer = payee?;
+                let pay = PayPeer { hash, channel, peer, amount_msat, expiry, payment_secret };
+                model.label(node, hash, key.transfer);
+                self.invoices.sent(host, life, hash);
+                match model.ask(node, pay) {
+                    Err(Error::UnknownChannel(_) | Error::Unavailable(_)) => {
+                        Some(HtlcFact::Returned { key })
+                    }
+                    // On its way, or nobody knows: the leg's state will tell.
+                    _ => None,
+                }
+            }
+            HtlcRequest::Claim { secret, .. } => match model.claim(node, &secret) {
+                Ok(()) => Some(HtlcFact::Claimed { key }),
+                Err(Error::GivenBack(_)) => Some(HtlcFact::GivenBack { key }),
+                Err(_) => None,
+            },
+            HtlcRequest::GiveBack { hash, .. } => match model.give_back(node, hash) {
+                Ok(()) => Some(HtlcFact::GivenBack { key }),
+                Err(Error::Claimed(_)) => Some(HtlcFact::Claimed { key }),
+                Err(_) => None,
+            },
+            HtlcRequest::Watch { hash, side, .. } => self.read((host, life), hash, side, key),
         }
-        HtlcRequest::Claim { secret, .. } => match model.claim(node, &secret) {
-            Ok(()) => Some(HtlcFact::Claimed { key }),
-            Err(Error::GivenBack(_)) => Some(HtlcFact::GivenBack { key }),
-            Err(_) => None,
-        },
-        HtlcRequest::GiveBack { hash, .. } => match model.give_back(node, hash) {
-            Ok(()) => Some(HtlcFact::GivenBack { key }),
-            Err(Error::Claimed(_)) => Some(HtlcFact::Claimed { key }),
-            Err(_) => None,
-        },
-        HtlcRequest::Watch { hash, side, .. } => read(model, host, hash, side, key),
     }
-}
 
-/// How a leg stands, as the core may learn it.
-fn read(
-    model: &Model,
-    host: usize,
-    hash: LockHash,
-    side: LegSide,
-    key: LockKey,
-) -> Option<HtlcFact> {
-    if model.is_down(key_of(host)) {
-        return None;
-    }
-    let (height, state) = (model.height(), model.state(key_of(host), hash));
-    match side {
-        LegSide::Incoming => match state.incoming {
-            Incoming::Held { channel, amount_msat, expiry } => {
-                Some(HtlcFact::Held { key, channel, amount_msat, expiry })
-            }
-            Incoming::Claimed => Some(HtlcFact::Claimed { key }),
-            Incoming::GivenBack => Some(HtlcFact::GivenBack { key }),
-            Incoming::Unknown | Incoming::Waiting => None,
-        },
-        LegSide::Outgoing => match state.outgoing {
-            Outgoing::Unknown => Some(HtlcFact::Unlisted { key, height }),
-            Outgoing::InFlight => Some(HtlcFact::InFlight { key }),
-            Outgoing::Paid { secret } => Some(HtlcFact::Paid { key, secret }),
-            Outgoing::Failed { .. } => Some(HtlcFact::Returned { key }),
-        },
+    /// How a leg stands, as the core may learn it.
+    fn read(
+        &mut self,
+        (host, life): (usize, u64),
+        hash: LockHash,
+        side: LegSide,
+        key: LockKey,
+    ) -> Option<HtlcFact> {
+        let Self { model, invoices, .. } = self;
+        if model.is_down(key_of(host)) {
+            return None;
+        }
+        match side {
+            LegSide::Incoming => match invoices.incoming(model, host, life, hash) {
+                Incoming::Held { channel, amount_msat, expiry } => {
+                    Some(HtlcFact::Held { key, channel, amount_msat, expiry })
+                }
+                Incoming::Claimed => Some(HtlcFact::Claimed { key }),
+                Incoming::GivenBack => Some(HtlcFact::GivenBack { key }),
+                Incoming::Unknown | Incoming::Waiting => None,
+            },
+            LegSide::Outgoing => match invoices.outgoing(model, host, life, hash) {
+                Outgoing::Unknown => Some(HtlcFact::Unlisted { key, height: model.height() }),
+                Outgoing::InFlight => Some(HtlcFact::InFlight { key }),
+                Outgoing::Paid { secret } => Some(HtlcFact::Paid { key, secret }),
+                Outgoing::Failed { .. } => Some(HtlcFact::Returned { key }),
+            },
+        }
     }
 }

@@ -10,10 +10,12 @@ mod driver;
 mod faults;
 mod forgeries;
 pub(crate) mod host;
+mod invoices;
 pub(crate) mod lightning;
 mod network;
 mod queue;
 mod tears;
+mod thieves;
 mod words;
 
 pub(crate) use clients::{Clients, Paid};
@@ -105,6 +107,7 @@ pub struct World {
     pub(crate) network: Network,
     /// The members' Lightning nodes, where cycles settle over them.
     pub(crate) lightning: Option<lightning::Lightning>,
+    thieves: thieves::Thieves,
     pub(crate) streams: Streams,
     pub(crate) clients: Clients,
     pub(crate) watch: Watch,
@@ -119,8 +122,9 @@ impl World {
         let suites = suites(&scenario)?;
         let founding = founding(&scenario, &suites);
         let mut hosts = Vec::new();
-        for suite in suites {
-            let suite = driver::checked_suite(suite, mutant);
+        let thieves = thieves::Thieves::new(&scenario);
+        for (host, suite) in suites.into_iter().enumerate() {
+            let suite = driver::altered_suite(suite, mutant, thieves.reuses_hash(host));
             let node = build_node(&scenario, &founding, &suite)?;
             hosts.push(Host {
                 node,
@@ -141,6 +145,7 @@ impl World {
             streams: Streams::new(scenario.seed),
             network: Network::default(),
             lightning: lightning::Lightning::new(&scenario),
+            thieves,
             clients: Clients::default(),
             mutant,
             now_ms: 0,
@@ -214,6 +219,7 @@ impl World {
             Event::Land { host, hash } => self.land(host, hash),
             Event::Changed { host, life, hash } => self.leg_changed(host, life, hash),
             Event::Channels { host, life } => self.read_channels(host, life),
+            Event::Attack(attack) => self.attack(attack),
             Event::Shift(index) => self.shift(index),
             Event::FaultBegins(index) => self.fault_begins(index),
             Event::FaultEnds(index) => self.fault_ends(index),

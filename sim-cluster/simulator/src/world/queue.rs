@@ -56,6 +56,8 @@ pub(crate) enum Event {
     Changed { host: usize, life: u64, hash: LockHash },
     /// An agent reads its Lightning node's channels.
     Channels { host: usize, life: u64 },
+    /// A dishonest payer attacks a leg that it has paid.
+    Attack(super::thieves::Attack),
     /// An ordinary payment moves balances of the members' Lightning nodes.
     Shift(usize),
     /// A fault begins.
@@ -80,7 +82,7 @@ impl Event {
             | Self::Channels { host, .. } => Some(*host),
             Self::Operator(ask) => Some(ask.host),
             // A Lightning node goes on while its agent stands still.
-            Self::Block | Self::Land { .. } | Self::Shift(_) => None,
+            Self::Block | Self::Land { .. } | Self::Attack(_) | Self::Shift(_) => None,
             Self::FaultBegins(_) | Self::FaultEnds(_) | Self::Restart { .. } => None,
         }
     }

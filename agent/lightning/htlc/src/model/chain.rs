@@ -156,7 +156,8 @@ impl Lightning {
         }
     }
 
-    fn close(&mut self, id: ChannelId) {
+    /// Force-closes a channel. Its pending HTLCs can still be claimed or failed.
+    pub fn close(&mut self, id: ChannelId) {
         let height = self.height;
         let Some(channel) = self.channels.get_mut(&id).filter(|it| it.closed.is_none()) else {
             return;

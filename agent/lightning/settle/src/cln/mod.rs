@@ -112,6 +112,9 @@ impl HtlcNode for ClnNode {
         {
             tracing::warn!(%error, "this Core Lightning node takes no legs");
         }
+        // lightningd closes the channel if a claimed HTLC is still there half of cltv-delta before
+        // its expiry, so a claim must be made earlier than that.
+        let close_before = self.calls.cltv_delta().await.map_err(port_error)?.div_ceil(2);
         Ok(LightningNode {
             key: key(&identity.node)?,
             alias: identity.alias,
@@ -120,7 +123,7 @@ impl HtlcNode for ClnNode {
             chain: if identity.network == "bitcoin" { "mainnet".into() } else { identity.network },
             height: Height(identity.block_height),
             synced: identity.synced_to_chain,
-            gives_back_before: GIVES_BACK_BEFORE,
+            gives_back_before: GIVES_BACK_BEFORE.max(close_before),
         })
     }
 

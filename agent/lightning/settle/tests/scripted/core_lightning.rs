@@ -167,3 +167,12 @@ async fn a_lost_answer_is_ambiguous_and_nothing_is_sent_twice() {
         assert_eq!(state, if left { Outgoing::InFlight } else { Outgoing::Unknown });
     }
 }
+
+#[tokio::test]
+async fn a_large_cltv_delta_moves_the_deadline_for_claims() {
+    let lab = Scripted::start(&[1, 2]);
+    for (cltv_delta, blocks) in [(34, 20), (145, 73)] {
+        lab.fakes[0].with(|node| node.cltv_delta = cltv_delta);
+        assert_eq!(lab.nodes[0].info().await.unwrap().gives_back_before, blocks);
+    }
+}

@@ -8,7 +8,27 @@ use super::Carrier;
 use debal_htlc::{Error, HashOwner, Hold, HtlcNode, Incoming, Result};
 use debal_protocol::htlc::PaymentSecret;
 use debal_protocol::{LockHash, TransferId};
+use debal_swap::Hashes;
 use std::sync::Arc;
+
+/// Keeps swaps from taking a leg's hash while the leg is open.
+pub(super) struct HashReservation {
+    swaps: Hashes,
+    hash: LockHash,
+}
+
+impl HashReservation {
+    /// `None` if a swap had the hash first.
+    pub(super) fn new(swaps: &Hashes, hash: LockHash) -> Option<Self> {
+        swaps.reserve_for_leg(hash).then(|| Self { swaps: swaps.clone(), hash })
+    }
+}
+
+impl Drop for HashReservation {
+    fn drop(&mut self) {
+        self.swaps.release_leg(self.hash);
+    }
+}
 
 /// An invoice that was created for this very leg.
 #[derive(Clone)]

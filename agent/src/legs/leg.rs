@@ -1,6 +1,6 @@
 //! One leg: its requests in their order, and its state until it has ended.
 
-use super::invoice::OwnInvoice;
+use super::invoice::{HashReservation, OwnInvoice};
 use super::{AGAIN_AFTER, Carrier, LOOK_EVERY};
 use debal_htlc::{Error, Hold, Incoming, Outgoing, PayPeer};
 use debal_protocol::channel::LockKey;
@@ -72,6 +72,7 @@ impl Leg {
         first: HtlcRequest,
         mut asked: mpsc::UnboundedReceiver<HtlcRequest>,
     ) {
+        let _reservation = HashReservation::new(&self.carrier.swaps, self.hash);
         let mut changes = self.carrier.changes.subscribe();
         let mut open = VecDeque::from([first]);
         loop {

@@ -12,6 +12,7 @@ pub mod cli;
 pub mod clock;
 pub mod config;
 mod discovery;
+mod doctor;
 pub mod driver;
 pub mod fees;
 mod history;

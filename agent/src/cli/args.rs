@@ -163,6 +163,8 @@ pub enum Command {
         #[arg(long)]
         check: bool,
     },
+    /// Check the Lightning node's version, sync state, permissions and settings.
+    Doctor(super::doctor::Args),
     /// Print the command that makes the smallest macaroon or rune for a task.
     Permissions {
         /// What it may do: observe, fees, settle (moves money), join (signs once); several are one

@@ -17,18 +17,23 @@ use tracing_subscriber::EnvFilter;
 /// Threads of the agent's runtime beside the driver's: the network and the control socket.
 const WORKERS: usize = 2;
 
+/// The named configuration file or the usual one, with the environment and `--set` on top.
+pub(super) fn sources(config: Option<PathBuf>, flags: Vec<String>) -> Sources {
+    let usual = ["", DATA_DIR].map(|directory| Path::new(directory).join(CONFIG_NAME));
+    let file = config.or_else(|| usual.into_iter().find(|path| path.exists()));
+    Sources { file, environment: std::env::vars().collect(), flags }
+}
+
 pub(super) fn run(
     config: Option<PathBuf>,
-    mut flags: Vec<String>,
+    flags: Vec<String>,
     web: bool,
     check: bool,
 ) -> Result<Shown, Failure> {
-    let usual = ["", DATA_DIR].map(|directory| Path::new(directory).join(CONFIG_NAME));
-    let file = config.or_else(|| usual.into_iter().find(|path| path.exists()));
-    if web && !flags.iter().any(|flag| flag.starts_with("web.listen=")) {
-        flags.push(format!("web.listen={}", page_address(file.as_deref())));
+    let mut sources = sources(config, flags);
+    if web && !sources.flags.iter().any(|flag| flag.starts_with("web.listen=")) {
+        sources.flags.push(format!("web.listen={}", page_address(sources.file.as_deref())));
     }
-    let sources = Sources { file, environment: std::env::vars().collect(), flags };
     let config = AgentConfig::load(sources.clone()).map_err(|e| Failure::invalid(e.to_string()))?;
     let swaps = sources.swaps().map_err(|e| Failure::invalid(e.to_string()))?;
     if swaps.enabled && alone::is_meant(&config) {
@@ -47,6 +52,9 @@ pub(super) fn run(
         .enable_all()
         .build()
         .map_err(|error| Failure::failed(format!("no runtime: {error}")))?;
+    if let Some(doctor) = crate::doctor::Doctor::new(&config, swaps.enabled) {
+        runtime.spawn(doctor.log_findings());
+    }
     let outcome = runtime.block_on(async {
         if alone::is_meant(&config) {
             let agent = Alone::start(config).await.map_err(start_failure)?;

@@ -8,6 +8,7 @@ mod args;
 mod books;
 mod client;
 mod daemon;
+mod doctor;
 mod filter;
 mod found;
 mod kept;
@@ -170,6 +171,7 @@ fn dispatch(cli: Cli) -> Result<Shown, Failure> {
         }
         Command::Genesis { lines, out, network } => found::genesis(&network, &lines, &out),
         Command::Agent { config, set, web, check } => daemon::run(config, set, web, check),
+        Command::Doctor(args) => doctor::run(args),
         Command::Verify { file } => verify(&file),
         Command::Status { target } => {
             let status = client::ask(&target, &Op::Status)?;

@@ -94,7 +94,7 @@ pub use graph::{Edge, Graph, GraphNode, InboundFee, NetworkInfo, Policy};
 pub use history::{Forward, ForwardPages, HistoryQuery};
 pub use htlc::{HtlcEvent, HtlcEventKind, HtlcEvents, HtlcKind, LinkFailure};
 pub use macaroon::{Grant, Macaroon};
-pub use permission::{Audit, Permission, Permissions, allow_list, audit, permissions};
+pub use permission::{Audit, Permission, Permissions, allow_list, audit, covers, permissions};
 pub use place::{Place, PlaceError};
 pub use types::{
     Activity, Balance, Channel, ChannelFees, ChannelPoint, ClosedChannel, FeeEstimate, FeeReport,

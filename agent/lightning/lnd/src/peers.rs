@@ -23,6 +23,8 @@ static METHODS: [Method; 3] = [
     read(SUBSCRIBE, Get("/v1/custommessage/subscribe"), OffchainRead, "hear peers' agents"),
 ];
 
+pub(crate) const PEERS: AllowList = AllowList(&METHODS);
+
 /// Full names of the methods a [`Peers`] may call, with what each is for.
 pub fn allow_list() -> impl Iterator<Item = (&'static str, &'static str)> {
     METHODS.iter().map(|method| (method.name, method.purpose))
@@ -39,7 +41,7 @@ impl Peers {
     /// # Errors
     /// [`crate::Error::Invalid`] without a usable address.
     pub fn new(config: Config) -> Result<Self> {
-        Lnd::calling(config, AllowList(&METHODS)).map(|lnd| Self { lnd })
+        Lnd::calling(config, PEERS).map(|lnd| Self { lnd })
     }
 
     /// Connected peers, each with the far end of its connection unless that is an onion service.
@@ -71,7 +73,7 @@ impl Peers {
     /// # Errors
     /// Those of any read.
     pub async fn listen(&self, kind: u16, heard: impl Fn(NodeKey, &[u8])) -> Result<()> {
-        let method = AllowList(&METHODS).find(SUBSCRIBE)?;
+        let method = PEERS.find(SUBSCRIBE)?;
         let request = lnrpc::SubscribeCustomMessagesRequest {};
         let mut messages = self.lnd.open(SUBSCRIBE, &request).await?;
         while let Some(bytes) = messages.next().await {

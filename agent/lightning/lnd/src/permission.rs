@@ -253,23 +253,29 @@ pub struct Audit {
     pub excess: Vec<String>,
 }
 
+/// Whether the grants allow a method of any of this crate's clients, by name or by permission.
+#[must_use]
+pub fn covers(grants: &[Grant], name: &str) -> bool {
+    let lists = [FEES, crate::payments::method::PAYMENTS, crate::peers::PEERS];
+    let listed = lists.into_iter().find_map(|list| list.find(name).ok());
+    // The rest are the wallet's; a macaroon that may spend on-chain has the others too.
+    let (entity, action) = listed.map_or(("onchain", "write"), |method| method.permission.parts());
+    grants.iter().any(|grant| {
+        (grant.entity == "uri" && grant.action == name)
+            || (grant.entity == entity && grant.action == action)
+    })
+}
+
 /// Compares grants with the table. A coarse grant is excess even where it covers a needed method,
 /// because it covers others too (`offchain:write` can pay).
 #[must_use]
 pub fn audit(grants: &[Grant]) -> Audit {
-    let covers = |method: &Method| {
-        let (entity, action) = method.permission.parts();
-        grants.iter().any(|grant| {
-            (grant.entity == "uri" && grant.action == method.name)
-                || (grant.entity == entity && grant.action == action)
-        })
-    };
     let needed = || METHODS.iter().filter(|method| method.baked);
     let harmless = |grant: &Grant| {
         grant.entity == "uri" && METHODS.iter().any(|method| method.name == grant.action)
     };
     Audit {
-        missing: needed().filter(|method| !covers(method)).map(|method| method.name).collect(),
+        missing: needed().map(|method| method.name).filter(|name| !covers(grants, name)).collect(),
         excess: grants.iter().filter(|grant| !harmless(grant)).map(Grant::to_string).collect(),
     }
 }

@@ -88,6 +88,23 @@ impl Payments {
         })
     }
 
+    /// Seconds after which lightningd's autoclean deletes successful payments; `None` if it never
+    /// does.
+    ///
+    /// # Errors
+    /// Those of any read.
+    pub async fn payment_retention_s(&self) -> Result<Option<u64>> {
+        let name = "autoclean-succeededpays-age";
+        let answer: Value = match self.cln.call(LIST_CONFIGS, json!({"config": name})).await {
+            Ok(answer) => answer,
+            // The plugin is disabled.
+            Err(Error::Refused { .. }) => return Ok(None),
+            Err(error) => return Err(error),
+        };
+        let age = answer.pointer(&format!("/configs/{name}/value_int")).and_then(Value::as_u64);
+        Ok(age.filter(|seconds| *seconds > 0))
+    }
+
     /// Files that lightningd cannot run without, by its configuration.
     ///
     /// # Errors

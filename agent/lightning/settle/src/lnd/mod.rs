@@ -24,8 +24,12 @@ use futures::stream::BoxStream;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// From this version on lnd gives a held payment back 18 blocks before its expiry, before it 12.
-const EARLIER: Version = Version::new(0, 21, 0);
+/// lnd's default `invoices.holdexpirydelta`: it cancels a held invoice this many blocks before its
+/// HTLC expires.
+#[must_use]
+pub fn hold_expiry_delta(version: Version) -> u32 {
+    if version >= Version::new(0, 21, 0) { 18 } else { 12 }
+}
 
 /// One lnd node.
 pub struct LndNode {
@@ -114,7 +118,7 @@ impl HtlcNode for LndNode {
             chain: identity.network,
             height: Height(identity.block_height),
             synced: identity.synced_to_chain,
-            gives_back_before: if identity.version >= EARLIER { 18 } else { 12 },
+            gives_back_before: hold_expiry_delta(identity.version),
         })
     }
 

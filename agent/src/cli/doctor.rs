@@ -1,0 +1,54 @@
+//! `debal doctor`: runs the node checks and prints their findings.
+
+use super::{Failure, Shown, daemon};
+use crate::config::AgentConfig;
+use crate::doctor::{Doctor, Finding, Severity};
+use serde_json::json;
+use std::path::PathBuf;
+
+/// Width of the severity column.
+const INDENT: usize = 9;
+
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// The configuration file [default: debal.toml here or in debal-data].
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// Override one key of the configuration; may be repeated.
+    #[arg(long = "set", value_name = "KEY=VALUE")]
+    set: Vec<String>,
+    /// lnd's configuration file [default: lnd.conf in lightning.lnddir].
+    #[arg(long, value_name = "FILE")]
+    lnd_conf: Option<PathBuf>,
+}
+
+pub(super) fn run(args: Args) -> Result<Shown, Failure> {
+    let sources = daemon::sources(args.config, args.set);
+    let config = AgentConfig::load(sources.clone()).map_err(|e| Failure::invalid(e.to_string()))?;
+    let swaps = sources.swaps().map_err(|e| Failure::invalid(e.to_string()))?;
+    let mut doctor = Doctor::new(&config, swaps.enabled).ok_or_else(|| {
+        Failure::invalid(
+            "no Lightning node is configured; pass --config FILE, --set lightning.lnddir=DIR or \
+             --set lightning.cln_rpc=SOCKET",
+        )
+    })?;
+    doctor.lnd_conf = args.lnd_conf;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| Failure::failed(format!("no runtime: {error}")))?;
+    let findings = runtime.block_on(doctor.examine());
+    let ok = findings.iter().all(|finding| finding.severity != Severity::Error);
+    let text = findings.iter().map(row).collect();
+    Ok(Shown { json: json!({ "ok": ok, "findings": findings }), text, code: u8::from(!ok) })
+}
+
+fn row(finding: &Finding) -> String {
+    let severity = match finding.severity {
+        Severity::Ok => "ok",
+        Severity::Skipped => "skipped",
+        Severity::Warning => "warning",
+        Severity::Error => "ERROR",
+    };
+    let fix = finding.fix.as_ref().map(|fix| format!("\n{:INDENT$}Fix: {fix}", ""));
+    let text = format!("{severity:INDENT$}{}{}", finding.text, fix.unwrap_or_default());
+    debal_text::wrapped(&text, INDENT)
+}

@@ -1,0 +1,102 @@
+//! The checks of a Core Lightning node: version, sync, hold plugins and settings.
+
+use super::{Check, Doctor, Finding, Severity};
+use debal_cln::Limits;
+use debal_cln::payments::Payments;
+use debal_settle::permission::Task;
+use std::path::Path;
+
+/// With more than this, lightningd's deadline leaves no time to claim the last leg of a cycle.
+const CLTV_DELTA_MAX: u32 = 94;
+/// A swap's seller needs its payment's preimage for up to 1,008 blocks; this is twice as long.
+const RETENTION_MIN_S: u64 = 14 * 86_400;
+
+pub(super) async fn examine(doctor: &Doctor, socket: &Path) -> Vec<Finding> {
+    let node = Payments::new(socket.to_owned(), Limits::default());
+    let info = match node.get_info().await {
+        Ok(info) => info,
+        Err(error @ debal_cln::Error::TooOld { .. }) => {
+            let fix = "Upgrade Core Lightning";
+            return vec![Finding::new(Check::Version, Severity::Error, error.to_string(), fix)];
+        }
+        Err(error) => {
+            let fix = "Check that lightningd is running, and that the agent's user may open the \
+                       socket in lightning.cln_rpc";
+            return vec![Finding::unreachable(&error, fix)];
+        }
+    };
+    let alias = debal_text::visible(&info.alias);
+    let mut findings = vec![
+        Finding::ok(Check::Connection, format!("Connected to {alias} on {}", info.network)),
+        Finding::ok(Check::Version, format!("Core Lightning {}", info.version_text)),
+        Finding::sync(info.synced_to_chain, info.block_height),
+    ];
+    if doctor.tasks.contains(&Task::Settle) {
+        findings.push(match node.holders().await {
+            Ok(()) => Finding::ok(Check::Permissions, "Both hold plugins are running"),
+            Err(error) => Finding::new(
+                Check::Permissions,
+                Severity::Error,
+                error.to_string(),
+                "Load debal-hold-1 and debal-hold-2 with important-plugin, and restart lightningd",
+            ),
+        });
+    }
+    if doctor.legs {
+        match tokio::try_join!(node.cltv_delta(), node.payment_retention_s()) {
+            Ok((cltv_delta, retention_s)) => findings.extend(settings(cltv_delta, retention_s)),
+            Err(error) => findings.push(Finding::new(
+                Check::Settings,
+                Severity::Skipped,
+                error.to_string(),
+                "Check cltv-delta and autoclean-succeededpays-age in `lightning-cli listconfigs`",
+            )),
+        }
+    }
+    findings
+}
+
+fn settings(cltv_delta: u32, retention_s: Option<u64>) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    if let Some(seconds) = retention_s.filter(|seconds| *seconds < RETENTION_MIN_S) {
+        findings.push(Finding::new(
+            Check::Settings,
+            Severity::Error,
+            format!(
+                "autoclean-succeededpays-age={seconds}: a payment can be deleted with its \
+                 preimage before an offline agent has read it, and its amount is then lost"
+            ),
+            format!("Set it to 0 or to at least {RETENTION_MIN_S} (14 days)"),
+        ));
+    }
+    if cltv_delta > CLTV_DELTA_MAX {
+        findings.push(Finding::new(
+            Check::Settings,
+            Severity::Warning,
+            format!(
+                "cltv-delta={cltv_delta}: the agent refuses cycles whose HTLCs expire too early \
+                 for it, with default timelocks all that this node would open"
+            ),
+            format!("Set cltv-delta to at most {CLTV_DELTA_MAX}"),
+        ));
+    }
+    if findings.is_empty() {
+        findings.push(Finding::ok(Check::Settings, "No unsafe setting"));
+    }
+    findings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn early_deletion_of_payments_is_an_error_and_a_large_cltv_delta_a_warning() {
+        let judge = |delta, retention_s| -> Vec<Severity> {
+            settings(delta, retention_s).iter().map(|finding| finding.severity).collect()
+        };
+        assert_eq!(judge(34, None), [Severity::Ok]);
+        assert_eq!(judge(94, Some(RETENTION_MIN_S)), [Severity::Ok]);
+        assert_eq!(judge(144, Some(86_400)), [Severity::Error, Severity::Warning]);
+    }
+}

@@ -1,0 +1,235 @@
+//! The checks of an lnd node: version, sync, macaroon and `lnd.conf`.
+
+use super::{Check, Doctor, Finding, Severity};
+use debal_lnd::{Grant, Lnd, Macaroon, Place, Prefer, Version};
+use debal_settle::lnd::hold_expiry_delta;
+use debal_settle::permission::Task;
+use std::path::PathBuf;
+
+/// The releases that the tests on real nodes run on.
+const TESTED: std::ops::Range<Version> = Version::new(0, 20, 0)..Version::new(0, 22, 0);
+/// lnd force-closes this many blocks after its default deadline for cancelling a held invoice.
+const FORCE_CLOSE_AFTER: u32 = 2;
+/// With more than this, the last leg of a cycle (60 blocks) leaves no time for a safe claim.
+const HOLD_DELTA_MAX: u32 = 40;
+const CONF_MAX_BYTES: u64 = 1 << 20;
+
+pub(super) async fn examine(doctor: &Doctor, place: &Place) -> Vec<Finding> {
+    let config = match place.config(Prefer::Grpc) {
+        Ok(config) => config,
+        Err(error) => {
+            let fix = "Set lightning.lnddir, or lightning.cert_path and lightning.macaroon_path";
+            return vec![Finding::unreachable(&error, fix)];
+        }
+    };
+    let permissions = permissions(doctor, &config.macaroon);
+    let info = match Lnd::new(config) {
+        Ok(lnd) => lnd.get_info().await,
+        Err(error) => Err(error),
+    };
+    let info = match info {
+        Ok(info) => info,
+        Err(error) => {
+            let fix = "Check that lnd is running and unlocked, and that lightning.grpc or \
+                       lightning.rest is its address";
+            return vec![Finding::unreachable(&error, fix), permissions];
+        }
+    };
+    let alias = debal_text::visible(&info.alias);
+    let mut findings = vec![
+        Finding::ok(Check::Connection, format!("Connected to {alias} on {}", info.network)),
+        version(info.version),
+        Finding::sync(info.synced_to_chain, info.block_height),
+        permissions,
+    ];
+    if doctor.tasks.contains(&Task::Settle) {
+        findings.extend(conf_file(doctor, place, info.version));
+    }
+    findings
+}
+
+fn version(version: Version) -> Finding {
+    if TESTED.contains(&version) {
+        return Finding::ok(Check::Version, format!("lnd {version}"));
+    }
+    let fix = if version < TESTED.start { "Upgrade lnd" } else { "Upgrade DEBAL" };
+    let text = format!("lnd {version} is untested; DEBAL is tested on 0.20 and 0.21");
+    Finding::new(Check::Version, Severity::Warning, text, fix)
+}
+
+fn permissions(doctor: &Doctor, macaroon: &Macaroon) -> Finding {
+    let names: Vec<&str> = doctor.tasks.iter().map(|task| task.name()).collect();
+    let tasks = names.join(" ") + if doctor.swaps { " --swaps" } else { "" };
+    let fix = format!(
+        "Bake a macaroon with the command that `debal permissions {tasks}` prints, and set \
+         lightning.macaroon_path"
+    );
+    let grants = match macaroon.grants() {
+        Ok(grants) => grants,
+        Err(error) => {
+            return Finding::new(Check::Permissions, Severity::Skipped, error.to_string(), fix);
+        }
+    };
+    let missing = missing_methods(doctor, &grants);
+    if !missing.is_empty() {
+        let text = format!("The macaroon does not allow {}", missing.join(", "));
+        return Finding::new(Check::Permissions, Severity::Error, text, fix);
+    }
+    if grants.iter().any(|grant| grant.entity != "uri" && grant.action == "write") {
+        let text = "The macaroon allows more than the agent needs; if it leaks, so do the funds";
+        return Finding::new(Check::Permissions, Severity::Warning, text, fix);
+    }
+    Finding::ok(Check::Permissions, format!("The macaroon covers: {tasks}"))
+}
+
+fn missing_methods(doctor: &Doctor, grants: &[Grant]) -> Vec<&'static str> {
+    let wallet = debal_lnd::coins::allow_list().filter(|_| doctor.swaps);
+    let needed = doctor.tasks.iter().flat_map(|task| task.lnd_methods()).chain(wallet);
+    let missing = needed.filter(|(name, _)| !debal_lnd::covers(grants, name));
+    let short = missing.filter_map(|(name, _)| name.rsplit('/').next());
+    // Cleaning up is optional, and only `debal member` signs.
+    let mut missing: Vec<_> =
+        short.filter(|name| !name.starts_with("Delete") && *name != "SignMessage").collect();
+    missing.sort_unstable();
+    missing.dedup();
+    missing
+}
+
+fn conf_file(doctor: &Doctor, place: &Place, version: Version) -> Vec<Finding> {
+    let home = || PathBuf::from(std::env::var_os("HOME").unwrap_or_default()).join(".lnd");
+    let usual = || place.directory.clone().unwrap_or_else(home).join("lnd.conf");
+    let path = doctor.lnd_conf.clone().unwrap_or_else(usual);
+    let shown = path.display();
+    match debal_text::read(&path, CONF_MAX_BYTES) {
+        Ok(text) => {
+            let mut findings = settings(doctor, &text, version);
+            if findings.is_empty() {
+                let text = format!("No unsafe setting in {shown} (lnd's flags are not checked)");
+                findings.push(Finding::ok(Check::Settings, text));
+            }
+            findings
+        }
+        Err(error) => vec![Finding::new(
+            Check::Settings,
+            Severity::Skipped,
+            format!("lnd's settings were not checked: {shown}: {}", error.problem),
+            "Run `debal doctor --lnd-conf FILE` with a copy of lnd.conf",
+        )],
+    }
+}
+
+/// The last value of an option. Option names are unique across the sections of `lnd.conf`.
+fn option<'a>(conf: &'a str, name: &str) -> Option<&'a str> {
+    conf.lines().rev().find_map(|line| {
+        let (key, value) = line.split_once('=')?;
+        key.trim().eq_ignore_ascii_case(name).then(|| value.trim().trim_matches('"'))
+    })
+}
+
+fn settings(doctor: &Doctor, conf: &str, version: Version) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    let mut found = |severity, text: String, fix: &str| {
+        findings.push(Finding::new(Check::Settings, severity, text, fix));
+    };
+    let default = hold_expiry_delta(version);
+    let remove = "Remove invoices.holdexpirydelta from lnd.conf and restart lnd";
+    match option(conf, "invoices.holdexpirydelta").and_then(|value| value.parse::<u32>().ok()) {
+        Some(delta) if delta > default => {
+            let text = format!(
+                "invoices.holdexpirydelta={delta}: lnd fails a held HTLC back {} blocks earlier \
+                 than the agent expects, so its amount can be lost",
+                delta - default
+            );
+            found(
+                if delta > HOLD_DELTA_MAX { Severity::Error } else { Severity::Warning },
+                text,
+                remove,
+            );
+        }
+        Some(delta) if delta.saturating_add(FORCE_CLOSE_AFTER) <= default => {
+            let text = format!(
+                "invoices.holdexpirydelta={delta}: lnd force-closes the channel of a stuck HTLC \
+                 instead of failing it back"
+            );
+            found(Severity::Warning, text, remove);
+        }
+        _ => {}
+    }
+    if option(conf, "no-macaroons").is_some_and(|value| !matches!(value, "0" | "false" | "False")) {
+        let text = "no-macaroons: anybody who can reach lnd's RPC port can spend its funds";
+        found(
+            Severity::Error,
+            text.to_owned(),
+            "Remove no-macaroons from lnd.conf and restart lnd",
+        );
+    }
+    if doctor.swaps && option(conf, "bitcoin.node") == Some("neutrino") {
+        let text = "bitcoin.node=neutrino: swaps are untested on a light client, which validates \
+                    no blocks";
+        found(
+            Severity::Warning,
+            text.to_owned(),
+            "Use bitcoind or btcd, or set swaps.enabled = false",
+        );
+    }
+    findings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::NodeAccess;
+
+    fn doctor(tasks: &[Task], swaps: bool) -> Doctor {
+        let node = NodeAccess::Lnd(Place::default());
+        Doctor { node, tasks: tasks.to_vec(), legs: true, swaps, lnd_conf: None }
+    }
+
+    fn grants(words: &str) -> Vec<Grant> {
+        let pairs = words.split(' ').filter_map(|word| word.split_once(':'));
+        pairs
+            .map(|(entity, action)| Grant { entity: entity.into(), action: action.into() })
+            .collect()
+    }
+
+    #[test]
+    fn the_printed_macaroon_covers_its_tasks_and_a_read_only_one_cannot_pay() {
+        let settle = grants(&debal_settle::permission::bake_macaroon(&[Task::Settle]));
+        assert_eq!(missing_methods(&doctor(&[Task::Settle], false), &settle), [""; 0]);
+        assert!(missing_methods(&doctor(&[Task::Settle], true), &settle).contains(&"FundPsbt"));
+        let read_only = grants("info:read offchain:read onchain:read invoices:read macaroon:read");
+        assert_eq!(missing_methods(&doctor(&[Task::Observe], false), &read_only), [""; 0]);
+        assert_eq!(
+            missing_methods(&doctor(&[Task::Settle], false), &read_only),
+            ["AddHoldInvoice", "CancelInvoice", "SendToRouteV2", "SettleInvoice"]
+        );
+    }
+
+    #[test]
+    fn unsafe_settings_are_judged_by_the_defaults_of_the_version() {
+        let judge = |conf: &str, minor| -> Vec<Severity> {
+            let found = settings(&doctor(&[Task::Settle], true), conf, Version::new(0, minor, 0));
+            found.iter().map(|finding| finding.severity).collect()
+        };
+        let delta = |blocks| format!("[invoices]\r\ninvoices.holdexpirydelta = {blocks}\r\n");
+        assert_eq!(judge(&delta(18), 21), []);
+        assert_eq!(judge(&delta(18), 20), [Severity::Warning]);
+        assert_eq!(judge(&delta(12), 21), [Severity::Warning]);
+        assert_eq!(judge(&delta(72), 21), [Severity::Error]);
+        assert_eq!(
+            judge("; invoices.holdexpirydelta=72\n# no-macaroons=1\nno-macaroons=false", 21),
+            []
+        );
+        assert_eq!(
+            judge("no-macaroons=true\nbitcoin.node=neutrino", 21),
+            [Severity::Error, Severity::Warning]
+        );
+    }
+
+    #[test]
+    fn versions_outside_the_tested_range_say_what_to_upgrade() {
+        let fix = |minor| version(Version::new(0, minor, 1)).fix;
+        let [lnd, debal] = ["Upgrade lnd", "Upgrade DEBAL"].map(|fix| Some(fix.to_owned()));
+        assert_eq!([19, 20, 21, 22].map(fix), [lnd, None, None, debal]);
+    }
+}

@@ -1,0 +1,131 @@
+//! `debal doctor`: whether the Lightning node is fit for what the configuration asks of it.
+//!
+//! It only reads. At the agent's start its findings are logged and never stop the agent, which
+//! may have HTLCs to claim.
+
+mod cln;
+mod lnd;
+
+use crate::config::{AgentConfig, NodeAccess};
+use debal_settle::permission::Task;
+use serde::Serialize;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// Pause before the start-up check is repeated for a node that did not answer.
+const RETRY_AFTER: Duration = Duration::from_secs(30);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Severity {
+    Ok,
+    /// It could not be checked.
+    Skipped,
+    Warning,
+    /// The agent cannot do its work, or funds are at risk.
+    Error,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Check {
+    Connection,
+    Version,
+    Sync,
+    Permissions,
+    Settings,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub(crate) struct Finding {
+    pub(crate) check: Check,
+    pub(crate) severity: Severity,
+    pub(crate) text: String,
+    /// What to change; absent if nothing is wrong.
+    pub(crate) fix: Option<String>,
+}
+
+impl Finding {
+    fn ok(check: Check, text: impl Into<String>) -> Self {
+        Self { check, severity: Severity::Ok, text: text.into(), fix: None }
+    }
+
+    fn new(
+        check: Check,
+        severity: Severity,
+        text: impl Into<String>,
+        fix: impl Into<String>,
+    ) -> Self {
+        Self { check, severity, text: text.into(), fix: Some(fix.into()) }
+    }
+
+    fn unreachable(error: &dyn std::fmt::Display, fix: &str) -> Self {
+        Self::new(Check::Connection, Severity::Error, error.to_string(), fix)
+    }
+
+    fn sync(synced: bool, height: u32) -> Self {
+        if synced {
+            return Self::ok(Check::Sync, format!("Synced to the chain at block {height}"));
+        }
+        Self::new(
+            Check::Sync,
+            Severity::Error,
+            format!("Not synced to the chain (at block {height}); no payment or swap is started"),
+            "Wait for the node to catch up, or check its Bitcoin backend",
+        )
+    }
+}
+
+/// A node, and what the configuration asks of it.
+#[derive(Clone, Debug)]
+pub(crate) struct Doctor {
+    node: NodeAccess,
+    tasks: Vec<Task>,
+    /// Cycles settle on it.
+    legs: bool,
+    swaps: bool,
+    /// lnd's configuration file, if it is not in its usual place.
+    pub(crate) lnd_conf: Option<PathBuf>,
+}
+
+impl Doctor {
+    /// `None` if the configuration names no Lightning node.
+    pub(crate) fn new(config: &AgentConfig, swaps: bool) -> Option<Self> {
+        let lightning = config.lightning.as_ref()?;
+        let acts = config.keeping.is_some_and(|it| it.terms.mode != debal_keeper::Mode::Observe);
+        let tasks = [
+            (Task::Observe, config.keeping.is_some()),
+            (Task::Fees, acts && config.fees.is_some()),
+            (Task::Settle, acts || lightning.settle),
+            (Task::Join, lightning.find_peers),
+        ];
+        let tasks = tasks.into_iter().filter_map(|(task, needed)| needed.then_some(task)).collect();
+        let (node, legs) = (lightning.node.clone(), lightning.settle);
+        Some(Self { node, tasks, legs, swaps, lnd_conf: None })
+    }
+
+    pub(crate) async fn examine(&self) -> Vec<Finding> {
+        match &self.node {
+            NodeAccess::Lnd(place) => lnd::examine(self, place).await,
+            NodeAccess::Cln { socket } => cln::examine(self, socket).await,
+            NodeAccess::Ldk { .. } => Vec::new(),
+        }
+    }
+
+    /// Logs what is wrong, once the node answers.
+    pub(crate) async fn log_findings(self) {
+        let mut findings = self.examine().await;
+        while findings.iter().any(|it| it.check == Check::Connection && it.fix.is_some()) {
+            tokio::time::sleep(RETRY_AFTER).await;
+            findings = self.examine().await;
+        }
+        for Finding { severity, text, fix, .. } in findings {
+            let fix = fix.unwrap_or_default();
+            match severity {
+                Severity::Error => tracing::error!("{text}. {fix}"),
+                Severity::Warning => tracing::warn!("{text}. {fix}"),
+                Severity::Ok | Severity::Skipped => tracing::debug!("{text}"),
+            }
+        }
+    }
+}

@@ -17,12 +17,17 @@ const CONVERT: &str = "setpsbtversion";
 const DISCARD: &str = "txdiscard";
 const PUBLISH: &str = "sendrawtransaction";
 const BLOCK: &str = "getrawblockbyheight";
+const SAVE: &str = "datastore";
+const LIST: &str = "listdatastore";
+const DELETE: &str = "deldatastore";
+/// The datastore key under which recovery notes lie.
+const NOTES: &str = "debal-swaps";
 
 const fn write(name: &'static str) -> Method {
     Method { kind: Kind::Write, ..read(name, 8 * MIB, 2) }
 }
 
-static METHODS: [Method; 8] = [
+static METHODS: [Method; 11] = [
     read(FUNDS, 64 * MIB, 2),
     write(ADDRESS),
     write(PREPARE),
@@ -31,6 +36,9 @@ static METHODS: [Method; 8] = [
     write(DISCARD),
     write(PUBLISH),
     read(BLOCK, 16 * MIB, 4),
+    write(SAVE),
+    read(LIST, 8 * MIB, 1),
+    write(DELETE),
 ];
 
 /// Names of the methods a [`Coins`] may call.
@@ -79,6 +87,16 @@ struct Block {
     block: Option<String>,
 }
 
+#[derive(Deserialize)]
+struct Datastore {
+    datastore: Vec<Stored>,
+}
+
+#[derive(Deserialize)]
+struct Stored {
+    string: Option<String>,
+}
+
 impl Coins {
     /// A client of the node behind a socket; nothing is dialled until something is asked.
     #[must_use]
@@ -121,5 +139,29 @@ impl Coins {
     /// A block of the best chain, if the backend has it.
     pub async fn block(&self, height: u32) -> Result<Option<String>> {
         Ok(self.cln.call::<Block>(BLOCK, json!({"height": height})).await?.block)
+    }
+
+    /// Keeps a text in the node's datastore. Repeatable.
+    pub async fn save_note(&self, id: &str, text: &str) -> Result<()> {
+        let words = json!({"key": [NOTES, id], "string": text, "mode": "create-or-replace"});
+        self.cln.call::<Value>(SAVE, words).await.map(drop)
+    }
+
+    /// All such texts.
+    pub async fn notes(&self) -> Result<Vec<String>> {
+        self.stored(&[NOTES]).await
+    }
+
+    /// Removes a text, if it exists.
+    pub async fn delete_note(&self, id: &str) -> Result<()> {
+        if self.stored(&[NOTES, id]).await?.is_empty() {
+            return Ok(());
+        }
+        self.cln.call::<Value>(DELETE, json!({"key": [NOTES, id]})).await.map(drop)
+    }
+
+    async fn stored(&self, key: &[&str]) -> Result<Vec<String>> {
+        let Datastore { datastore } = self.cln.call(LIST, json!({"key": key})).await?;
+        Ok(datastore.into_iter().filter_map(|entry| entry.string).collect())
     }
 }

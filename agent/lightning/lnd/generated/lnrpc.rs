@@ -823,6 +823,28 @@ pub struct WalletBalanceResponse {
     #[prost(int64, tag = "6")]
     pub reserved_balance_anchor_chan: i64,
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListInvoiceRequest {
+    #[prost(bool, tag = "1")]
+    pub pending_only: bool,
+    #[prost(uint64, tag = "4")]
+    pub index_offset: u64,
+    #[prost(uint64, tag = "5")]
+    pub num_max_invoices: u64,
+}
+/// The part of an Invoice that a list is read for.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct InvoiceMemo {
+    #[prost(string, tag = "1")]
+    pub memo: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListInvoiceResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub invoices: ::prost::alloc::vec::Vec<InvoiceMemo>,
+    #[prost(uint64, tag = "2")]
+    pub last_index_offset: u64,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum UpdateFailure {

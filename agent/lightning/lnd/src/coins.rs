@@ -4,10 +4,10 @@
 use crate::client::Lnd;
 use crate::config::Config;
 use crate::error::{Error, Result};
-use crate::permission::Permission::OnchainRead;
+use crate::permission::Permission::{InvoicesRead, OnchainRead};
 use crate::permission::Route::Get;
 use crate::permission::{AllowList, MIB, Method, large, read, write};
-use crate::proto::{chainrpc, lnrpc, walletrpc};
+use crate::proto::{chainrpc, invoicesrpc, lnrpc, walletrpc};
 
 const BALANCE: &str = "/lnrpc.Lightning/WalletBalance";
 const ESTIMATE: &str = "/walletrpc.WalletKit/EstimateFee";
@@ -18,8 +18,17 @@ const RELEASE: &str = "/walletrpc.WalletKit/ReleaseOutput";
 const PUBLISH: &str = "/walletrpc.WalletKit/PublishTransaction";
 const BLOCK_HASH: &str = "/chainrpc.ChainKit/GetBlockHash";
 const BLOCK: &str = "/chainrpc.ChainKit/GetBlock";
+const ADD_INVOICE: &str = "/invoicesrpc.Invoices/AddHoldInvoice";
+const CANCEL_INVOICE: &str = "/invoicesrpc.Invoices/CancelInvoice";
+const LIST_INVOICES: &str = "/lnrpc.Lightning/ListInvoices";
 
-static METHODS: [Method; 9] = [
+/// The longest expiry that lnd accepts.
+const NOTE_EXPIRY_S: i64 = 365 * 86_400;
+const INVOICES_PER_PAGE: u64 = 500;
+/// Half a million open invoices.
+const MAX_PAGES: u32 = 1_000;
+
+static METHODS: [Method; 12] = [
     read(ESTIMATE, Get("/v2/wallet/estimatefee/{conf_target}"), OnchainRead, "price of a swap"),
     read(BALANCE, Get("/v1/balance/blockchain"), OnchainRead, "coins for swaps"),
     write(ADDRESS, "/v2/wallet/address/next", "where swept coins go"),
@@ -29,6 +38,9 @@ static METHODS: [Method; 9] = [
     write(PUBLISH, "/v2/wallet/tx", "publish fundings and sweeps"),
     read(BLOCK_HASH, Get("/v2/chainkit/blockhash"), OnchainRead, "find a block"),
     large(read(BLOCK, Get("/v2/chainkit/block"), OnchainRead, "see coins confirm"), 8 * MIB, 4),
+    write(ADD_INVOICE, "/v2/invoices/hodl", "store a swap's recovery note"),
+    write(CANCEL_INVOICE, "/v2/invoices/cancel", "remove a swap's recovery note"),
+    large(read(LIST_INVOICES, Get("/v1/invoices"), InvoicesRead, "recover swaps"), 64 * MIB, 2),
 ];
 
 /// Full names of the methods a [`Coins`] may call, with what each is for.
@@ -67,10 +79,15 @@ impl Coins {
 
     /// Confirmed coins less the reserve for anchor channels.
     pub async fn spendable_sat(&self) -> Result<u64> {
+        Ok(self.above_reserve_sat().await?.unwrap_or(0))
+    }
+
+    /// The same, or `None` if they do not cover the reserve. Leased coins do not count.
+    pub async fn above_reserve_sat(&self) -> Result<Option<u64>> {
         let coins: lnrpc::WalletBalanceResponse =
             self.call(BALANCE, &lnrpc::WalletBalanceRequest {}).await?;
         let free = coins.confirmed_balance.saturating_sub(coins.reserved_balance_anchor_chan);
-        Ok(u64::try_from(free).unwrap_or(0))
+        Ok(u64::try_from(free).ok())
     }
 
     /// What confirms within six blocks.
@@ -119,5 +136,52 @@ impl Coins {
         let hash: chainrpc::BlockHash = self.call(BLOCK_HASH, &request).await?;
         let block: chainrpc::GetBlockResponse = self.call(BLOCK, &hash).await?;
         Ok(block.raw_block)
+    }
+
+    /// Keeps a text for a year as the memo of an invoice, which nobody can pay as long as `id` is
+    /// secret. Unlike payments and cancelled invoices, lnd never deletes an open one. Repeatable.
+    pub async fn save_note(&self, id: [u8; 32], text: &str) -> Result<()> {
+        let request = invoicesrpc::AddHoldInvoiceRequest {
+            memo: text.to_owned(),
+            hash: id.to_vec(),
+            expiry: NOTE_EXPIRY_S,
+            value_msat: 1_000,
+            ..Default::default()
+        };
+        let added = self.call::<invoicesrpc::AddHoldInvoiceResp>(ADD_INVOICE, &request).await;
+        unless_refused_as(added.map(drop), "already exists")
+    }
+
+    /// The memos of all open invoices.
+    pub async fn notes(&self) -> Result<Vec<String>> {
+        let (mut memos, mut index_offset) = (Vec::new(), 0);
+        for _ in 0..MAX_PAGES {
+            let num_max_invoices = INVOICES_PER_PAGE;
+            let request =
+                lnrpc::ListInvoiceRequest { pending_only: true, index_offset, num_max_invoices };
+            let page: lnrpc::ListInvoiceResponse = self.call(LIST_INVOICES, &request).await?;
+            if page.invoices.is_empty() {
+                return Ok(memos);
+            }
+            memos.extend(page.invoices.into_iter().map(|invoice| invoice.memo));
+            index_offset = page.last_index_offset;
+        }
+        let limit = u64::from(MAX_PAGES) * INVOICES_PER_PAGE;
+        Err(Error::Invalid(format!("the node has more than {limit} open invoices")))
+    }
+
+    /// Cancels the invoice of a note, if there is one.
+    pub async fn delete_note(&self, id: [u8; 32]) -> Result<()> {
+        let request = invoicesrpc::CancelInvoiceMsg { payment_hash: id.to_vec() };
+        let cancelled = self.call::<invoicesrpc::CancelInvoiceResp>(CANCEL_INVOICE, &request).await;
+        unless_refused_as(cancelled.map(drop), "unable to locate")
+    }
+}
+
+/// lnd has no codes for these errors.
+fn unless_refused_as(answer: Result<()>, harmless: &str) -> Result<()> {
+    match answer {
+        Err(error) if error.to_string().contains(harmless) => Ok(()),
+        other => other,
     }
 }

@@ -5,6 +5,7 @@ use async_trait::async_trait;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use bitcoin::absolute::LockTime;
 use bitcoin::consensus::encode::{deserialize, deserialize_hex, serialize, serialize_hex};
+use bitcoin::hex::DisplayHex as _;
 use bitcoin::transaction::Version;
 use bitcoin::{Address, Block, Network, Psbt, ScriptBuf, Transaction, TxOut, Txid, Witness};
 use debal_htlc::{Error, HtlcNode, Result};
@@ -80,6 +81,23 @@ impl Wallet for LndWallet {
 
     async fn block(&self, height: Height) -> Result<Block> {
         deserialize(&self.coins.block(height.0).await.map_err(lnd::port_error)?).map_err(refused)
+    }
+
+    async fn has_confirmed(&self, sat: u64) -> Result<bool> {
+        let free = self.coins.above_reserve_sat().await.map_err(lnd::port_error)?;
+        Ok(free.is_some_and(|free| free >= sat))
+    }
+
+    async fn save_note(&self, id: [u8; 32], text: &str) -> Result<()> {
+        self.coins.save_note(id, text).await.map_err(lnd::port_error)
+    }
+
+    async fn notes(&self) -> Result<Vec<String>> {
+        self.coins.notes().await.map_err(lnd::port_error)
+    }
+
+    async fn delete_note(&self, id: [u8; 32]) -> Result<()> {
+        self.coins.delete_note(id).await.map_err(lnd::port_error)
     }
 }
 
@@ -163,5 +181,17 @@ impl Wallet for ClnWallet {
         let block =
             block.ok_or_else(|| refused(format!("its backend has no block {}", height.0)))?;
         deserialize_hex(&block).map_err(refused)
+    }
+
+    async fn save_note(&self, id: [u8; 32], text: &str) -> Result<()> {
+        self.coins.save_note(&id.to_lower_hex_string(), text).await.map_err(cln::port_error)
+    }
+
+    async fn notes(&self) -> Result<Vec<String>> {
+        self.coins.notes().await.map_err(cln::port_error)
+    }
+
+    async fn delete_note(&self, id: [u8; 32]) -> Result<()> {
+        self.coins.delete_note(&id.to_lower_hex_string()).await.map_err(cln::port_error)
     }
 }

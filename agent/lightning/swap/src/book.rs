@@ -1,9 +1,11 @@
 //! All swaps of a member, in a journal of their own.
 //!
 //! A record is a list of swaps, each replacing the one of its hash; a snapshot is the list of all.
+//! In the first format the list stands alone and has no [`Progress`]; the second has a marker.
 
 use crate::error::{Result, invalid};
-use crate::swap::{Outcome, Role, Row, Stage, Swap};
+use crate::mutant::{Mutant, active};
+use crate::swap::{Outcome, Progress, Role, Row, Stage, Swap};
 use debal_htlc::LightningKey;
 use debal_protocol::LockHash;
 use debal_protocol::htlc::Height;
@@ -12,6 +14,8 @@ use debal_store::{Journal, OpenOptions, Space, Storage};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+/// Begins a record of the second format. No length of a list is encoded like this.
+const FORMAT_2: &[u8] = &[0xff, 2];
 const DAY_BLOCKS: u32 = 144;
 /// Swaps that have ended are remembered for two years, for the operator's books.
 const KEPT_BLOCKS: u32 = 730 * DAY_BLOCKS;
@@ -34,8 +38,7 @@ impl Book {
         let (journal, recovered) = Journal::open(disk, options)?;
         let mut book = Self { journal: Mutex::new(journal), swaps: BTreeMap::new() };
         for record in recovered.records {
-            let swaps: Vec<Swap> = codec::decode_record(&record).map_err(invalid)?;
-            swaps.into_iter().for_each(|swap| book.apply(swap));
+            decode(&record)?.into_iter().for_each(|swap| book.apply(swap));
         }
         Ok(book)
     }
@@ -44,23 +47,30 @@ impl Book {
     /// erase the key to the first one's coins.
     pub(crate) fn record(&mut self, swap: Swap) -> Result<()> {
         let hash = swap.terms().hash;
-        if self.get(hash).is_some_and(|known| !known.is_same(&swap)) {
+        if self.get(hash).is_some_and(|known| !known.is_same(&swap)) && !active(Mutant::SharedHash)
+        {
             return Err(invalid(format!("hash {hash} belongs to another swap")));
         }
-        self.journal().append(&codec::encode(&[&swap].as_slice()).map_err(invalid)?)?;
+        self.journal().append(&encode([&swap])?)?;
         self.journal().flush()?;
-        let Row { hash, channel, role, amount_sat, fee_sat, stage, .. } = Row::from(&swap);
-        tracing::info!(hash, channel, ?role, amount_sat, fee_sat, "swap {stage}");
+        self.log(&swap);
         let oldest = swap.terms().since.minus(KEPT_BLOCKS);
         self.apply(swap);
         if self.journal().wants_rotation() {
             self.swaps.retain(|_, swap| swap.outcome().is_none() || swap.terms().since >= oldest);
-            let all = codec::encode(&self.all().collect::<Vec<_>>()).map_err(invalid)?;
+            let all = encode(self.all())?;
             if let Err(error) = self.journal().rotate(&all) {
                 tracing::warn!(%error, "the journal of swaps was not rotated");
             }
         }
         Ok(())
+    }
+
+    fn log(&self, swap: &Swap) {
+        let Row { hash, channel, role, amount_sat, fee_sat, stage, .. } = Row::from(swap);
+        if self.get(swap.terms().hash).is_none_or(|before| Row::from(before).stage != stage) {
+            tracing::info!(hash, channel, ?role, amount_sat, fee_sat, "swap {stage}");
+        }
     }
 
     fn journal(&self) -> MutexGuard<'_, Journal> {
@@ -131,6 +141,19 @@ impl Book {
     }
 }
 
+fn encode<'a>(swaps: impl IntoIterator<Item = &'a Swap>) -> Result<Vec<u8>> {
+    let list: Vec<_> = swaps.into_iter().map(|swap| (swap, &swap.progress)).collect();
+    Ok([FORMAT_2, &codec::encode(&list).map_err(invalid)?].concat())
+}
+
+fn decode(record: &[u8]) -> Result<Vec<Swap>> {
+    let Some(list) = record.strip_prefix(FORMAT_2) else {
+        return codec::decode_record(record).map_err(invalid);
+    };
+    let list: Vec<(Swap, Progress)> = codec::decode_record(list).map_err(invalid)?;
+    Ok(list.into_iter().map(|(swap, progress)| Swap { progress, ..swap }).collect())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -143,8 +166,8 @@ mod tests {
     fn a_record_cannot_change_the_role_peer_key_or_contract_of_a_swap() {
         let mut book = Book::open(SimDisk::new(1), OpenOptions::new([1; 16]).create()).unwrap();
         let (contract, peer, key) = (contract(), LightningKey([2; 33]), Secret::new([2; 32]));
-        let (role, stage) = (Role::Seller, Stage::Agreed);
-        let sale = Swap { contract, peer, role, key, funding: None, fee_sat: 0, stage };
+        let (role, stage, progress) = (Role::Seller, Stage::Agreed, Progress::default());
+        let sale = Swap { contract, peer, role, key, funding: None, fee_sat: 0, stage, progress };
         book.record(sale.clone()).unwrap();
         let terms = Terms { amount_sat: 1, ..contract.terms };
         for other in [

@@ -1,15 +1,18 @@
 //! The buyer's side: ask, lock coins, then claim the payment or take the coins back.
 //!
-//! The preimage leaves only by claiming a payment that is held in full.
+//! The preimage leaves only by claiming a payment that is held in full. The seller can make the
+//! invoice unreadable, so the refund does not depend on reading it.
 
-use crate::contract::{Contract, Key, SPEND_WEIGHT, Terms, Unlock, fee_sat, random};
+use crate::contract::{Contract, Key, SPEND_WEIGHT, Terms, Unlock, fee_sat};
 use crate::error::{Refusal, Result, invalid};
 use crate::message::Message;
-use crate::swap::{LABEL, Outcome, Role, Stage, Swap};
+use crate::mutant::{Mutant, active};
+use crate::swap::{LABEL, Outcome, Progress, Role, Stage, Swap};
 use crate::swapper::{Asked, Swapper, require};
+use crate::sweep::swept;
 use crate::wallet::Funding;
-use crate::watch::Watch;
-use debal_htlc::{Hold, Incoming, LightningChannel, LightningKey};
+use crate::watch::{Watch, find};
+use debal_htlc::{Hold, Incoming, LightningChannel, LightningKey, LightningNode};
 use debal_protocol::htlc::{Height, PaymentSecret};
 use debal_protocol::{ChannelId, LockHash, Secret};
 
@@ -42,7 +45,7 @@ impl Swapper {
         let room_sat = self.room_sat(peer, channel.channel)?;
         require(room_sat > 0, Refusal::Exposure)?;
         require(channel.usable, Refusal::Channel)?;
-        let height = self.node.info().await?.height;
+        let height = self.synced_height().await?;
         let refunding =
             |swap: &Swap| swap.peer == peer && swap.role == Role::Buyer && !swap.holds_channel();
         let paused = height < self.book.paused_until(peer) || self.book.unfinished().any(refunding);
@@ -90,11 +93,11 @@ impl Swapper {
         let in_vain = self.asked.get(&id).map_or(0, |last| last.in_vain.saturating_add(1));
         // Without blocks there would be no refund.
         self.wallet.block(since).await?;
-        let (preimage, key) = (random()?, random()?);
-        let (hash, buyer) = (preimage.lock_hash(), Key::of(&key)?);
+        let secrets = self.new_secrets()?;
+        let (hash, buyer) = (secrets.preimage.lock_hash(), Key::of(&secrets.key)?);
         let terms = Terms { hash, channel: id, amount_sat, sweep_sat, since, buyer };
         require(self.hashes.reserve_for_swap(hash), Refusal::Busy)?;
-        let asked = Asked { terms, peer, preimage, key, max_cost_sat, in_vain, answer: None };
+        let asked = Asked { terms, peer, secrets, max_cost_sat, in_vain, answer: None };
         if let Some(dropped) = self.asked.insert(id, asked)
             && self.book.get(dropped.terms.hash).is_none()
         {
@@ -168,11 +171,11 @@ impl Swapper {
     async fn fund(&mut self, asked: &Asked, seller: Key) -> Result<()> {
         let Asked { terms, peer, .. } = *asked;
         require(terms.amount_sat <= self.room_sat(peer, terms.channel)?, Refusal::Exposure)?;
-        let height = self.node.info().await?.height;
+        let height = self.synced_height().await?;
         require(terms.since.until(height) <= ANSWER_BLOCKS, Refusal::Chain)?;
-        let (contract, coins_sat) = (Contract { terms, seller }, self.coins_sat().await?);
+        let contract = Contract { terms, seller };
         let funding = self.wallet.fund(contract.output(), self.wallet.sat_per_kw().await?).await?;
-        let payment_secret = match self.invoice(asked, &contract, &funding, coins_sat).await {
+        let payment_secret = match self.invoice(asked, &contract, &funding).await {
             Ok(payment_secret) => payment_secret,
             Err(error) => {
                 // If this fails too, the wallet frees the coins by itself after a while.
@@ -180,15 +183,16 @@ impl Swapper {
                 return Err(error);
             }
         };
-        let preimage = asked.preimage.clone();
+        let preimage = asked.secrets.preimage.clone();
         self.book.record(Swap {
             contract,
             peer,
             role: Role::Buyer,
-            key: asked.key.clone(),
+            key: asked.secrets.key.clone(),
             funding: Some(bitcoin::consensus::serialize(&funding.transaction)),
             fee_sat: funding.fee_sat.saturating_add(terms.sweep_sat),
             stage: Stage::Funded { preimage, payment_secret, released: None },
+            progress: Progress { nonce: asked.secrets.nonce, ..Progress::default() },
         })
     }
 
@@ -198,7 +202,6 @@ impl Swapper {
         asked: &Asked,
         contract: &Contract,
         funding: &Funding,
-        coins_sat: u64,
     ) -> Result<PaymentSecret> {
         let terms @ Terms { hash, channel, amount_sat, sweep_sat, since, .. } = contract.terms;
         if !funding.transaction.output.contains(&contract.output()) {
@@ -207,7 +210,9 @@ impl Swapper {
         let cost_sat = funding.fee_sat.saturating_add(sweep_sat);
         self.afford(cost_sat, amount_sat, since)?;
         require(cost_sat <= asked.max_cost_sat, Refusal::Cost)?;
-        require(amount_sat.saturating_add(cost_sat) <= coins_sat, Refusal::Coins)?;
+        // The change does not count: if the funding gets stuck in a fee spike, the node needs
+        // confirmed coins to close channels and claim HTLCs.
+        require(self.wallet.has_confirmed(self.policy.keep_sat).await?, Refusal::Reserve)?;
         let hold = Hold { hash, channel, amount_msat: terms.amount_msat(), expiry: terms.expiry() };
         Ok(self.node.hold_for(LABEL, hold).await?)
     }
@@ -228,41 +233,82 @@ impl Swapper {
         Ok(())
     }
 
+    /// Only a buyer that has been paid gives the preimage away.
+    pub(crate) fn on_missing(&mut self, peer: LightningKey, hash: LockHash) {
+        let claimed = self.book.with(peer, hash, Role::Buyer).and_then(|it| it.progress.claimed);
+        self.outbox.extend(claimed.map(|preimage| (peer, Message::Claimed(preimage))));
+    }
+
     pub(crate) async fn await_payment(
         &mut self,
         swap: &Swap,
         watch: &Watch,
-        height: Height,
+        info: &LightningNode,
     ) -> Result<()> {
         let Stage::Funded { preimage, payment_secret, released } = &swap.stage else {
             return Ok(());
         };
-        let hash = swap.terms().hash;
-        match self.node.incoming(hash).await? {
-            Incoming::Claimed => return self.end(swap, Outcome::Done, height),
-            Incoming::Held { .. } => return Ok(self.node.claim(preimage).await?),
-            Incoming::Unknown | Incoming::Waiting | Incoming::GivenBack => {}
+        let (terms, height) = (swap.terms(), info.height);
+        let paid = swap.with(|progress| progress.claimed = Some(preimage.clone()));
+        let incoming = self.claim(terms, preimage, info).await;
+        if incoming == Ok(Incoming::Claimed) {
+            return self.end(&paid, Outcome::Done, height);
         }
-        if watch.replaced.is_some_and(|at| watch.is_final(at)) {
-            self.node.give_back(hash).await?;
-            return self.end(&Swap { fee_sat: 0, ..swap.clone() }, Outcome::Void, height);
+        if let Some(spent) = watch.spent {
+            if !watch.is_final(spent.at) {
+                return Ok(());
+            }
+            // The seller can have the preimage only from a claim of ours.
+            if spent.by == Role::Seller && incoming != Ok(Incoming::GivenBack) {
+                return self.end(&paid, Outcome::Done, height);
+            }
+            return self.book.record(swept(swap, spent, height));
         }
-        let late = (height >= swap.terms().timeout()).then_some(Unlock::Timeout);
+        let never_seen = swap.funding.is_none() && watch.coin.is_none();
+        let void = watch.is_replaced() || (never_seen && watch.is_complete(terms.give_up()));
+        let late = (height >= terms.timeout()).then_some(Unlock::Timeout);
         let unlock = released.clone().map(Unlock::SellersKey).or(late);
         let coin = watch.coin.filter(|(_, at)| watch.is_final(*at));
-        if let Some((unlock, (coin, _))) = unlock.zip(coin) {
-            // First, so that we can never have both the payment and the coins.
-            self.node.give_back(hash).await?;
+        let refund = unlock.zip(coin);
+        if void || refund.is_some() {
+            // Nothing is claimed after this stage, so an invoice that stays open does no harm.
+            if let Err(debal_htlc::Error::Claimed(_)) = self.node.give_back(terms.hash).await {
+                return self.end(&paid, Outcome::Done, height);
+            }
+            let Some((unlock, (coin, _))) = refund else {
+                return self.end(&Swap { fee_sat: 0, ..swap.clone() }, Outcome::Void, height);
+            };
             let sweep = self.plan_sweep(coin, height).await?;
             return self.book.record(swap.at(Stage::Sweeping(sweep, unlock)));
         }
         if self.once_a_block(swap, height) {
             // Even after a release: a signed funding is not over until it or a rival has confirmed.
-            if let Some(funding) = watch.funding().filter(|_| watch.coin.is_none()) {
+            if let Some(funding) = watch.unconfirmed_funding()
+                && let Some(coin) = find(funding, &swap.contract.output())
+            {
+                self.save_note(swap, coin).await?;
                 self.publish(funding).await;
             }
-            self.outbox.push((swap.peer, Message::Funded(hash, payment_secret.clone())));
+            self.outbox.push((swap.peer, Message::Funded(terms.hash, payment_secret.clone())));
         }
-        Ok(())
+        Ok(incoming.map(drop)?)
+    }
+
+    /// Claims the payment if that is safe, and returns its state.
+    async fn claim(
+        &self,
+        terms: &Terms,
+        preimage: &Secret,
+        info: &LightningNode,
+    ) -> debal_htlc::Result<Incoming> {
+        let incoming = self.node.incoming(terms.hash).await?;
+        let Incoming::Held { channel, amount_msat, expiry } = incoming else { return Ok(incoming) };
+        let agreed = channel == terms.channel && amount_msat >= terms.amount_msat();
+        // An HTLC that has expired, unknown to a node that is behind, buys the preimage for free.
+        let live = info.synced && info.height.until(expiry) > info.gives_back_before;
+        if !(live && (agreed || active(Mutant::ClaimsAnyAmount))) {
+            return Ok(incoming);
+        }
+        self.node.claim(preimage).await.map(|()| Incoming::Claimed)
     }
 }

@@ -96,6 +96,11 @@ impl Terms {
         self.since.plus(1_008)
     }
 
+    /// From here nobody waits any longer for a preimage, or for coins that were never seen.
+    pub(crate) const fn give_up(&self) -> Height {
+        self.timeout().plus(1_008)
+    }
+
     pub(crate) const fn amount_msat(&self) -> Msat {
         Msat(self.amount_sat.saturating_mul(1_000))
     }

@@ -29,6 +29,26 @@ pub enum Refusal {
     Pause,
     #[error("the on-chain fees exceed the cost limit of this purchase")]
     Cost,
+    #[error("the Lightning node is not synced to the chain")]
+    Syncing,
+    #[error("this peer is banned after a loss")]
+    Banned,
+    #[error(
+        "the funding would leave too few confirmed coins, because its change does not count \
+         (swaps.keep_sat); split the wallet's funds into several coins"
+    )]
+    Reserve,
+}
+
+impl Refusal {
+    /// What a buyer is told: a reason that every release can decode.
+    pub(crate) const fn for_peer(self) -> Self {
+        match self {
+            Self::Syncing => Self::Chain,
+            Self::Banned => Self::Off,
+            other => other,
+        }
+    }
 }
 
 /// What went wrong. Open swaps are tried again at the next turn.

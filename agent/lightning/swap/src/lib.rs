@@ -10,25 +10,32 @@
 #![deny(clippy::indexing_slicing, clippy::arithmetic_side_effects)]
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod alert;
 mod book;
 mod buy;
 mod contract;
 mod error;
 mod hashes;
+mod keys;
 mod message;
+pub mod mutant;
 mod need;
 mod policy;
+mod recover;
 mod sell;
 mod swap;
 mod swapper;
+mod sweep;
 mod wallet;
 mod watch;
 
+pub use alert::{Alert, AlertCause};
 pub use book::Book;
 pub use buy::Quote;
 pub use contract::{Key, Terms};
 pub use error::{Error, Refusal};
 pub use hashes::Hashes;
+pub use keys::Seed;
 pub use message::Message;
 pub use need::{Network, shortfall_sat};
 pub use policy::Policy;

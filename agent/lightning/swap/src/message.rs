@@ -27,6 +27,10 @@ pub enum Message {
     Funded(LockHash, PaymentSecret),
     /// From a seller that has not paid and never will: its private key.
     Release(LockHash, Secret),
+    /// From a seller whose node has no record of the payment, with every block.
+    Missing(LockHash),
+    /// The answer of a buyer that has claimed the payment: the preimage.
+    Claimed(Secret),
 }
 
 impl Message {

@@ -1,13 +1,16 @@
 //! The seller's side: agree, wait for the coins, pay, sweep.
 //!
 //! It pays only against coins that it has seen confirmed itself, and gives up its key only when
-//! its payment has certainly failed or was never made.
+//! its payment has certainly failed or was never made. A missing record proves neither.
 
-use crate::contract::{Contract, Key, SPEND_WEIGHT, Terms, Unlock, fee_sat, random};
+use crate::alert::AlertCause;
+use crate::contract::{Contract, Key, SPEND_WEIGHT, Terms, Unlock, fee_sat};
 use crate::error::{Error, Refusal, Result};
 use crate::message::Message;
-use crate::swap::{LABEL, Outcome, Role, Stage, Swap, Sweep};
-use crate::swapper::{Swapper, require};
+use crate::mutant::{Mutant, active};
+use crate::swap::{LABEL, Outcome, Progress, Role, Stage, Swap, Sweep};
+use crate::swapper::{Secrets, Swapper, require};
+use crate::sweep::swept;
 use crate::watch::{CONFIRMATIONS, Watch};
 use debal_htlc::{Incoming, LightningKey, Outgoing, PayPeer};
 use debal_protocol::LockHash;
@@ -27,7 +30,7 @@ impl Swapper {
         }
         let answer = match self.agree(peer, terms).await {
             Ok(key) => Message::Agree(terms.hash, key),
-            Err(Error::Refused(why)) => Message::Refuse(terms.hash, why),
+            Err(Error::Refused(why)) => Message::Refuse(terms.hash, why.for_peer()),
             Err(error) => return Err(error),
         };
         self.outbox.push((peer, answer));
@@ -36,7 +39,7 @@ impl Swapper {
 
     async fn agree(&mut self, peer: LightningKey, terms: Terms) -> Result<Key> {
         require(self.policy.enabled, Refusal::Off)?;
-        let height = self.node.info().await?.height;
+        let height = self.synced_height().await?;
         require(height.0.abs_diff(terms.since.0) <= SKEW_BLOCKS, Refusal::Chain)?;
         let channel = self.channel(peer, terms.channel).await?.ok_or(Refusal::Channel)?;
         let spare = channel.local_msat.minus_or_zero(channel.capacity_msat.ppm(KEEPS_PPM));
@@ -59,17 +62,27 @@ impl Swapper {
             self.hashes.release_swap(replaced.terms().hash);
         }
         require(terms.amount_sat <= self.room_sat(peer, terms.channel)?, Refusal::Exposure)?;
-        // A node that shows no blocks would let the buyer pay miners for nothing.
-        self.wallet.block(height).await?;
-        let key = random()?;
+        let Secrets { nonce, key, .. } = self.new_secrets()?;
         let contract = Contract { terms, seller: Key::of(&key)? };
         // The buyer chose the hash. The node knows those of the operator, and of legs that have
         // not been resumed since a restart.
         let unused = self.node.incoming(terms.hash).await? == Incoming::Unknown
             && self.node.outgoing(terms.hash).await? == Outgoing::Unknown;
-        require(unused && self.hashes.reserve_for_swap(terms.hash), Refusal::Busy)?;
-        let (role, stage) = (Role::Seller, Stage::Agreed);
-        self.book.record(Swap { contract, peer, role, key, funding: None, fee_sat: 0, stage })?;
+        let reserved = unused && self.hashes.reserve_for_swap(terms.hash);
+        require(reserved || active(Mutant::SharedHash), Refusal::Busy)?;
+        // A node that shows no blocks would let the buyer pay miners for nothing.
+        let block = self.wallet.block(height).await;
+        block.inspect_err(|_| self.hashes.release_swap(terms.hash))?;
+        self.book.record(Swap {
+            contract,
+            peer,
+            role: Role::Seller,
+            key,
+            funding: None,
+            fee_sat: 0,
+            stage: Stage::Agreed,
+            progress: Progress { nonce, ..Progress::default() },
+        })?;
         Ok(contract.seller)
     }
 
@@ -112,7 +125,7 @@ impl Swapper {
             return self.end(swap, Outcome::RolledBack, info.height);
         }
         // To a node that is behind, a contract that has timed out looks fresh.
-        let current = info.synced && watch.next == info.height.plus(1);
+        let current = self.pays && info.synced && watch.next == info.height.plus(1);
         let Some((coin, at)) = watch.coin.filter(|(_, at)| current && watch.is_final(*at)) else {
             return Ok(());
         };
@@ -124,12 +137,15 @@ impl Swapper {
             return Ok(());
         }
         let sweep = self.plan_sweep(coin, info.height).await?;
-        self.book.record(swap.at(Stage::Paying(sweep)))?;
+        self.save_note(swap, coin).await?;
+        let swap = &paying(swap, sweep);
+        self.book.record(swap.clone())?;
         let (expiry, payment_secret) = (terms.expiry(), payment_secret.clone());
         let pay = PayPeer { hash, channel, peer, amount_msat, expiry, payment_secret };
         match self.node.pay_peer_for(LABEL, pay).await {
-            Err(debal_htlc::Error::NotSent(_)) => self.end(swap, Outcome::RolledBack, info.height),
-            other => Ok(other?),
+            Ok(()) => self.book.record(swap.with(|progress| progress.listed = true)),
+            Err(error) if is_unsent(&error) => self.end(swap, Outcome::RolledBack, info.height),
+            Err(error) => Err(error.into()),
         }
     }
 
@@ -147,10 +163,11 @@ impl Swapper {
         }
         let Some((coin, _)) = watch.coin else {
             // Without coins in all that time, the buyer named the hash of some other payment.
-            return Ok(watch.next <= swap.terms().pay_by());
+            let unfunded = watch.is_complete(swap.terms().pay_by());
+            return Ok(!unfunded && height <= swap.terms().give_up());
         };
         let sweep = self.plan_sweep(coin, height).await?;
-        self.book.record(swap.at(Stage::Paying(sweep)))?;
+        self.book.record(paying(swap, sweep).with(|progress| progress.listed = true))?;
         Ok(true)
     }
 
@@ -158,19 +175,64 @@ impl Swapper {
         &mut self,
         swap: &Swap,
         sweep: &Sweep,
+        watch: &Watch,
         height: Height,
     ) -> Result<()> {
-        match self.node.outgoing(swap.terms().hash).await? {
+        let hash = swap.terms().hash;
+        if active(Mutant::ReadsInvoice) {
+            self.node.incoming(hash).await?;
+        }
+        // Once our record has vanished, a failure under this hash is that of some later payment.
+        let vanished = swap.progress.alert == Some(AlertCause::PaymentMissing);
+        match self.node.outgoing(hash).await? {
             Outgoing::Paid { secret } => {
                 let sweep = Sweep { since: height, ..sweep.clone() };
-                self.book.record(swap.at(Stage::Sweeping(sweep, Unlock::Preimage(secret))))
+                let sweeping = swap.at(Stage::Sweeping(sweep, Unlock::Preimage(secret)));
+                self.book.record(sweeping.with(|progress| progress.alert = None))
             }
-            Outgoing::Failed { .. } => self.end(swap, Outcome::RolledBack, height),
-            // Until it would have expired, it may be on its way to the node's disk.
-            Outgoing::Unknown if height > swap.terms().expiry() => {
-                self.end(swap, Outcome::RolledBack, height)
-            }
-            Outgoing::Unknown | Outgoing::InFlight => Ok(()),
+            Outgoing::InFlight if swap.progress.listed => Ok(()),
+            Outgoing::InFlight => self.book.record(swap.with(|progress| progress.listed = true)),
+            Outgoing::Failed { .. } if !vanished => self.end(swap, Outcome::RolledBack, height),
+            Outgoing::Unknown | Outgoing::Failed { .. } => self.miss_payment(swap, watch, height),
         }
     }
+
+    /// The payment was never made, failed or succeeded: the node cannot tell. The key stays with us
+    /// for as long as it matters, and the buyer is asked for the preimage.
+    fn miss_payment(&mut self, swap: &Swap, watch: &Watch, height: Height) -> Result<()> {
+        let (terms, listed) = (swap.terms(), swap.progress.listed);
+        if active(Mutant::MissingIsFailed) && height > terms.expiry() {
+            return self.end(swap, Outcome::RolledBack, height);
+        }
+        let spent = watch.spent.filter(|spent| watch.is_final(spent.at));
+        if let Some(ours) = spent.filter(|spent| spent.by == Role::Seller) {
+            return self.book.record(swept(swap, ours, height));
+        }
+        if spent.is_some() || (height > terms.give_up() && watch.next > height) {
+            if listed {
+                return self.book.record(swap.lost(AlertCause::PreimageLost, height));
+            }
+            let swap = swap.alerting(AlertCause::PaymentUnverified);
+            return self.end(&swap, Outcome::RolledBack, height);
+        }
+        if self.once_a_block(swap, height) {
+            self.outbox.push((swap.peer, Message::Missing(terms.hash)));
+        }
+        // Until it would have expired, a payment may be on its way to the node's disk.
+        let missing = (listed || height > terms.expiry()) && watch.spent.is_none();
+        if missing && swap.progress.alert.is_none() && watch.next > height {
+            self.book.record(swap.alerting(AlertCause::PaymentMissing))?;
+        }
+        Ok(())
+    }
+}
+
+fn paying(swap: &Swap, sweep: Sweep) -> Swap {
+    swap.with(|progress| progress.coin = Some(sweep.coin.clone())).at(Stage::Paying(sweep))
+}
+
+/// Whether the node has certainly sent nothing, and never will.
+const fn is_unsent(error: &debal_htlc::Error) -> bool {
+    use debal_htlc::Error::{Forbidden, NotSent, Unavailable, UnknownChannel};
+    matches!(error, NotSent(_) | Unavailable(_) | Forbidden { .. } | UnknownChannel(_))
 }

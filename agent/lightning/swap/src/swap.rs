@@ -2,7 +2,9 @@
 //!
 //! The order of fields and variants is the journal's format.
 
+use crate::alert::{Alert, AlertCause};
 use crate::contract::{Contract, Terms, Unlock};
+use crate::keys::Nonce;
 use debal_htlc::LightningKey;
 use debal_protocol::htlc::{Height, PaymentSecret};
 use debal_protocol::{Digest, Secret, TransferId};
@@ -12,7 +14,7 @@ use serde::{Deserialize, Serialize};
 pub const LABEL: TransferId = TransferId(Digest(*b"DEBAL swap: balance for coins..."));
 
 /// Time for a sweep to confirm, taken off the time that a seller may be away.
-const SWEEP_BLOCKS: u32 = 144;
+pub(crate) const SWEEP_BLOCKS: u32 = 144;
 
 /// This member's part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,7 +37,7 @@ pub enum Outcome {
     RolledBack,
     /// No coins were ever locked.
     Void,
-    /// The seller had paid, and the buyer took the coins back after the timeout.
+    /// The peer has both the payment and the coins; the [`AlertCause`] says how.
     Lost,
 }
 
@@ -46,7 +48,7 @@ pub(crate) struct Sweep {
     pub(crate) coin: Vec<u8>,
     /// A script of our wallet.
     pub(crate) to: Vec<u8>,
-    /// The fee rises with the blocks since this one.
+    /// The block at which the spend became possible.
     pub(crate) since: Height,
 }
 
@@ -69,6 +71,37 @@ pub(crate) enum Stage {
     Ended(Outcome, Height),
 }
 
+/// The fee of the last published spend, and the block at which it was first offered.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Bid {
+    pub(crate) fee_sat: u64,
+    pub(crate) at: Height,
+}
+
+/// What the blocks before `next` say: where the coin is, if it has confirmed. It was not spent.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Checkpoint {
+    pub(crate) next: Height,
+    pub(crate) coin: Option<(Vec<u8>, Height)>,
+}
+
+/// The part of a swap that records of the first format lack.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Progress {
+    /// Set if the keys are derived from the seed.
+    pub(crate) nonce: Option<Nonce>,
+    /// The outpoint that was paid for, or that a recovery note names.
+    pub(crate) coin: Option<Vec<u8>>,
+    pub(crate) checkpoint: Option<Checkpoint>,
+    /// Seller: the node has had the payment on record.
+    pub(crate) listed: bool,
+    /// Buyer: the preimage once the payment is claimed, for a seller that has lost it.
+    pub(crate) claimed: Option<Secret>,
+    pub(crate) bid: Option<Bid>,
+    pub(crate) alert: Option<AlertCause>,
+    pub(crate) acknowledged: bool,
+}
+
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct Swap {
     pub(crate) contract: Contract,
@@ -81,6 +114,9 @@ pub(crate) struct Swap {
     /// What miners get at our expense. A buyer's includes the sweep that it pays in advance.
     pub(crate) fee_sat: u64,
     pub(crate) stage: Stage,
+    /// The book stores it after the other fields.
+    #[serde(skip)]
+    pub(crate) progress: Progress,
 }
 
 impl Swap {
@@ -109,6 +145,33 @@ impl Swap {
     pub(crate) fn at(&self, stage: Stage) -> Self {
         Self { stage, ..self.clone() }
     }
+
+    pub(crate) fn with(&self, change: impl FnOnce(&mut Progress)) -> Self {
+        let mut swap = self.clone();
+        change(&mut swap.progress);
+        swap
+    }
+
+    /// With this alert, which is raised anew unless it is the current one.
+    pub(crate) fn alerting(&self, cause: AlertCause) -> Self {
+        self.with(|progress| {
+            progress.acknowledged &= progress.alert == Some(cause);
+            progress.alert = Some(cause);
+        })
+    }
+
+    pub(crate) fn lost(&self, cause: AlertCause, height: Height) -> Self {
+        self.at(Stage::Ended(Outcome::Lost, height)).alerting(cause)
+    }
+
+    /// Whether it is a sale in which we have nothing at stake.
+    pub(crate) const fn is_unpaid_sale(&self) -> bool {
+        use Stage::{Agreed, Confirming, Ended};
+        matches!(
+            (self.role, &self.stage),
+            (Role::Seller, Agreed | Confirming(_) | Ended(Outcome::RolledBack, _))
+        )
+    }
 }
 
 /// A swap without its secrets.
@@ -135,6 +198,10 @@ pub struct Row {
     pub outcome: Option<Outcome>,
     /// A seller's agent that is away beyond this block can lose the amount.
     pub back_by: Option<Height>,
+    /// From this block a buyer that has not been paid takes its coins back.
+    pub refund_at: Option<Height>,
+    /// What the operator should know or do.
+    pub alert: Option<String>,
 }
 
 impl From<&Swap> for Row {
@@ -162,6 +229,8 @@ impl From<&Swap> for Row {
             stage: stage.to_owned(),
             outcome: swap.outcome(),
             back_by: at_risk.then(|| terms.timeout().minus(SWEEP_BLOCKS)),
+            refund_at: matches!(swap.stage, Stage::Funded { .. }).then(|| terms.timeout()),
+            alert: Alert::of(swap).map(|alert| alert.to_string()),
         }
     }
 }

@@ -37,4 +37,28 @@ pub trait Wallet: Send + Sync {
 
     /// A block of the best chain.
     async fn block(&self, height: Height) -> Result<Block>;
+
+    /// Whether the confirmed coins that no funding has reserved cover the node's own reserve for
+    /// closing channels, and `sat` more.
+    async fn has_confirmed(&self, sat: u64) -> Result<bool> {
+        Ok(self.spendable_sat().await? >= sat)
+    }
+
+    /// Stores a swap's recovery note in the node. Repeatable. By default nothing is stored, and
+    /// swaps cannot be recovered without their journal.
+    async fn save_note(&self, id: [u8; 32], text: &str) -> Result<()> {
+        let _ = (id, text);
+        Ok(())
+    }
+
+    /// All stored notes. Other texts may be among them.
+    async fn notes(&self) -> Result<Vec<String>> {
+        Ok(Vec::new())
+    }
+
+    /// Removes a note, if it exists.
+    async fn delete_note(&self, id: [u8; 32]) -> Result<()> {
+        let _ = id;
+        Ok(())
+    }
 }

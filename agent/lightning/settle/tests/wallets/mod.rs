@@ -1,9 +1,11 @@
-//! Swaps between two real nodes: each buys once, and one swap is rolled back.
+//! Swaps between two real nodes: each buys once, one loses its journal, and one swap is rolled back.
 
+use bitcoin::hashes::Hash as _;
 use debal_htlc::conformance::Lab;
 use debal_htlc::{LightningChannel, LightningKey};
+use debal_protocol::Secret;
 use debal_store::{OpenOptions, SimDisk};
-use debal_swap::{Book, Outcome, Policy, Swapper, Wallet};
+use debal_swap::{Book, Outcome, Policy, Seed, Swapper, Wallet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -19,7 +21,16 @@ const POLICY: Policy = Policy {
 struct Both<'a> {
     lab: &'a dyn Lab,
     keys: [LightningKey; 2],
+    wallets: [Arc<dyn Wallet>; 2],
     agents: [Swapper; 2],
+}
+
+/// With an empty journal.
+fn agent(lab: &dyn Lab, wallets: &[Arc<dyn Wallet>; 2], end: usize) -> Swapper {
+    let book = Book::open(SimDisk::new(1), OpenOptions::new([1; 16]).create()).unwrap();
+    let (node, wallet) = (Arc::clone(&lab.nodes()[end]), Arc::clone(&wallets[end]));
+    let seed = Seed::new(Secret::new([end as u8; 32])).unwrap();
+    Swapper::new(node, wallet, book, POLICY).with_seed(seed)
 }
 
 impl Both<'_> {
@@ -44,9 +55,18 @@ impl Both<'_> {
     /// fees of the second node.
     async fn swap(&mut self, buyer: usize, sat: u64, missed: u32) -> (Outcome, u64) {
         let (channel, started) = (self.channel(buyer).await, Instant::now());
+        for node in self.lab.nodes() {
+            while !node.info().await.unwrap().synced {
+                tokio::time::sleep(Duration::from_millis(50)).await;
+            }
+        }
         self.agents[buyer].buy(&channel, sat).await.unwrap();
         self.talk().await;
         assert_eq!(self.agents[buyer].answer(channel.channel), None);
+        if buyer == 0 {
+            self.agents[0] = agent(self.lab, &self.wallets, 0);
+            assert_eq!(self.agents[0].recover().await.unwrap(), 1);
+        }
         self.lab.mine(missed).await;
         loop {
             self.talk().await;
@@ -64,11 +84,8 @@ impl Both<'_> {
 pub async fn swaps_move_exactly_what_they_say(lab: &dyn Lab, wallets: [Arc<dyn Wallet>; 2]) {
     let nodes = lab.nodes();
     let keys = [nodes[0].info().await.unwrap().key, nodes[1].info().await.unwrap().key];
-    let agents = [0, 1].map(|end| {
-        let book = Book::open(SimDisk::new(1), OpenOptions::new([1; 16]).create()).unwrap();
-        Swapper::new(Arc::clone(&nodes[end]), Arc::clone(&wallets[end]), book, POLICY)
-    });
-    let mut both = Both { lab, keys, agents };
+    let agents = [0, 1].map(|end| agent(lab, &wallets, end));
+    let mut both = Both { lab, keys, wallets: wallets.clone(), agents };
     let balance = both.channel(1).await.local_msat.0;
     assert_eq!(both.swap(0, 150_000, 3).await.0, Outcome::Done);
     let coins = wallets[1].spendable_sat().await.unwrap();
@@ -76,12 +93,29 @@ pub async fn swaps_move_exactly_what_they_say(lab: &dyn Lab, wallets: [Arc<dyn W
     let script_pubkey = wallets[0].receive().await.unwrap();
     let output = bitcoin::TxOut { value: bitcoin::Amount::from_sat(9_000), script_pubkey };
     let unused = wallets[1].fund(output, 1_000).await.unwrap();
+    assert!(!wallets[1].has_confirmed(coins - 20_000).await.unwrap(), "change does not count");
     wallets[1].discard(&unused.transaction).await.unwrap();
     assert_eq!(wallets[1].spendable_sat().await.unwrap(), coins);
+
+    assert!(wallets[1].has_confirmed(coins).await.unwrap());
+
+    let noted = async || wallets[1].notes().await.unwrap().contains(&"note".to_owned());
+    let id = unused.transaction.compute_txid().to_byte_array();
+    for _ in 0..2 {
+        wallets[1].save_note(id, "note").await.unwrap();
+    }
+    assert!(noted().await);
+    for id in [id, id, [7; 32]] {
+        wallets[1].delete_note(id).await.unwrap();
+    }
+    assert!(!noted().await);
 
     let (bought, fee) = both.swap(1, 40_000, 3).await;
     let (late, lost_fee) = both.swap(1, 30_000, 80).await;
     assert_eq!((bought, late), (Outcome::Done, Outcome::RolledBack));
     assert_eq!(wallets[1].spendable_sat().await.unwrap(), coins - 40_000 - fee - lost_fee);
     assert_eq!(both.channel(1).await.local_msat.0, balance - 110_000_000);
+    for wallet in wallets {
+        assert!(!wallet.notes().await.unwrap().iter().any(|note| note.starts_with("DEBAL swap")));
+    }
 }

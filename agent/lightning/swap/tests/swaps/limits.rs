@@ -1,6 +1,8 @@
 //! What each end refuses, and by which name.
 
+use crate::chain::script;
 use crate::pair::{BUYER, CHANNEL, KEYS, POLICY, Pair, SELLER};
+use bitcoin::{Amount, TxOut};
 use debal_htlc::{Hold, HtlcNode, LightningKey, PayPeer};
 use debal_protocol::{ChannelId, LockHash, Msat};
 use debal_swap::{Error, Message, Outcome, Policy, Refusal, Terms};
@@ -162,4 +164,39 @@ async fn a_purchase_stays_within_its_cost_limit_and_can_be_withdrawn() {
         assert!(!pair.agent(BUYER).is_pending(hash));
         assert_eq!((pair.rows(BUYER).len(), pair.ground().published.len()), (funded, funded));
     }
+}
+
+#[tokio::test]
+async fn change_does_not_count_towards_the_coins_to_keep() {
+    let mut pair = Pair::new();
+    pair.agent(BUYER).policy.keep_sat = 200_000;
+    pair.ask().await.unwrap();
+    pair.blocks(1).await;
+    assert!(pair.ground().published.is_empty());
+    assert!(pair.agent(BUYER).answer(CHANNEL).unwrap().contains("split the wallet's funds"));
+
+    let second = TxOut { value: Amount::from_sat(200_000), script_pubkey: script(BUYER) };
+    let split = pair.ground().pay(&script(BUYER), second);
+    pair.ground().chain.submit(split).unwrap();
+    pair.blocks(1).await;
+    pair.ask().await.unwrap();
+    pair.blocks(7).await;
+    assert_eq!(pair.outcomes(), [Some(Outcome::Done); 2]);
+}
+
+#[tokio::test]
+async fn no_swap_begins_on_a_node_that_is_behind_or_with_a_banned_peer() {
+    let good = terms(&mut Pair::new()).await;
+    let mut pair = Pair::new();
+    pair.nodes[0].with(|model| KEYS.map(|key| model.set_synced(key, false)));
+    assert!(matches!(pair.ask().await, Err(Error::Refused(Refusal::Syncing))));
+    assert_eq!(refusal(&mut pair, KEYS[BUYER], good).await, Some(Refusal::Chain));
+
+    let mut pair = Pair::new();
+    pair.agent(BUYER).set_banned([KEYS[SELLER]]);
+    pair.agent(SELLER).set_banned([KEYS[BUYER]]);
+    assert!(matches!(pair.ask().await, Err(Error::Refused(Refusal::Banned))));
+    assert_eq!(refusal(&mut pair, KEYS[BUYER], good).await, Some(Refusal::Off));
+    pair.agent(SELLER).set_banned([]);
+    assert_eq!(refusal(&mut pair, KEYS[BUYER], good).await, None);
 }

@@ -4,9 +4,9 @@ use crate::chain::{Ground, Purse, script};
 use debal_htlc::model::{Lightning, ModelNode};
 use debal_htlc::{HtlcNode, LightningKey};
 use debal_protocol::htlc::Height;
-use debal_protocol::{ChannelId, Msat};
+use debal_protocol::{ChannelId, Msat, Secret};
 use debal_store::{OpenOptions, SimDisk};
-use debal_swap::{Book, Error, Message, Outcome, Policy, Row, Swapper};
+use debal_swap::{AlertCause, Book, Error, Message, Outcome, Policy, Row, Seed, Swapper};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 pub const BUYER: usize = 0;
@@ -23,6 +23,13 @@ pub const POLICY: Policy = Policy {
     fees_day_sat: 5_000,
     keep_sat: 0,
 };
+
+pub fn journal_options(end: usize) -> OpenOptions {
+    let usual = OpenOptions::new([end as u8; 16]).create();
+    // So small that journals rotate within one swap.
+    let (allocate_step_bytes, reserve_bytes, segment_bytes) = (4_096, 4_096, 1_000);
+    OpenOptions { allocate_step_bytes, reserve_bytes, segment_bytes, ..usual }
+}
 
 pub struct Pair {
     ground: Arc<Mutex<Ground>>,
@@ -70,13 +77,25 @@ impl Pair {
     pub fn restart(&mut self, end: usize) {
         self.agents[end] = None;
         self.disks[end].crash();
-        let usual = OpenOptions::new([end as u8; 16]).create();
-        // So small that journals rotate within one swap.
-        let (allocate_step_bytes, reserve_bytes, segment_bytes) = (4_096, 4_096, 1_000);
-        let options = OpenOptions { allocate_step_bytes, reserve_bytes, segment_bytes, ..usual };
-        let book = Book::open(self.disks[end].clone(), options).unwrap();
+        let book = Book::open(self.disks[end].clone(), journal_options(end)).unwrap();
         let (node, wallet) = (self.nodes[end].clone(), Purse(Arc::clone(&self.ground), end));
-        self.agents[end] = Some(Swapper::new(Arc::new(node), Arc::new(wallet), book, POLICY));
+        let swapper = Swapper::new(Arc::new(node), Arc::new(wallet), book, POLICY);
+        let seed = Seed::new(Secret::new([end as u8; 32])).unwrap();
+        self.agents[end] = Some(swapper.with_seed(seed));
+    }
+
+    /// Restarts with an empty swaps directory.
+    pub fn lose_journal(&mut self, end: usize) {
+        self.disks[end] = SimDisk::new(3);
+        self.restart(end);
+    }
+
+    pub fn delete_records(&self, end: usize) {
+        self.nodes[0].with(|model| model.delete_records(KEYS[end]));
+    }
+
+    pub fn alerts(&mut self, end: usize) -> Vec<AlertCause> {
+        self.agent(end).alerts().iter().map(|alert| alert.cause).collect()
     }
 
     pub async fn ask(&mut self) -> Result<(), Error> {

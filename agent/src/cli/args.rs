@@ -317,7 +317,10 @@ pub enum Command {
     #[command(flatten)]
     History(Books),
     /// List swaps with members, and why drained channels get none.
+    #[command(args_conflicts_with_subcommands = true)]
     Swaps {
+        #[command(subcommand)]
+        action: Option<super::swaps::Action>,
         /// Print all of them as CSV.
         #[arg(long)]
         csv: bool,

@@ -253,7 +253,7 @@ fn look(command: Command) -> Result<Shown, Failure> {
             Ok(Shown::new(json!({}), String::new()))
         }
         Command::History(what) => books::run(what),
-        Command::Swaps { csv, target } => swaps::list(&target, csv),
+        Command::Swaps { action, csv, target } => swaps::run(action, &target, csv),
         Command::Drain { off, target } => leaving::drain(&target, off),
         Command::Stop { target } => leaving::stop(&target),
         Command::Completions { shell } => Ok(manual::completions(shell)),

@@ -2,6 +2,8 @@
 //!
 //! What a swap does next is the word of `debal_swap`.
 
+mod alerts;
+pub(crate) mod recover;
 mod shown;
 
 use crate::api::{Answers, Service};
@@ -61,7 +63,7 @@ pub(crate) fn open(
     };
     let (node, members) = attached.shared();
     let swapper = Swapper::new(Arc::clone(&node), wallet(&lightning.node)?, book, policy);
-    Ok(Some((swapper, node, members)))
+    Ok(Some((swapper.with_seed(recover::seed(config)?), node, members)))
 }
 
 fn wallet(access: &NodeAccess) -> Result<Arc<dyn Wallet>, StartError> {
@@ -155,13 +157,14 @@ impl Swaps {
             };
             let active = status.rebalancing && !status.draining && !*service.stop.borrow();
             self.swapper.policy.enabled = enabled && active;
-            let mut outcome = Ok(());
+            let mut outcome =
+                alerts::report(&mut self.swapper, &self.members, &service.driver).await;
             // Only an agreement calls for a turn at once: its funding is to be published.
             let turn = matches!(heard, None | Some((_, Message::Agree(..))));
             if let Some((from, message)) = heard
                 && let Some(peer) = self.members.key(&from)
             {
-                outcome = self.swapper.hear(peer, message).await;
+                outcome = outcome.and(self.swapper.hear(peer, message).await);
             }
             if turn {
                 outcome = outcome.and(self.swapper.turn().await);

@@ -19,6 +19,7 @@ pub mod scenario;
 pub mod shrink;
 pub mod streams;
 pub mod suite;
+pub mod swaps;
 pub mod watch;
 pub mod world;
 

@@ -70,3 +70,12 @@ fn every_planted_bug_is_found_within_500_seeds() {
     assert!(ALL.len() >= 24);
     hunt_all(|name| !SHORT.contains(&name));
 }
+
+#[test]
+fn every_planted_bug_of_swaps_costs_an_honest_member_funds_within_500_seeds() {
+    for (name, mutant) in debal_simulator::swaps::MUTANTS {
+        let found = debal_simulator::swaps::hunt(mutant, SEEDS, default_threads());
+        let Some((seed, loss)) = found else { panic!("{name} was not found") };
+        println!("{name:<26} {seed:>5}  {}", loss.detail);
+    }
+}

@@ -6,7 +6,7 @@
 
 use debal_simulator::batch::Batch;
 use debal_simulator::parallel::default_threads;
-use debal_simulator::{Options, Scenario, run};
+use debal_simulator::{Options, Scenario, run, swaps};
 
 #[test]
 fn two_hundred_seeds_hold_every_invariant_and_reach_every_mark() {
@@ -45,4 +45,19 @@ fn scenarios_that_once_failed_hold_now() {
         let outcome = run(&scenario, Options::default());
         assert_eq!(outcome.violations, [], "seed {}", scenario.seed);
     }
+}
+
+#[test]
+fn a_hundred_seeds_of_swaps_cost_no_honest_member_anything_and_reach_every_fault() {
+    let mut reached = std::collections::BTreeSet::new();
+    for seed in 0..100 {
+        let outcome = swaps::run(seed, None);
+        assert_eq!(outcome.violations, [], "seed {seed}: {:#?}", outcome.story);
+        reached.extend(outcome.counts.into_keys());
+    }
+    assert_eq!(reached.iter().filter(|what| what.starts_with("fault")).count(), 8);
+    for ending in ["buyer: done", "buyer: rolled back", "seller: done", "seller: rolled back"] {
+        assert!(reached.contains(ending), "{ending}");
+    }
+    assert_eq!(swaps::run(7, None), swaps::run(7, None));
 }

@@ -15,6 +15,8 @@ simulate: the protocol core under virtual time, faults and an observer
   --mutant NAME    plant one bug, or `all`, and hunt it for 500 seeds
   --crash-points   run the exhaustive crash-point suite for rings of 2 to 4
   --settlement S   how cycles move money: ledger (default) or htlc, over model Lightning nodes
+  --swaps          run swaps against faults and dishonest peers instead of cycles;
+                   --story then lists the events of each seed
   --marks          print every coverage mark
   --json           print the result as JSON
 

@@ -4,6 +4,7 @@
 //! speed: no result may depend on it.
 
 mod args;
+mod swaps;
 
 pub use args::{Args, HELP, parse};
 
@@ -27,6 +28,7 @@ const INVALID: u8 = 3;
 
 /// Runs `simulate` with the arguments after its name.
 pub fn main_with(words: impl IntoIterator<Item = String>) -> ExitCode {
+    let (swaps, words): (Vec<_>, Vec<_>) = words.into_iter().partition(|word| word == "--swaps");
     let args = match parse(words) {
         Ok(args) => args,
         Err(what) => {
@@ -37,6 +39,9 @@ pub fn main_with(words: impl IntoIterator<Item = String>) -> ExitCode {
     if args.help {
         println!("{HELP}");
         return ExitCode::SUCCESS;
+    }
+    if !swaps.is_empty() {
+        return swaps::main_with(&args);
     }
     if let Some(file) = &args.repeat {
         return repeat(file, &args);

@@ -1,0 +1,89 @@
+//! `simulate --swaps`: batches of seeds, and hunts for planted bugs.
+
+use super::{Args, FAILED, HUNT_SEEDS, Progress, USAGE};
+use crate::parallel;
+use crate::swaps::{MUTANTS, hunt, run};
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+use std::process::ExitCode;
+use std::time::Instant;
+
+/// Failures that are listed; JSON has all.
+const LISTED: usize = 10;
+
+pub(super) fn main_with(args: &Args) -> ExitCode {
+    if args.nodes.is_some() || args.repeat.is_some() || args.crash_points || args.lightning {
+        eprintln!("simulate: --swaps takes no --nodes, --repeat, --crash-points or --settlement");
+        return ExitCode::from(USAGE);
+    }
+    match &args.mutant {
+        Some(name) => hunt_mutants(name, args),
+        None => batch(args),
+    }
+}
+
+fn batch(args: &Args) -> ExitCode {
+    let (began, mut progress) = (Instant::now(), Progress::new());
+    let (mut counts, mut failures) = (BTreeMap::<String, u64>::new(), BTreeMap::new());
+    let seeds = args.from..args.from.saturating_add(args.seeds);
+    parallel::in_order(
+        seeds,
+        args.threads(),
+        |seed| run(seed, None),
+        |seed, outcome| {
+            if args.story && !args.json {
+                println!("seed {seed}\n  {}", outcome.story.join("\n  "));
+            }
+            for (what, count) in outcome.counts {
+                *counts.entry(what).or_default() += count;
+            }
+            if !outcome.violations.is_empty() {
+                failures.insert(seed, outcome.violations);
+            }
+            let (done, failed) = (seed - args.from + 1, failures.len());
+            progress.show(|| format!("{done} of {} seeds run, {failed} failed", args.seeds));
+            ControlFlow::Continue(())
+        },
+    );
+    progress.clear();
+    if args.json {
+        println!("{:#}", json!({ "seeds": args.seeds, "counts": counts, "failures": failures }));
+    } else {
+        counts.iter().for_each(|(what, count)| println!("{count:>8}  {what}"));
+        let (failed, wall_s) = (failures.len(), began.elapsed().as_secs_f64());
+        println!("{} seeds, {failed} failed, {wall_s:.1} s", args.seeds);
+        for (seed, violations) in failures.iter().take(LISTED) {
+            violations.iter().for_each(|it| println!("  seed {seed}: {}: {}", it.rule, it.detail));
+        }
+        if let Some(seed) = failures.keys().next() {
+            println!("repeat with: sim-cluster simulate --swaps --from {seed} --seeds 1 --story");
+        }
+    }
+    if failures.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(FAILED) }
+}
+
+fn hunt_mutants(name: &str, args: &Args) -> ExitCode {
+    let chosen: Vec<_> = MUTANTS.iter().filter(|it| name == "all" || it.0 == name).collect();
+    if chosen.is_empty() {
+        let known = MUTANTS.map(|(known, _)| known).join(" ");
+        eprintln!("simulate: no bug {name:?}; there are: all {known}");
+        return ExitCode::from(USAGE);
+    }
+    if !debal_swap::mutant::COMPILED {
+        eprintln!("simulate: {name} needs a build with --features mutants");
+        return ExitCode::from(USAGE);
+    }
+    let mut missed = false;
+    println!("{:<20} {:>5}  found by", "planted bug", "seed");
+    for (name, mutant) in chosen {
+        match hunt(*mutant, HUNT_SEEDS, args.threads()) {
+            Some((seed, violation)) => println!("{name:<20} {seed:>5}  {}", violation.detail),
+            None => {
+                missed = true;
+                println!("{name:<20} {:>5}  NOT FOUND in {HUNT_SEEDS} seeds", "-");
+            }
+        }
+    }
+    if missed { ExitCode::from(FAILED) } else { ExitCode::SUCCESS }
+}

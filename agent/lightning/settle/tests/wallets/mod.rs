@@ -80,6 +80,22 @@ impl Both<'_> {
     }
 }
 
+/// A buyer needs a confirmed coin that its funding leaves alone.
+async fn split(lab: &dyn Lab, wallet: &dyn Wallet) {
+    let before = wallet.spendable_sat().await.unwrap();
+    let script_pubkey = wallet.receive().await.unwrap();
+    let output = bitcoin::TxOut { value: bitcoin::Amount::from_sat(70_000), script_pubkey };
+    let split = wallet.fund(output, 1_000).await.unwrap();
+    wallet.publish(&split.transaction).await.unwrap();
+    for _ in 0..50 {
+        lab.mine(1).await;
+        if wallet.spendable_sat().await.unwrap() == before - split.fee_sat {
+            return;
+        }
+    }
+    panic!("the split did not confirm");
+}
+
 /// The first node needs coins. The second one's are counted: the first may be the miner.
 pub async fn swaps_move_exactly_what_they_say(lab: &dyn Lab, wallets: [Arc<dyn Wallet>; 2]) {
     let nodes = lab.nodes();
@@ -88,6 +104,7 @@ pub async fn swaps_move_exactly_what_they_say(lab: &dyn Lab, wallets: [Arc<dyn W
     let mut both = Both { lab, keys, wallets: wallets.clone(), agents };
     let balance = both.channel(1).await.local_msat.0;
     assert_eq!(both.swap(0, 150_000, 3).await.0, Outcome::Done);
+    split(lab, &*wallets[1]).await;
     let coins = wallets[1].spendable_sat().await.unwrap();
 
     let script_pubkey = wallets[0].receive().await.unwrap();

@@ -62,7 +62,9 @@ pub(super) fn run(action: Option<Action>, target: &Target, csv: bool) -> Result<
 
 async fn recover(config: &AgentConfig, preimage: Option<Secret>) -> Result<Shown, Failure> {
     let recovery = Recovery::open(config).await.map_err(|error| match error {
-        StartError::Lock(_) => Failure::failed(format!("{error}; run `debal stop` first")),
+        StartError::Lock(debal_store::LockError::Held { .. }) => {
+            Failure::failed("the agent is running; run `debal stop` first")
+        }
         error if error.is_input() => Failure::invalid(error.to_string()),
         error => Failure::failed(error.to_string()),
     })?;

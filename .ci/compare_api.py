@@ -1,0 +1,298 @@
+"""The part of .ci/compat that reads rustdoc's JSON.
+
+    collect DOC_DIR API_DIR         move newly written JSON into a directory of one version's API
+    compare TOOL RELEASED CURRENT   compare two such directories
+
+cargo-semver-checks runs on each library that changed. It ignores the types in signatures,
+hand-written trait implementations and re-exports from other crates, so those are compared here.
+"""
+
+import gc
+import hashlib
+import json
+import subprocess
+import sys
+from pathlib import Path
+
+TYPES = ("struct", "enum", "union", "trait", "type_alias")
+# Marks a type that users cannot name.
+PRIVATE = "(private)"
+# What cargo-semver-checks exits with when it ran and found a break.
+LINTS_FAILED = 100
+# These lints also fire for an item that is re-exported from another crate. `signatures` follows
+# such re-exports, and reports real removals.
+REMOVALS = [
+    f"{kind}_missing"
+    for kind in ("enum", "function", "module", "pub_module_level_const", "struct", "trait")
+]
+
+
+def unpack(tagged):
+    """The variant and content of one of rustdoc's enums."""
+    return (tagged, None) if isinstance(tagged, str) else next(iter(tagged.items()))
+
+
+def member_ids(kind, inner):
+    """The fields, variants or trait items of an item."""
+    if kind in ("struct", "variant"):
+        fields = unpack(inner["kind"])[1] or []
+        return fields["fields"] if isinstance(fields, dict) else fields
+    return inner["variants"] if kind == "enum" else inner["items"] if kind == "trait" else []
+
+
+class Api:
+    """The public items of all libraries of a workspace."""
+
+    def __init__(self, directory):
+        self.files, self.features, self.crates = {}, {}, {}
+        for package in json.loads((directory / "metadata").read_bytes())["packages"]:
+            for target in package["targets"]:
+                if "lib" in target["kind"]:
+                    name = target["name"].replace("-", "_")
+                    self.files[package["name"]] = directory / f"{name}.json"
+                    self.features[package["name"]] = set(package["features"])
+                    self.crates[name] = json.loads(self.files[package["name"]].read_bytes())
+        self.definitions = {
+            (tuple(summary["path"]), summary["kind"]): (crate, crate["index"][number])
+            for crate in self.crates.values()
+            for number, summary in crate["paths"].items()
+            if number in crate["index"]
+        }
+        # (public path, is a type) -> (crate, item)
+        self.public = {}
+        for name, crate in self.crates.items():
+            self.walk(name, *self.find(crate, crate["root"]), parents=[])
+        # Where a type is defined -> what to call it.
+        self.names = {self.origin(*found): path for path, found in self.types()}
+
+    def find(self, crate, number):
+        """An item of this or another library of the workspace."""
+        if str(number) in crate["index"]:
+            return crate, crate["index"][str(number)]
+        summary = crate["paths"].get(str(number))
+        return summary and self.definitions.get((tuple(summary["path"]), summary["kind"]))
+
+    def walk(self, path, crate, module, parents):
+        if any(module is parent for parent in parents):
+            return
+        for number in module["inner"]["module"]["items"]:
+            found = self.find(crate, number)
+            if not found or found[1]["visibility"] != "public":
+                continue
+            name, use = found[1]["name"], found[1]["inner"].get("use")
+            if use:
+                name, found = use["name"], self.find(crate, use["id"])
+            if not found:
+                continue
+            kind = unpack(found[1]["inner"])[0]
+            inside = path if use and use["is_glob"] else f"{path}::{name}"
+            if kind == "module":
+                self.walk(inside, *found, parents + [module])
+            elif inside != path:
+                self.public[inside, kind in TYPES] = found
+
+    def types(self):
+        """Public paths of types. A type's last path is the shortest one in its own crate."""
+        def rank(pair):
+            return pair[0].startswith(f"{self.origin(*pair[1])[0]}::"), -len(pair[0])
+
+        return sorted(((path, it) for (path, is_type), it in self.public.items() if is_type), key=rank)
+
+    def origin(self, crate, item):
+        """Where a type is defined, through aliases that only rename it."""
+        alias = item["inner"].get("type_alias")
+        kind, target = unpack(alias["type"]) if alias else (None, None)
+        if kind == "resolved_path" and not target["args"]:
+            found = self.find(crate, target["id"])
+            if found:
+                return self.origin(*found)
+        return tuple(crate["paths"][str(item["id"])]["path"])
+
+    def follow(self, current):
+        """Calls types by their current names; returns the names of those that changed crate."""
+        moved = set()
+        for path, found in self.types():
+            if (path, True) in current.public:
+                old, new = self.origin(*found), current.origin(*current.public[path, True])
+                self.names[old] = current.names[new]
+                if old[0] != new[0]:
+                    moved.add(current.names[new])
+        return moved
+
+    def closed_members(self, crate, item):
+        """The members that callers must all name: in a literal, a `match` or an `impl`."""
+        kind, inner = unpack(item["inner"])
+        members = [crate["index"].get(str(number)) for number in member_ids(kind, inner)]
+        if kind == "trait":
+            bodies = ((one["name"], unpack(one["inner"])[1]) for one in members)
+            return sorted(name for name, body in bodies if not body.get("has_body"))
+        is_open = kind == "struct" and not all(it and it["visibility"] == "public" for it in members)
+        if is_open or "non_exhaustive" in item["attrs"] or not members:
+            return []
+        return sorted(" ".join([one["name"], *self.closed_members(crate, one)]) for one in members)
+
+    def show(self, crate, node, own="Self"):
+        """A type, bound or argument list as text, without lifetimes."""
+        def each(nodes):
+            return ", ".join(filter(None, (self.show(crate, one, own) for one in nodes)))
+
+        if node is None or isinstance(node, (bool, str)):
+            return node if isinstance(node, str) else ""
+        if isinstance(node, list):
+            return each(node)
+        if "id" in node:
+            found = self.find(crate, node["id"])
+            alias = found and found[1]["inner"].get("type_alias")
+            if alias and not alias["generics"]["params"]:
+                return self.show(found[0], alias["type"])
+            name = self.names.get(self.origin(*found), PRIVATE) if found else None
+            name = name or crate["paths"].get(str(node["id"]), {"path": [node["path"]]})["path"][-1]
+            arguments = self.show(crate, node["args"], own)
+            return f"{name}<{arguments}>" if arguments else name
+        if len(node) > 1:
+            return each(value for key, value in node.items() if key not in ("lifetime", "modifier"))
+        kind, inner = unpack(node)
+        if kind in ("lifetime", "outlives", "use"):
+            return ""
+        if kind == "generic":
+            return own if inner == "Self" else inner
+        if kind == "borrowed_ref":
+            return ("&mut " if inner["is_mutable"] else "&") + each([inner["type"]])
+        if kind == "array":
+            return f"[{each([inner['type']])}; {inner['len']}]"
+        form = {"tuple": "({})", "slice": "[{}]", "dyn_trait": "dyn {}", "impl_trait": "impl {}"}
+        return form.get(kind, "{}").format(each([inner]))
+
+    def signatures(self, moved):
+        """What each public item, member and trait implementation looks like to a caller."""
+        shown = {}
+        for (path, _), (crate, item) in self.public.items():
+            if unpack(item["inner"])[0] in TYPES:
+                origin = self.origin(crate, item)
+                kinds = (self.definitions.get((origin, kind)) for kind in TYPES)
+                # Members are listed once, under the type's main name.
+                shown.setdefault(path, "")
+                path = self.names[origin]
+                crate, item = next(filter(None, kinds))
+                members = self.closed_members(crate, item) if path in moved else None
+                if members:
+                    shown[f"the exhaustive members of {path}"] = ", ".join(members)
+            self.describe(shown, path, crate, item, "Self")
+        return {key: text for key, text in shown.items() if PRIVATE not in key}
+
+    def describe(self, shown, path, crate, item, own):
+        kind, inner = unpack(item["inner"])
+        shown[path] = ""
+        if kind == "function":
+            inputs = self.show(crate, [typed for _, typed in inner["sig"]["inputs"]], own)
+            shown[path] = f"{'async ' * inner['header']['is_async']}fn({inputs})"
+            if inner["sig"]["output"]:
+                shown[path] += f" -> {self.show(crate, inner['sig']['output'], own)}"
+        elif kind in ("constant", "static", "assoc_const", "type_alias"):
+            shown[path] = self.show(crate, inner["type"], own)
+        elif kind == "struct_field":
+            shown[path] = self.show(crate, inner, own)
+        members = [(number, own, kind == "struct") for number in member_ids(kind, inner)]
+        for number in inner.get("impls", inner.get("implementations", [])) if kind in TYPES else []:
+            block = crate["index"][str(number)]["inner"]["impl"]
+            if block["is_synthetic"]:
+                continue
+            target, trait = self.show(crate, block["for"]), self.show(crate, block["trait"])
+            if not trait:
+                members += [(member, target, True) for member in block["items"]]
+            elif trait not in ("StructuralPartialEq", "TrivialClone"):
+                shown[f"impl {trait} for {target}"] = ""
+        for number, own, may_be_private in members:
+            member = crate["index"].get(str(number))
+            if member and (member["visibility"] == "public" or not may_be_private):
+                self.describe(shown, f"{path}::{member['name']}", crate, member, own)
+
+    def digest(self, package):
+        """Equal for two versions of a library that differ only in bodies, comments or place."""
+        crate = self.crates[self.files[package].stem]
+        ignored = ("span", "docs", "links", "crate_id")
+        items = {
+            number: [value for key, value in item.items() if key not in ignored]
+            for number, item in crate["index"].items()
+        }
+        paths = {number: summary["path"] for number, summary in crate["paths"].items()}
+        return hashlib.sha256(json.dumps([items, paths], sort_keys=True).encode()).hexdigest()
+
+
+def semver_checks(tool, released, current, package):
+    """Whether the tool accepts the package. Passes are remembered beside the released API."""
+    digest = current.digest(package)
+    passed = released.files[package].parent / f"passed-{Path(tool).parents[1].name}" / digest
+    if passed.exists() or digest == released.digest(package):
+        return True
+    print(f"compat: checking {package}", file=sys.stderr)
+    command = [tool, "semver-checks", "--release-type", "minor", "--color", "never"]
+    command += ["--baseline-rustdoc", released.files[package]]
+    command += ["--current-rustdoc", current.files[package]]
+    run = subprocess.run(command, capture_output=True, text=True, check=False)
+    reports = run.stdout.split("--- failure ")[1:]
+    if run.returncode != 0 and not (run.returncode == LINTS_FAILED and reports):
+        raise RuntimeError(f"cargo-semver-checks could not check {package}:\n{run.stderr}")
+    reports = [report for report in reports if report.split(":")[0] not in REMOVALS]
+    for report in reports:
+        print(f"--- {package}: {report}", flush=True)
+    if not reports:
+        passed.parent.mkdir(exist_ok=True)
+        passed.touch()
+    return not reports
+
+
+def collect(docs, api):
+    for path in Path(docs).glob("*.json"):
+        crate = json.loads(path.read_bytes())
+        # Copies of blanket implementations such as `Into` are most of a file, and of the run time.
+        items = crate["index"].items()
+        kept = {n: it for n, it in items if not it["inner"].get("impl", {}).get("blanket_impl")}
+        for item in kept.values():
+            kind, inner = unpack(item["inner"])
+            for key in {"impls", "implementations"} & inner.keys() if kind in TYPES else ():
+                inner[key] = [number for number in inner[key] if str(number) in kept]
+        (Path(api) / path.name).write_text(json.dumps({**crate, "index": kept}))
+        path.unlink()
+        # Cargo looks for this file; without it, it would document an unchanged crate again.
+        path.with_suffix("").mkdir(exist_ok=True)
+        (path.with_suffix("") / "index.html").touch()
+
+
+def compare(tool, released, current):
+    released, current = Api(Path(released)), Api(Path(current))
+    moved = released.follow(current)
+    breaks = []
+    for package in sorted(current.files.keys() - released.files.keys()):
+        print(f"compat: skipping {package}, which is new", file=sys.stderr)
+    for package in sorted(released.files):
+        if package not in current.files:
+            breaks.append(f"{package}: the library was removed or renamed")
+            continue
+        for feature in sorted(released.features[package] - current.features[package]):
+            breaks.append(f"{package}: the feature {feature} was removed")
+        if not semver_checks(tool, released, current, package):
+            breaks.append(f"{package}: cargo-semver-checks failed, see above")
+    before, now = released.signatures(moved), current.signatures(moved)
+    for key, text in sorted(before.items()):
+        parent = key.rpartition("::")[0]
+        if key not in now and (parent in now or parent not in before):
+            breaks.append(f"{key}: removed")
+        elif now.get(key, text) != text:
+            breaks.append(f"{key}: changed\n    released: {text}\n    now:      {now[key]}")
+    for line in breaks:
+        print(f"break: {line}")
+    verdict = "incompatible; see CONTRIBUTING.md" if breaks else "compatible"
+    print(f"compat: {len(released.files)} libraries, {len(before)} signatures: {verdict}")
+    return 1 if breaks else 0
+
+
+if __name__ == "__main__":
+    # Millions of objects are loaded and none is garbage.
+    gc.disable()
+    # Python's own exit code for an exception, 1, would read as "incompatible".
+    try:
+        sys.exit({"collect": collect, "compare": compare}[sys.argv[1]](*sys.argv[2:]))
+    except Exception:
+        sys.excepthook(*sys.exc_info())
+        sys.exit(2)

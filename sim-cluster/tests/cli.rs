@@ -3,6 +3,8 @@
 //! Refusals must come before anything starts; they are tested without a network.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 
+mod released;
+
 use std::path::Path;
 use std::process::{Command, Output};
 
@@ -107,6 +109,7 @@ fn a_small_cluster_pays_over_real_lightning_nodes_and_loses_nothing() {
     assert_eq!(report["audit"]["lost_msat"], 0);
     assert_eq!(report["audit"]["violations"], 0);
     assert_eq!(report["lightning"]["forced_closes"], 0);
+    released::check_report("run", &output);
     assert_eq!(report["settings"]["dag_share"], 0.45);
     assert_eq!(report["gain"]["knowing_arm"]["payments"], report["arms"]["off"]["payments"]);
     assert!(report["lightning"]["chain_fees_sat"].as_u64().unwrap() > 0);
@@ -125,6 +128,7 @@ fn a_cluster_whose_members_die_under_their_legs_loses_nothing() {
     let none = ["lost_msat", "open_locks", "partial_cycles", "channels_lost", "unexplained_msat"];
     assert!(none.iter().all(|name| report[name] == 0), "{report}");
     assert!(report["blocks"].as_u64().unwrap() > 0, "{report}");
+    released::check_report("chaos", &output);
 }
 
 #[test]
@@ -135,6 +139,7 @@ fn legs_and_circular_payments_go_around_the_same_ring() {
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let figures: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(figures["lost_msat"], 0);
+    released::check_report("rings", &output);
     assert!(figures["ratio_p50"].as_f64().unwrap() > 0.0, "{figures}");
     assert_eq!(figures["at_once_committed"], figures["at_once"]);
 }

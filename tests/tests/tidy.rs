@@ -181,7 +181,7 @@ const LAYERS: &[(&str, &str)] = &[
          net store backends htlc text import rebalance keeper web settle lnd cln ldk-client swap",
     ),
     ("sim-cluster/simulator", "crypto protocol planner store htlc swap"),
-    ("sim-cluster/lab/bench", "crypto protocol planner topology learn train simulator"),
+    ("sim-cluster/lab/bench", "crypto protocol planner topology learn train simulator sim-cluster"),
     (
         "sim-cluster/lab",
         "sim-cluster bench train learn planner protocol simulator topology fees-cli \

@@ -16,14 +16,6 @@ use sim_cluster::topology;
 use std::io::Write as _;
 use std::path::Path;
 
-fn failed(error: BenchError) -> ClusterError {
-    match error {
-        BenchError::Input(input) => ClusterError::Input(input),
-        BenchError::Usage(text) => ClusterError::Usage(text),
-        other => ClusterError::Failed(other.to_string()),
-    }
-}
-
 /// Runs one experiment and writes what was asked for.
 ///
 /// # Errors
@@ -36,7 +28,7 @@ pub fn run(command: &BenchCommand) -> Result<(), ClusterError> {
                 balances: options.balances,
                 seeds: options.seeds,
             };
-            let methods = b1::methods(&options.methods).map_err(failed)?;
+            let methods = b1::methods(&options.methods)?;
             let report = watched(|watch| b1::run(&chosen, &methods, watch))?;
             let swaps = b1::through_the_chain(&report).filter(|_| !options.output.json);
             write(&options.output, &[(report, &b1::COLUMNS, &b1::PLOTS)])?;
@@ -53,7 +45,7 @@ pub fn run(command: &BenchCommand) -> Result<(), ClusterError> {
                 one_way: f64::from(demand.dag) / 100.0,
                 attempts: demand.attempts,
             };
-            let methods = b2::methods(&options.methods).map_err(failed)?;
+            let methods = b2::methods(&options.methods)?;
             let report = watched(|watch| b2::run(&chosen, &methods, watch))?;
             write(&options.output, &[(report, &b2::COLUMNS, &b2::PLOTS)])
         }
@@ -90,7 +82,7 @@ pub fn run(command: &BenchCommand) -> Result<(), ClusterError> {
                 start: paths.start,
                 model: paths.model.as_deref().map(read).transpose()?,
             };
-            let rows = b4::rows(&options.methods).map_err(failed)?;
+            let rows = b4::rows(&options.methods)?;
             let report = watched(|watch| b4::run(&chosen, &rows, watch))?;
             write(&options.output, &[(report, &b4::COLUMNS, &b4::PLOTS)])
         }
@@ -101,7 +93,7 @@ fn alone(command: &AloneCommand) -> Result<(), ClusterError> {
     match command {
         AloneCommand::B7 { seeds, output } => {
             let mut parts: Vec<Part<'_>> = Vec::new();
-            for report in small::measured().map_err(failed)? {
+            for report in small::measured()? {
                 parts.push((report, &small::CASE, &[]));
             }
             parts.push((watched(|watch| small::many(*seeds, watch))?, &small::MANY, &small::PLOTS));
@@ -134,8 +126,7 @@ fn watched<T>(
     let report = work(&mut |text| {
         bar.set_message(text.to_owned());
         bar.tick();
-    })
-    .map_err(failed)?;
+    })?;
     bar.finish_and_clear();
     Ok(report)
 }
@@ -157,7 +148,7 @@ fn write(output: &OutputOptions, parts: &[Part<'_>]) -> Result<(), ClusterError>
     let mut pages = Vec::with_capacity(parts.len());
     let mut columns: Vec<Column> = Vec::new();
     for (report, of, drawn) in parts {
-        pages.push((report.clone(), plots(report, drawn).map_err(failed)?));
+        pages.push((report.clone(), plots(report, drawn)?));
         let known = |column: &&Column| columns.iter().all(|known| known.metric != column.metric);
         let new: Vec<Column> = of.iter().filter(known).copied().collect();
         columns.extend(new);
@@ -179,8 +170,8 @@ fn write(output: &OutputOptions, parts: &[Part<'_>]) -> Result<(), ClusterError>
     }
     if output.json {
         say(&match reports.as_slice() {
-            [one] => json(one).map_err(failed)?,
-            all => jsons(all).map_err(failed)?,
+            [one] => json(one)?,
+            all => jsons(all)?,
         });
         return Ok(());
     }

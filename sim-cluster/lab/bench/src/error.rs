@@ -5,6 +5,7 @@ use debal_planner::cycles::CycleError;
 use debal_planner::prices::{PriceError, SettleError};
 use debal_topology::InputError;
 use debal_train::world::WorldError;
+use sim_cluster::error::ClusterError;
 
 /// Why a benchmark does not run.
 #[derive(Debug, thiserror::Error)]
@@ -48,6 +49,17 @@ impl From<WorldError> for BenchError {
         match error {
             WorldError::Input(input) => Self::Input(input),
             WorldError::Usage(text) => Self::Usage(text),
+        }
+    }
+}
+
+// Here and not in `sim-cluster`, which must build without the benchmarks and their tensor library.
+impl From<BenchError> for ClusterError {
+    fn from(error: BenchError) -> Self {
+        match error {
+            BenchError::Input(input) => Self::Input(input),
+            BenchError::Usage(text) => Self::Usage(text),
+            other => Self::Failed(other.to_string()),
         }
     }
 }

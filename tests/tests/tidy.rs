@@ -145,7 +145,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("agent/planner", "protocol crypto"),
     ("agent/plan", "planner topology text"),
     ("agent/text", ""),
-    ("agent/import", "protocol text"),
+    ("agent/import", "protocol text liquidity"),
     ("agent/topology", "protocol text"),
     ("agent/fees", "text"),
     ("agent/fees/learn", ""),
@@ -156,8 +156,9 @@ const LAYERS: &[(&str, &str)] = &[
     ("agent/net", ""),
     ("agent/store", ""),
     ("agent/web", ""),
-    ("agent/rebalance", "fees protocol lnd cln text"),
-    ("agent/rebalance/keeper", "fees protocol rebalance"),
+    ("agent/liquidity", ""),
+    ("agent/rebalance", "fees liquidity protocol lnd cln text"),
+    ("agent/rebalance/keeper", "fees liquidity protocol rebalance"),
     ("agent/lightning", "protocol crypto"),
     ("agent/lightning/htlc", "protocol crypto"),
     ("agent/lightning/ldk", "crypto htlc ldk-client ldk-parts protocol"),
@@ -178,7 +179,8 @@ const LAYERS: &[(&str, &str)] = &[
     (
         "agent",
         "crypto protocol planner plan fees fees-cli fees-history fees-manager learn metrics \
-         net store backends htlc text import rebalance keeper web settle lnd cln ldk-client swap",
+         net store backends htlc text import rebalance keeper web settle lnd cln ldk-client swap \
+         liquidity",
     ),
     ("sim-cluster/simulator", "crypto protocol planner store htlc swap"),
     ("sim-cluster/lab/bench", "crypto protocol planner topology learn train simulator sim-cluster"),

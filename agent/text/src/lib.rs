@@ -5,6 +5,7 @@
 //! other scripts. It must never guess: what has two readings, or none, is refused with its line,
 //! its cause and what to do. Nothing is unpacked or parsed before its size is bounded.
 
+pub mod amount;
 #[cfg(feature = "commands")]
 mod command;
 mod decode;
@@ -20,7 +21,7 @@ pub use decode::{bytes, decode, read};
 pub use json::{NotJson, json};
 pub use lines::{stderr, wrapped};
 pub use number::{ascii_digits, is_space, whole};
-pub use shown::{odd_letter, visible};
+pub use shown::{odd_letter, shell_word, visible};
 pub use table::{Columns, Row, rows};
 
 use std::fmt;

@@ -108,7 +108,7 @@ fn scientific(
 }
 
 /// The start of a text in quotes.
-fn quoted(text: &str) -> String {
+pub(crate) fn quoted(text: &str) -> String {
     let start: String = text.chars().take(40).collect();
     let dots = if start.len() < text.len() { "..." } else { "" };
     format!("\"{}{dots}\"", crate::visible(&start))

@@ -25,6 +25,21 @@ pub fn visible(text: &str) -> Cow<'_, str> {
     Cow::Owned(shown)
 }
 
+/// A word as a POSIX shell needs it in a command that is to be pasted.
+///
+/// ```
+/// assert_eq!(debal_text::shell_word("/var/lib/lnd"), "/var/lib/lnd");
+/// assert_eq!(debal_text::shell_word("Bob's node"), r"'Bob'\''s node'");
+/// ```
+#[must_use]
+pub fn shell_word(word: &str) -> Cow<'_, str> {
+    let plain = |c: char| c.is_ascii_alphanumeric() || "_-./:,@%+=".contains(c);
+    if !word.is_empty() && word.chars().all(plain) {
+        return Cow::Borrowed(word);
+    }
+    Cow::Owned(format!("'{}'", word.replace('\'', r"'\''")))
+}
+
 /// Control, direction and zero-width characters, and spaces that only look like one. The joiner
 /// that holds an emoji together (U+200D) is seen by what it does.
 fn is_unseen(character: char) -> bool {

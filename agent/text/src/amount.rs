@@ -1,0 +1,208 @@
+//! Amounts and fee rates as operators type them: `500k`, `1.5M`, `250,000`, `0.01btc`.
+//!
+//! Every command reads them here. Text with two readings, such as `2,50` or `1.500`, is refused.
+
+use crate::number::{ascii_digits, is_space, quoted};
+use std::fmt;
+
+/// 21 million bitcoin.
+const MAX_SAT: u64 = 2_100_000_000_000_000;
+
+/// Suffixes of an amount in sat, longest first, with their powers of ten.
+const SAT_UNITS: [(&str, i32); 8] = [
+    ("msats", -3),
+    ("msat", -3),
+    ("satoshis", 0),
+    ("satoshi", 0),
+    ("sats", 0),
+    ("sat", 0),
+    ("mbtc", 5),
+    ("btc", 8),
+];
+
+/// Why a text is not an amount.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AmountError {
+    text: String,
+    kind: Kind,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Kind {
+    Malformed,
+    Ambiguous,
+    Fraction,
+    TooLarge,
+}
+
+impl fmt::Display for AmountError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let problem = match self.kind {
+            Kind::Malformed => "is not a number such as 250000, 250,000 or 250k",
+            Kind::Ambiguous => "is ambiguous; write it in digits only",
+            Kind::Fraction => "is not a whole number",
+            Kind::TooLarge => "is too large",
+        };
+        write!(f, "{} {problem}", quoted(&self.text))
+    }
+}
+
+impl std::error::Error for AmountError {}
+
+/// Parses an amount into sat. Zero is an amount.
+///
+/// ```
+/// assert_eq!(debal_text::amount::sat("1.5M"), Ok(1_500_000));
+/// assert!(debal_text::amount::sat("2,50").is_err());
+/// ```
+///
+/// # Errors
+/// The text is malformed, ambiguous, a fraction of a sat, or more than 21 million bitcoin.
+pub fn sat(text: &str) -> Result<u64, AmountError> {
+    parse(text, &SAT_UNITS, MAX_SAT)
+}
+
+/// Parses an amount into msat; without a unit, the number is in msat.
+///
+/// # Errors
+/// The text is malformed, ambiguous, a fraction of a msat, or does not fit 64 bits.
+pub fn msat(text: &str) -> Result<u64, AmountError> {
+    parse(text, &SAT_UNITS.map(|(name, power)| (name, power + 3)), u64::MAX)
+}
+
+/// Parses a fee rate into ppm: `300`, `1,000`, `2.5k`, `300ppm`.
+///
+/// # Errors
+/// The text is malformed, ambiguous, a fraction, or does not fit 64 bits.
+pub fn ppm(text: &str) -> Result<u64, AmountError> {
+    parse(text, &[("ppm", 0)], u64::MAX)
+}
+
+fn parse(text: &str, units: &[(&str, i32)], max: u64) -> Result<u64, AmountError> {
+    let lower = ascii_digits(text).to_lowercase();
+    let (number, unit) = strip(lower.trim_matches(is_space), units);
+    // `5m sat` and `5 msat` differ by a space, and by nine orders of magnitude.
+    let prefixes: &[(&str, i32)] = if unit == 0 { &[("k", 3), ("m", 6)] } else { &[] };
+    let (number, prefix) = strip(number, prefixes);
+    let value =
+        if text.contains("Msat") { Err(Kind::Ambiguous) } else { scaled(number, unit + prefix) };
+    let value = value.and_then(|value| if value > max { Err(Kind::TooLarge) } else { Ok(value) });
+    value.map_err(|kind| AmountError { text: text.to_owned(), kind })
+}
+
+fn strip<'a>(text: &'a str, suffixes: &[(&str, i32)]) -> (&'a str, i32) {
+    let found = suffixes.iter().find_map(|(name, power)| Some((text.strip_suffix(name)?, *power)));
+    found.map_or((text, 0), |(rest, power)| (rest.trim_end_matches(is_space), power))
+}
+
+/// `number` times ten to the `power`.
+fn scaled(number: &str, power: i32) -> Result<u64, Kind> {
+    let (whole, fraction) = match number.split_once('.') {
+        Some((whole, fraction)) if !fraction.contains('.') => (whole, Some(fraction)),
+        _ => (number, None),
+    };
+    let digits =
+        if whole.is_empty() && fraction.is_some() { "0".into() } else { ungrouped(whole)? };
+    if fraction.is_some_and(|fraction| !all_digits(fraction)) {
+        return Err(Kind::Malformed);
+    }
+    // One separator before three digits is a decimal mark in some countries and a group separator
+    // in others. A comma without a multiplier can only be the latter: there is no 1.5 sat.
+    let may_group = whole.len() <= 3 && !digits.starts_with('0');
+    let point = may_group && fraction.is_some_and(|fraction| fraction.len() == 3);
+    let comma = power > 0 && fraction.is_none() && whole.matches(',').count() == 1;
+    if point || comma {
+        return Err(Kind::Ambiguous);
+    }
+    let fraction = fraction.unwrap_or_default();
+    let shift = i64::from(power) - i64::try_from(fraction.len()).map_err(|_| Kind::Malformed)?;
+    let factor = u32::try_from(shift.unsigned_abs()).ok().and_then(|by| 10_u128.checked_pow(by));
+    let value: u128 = format!("{digits}{fraction}").parse().map_err(|_| Kind::TooLarge)?;
+    let value = match factor.ok_or(Kind::Fraction)? {
+        factor if shift >= 0 => value.checked_mul(factor).ok_or(Kind::TooLarge)?,
+        factor if value.is_multiple_of(factor) => value / factor,
+        _ => return Err(Kind::Fraction),
+    };
+    u64::try_from(value).map_err(|_| Kind::TooLarge)
+}
+
+fn all_digits(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+/// The digits of a number whose groups of three may be separated.
+fn ungrouped(number: &str) -> Result<String, Kind> {
+    // An underscore is never a decimal mark, so it may stand anywhere.
+    let plain = number.replace('_', "");
+    if all_digits(&plain) {
+        return Ok(plain);
+    }
+    let separator = |c: char| matches!(c, ',' | '.' | '_' | '\'' | '\u{2019}') || is_space(c);
+    let groups: Vec<&str> = number.split(separator).collect();
+    let Some((first, rest)) = groups.split_first().filter(|_| groups.iter().all(|g| all_digits(g)))
+    else {
+        return Err(Kind::Malformed);
+    };
+    let sized = first.len() <= 3 && rest.iter().all(|group| group.len() == 3);
+    let mixed = number.contains('.') && number.contains(',');
+    if !sized || mixed || first.starts_with('0') {
+        return Err(Kind::Ambiguous);
+    }
+    Ok(groups.concat())
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn amounts_are_read_as_operators_type_them() {
+        for (text, value) in [
+            ("0", 0),
+            ("500k", 500_000),
+            ("500K sats", 500_000),
+            ("1.5M", 1_500_000),
+            ("0.125m", 125_000),
+            (".5m", 500_000),
+            ("1,000", 1_000),
+            ("1,000_000", 1_000_000),
+            ("1.000.000", 1_000_000),
+            ("1 000 000", 1_000_000),
+            ("1'000'000", 1_000_000),
+            ("100_0000", 1_000_000),
+            ("250000.0", 250_000),
+            ("250000sat", 250_000),
+            ("250,000msat", 250),
+            ("0.01 BTC", 1_000_000),
+            ("0.001btc", 100_000),
+            ("21000000btc", MAX_SAT),
+        ] {
+            assert_eq!(sat(text), Ok(value), "{text}");
+        }
+        assert_eq!(
+            ["300", "1,000", "2.5k", "300 ppm"].map(|text| ppm(text).unwrap()),
+            [300, 1_000, 2_500, 300]
+        );
+    }
+
+    #[test]
+    fn text_with_two_readings_or_none_is_refused() {
+        for (texts, kind) in [
+            (&["2,50", "2,5", "1,5k", "0,500", "1.500", "1.500k", "1,500k"][..], Kind::Ambiguous),
+            (&["1,00,000", "1000,000", "1.000.000,000", "5000Msat", "10 00"], Kind::Ambiguous),
+            (&["2.5", "1500msat", "0.000000001btc", "1.0005k"], Kind::Fraction),
+            (
+                &["", "k", "-1", "+1", "1e6", "1,", ",100", "1.", "5kk", "50%", "NaN"],
+                Kind::Malformed,
+            ),
+            (&["21000001btc", "99999999999999999999"], Kind::TooLarge),
+        ] {
+            for text in texts {
+                assert_eq!(sat(text).map_err(|error| error.kind), Err(kind), "{text}");
+            }
+        }
+        assert!(ppm("300sat").is_err());
+        assert_eq!((msat("5k"), msat("5 sat")), (Ok(5_000), Ok(5_000)));
+    }
+}

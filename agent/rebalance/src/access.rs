@@ -9,7 +9,7 @@ use crate::node::Node;
 use clap::Args;
 use debal_lnd::payments::Payments;
 use debal_lnd::{Place, Prefer};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Where the node is and what to show it.
 #[derive(Debug, Clone, Default, Args)]
@@ -38,10 +38,15 @@ pub struct Access {
 }
 
 impl Access {
-    /// The same words again, for a command that somebody is to type next.
+    /// The same options again, quoted for a command that is to be pasted into a shell.
     #[must_use]
     pub fn words(&self) -> String {
-        let path = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
+        self.options(&|path| path.to_owned())
+    }
+
+    /// The same with each path changed by `locate`.
+    pub(crate) fn options(&self, locate: &dyn Fn(&Path) -> PathBuf) -> String {
+        let path = |path: &Option<PathBuf>| Some(locate(path.as_ref()?).display().to_string());
         let network =
             Some(self.network.clone()).filter(|name| !matches!(name.as_str(), "" | "mainnet"));
         let named = [
@@ -54,12 +59,13 @@ impl Access {
             ("--cln-rpc", path(&self.cln_rpc)),
         ];
         let named = named.into_iter().filter_map(|(flag, value)| Some((flag, value?)));
-        named.map(|(flag, value)| format!(" {flag} {value}")).collect()
+        named.map(|(flag, value)| format!(" {flag} {}", debal_text::shell_word(&value))).collect()
     }
 }
 
 /// The words that name a node. With one of them `debal rebalance` works on that node by itself.
-pub const NAMING: [&str; 10] = [
+pub const NAMING: [&str; 11] = [
+    "--tlscert",
     "--cln-rpc",
     "--lnddir",
     "--lnd-dir",

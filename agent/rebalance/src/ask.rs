@@ -8,8 +8,11 @@ use crate::choose::{End, Wish};
 use crate::failure::Failure;
 use crate::journal::Seen;
 use crate::map::{Key, Map};
-use crate::names::{Named, Names};
+use crate::names::{Miss, Named, Names};
 use crate::node::{Channel, Graph, Info};
+use crate::options::Options;
+use debal_liquidity::ChannelSettings;
+use debal_protocol::ChannelId;
 use std::collections::BTreeSet;
 
 /// Channels this near to half are left alone unless they are named, hundredths of a channel.
@@ -41,6 +44,31 @@ pub struct Ask {
     pub aim: Aim,
     /// Highest fee, millionths.
     pub max_ppm: u64,
+}
+
+impl Ask {
+    /// Whether the share is that of the sources: only sources are named.
+    pub(crate) fn drains(&self) -> bool {
+        let named = |words: &[String]| words.iter().any(|word| !word.starts_with('!'));
+        matches!(self.aim, Aim::Share(_)) && named(&self.from) && !named(&self.to)
+    }
+
+    /// The amount that would complete the run.
+    pub(crate) fn requested_sat(&self, places: &[Place], options: &Options) -> u64 {
+        let of = |role| places.iter().filter(move |it| it.role == role).map(|it| it.wish_sat).sum();
+        match self.aim {
+            Aim::Amount(sat) if options.ceiling(0).is_some() => sat.min(of(Role::To)),
+            Aim::Amount(sat) => sat,
+            Aim::Share(_) => of(if self.drains() { Role::From } else { Role::To }),
+        }
+    }
+}
+
+/// The channels that one side of an [`Ask`] names and excludes.
+#[derive(Default)]
+struct Side {
+    named: BTreeSet<u64>,
+    excluded: BTreeSet<u64>,
 }
 
 /// What a channel has to do with it.
@@ -133,53 +161,102 @@ impl Read {
         }
     }
 
-    fn named(&self, words: &[String]) -> Result<BTreeSet<u64>, Failure> {
-        let peers: BTreeSet<Key> = self.channels.iter().map(|channel| channel.peer).collect();
-        let ids: Vec<u64> = self.channels.iter().map(|channel| channel.id).collect();
-        let mut found = BTreeSet::new();
-        for word in words {
-            match self.names.find(word, &peers, &ids)? {
-                Named::Channel(id) => {
-                    found.insert(id);
-                }
-                Named::Node(key) => {
-                    let of = self.channels.iter().filter(|channel| channel.peer == key);
-                    found.extend(of.map(|channel| channel.id));
-                }
-            }
-        }
-        Ok(found)
-    }
-
     /// Directions that are not to be used.
     ///
     /// # Errors
-    /// A word names nothing, or several things.
+    /// A word is unknown or ambiguous. A closed channel is not an error.
     pub fn barred(&self, avoid: &[String]) -> Result<BTreeSet<u32>, Failure> {
+        self.avoided(avoid, &mut |_| {})
+    }
+
+    pub(crate) fn avoided(
+        &self,
+        avoid: &[String],
+        note: &mut dyn FnMut(&str),
+    ) -> Result<BTreeSet<u32>, Failure> {
         if avoid.is_empty() {
             return Ok(BTreeSet::new());
         }
         let arcs = || (0u32..).zip(self.map.arcs());
         let ids: Vec<u64> = arcs().map(|(_, arc)| arc.id).collect();
         let nodes: BTreeSet<Key> = arcs().map(|(_, arc)| self.map.key(arc.from)).collect();
-        let mut barred = BTreeSet::new();
+        let mut named = BTreeSet::new();
         for word in avoid {
-            let named = self.names.find(word, &nodes, &ids)?;
-            let meant = arcs().filter(|(_, arc)| match named {
-                Named::Channel(id) => arc.id == id,
-                Named::Node(key) => [arc.from, arc.to].iter().any(|end| self.map.key(*end) == key),
-            });
-            barred.extend(meant.map(|(number, _)| number));
+            match self.names.resolve(word, &nodes, &ids) {
+                Ok(found) => drop(named.insert(found)),
+                Err(gone) if gone.miss == Miss::Gone => note(&gone.message),
+                Err(unresolved) => return Err(unresolved.into()),
+            }
         }
-        Ok(barred)
+        let node = |node: u32| named.contains(&Named::Node(self.map.key(node)));
+        let meant = arcs().filter(|(_, arc)| {
+            named.contains(&Named::Channel(arc.id)) || node(arc.from) || node(arc.to)
+        });
+        Ok(meant.map(|(number, _)| number).collect())
     }
 
-    /// Those named, and those excepted.
-    fn side(&self, words: &[String]) -> Result<(BTreeSet<u64>, BTreeSet<u64>), Failure> {
-        let never = words.iter().filter_map(|word| word.strip_prefix('!').map(str::to_owned));
-        let named = words.iter().filter(|word| !word.starts_with('!')).cloned();
-        let (named, never): (Vec<String>, Vec<String>) = (named.collect(), never.collect());
-        Ok((self.named(&named)?, self.named(&never)?))
+    /// A channel's settings. A zero-conf channel may have been configured under its alias id.
+    pub(crate) fn settings(&self, channel: &Channel, options: &Options) -> ChannelSettings {
+        let settings = &options.settings;
+        let mut ids = std::iter::once(channel.id).chain(self.names.aliases_of(channel.id));
+        let id = ids.find(|id| settings.channel_ids().any(|own| own == *id));
+        let mut own = settings.channel(id.unwrap_or(channel.id), &channel.peer);
+        own.min_age_blocks = own.min_age_blocks.max(options.min_age_blocks);
+        own
+    }
+
+    /// Why the settings or options rule a channel out of a role.
+    fn exclusion(&self, channel: &Channel, role: Role, options: &Options) -> Option<String> {
+        let (own, height) = (self.settings(channel, options), self.info.height);
+        let (allowed, limit) = match role {
+            Role::From => (own.check_source(channel.id, height), options.max_source_rate),
+            _ => (own.check_target(channel.id, height), options.min_target_rate),
+        };
+        if let Err(exclusion) = allowed {
+            return Some(exclusion.to_string());
+        }
+        let limit = limit?;
+        let policy = self.map.arc(self.map.leaving(channel.id, self.map.me())?)?.policy;
+        let sat = options.min_payment_sat().unwrap_or(LEAST_SAT);
+        let rate = policy.ppm.saturating_add(policy.base_msat.saturating_mul(1_000) / sat);
+        let (excluded, option) = match role {
+            Role::From => (rate > limit, "above --max-source-rate"),
+            _ => (rate < limit, "below --min-target-rate"),
+        };
+        excluded.then(|| format!("its fee rate of {rate} ppm is {option}"))
+    }
+
+    /// Resolves the words of one side. Closed channels are skipped with a note, unless no named
+    /// channel is left: an empty list would mean all channels.
+    fn side(
+        &self,
+        (words, role): (&[String], Role),
+        options: &Options,
+        note: &mut dyn FnMut(&str),
+    ) -> Result<Side, Failure> {
+        let (mut side, mut skipped) = (Side::default(), Vec::new());
+        for word in words {
+            let excluded = word.strip_prefix('!');
+            match (self.names.resolve_own(excluded.unwrap_or(word), &self.channels), excluded) {
+                (Ok(ids), Some(_)) => side.excluded.extend(ids),
+                (Ok(ids), None) => side.named.extend(ids),
+                (Err(gone), Some(_)) if gone.miss == Miss::Gone => note(&gone.message),
+                (Err(gone), None) if gone.miss == Miss::Gone => skipped.push(gone.message),
+                (Err(unresolved), _) => return Err(unresolved.into()),
+            }
+        }
+        for channel in &self.channels {
+            let Some(exclusion) = self.exclusion(channel, role, options) else { continue };
+            side.excluded.insert(channel.id);
+            if side.named.remove(&channel.id) {
+                skipped.push(format!("{}: {exclusion}", ChannelId(channel.id)));
+            }
+        }
+        if side.named.is_empty() && !skipped.is_empty() {
+            return Err(Failure::invalid(skipped.join("; ")));
+        }
+        skipped.iter().for_each(|message| note(message));
+        Ok(side)
     }
 
     /// What each of our channels is to do.
@@ -187,57 +264,76 @@ impl Read {
     /// # Errors
     /// A word names nothing, or several things, or a channel is to pay itself.
     pub fn places(&self, ask: &Ask) -> Result<Vec<Place>, Failure> {
-        let ((from, not_from), (to, not_to)) = (self.side(&ask.from)?, self.side(&ask.to)?);
-        if let Some(both) = from.intersection(&to).next() {
-            let id = debal_protocol::ChannelId(*both);
-            return Err(Failure::usage(format!("{id} cannot both pay and be paid; name channels")));
+        self.places_with(ask, &Options::default(), &mut |_| {})
+    }
+
+    pub(crate) fn places_with(
+        &self,
+        ask: &Ask,
+        options: &Options,
+        note: &mut dyn FnMut(&str),
+    ) -> Result<Vec<Place>, Failure> {
+        let from = self.side((&ask.from, Role::From), options, note)?;
+        let to = self.side((&ask.to, Role::To), options, note)?;
+        if let Some(both) = from.named.intersection(&to.named).next() {
+            let id = ChannelId(*both);
+            return Err(Failure::usage(format!("{id} cannot be both a source and a target")));
         }
         let place = |channel: &Channel| {
-            let place = self.place(channel, ask, (&from, &to));
-            let never = match place.role {
-                Role::From => not_from.contains(&channel.id),
-                Role::To => not_to.contains(&channel.id),
-                Role::Idle => false,
+            let (role, wish_sat) = match self.role(channel, (ask, options), (&from, &to)) {
+                (Role::From, _) if from.excluded.contains(&channel.id) => (Role::Idle, 0),
+                (Role::To, _) if to.excluded.contains(&channel.id) => (Role::Idle, 0),
+                other => other,
             };
-            if never {
-                Place { role: Role::Idle, wish_sat: 0, absent: None, ..place }
-            } else {
-                place
-            }
+            let out = self.map.leaving(channel.id, self.map.me());
+            let arc = out.map(|out| if role == Role::To { out ^ 1 } else { out });
+            let absent = self.absent(channel, arc.is_some()).filter(|_| role != Role::Idle);
+            Place { channel: channel.clone(), role, wish_sat, arc, absent }
         };
         Ok(self.channels.iter().map(place).collect())
     }
 
-    fn place(&self, channel: &Channel, ask: &Ask, sets: (&BTreeSet<u64>, &BTreeSet<u64>)) -> Place {
-        let (from, to) = (sets.0.contains(&channel.id), sets.1.contains(&channel.id));
-        let part = |hundredths: u64| channel.capacity_sat / 100 * hundredths;
-        let local = channel.local_sat;
-        // The share that is asked for is that of the channels that are paid, if any are named or
-        // none at all; of those that pay otherwise.
-        let only_from = !sets.0.is_empty() && sets.1.is_empty();
-        let share = |named: bool| match ask.aim {
-            Aim::Share(share) if named => share,
-            _ => 50,
+    /// Whether a channel is a source or a target, and for how much.
+    fn role(
+        &self,
+        channel: &Channel,
+        (ask, options): (&Ask, &Options),
+        (from, to): (&Side, &Side),
+    ) -> (Role, u64) {
+        let (capacity, local) = (channel.capacity_sat, channel.local_sat);
+        let part = |percent: u64| (capacity / 100).saturating_mul(percent);
+        let own = self.settings(channel, options);
+        let named = (from.named.contains(&channel.id), to.named.contains(&channel.id));
+        // The requested share is that of the targets, or of the sources if only these are named.
+        // A channel's own target replaces it unless the channel is named.
+        let level = |requested: bool| match (ask.aim, own.target_sat(capacity)) {
+            (Aim::Share(share), _) if requested && (named.0 || named.1) => part(share),
+            (_, Some(target)) => target,
+            (Aim::Share(share), None) if requested => part(share),
+            _ => part(50),
         };
-        let (give, take) = (share(only_from), share(!only_from));
-        let spare = local.saturating_sub(part(give));
-        let need = part(take).saturating_sub(local);
-        let all = matches!(ask.aim, Aim::Amount(_));
-        let (role, wish_sat) = if from {
-            (Role::From, if all { channel.can_send_sat } else { spare })
-        } else if to {
-            (Role::To, if all { channel.can_receive_sat } else { need })
-        } else if sets.0.is_empty() && local > part(give + NEAR) {
-            (Role::From, spare)
-        } else if sets.1.is_empty() && local < part(take.saturating_sub(NEAR)) {
-            (Role::To, need)
+        let (give, take) = (level(ask.drains()), level(!ask.drains()));
+        // Fees leave through the source too, and must not take it below its floor.
+        let floor = options.floor(capacity);
+        let above_floor = floor.max(own.floor_sat(capacity)).map_or(u64::MAX, |floor| {
+            let sat = u128::from(local.saturating_sub(floor)) * 1_000_000;
+            u64::try_from(sat / (u128::from(ask.max_ppm) + 1_000_000)).unwrap_or(0)
+        });
+        let below_ceiling =
+            options.ceiling(capacity).map_or(u64::MAX, |sat| sat.saturating_sub(local));
+        let (spare, need) = (local.saturating_sub(give), take.saturating_sub(local));
+        let fixed = matches!(ask.aim, Aim::Amount(_));
+        if named.0 {
+            (Role::From, above_floor.min(if fixed { channel.can_send_sat } else { spare }))
+        } else if named.1 {
+            (Role::To, below_ceiling.min(if fixed { channel.can_receive_sat } else { need }))
+        } else if from.named.is_empty() && spare > part(NEAR) && above_floor > 0 {
+            (Role::From, above_floor.min(spare))
+        } else if to.named.is_empty() && need > part(NEAR) && below_ceiling > 0 {
+            (Role::To, below_ceiling.min(need))
         } else {
             (Role::Idle, 0)
-        };
-        let out = self.map.leaving(channel.id, self.map.me());
-        let arc = out.map(|out| if role == Role::To { out ^ 1 } else { out });
-        let absent = self.absent(channel, arc.is_some()).filter(|_| role != Role::Idle);
-        Place { channel: channel.clone(), role, wish_sat, arc, absent }
+        }
     }
 
     /// The same as the search takes it.
@@ -257,9 +353,11 @@ impl Read {
             let most_sat = place.wish_sat.min(place.channel.can_receive_sat);
             Some(End { arc: place.arc?, most_sat, least_sat: self.alone(place, places) })
         });
+        let total = |role| present(role).map(|place| place.wish_sat).sum::<u64>();
         let most_sat = match ask.aim {
             Aim::Amount(sat) => sat,
-            Aim::Share(_) => present(Role::To).map(|place| place.wish_sat).sum(),
+            Aim::Share(_) if ask.drains() => total(Role::To).min(total(Role::From)),
+            Aim::Share(_) => total(Role::To),
         };
         let (from, to) = (from.collect(), to.collect());
         Wish { from, to, most_sat, max_ppm: ask.max_ppm, least_sat: LEAST_SAT }

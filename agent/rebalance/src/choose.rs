@@ -6,6 +6,7 @@
 //! by itself that money moves: an amount from here is priced and checked before it is sent.
 
 use crate::belief::Beliefs;
+use crate::limits::FeeLimits;
 use crate::map::Map;
 use crate::packing::{Best, Packing, Solver};
 use crate::routes::Route;
@@ -119,6 +120,10 @@ pub struct Board<'a> {
     busy: BTreeSet<u32>,
     /// By route: the least amount that it takes within the fee limit, sat.
     smallest: Vec<u64>,
+    /// By route: the minimum payment, sat.
+    minimum: Vec<u64>,
+    /// By target: the largest payment, where an HTLC limit of its own or its source caps it.
+    largest: BTreeMap<u32, u64>,
 }
 
 /// What the node knows when it chooses.
@@ -186,7 +191,12 @@ impl<'a> Board<'a> {
         let mut drawn = vec![Vec::new(); weights.drawn];
         for arc in &arcs {
             let carries = match ends.get(arc) {
-                Some(most_sat) => vec![sight.at_once(*arc).min(*most_sat as f64); weights.drawn],
+                Some(most_sat) => {
+                    // The limit of one of our channels may be on all its HTLCs together.
+                    let held = sight.held.get(arc).copied().unwrap_or(0) as f64;
+                    let room = (sight.at_once(*arc) - held).max(0.0);
+                    vec![room.min(*most_sat as f64); weights.drawn]
+                }
                 None => sight.carries(*arc, weights.drawn),
             };
             drawn.iter_mut().zip(carries).for_each(|(limits, sat)| limits.push(sat));
@@ -195,7 +205,42 @@ impl<'a> Board<'a> {
         let busy = sight.held.iter().filter(|(_, sat)| **sat > 0).map(|(arc, _)| *arc).collect();
         let smallest =
             routes.iter().map(|route| smallest(sight.map, route, wish.max_ppm)).collect();
-        Self { weights, wish, routes, packing, drawn, rows, busy, smallest }
+        let minimum = vec![wish.least_sat; routes.len()];
+        Self {
+            weights,
+            wish,
+            routes,
+            packing,
+            drawn,
+            rows,
+            busy,
+            smallest,
+            minimum,
+            largest: BTreeMap::new(),
+        }
+    }
+
+    /// Applies each route's own fee limit. Where one of our two channels accepts no HTLC of the
+    /// minimum payment, lowers the minimum as far as `lowest_sat`.
+    pub(crate) fn limited(mut self, map: &Map, limits: &FeeLimits, lowest_sat: u64) -> Self {
+        let each = self.routes.iter().zip(self.smallest.iter_mut().zip(&mut self.minimum));
+        for (route, (least, minimum)) in each {
+            let own = limits.of_route(&route.ways, self.wish.max_ppm).unwrap_or(0);
+            if own < self.wish.max_ppm {
+                *least = smallest(map, route, own);
+            }
+            let ends = [route.ways.first(), route.ways.last()].into_iter().flatten();
+            let largest = ends.clone().map(|end| map.largest_sat(*end)).min().unwrap_or(0);
+            let is_capped = |end: &u32| {
+                map.arc(*end).is_some_and(|arc| map.largest_sat(*end) < arc.capacity_sat / 2)
+            };
+            if let Some(target) = route.ways.last().filter(|_| ends.into_iter().any(is_capped)) {
+                let known = self.largest.entry(*target).or_default();
+                *known = largest.max(*known);
+            }
+            *minimum = largest.max(lowest_sat).min(*minimum);
+        }
+        self
     }
 
     /// The amount on the way that brings most, if any is worth its HTLCs. `past` tells, by the
@@ -307,7 +352,11 @@ impl<'a> Board<'a> {
             let past = past.get(&end.arc).copied().unwrap_or_default();
             let lacks = end.most_sat.min(self.wish.most_sat) as f64;
             let tired = (past.tries as f64 / PATIENCE).powi(2) * lacks / 100.0;
-            (end.arc, usual.min(price_most * (lacks + past.sat as f64)).max(tired))
+            let whole = lacks + past.sat as f64;
+            // An amount that an HTLC limit splits is finished, however small its last part.
+            let split = self.largest.get(&end.arc).is_some_and(|sat| whole > *sat as f64);
+            let most = if split && past.sat > 0 { price_most * lacks } else { price_most * whole };
+            (end.arc, usual.min(most).max(tired))
         });
         each.collect()
     }
@@ -328,7 +377,8 @@ impl<'a> Board<'a> {
     }
 
     fn limits(&self, route: usize, prices: &BTreeMap<u32, f64>) -> Option<Limits> {
-        let (route, smallest) = (self.routes.get(route)?, *self.smallest.get(route)?);
+        let (smallest, minimum) = (*self.smallest.get(route)?, *self.minimum.get(route)?);
+        let route = self.routes.get(route)?;
         let end = |ends: &[End], arc: Option<&u32>| {
             ends.iter().find(|end| Some(&end.arc) == arc).copied()
         };
@@ -338,7 +388,7 @@ impl<'a> Board<'a> {
         // What is under way may come back: only without it is a small rest known to be the last.
         let rest =
             if self.busy.is_empty() { to.most_sat.min(self.wish.most_sat) } else { u64::MAX };
-        let least = self.wish.least_sat.min(rest).max(to.least_sat).max(smallest) as f64;
+        let least = minimum.min(rest).max(to.least_sat).max(smallest) as f64;
         let price = prices.get(&to.arc).copied()?;
         (whole >= least).then_some(Limits { price, whole, least })
     }

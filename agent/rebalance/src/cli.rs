@@ -1,61 +1,61 @@
 //! `debal rebalance` on a Lightning node of its own.
 //!
-//! Exit codes: 0 all that was wished, 1 failed, 2 wrong usage, 3 invalid input, 4 a part of it,
-//! 5 nothing could be moved.
+//! Exit codes: 0 full amount moved, 1 failed, 2 wrong usage, 3 invalid input, 4 part of it moved,
+//! 5 nothing moved.
 
 use crate::access::{Access, NAMING, node};
 use crate::ask::{Aim, Ask};
 use crate::failure::Failure;
 use crate::map::Map;
 use crate::names::Names;
+use crate::options::Options;
 use crate::report::{Report, payment};
-use crate::run::{Terms, rebalance, usual_state};
+use crate::run::{Terms, execute, unix_s, usual_state};
 use crate::session::{Budget, Try};
+use crate::stop::Stop;
 use crate::{moves, show};
 use clap::{CommandFactory, Parser};
+use debal_liquidity::Settings;
+use debal_text::amount;
+use std::cell::RefCell;
 use std::io::Write;
 use std::path::PathBuf;
 
-/// Move sats out of channels that have plenty and into those that have little, by payments around
-/// the network and back to this node.
+/// What to move, and on which node.
 #[derive(Debug, Parser)]
 #[command(name = "debal rebalance", max_term_width = 80)]
-#[command(after_help = "  this node --FROM--> ... --> ... --TO--> this node\n\
-    FROM loses outbound, TO gains it. Channels that are not named move towards half.\n\n\
-    Exit codes: 0 all that was wished, 1 failed, 2 wrong usage, 3 invalid input, 4 a part of it, \
-    5 nothing could be moved.")]
 pub struct Args {
-    /// Channels or peers that pay; all that have plenty if none is named.
+    /// Source channels or peers (default: local balance above 60 %).
     #[arg(long, value_name = "PEER|CHANNEL")]
     pub from: Vec<String>,
-    /// Channels or peers that are paid; all that have little if none is named.
+    /// Target channels or peers (default: local balance below 40 %).
     #[arg(long, value_name = "PEER|CHANNEL")]
     pub to: Vec<String>,
-    /// Channels or peers that never pay.
+    /// Channels or peers that are never a source.
     #[arg(long, value_name = "PEER|CHANNEL")]
     pub not_from: Vec<String>,
-    /// Channels or peers that are never paid.
+    /// Channels or peers that are never a target.
     #[arg(long, value_name = "PEER|CHANNEL")]
     pub not_to: Vec<String>,
-    /// Move this much.
+    /// Move this amount, such as 250,000 or 500k.
     #[arg(long, value_name = "SAT", value_parser = sat, conflicts_with_all = ["until", "to_half"])]
     pub amount: Option<u64>,
-    /// Go on until the channels hold this share of their capacity, such as 0.4.
+    /// Continue until the local balance is this share of the capacity, such as 0.4.
     #[arg(long, value_name = "SHARE", value_parser = share, conflicts_with = "to_half")]
     pub until: Option<u64>,
     /// The same as --until 0.5.
     #[arg(long)]
     pub to_half: bool,
-    /// Highest fee, millionths of the amount.
-    #[arg(long, visible_alias = "max-fee-ppm", value_name = "PPM")]
+    /// Fee limit of each payment.
+    #[arg(long, visible_alias = "max-fee-ppm", value_name = "PPM", value_parser = amount::ppm)]
     pub max_ppm: u64,
-    /// Most that this run may spend on fees.
-    #[arg(long, value_name = "SAT", value_parser = sat)]
+    /// Fee budget of this run.
+    #[arg(long, value_name = "SAT", value_parser = amount::sat)]
     pub max_fee: Option<u64>,
-    /// Most that all runs within 24 hours may spend on fees.
-    #[arg(long, value_name = "SAT", value_parser = sat)]
+    /// Fee budget of all runs within 24 hours.
+    #[arg(long, value_name = "SAT", value_parser = amount::sat)]
     pub max_fee_day: Option<u64>,
-    /// Nodes or channels that are not used; may be repeated.
+    /// Nodes or channels that no route may use; can be repeated.
     #[arg(long, value_name = "NODE|CHANNEL")]
     pub avoid: Vec<String>,
     /// Show what would be tried and send nothing.
@@ -64,7 +64,7 @@ pub struct Args {
     /// Print JSON instead of text.
     #[arg(long)]
     pub json: bool,
-    /// Where open payments and what was found out are kept.
+    /// Directory for open payments and liquidity estimates.
     #[arg(long, value_name = "DIR")]
     pub state_dir: Option<PathBuf>,
     /// The node.
@@ -72,22 +72,114 @@ pub struct Args {
     pub access: Access,
 }
 
-/// A whole number of satoshi, with or without separators between thousands.
+/// Move local balance from channels that have plenty to channels that have little, by circular
+/// payments.
+#[derive(Debug, Parser)]
+#[command(name = "debal rebalance", max_term_width = 80, long_about = None)]
+#[command(after_help = "  this node --FROM--> ... --> ... --TO--> this node\n\
+    FROM loses local balance, TO gains it. Channels that are not named move towards half.\n\n\
+    Without a connection option, the running agent's node, channel settings and budget are used \
+    (--data-dir DIR). --config FILE applies the channel settings of a debal.toml.\n\n\
+    Exit codes: 0 full amount moved, 1 failed, 2 wrong usage, 3 invalid input, 4 part of it \
+    moved, 5 nothing moved.")]
+struct CommandLine {
+    #[command(flatten)]
+    args: Args,
+    /// No source goes below this local balance: a share such as 0.6, or an amount.
+    #[arg(long, value_name = "LEVEL", value_parser = level, help_heading = "Further limits")]
+    floor: Vec<Level>,
+    /// No target goes above this local balance: a share such as 0.4, or an amount.
+    #[arg(long, value_name = "LEVEL", value_parser = level, help_heading = "Further limits")]
+    ceiling: Vec<Level>,
+    /// Targets keep this much remote balance.
+    #[arg(long, value_name = "SAT", value_parser = amount::sat, help_heading = "Further limits")]
+    min_inbound: Option<u64>,
+    /// Only channels on which you charge at most this rate are sources.
+    #[arg(long, value_name = "PPM", value_parser = amount::ppm, help_heading = "Further limits")]
+    max_source_rate: Option<u64>,
+    /// Only channels on which you charge at least this rate are targets.
+    #[arg(long, value_name = "PPM", value_parser = amount::ppm, help_heading = "Further limits")]
+    min_target_rate: Option<u64>,
+    /// Most channels in a route, your own two included (default: 8).
+    #[arg(long, value_name = "HOPS", help_heading = "Further limits")]
+    #[arg(value_parser = clap::value_parser!(u8).range(2..=8))]
+    max_hops: Option<u8>,
+    /// Also limit the fee to this multiple of the target's own fee rate, such as 0.5.
+    #[arg(long, alias = "econ-ratio", value_name = "RATIO", value_parser = ratio)]
+    #[arg(help_heading = "Further limits")]
+    fee_ratio: Option<u64>,
+    /// Subtract the source's own fee rate from the limit of --fee-ratio.
+    #[arg(long, requires = "fee_ratio", help_heading = "Further limits")]
+    lost_profit: bool,
+    /// Smallest payment, unless a smaller one completes the amount (default: 50,000).
+    #[arg(long, value_name = "SAT", value_parser = sat, help_heading = "Further limits")]
+    min_payment: Option<u64>,
+    /// Younger channels are neither source nor target.
+    #[arg(long, value_name = "BLOCKS", help_heading = "Further limits")]
+    min_age: Option<u32>,
+    /// Leave failed payments and cancelled invoices in the node's database.
+    #[arg(long)]
+    keep_failed: bool,
+}
+
+/// The whole command line, for help and manual pages.
+#[must_use]
+pub fn command() -> clap::Command {
+    CommandLine::command()
+}
+
+/// An amount above zero.
 pub(crate) fn sat(text: &str) -> Result<u64, String> {
-    let digits: String = text.chars().filter(|c| !matches!(c, ',' | '_')).collect();
-    let whole = digits.parse().ok().filter(|sat| (1..=2_100_000_000_000_000).contains(sat));
-    whole.ok_or_else(|| "write a whole number of satoshi, such as 250,000".to_owned())
+    match amount::sat(text) {
+        Ok(0) => Err("the amount must be at least 1 sat".to_owned()),
+        parsed => parsed.map_err(|error| error.to_string()),
+    }
+}
+
+/// A number such as `0.5` or `50%`.
+fn fraction(text: &str) -> Option<f64> {
+    match text.trim().strip_suffix('%') {
+        Some(percent) => percent.trim().parse::<f64>().ok().map(|percent| percent / 100.0),
+        None => text.trim().parse().ok(),
+    }
 }
 
 /// A share between 0.01 and 0.99, in hundredths.
 fn share(text: &str) -> Result<u64, String> {
-    let (number, whole) = match text.strip_suffix('%') {
-        Some(number) => (number.trim(), 1.0),
-        None => (text, 100.0),
-    };
-    let hundredths = number.parse::<f64>().map(|share| (share * whole).round());
-    let inside = hundredths.ok().filter(|share| (1.0..=99.0).contains(share));
+    let hundredths = fraction(text).map(|share| (share * 100.0).round());
+    let inside = hundredths.filter(|share| (1.0..=99.0).contains(share));
     inside.map(|share| share as u64).ok_or_else(|| "write a share such as 0.5, or 50%".to_owned())
+}
+
+/// A local balance.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Level {
+    Percent(u64),
+    Sat(u64),
+}
+
+impl Level {
+    const fn percent(&self) -> Option<u64> {
+        if let Self::Percent(percent) = *self { Some(percent) } else { None }
+    }
+
+    const fn sat(&self) -> Option<u64> {
+        if let Self::Sat(sat) = *self { Some(sat) } else { None }
+    }
+}
+
+fn level(text: &str) -> Result<Level, String> {
+    // `60` is more likely a percentage without its sign than 60 sat.
+    let sat = amount::sat(text).ok().filter(|sat| *sat > 100).map(Level::Sat);
+    let level = share(text).ok().map(Level::Percent).or(sat);
+    level.ok_or_else(|| "write a share such as 0.6 or 60%, or an amount such as 1M".to_owned())
+}
+
+/// A multiple between 0 and 10, in ppm.
+fn ratio(text: &str) -> Result<u64, String> {
+    let inside = fraction(text).filter(|ratio| (0.0..=10.0).contains(ratio));
+    let ppm = inside.map(|ratio| (ratio * 1e6).round() as u64);
+    ppm.ok_or_else(|| "write a ratio between 0 and 10, such as 0.5".to_owned())
 }
 
 /// Whether a command line names a Lightning node; `debal rebalance` asks the agent otherwise.
@@ -99,11 +191,22 @@ pub fn names_node<'a>(mut words: impl Iterator<Item = &'a str>) -> bool {
 /// Runs one command line (without the program's name and the word `rebalance`), prints to `out`
 /// what it answers and to `err` how it goes, and returns the exit code.
 pub fn run(args: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    let args = match debal_text::command::<Args>("debal rebalance", args, out, err) {
-        Ok(args) => args,
+    run_with(args, &Settings::default(), out, err)
+}
+
+/// The same with the operator's settings per channel and peer.
+pub fn run_with(
+    words: &[String],
+    settings: &Settings,
+    out: &mut dyn Write,
+    err: &mut dyn Write,
+) -> u8 {
+    let line = match debal_text::command::<CommandLine>("debal rebalance", words, out, err) {
+        Ok(line) => line,
         Err(code) => return code,
     };
-    match work(&args, err) {
+    let args = &line.args;
+    match work(args, line.options(settings), err) {
         Ok(report) => {
             let text = if args.json {
                 format!("{}\n", serde_json::to_string(&report).unwrap_or_default())
@@ -124,6 +227,29 @@ pub fn run(args: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     }
 }
 
+impl CommandLine {
+    fn options(&self, settings: &Settings) -> Options {
+        Options {
+            settings: settings.clone(),
+            stop: None,
+            floor_percent: self.floor.iter().filter_map(Level::percent).max(),
+            floor_sat: self.floor.iter().filter_map(Level::sat).max(),
+            ceiling_percent: self.ceiling.iter().filter_map(Level::percent).min(),
+            ceiling_sat: self.ceiling.iter().filter_map(Level::sat).min(),
+            min_inbound_sat: self.min_inbound,
+            max_source_rate: self.max_source_rate,
+            min_target_rate: self.min_target_rate,
+            max_hops: self.max_hops.map(usize::from),
+            fee_ratio_ppm: self.fee_ratio,
+            lost_profit: self.lost_profit,
+            min_payment_sat: self.min_payment,
+            min_age_blocks: self.min_age,
+            keep_failed: self.keep_failed,
+            records_moves: true,
+        }
+    }
+}
+
 fn code(report: &Report) -> u8 {
     match (report.moved_sat, report.wished_sat) {
         (moved, wished) if moved >= wished => 0,
@@ -138,20 +264,25 @@ fn ask(args: &Args) -> Result<Ask, Failure> {
         (_, Some(share), _) => Aim::Share(share),
         (_, _, true) => Aim::Share(50),
         _ => {
-            let usage = Args::command().render_usage();
-            let text = "say how far: --to-half, --until SHARE or --amount SAT";
+            let usage = command().render_usage();
+            let text = "one of --to-half, --until SHARE or --amount SAT is required";
             return Err(Failure::usage(format!("{text}\n{usage}")));
         }
     };
     let side = |named: &[String], never: &[String]| {
         let never = never.iter().map(|word| format!("!{word}"));
-        named.iter().cloned().chain(never).collect()
+        // An alias that begins with `!` must not turn into an exclusion. Spaces are ignored.
+        let named = named.iter().map(|word| match word.starts_with('!') {
+            true => format!(" {word}"),
+            false => word.clone(),
+        });
+        named.chain(never).collect()
     };
     let (from, to) = (side(&args.from, &args.not_from), side(&args.to, &args.not_to));
     Ok(Ask { from, to, avoid: args.avoid.clone(), aim, max_ppm: args.max_ppm })
 }
 
-fn work(args: &Args, err: &mut dyn Write) -> Result<Report, Failure> {
+fn work(args: &Args, mut options: Options, err: &mut dyn Write) -> Result<Report, Failure> {
     let ask = ask(args)?;
     let node = node(&args.access)?;
     let msat = |sat: Option<u64>| sat.map(|sat| sat.saturating_mul(1_000));
@@ -163,12 +294,19 @@ fn work(args: &Args, err: &mut dyn Write) -> Result<Report, Failure> {
     };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| Failure::failed("failed", error.to_string()))?;
+    let err = RefCell::new(err);
     runtime.block_on(async {
         let info = node.info().await;
         let info = info.map_err(|error| Failure::failed("node", error.to_string()))?;
+        if !args.dry_run {
+            let stop = Stop::on_signals();
+            options.stop =
+                Some(stop.map_err(|error| Failure::failed("failed", error.to_string()))?);
+        }
         let place = terms.state.as_ref().filter(|_| !args.dry_run);
         let place = place.map(|state| moves::place(state, &info.key));
         let mut tell = |map: &Map, names: &Names, one: &Try| {
+            let mut err = err.borrow_mut();
             if !args.json {
                 let mut shown = payment(map, names, one);
                 if args.dry_run {
@@ -179,10 +317,14 @@ fn work(args: &Args, err: &mut dyn Write) -> Result<Report, Failure> {
             let (Some(place), Some(paid)) = (&place, moves::of(map, one)) else { return };
             if let Err(error) = moves::write(place, &paid) {
                 let place = place.display();
-                let _ = writeln!(err, "not written for `debal profit`: {place}: {error}");
+                let _ = writeln!(err, "not recorded for `debal profit`: {place}: {error}");
             }
         };
-        rebalance(node.as_ref(), &ask, &terms, &mut tell).await
+        let mut note = |text: &str| {
+            let _ =
+                err.borrow_mut().write_all(show::wrapped(&format!("skipped: {text}")).as_bytes());
+        };
+        execute(node.as_ref(), (&ask, &terms, &options), unix_s(), &mut tell, &mut note).await
     })
 }
 
@@ -198,6 +340,18 @@ mod tests {
     fn amounts_and_shares_are_read_as_people_write_them() {
         let args = parse("--to ada --amount 1,000_000 --max-fee-ppm 300").unwrap();
         assert_eq!((args.amount, args.max_ppm), (Some(1_000_000), 300));
+        let args = parse("--amount 500k --max-ppm 1,000 --max-fee 0").unwrap();
+        assert_eq!((args.amount, args.max_ppm, args.max_fee), (Some(500_000), 1_000, Some(0)));
+        for flag in ["--amount", "--max-fee", "--max-fee-day"] {
+            assert_eq!(parse(&format!("--max-ppm 1 {flag} 2,50")).unwrap_err().exit_code(), 2);
+        }
+        assert_eq!((ratio("0.65"), ratio("50%")), (Ok(650_000), Ok(500_000)));
+        assert!(ratio("0,5").is_err() && ratio("65").is_err());
+        assert_eq!(
+            (level("0.6"), level("1M")),
+            (Ok(Level::Percent(60)), Ok(Level::Sat(1_000_000)))
+        );
+        assert!(level("60").is_err());
         for (text, hundredths) in [("0.5", 50), ("50%", 50), ("0.35", 35)] {
             assert_eq!(share(text), Ok(hundredths));
         }
@@ -213,6 +367,12 @@ mod tests {
             assert_eq!(parse(line).unwrap_err().exit_code(), 2, "{line}");
         }
         assert_eq!(ask(&parse("--to-half --max-ppm 300").unwrap()).unwrap().aim, Aim::Share(50));
+    }
+
+    #[test]
+    fn an_alias_with_an_exclamation_mark_is_named_and_not_excluded() {
+        command().debug_assert();
+        assert!(ask(&parse("--to-half --max-ppm 1 --from !ada").unwrap()).unwrap().drains());
     }
 
     #[test]

@@ -5,13 +5,14 @@
 
 use crate::map::{Edge, Key, Policy};
 use crate::node::{
-    Arrival, Channel, Due, End, Error, Graph, Info, Node, OpenHtlc, Payment, Result, Standing, Why,
+    Arrival, Channel, ChannelAliases, Due, End, Error, Graph, Info, Node, OpenHtlc, Payment,
+    Result, Standing, Why,
 };
 use crate::pay::FINAL_CLTV_DELTA;
 use async_trait::async_trait;
 use debal_cln::Limits;
 use debal_cln::payments::around::{Around, Course, HalfEdge, Hop};
-use debal_cln::payments::{HeldState, Holder, Leg, Payments};
+use debal_cln::payments::{HeldState, Holder, LastHop, Leg, OpenChannel, Payments};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -33,6 +34,8 @@ pub struct ClnPayer {
     holds: Payments,
     /// What each payment that is held has shown: the holding programs take no other.
     secrets: Mutex<BTreeMap<[u8; 32], [u8; 32]>>,
+    /// By channel: the id by which its peer forwards to us.
+    last_hops: Mutex<BTreeMap<u64, u64>>,
     /// Blocks added to every expiry, so that the last one is at least the node's `cltv-delta` away.
     extra_blocks: AtomicU32,
 }
@@ -118,7 +121,21 @@ impl ClnPayer {
     pub fn new(socket: PathBuf) -> Self {
         let around = Around::new(socket.clone(), Limits::default());
         let holds = Payments::new(socket, Limits::default());
-        Self { around, holds, secrets: Mutex::default(), extra_blocks: AtomicU32::new(0) }
+        Self {
+            around,
+            holds,
+            secrets: Mutex::default(),
+            last_hops: Mutex::default(),
+            extra_blocks: AtomicU32::new(0),
+        }
+    }
+
+    /// Lists our channels and remembers their last hops.
+    async fn own_channels(&self) -> Result<Vec<(debal_cln::Channel, OpenChannel, LastHop)>> {
+        let channels = self.around.channels_with_last_hops().await?;
+        let ids = channels.iter().map(|(channel, _, last)| (channel.channel_id, last.channel_id));
+        *self.last_hops.lock().unwrap_or_else(PoisonError::into_inner) = ids.collect();
+        Ok(channels)
     }
 
     /// What both holding programs say of a hash.
@@ -152,8 +169,8 @@ impl Node for ClnPayer {
     }
 
     async fn channels(&self) -> Result<Vec<Channel>> {
-        let channels = self.around.channels().await?;
-        let read = |(channel, open): &(debal_cln::Channel, debal_cln::payments::OpenChannel)| {
+        let channels = self.own_channels().await?;
+        let read = |(channel, open, _): &(debal_cln::Channel, OpenChannel, LastHop)| {
             let pending = channel.pending.iter().map(|htlc| OpenHtlc {
                 incoming: htlc.incoming,
                 sat: htlc.amount_msat / 1_000,
@@ -174,24 +191,43 @@ impl Node for ClnPayer {
         Ok(channels.iter().filter_map(read).collect())
     }
 
+    async fn channel_aliases(&self) -> Result<Vec<ChannelAliases>> {
+        let read = |(channel, _, last): (debal_cln::Channel, _, LastHop)| ChannelAliases {
+            id: channel.channel_id,
+            ids: last.aliases,
+            point: Some(channel.point),
+        };
+        Ok(self.own_channels().await?.into_iter().map(read).collect())
+    }
+
     async fn graph(&self) -> Result<Graph> {
         let (halves, names) = tokio::join!(self.around.graph(), self.around.names());
-        let (info, own) = tokio::join!(self.around.get_info(), self.around.channels());
+        let (info, own) = tokio::join!(self.around.get_info(), self.own_channels());
         let mut edges = edges(&halves?);
         // The graph has announced channels only.
         let (info, own) = (info?, own?);
         let me: Option<Key> = bytes(&info.node);
-        for (channel, _) in own {
+        for (channel, _, last) in own {
             let (Some(me), Some(peer)) = (me, bytes(&channel.peer)) else { continue };
-            edges.entry(channel.channel_id).or_insert_with(|| Edge {
+            let announced = edges.get(&channel.channel_id).and_then(|edge| {
+                let at = edge.ends.iter().position(|end| *end == peer)?;
+                *edge.policies.get(at)?
+            });
+            let theirs = announced.or(channel.peer_policy.map(|asked| policy(&asked, true)));
+            let theirs = theirs.map(|asked| Policy {
+                max_msat: asked.max_msat.min(last.max_in_flight_msat),
+                ..asked
+            });
+            // Our own `htlc_maximum_msat` limits forwards only.
+            let max_msat = channel.max_in_flight_msat;
+            let ours = Policy { max_msat, ..policy(&channel.our_policy, true) };
+            let edge = Edge {
                 id: channel.channel_id,
                 capacity_sat: channel.capacity_msat / 1_000,
                 ends: [me, peer],
-                policies: [
-                    Some(policy(&channel.our_policy, true)),
-                    channel.peer_policy.map(|asked| policy(&asked, true)),
-                ],
-            });
+                policies: [Some(ours), theirs],
+            };
+            edges.insert(edge.id, edge);
         }
         let named = names?;
         let names = named.into_iter().filter_map(|(key, name)| Some((bytes(&key)?, name)));
@@ -230,7 +266,11 @@ impl Node for ClnPayer {
             amount_msat: hop.amount_msat,
             delay: hop.delta.saturating_add(self.extra_blocks.load(Ordering::Relaxed)),
         };
-        let hops: Vec<Hop> = payment.hops.iter().map(hop).collect();
+        let mut hops: Vec<Hop> = payment.hops.iter().map(hop).collect();
+        if let Some(last) = hops.last_mut() {
+            let ids = self.last_hops.lock().unwrap_or_else(PoisonError::into_inner);
+            last.channel_id = ids.get(&last.channel_id).copied().unwrap_or(last.channel_id);
+        }
         let (hash, last) = (hex(&payment.hash), hops.len());
         match self.around.send(&hops, &hash, &hex(&payment.secret)).await {
             Ok(Course::Failed { at, code }) => return Ok(ended(at, &code, last)),
@@ -315,5 +355,9 @@ impl Node for ClnPayer {
             Course::Paid => Standing::Paid,
             Course::Failed { .. } | Course::Unknown => Standing::Over,
         })
+    }
+
+    async fn delete_failed(&self, hash: [u8; 32]) -> Result<()> {
+        Ok(self.around.delete_failed(&hex(&hash)).await?)
     }
 }

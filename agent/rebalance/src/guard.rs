@@ -27,13 +27,13 @@ pub struct Expected {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// Another payment.
-    #[error("it has another hash")]
+    #[error("payment hash mismatch")]
     Hash,
     /// Not by our invoice.
-    #[error("it does not know our invoice's secret")]
+    #[error("payment secret mismatch")]
     Secret,
     /// Less or more.
-    #[error("{came_msat} msat came, {sent_msat} msat were due")]
+    #[error("received {came_msat} msat, expected {sent_msat} msat")]
     Amount {
         /// What came.
         came_msat: u64,
@@ -41,7 +41,7 @@ pub enum Refusal {
         sent_msat: u64,
     },
     /// By another way.
-    #[error("it came by channel {}, which it was not sent to", debal_protocol::ChannelId(*.0))]
+    #[error("it arrived on channel {}, which is not its target", debal_protocol::ChannelId(*.0))]
     Channel(u64),
     /// Too late.
     #[error("it expires in {0} blocks, too soon to be claimed safely")]

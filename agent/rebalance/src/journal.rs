@@ -4,6 +4,7 @@
 //! and never hold a preimage: an open payment is always given back at the next start.
 
 use crate::belief::{Beliefs, Bound};
+use crate::moves::Move;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::{File, OpenOptions};
@@ -64,6 +65,16 @@ pub struct Entry {
     pub fee_msat: u64,
 }
 
+/// An entry as it is stored.
+#[derive(Debug, Serialize, Deserialize)]
+struct Line {
+    #[serde(flatten)]
+    entry: Entry,
+    /// What an open payment moves, for the books if it turns out to be paid after a crash.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    moves: Option<Move>,
+}
+
 #[derive(Serialize, Deserialize)]
 struct Found {
     id: u64,
@@ -94,7 +105,7 @@ struct Learned {
 #[derive(Debug, Default)]
 pub struct Journal {
     place: Option<(PathBuf, File, File)>,
-    entries: BTreeMap<String, Entry>,
+    entries: BTreeMap<String, Line>,
 }
 
 fn failed(path: &Path) -> impl Fn(std::io::Error) -> JournalError {
@@ -119,7 +130,7 @@ impl Journal {
         }
         let path = directory.join("payments.jsonl");
         let mut entries = read(&path)?;
-        entries.retain(|_, entry| match entry.mark {
+        entries.retain(|_, Line { entry, .. }| match entry.mark {
             Mark::Open => true,
             Mark::Paid => entry.at_s + DAY_S > now_s,
             Mark::Over => false,
@@ -133,7 +144,11 @@ impl Journal {
     /// Payments that may still be under way.
     #[must_use]
     pub fn open_payments(&self) -> Vec<Entry> {
-        self.entries.values().filter(|entry| entry.mark == Mark::Open).cloned().collect()
+        self.entries().filter(|entry| entry.mark == Mark::Open).cloned().collect()
+    }
+
+    fn entries(&self) -> impl Iterator<Item = &Entry> {
+        self.entries.values().map(|line| &line.entry)
     }
 
     /// Fees paid within the last day, and those that open payments may still cost.
@@ -144,11 +159,7 @@ impl Journal {
             Mark::Paid => entry.at_s + DAY_S > now_s,
             Mark::Over => false,
         };
-        self.entries
-            .values()
-            .filter(counts)
-            .map(|entry| entry.fee_msat)
-            .fold(0, u64::saturating_add)
+        self.entries().filter(counts).map(|entry| entry.fee_msat).fold(0, u64::saturating_add)
     }
 
     /// Puts a change on disk. Only then may what it stands for be done.
@@ -156,11 +167,29 @@ impl Journal {
     /// # Errors
     /// The disk's.
     pub fn mark(&mut self, entry: Entry) -> Result<(), JournalError> {
+        self.mark_moving(entry, None)
+    }
+
+    /// Marks an open payment of an earlier run as paid, and adds it to the books.
+    pub(crate) fn recover_paid(&mut self, entry: Entry) -> Result<(), JournalError> {
+        let moves = self.entries.get(&entry.hash).and_then(|line| line.moves.clone());
+        self.mark(Entry { mark: Mark::Paid, ..entry })?;
+        let (Some(moves), Some((directory, ..))) = (moves, &self.place) else { return Ok(()) };
+        crate::moves::write(directory, &moves).map_err(failed(directory))
+    }
+
+    /// Like [`Journal::mark`], with what the payment moves while it is open.
+    pub(crate) fn mark_moving(
+        &mut self,
+        entry: Entry,
+        moves: Option<Move>,
+    ) -> Result<(), JournalError> {
+        let stored = Line { moves: moves.filter(|_| entry.mark == Mark::Open), entry };
         if let Some((directory, file, _)) = &mut self.place {
-            let written = file.write_all(line(&entry).as_bytes()).and_then(|()| file.sync_data());
+            let written = file.write_all(line(&stored).as_bytes()).and_then(|()| file.sync_data());
             written.map_err(failed(directory))?;
         }
-        self.entries.insert(entry.hash.clone(), entry);
+        self.entries.insert(stored.entry.hash.clone(), stored);
         Ok(())
     }
 
@@ -189,7 +218,7 @@ pub fn learned(directory: &Path) -> (Beliefs, Vec<Seen>) {
     (Beliefs::new(bounds.into_iter().map(|Found { id, bound }| (id, bound))), seen)
 }
 
-fn line(entry: &Entry) -> String {
+fn line(entry: &Line) -> String {
     let text = serde_json::to_string(entry).unwrap_or_default();
     format!("{text}\n")
 }
@@ -206,7 +235,7 @@ fn replace(path: &Path, text: &str) -> Result<(), JournalError> {
     write().map_err(failed(path))
 }
 
-fn read(path: &Path) -> Result<BTreeMap<String, Entry>, JournalError> {
+fn read(path: &Path) -> Result<BTreeMap<String, Line>, JournalError> {
     let file = match File::open(path) {
         Ok(file) => file,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(BTreeMap::new()),
@@ -216,9 +245,9 @@ fn read(path: &Path) -> Result<BTreeMap<String, Entry>, JournalError> {
     let mut text = String::new();
     let mut lines = BufReader::new(file.take(MAX_BYTES));
     while lines.read_line(&mut text).map_err(failed(path))? > 0 {
-        match serde_json::from_str::<Entry>(&text) {
-            Ok(entry) => {
-                entries.insert(entry.hash.clone(), entry);
+        match serde_json::from_str::<Line>(&text) {
+            Ok(line) => {
+                entries.insert(line.entry.hash.clone(), line);
             }
             // A line cut short by a crash was never acted on: its HTLC had not left.
             Err(_) if !text.ends_with('\n') => {}
@@ -271,6 +300,19 @@ mod tests {
         assert_eq!(learned(directory.path()), (beliefs, seen.to_vec()));
         std::fs::write(directory.path().join("learned.json"), "nonsense").unwrap();
         assert_eq!(learned(directory.path()), (Beliefs::default(), vec![]));
+    }
+
+    #[test]
+    fn a_payment_that_is_found_paid_after_a_crash_reaches_the_books() {
+        let state = tempfile::tempdir().unwrap();
+        let place = crate::moves::place(state.path(), &[2; 33]);
+        let moved = crate::moves::paid((1 << 40, 2 << 40), 500, 1_000);
+        let open = entry("aa", Mark::Open, 100_000);
+        let mut journal = Journal::open(&place, 100_000).unwrap();
+        journal.mark_moving(open.clone(), Some(moved.clone())).unwrap();
+        drop(journal);
+        Journal::open(&place, 100_001).unwrap().recover_paid(open).unwrap();
+        assert_eq!(crate::moves::read(state.path(), &[]), [moved]);
     }
 
     #[test]

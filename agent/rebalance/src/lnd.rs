@@ -4,17 +4,19 @@
 
 use crate::map::{Edge, Policy};
 use crate::node::{
-    Arrival, Channel, End, Error, Graph, Info, Node, OpenHtlc, Payment, Result, Standing, Why,
+    Arrival, Channel, ChannelAliases, End, Error, Graph, Info, Node, OpenHtlc, Payment, Result,
+    Standing, Why,
 };
 use async_trait::async_trait;
 use debal_lnd::NodeKey;
 use debal_lnd::payments::{
-    HeldHtlc, HoldInvoice, Hop, InvoiceState, Outcome, PaymentAddress, PaymentHash, PaymentState,
-    Payments, Preimage, Route, RouteFailure,
+    Aliases, HeldHtlc, HoldInvoice, Hop, InvoiceState, OpenChannel, Outcome, PaymentAddress,
+    PaymentHash, PaymentState, Payments, Preimage, Route, RouteFailure,
 };
 use futures::StreamExt;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// Seconds after which lnd forgets an invoice that nothing came for.
@@ -26,15 +28,51 @@ const APPEARS: u32 = 20;
 #[derive(Debug)]
 pub struct LndPayer {
     lnd: Payments,
-    /// Public ids by those that invoices name.
-    ids: Mutex<BTreeMap<u64, u64>>,
+    /// Our channels under each id that our node has for them.
+    ids: Mutex<BTreeMap<u64, ChannelIds>>,
+    /// Cleared once the node or the macaroon refuses to delete payments or invoices.
+    may_delete: [AtomicBool; 2],
+}
+
+/// The ids of one of our channels, which differ for private and zero-conf channels.
+#[derive(Clone, Copy, Debug)]
+struct ChannelIds {
+    /// Shown to the operator and used in the search: the confirmed id, once there is one.
+    public: u64,
+    /// The id by which our node sends.
+    first_hop: u64,
+    /// The id by which the peer forwards to us.
+    last_hop: u64,
+}
+
+/// Every id that our node has for a channel.
+fn own_ids(open: &OpenChannel, aliases: &Aliases) -> Vec<u64> {
+    [open.channel.channel_id, open.public_id()].into_iter().chain(aliases.local.clone()).collect()
 }
 
 impl LndPayer {
     /// Takes a client that may pay.
     #[must_use]
     pub fn new(lnd: Payments) -> Self {
-        Self { lnd, ids: Mutex::default() }
+        Self { lnd, ids: Mutex::default(), may_delete: [true, true].map(AtomicBool::new) }
+    }
+
+    fn ids(&self) -> MutexGuard<'_, BTreeMap<u64, ChannelIds>> {
+        self.ids.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Lists our channels and remembers their ids.
+    async fn own_channels(&self) -> Result<Vec<(OpenChannel, Aliases)>> {
+        let channels = self.lnd.list_channels_with_aliases().await?;
+        let each = channels.iter().flat_map(|(open, aliases)| {
+            let (public, first_hop) = (open.public_id(), open.channel.channel_id);
+            let hidden = open.channel.private || aliases.local.contains(&public);
+            let last_hop = aliases.peer.filter(|_| hidden).unwrap_or(public);
+            let ids = ChannelIds { public, first_hop, last_hop };
+            own_ids(open, aliases).into_iter().map(move |id| (id, ids))
+        });
+        *self.ids() = each.collect();
+        Ok(channels)
     }
 
     /// Waits for the end of a payment whose answer was lost.
@@ -79,6 +117,33 @@ fn policy(policy: &debal_lnd::Policy) -> Policy {
     }
 }
 
+/// Makes an optional call, and gives it up for good once the macaroon or the version rules it out.
+async fn unless_refused(
+    allowed: &AtomicBool,
+    call: impl Future<Output = debal_lnd::Result<()>>,
+) -> Result<()> {
+    if !allowed.load(Ordering::Relaxed) {
+        return Ok(());
+    }
+    match call.await {
+        Err(debal_lnd::Error::Denied { .. } | debal_lnd::Error::Unimplemented { .. }) => {
+            allowed.store(false, Ordering::Relaxed);
+            Ok(())
+        }
+        other => other.map_err(Error::from),
+    }
+}
+
+/// Gives one of our edges the id that is shown, and the limits that only our node knows.
+fn complete(edge: &mut Edge, open: &OpenChannel) {
+    edge.id = open.public_id();
+    edge.capacity_sat = open.channel.balance.capacity_sat;
+    for (end, policy) in edge.ends.iter().zip(&mut edge.policies) {
+        let room_msat = open.in_flight_room_msat(*end == open.channel.peer.0);
+        policy.iter_mut().for_each(|policy| policy.max_msat = policy.max_msat.min(room_msat));
+    }
+}
+
 /// BOLT 4's failures, by what can be done about them.
 fn failed(failure: &RouteFailure) -> End {
     let asked = failure.policy.as_ref().map(|told| Policy {
@@ -115,11 +180,8 @@ impl Node for LndPayer {
     }
 
     async fn channels(&self) -> Result<Vec<Channel>> {
-        let channels = self.lnd.list_channels().await?;
-        let mut ids = self.ids.lock().unwrap_or_else(PoisonError::into_inner);
-        *ids = channels.iter().map(|one| (one.channel.channel_id, one.public_id())).collect();
-        drop(ids);
-        let read = |open: &debal_lnd::payments::OpenChannel| {
+        let channels = self.own_channels().await?;
+        let read = |(open, _): &(OpenChannel, Aliases)| {
             let channel = &open.channel;
             let pending = channel.pending.iter().map(|htlc| OpenHtlc {
                 incoming: htlc.incoming,
@@ -132,8 +194,8 @@ impl Node for LndPayer {
                 name: channel.peer_alias.clone().unwrap_or_default(),
                 capacity_sat: channel.balance.capacity_sat,
                 local_sat: channel.balance.local_sat,
-                can_send_sat: open.can_send_msat() / 1_000,
-                can_receive_sat: open.can_receive_msat() / 1_000,
+                can_send_sat: open.spendable_msat() / 1_000,
+                can_receive_sat: open.receivable_msat() / 1_000,
                 usable: channel.active,
                 open: pending.collect(),
             }
@@ -141,13 +203,48 @@ impl Node for LndPayer {
         Ok(channels.iter().map(read).collect())
     }
 
+    async fn channel_aliases(&self) -> Result<Vec<ChannelAliases>> {
+        let read = |(open, aliases): &(OpenChannel, Aliases)| ChannelAliases {
+            id: open.public_id(),
+            ids: own_ids(open, aliases),
+            point: Some(open.channel.point.to_string()),
+        };
+        Ok(self.own_channels().await?.iter().map(read).collect())
+    }
+
+    async fn channel_points(&self) -> Result<Option<Vec<ChannelAliases>>> {
+        let read = |edge: &debal_lnd::Edge| ChannelAliases {
+            id: edge.channel_id,
+            ids: Vec::new(),
+            point: Some(edge.point.to_string()),
+        };
+        Ok(Some(self.lnd.describe_graph().await?.edges.iter().map(read).collect()))
+    }
+
     async fn graph(&self) -> Result<Graph> {
         let graph = self.lnd.describe_graph().await?;
-        let edge = |edge: &debal_lnd::Edge| Edge {
-            id: edge.channel_id,
-            capacity_sat: edge.capacity_sat,
-            ends: [edge.node1.0, edge.node2.0],
-            policies: [edge.policy1.as_ref().map(policy), edge.policy2.as_ref().map(policy)],
+        let channels = self.own_channels().await?;
+        let own = channels.iter().flat_map(|(open, aliases)| {
+            own_ids(open, aliases).into_iter().map(move |id| (id, open))
+        });
+        let own: BTreeMap<u64, &OpenChannel> = own.collect();
+        let edge = |raw: &debal_lnd::Edge| {
+            let policies = [&raw.policy1, &raw.policy2].map(Option::as_ref);
+            // A neutrino node does not know capacities; the largest HTLC is a lower bound.
+            let largest = policies.iter().flatten().map(|policy| policy.max_htlc_msat / 1_000);
+            let mut edge = Edge {
+                id: raw.channel_id,
+                capacity_sat: match raw.capacity_sat {
+                    0 => largest.max().unwrap_or(0),
+                    sat => sat,
+                },
+                ends: [raw.node1.0, raw.node2.0],
+                policies: policies.map(|asked| asked.map(policy)),
+            };
+            if let Some(open) = own.get(&edge.id) {
+                complete(&mut edge, open);
+            }
+            edge
         };
         let names = graph.nodes.iter().map(|node| (node.node.0, node.alias.clone())).collect();
         Ok(Graph { edges: graph.edges.iter().map(edge).collect(), names })
@@ -175,7 +272,12 @@ impl Node for LndPayer {
             amount_msat: hop.amount_msat,
             expiry: payment.height.saturating_add(hop.delta),
         };
-        let hops = payment.hops.iter().map(hop).collect();
+        let mut hops: Vec<Hop> = payment.hops.iter().map(hop).collect();
+        if let [first, .., last] = hops.as_mut_slice() {
+            let ids = self.ids();
+            first.channel = ids.get(&first.channel).map_or(first.channel, |ids| ids.first_hop);
+            last.channel = ids.get(&last.channel).map_or(last.channel, |ids| ids.last_hop);
+        }
         let route = Route::new(hops, PaymentAddress::new(payment.secret))?;
         match self.lnd.send_to_route(PaymentHash(payment.hash), &route).await {
             Ok(Outcome::Paid { .. }) => Ok(End::Paid),
@@ -201,8 +303,7 @@ impl Node for LndPayer {
                 [one] => *one,
                 _ => HeldHtlc { channel: 0, amount_msat: 0, expiry: 0 },
             };
-            let ids = self.ids.lock().unwrap_or_else(PoisonError::into_inner);
-            let channel = ids.get(&one.channel).copied().unwrap_or(one.channel);
+            let channel = self.ids().get(&one.channel).map_or(one.channel, |ids| ids.public);
             let (secret, expiry) = (*invoice.payment_address.expose(), one.expiry);
             return Ok(Arrival { hash, secret, channel, msat: one.amount_msat, expiry });
         }
@@ -232,6 +333,14 @@ impl Node for LndPayer {
             Some(PaymentState::Paid { .. }) => Standing::Paid,
             Some(PaymentState::Failed(_)) | None => Standing::Over,
         })
+    }
+
+    async fn delete_failed(&self, hash: [u8; 32]) -> Result<()> {
+        let hash = PaymentHash(hash);
+        let [payments, invoices] = &self.may_delete;
+        let payment = unless_refused(payments, self.lnd.delete_failed_payment(hash)).await;
+        let invoice = unless_refused(invoices, self.lnd.delete_cancelled_invoice(hash)).await;
+        payment.and(invoice)
     }
 }
 

@@ -219,6 +219,11 @@ impl Map {
         self.entering.get(node as usize).map_or(&[], Vec::as_slice)
     }
 
+    /// The largest payment that a direction takes, with room for the fees of later hops.
+    pub(crate) fn largest_sat(&self, number: u32) -> u64 {
+        self.arc(number).map_or(0, |arc| arc.policy.max_msat / 1_010)
+    }
+
     pub(crate) fn links(&self) -> &Links {
         self.links.get_or_init(|| Links::new(self))
     }

@@ -55,14 +55,26 @@ pub struct Channel {
     pub capacity_sat: u64,
     /// Ours.
     pub local_sat: u64,
-    /// The most that can leave now.
+    /// The most that can leave, in one HTLC or several.
     pub can_send_sat: u64,
-    /// The most that can arrive now.
+    /// The most that can arrive, in one HTLC or several.
     pub can_receive_sat: u64,
     /// The peer is there.
     pub usable: bool,
     /// What is under way in it.
     pub open: Vec<OpenHtlc>,
+}
+
+/// Other names of a channel.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ChannelAliases {
+    /// The id that [`Channel`] has.
+    pub id: u64,
+    /// Alias ids, such as the one that lnd lists for a zero-conf channel.
+    pub ids: Vec<u64>,
+    /// The funding output, `txid:index`.
+    pub point: Option<String>,
 }
 
 /// The public graph.
@@ -166,7 +178,16 @@ pub trait Node: Send + Sync {
     }
     /// Its channels.
     async fn channels(&self) -> Result<Vec<Channel>>;
-    /// The public graph, our own channels included.
+    /// Other names of its channels.
+    async fn channel_aliases(&self) -> Result<Vec<ChannelAliases>> {
+        Ok(Vec::new())
+    }
+    /// The channel points of all channels in its graph, if it knows them.
+    async fn channel_points(&self) -> Result<Option<Vec<ChannelAliases>>> {
+        Ok(None)
+    }
+    /// The public graph, our own channels included. Their `max_msat` respects the limits on the
+    /// amount in flight.
     async fn graph(&self) -> Result<Graph>;
     /// Gets ready to hold a payment of exactly this much; answers with the secret to show.
     async fn hold(&self, hash: [u8; 32], msat: u64) -> Result<[u8; 32]>;
@@ -184,4 +205,9 @@ pub trait Node: Send + Sync {
     async fn cancel(&self, hash: [u8; 32]) -> Result<()>;
     /// Where a payment of an earlier run stands.
     async fn standing(&self, hash: [u8; 32]) -> Result<Standing>;
+    /// Deletes the records of a failed payment of ours, as far as the node permits. Called only
+    /// after the failure is journaled.
+    async fn delete_failed(&self, _hash: [u8; 32]) -> Result<()> {
+        Ok(())
+    }
 }

@@ -6,6 +6,7 @@
 use crate::guard::{Expected, check};
 use crate::map::Hop;
 use crate::node::{Arrival, Due, End, Error, Node, Payment, Why};
+use crate::stop::Stop;
 use sha2::{Digest, Sha256};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
@@ -15,6 +16,9 @@ use tokio::time::{sleep, timeout};
 pub const HANGS: Duration = Duration::from_secs(60);
 /// CLTV delta of the last hop.
 pub(crate) const FINAL_CLTV_DELTA: u32 = 40;
+/// How long a payment gets to arrive, and then to come back, once the run is stopped. Both fit into
+/// the ten seconds after which `docker stop` kills.
+const GRACE: Duration = Duration::from_secs(2);
 /// How often a preimage is handed to a node that does not answer.
 const CLAIMS: u32 = 20;
 
@@ -80,44 +84,74 @@ pub enum Outcome {
     NotSent(String),
 }
 
+/// The end of a payment.
+pub(crate) struct Ended {
+    pub(crate) outcome: Outcome,
+    /// The preimage was handed to the node, so a stuck payment may still turn out to be paid.
+    pub(crate) revealed: bool,
+}
+
 /// Pays, and waits for the end.
 pub async fn pay(node: &dyn Node, order: &Order) -> Outcome {
-    let hash = order.preimage.hash();
-    // A run can outlast many blocks, so each payment counts its expiries from the current one.
-    let height = match async { node.ready().await.and(node.info().await) }.await {
-        Ok(info) => info.height.max(order.height),
-        Err(error) => return Outcome::NotSent(error.to_string()),
+    pay_until(node, order, &Stop::new()).await.outcome
+}
+
+/// The same, but leaves nothing that could be held once `stop` is requested.
+pub(crate) async fn pay_until(node: &dyn Node, order: &Order, stop: &Stop) -> Ended {
+    let unrevealed = |outcome| Ended { outcome, revealed: false };
+    let payment = match prepare(node, order).await {
+        Ok(payment) => payment,
+        Err(error) => return unrevealed(Outcome::NotSent(error.to_string())),
     };
-    let last = order.hops.last().copied();
+    let hash = payment.hash;
+    if stop.is_requested() {
+        return unrevealed(ended(node, hash, Err(Error::Refused("interrupted".to_owned()))).await);
+    }
+    let mut sent = std::pin::pin!(node.send(&payment));
+    let came = tokio::select! {
+        end = &mut sent => return unrevealed(ended(node, hash, end).await),
+        came = node.arrival(hash) => came.ok(),
+        () = sleep(HANGS) => None,
+        () = stop.after(GRACE) => None,
+    };
+    let Some(arrival) = came else {
+        // Without its invoice the payment can only fail. If this call is lost, the next run
+        // repeats it.
+        let _ = node.cancel(hash).await;
+        return unrevealed(match timeout(GRACE, sent).await {
+            Ok(end) => ended(node, hash, end).await,
+            Err(_) => Outcome::Hangs,
+        });
+    };
+    let taken = take(node, order, payment.secret, &arrival).await;
+    let revealed = !matches!(taken, Err(Outcome::Refused(_)));
+    let end = tokio::select! {
+        end = timeout(HANGS, sent) => end.ok(),
+        () = stop.after(GRACE) => None,
+    };
+    let outcome = match (taken, end) {
+        // Whoever has the preimage pays, even if our node has not heard the end of it yet.
+        (Ok(channel), _) => Outcome::Paid(channel),
+        (Err(Outcome::Hangs), Some(end)) => ended(node, hash, end).await,
+        (Err(refused), _) => refused,
+    };
+    Ended { outcome, revealed }
+}
+
+/// Has the node expect the payment.
+async fn prepare(node: &dyn Node, order: &Order) -> crate::node::Result<Payment> {
+    node.ready().await?;
+    // A run can outlast many blocks, so each payment counts its expiries from the current one.
+    let height = node.info().await?.height.max(order.height);
+    let (hash, last) = (order.preimage.hash(), order.hops.last().copied());
     let due = Due {
         hash,
         msat: order.msat,
         channel: last.map_or(0, |hop| hop.id),
         expiry: height.saturating_add(last.map_or(0, |hop| hop.delta)),
     };
-    let secret = match node.expect(&due).await {
-        Ok(secret) => secret,
-        Err(error) => return Outcome::NotSent(error.to_string()),
-    };
-    let payment = Payment { hash, secret, hops: order.hops.clone(), height };
-    let mut sent = std::pin::pin!(node.send(&payment));
-    let came = tokio::select! {
-        end = &mut sent => return ended(node, hash, end).await,
-        came = node.arrival(hash) => came.ok(),
-        () = sleep(HANGS) => None,
-    };
-    let taken = match came {
-        Some(arrival) => take(node, order, secret, &arrival).await,
-        // It hangs, or nobody tells when it arrives: it can only come back now.
-        None => node.cancel(hash).await.map_err(|_| Outcome::Hangs).and(Err(Outcome::Hangs)),
-    };
-    let end = timeout(HANGS, &mut sent).await;
-    match (taken, end) {
-        // Whoever has the preimage pays, even if our node has not heard the end of it yet.
-        (Ok(channel), _) => Outcome::Paid(channel),
-        (Err(Outcome::Hangs), Ok(end)) => ended(node, hash, end).await,
-        (Err(refused), _) => refused,
-    }
+    let secret = node.expect(&due).await?;
+    Ok(Payment { hash, secret, hops: order.hops.clone(), height })
 }
 
 /// Takes what arrived if it is exactly what was sent, else gives it back.
@@ -167,4 +201,10 @@ async fn ended(node: &dyn Node, hash: [u8; 32], end: crate::node::Result<End>) -
             Outcome::NotSent(why)
         }
     }
+}
+
+/// Deletes the node's records of a payment whose failure is journaled. They only take up space, so
+/// a refusal or a slow node is no error.
+pub(crate) async fn delete_failed(node: &dyn Node, hash: [u8; 32]) {
+    let _ = timeout(GRACE, node.delete_failed(hash)).await;
 }

@@ -2,17 +2,19 @@
 //!
 //! It must never leave a channel without a reason, nor a reason without a figure to change.
 
-use crate::ask::{Absent, Aim, Ask, Place, Read, Role};
+mod reason;
+
+pub(crate) use reason::{Cut, Ending};
+
+use crate::ask::{Ask, Place, Read, Role};
 use crate::names::{Names, hex};
+use crate::node::Why;
+use crate::options::Options;
 use crate::pay::Outcome;
-use crate::routes::{Query, Route, cheapest};
 use crate::session::{Start, Try};
 use debal_protocol::ChannelId;
+use reason::Reasons;
 use serde::Serialize;
-use std::cell::LazyCell;
-
-/// Fees up to which the next way is looked for, millionths.
-const FAR_PPM: u64 = 20_000;
 
 /// Why a channel did not get all it was meant to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -103,40 +105,42 @@ pub fn ppm(fee_msat: u64, sat: u64) -> u64 {
     u64::try_from(part).unwrap_or(u64::MAX)
 }
 
+/// What became of a payment, in words.
+fn outcome(map: &crate::map::Map, names: &Names, one: &Try) -> String {
+    match &one.outcome {
+        Outcome::Paid(_) => "paid".to_owned(),
+        Outcome::Failed { at, why } => {
+            let name = |node: u32| names.of(&map.key(node));
+            let place = one.ways.get(*at).and_then(|way| map.arc(*way)).map_or_else(
+                || "at the last hop".to_owned(),
+                |arc| format!("from {} to {}", name(arc.from), name(arc.to)),
+            );
+            match why {
+                Why::Balance => format!("insufficient liquidity {place}"),
+                Why::Policy(_) => format!("outdated channel policy {place}"),
+                Why::Away => format!("channel unavailable {place}"),
+                Why::Ours => "failed back by our node".to_owned(),
+                Why::Other(code) => format!("{code} {place}"),
+            }
+        }
+        Outcome::Refused(refusal) => format!("failed back: {refusal}"),
+        Outcome::Hangs => "stuck; the next run checks on it".to_owned(),
+        Outcome::NotSent(why) => format!("not sent: {why}"),
+    }
+}
+
 /// A payment with names.
 #[must_use]
 pub fn payment(map: &crate::map::Map, names: &Names, one: &Try) -> Payment {
     let arcs = || one.ways.iter().filter_map(|way| map.arc(*way));
     let name = |node: u32| names.of(&map.key(node));
-    let outcome = match &one.outcome {
-        Outcome::Paid(_) => "paid".to_owned(),
-        Outcome::Failed { at, why } => {
-            let where_to = one.ways.get(*at).and_then(|way| map.arc(*way));
-            let place = where_to.map_or_else(
-                || "at the end".to_owned(),
-                |arc| format!("from {} to {}", name(arc.from), name(arc.to)),
-            );
-            match why {
-                crate::node::Why::Balance => format!("too little {place}"),
-                crate::node::Why::Policy(_) => format!("other fees {place}"),
-                crate::node::Why::Away => format!("no way {place}"),
-                crate::node::Why::Ours => "given back".to_owned(),
-                crate::node::Why::Other(code) => format!("{code} {place}"),
-            }
-        }
-        Outcome::Refused(refusal) => format!("given back: {refusal}"),
-        Outcome::Hangs => {
-            "hangs; it can only come back, and the next run looks after it".to_owned()
-        }
-        Outcome::NotSent(why) => format!("not sent: {why}"),
-    };
     Payment {
         sat: one.sat,
         fee_msat: one.fee_msat,
         ppm: ppm(one.fee_msat, one.sat),
         via: arcs().filter(|arc| arc.to != map.me()).map(|arc| name(arc.to)).collect(),
         channels: arcs().map(|arc| ChannelId(arc.id).to_string()).collect(),
-        outcome,
+        outcome: outcome(map, names, one),
         at_ms: one.at_ms,
     }
 }
@@ -150,29 +154,33 @@ pub fn report(
     tries: &[Try],
     broke: bool,
 ) -> Report {
+    let requested_sat = ask.requested_sat(places, &Options::default());
+    let avoided = read.barred(&ask.avoid).unwrap_or_default();
+    let ending = Ending { requested_sat, broke, avoided, ..Ending::default() };
+    describe((read, ask), places, (now, tries), &ending)
+}
+
+pub(crate) fn describe(
+    (read, ask): (&Read, &Ask),
+    places: &[Place],
+    (now, tries): (&Start, &[Try]),
+    ending: &Ending,
+) -> Report {
     let paid = || tries.iter().filter(|one| matches!(one.outcome, Outcome::Paid(_)));
     let (moved_sat, fee_msat): (u64, u64) =
         (paid().map(|one| one.sat).sum(), paid().map(|one| one.fee_msat).sum());
     let arc_id = |way: Option<&u32>| way.and_then(|way| now.map.arc(*way)).map(|arc| arc.id);
-    let to = places.iter().filter(|place| place.role == Role::To);
-    let wished_sat = match ask.aim {
-        Aim::Amount(sat) => sat,
-        Aim::Share(_) => to.map(|place| place.wish_sat).sum(),
-    };
-    let whole = moved_sat >= wished_sat;
-    let next = LazyCell::new(|| next_ways(now));
-    let mut channels = Vec::new();
-    for place in places.iter().filter(|place| place.role != Role::Idle) {
+    let complete = moved_sat >= ending.requested_sat;
+    let reasons = Reasons::new(&read.names, (now, tries), ending);
+    let row = |place: &Place| {
         let id = place.channel.id;
         let moved = paid().filter(|one| match place.role {
             Role::From => arc_id(one.ways.first()) == Some(id),
             _ => one.outcome == Outcome::Paid(id),
         });
         let moved_sat = moved.map(|one| one.sat).sum();
-        let done = whole || place.role == Role::From || moved_sat >= place.wish_sat;
-        let absent = place.absent.map(absence);
-        let reason = || (!done).then(|| reason(now, place, &next, (tries.len(), broke)));
-        channels.push(Row {
+        let short = !complete && place.role == Role::To && moved_sat < place.wish_sat;
+        Row {
             channel: ChannelId(id).to_string(),
             peer: hex(&place.channel.peer),
             name: read.names.of(&place.channel.peer),
@@ -181,12 +189,17 @@ pub fn report(
             local_sat: place.channel.local_sat,
             wished_sat: place.wish_sat,
             moved_sat,
-            reason: absent.or_else(reason),
-        });
+            reason: place.absent.map(reason::absence).or_else(|| short.then(|| reasons.of(place))),
+        }
+    };
+    let mut channels: Vec<Row> =
+        places.iter().filter(|it| it.role != Role::Idle).map(row).collect();
+    if !complete {
+        reason::explain_sources(&mut channels, ask.drains());
     }
     Report {
         node: hex(&read.info.key),
-        wished_sat,
+        wished_sat: ending.requested_sat,
         moved_sat,
         fee_msat,
         ppm: ppm(fee_msat, moved_sat),
@@ -195,71 +208,4 @@ pub fn report(
         payments: tries.iter().map(|one| payment(&now.map, &read.names, one)).collect(),
         ..Report::default()
     }
-}
-
-fn absence(absent: Absent) -> Reason {
-    let (code, text) = match absent {
-        Absent::Away => ("away", "the peer is away; try again when it is back".to_owned()),
-        Absent::Hangs(minutes) => {
-            let text = format!("an HTLC hangs there since {minutes} min; wait for its end");
-            ("hangs", text)
-        }
-        Absent::Unlisted => {
-            let text = "the node's graph does not list it; wait for the peer's policy";
-            ("unlisted", text.to_owned())
-        }
-    };
-    Reason { code, text, needs_ppm: None }
-}
-
-/// The cheapest ways to every channel that still wants something, whatever is allowed.
-fn next_ways(now: &Start) -> Vec<Route> {
-    let sat = now.wish.least_sat.min(now.wish.most_sat).max(1);
-    let [from, to] = [&now.wish.from, &now.wish.to].map(|ends| {
-        ends.iter().filter(|end| end.most_sat >= sat).map(|end| end.arc).collect::<Vec<u32>>()
-    });
-    let (barred, now_s) = (&now.barred, now.now_s);
-    let query = Query { from: &from, to: &to, max_ppm: FAR_PPM, sat, barred, now_s };
-    cheapest(&now.map, &now.beliefs, &query)
-}
-
-/// What stands in the way of the rest, and the smallest change that would help.
-fn reason(now: &Start, place: &Place, ways: &[Route], (htlcs, broke): (usize, bool)) -> Reason {
-    let wish = &now.wish;
-    let plain = |code, text: &str| Reason { code, text: text.to_owned(), needs_ppm: None };
-    if broke {
-        return plain("budget", "the fee budget is used up; raise it, or wait for the next day");
-    }
-    if wish.from.iter().all(|end| end.most_sat < wish.least_sat) {
-        return plain("no_source", "no channel has sats to spare any more; --from names others");
-    }
-    let Some(arc) = place.arc else { return absence(Absent::Unlisted) };
-    let left = wish.to.iter().find(|end| end.arc == arc).map_or(0, |end| end.most_sat);
-    if left < wish.least_sat {
-        return plain("small", "what is left is too little for a payment; leave it");
-    }
-    if now.barred.contains(&arc) {
-        return plain("no_way", "it is avoided, or a payment to it was refused; see the payments");
-    }
-    let ways = ways.iter().filter(|route| route.ways.last() == Some(&arc));
-    let fees: Vec<u64> = ways.map(|route| route.milli_ppm.div_ceil(1_000)).collect();
-    let allowed = wish.max_ppm;
-    let next = fees.iter().copied().filter(|fee| *fee > allowed).min();
-    let within = fees.iter().any(|fee| *fee <= allowed);
-    let (code, text) = match (within, next) {
-        (false, Some(next)) => ("fee", format!("needs {next} ppm, you allow {allowed}")),
-        (false, None) => (
-            "no_way",
-            "no way with balance leads there; try later, or from other channels".to_owned(),
-        ),
-        (true, next) => {
-            let more = next.map(|next| format!("; the next way asks {next} ppm"));
-            let more = more.unwrap_or_else(|| "; try later, or allow more".to_owned());
-            let text = format!(
-                "ways within {allowed} ppm carry little more, as {htlcs} HTLCs found{more}"
-            );
-            ("used_up", text)
-        }
-    };
-    Reason { code, text, needs_ppm: next }
 }

@@ -6,11 +6,14 @@ use crate::ask::{Ask, Read};
 use crate::choose::Weights;
 use crate::failure::Failure;
 use crate::journal::{Entry, Journal, JournalError, Mark, Seen, learned};
+use crate::limits::FeeLimits;
 use crate::map::Map;
-use crate::names::{Names, hex};
+use crate::names::{Names, hex, is_channel_point};
 use crate::node::{Error, Node, Standing};
-use crate::report::{Report, report};
-use crate::session::{Budget, Session, Start, Try};
+use crate::options::Options;
+use crate::pay::delete_failed;
+use crate::report::{Cut, Ending, Report, describe};
+use crate::session::{Budget, Rules, Session, Start, TRIES, Try};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::Instant;
@@ -19,6 +22,8 @@ use tokio::time::Instant;
 const ASKED: u32 = 20;
 /// Payments that a dry run lists at most.
 const SHOWN: usize = 30;
+/// Unless the operator sets a minimum payment, a channel's HTLC limit can lower it this far.
+const LOWEST_SAT: u64 = 10_000;
 
 /// How it is done.
 #[derive(Clone, Debug, Default)]
@@ -43,7 +48,7 @@ fn journal_failed(error: JournalError) -> Failure {
 }
 
 /// Unix seconds.
-fn unix_s() -> u64 {
+pub(crate) fn unix_s() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
 }
 
@@ -52,6 +57,14 @@ fn unix_s() -> u64 {
 /// # Errors
 /// The journal's.
 pub async fn recover(node: &dyn Node, journal: &mut Journal) -> Result<usize, JournalError> {
+    recover_with(node, journal, &Options::default()).await
+}
+
+pub(crate) async fn recover_with(
+    node: &dyn Node,
+    journal: &mut Journal,
+    options: &Options,
+) -> Result<usize, JournalError> {
     let mut ended = 0;
     for entry in journal.open_payments() {
         let Some(hash) = bytes(&entry.hash) else { continue };
@@ -62,9 +75,16 @@ pub async fn recover(node: &dyn Node, journal: &mut Journal) -> Result<usize, Jo
                     let _ = node.cancel(hash).await;
                     tokio::time::sleep(Duration::from_millis(25) * asked).await;
                 }
-                Ok(done) => {
-                    let mark = if done == Standing::Paid { Mark::Paid } else { Mark::Over };
-                    journal.mark(Entry { mark, ..entry.clone() })?;
+                Ok(Standing::Paid) => {
+                    journal.recover_paid(entry.clone())?;
+                    ended += 1;
+                    break;
+                }
+                Ok(Standing::Over) => {
+                    journal.mark(Entry { mark: Mark::Over, ..entry.clone() })?;
+                    if !options.keep_failed {
+                        delete_failed(node, hash).await;
+                    }
                     ended += 1;
                     break;
                 }
@@ -123,7 +143,100 @@ pub async fn rebalance_at(
     now_s: u64,
     tell: &mut dyn FnMut(&Map, &Names, &Try),
 ) -> Result<Report, Failure> {
+    rebalance_with(node, ask, terms, &Options::default(), now_s, tell).await
+}
+
+/// The same with settings per channel and further limits.
+///
+/// # Errors
+/// As [`rebalance`]; every channel that is named on one side is excluded by its settings; the run
+/// is stopped before its first payment.
+pub async fn rebalance_with(
+    node: &dyn Node,
+    ask: &Ask,
+    terms: &Terms,
+    options: &Options,
+    now_s: u64,
+    tell: &mut dyn FnMut(&Map, &Names, &Try),
+) -> Result<Report, Failure> {
+    execute(node, (ask, terms, options), now_s, tell, &mut |_| {}).await
+}
+
+/// One run. `note` hears of words that are skipped, such as closed channels.
+pub(crate) async fn execute(
+    node: &dyn Node,
+    (ask, terms, options): (&Ask, &Terms, &Options),
+    now_s: u64,
+    tell: &mut dyn FnMut(&Map, &Names, &Try),
+    note: &mut dyn FnMut(&str),
+) -> Result<Report, Failure> {
     let began = Instant::now();
+    let stop = options.stop.clone().unwrap_or_default();
+    let (mut journal, ended_before, read) = tokio::select! {
+        prepared = prepare(node, (ask, terms, options), now_s) => prepared?,
+        () = stop.after(Duration::ZERO) => {
+            return Err(Failure::failed("interrupted", "stopped before the first payment"));
+        }
+    };
+    let places = read.places_with(ask, options, note)?;
+    let avoided = read.avoided(&ask.avoid, note)?;
+    let mut wish = read.wish(ask, &places);
+    wish.least_sat = options.min_payment_sat().unwrap_or(wish.least_sat);
+    let start = Start {
+        map: read.map.clone(),
+        beliefs: read.beliefs.clone(),
+        wish,
+        budget: terms.budget,
+        barred: avoided.clone(),
+        weights: terms.weights,
+        now_s,
+        height: read.info.height,
+    };
+    let rules = Rules {
+        fees: FeeLimits::new(&read, &places, options),
+        lowest_sat: options.min_payment_sat().is_none().then_some(LOWEST_SAT),
+        stop: options.stop.clone(),
+        keep_failed: options.keep_failed,
+        records_moves: options.records_moves,
+    };
+    let mut each = |map: &Map, one: &Try| tell(map, &read.names, one);
+    let mut session = Session::new(node, &mut journal, &mut each, start).with_rules(rules.clone());
+    let cut = drive(&mut session, terms.dry_run).await.map_err(journal_failed)?;
+    let (ended_s, given_up) = (session.now_s(), session.given_up().clone());
+    let (now, tries, broke) = session.finish();
+    journal.learn(&now.beliefs, &read.seen, ended_s).map_err(journal_failed)?;
+    let took_ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
+    let Rules { fees, lowest_sat, .. } = rules;
+    let requested_sat = ask.requested_sat(&places, options);
+    let ending = Ending { requested_sat, broke, cut, given_up, avoided, fees, lowest_sat };
+    let report = describe((&read, ask), &places, (&now, &tries), &ending);
+    Ok(Report { dry_run: terms.dry_run, ended_before, took_ms, ..report })
+}
+
+/// Pays or plans until the session is done, and tells whether it ended early.
+async fn drive(session: &mut Session<'_>, dry_run: bool) -> Result<Option<Cut>, JournalError> {
+    if dry_run {
+        while let Some(ready) = session.next_payment() {
+            if session.tries.len() >= SHOWN {
+                return Ok(Some(Cut::Listed(SHOWN)));
+            }
+            session.suppose(&ready);
+        }
+        return Ok(None);
+    }
+    session.run().await?;
+    if session.was_stopped() {
+        return Ok(Some(Cut::Interrupted));
+    }
+    Ok((session.tries.len() >= TRIES).then_some(Cut::Attempts(TRIES)))
+}
+
+/// Opens the journal, ends what an earlier run left open, and reads the node.
+async fn prepare(
+    node: &dyn Node,
+    (ask, terms, options): (&Ask, &Terms, &Options),
+    now_s: u64,
+) -> Result<(Journal, usize, Read), Failure> {
     let info = node.info().await.map_err(node_failed)?;
     let place = terms.state.as_ref().map(|state| place_of(state, &info));
     if !terms.dry_run {
@@ -133,47 +246,36 @@ pub async fn rebalance_at(
         Some(place) if !terms.dry_run => Journal::open(place, now_s).map_err(journal_failed)?,
         _ => Journal::default(),
     };
-    let ended_before = recover(node, &mut journal).await.map_err(journal_failed)?;
+    let ended_before = recover_with(node, &mut journal, options).await.map_err(journal_failed)?;
     let known = place.as_deref().map(learned).unwrap_or_default();
-    let read = read(node, info, known, now_s).await?;
-    let places = read.places(ask)?;
-    let start = Start {
-        map: read.map.clone(),
-        beliefs: read.beliefs.clone(),
-        wish: read.wish(ask, &places),
-        budget: terms.budget,
-        barred: read.barred(&ask.avoid)?,
-        weights: terms.weights,
-        now_s,
-        height: read.info.height,
+    let mut read = read(node, info, known, now_s).await?;
+    // Only an avoid list can name other nodes' channels, and their points cost a second graph.
+    let is_foreign = |word: &&String| {
+        is_channel_point(word) && read.names.channels(word, &read.channels).is_err()
     };
-    let mut each = |map: &Map, one: &Try| tell(map, &read.names, one);
-    let mut session = Session::new(node, &mut journal, &mut each, start);
-    if terms.dry_run {
-        while let Some(ready) = session.next_payment().filter(|_| session.tries.len() < SHOWN) {
-            session.suppose(&ready);
-        }
-    } else {
-        session.run().await.map_err(journal_failed)?;
+    if let Some(word) = ask.avoid.iter().find(is_foreign) {
+        let points = node.channel_points().await.map_err(node_failed)?.ok_or_else(|| {
+            Failure::invalid(format!(
+                "{word} is not one of your channels; use its short channel id"
+            ))
+        })?;
+        read.names = read.names.with_aliases(&points);
     }
-    let ended_s = session.now_s();
-    let (now, tries, broke) = session.finish();
-    journal.learn(&now.beliefs, &read.seen, ended_s).map_err(journal_failed)?;
-    let took_ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
-    let report = report((&read, ask), &places, &now, &tries, broke);
-    Ok(Report { dry_run: terms.dry_run, ended_before, took_ms, ..report })
+    Ok((journal, ended_before, read))
 }
 
 /// Asks the node for everything at once.
-async fn read(
+pub(crate) async fn read(
     node: &dyn Node,
     info: crate::node::Info,
     (beliefs, seen): (crate::belief::Beliefs, Vec<Seen>),
     now_s: u64,
 ) -> Result<Read, Failure> {
-    let (channels, graph) = tokio::join!(node.channels(), node.graph());
-    let (channels, graph) = (channels.map_err(node_failed)?, graph.map_err(node_failed)?);
-    Ok(Read::new((info, channels, &graph), (beliefs, &seen), now_s))
+    let all = tokio::try_join!(node.channels(), node.channel_aliases(), node.graph());
+    let (channels, aliases, graph) = all.map_err(node_failed)?;
+    let mut read = Read::new((info, channels, &graph), (beliefs, &seen), now_s);
+    read.names = read.names.with_aliases(&aliases);
+    Ok(read)
 }
 
 /// Where state is kept unless somebody says.

@@ -56,7 +56,7 @@ fn row(row: &Row) -> String {
     let line = format!(
         "{:<15} {name} {:<7} {:>3} % {:>3} % {:>12} {:>12}\n",
         row.channel,
-        row.role,
+        if row.role == "pays" { "source" } else { "target" },
         share(row.local_sat),
         share(after),
         thousands(row.wished_sat),
@@ -73,7 +73,7 @@ pub fn report(report: &Report) -> String {
     if !report.channels.is_empty() {
         text += &format!(
             "{:<15} {:<18} {:<7} {:>5} {:>5} {:>12} {:>12}\n",
-            "channel", "peer", "", "ours", "then", "wished sat", "moved sat"
+            "channel", "peer", "", "local", "after", "wanted sat", "moved sat"
         );
         report.channels.iter().for_each(|one| text += &row(one));
         text.push('\n');
@@ -81,11 +81,10 @@ pub fn report(report: &Report) -> String {
     let Report { wished_sat, moved_sat, fee_msat, ppm, htlcs, took_ms, .. } = report;
     let verb = if report.dry_run { "would move" } else { "moved" };
     if report.ended_before > 0 {
-        text += &format!("{} payments of an earlier run were ended\n", report.ended_before);
+        text += &format!("{} open payments of an earlier run were resolved\n", report.ended_before);
     }
     if *wished_sat == 0 {
-        return text
-            + "nothing to do: no channel is short of its share; name one by --to and --amount\n";
+        return text + "nothing to do: every channel is at or near its target\n";
     }
     let sum = format!(
         "{verb} {} of {} sat for {} sat ({ppm} ppm), {htlcs} HTLCs, {}.{} s\n",
@@ -124,8 +123,8 @@ mod tests {
         let shown = report(&Report { channels: vec![channel], ..Report::default() });
         let line = shown.lines().nth(1).unwrap();
         let words: Vec<&str> = line.split_whitespace().collect();
-        assert_eq!(words[..4], ["800000x1x0", "ada", "is", "paid"]);
-        assert_eq!(words[4..10], ["4", "%", "12", "%", "1,375,000", "250,000"]);
+        assert_eq!(words[..3], ["800000x1x0", "ada", "target"]);
+        assert_eq!(words[3..9], ["4", "%", "12", "%", "1,375,000", "250,000"]);
         assert_eq!(shown.lines().nth(2), Some("  needs 672 ppm, you allow 300"));
         assert!(shown.lines().all(|line| line.len() <= 80), "{shown}");
     }

@@ -10,6 +10,7 @@ use debal_rebalance::report::Report;
 use debal_rebalance::run::{Terms, rebalance};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
 
 /// A holding program as lightningd runs it.
 struct Held(Program);
@@ -96,8 +97,10 @@ async fn a_thin_channel_on_the_way_teaches_a_smaller_amount() {
     let lab = Lab::start(true);
     lab.fake.with(|node| node.thin.insert(BETWEEN.to_owned(), 400_000_000));
     let done = lab.half(&Terms::default()).await.unwrap();
-    assert_eq!(done.payments[0].outcome, "too little from SHOP to HUB");
+    assert_eq!(done.payments[0].outcome, "insufficient liquidity from SHOP to HUB");
     assert!(done.moved_sat > 400_000, "in several payments: {done:?}");
+    let failed = done.payments.iter().filter(|one| one.outcome != "paid").count();
+    assert_eq!(lab.fake.calls().iter().filter(|call| *call == "delpay").count(), failed);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -143,4 +146,27 @@ async fn nothing_is_paid_while_the_node_is_behind_the_chain() {
     lab.fake.with(|node| node.synced = false);
     assert!(lab.half(&Terms::default()).await.unwrap_err().contains("not synced"));
     assert!(!lab.fake.calls().iter().any(|call| call == "sendpay"));
+}
+
+#[test]
+fn sigterm_while_an_htlc_arrives_leaves_nothing_held() {
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let lab = runtime.block_on(async { Lab::start(true) });
+    let state = tempfile::tempdir().unwrap();
+    let (started, pid) = std::sync::mpsc::channel::<u32>();
+    lab.network.tamper(move |_| {
+        if let Ok(pid) = pid.recv() {
+            Command::new("sh").args(["-c", &format!("kill -TERM {pid}")]).status().unwrap();
+        }
+    });
+    let mut command = Command::new(env!("CARGO_BIN_EXE_debal-rebalance"));
+    command.args(["--to-half", "--max-ppm", "300", "--json", "--cln-rpc"]).arg(lab.fake.socket());
+    let child =
+        command.arg("--state-dir").arg(state.path()).stdout(Stdio::piped()).spawn().unwrap();
+    started.send(child.id()).unwrap();
+    drop(started);
+    let ended = child.wait_with_output().unwrap();
+    let report: Value = serde_json::from_slice(&ended.stdout).expect("a report, not a kill");
+    assert_eq!(report["htlcs"], 1);
+    assert!(lab.fake.with(|node| node.channels.iter().all(|channel| channel.htlcs.is_empty())));
 }

@@ -75,7 +75,7 @@ fn one_command_brings_a_ring_of_real_nodes_to_the_middle() {
     assert!(code == 4 && text.contains("set 0 ppm there"), "{text}");
     ask(&lab, 2, two, 0);
     let (code, text) = ring("check", &[]);
-    assert!(code == 0 && text.contains("all channels carry them"), "{text}");
+    assert!(code == 0 && text.contains("all channels carry it"), "{text}");
     let (code, text) = ring("balance", &[]);
     assert!(code == 1 && text.replace("\n ", "").contains("--max-ppm 20"), "{text}");
     let (code, text) = ring("balance", &["--max-ppm", "20"]);
@@ -90,4 +90,27 @@ fn one_command_brings_a_ring_of_real_nodes_to_the_middle() {
             })
         });
     }
+    rebalance_and_find_no_failed_attempts(&lab, one, listed.path());
+}
+
+/// `debal rebalance` over the same ring. The node then has neither the probe of `ring check` nor
+/// any other failed payment.
+fn rebalance_and_find_no_failed_attempts(lab: &Lab, source: &str, state: &std::path::Path) {
+    let (directory, port) = lab.place(0);
+    let channels = lab.try_cli(0, &["listchannels"]).unwrap();
+    let mut channels = channels["channels"].as_array().unwrap().iter();
+    let target = channels.find(|channel| channel["remote_pubkey"] != source).unwrap();
+    let words = format!(
+        "--from {source}@127.0.0.1 --to {} --amount 60k --max-ppm 30 --network regtest \
+         --grpc 127.0.0.1:{port}",
+        target["channel_point"].as_str().unwrap()
+    );
+    let places = ["--lnddir", directory.to_str().unwrap(), "--state-dir", state.to_str().unwrap()];
+    let words: Vec<String> = words.split(' ').chain(places).map(str::to_owned).collect();
+    let (mut out, mut err) = (Vec::new(), Vec::new());
+    let code = debal_rebalance::cli::run(&words, &mut out, &mut err);
+    assert_eq!(code, 0, "{}", String::from_utf8([out, err].concat()).unwrap());
+    let payments = lab.try_cli(0, &["listpayments", "--include_incomplete"]).unwrap();
+    let payments = payments["payments"].as_array().unwrap();
+    assert!(payments.iter().all(|payment| payment["status"] != "FAILED"), "{payments:?}");
 }

@@ -845,6 +845,22 @@ pub struct ListInvoiceResponse {
     #[prost(uint64, tag = "2")]
     pub last_index_offset: u64,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeletePaymentRequest {
+    #[prost(bytes = "vec", tag = "1")]
+    pub payment_hash: ::prost::alloc::vec::Vec<u8>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DeletePaymentResponse {
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DelCanceledInvoiceReq {
+    #[prost(string, tag = "1")]
+    pub invoice_hash: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct DelCanceledInvoiceResp {
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum UpdateFailure {

@@ -60,7 +60,7 @@ impl Shapes {
                 let body = serde_json::to_vec(&value).map_err(|error| broken(&error))?;
                 Ok(HttpCall { target: path.to_owned(), body: Some(body) })
             }
-            Route::Get(path) => {
+            Route::Get(path) | Route::Delete(path) => {
                 let value = url_safe(&message, value);
                 Ok(HttpCall { target: target(path, &value).map_err(Error::Invalid)?, body: None })
             }

@@ -77,6 +77,8 @@ pub(crate) enum Route {
     Get(&'static str),
     /// POST with the request as body.
     Post(&'static str),
+    /// DELETE; the fields become the query.
+    Delete(&'static str),
 }
 
 /// One method DEBAL may call.

@@ -112,10 +112,12 @@ impl Rest {
         message: &[u8],
     ) -> Result<Request<Full<Bytes>>, Failure> {
         let call = shapes.http(method.route, message)?;
-        let (verb, content) = match call.body {
-            Some(content) => ("POST", content),
-            None => ("GET", Vec::new()),
+        let verb = match method.route {
+            permission::Route::Get(_) => "GET",
+            permission::Route::Post(_) => "POST",
+            permission::Route::Delete(_) => "DELETE",
         };
+        let content = call.body.unwrap_or_default();
         let mut request = Request::builder().method(verb).uri(call.target);
         request = request.header("host", self.dial.authority());
         if verb == "POST" {

@@ -4,12 +4,16 @@
 //! payment is on disk before it leaves, and nothing is taken that differs from what was sent.
 
 use super::circle::Circle;
+use super::limits::Limits;
+use super::step::timelock;
 use crate::ask::Read;
 use crate::failure::Failure;
 use crate::journal::{Entry, Journal, JournalError, Mark};
 use crate::map::Hop;
+use crate::moves;
 use crate::node::{End, Error, Node, Payment, Why};
-use crate::pay::{HANGS, Order, Outcome, Preimage, pay};
+use crate::options::Options;
+use crate::pay::{HANGS, Order, Outcome, Preimage, delete_failed, pay_until};
 use crate::show::thousands;
 use std::time::Duration;
 
@@ -42,6 +46,13 @@ pub struct Price {
     pub ppm: u64,
 }
 
+impl Price {
+    pub(super) fn describe(&self, sat: u64) -> String {
+        let [sat, fee, ppm] = [sat, self.fee_msat.div_ceil(1_000), self.ppm].map(thousands);
+        format!("{sat} sat around the ring cost {fee} sat ({ppm} ppm)")
+    }
+}
+
 /// The price of an amount.
 ///
 /// # Errors
@@ -49,7 +60,7 @@ pub struct Price {
 pub fn price(read: &Read, circle: &Circle, sat: u64) -> Result<Price, Failure> {
     let (hops, fee_msat) = circle.price(read, sat).ok_or_else(|| {
         let text = format!(
-            "the ring does not take {} sat yet: `debal ring check` says who has to do what",
+            "the ring does not accept an HTLC of {} sat; `debal ring check` shows why",
             thousands(sat)
         );
         Failure::failed("not_ready", text)
@@ -59,24 +70,12 @@ pub fn price(read: &Read, circle: &Circle, sat: u64) -> Result<Price, Failure> {
     Ok(Price { hops, fee_msat, ppm: u64::try_from(ppm).unwrap_or(u64::MAX) })
 }
 
-/// Refuses what costs more than is allowed, and says what would be enough.
+/// Refuses what costs more than is allowed.
 ///
 /// # Errors
 /// The price is over the limit.
 pub fn afford(price: &Price, sat: u64, max_ppm: u64) -> Result<(), Failure> {
-    if price.ppm <= max_ppm {
-        return Ok(());
-    }
-    let fee = price.fee_msat.div_ceil(1_000);
-    let text = format!(
-        "{} sat around the ring need {} ppm ({} sat), you allow {max_ppm}: ask the members for lower \
-         fees, or say --max-ppm {}",
-        thousands(sat),
-        thousands(price.ppm),
-        thousands(fee),
-        price.ppm
-    );
-    Err(Failure::failed("fee", text))
+    Limits::of_ppm(max_ppm).check_fee(price, sat)
 }
 
 /// Learns from a refusal: a corrected policy is worth another try.
@@ -90,10 +89,10 @@ fn stopped(read: &mut Read, circle: &Circle, at: usize, why: &Why) -> Option<Fou
         Why::Policy(Some(policy)) if arc.is_some_and(|arc| read.map.correct(arc, *policy)) => {
             return None;
         }
-        Why::Policy(_) => "asks for something else than the graph says; try again later".to_owned(),
-        Why::Away => "cannot reach the next member: both have to be online".to_owned(),
-        Why::Ours => "gave it back".to_owned(),
-        Why::Other(code) => format!("says {code}"),
+        Why::Policy(_) => "has a newer policy than the graph; try again later".to_owned(),
+        Why::Away => "cannot reach the next member; both must be online".to_owned(),
+        Why::Ours => "failed the HTLC back".to_owned(),
+        Why::Other(code) => format!("reports {code}"),
     };
     Some(Found::Stopped(at, text))
 }
@@ -108,9 +107,28 @@ pub async fn probe(
     circle: &Circle,
     (sat, max_ppm): (u64, u64),
 ) -> Result<Found, Failure> {
+    probe_within(node, (read, circle), sat, Limits::of_ppm(max_ppm)).await
+}
+
+/// The price of an amount, if the limits allow it. Members can change their policies between two
+/// attempts, so every HTLC is checked.
+fn permitted(read: &Read, circle: &Circle, sat: u64, limits: Limits) -> Result<Price, Failure> {
+    if let Some((_, text)) = timelock(read, circle, limits.cltv()) {
+        return Err(Failure::failed("timelock", text));
+    }
+    let price = price(read, circle, sat)?;
+    limits.check_fee(&price, sat)?;
+    Ok(price)
+}
+
+pub(super) async fn probe_within(
+    node: &dyn Node,
+    (read, circle): (&mut Read, &Circle),
+    sat: u64,
+    limits: Limits,
+) -> Result<Found, Failure> {
     for _ in 0..CORRECTIONS {
-        let price = price(read, circle, sat)?;
-        afford(&price, sat, max_ppm)?;
+        let price = permitted(read, circle, sat, limits)?;
         let mut random = [[0; 32]; 2];
         for bytes in &mut random {
             let drawn = getrandom::fill(bytes);
@@ -120,12 +138,15 @@ pub async fn probe(
         let payment = Payment { hash, secret, hops: price.hops, height: read.info.height };
         let end = tokio::time::timeout(HANGS, node.send(&payment)).await;
         let found = match end {
-            Ok(Ok(End::Failed { at, why })) => stopped(read, circle, at, &why),
+            Ok(Ok(End::Failed { at, why })) => {
+                delete_failed(node, hash).await;
+                stopped(read, circle, at, &why)
+            }
             // Nobody has the preimage.
             Ok(Ok(End::Paid)) => Some(Found::Through),
             Ok(Err(error)) => return Err(Failure::failed("node", error.to_string())),
             Err(_) => {
-                let text = "an HTLC hangs in the ring; it can only come back. Try again in an hour";
+                let text = "the probe is stuck in the ring. It cannot be paid; try again later";
                 return Err(Failure::failed("hangs", text));
             }
         };
@@ -146,13 +167,26 @@ pub async fn widest(
     circle: &Circle,
     (sat, max_ppm): (u64, u64),
 ) -> Result<u64, Failure> {
+    widest_within(node, (read, circle), sat, Limits::of_ppm(max_ppm)).await
+}
+
+pub(super) async fn widest_within(
+    node: &dyn Node,
+    (read, circle): (&mut Read, &Circle),
+    sat: u64,
+    limits: Limits,
+) -> Result<u64, Failure> {
     let (mut low, mut high) = (0, sat);
     for _ in 0..PROBES {
         let middle = u64::midpoint(low, high);
         if high - low <= sat / PARTS || middle == low {
             break;
         }
-        match probe(node, read, circle, (middle, max_ppm)).await? {
+        if circle.price(read, middle).is_none() {
+            // Below a member's smallest HTLC.
+            break;
+        }
+        match probe_within(node, (read, circle), middle, limits).await? {
             Found::Through => low = middle,
             _ => high = middle,
         }
@@ -175,38 +209,54 @@ pub async fn move_around(
     (read, circle): (&mut Read, &Circle),
     (sat, max_ppm): (u64, u64),
 ) -> Result<(Found, u64), Failure> {
+    let terms = (sat, Limits::of_ppm(max_ppm));
+    move_within(node, journal, (read, circle), terms, &Options::default()).await
+}
+
+pub(super) async fn move_within(
+    node: &dyn Node,
+    journal: &mut Journal,
+    (read, circle): (&mut Read, &Circle),
+    (sat, limits): (u64, Limits),
+    options: &Options,
+) -> Result<(Found, u64), Failure> {
+    let stop = options.stop.clone().unwrap_or_default();
+    let ends = circle.ends(read).map(|(out, back)| (out.id, back.id));
     for _ in 0..CORRECTIONS {
-        let Price { hops, fee_msat, .. } = {
-            let price = price(read, circle, sat)?;
-            afford(&price, sat, max_ppm)?;
-            price
-        };
+        let Price { hops, fee_msat, .. } = permitted(read, circle, sat, limits)?;
         let preimage = Preimage::draw();
         let preimage = preimage.map_err(|error| Failure::failed("failed", error.to_string()))?;
         let hash: String = preimage.hash().iter().map(|byte| format!("{byte:02x}")).collect();
         let entry = |mark| Entry { hash: hash.clone(), mark, at_s: read.now_s, fee_msat };
-        journal.mark(entry(Mark::Open)).map_err(disk)?;
+        let moves = ends.filter(|_| options.records_moves);
+        let moves = moves.map(|ends| moves::paid(ends, sat, fee_msat));
+        journal.mark_moving(entry(Mark::Open), moves.clone()).map_err(disk)?;
         let channels = hops.last().map(|hop| hop.id).into_iter().collect();
         let msat = sat.saturating_mul(1_000);
         let order = Order { preimage, hops, msat, channels, height: read.info.height };
-        let outcome = pay(node, &order).await;
+        let outcome = pay_until(node, &order, &stop).await.outcome;
         let mark = match outcome {
             Outcome::Paid(_) => Mark::Paid,
             Outcome::Hangs => Mark::Open,
             _ => Mark::Over,
         };
-        journal.mark(entry(mark)).map_err(disk)?;
+        journal.mark_moving(entry(mark), moves).map_err(disk)?;
+        if mark == Mark::Over {
+            delete_failed(node, order.preimage.hash()).await;
+        }
+        if mark != Mark::Paid && stop.is_requested() {
+            return Err(interrupted());
+        }
         let last = circle.links.len().saturating_sub(1);
         let found = match outcome {
             Outcome::Paid(_) => Some(Found::Through),
             Outcome::Failed { at, why } => stopped(read, circle, at, &why),
             Outcome::Refused(refusal) => {
-                let text = format!("passed it on wrongly, so it was given back: {refusal}");
+                let text = format!("changed the payment, so it was failed back: {refusal}");
                 Some(Found::Stopped(last, text))
             }
             Outcome::Hangs => {
-                let text = "the payment hangs in the ring. It can only come back; run the same \
-                            command again later, it looks after it first";
+                let text = "the payment is stuck in the ring; the next run checks on it first";
                 return Err(Failure::failed("hangs", text));
             }
             Outcome::NotSent(why) => return Err(Failure::failed("node", why)),
@@ -217,6 +267,10 @@ pub async fn move_around(
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     Err(Failure::failed("fee", "the members keep changing their fees; try again later"))
+}
+
+pub(super) fn interrupted() -> Failure {
+    Failure::failed("interrupted", "stopped before the payment was complete")
 }
 
 /// The words of a node's refusal.
@@ -233,7 +287,6 @@ pub(super) async fn opened(
     place: &std::path::Path,
     now_s: u64,
 ) -> Result<Journal, Failure> {
-    node.ready().await.map_err(|error| node_failed(&error))?;
     let mut journal = Journal::open(place, now_s).map_err(disk)?;
     crate::run::recover(node, &mut journal).await.map_err(disk)?;
     Ok(journal)

@@ -1,14 +1,14 @@
 //! The circle: which channels connect the members, which way round a payment goes, and how much
 //! brings our own two channels to the middle.
 //!
-//! Only our own balances are known. It must never move more than half of the smallest channel: that
-//! would push it past its middle.
+//! Only our own balances are known. The amount takes neither of our channels past its middle, nor
+//! the ring's smallest, however often the command is repeated.
 
 use super::file::RingFile;
 use crate::ask::Read;
 use crate::failure::Failure;
 use crate::map::{Arc, Hop, Key};
-use crate::names::Named;
+use crate::names::{Miss, Named};
 use crate::node::Channel;
 use crate::pay::FINAL_CLTV_DELTA;
 use debal_protocol::ChannelId;
@@ -44,18 +44,20 @@ fn keys(read: &Read, ring: &RingFile) -> Result<(Vec<Key>, bool), Failure> {
         read.map.arcs().iter().map(|arc| read.map.key(arc.from)).chain([read.info.key]).collect();
     let mut keys = Vec::new();
     for one in &ring.members {
-        let found = read.names.find(&one.word, &nodes, &[]).map_err(|failure| {
-            let text = if !failure.message.starts_with("nothing here") {
-                failure.message.clone()
-            } else if one.word.len() == 66 {
-                "no node with a public channel has this key; is it the right one?".to_owned()
-            } else {
-                let word = debal_text::visible(&one.word);
-                format!("no node with a public channel is called {word}; give its key")
-            };
-            Failure::invalid(format!("line {}: {text}", one.line))
-        })?;
-        let Named::Node(key) = found else { continue };
+        let word = debal_text::visible(&one.word);
+        let key = match read.names.resolve(&one.word, &nodes, &[]) {
+            Ok(Named::Node(key)) => key,
+            Err(unresolved) if unresolved.miss == Miss::Ambiguous => {
+                return Err(Failure::invalid(format!("line {}: {}", one.line, unresolved.message)));
+            }
+            _ => {
+                let text = match one.word.len() {
+                    66 => "no node with a public channel has this key".to_owned(),
+                    _ => format!("no node with a public channel is called {word}; use its key"),
+                };
+                return Err(Failure::invalid(format!("line {}: {text}", one.line)));
+            }
+        };
         if keys.contains(&key) {
             let name = read.names.of(&key);
             return Err(Failure::invalid(format!(
@@ -117,11 +119,16 @@ impl Circle {
     /// A member that nobody knows, or twice; too few; an outgoing channel that leads elsewhere.
     pub fn new(read: &Read, ring: &RingFile, fixed: bool) -> Result<Self, Failure> {
         let (keys, added) = keys(read, ring)?;
-        let links = links(read, &keys, ring.channel);
+        // lnd lists a zero-conf channel by its alias.
+        let channel = ring.channel.map(|id| {
+            let own = read.names.channels(&id.to_string(), &read.channels);
+            own.ok().and_then(|ids| ids.first().copied()).unwrap_or(id)
+        });
+        let links = links(read, &keys, channel);
         let mut circle = Self { links, middle_sat: 0, limited: false, added };
         let first = circle.links.first();
         let leaves = first.and_then(|link| read.map.arc(link.arc?)).map(|arc| arc.id);
-        if let (Some(id), Some(link)) = (ring.channel.filter(|id| Some(*id) != leaves), first) {
+        if let (Some(id), Some(link)) = (channel.filter(|id| Some(*id) != leaves), first) {
             let text = format!(
                 "OUTGOING_CHAN_ID: {} does not connect you with {}, who comes first; remove the line, \
                  or name their channel",
@@ -131,21 +138,30 @@ impl Circle {
             return Err(Failure::invalid(text));
         }
         let Some((out, back)) = circle.ends(read) else { return Ok(circle) };
-        let over = |channel: &Channel| {
-            i64::try_from(channel.local_sat).unwrap_or(i64::MAX)
-                - i64::try_from(channel.capacity_sat / 2).unwrap_or(i64::MAX)
-        };
-        // One payment takes from the one what it gives to the other.
-        let wished = over(out).saturating_sub(over(back)) / 2;
-        if wished < 0 && !fixed {
+        let over = |channel: &Channel| channel.local_sat.saturating_sub(channel.capacity_sat / 2);
+        let under =
+            |channel: &Channel| (channel.capacity_sat / 2).saturating_sub(channel.local_sat);
+        let turn = !fixed && over(back).min(under(out)) > 0;
+        let (out, back) = if turn { (back, out) } else { (out, back) };
+        if turn {
             circle.links = turned(&circle.links);
         }
+        // Other members' balances are unknown. If each channel began full on one side, all have
+        // moved at most as far as ours have.
+        let moved = out.capacity_sat.saturating_sub(out.local_sat).min(back.local_sat);
         let smallest = circle.links.iter().filter_map(|link| read.map.arc(link.arc?));
-        let most = smallest.map(|arc| arc.capacity_sat / 2).min().unwrap_or(0);
-        circle.middle_sat = wished.unsigned_abs();
-        circle.limited = circle.middle_sat > most;
-        circle.middle_sat = circle.middle_sat.min(most);
+        let most =
+            smallest.map(|arc| arc.capacity_sat / 2).min().unwrap_or(0).saturating_sub(moved);
+        circle.limited = !fixed
+            && most < over(out).max(under(back))
+            && most + moved < out.capacity_sat.max(back.capacity_sat) / 2;
+        circle.middle_sat = over(out).min(under(back)).min(most);
         Ok(circle)
+    }
+
+    /// The same circle, the other way round.
+    pub(super) fn reversed(&self) -> Self {
+        Self { links: turned(&self.links), ..self.clone() }
     }
 
     /// Our two channels: the one that pays, the one that is paid.

@@ -5,6 +5,7 @@
 
 use crate::failure::Failure;
 use debal_protocol::ChannelId;
+use debal_text::amount;
 
 /// A node's key has so many digits.
 const KEY_DIGITS: usize = 66;
@@ -39,27 +40,39 @@ fn invalid(line: usize, text: impl std::fmt::Display) -> Failure {
     Failure::invalid(format!("line {line}: {text}"))
 }
 
-/// The value behind `NAME=`, without quotes and comment.
-fn value<'a>(row: &'a str, name: &str) -> Option<&'a str> {
-    let row = row.trim_start();
-    let row =
-        ["export ", "declare "].iter().find_map(|start| row.strip_prefix(start)).unwrap_or(row);
-    let rest = row.trim_start().strip_prefix(name)?.trim_start().strip_prefix('=')?;
-    let rest = rest.split('#').next().unwrap_or_default();
-    Some(rest.trim().trim_matches(['"', '\'']))
+/// The name and value of a shell assignment, after any `declare -a` or the like.
+fn assignment(statement: &str) -> Option<(&str, &str)> {
+    let (head, value) = statement.split_once('=')?;
+    let mut words = head.split_whitespace().rev();
+    let name = words.next()?;
+    let declares = ["export", "declare", "readonly", "typeset", "local"];
+    let plain = words.all(|word| declares.contains(&word) || word.starts_with('-'));
+    plain.then(|| (name, value.trim().trim_matches(['"', '\''])))
 }
 
-/// A whole number of sat; `None` if nothing is set.
-fn sat(line: usize, name: &str, text: &str) -> Result<Option<u64>, Failure> {
-    if text.is_empty() {
-        return Ok(None);
+/// The statements of a line of shell.
+fn statements(row: &str) -> impl Iterator<Item = &str> {
+    row.split('#').next().unwrap_or_default().split(';')
+}
+
+/// Reads one of igniter's settings.
+fn setting(ring: &mut RingFile, line: usize, name: &str, text: &str) -> Result<(), Failure> {
+    let wrong = |error: &dyn std::fmt::Display| invalid(line, format!("{name}: {error}"));
+    let text = Some(text).filter(|text| !text.is_empty());
+    match name {
+        "AMOUNT" => {
+            ring.amount_sat = text.map(crate::cli::sat).transpose().map_err(|it| wrong(&it))?;
+        }
+        "MAX_FEE" => {
+            ring.max_fee_sat = text.map(amount::sat).transpose().map_err(|it| wrong(&it))?
+        }
+        "OUTGOING_CHAN_ID" => {
+            let id = text.map(str::parse::<ChannelId>).transpose().map_err(|it| wrong(&it))?;
+            ring.channel = id.map(|id| id.0);
+        }
+        _ => {}
     }
-    let digits: String = text.chars().filter(|c| !matches!(c, ',' | '_')).collect();
-    let number = digits.parse().map_err(|_| {
-        let text = debal_text::visible(text);
-        invalid(line, format!("{name} is {text:?}; write a whole number of sat"))
-    });
-    number.map(Some)
+    Ok(())
 }
 
 /// The key in a row, if there is one: other text beside it is a note.
@@ -109,45 +122,58 @@ fn listed(line: usize, row: &str) -> Result<Option<Listed>, Failure> {
 /// A line that cannot be a member, a member twice, too few or too many.
 pub fn read(text: &str) -> Result<RingFile, Failure> {
     let mut ring = RingFile::default();
-    let begins = text.lines().position(|row| value(row, "pub_keys").is_some());
-    // Outside of the parentheses of `pub_keys=(...)` there are settings and, in older versions, a
-    // whole script.
-    let mut inside = begins.is_none();
+    let lists_keys = |statement| assignment(statement).is_some_and(|(name, _)| name == "pub_keys");
+    if text.lines().flat_map(statements).any(lists_keys) {
+        igniter(&mut ring, text)?;
+        return checked(ring);
+    }
     for (line, row) in (1..).zip(text.lines()) {
-        if begins.is_some() {
-            if let Some(text) = value(row, "AMOUNT") {
-                ring.amount_sat = sat(line, "AMOUNT", text)?;
-            } else if let Some(text) = value(row, "MAX_FEE") {
-                ring.max_fee_sat = sat(line, "MAX_FEE", text)?;
-            } else if let Some(text) =
-                value(row, "OUTGOING_CHAN_ID").filter(|text| !text.is_empty())
-            {
-                let id = text.parse::<ChannelId>();
-                ring.channel = Some(id.map_err(|error| invalid(line, error))?.0);
-            }
+        let row = row.split('#').next().unwrap_or_default();
+        let words = row.split(|c: char| !c.is_ascii_alphanumeric());
+        let keys = words.filter(|word| word.len() == KEY_DIGITS);
+        if keys.clone().count() > 1 {
+            keys.into_iter().try_for_each(|key| add(&mut ring, line, key))?;
+        } else {
+            add(&mut ring, line, row)?;
         }
-        let mut row = row;
-        if begins == Some(line - 1) {
-            inside = true;
-            row = row.split_once('(').map_or("", |(_, rest)| rest);
-        }
-        let closes = begins.is_some() && row.split('#').next().is_some_and(|row| row.contains(')'));
-        if inside {
-            let row = if closes { row.split(')').next().unwrap_or_default() } else { row };
-            // A shell's list may have several on one line.
-            let words: Vec<&str> =
-                row.split('#').next().unwrap_or_default().split_whitespace().collect();
-            if begins.is_some() && words.len() > 1 {
-                for word in words {
-                    ring.members.extend(listed(line, word)?);
-                }
-            } else {
-                ring.members.extend(listed(line, row)?);
-            }
-        }
-        inside &= !closes;
     }
     checked(ring)
+}
+
+/// Reads `igniter.conf`. Outside of `pub_keys=(...)` there are settings and, in older versions, a
+/// whole script.
+fn igniter(ring: &mut RingFile, text: &str) -> Result<(), Failure> {
+    let mut inside = false;
+    for (line, row) in (1..).zip(text.lines()) {
+        for mut statement in statements(row) {
+            match assignment(statement).filter(|_| !inside) {
+                Some((name @ ("pub_keys" | "pub_keys+"), value)) => {
+                    if name == "pub_keys" {
+                        ring.members.clear();
+                    }
+                    (inside, statement) = (true, value.trim_start_matches('('));
+                }
+                Some((name, value)) => setting(ring, line, name, value)?,
+                None => {}
+            }
+            if inside {
+                let (list, rest) = statement.split_once(')').unzip();
+                inside = rest.is_none();
+                let mut words = list.unwrap_or(statement).split_whitespace();
+                words.try_for_each(|word| add(ring, line, word.trim_matches(['\'', '\\', '('])))?;
+            }
+        }
+    }
+    Ok(())
+}
+
+fn add(ring: &mut RingFile, line: usize, text: &str) -> Result<(), Failure> {
+    ring.members.extend(listed(line, text)?);
+    if ring.members.len() > MOST {
+        let text = format!("more than {MOST} members, which no payment can pass; make two rings");
+        return Err(invalid(line, text));
+    }
+    Ok(())
 }
 
 fn checked(ring: RingFile) -> Result<RingFile, Failure> {
@@ -155,7 +181,7 @@ fn checked(ring: RingFile) -> Result<RingFile, Failure> {
         let before = ring.members.iter().take(at);
         let mut same = before.filter(|other| other.word.eq_ignore_ascii_case(&one.word));
         if let Some(other) = same.next() {
-            let text = format!("{} stands on line {}, too; remove one", one.word, other.line);
+            let text = format!("{} is already on line {}; remove one", one.word, other.line);
             return Err(invalid(one.line, text));
         }
     }
@@ -163,9 +189,6 @@ fn checked(ring: RingFile) -> Result<RingFile, Failure> {
         0 | 1 => Err(Failure::invalid(
             "a ring has at least 3 members: write one key or name a line, in the order of the circle",
         )),
-        count if count > MOST => Err(Failure::invalid(format!(
-            "{count} members: a payment passes at most {MOST} nodes; make two rings of them"
-        ))),
         _ => Ok(ring),
     }
 }
@@ -199,6 +222,21 @@ mod tests {
     }
 
     #[test]
+    fn every_spelling_that_the_shell_accepts_reads_the_same() {
+        for text in [
+            "declare -a pub_keys=(\n a\n b\n c\n)\ndeclare -i AMOUNT=500000\nreadonly MAX_FEE=100",
+            "typeset -ra pub_keys=('a' \\\n \"b\" c); AMOUNT='500k'; export MAX_FEE=100;",
+            "pub_keys=(x y)\npub_keys=(a b)\npub_keys+=(c)\nAMOUNT=500,000 # sat\nMAX_FEE=\"100\"",
+        ] {
+            let ring = read(text).unwrap();
+            assert_eq!(words(&ring), ["a", "b", "c"], "{text}");
+            assert_eq!((ring.amount_sat, ring.max_fee_sat), (Some(500_000), Some(100)), "{text}");
+        }
+        let (one, two) = (hex("02"), hex("03"));
+        assert_eq!(words(&read(&format!("{one}, {two}")).unwrap()), [&one, &two]);
+    }
+
+    #[test]
     fn a_plain_list_has_keys_or_names_with_anything_beside_them() {
         let key = hex("02");
         let text = format!(
@@ -216,8 +254,11 @@ mod tests {
         assert!(said(&format!("ada\n{short}")).contains("line 2: this key has 65 digits"));
         assert!(said(&format!("a\n{}", hex("3a"))).contains("begins with 02 or 03"));
         assert!(said("pub_keys=(\n _EDIT_ME_\n x\n)").contains("line 2: this is still the sample"));
-        assert!(said("ada\nbob\nAda").contains("line 3: Ada stands on line 1"));
+        assert!(said("ada\nbob\nAda").contains("line 3: Ada is already on line 1"));
         assert!(said("ada").contains("at least 3"));
-        assert!(said("pub_keys=(\na\nb\n)\nAMOUNT=half").contains("whole number of sat"));
+        assert!(said("pub_keys=(\na\nb\n)\nAMOUNT=half").contains("line 5: AMOUNT"));
+        assert!(said("pub_keys=(a b)\nMAX_FEE=2,50").contains("ambiguous"));
+        let many: String = (0..130_000).map(|number| format!("n{number}\n")).collect();
+        assert!(said(&many).starts_with("line 21: more than 20 members"));
     }
 }

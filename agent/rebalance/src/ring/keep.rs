@@ -98,6 +98,11 @@ pub fn plan(
 /// The plan in words, with every command ready to be pasted.
 #[must_use]
 pub fn text(plan: &Plan, words: &str) -> String {
+    text_with(plan, words, &format!("debal ring balance {words}"))
+}
+
+/// The same with the command for a crontab.
+pub(super) fn text_with(plan: &Plan, words: &str, cron: &str) -> String {
     let Plan { network, genesis_unix_ms, members } = plan;
     let founding = format!("--network {network} --genesis-unix-ms {genesis_unix_ms} --htlc");
     let missing: Vec<&str> =
@@ -136,7 +141,7 @@ pub fn text(plan: &Plan, words: &str) -> String {
          debal ring keep {words} --lines LINES \\\n       \
          --name {network} --genesis-unix-ms {genesis_unix_ms}\n\n\
          Until then, or if somebody runs no agent, cron does it from your node:\n\n  \
-         0 4 * * 1  debal ring balance {words}\n"
+         0 4 * * 1  {cron}\n"
     );
     text
 }

@@ -14,8 +14,10 @@
 pub mod around;
 pub mod circle;
 mod cli;
+mod commands;
 pub mod file;
 pub mod keep;
+mod limits;
 mod show;
 pub mod step;
 #[cfg(test)]

@@ -22,7 +22,7 @@ pub(super) fn short(name: &str) -> String {
 pub(super) fn members(members: &[Member]) -> String {
     let mut text = format!(
         "{:<NAME$} {:<15} {:>9}  {}\n",
-        "member", "channel to next", "asks ppm", "next step"
+        "member", "channel to next", "fee ppm", "next step"
     );
     for one in members {
         let channel = one.channel.as_deref().unwrap_or("-");
@@ -58,7 +58,7 @@ pub(super) fn notes(read: &Read, circle: &Circle, members: &[Member]) -> String 
     }
     if let Some(own) = members.first().filter(|own| own.ppm >= DEFENSIVE_PPM) {
         text += &format!(
-            "You ask {} ppm on {} yourself: set your usual fee once it is done.\n",
+            "You charge {} ppm on {}: set your usual fee afterwards.\n",
             thousands(own.ppm),
             own.channel.as_deref().unwrap_or_default()
         );

@@ -2,15 +2,15 @@
 //! told in.
 
 use super::circle::{Circle, Link};
+use super::limits::Limits;
 use crate::ask::Read;
-use crate::map::Arc;
+use crate::map::{Arc, Map};
+use crate::routes::MAX_DELTA;
 use crate::show::thousands;
 use serde::Serialize;
 
 /// Members that wait for their ring keep others out by such a fee, millionths.
 pub const DEFENSIVE_PPM: u64 = 1_000_000;
-/// Nodes refuse an HTLC that could stay open for longer, blocks.
-const LONGEST: u32 = 2_016;
 
 /// One member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -51,43 +51,67 @@ fn own(read: &Read, arc: &Arc, pays: bool, sat: u64) -> Option<Step> {
     let channel = read.channels.iter().find(|channel| channel.id == arc.id)?;
     let can = if pays { channel.can_send_sat } else { channel.can_receive_sat };
     if !channel.usable {
-        let key = crate::names::hex(&channel.peer);
-        let short: String = key.chars().take(8).collect();
-        return step("away", format!("connect again: lncli connect {short}..."));
+        return step("away", format!("reconnect to {}", Circle::name(read, &channel.peer)));
     }
     if can < sat {
-        let verb = if pays { "send" } else { "take" };
+        let verb = if pays { "send" } else { "receive" };
         return step("balance", format!("can {verb} {} sat there now", thousands(can)));
+    }
+    if pays && arc.policy.max_msat / 1_000 < sat {
+        let largest = thousands(arc.policy.max_msat / 1_000);
+        return step("largest", format!("can send {largest} sat in one HTLC"));
     }
     None
 }
 
-fn others(read: &Read, link: &Link, arc: &Arc, sat: u64) -> Option<Step> {
+/// What crosses each link when `sat` arrive: the amount and all later fees, msat.
+fn crossing(read: &Read, circle: &Circle, sat: u64) -> Vec<u64> {
+    let arcs: Vec<_> = circle.links.iter().map(|link| read.map.arc(link.arc?)).collect();
+    let mut msat = sat.saturating_mul(1_000);
+    let mut amounts = vec![msat];
+    for pair in arcs.windows(2).rev() {
+        // A defensive fee is about to be removed, and is not counted.
+        if let [Some(into), Some(out)] = pair
+            && sat > 0
+            && out.policy.ppm < DEFENSIVE_PPM
+        {
+            msat = msat.saturating_add(Map::toll_msat(into.counted, out, msat));
+        }
+        amounts.push(msat);
+    }
+    amounts.reverse();
+    amounts
+}
+
+fn others(read: &Read, link: &Link, arc: &Arc, msat: u64) -> Option<Step> {
     let policy = &arc.policy;
     let next = Circle::name(read, &link.to);
     if policy.disabled {
         let back = link.arc.and_then(|arc| read.map.arc(arc ^ 1));
         let both = back.is_some_and(|back| back.policy.disabled);
         let text = if both {
-            format!("be online, and {next}, too")
+            format!("come online, and {next} too")
         } else {
-            format!("switch the channel to {next} on")
+            format!("enable the channel to {next}")
         };
         return step("off", text);
     }
     if policy.ppm >= DEFENSIVE_PPM {
         return step("defensive", "set 0 ppm there until it is done");
     }
-    if sat == 0 {
+    if msat == 0 {
         return None;
     }
-    let msat = sat.saturating_mul(1_000);
+    let sat = msat.div_ceil(1_000);
+    if sat > arc.capacity_sat {
+        return step("largest", "channel too small: lower the amount");
+    }
     if policy.max_msat < msat {
         return step("largest", format!("allow HTLCs of {} sat there", thousands(sat)));
     }
     if policy.min_msat > msat {
         let least = thousands(policy.min_msat.div_ceil(1_000));
-        return step("smallest", format!("takes no less than {least} sat there"));
+        return step("smallest", format!("lower the minimum HTLC ({least} sat)"));
     }
     None
 }
@@ -96,15 +120,15 @@ fn others(read: &Read, link: &Link, arc: &Arc, sat: u64) -> Option<Step> {
 #[must_use]
 pub fn members(read: &Read, circle: &Circle, sat: u64) -> Vec<Member> {
     let last = circle.links.len().saturating_sub(1);
-    let one = |(at, link): (usize, &Link)| {
+    let one = |(at, (link, msat)): (usize, (&Link, u64))| {
         let arc = link.arc.and_then(|arc| read.map.arc(arc));
         let next = Circle::name(read, &link.to);
         let step = match arc {
             None => step("channel", format!("open a channel to {next}")),
-            Some(arc) if at == 0 => own(read, arc, true, sat),
+            Some(arc) if at == 0 => own(read, arc, true, msat.div_ceil(1_000)),
             Some(arc) => {
                 let back = || if at == last { own(read, arc, false, sat) } else { None };
-                others(read, link, arc, sat).or_else(back)
+                others(read, link, arc, msat).or_else(back)
             }
         };
         let asked = arc.map(|arc| arc.policy).unwrap_or_default();
@@ -118,22 +142,52 @@ pub fn members(read: &Read, circle: &Circle, sat: u64) -> Vec<Member> {
             step,
         }
     };
-    circle.links.iter().enumerate().map(one).collect()
+    circle.links.iter().zip(crossing(read, circle, sat)).enumerate().map(one).collect()
 }
 
-/// The ring is too long for its timelocks: what to change.
+/// Asks the members with the highest fees to lower them, so that moving `sat` costs at most
+/// `limit_msat`.
+pub(super) fn lower_fees(read: &Read, circle: &Circle, members: &mut [Member], terms: (u64, u64)) {
+    let (sat, limit_msat) = terms;
+    let amounts = crossing(read, circle, sat);
+    let fees = (1..).zip(amounts.windows(2)).filter_map(|(at, pair)| match pair {
+        [came, goes] => Some((came.saturating_sub(*goes), *goes, at)),
+        _ => None,
+    });
+    let mut fees: Vec<(u64, u64, usize)> = fees.collect();
+    fees.sort_unstable();
+    // From the cheapest up, each may charge an equal share of what is left.
+    let mut left_msat = limit_msat;
+    for (count, (fee_msat, msat, at)) in (1..=fees.len() as u64).rev().zip(fees) {
+        let share_msat = left_msat / count;
+        left_msat -= fee_msat.min(share_msat);
+        let Some(member) = members.get_mut(at).filter(|_| fee_msat > share_msat) else { continue };
+        let ppm = u128::from(share_msat) * 1_000_000 / u128::from(msat.max(1));
+        let base = if member.base_msat > 0 { ", no base fee" } else { "" };
+        member.step = step("fee", format!("charge at most {ppm} ppm{base}"));
+    }
+}
+
+/// If the members' CLTV deltas add up to more than `limit`: the position of the member with the
+/// largest one, and what to change.
+pub(super) fn timelock(read: &Read, circle: &Circle, limit: u32) -> Option<(usize, String)> {
+    let deltas = circle.links.iter().enumerate().skip(1);
+    let deltas = deltas.filter_map(|(at, link)| Some((read.map.arc(link.arc?)?.policy.delta, at)));
+    let blocks = deltas.clone().map(|(delta, _)| delta).fold(0, u32::saturating_add);
+    let (delta, at) = deltas.max().filter(|_| blocks > limit)?;
+    let name = Circle::name(read, &circle.links.get(at)?.from);
+    let accept =
+        Limits::cltv_for(blocks).map(|blocks| format!(" To accept it, add --max-cltv {blocks}."));
+    let text = format!(
+        "The members' CLTV deltas add up to {blocks} blocks, above the limit of {limit}; a stuck \
+         payment is locked that long. {name} requires {delta}; 40 to 144 are usual.{}",
+        accept.unwrap_or_default()
+    );
+    Some((at, text))
+}
+
+/// The ring's CLTV deltas add up to more than the default limit: what to change.
 #[must_use]
 pub fn too_long(read: &Read, circle: &Circle) -> Option<String> {
-    let arcs =
-        || circle.links.iter().skip(1).filter_map(|link| Some((link, read.map.arc(link.arc?)?)));
-    let blocks: u32 = arcs().map(|(_, arc)| arc.policy.delta).fold(0, u32::saturating_add);
-    let (link, arc) = arcs().max_by_key(|(_, arc)| arc.policy.delta)?;
-    (blocks > LONGEST).then(|| {
-        format!(
-            "The members' timelocks add up to {blocks} blocks, and nodes refuse over {LONGEST}: \
-             {} asks for {}, 40 to 80 are usual.",
-            Circle::name(read, &link.from),
-            arc.policy.delta
-        )
-    })
+    timelock(read, circle, MAX_DELTA).map(|(_, text)| text)
 }

@@ -1,13 +1,19 @@
 //! Rings on the simulated network, in virtual time.
 
-use super::cli::{Paying, Ring, Shown, balance, check, kept};
+use super::cli::{Paying, Ring, Shown};
+use super::commands::{balance, check, kept};
 use super::file;
 use crate::failure::Failure;
-use crate::model::{Network, read};
+use crate::model::{Line, Network, read};
 use crate::node::Node;
+use clap::Parser;
 
 /// Each member has nearly all of the channel to the next one; `fees` are what they ask, ppm.
 fn ring(fees: [u64; 4]) -> Network {
+    Network::new(&lines(fees))
+}
+
+fn lines(fees: [u64; 4]) -> Vec<Line> {
     let [me, ada, bob, cyd] = fees;
     let text = format!(
         "network ring\n\
@@ -16,7 +22,7 @@ fn ring(fees: [u64; 4]) -> Network {
          bob cyd 2000000 1980000 0 {bob} 0 0 0 0\n\
          cyd me 2000000 1980000 0 {cyd} 0 0 0 0\n"
     );
-    Network::new(&read(&text)[0].1)
+    read(&text).swap_remove(0).1
 }
 
 fn members(words: &str) -> file::RingFile {
@@ -46,7 +52,7 @@ async fn one_payment_brings_the_whole_ring_to_the_middle() {
     let network = ring([500, 0, 0, 0]);
     let all = "ada bob cyd me";
     let ready = checked(&network, all, None).await.unwrap();
-    assert!(ready.code == 0 && ready.text.contains("got around and came back"), "{}", ready.text);
+    assert!(ready.code == 0 && ready.text.contains("got around"), "{}", ready.text);
     let state = tempfile::tempdir().unwrap();
     let paying = || Paying { state: Some(state.path().to_owned()), ..Paying::default() };
     let done = balance(&network, (&options(None), &members(all)), paying()).await.unwrap();
@@ -87,7 +93,7 @@ async fn a_limit_is_kept_and_the_refusal_says_what_is_needed() {
     let paying = Paying { state: Some(state.path().to_owned()), ..Paying::default() };
     let ring = (&options(None), &members("ada bob cyd me"));
     let refused = balance(&network, ring, paying).await.unwrap_err();
-    assert!(refused.message.contains("need 151 ppm"), "{}", refused.message);
+    assert!(refused.message.contains("(151 ppm)"), "{}", refused.message);
     assert!(refused.message.ends_with("--max-ppm 151"), "{}", refused.message);
     assert_eq!((network.attempts(), shares(&network).await), (0, vec![98, 1]));
 }
@@ -111,7 +117,7 @@ async fn what_the_ring_carries_is_found_when_the_wish_is_too_much() {
 async fn the_founding_is_explained_and_missing_lines_are_named() {
     let (network, ring) = (ring([0; 4]), (&options(None), &members("ada bob cyd me")));
     let plan = kept(&network, ring, (None, None), None).await.unwrap();
-    for words in ["debal member", "--network ring-me", "--htlc", "debal ring balance ring.txt"] {
+    for words in ["debal member", "--network ring-me", "--htlc", "debal ring balance /"] {
         assert!(plan.text.contains(words), "{words}: {}", plan.text);
     }
     let keys: Vec<String> = plan.json["members"]
@@ -125,4 +131,115 @@ async fn the_founding_is_explained_and_missing_lines_are_named() {
     assert!(some.code == 4 && some.text.ends_with("Missing: cyd.\n"), "{}", some.text);
     let all = kept(&network, ring, founding(), Some(&keys)).await.unwrap();
     assert!(all.code == 0 && all.text.contains("debal genesis LINES"), "{}", all.text);
+}
+
+fn igniter(settings: &str) -> file::RingFile {
+    file::read(&format!("pub_keys=(ada bob cyd me)\n{settings}")).unwrap()
+}
+
+/// Runs `ring balance` with the options that follow those words in `text`.
+async fn follow(network: &Network, listed: &file::RingFile, text: &str) -> Shown {
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        ring: Ring,
+    }
+    let (_, words) = text.rsplit_once("debal ring balance ").expect(text);
+    let line = Line::parse_from(std::iter::once("balance").chain(words.split_whitespace()));
+    let state = tempfile::tempdir().unwrap();
+    let paying = Paying { state: Some(state.path().to_owned()), ..Paying::default() };
+    let done = balance(network, (&line.ring, listed), paying).await.expect(text);
+    tokio::time::sleep(std::time::Duration::from_secs(5)).await;
+    done
+}
+
+fn step_of<'a>(shown: &'a Shown, name: &str) -> &'a str {
+    let mut members = shown.json["members"].as_array().unwrap().iter();
+    members.find(|one| one["name"] == name).unwrap()["step"]["text"].as_str().unwrap_or("ready")
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_ring_above_the_fee_limit_is_not_ready_and_the_advice_works() {
+    let listed = igniter("AMOUNT=900000\nMAX_FEE=100");
+    let dear = check(&ring([0, 100_000, 50, 0]), (&options(None), &listed), false).await.unwrap();
+    assert!(dear.code == 4 && !dear.text.contains("ring balance"), "{}", dear.text);
+    assert!(dear.text.contains("cost 90,050 sat"), "{}", dear.text);
+    assert_eq!((step_of(&dear, "ada"), step_of(&dear, "bob")), ("charge at most 61 ppm", "ready"));
+    let network = ring([0, 61, 50, 0]);
+    let ready = check(&network, (&options(None), &listed), false).await.unwrap();
+    assert!(ready.code == 0 && !ready.text.contains("--max-ppm"), "{}", ready.text);
+    assert_eq!(follow(&network, &listed, &ready.text).await.json["moved_sat"], 900_000);
+    let unlimited = checked(&ring([0, 100_000, 0, 0]), "ada bob cyd me", None).await.unwrap();
+    assert!(unlimited.code == 4 && !unlimited.text.contains("--max-ppm"), "{}", unlimited.text);
+}
+
+#[tokio::test(start_paused = true)]
+async fn max_fee_is_compared_in_sat() {
+    // The payment costs 150.003 sat.
+    for (max_fee, paid) in [(151, true), (150, false)] {
+        let listed = igniter(&format!("AMOUNT=1500000\nMAX_FEE={max_fee}"));
+        let paying = Paying { dry_run: true, ..Paying::default() };
+        let done = balance(&ring([0, 50, 50, 0]), (&options(None), &listed), paying).await;
+        assert_eq!(done.is_ok(), paid, "{done:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_largest_htlc_must_also_cover_the_later_fees() {
+    let mut lines = lines([0, 50, 50, 0]);
+    lines[1].policies[0].max_msat = 500_000_000;
+    let low = checked(&Network::new(&lines), "ada bob cyd me", Some(500_000)).await.unwrap();
+    assert_eq!((low.code, step_of(&low, "ada")), (4, "allow HTLCs of 500,025 sat there"));
+    lines[1].policies[0].max_msat = 500_025_000;
+    let raised = checked(&Network::new(&lines), "ada bob cyd me", Some(500_000)).await.unwrap();
+    assert_eq!(raised.code, 0, "{}", raised.text);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_second_run_takes_no_channel_past_its_middle() {
+    for capacities in [[4, 10, 10, 2], [2, 10, 10, 4], [4, 1, 4, 4]] {
+        let mut lines = lines([0; 4]);
+        for (line, millions) in lines.iter_mut().zip(capacities) {
+            line.capacity_sat = millions * 1_000_000;
+            line.local_sat = line.capacity_sat - 20_000 - line.capacity_sat / 100;
+        }
+        let (network, listed) = (Network::new(&lines), igniter(""));
+        let smallest = capacities.iter().min().unwrap() * 1_000_000;
+        let first = follow(&network, &listed, "debal ring balance f").await;
+        let moved = first.json["moved_sat"].as_u64().unwrap();
+        assert!((smallest * 2 / 5..=smallest / 2).contains(&moved), "{capacities:?}: {moved}");
+        let second = follow(&network, &listed, "debal ring balance f").await;
+        assert_eq!(second.json["moved_sat"], 0, "{capacities:?}: {}", second.text);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_htlc_leaves_above_the_cltv_limit_and_the_member_is_named() {
+    let mut lines = lines([0; 4]);
+    lines[2].policies[0].delta = 1_850;
+    let (network, listed) = (Network::new(&lines), igniter(""));
+    let long = checked(&network, "ada bob cyd me", None).await.unwrap();
+    assert_eq!((long.code, step_of(&long, "bob")), (4, "lower the CLTV delta"));
+    assert!(long.text.replace("\n ", "").contains("--max-cltv 1930"), "{}", long.text);
+    let refused = follow(&network, &listed, "debal ring balance f --max-ppm 500").await;
+    assert_eq!((refused.code, network.attempts()), (4, 0));
+    assert_eq!(follow(&network, &listed, "debal ring balance f --max-cltv 1930").await.code, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn every_suggested_command_pays() {
+    let mut lines = lines([0, 100, 30, 50]);
+    lines[1].policies[0].base_msat = 1_000;
+    for settings in ["", "AMOUNT=1500000"] {
+        let (network, listed) = (Network::new(&lines), igniter(settings));
+        let plan = kept(&network, (&options(None), &listed), (None, None), None).await.unwrap();
+        let cron = follow(&network, &listed, &plan.text).await;
+        assert!((970_000..1_000_000).contains(&cron.json["moved_sat"].as_u64().unwrap()));
+        assert_eq!(follow(&network, &listed, &plan.text).await.json["moved_sat"], 0);
+    }
+    lines[2].local_sat = 300_000;
+    let (network, listed) = (Network::new(&lines), igniter(""));
+    let less = check(&network, (&options(None), &listed), false).await.unwrap();
+    let paid = follow(&network, &listed, &less.text).await;
+    assert_eq!(paid.json["moved_sat"], less.json["carries_sat"], "{}", less.text);
 }

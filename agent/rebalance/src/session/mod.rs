@@ -3,30 +3,32 @@
 //! It must never send what is not journaled, or spend over a budget that was given: the most that a
 //! payment can cost is set aside before it leaves.
 
+mod learn;
 mod ways;
 
 use crate::belief::Beliefs;
 use crate::choose::{Board, Choice, End, Past, Sight, Weights, Wish};
-use crate::guard::Refusal;
 use crate::journal::{Entry, Journal, JournalError, Mark};
+use crate::limits::FeeLimits;
 use crate::map::{Hop, Map};
-use crate::node::{Node, Why};
-use crate::pay::{FINAL_CLTV_DELTA, Order, Outcome, Preimage, pay};
-use crate::routes::Route;
+use crate::moves;
+use crate::node::Node;
+use crate::pay::{Ended, FINAL_CLTV_DELTA, Order, Outcome, Preimage, delete_failed, pay_until};
+use crate::routes::{MAX_DELTA, Route};
+use crate::stop::Stop;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 use tokio::time::Instant;
 
 /// HTLCs of one run, whatever they find.
-const TRIES: usize = 500;
+pub(crate) const TRIES: usize = 500;
 /// HTLCs under way at once, at most.
 const SIDE_BY_SIDE: usize = 4;
-/// Policies of one channel that are corrected in one run; a node that changes more often is left.
-const CORRECTIONS: u8 = 2;
-/// lnd draws one of its parallel channels, so a payment that took the wrong one is tried again.
-const STRAYS: u8 = 4;
+/// Time for a settled HTLC to leave a channel's commitments.
+const SETTLING: Duration = Duration::from_millis(700);
 
 /// What a run may spend on fees.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -90,6 +92,17 @@ pub struct Start {
     pub height: u32,
 }
 
+/// Further limits of a run.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Rules {
+    pub(crate) fees: FeeLimits,
+    /// The minimum payment yields this far to the HTLC limits of our own channels.
+    pub(crate) lowest_sat: Option<u64>,
+    pub(crate) stop: Option<Stop>,
+    pub(crate) keep_failed: bool,
+    pub(crate) records_moves: bool,
+}
+
 /// A run under way.
 pub struct Session<'a> {
     node: &'a dyn Node,
@@ -112,8 +125,18 @@ pub struct Session<'a> {
     worn: usize,
     stale: bool,
     fresh: bool,
-    stopping: bool,
-    running: FuturesUnordered<BoxFuture<'a, (Under, Outcome)>>,
+    rules: Rules,
+    stop: Stop,
+    /// Our channels on the route of a stuck HTLC.
+    stuck_on: BTreeSet<u32>,
+    /// Targets that wait until all others are done.
+    deferred: BTreeSet<u32>,
+    /// By channel of ours: retries left while its last payment may still be settling.
+    settling: BTreeMap<u32, u8>,
+    /// The next payment waits for [`SETTLING`].
+    pause: bool,
+    running: FuturesUnordered<BoxFuture<'a, (Under, Ended)>>,
+    deleting: FuturesUnordered<BoxFuture<'a, ()>>,
     /// What was tried, in the order of the ends.
     pub tries: Vec<Try>,
     /// A budget ended the run.
@@ -147,11 +170,30 @@ impl<'a> Session<'a> {
             worn: 0,
             stale: true,
             fresh: false,
-            stopping: false,
+            rules: Rules::default(),
+            stop: Stop::new(),
+            stuck_on: BTreeSet::new(),
+            deferred: BTreeSet::new(),
+            settling: BTreeMap::new(),
+            pause: false,
+            deleting: FuturesUnordered::new(),
             running: FuturesUnordered::new(),
             tries: Vec::new(),
             broke: false,
         }
+    }
+
+    pub(crate) fn with_rules(self, rules: Rules) -> Self {
+        Self { stop: rules.stop.clone().unwrap_or_default(), rules, ..self }
+    }
+
+    pub(crate) fn was_stopped(&self) -> bool {
+        self.stop.is_requested()
+    }
+
+    /// Targets to which no route was worth an HTLC.
+    pub(crate) const fn given_up(&self) -> &BTreeSet<u32> {
+        &self.given_up
     }
 
     /// Unix seconds.
@@ -165,15 +207,37 @@ impl<'a> Session<'a> {
     /// # Errors
     /// The journal's: nothing is sent then that is not on disk.
     pub async fn run(&mut self) -> Result<(), JournalError> {
+        let mut failure = None;
         loop {
-            while !self.stopping && self.running.len() < self.beside() && self.launch()? {}
+            while failure.is_none()
+                && !self.stop.is_requested()
+                && self.running.len() < self.beside()
+            {
+                match self.launch() {
+                    Ok(true) => {}
+                    Ok(false) => break,
+                    // Payments in flight still have to be settled or cancelled.
+                    Err(error) => failure = Some(error),
+                }
+            }
+            let Some((under, ended)) = self.next_end().await else { break };
+            if let Err(error) = self.ended(under, ended) {
+                failure = Some(error);
+            }
+        }
+        while self.deleting.next().await.is_some() {}
+        failure.map_or(Ok(()), Err)
+    }
+
+    /// Waits until a payment ends; `None` if none is in flight.
+    async fn next_end(&mut self) -> Option<(Under, Ended)> {
+        loop {
             tokio::select! {
-                ended = self.running.next() => match ended {
-                    Some((under, outcome)) => self.ended(under, outcome)?,
-                    None => return Ok(()),
-                },
-                // What is under way ends first; that takes seconds.
-                _ = tokio::signal::ctrl_c(), if !self.stopping => self.stopping = true,
+                ended = self.running.next() => return ended,
+                Some(()) = self.deleting.next() => {}
+                Ok(()) = tokio::signal::ctrl_c(), if self.rules.stop.is_none() => {
+                    self.stop.request();
+                }
             }
         }
     }
@@ -197,7 +261,9 @@ impl<'a> Session<'a> {
             self.look();
             let Start { map, beliefs, wish, weights, .. } = &self.now;
             let sight = Sight { map, beliefs, held: &self.held, now_s: self.now_s() };
+            let lowest_sat = self.rules.lowest_sat.unwrap_or(wish.least_sat);
             let board = Board::new(sight, wish, &self.routes, *weights);
+            let board = board.limited(map, &self.rules.fees, lowest_sat);
             let Some(choice) = board.choose(&self.past) else {
                 if !self.running.is_empty() || (self.fresh && !self.widen()) {
                     return None;
@@ -248,10 +314,13 @@ impl<'a> Session<'a> {
     /// Exact amounts and the fee, if that is within the limit.
     fn price(&self, choice: &Choice) -> Option<Ready> {
         let msat = choice.sat.checked_mul(1_000)?;
-        let most = u128::from(msat) * u128::from(self.now.wish.max_ppm) / 1_000_000;
+        let max_ppm = self.rules.fees.of_route(&choice.ways, self.now.wish.max_ppm)?;
+        let most = u128::from(msat) * u128::from(max_ppm) / 1_000_000;
         [true, false].into_iter().find_map(|safe| {
             let hops = self.now.map.price(&choice.ways, msat, FINAL_CLTV_DELTA, safe)?;
-            let fee_msat = hops.first()?.amount_msat.checked_sub(msat)?;
+            // A node may have raised its CLTV delta since the route was found.
+            let first = hops.first().filter(|hop| hop.delta <= MAX_DELTA + FINAL_CLTV_DELTA)?;
+            let fee_msat = first.amount_msat.checked_sub(msat)?;
             let choice = choice.clone();
             (u128::from(fee_msat) <= most).then_some(Ready { choice, hops, fee_msat })
         })
@@ -287,7 +356,7 @@ impl<'a> Session<'a> {
         let Some(Ready { choice, hops, fee_msat }) = self.next_payment() else { return Ok(false) };
         let Ok(preimage) = Preimage::draw() else { return Ok(false) };
         let hash = preimage.hash();
-        self.mark(hash, Mark::Open, fee_msat)?;
+        self.mark(hash, Mark::Open, &choice, fee_msat)?;
         self.spent_msat = self.spent_msat.saturating_add(fee_msat);
         let channels = self.arrivals(&choice);
         self.hold(&choice, true);
@@ -295,9 +364,12 @@ impl<'a> Session<'a> {
         let msat = choice.sat.saturating_mul(1_000);
         let order = Order { preimage, hops, msat, channels, height: self.now.height };
         let (node, under) = (self.node, Under { choice, hash, fee_msat });
+        let (stop, pause) = (self.stop.clone(), std::mem::take(&mut self.pause));
         self.running.push(Box::pin(async move {
-            let outcome = pay(node, &order).await;
-            (under, outcome)
+            if pause {
+                tokio::time::sleep(SETTLING).await;
+            }
+            (under, pay_until(node, &order, &stop).await)
         }));
         Ok(true)
     }
@@ -314,10 +386,20 @@ impl<'a> Session<'a> {
         others.map(|arc| arc.id).filter(|id| Some(*id) != first).collect()
     }
 
-    fn mark(&mut self, hash: [u8; 32], mark: Mark, fee_msat: u64) -> Result<(), JournalError> {
+    fn mark(
+        &mut self,
+        hash: [u8; 32],
+        mark: Mark,
+        choice: &Choice,
+        fee_msat: u64,
+    ) -> Result<(), JournalError> {
         let hash = hash.iter().map(|byte| format!("{byte:02x}")).collect();
         let at_s = self.now_s();
-        self.journal.mark(Entry { hash, mark, at_s, fee_msat })
+        let id = |way: Option<&u32>| Some(self.now.map.arc(*way?)?.id);
+        let ends = id(choice.ways.first()).zip(id(choice.ways.last()));
+        let moves = ends.filter(|_| self.rules.records_moves);
+        let moves = moves.map(|ends| moves::paid(ends, choice.sat, fee_msat));
+        self.journal.mark_moving(Entry { hash, mark, at_s, fee_msat }, moves)
     }
 
     /// Sets an amount aside on its way, or gives it free again.
@@ -336,20 +418,31 @@ impl<'a> Session<'a> {
         }
     }
 
-    fn ended(&mut self, under: Under, outcome: Outcome) -> Result<(), JournalError> {
+    fn ended(&mut self, under: Under, ended: Ended) -> Result<(), JournalError> {
+        let Ended { outcome, revealed } = ended;
         let Under { choice, hash, fee_msat } = under;
         let mark = match outcome {
             Outcome::Paid(_) => Mark::Paid,
             Outcome::Hangs => Mark::Open,
             _ => Mark::Over,
         };
-        self.mark(hash, mark, fee_msat)?;
-        if mark == Mark::Over {
+        self.mark(hash, mark, &choice, fee_msat)?;
+        if mark == Mark::Over && !self.rules.keep_failed {
+            self.deleting.push(Box::pin(delete_failed(self.node, hash)));
+        }
+        if mark == Mark::Over || !revealed {
             self.spent_msat = self.spent_msat.saturating_sub(fee_msat);
         }
-        // What hangs stays set aside: it may still be in every channel on its way.
-        if outcome != Outcome::Hangs {
+        // A stuck payment stays reserved if it may yet be paid. Otherwise it can only fail, and
+        // merely locks its amount in the source.
+        if outcome != Outcome::Hangs || !revealed {
             self.hold(&choice, false);
+        }
+        if outcome == Outcome::Hangs && !revealed {
+            let sources = self.now.wish.from.iter_mut();
+            for source in sources.filter(|end| choice.ways.first() == Some(&end.arc)) {
+                source.most_sat = source.most_sat.saturating_sub(choice.sat);
+            }
         }
         let paid = matches!(outcome, Outcome::Paid(_));
         if !paid {
@@ -363,82 +456,5 @@ impl<'a> Session<'a> {
         self.tries.push(one);
         self.fresh = false;
         Ok(())
-    }
-
-    fn learn(&mut self, choice: &Choice, outcome: &Outcome) {
-        let passed = match outcome {
-            Outcome::Paid(_) | Outcome::Refused(_) => choice.ways.len(),
-            Outcome::Failed { at, .. } => *at,
-            Outcome::Hangs | Outcome::NotSent(_) => 0,
-        };
-        let (now_s, paid) = (self.now_s(), matches!(outcome, Outcome::Paid(_)));
-        let Start { map, beliefs, wish, barred, .. } = &mut self.now;
-        for way in choice.ways.iter().take(passed) {
-            let alike: Vec<_> = map
-                .alike(*way)
-                .filter_map(|way| map.arc(way).map(|arc| map.way(way, arc)))
-                .collect();
-            for other in &alike {
-                if alike.len() == 1 {
-                    beliefs.passed(*other, choice.sat, now_s);
-                }
-                if paid {
-                    beliefs.moved(*other, choice.sat, alike.len() == 1, now_s);
-                }
-            }
-        }
-        match outcome {
-            Outcome::Paid(channel) => {
-                let first = choice.ways.first().copied();
-                let came = |end: &End| map.arc(end.arc).is_some_and(|arc| arc.id == *channel);
-                let less = |value: &mut u64| *value = value.saturating_sub(choice.sat);
-                let from = wish.from.iter_mut().filter(|end| Some(end.arc) == first);
-                from.for_each(|end| less(&mut end.most_sat));
-                let to = wish.to.iter_mut().filter(|end| came(end));
-                to.for_each(|end| less(&mut end.most_sat));
-                less(&mut wish.most_sat);
-            }
-            Outcome::Failed { at, why } => self.refused(choice, *at, why),
-            Outcome::Refused(Refusal::Channel(came)) => {
-                let Some(last) = choice.ways.last().copied() else { return };
-                let parallel =
-                    map.alike(last).filter_map(|way| map.arc(way)).any(|it| it.id == *came);
-                let times = self.strayed.entry(last).or_default();
-                *times = times.saturating_add(1);
-                barred.extend((!parallel || *times >= STRAYS).then_some(last));
-            }
-            Outcome::Refused(_) | Outcome::NotSent(_) => barred.extend(choice.ways.last()),
-            Outcome::Hangs => barred.extend(&choice.ways),
-        }
-    }
-
-    fn refused(&mut self, choice: &Choice, at: usize, why: &Why) {
-        let way = choice.ways.get(at).copied();
-        let wish = &mut self.now.wish;
-        let end = wish.from.iter_mut().chain(&mut wish.to).find(|end| Some(end.arc) == way);
-        match (way, why) {
-            (Some(way), Why::Balance) => {
-                // One of our own channels carries less than our node said.
-                if let Some(end) = end {
-                    end.most_sat = end.most_sat.min(choice.sat - choice.sat / 10);
-                    return;
-                }
-                let others = self.held.get(&way).copied().unwrap_or(0);
-                let (sat, now_s) = (choice.sat.saturating_add(others), self.now_s());
-                let Start { map, beliefs, .. } = &mut self.now;
-                let alike =
-                    map.alike(way).filter_map(|way| map.arc(way).map(|arc| map.way(way, arc)));
-                alike.for_each(|other| beliefs.refused(other, sat, now_s));
-            }
-            (Some(way), Why::Policy(Some(policy)))
-                if self.may_correct(way) && self.now.map.correct(way, *policy) => {}
-            _ => self.now.barred.extend(way.or(choice.ways.last().copied())),
-        }
-    }
-
-    fn may_correct(&mut self, way: u32) -> bool {
-        let times = self.corrected.entry(way).or_default();
-        *times = times.saturating_add(1);
-        *times <= CORRECTIONS
     }
 }

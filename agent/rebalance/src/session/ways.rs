@@ -26,26 +26,31 @@ impl Session<'_> {
         let most = |ends: &[End]| ends.iter().map(|end| end.most_sat).max().unwrap_or(0);
         let whole = most(&wish.from).min(most(&targets)).min(wish.most_sat).max(1);
         let mut routes: BTreeMap<Vec<u32>, Route> = BTreeMap::new();
+        let mut by_limit: BTreeMap<u64, Vec<u32>> = BTreeMap::new();
+        for target in &self.working {
+            let max_ppm = self.rules.fees.of_target(*target, wish.max_ppm);
+            by_limit.entry(max_ppm).or_default().push(*target);
+        }
         let least = wish.least_sat.min(whole);
         for sat in
             BTreeSet::from([least, least.saturating_mul(whole).isqrt().max(whole / 8), whole])
         {
             let from = wish.from.iter().filter(free).filter(|end| end.most_sat >= sat / 2);
             let from: Vec<u32> = from.map(|end| end.arc).collect();
-            let query = Query {
-                from: &from,
-                to: &self.working,
-                max_ppm: wish.max_ppm,
-                sat: sat.max(1),
-                barred: &self.now.barred,
-                now_s: self.now_s(),
-            };
-            for route in find(&self.now.map, &self.now.beliefs, &query) {
-                let known = routes.entry(route.ways.clone()).or_insert_with(|| route.clone());
-                known.rank = known.rank.min(route.rank);
-                known.milli_ppm = known.milli_ppm.min(route.milli_ppm);
+            for (max_ppm, to) in &by_limit {
+                let (sat, barred, now_s) = (sat.max(1), &self.now.barred, self.now_s());
+                let query = Query { from: &from, to, max_ppm: *max_ppm, sat, barred, now_s };
+                for route in find(&self.now.map, &self.now.beliefs, &query) {
+                    let known = routes.entry(route.ways.clone()).or_insert_with(|| route.clone());
+                    known.rank = known.rank.min(route.rank);
+                    known.milli_ppm = known.milli_ppm.min(route.milli_ppm);
+                }
             }
         }
+        routes.retain(|ways, route| {
+            let limit = self.rules.fees.of_route(ways, wish.max_ppm);
+            limit.is_some_and(|ppm| route.milli_ppm <= ppm.saturating_mul(1_000))
+        });
         let routes = routes.into_values().filter(|route| !self.dear.contains(&route.ways));
         self.routes = routes.collect();
         // Whoever looks at the first ones only sees some for every channel.
@@ -71,6 +76,9 @@ impl Session<'_> {
             end.most_sat > 0 && !barred.contains(&end.arc) && !self.given_up.contains(&end.arc)
         };
         let mut ends: Vec<End> = wish.to.iter().copied().filter(open).collect();
+        if ends.iter().any(|end| !self.deferred.contains(&end.arc)) {
+            ends.retain(|end| !self.deferred.contains(&end.arc));
+        }
         ends.sort_by_key(|end| map.arc(end.arc).map(|arc| arc.policy.ppm));
         ends.truncate(if wish.most_sat == 0 { 0 } else { TARGETS });
         ends

@@ -3,6 +3,9 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod limits;
+mod reasons;
+
 use async_trait::async_trait;
 use debal_rebalance::ask::{Aim, Ask};
 use debal_rebalance::model::{Line, Network, best, read};
@@ -10,13 +13,14 @@ use debal_rebalance::node::{
     Arrival, Channel, End, Graph, Info, Node, OpenHtlc, Payment, Result, Standing,
 };
 use debal_rebalance::report::Report;
-use debal_rebalance::run::{Terms, rebalance};
+use debal_rebalance::run::{Terms, rebalance, rebalance_with};
 use debal_rebalance::session::Budget;
+use debal_rebalance::{Options, Stop};
 use std::path::Path;
 use std::time::Duration;
 
 fn networks() -> Vec<(String, Network)> {
-    let text = include_str!("networks.txt");
+    let text = include_str!("../networks.txt");
     read(text).into_iter().map(|(name, lines)| (name, Network::new(&lines))).collect()
 }
 
@@ -30,6 +34,23 @@ fn half(max_ppm: u64) -> Ask {
 
 async fn run(node: &dyn Node, ask: &Ask, terms: &Terms) -> Report {
     rebalance(node, ask, terms, &mut |_, _, _| {}).await.unwrap()
+}
+
+async fn run_with(node: &dyn Node, ask: &Ask, options: &Options) -> Report {
+    rebalance_with(node, ask, &Terms::default(), options, 1, &mut |_, _, _| {}).await.unwrap()
+}
+
+fn words(text: &str) -> Vec<String> {
+    text.split_whitespace().map(str::to_owned).collect()
+}
+
+/// The id of the network's channel on this line, from 0.
+fn channel_id(line: u64) -> u64 {
+    (101 + line) << 40 | 1 << 16
+}
+
+fn moved_to(report: &Report, name: &str) -> u64 {
+    report.channels.iter().find(|row| row.name == name).map_or(0, |row| row.moved_sat)
 }
 
 fn at(state: &Path) -> Terms {
@@ -116,7 +137,6 @@ async fn a_budget_is_never_exceeded_and_the_reason_says_so() {
 #[tokio::test(start_paused = true)]
 async fn named_peers_only_pay_and_are_paid_and_avoided_ones_are_not_on_the_way() {
     let network = first();
-    let words = |word: &str| vec![word.to_owned()];
     let aim = Aim::Amount(400_000);
     let ask =
         Ask { from: words("gus"), to: words("fay"), avoid: words("kim"), aim, max_ppm: 2_000 };
@@ -194,11 +214,13 @@ struct Wrong {
     dies: bool,
     /// An HTLC that is in every channel of ours.
     hangs: Option<OpenHtlc>,
+    /// HTLCs that end in this channel are delayed on the way for this long.
+    slow: Option<(u64, Duration)>,
 }
 
 impl Wrong {
     fn new(arrives: Change) -> Self {
-        Self { network: first(), arrives, dies: false, hangs: None }
+        Self { network: first(), arrives, dies: false, hangs: None, slow: None }
     }
 }
 
@@ -219,7 +241,14 @@ impl Node for Wrong {
         self.network.hold(hash, msat).await
     }
     async fn send(&self, payment: &Payment) -> Result<End> {
-        self.network.send(payment).await
+        let last = payment.hops.last().unwrap().id;
+        let delay = self.slow.filter(|(channel, _)| *channel == last).unwrap_or_default().1;
+        let (network, payment) = (self.network.clone(), payment.clone());
+        let sent = tokio::spawn(async move {
+            tokio::time::sleep(delay).await;
+            network.send(&payment).await
+        });
+        sent.await.unwrap()
     }
     async fn arrival(&self, hash: [u8; 32]) -> Result<Arrival> {
         let mut arrival = self.network.arrival(hash).await?;
@@ -300,4 +329,40 @@ async fn no_htlc_joins_one_that_hangs() {
     assert_eq!((done.htlcs, done.moved_sat), (0, 0));
     let reason = done.channels.iter().find_map(|row| row.reason.clone()).unwrap();
     assert_eq!(reason.code, "hangs");
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_stuck_hop_does_not_end_the_run() {
+    let slow = Some((channel_id(2), Duration::from_secs(3_600)));
+    let node = Wrong { network: Network::new(&star(3, 0)), slow, ..Wrong::new(|_| {}) };
+    let done = run(&node, &half(300), &Terms::default()).await;
+    assert!(moved_to(&done, "p1") > 330_000 && moved_to(&done, "p2") > 330_000, "{done:?}");
+    let stuck = done.channels.iter().find(|row| row.name == "p0").unwrap();
+    assert_eq!(stuck.reason.as_ref().unwrap().code, "hangs");
+    assert_eq!(done.payments.iter().filter(|one| one.outcome.starts_with("stuck")).count(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stopped_run_ends_within_seconds_and_leaves_nothing_held() {
+    // The HTLC arrives just after the stop, or long after the run has ended.
+    for (delay_s, paid) in [(2, true), (30, false)] {
+        let slow = Some((channel_id(2), Duration::from_secs(delay_s)));
+        let node = Wrong { network: Network::new(&star(1, 0)), slow, ..Wrong::new(|_| {}) };
+        let before: u64 = balances(&node.network).await.iter().sum();
+        let (stop, mut options) = (Stop::new(), Options::default());
+        options.stop = Some(stop.clone());
+        let request = async {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            stop.request();
+        };
+        let ask = half(300);
+        let (done, ()) = tokio::join!(run_with(&node, &ask, &options), request);
+        assert!(
+            done.htlcs == 1 && done.took_ms < 6_000 && (done.moved_sat > 0) == paid,
+            "{done:?}"
+        );
+        tokio::time::sleep(Duration::from_secs(60)).await;
+        let after: u64 = balances(&node.network).await.iter().sum();
+        assert!(before - after <= done.fee_msat.div_ceil(1_000), "{before} {after}");
+    }
 }

@@ -420,6 +420,19 @@ pub(crate) async fn answer(inner: &Inner, method: &str, params: &Value) -> Optio
             let timed_out = "Timed out while waiting".to_owned();
             ended.unwrap_or(Err((200, timed_out)))
         }
+        "delpay" => network.with(|state| {
+            let place = (key, hash);
+            let status = match state.payments.get(&place).and_then(|payment| payment.end.as_ref()) {
+                Some(Ok(_)) => "complete",
+                Some(Err(_)) => "failed",
+                None => "none",
+            };
+            if params["status"] != status {
+                return Err((208, "No payment for that payment_hash".to_owned()));
+            }
+            state.payments.remove(&place);
+            Ok(json!({"payments": []}))
+        }),
         "listsendpays" => network.with(|state| {
             let found = state.payments.get(&(key, hash));
             let shown =

@@ -5,7 +5,7 @@
 //! methods has no holding: what comes back is held by the two programs ([`Payments::hold`]).
 
 use super::method::{LIST_SEND_PAYS, SEND_PAY, WAIT_SEND_PAY};
-use super::{OpenChannel, Payments};
+use super::{LastHop, OpenChannel, Payments};
 use crate::channel::{Channel, Policy};
 use crate::client::{Cln, Identity};
 use crate::error::Result;
@@ -16,6 +16,7 @@ use crate::number::{Msat, channel_number, channel_text, is_key, text};
 use crate::socket::{Limits, Refusal};
 use serde::Deserialize;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -24,13 +25,15 @@ const GROUP: u64 = 1;
 /// A payment that no channel has an HTLC of after this time never left.
 const LOST_AFTER: Duration = Duration::from_secs(600);
 
+const DELETE_PAYMENT: &str = "delpay";
+
 const STILL_WAITING: i64 = 200;
 const KNOWN: i64 = 201;
 const FAILURES: [i64; 4] = [202, 203, 204, 209];
 const NEVER_MADE: i64 = 208;
 
 /// Every method that is needed for it; [`super::allow_list`] has those that hold.
-static METHODS: [Method; 7] = [
+static METHODS: [Method; 8] = [
     read(GET_INFO, MIB, 1),
     read(LIST_PEER_CHANNELS, 128 * MIB, 4),
     // The whole network: 80,000 channels are some 40 MB.
@@ -39,6 +42,7 @@ static METHODS: [Method; 7] = [
     Method { name: SEND_PAY, kind: Kind::Write, limit_bytes: MIB, patience: 1 },
     read(WAIT_SEND_PAY, MIB, 4),
     read(LIST_SEND_PAYS, 16 * MIB, 1),
+    Method { name: DELETE_PAYMENT, kind: Kind::Repeatable, limit_bytes: MIB, patience: 1 },
 ];
 
 /// One node that pays itself.
@@ -191,12 +195,21 @@ impl Around {
     /// # Errors
     /// Those of any read.
     pub async fn channels(&self) -> Result<Vec<(Channel, OpenChannel)>> {
+        let channels = self.channels_with_last_hops().await?;
+        Ok(channels.into_iter().map(|(channel, open, _)| (channel, open)).collect())
+    }
+
+    /// The same, with what a route that ends in each has to respect.
+    ///
+    /// # Errors
+    /// Those of any read.
+    pub async fn channels_with_last_hops(&self) -> Result<Vec<(Channel, OpenChannel, LastHop)>> {
         let (policies, amounts) =
-            tokio::join!(self.calls.cln.list_channels(), self.calls.list_channels());
-        let amounts = amounts?;
+            tokio::join!(self.calls.cln.list_channels(), self.calls.list_last_hops());
+        let mut amounts: BTreeMap<u64, _> =
+            amounts?.into_iter().map(|both| (both.0.channel_id, both)).collect();
         let with = |channel: Channel| {
-            let same = amounts.iter().find(|open| open.channel_id == channel.channel_id);
-            same.cloned().map(|open| (channel, open))
+            amounts.remove(&channel.channel_id).map(|(open, last)| (channel, open, last))
         };
         Ok(policies?.into_iter().filter_map(with).collect())
     }
@@ -244,6 +257,18 @@ impl Around {
             Err(refusal) if refusal.code == KNOWN => Ok(Course::InFlight),
             Err(refusal) if FAILURES.contains(&refusal.code) => Ok(failed(&refusal)),
             Err(refusal) => Err(refusal.error(SEND_PAY)),
+        }
+    }
+
+    /// Deletes a payment if it has failed, and otherwise does nothing.
+    ///
+    /// # Errors
+    /// Those of any read.
+    pub async fn delete_failed(&self, payment_hash: &str) -> Result<()> {
+        let params = json!({"payment_hash": payment_hash, "status": "failed"});
+        match self.calls.cln.ask::<Complete>(DELETE_PAYMENT, params).await? {
+            Err(refusal) if refusal.code != NEVER_MADE => Err(refusal.error(DELETE_PAYMENT)),
+            _ => Ok(()),
         }
     }
 

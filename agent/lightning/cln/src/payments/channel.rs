@@ -41,6 +41,25 @@ pub struct OpenChannel {
     pub htlcs: Vec<OpenHtlc>,
 }
 
+/// What a route that ends in one of our channels has to respect.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LastHop {
+    /// The id by which the peer forwards to us: its own alias if the channel is private or
+    /// unconfirmed.
+    pub channel_id: u64,
+    /// The alias ids that either end assigned.
+    pub aliases: Vec<u64>,
+    /// The most that the peer may have in flight towards us.
+    pub max_in_flight_msat: u64,
+}
+
+#[derive(Deserialize, Default)]
+struct RawAliases {
+    local: Option<String>,
+    remote: Option<String>,
+}
+
 #[derive(Deserialize)]
 struct Listed {
     channels: Vec<Raw>,
@@ -54,6 +73,11 @@ struct Raw {
     reestablished: Option<bool>,
     state: String,
     short_channel_id: Option<String>,
+    #[serde(default)]
+    alias: RawAliases,
+    #[serde(default)]
+    private: bool,
+    our_max_htlc_value_in_flight_msat: Option<Msat>,
     total_msat: Option<Msat>,
     to_us_msat: Option<Msat>,
     spendable_msat: Option<Msat>,
@@ -70,6 +94,19 @@ struct RawHtlc {
 }
 
 impl Raw {
+    /// The channel and its last hop. An unconfirmed zero-conf channel goes by our alias.
+    fn with_last_hop(mut self) -> Option<(OpenChannel, LastHop)> {
+        let [local, remote] = [&self.alias.local, &self.alias.remote]
+            .map(|alias| alias.as_deref().and_then(channel_number));
+        let hidden = self.private || self.short_channel_id.is_none();
+        let max_in_flight_msat = self.our_max_htlc_value_in_flight_msat.map_or(u64::MAX, |it| it.0);
+        self.short_channel_id = self.short_channel_id.take().or(self.alias.local.take());
+        let channel = self.channel()?;
+        let channel_id = remote.filter(|_| hidden).unwrap_or(channel.channel_id);
+        let aliases = local.into_iter().chain(remote).collect();
+        Some((channel, LastHop { channel_id, aliases, max_in_flight_msat }))
+    }
+
     /// The channel, if it is open and has its id.
     fn channel(self) -> Option<OpenChannel> {
         let open = matches!(self.state.as_str(), "CHANNELD_NORMAL" | "CHANNELD_AWAITING_SPLICE");
@@ -109,5 +146,31 @@ impl Payments {
     pub async fn list_channels(&self) -> Result<Vec<OpenChannel>> {
         let listed: Listed = self.cln.call(LIST_PEER_CHANNELS, json!({})).await?;
         Ok(listed.channels.into_iter().filter_map(Raw::channel).collect())
+    }
+
+    pub(super) async fn list_last_hops(&self) -> Result<Vec<(OpenChannel, LastHop)>> {
+        let listed: Listed = self.cln.call(LIST_PEER_CHANNELS, json!({})).await?;
+        Ok(listed.channels.into_iter().filter_map(Raw::with_last_hop).collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_private_or_unconfirmed_channel_is_entered_by_the_alias_of_the_peer() {
+        let ids = |scid: Option<&str>, private: bool| {
+            let raw = json!({
+                "peer_id": "02".repeat(33), "state": "CHANNELD_NORMAL", "short_channel_id": scid,
+                "private": private, "total_msat": 2_000, "to_us_msat": 1_000,
+                "alias": {"local": "0x0x1", "remote": "0x0x2"},
+            });
+            let (channel, last) = Raw::deserialize(raw).unwrap().with_last_hop().unwrap();
+            (channel.channel_id, last.channel_id)
+        };
+        assert_eq!(ids(Some("0x0x7"), false), (7, 7));
+        assert_eq!(ids(Some("0x0x7"), true), (7, 2));
+        assert_eq!(ids(None, false), (1, 2));
     }
 }

@@ -11,7 +11,7 @@ mod holder;
 mod method;
 mod outgoing;
 
-pub use channel::{OpenChannel, OpenHtlc};
+pub use channel::{LastHop, OpenChannel, OpenHtlc};
 pub use holder::{Held, HeldState, Holder, Leg};
 pub use method::allow_list;
 pub use outgoing::{PaymentState, SendPay};

@@ -25,6 +25,24 @@ pub struct ChannelHtlc {
     pub expiry: u32,
 }
 
+/// The alias ids of a channel (`option_scid_alias`).
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Aliases {
+    /// Those that our node assigned.
+    pub local: Vec<u64>,
+    /// The one that the peer assigned. On a private or unconfirmed channel the peer may forward to
+    /// us by no other id.
+    pub peer: Option<u64>,
+}
+
+impl Aliases {
+    pub(super) fn read(raw: &lnrpc::Channel) -> Self {
+        let peer = Some(raw.peer_scid_alias).filter(|id| *id != 0);
+        Self { local: raw.alias_scids.clone(), peer }
+    }
+}
+
 /// An open channel and what a payment over it has to leave.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OpenChannel {
@@ -64,24 +82,46 @@ impl OpenChannel {
     /// The largest HTLC that can leave now. The own policy's `max_htlc_msat` may be lower.
     #[must_use]
     pub fn can_send_msat(&self) -> u64 {
-        let (own, limits) = (self.channel.balance.local_sat, self.channel.local_limits);
-        self.room(own, limits, false, self.channel.initiator)
+        self.spendable_msat().min(self.in_flight_room_msat(false))
     }
 
     /// The largest HTLC that can arrive now, as far as this end knows.
     #[must_use]
     pub fn can_receive_msat(&self) -> u64 {
-        let (theirs, limits) = (self.channel.balance.remote_sat, self.channel.remote_limits);
-        self.room(theirs, limits, true, !self.channel.initiator)
+        self.receivable_msat().min(self.in_flight_room_msat(true))
     }
 
-    /// What the side with this balance can still offer the other.
-    fn room(&self, balance_sat: u64, limits: HtlcLimits, incoming: bool, pays_fees: bool) -> u64 {
+    /// What can leave in all, in one HTLC after another.
+    #[must_use]
+    pub fn spendable_msat(&self) -> u64 {
+        let (own, limits) = (self.channel.balance.local_sat, self.channel.local_limits);
+        self.room(own, limits, self.channel.initiator)
+    }
+
+    /// What can arrive in all, in one HTLC after another.
+    #[must_use]
+    pub fn receivable_msat(&self) -> u64 {
+        let (theirs, limits) = (self.channel.balance.remote_sat, self.channel.remote_limits);
+        self.room(theirs, limits, !self.channel.initiator)
+    }
+
+    /// What the channel's limits on HTLCs in flight still allow in one direction.
+    #[must_use]
+    pub fn in_flight_room_msat(&self, incoming: bool) -> u64 {
+        let limits = if incoming { self.channel.remote_limits } else { self.channel.local_limits };
         let offered = self.channel.pending.iter().filter(|htlc| htlc.incoming == incoming);
         let (count, in_flight_sat) = offered.fold((0_u32, 0_u64), |(count, sum), htlc| {
             (count.saturating_add(1), sum.saturating_add(htlc.amount_sat).saturating_add(1))
         });
-        if !self.channel.active || count >= limits.max_htlcs {
+        if count >= limits.max_htlcs {
+            return 0;
+        }
+        limits.max_pending_msat.saturating_sub(in_flight_sat.saturating_mul(1_000))
+    }
+
+    /// What the side with this balance can still offer the other.
+    fn room(&self, balance_sat: u64, limits: HtlcLimits, pays_fees: bool) -> u64 {
+        if !self.channel.active {
             return 0;
         }
         // LND keeps twice the fee of a commitment with two more HTLCs; what it pays now is in
@@ -91,8 +131,7 @@ impl OpenChannel {
         let kept_sat = buffer_sat.saturating_sub(self.channel.balance.commit_fee_sat);
         let kept_sat = if pays_fees { kept_sat } else { 0 };
         let free_sat = balance_sat.saturating_sub(limits.reserve_sat).saturating_sub(kept_sat);
-        let in_flight_msat = in_flight_sat.saturating_mul(1_000);
-        free_sat.saturating_mul(1_000).min(limits.max_pending_msat.saturating_sub(in_flight_msat))
+        free_sat.saturating_mul(1_000)
     }
 }
 

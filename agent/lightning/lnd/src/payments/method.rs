@@ -16,6 +16,8 @@ pub(crate) const SETTLE_INVOICE: &str = "/invoicesrpc.Invoices/SettleInvoice";
 pub(crate) const CANCEL_INVOICE: &str = "/invoicesrpc.Invoices/CancelInvoice";
 pub(crate) const SEND_TO_ROUTE: &str = "/routerrpc.Router/SendToRouteV2";
 pub(crate) const TRACK_PAYMENT: &str = "/routerrpc.Router/TrackPaymentV2";
+pub(crate) const DELETE_PAYMENT: &str = "/lnrpc.Lightning/DeletePayment";
+pub(crate) const DELETE_INVOICE: &str = "/lnrpc.Lightning/DeleteCanceledInvoice";
 
 /// SendToRouteV2 answers when the payment has ended; a payee may hold it for two weeks.
 const UNTIL_ENDED: u32 = 100_000;
@@ -25,11 +27,17 @@ const fn repeatable(name: &'static str, path: &'static str, purpose: &'static st
     Method { kind: Kind::Repeatable, permission: Permission::InvoicesWrite, ..method }
 }
 
+/// Cleanup is optional, so it is not part of a bake line: LND refuses to bake a method it lacks.
+const fn cleanup(name: &'static str, path: &'static str, permission: Permission) -> Method {
+    let method = read(name, Route::Delete(path), permission, "delete our failed attempts");
+    Method { kind: Kind::Repeatable, baked: false, ..method }
+}
+
 use Permission::{InfoRead, InvoicesRead, MessageWrite, OffchainRead, OnchainRead};
 use Route::{Get, Post};
 
 /// Every method of [`super::Payments`], in the order of a bake line.
-static METHODS: [Method; 12] = [
+static METHODS: [Method; 14] = [
     read(GET_INFO, Get("/v1/getinfo"), InfoRead, "own key, version, height"),
     large(
         read(LIST_CHANNELS, Get("/v1/channels"), OffchainRead, "what channels can carry"),
@@ -71,14 +79,16 @@ static METHODS: [Method; 12] = [
         kind: Kind::Repeatable,
         ..read(SIGN_MESSAGE, Post("/v1/signmessage"), MessageWrite, "prove who the node is")
     },
+    cleanup(DELETE_PAYMENT, "/v1/payment", Permission::OffchainWrite),
+    cleanup(DELETE_INVOICE, "/v1/invoices", Permission::InvoicesWrite),
 ];
 
 /// The table as a list that transports look into.
 pub(crate) const PAYMENTS: AllowList = AllowList(&METHODS);
 
-/// Full names of the methods a [`super::Payments`] may call, with what each is for.
+/// Full names of the methods a [`super::Payments`] needs, with what each is for.
 pub fn allow_list() -> impl Iterator<Item = (&'static str, &'static str)> {
-    METHODS.iter().map(|method| (method.name, method.purpose))
+    METHODS.iter().filter(|method| method.baked).map(|method| (method.name, method.purpose))
 }
 
 #[cfg(test)]

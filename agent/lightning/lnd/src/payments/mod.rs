@@ -26,13 +26,14 @@
 //! ```
 
 mod channel;
+mod cleanup;
 mod id;
 mod invoice;
 pub(crate) mod method;
 mod route;
 mod track;
 
-pub use channel::{ChannelHtlc, OpenChannel};
+pub use channel::{Aliases, ChannelHtlc, OpenChannel};
 pub use id::{PaymentAddress, PaymentHash, Preimage};
 pub use invoice::{HeldHtlc, HoldInvoice, Invoice, InvoiceDetails, InvoiceState};
 pub use method::allow_list;
@@ -92,9 +93,22 @@ impl Payments {
     /// # Errors
     /// Those of any read.
     pub async fn list_channels(&self) -> Result<Vec<OpenChannel>> {
+        let channels = self.list_channels_with_aliases().await?;
+        Ok(channels.into_iter().map(|(channel, _)| channel).collect())
+    }
+
+    /// The same, with the alias ids of each channel.
+    ///
+    /// # Errors
+    /// Those of any read.
+    pub async fn list_channels_with_aliases(&self) -> Result<Vec<(OpenChannel, Aliases)>> {
         let request = lnrpc::ListChannelsRequest { peer_alias_lookup: true, ..Default::default() };
         let answer: lnrpc::ListChannelsResponse = self.lnd.call(LIST_CHANNELS, &request).await?;
-        answer.channels.iter().map(OpenChannel::read).collect()
+        answer
+            .channels
+            .iter()
+            .map(|raw| Ok((OpenChannel::read(raw)?, Aliases::read(raw))))
+            .collect()
     }
 
     /// The whole graph, our unannounced channels included: tens of megabytes on mainnet.

@@ -20,7 +20,7 @@ use std::sync::Arc;
 use tokio::sync::Notify;
 
 /// Permission of every method, and the first minor version of 0.x that has it.
-pub(crate) const SERVED: [(&str, (&str, &str), u32); 8] = [
+pub(crate) const SERVED: [(&str, (&str, &str), u32); 10] = [
     ("/lnrpc.Lightning/LookupInvoice", ("invoices", "read"), 0),
     ("/lnrpc.Lightning/SignMessage", ("message", "write"), 0),
     ("/invoicesrpc.Invoices/AddHoldInvoice", ("invoices", "write"), 0),
@@ -29,10 +29,12 @@ pub(crate) const SERVED: [(&str, (&str, &str), u32); 8] = [
     (SUBSCRIBE_INVOICE, ("invoices", "read"), 0),
     (SEND_TO_ROUTE, ("offchain", "write"), 0),
     (TRACK_PAYMENT, ("offchain", "read"), 0),
+    (DELETE_PAYMENT, ("offchain", "write"), 14),
+    (DELETE_INVOICE, ("invoices", "write"), 20),
 ];
 
 /// Verb, path and method.
-pub(crate) const ROUTES: [(&str, &str, &str); 8] = [
+pub(crate) const ROUTES: [(&str, &str, &str); 10] = [
     ("GET", "/v1/invoice/{r_hash_str}", "/lnrpc.Lightning/LookupInvoice"),
     ("POST", "/v1/signmessage", "/lnrpc.Lightning/SignMessage"),
     ("POST", "/v2/invoices/hodl", "/invoicesrpc.Invoices/AddHoldInvoice"),
@@ -41,8 +43,12 @@ pub(crate) const ROUTES: [(&str, &str, &str); 8] = [
     ("GET", "/v2/invoices/subscribe/{r_hash}", SUBSCRIBE_INVOICE),
     ("POST", "/v2/router/route/send", SEND_TO_ROUTE),
     ("GET", "/v2/router/track/{payment_hash}", TRACK_PAYMENT),
+    ("DELETE", "/v1/payment", DELETE_PAYMENT),
+    ("DELETE", "/v1/invoices", DELETE_INVOICE),
 ];
 
+const DELETE_PAYMENT: &str = "/lnrpc.Lightning/DeletePayment";
+const DELETE_INVOICE: &str = "/lnrpc.Lightning/DeleteCanceledInvoice";
 const SUBSCRIBE_INVOICE: &str = "/invoicesrpc.Invoices/SubscribeSingleInvoice";
 const TRACK_PAYMENT: &str = "/routerrpc.Router/TrackPaymentV2";
 pub(crate) const SEND_TO_ROUTE: &str = "/routerrpc.Router/SendToRouteV2";
@@ -105,6 +111,15 @@ pub(crate) fn dispatch(
                 Ok(invoicesrpc::CancelInvoiceResp {}.encode_to_vec())
             })
         }
+        DELETE_PAYMENT => read(request).and_then(|asked: lnrpc::DeletePaymentRequest| {
+            network.delete_payment(&key, hash(&asked.payment_hash)?)?;
+            Ok(lnrpc::DeletePaymentResponse {}.encode_to_vec())
+        }),
+        DELETE_INVOICE => read(request).and_then(|asked: lnrpc::DelCanceledInvoiceReq| {
+            let bytes = crate::answer::unhex(asked.invoice_hash.as_bytes()).unwrap_or_default();
+            network.delete_invoice(&key, hash(&bytes)?)?;
+            Ok(lnrpc::DelCanceledInvoiceResp {}.encode_to_vec())
+        }),
         _ => return None,
     })
 }

@@ -364,6 +364,7 @@ impl Network {
                 Some(PaymentStatus::Succeeded) => return Err(unknown("invoice is already paid")),
                 Some(_) => return Err(unknown("attempted value exceeds payment amount")),
             }
+            let route = Self::without_alias(state, key, route);
             let payee = route.hops.last().map(|hop| hop.pub_key.clone()).unwrap_or_default();
             let refused = state.refused(key, &route);
             let failed = refused.or_else(|| state.delivered(hash, &route).err());
@@ -399,6 +400,53 @@ impl Network {
         let found = state.payments.get(&(key.to_owned(), hash));
         let found = found.map(|paying| paying.payment.clone());
         found.ok_or_else(|| not_found("payment isn't initiated"))
+    }
+
+    /// Like LND, it also deletes a payment that succeeded.
+    pub(super) fn delete_payment(&self, key: &str, hash: Hash) -> Result<(), Refusal> {
+        if self.payment(key, hash)?.status() == PaymentStatus::InFlight {
+            return Err(unknown("payment has inflight HTLCs"));
+        }
+        self.with(|state| state.payments.remove(&(key.to_owned(), hash)));
+        Ok(())
+    }
+
+    pub(super) fn delete_invoice(&self, key: &str, hash: Hash) -> Result<(), Refusal> {
+        if self.invoice(key, hash)?.state() != InvoiceState::Canceled {
+            return Err(unknown("invoice not canceled"));
+        }
+        self.with(|state| state.invoices.remove(&(key.to_owned(), hash)));
+        Ok(())
+    }
+
+    /// How many payments and invoices a node has in its database.
+    pub fn records(&self, key: &str) -> (usize, usize) {
+        let state = self.0.state.lock().unwrap();
+        let own = |place: &&(String, Hash)| place.0 == key;
+        (state.payments.keys().filter(own).count(), state.invoices.keys().filter(own).count())
+    }
+
+    /// The route with our own id on the last hop of a circular payment. A peer that assigned an
+    /// alias forwards over a private or unconfirmed channel by that alias only.
+    fn without_alias(state: &State, key: &str, mut route: lnrpc::Route) -> lnrpc::Route {
+        let Some(last) = route.hops.last_mut().filter(|hop| hop.pub_key == key) else {
+            return route;
+        };
+        state.node(key, |node| {
+            for channel in node.channels.iter().map(|open| &open.channel) {
+                let unconfirmed = channel.zero_conf && channel.zero_conf_confirmed_scid == 0;
+                let hidden = channel.peer_scid_alias != 0 && (channel.private || unconfirmed);
+                let real = [channel.chan_id, channel.zero_conf_confirmed_scid];
+                if last.chan_id == channel.peer_scid_alias {
+                    last.chan_id = channel.chan_id;
+                    return;
+                } else if real.contains(&last.chan_id) {
+                    last.chan_id = if hidden { u64::MAX } else { channel.chan_id };
+                    return;
+                }
+            }
+        });
+        route
     }
 
     pub(super) fn ended(&self, key: &str, hash: Hash) -> Option<lnrpc::HtlcAttempt> {

@@ -1,0 +1,336 @@
+//! What `debal ring check`, `balance` and `keep` do.
+//!
+//! Every command that is printed as a next step carries the amount and the limits it needs.
+
+use super::around::{self, Found, move_within, price, probe_within, widest_within};
+use super::circle::Circle;
+use super::cli::{Paying, Ring, Shown};
+use super::file::RingFile;
+use super::limits::{Limits, UNUSUAL_PPM};
+use super::step::{Member, Step, lower_fees, members, timelock};
+use super::{keep, show};
+use crate::ask::Read;
+use crate::failure::Failure;
+use crate::moves;
+use crate::node::Node;
+use crate::options::Options;
+use crate::run::{self, unix_s, usual_state};
+use crate::show::thousands;
+use crate::stop::Stop;
+use debal_text::shell_word;
+use serde_json::json;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// This near to the middle there is nothing to do, hundredths of a channel.
+const NEAR: u64 = 1;
+
+/// The node as it is now.
+async fn look(node: &dyn Node) -> Result<Read, Failure> {
+    let info = node.info().await.map_err(|error| around::node_failed(&error))?;
+    run::read(node, info, Default::default(), unix_s()).await
+}
+
+/// A ring and its members' steps for one amount.
+struct Seen {
+    read: Read,
+    circle: Circle,
+    sat: u64,
+    /// The operator chose the amount.
+    asked: bool,
+    limits: Limits,
+    members: Vec<Member>,
+    /// Explains a step that concerns the ring as a whole.
+    remark: String,
+}
+
+impl Seen {
+    async fn new(node: &dyn Node, (ring, listed): (&Ring, &RingFile)) -> Result<Self, Failure> {
+        let read = look(node).await?;
+        let amount = ring.amount.or(listed.amount_sat.filter(|_| !ring.to_middle));
+        let circle = Circle::new(&read, listed, amount.is_some())?;
+        let (sat, asked) = (amount.unwrap_or(circle.middle_sat), amount.is_some());
+        let (limits, remark) = (ring.limits.or_file(listed), String::new());
+        let mut members = members(&read, &circle, sat);
+        let long = timelock(&read, &circle, limits.cltv());
+        if let Some(member) = long.as_ref().and_then(|(at, _)| members.get_mut(*at)) {
+            let text = "lower the CLTV delta".to_owned();
+            member.step.get_or_insert(Step { code: "timelock", text });
+        }
+        let remark = long.map_or(remark, |(_, text)| show::wrapped(&text));
+        Ok(Self { read, circle, sat, asked, limits, members, remark })
+    }
+
+    /// Gives steps to the members whose fees put `sat` above the limit.
+    fn check_fees(&mut self, sat: u64) {
+        let limit = self.limits.fee_msat(sat);
+        let most = limit.unwrap_or(sat.saturating_mul(UNUSUAL_PPM) / 1_000);
+        let price = price(&self.read, &self.circle, sat).ok();
+        let Some(price) = price.filter(|price| price.fee_msat > most) else { return };
+        lower_fees(&self.read, &self.circle, &mut self.members, (sat, most));
+        let why = match limit {
+            Some(msat) => format!("your limit is {} sat", thousands(msat / 1_000)),
+            None => "that is unusually high".to_owned(),
+        };
+        self.remark = show::wrapped(&format!("{}; {why}.", price.describe(sat)));
+    }
+
+    /// The message if no amount was chosen and none is worth moving.
+    fn done(&self) -> Option<String> {
+        let (out, back) = self.circle.ends(&self.read)?;
+        let near = self.sat <= out.capacity_sat.min(back.capacity_sat) / 100 * NEAR;
+        let (out, back) = (show::share(out), show::share(back));
+        (near && !self.asked).then(|| {
+            show::wrapped(&format!(
+                "Nothing to move: your local balances are {out} % and {back} %, and a payment \
+                 would take a channel of the ring past its middle."
+            ))
+        })
+    }
+
+    fn waits(&self) -> usize {
+        self.members.iter().filter(|one| one.step.is_some()).count()
+    }
+
+    fn head(&self) -> String {
+        let notes = show::notes(&self.read, &self.circle, &self.members);
+        format!("{}\n{notes}{}", show::members(&self.members), self.remark)
+    }
+
+    /// The result of `check` while members have something to do.
+    fn not_ready(&self, ring: &Ring) -> Option<Shown> {
+        let count = match self.waits() {
+            0 => return None,
+            1 => "One member has",
+            _ => "Some members have",
+        };
+        let then = next(&format!("{count} something to do first. Then:"), "check", ring, None);
+        let json = json!({"amount_sat": self.sat, "members": self.members, "ready": false});
+        Some(Shown { code: 4, text: self.head() + &then, json })
+    }
+
+    /// The command that moves `sat`. Without a limit of the operator's, it has today's price.
+    fn offer(&self, text: &str, ring: &Ring, sat: u64) -> Result<String, Failure> {
+        let price = price(&self.read, &self.circle, sat)?;
+        let mut command = next(text, "balance", ring, (sat != self.sat).then_some(sat));
+        if !self.limits.has_fee_limit() {
+            command = format!("{} --max-ppm {}\n", command.trim_end(), price.ppm);
+        }
+        Ok(format!("{}.\n{command}", price.describe(sat)))
+    }
+
+    /// A probe costs nothing, whatever the route charges.
+    fn probe_limits(&self) -> Limits {
+        Limits { max_ppm: Some(u64::MAX), max_fee: None, ..self.limits }
+    }
+
+    /// The amount that the ring carries instead, and the next step.
+    async fn smaller(
+        &mut self,
+        node: &dyn Node,
+        found: &Found,
+        ring: &Ring,
+    ) -> Result<(u64, String), Failure> {
+        if !matches!(found, Found::Balance(_)) {
+            return Ok((0, next("Then:", "check", ring, None)));
+        }
+        let limits = self.probe_limits();
+        let less = widest_within(node, (&mut self.read, &self.circle), self.sat, limits).await?;
+        if less == 0 {
+            return Ok((0, "No useful amount gets around at the moment.\n".to_owned()));
+        }
+        self.check_fees(less);
+        if self.waits() > 0 {
+            return Ok((less, self.remark.clone() + &next("Then:", "check", ring, Some(less))));
+        }
+        let text = format!("The ring carries {} sat now:", thousands(less));
+        Ok((less, self.offer(&text, ring, less)?))
+    }
+}
+
+/// A command with the same file, amount, limits and node, on a line of its own.
+fn next(text: &str, command: &str, ring: &Ring, amount: Option<u64>) -> String {
+    let amount = match amount.or(ring.amount) {
+        Some(sat) => format!(" --amount {sat}"),
+        None if ring.to_middle => " --to-middle".to_owned(),
+        None => String::new(),
+    };
+    let words = file_and_node(ring, &Path::to_owned);
+    format!("{text}\n  debal ring {command} {words}{amount}{}\n", ring.limits.options())
+}
+
+fn file_and_node(ring: &Ring, locate: &dyn Fn(&Path) -> PathBuf) -> String {
+    let file = locate(&ring.file).display().to_string();
+    format!("{}{}", shell_word(&file), ring.access.options(locate))
+}
+
+pub(super) async fn check(
+    node: &dyn Node,
+    (ring, listed): (&Ring, &RingFile),
+    no_probe: bool,
+) -> Result<Shown, Failure> {
+    let mut seen = Seen::new(node, (ring, listed)).await?;
+    let sat = seen.sat;
+    if seen.waits() == 0 && seen.done().is_none() {
+        seen.check_fees(sat);
+    }
+    if let Some(shown) = seen.not_ready(ring) {
+        return Ok(shown);
+    }
+    let mut json = json!({"amount_sat": sat, "members": seen.members, "ready": true});
+    if let Some(done) = seen.done() {
+        return Ok(Shown { code: 0, text: seen.head() + &done, json });
+    }
+    let mut carried = "The members' balances were not probed (--no-probe).\n".to_owned();
+    if !no_probe {
+        let limits = seen.probe_limits();
+        let found = probe_within(node, (&mut seen.read, &seen.circle), sat, limits).await?;
+        // The probe may have learned newer policies than the graph had.
+        seen.members = members(&seen.read, &seen.circle, sat);
+        seen.check_fees(sat);
+        if let Some(shown) = seen.not_ready(ring) {
+            return Ok(shown);
+        }
+        json["members"] = json!(seen.members);
+        if found != Found::Through {
+            let text = seen.head() + &show::stopped(&seen.read, &seen.circle, &found, sat);
+            let (less, then) = seen.smaller(node, &found, ring).await?;
+            json["ready"] = json!(false);
+            json["carries_sat"] = json!(less);
+            return Ok(Shown { code: 4, text: text + &then, json });
+        }
+        carried = format!("A probe of {} sat got around: all channels carry it.\n", thousands(sat));
+    }
+    let price = price(&seen.read, &seen.circle, sat)?;
+    json["needs_ppm"] = json!(price.ppm);
+    json["fee_msat"] = json!(price.fee_msat);
+    Ok(Shown { code: 0, text: seen.head() + &carried + &seen.offer("Next:", ring, sat)?, json })
+}
+
+pub(super) async fn balance(
+    node: &dyn Node,
+    (ring, listed): (&Ring, &RingFile),
+    paying: Paying,
+) -> Result<Shown, Failure> {
+    let info = node.info().await.map_err(|error| around::node_failed(&error))?;
+    let place = moves::place(&paying.state.unwrap_or_else(usual_state), &info.key);
+    // Balances are read under the lock, so that two runs never move the same amount twice.
+    let journal = match paying.dry_run {
+        true => None,
+        false => Some(around::opened(node, &place, unix_s()).await?),
+    };
+    let mut seen = Seen::new(node, (ring, listed)).await?;
+    let (sat, limits) = (seen.sat, seen.limits);
+    if seen.waits() > 0 {
+        let then = next("Nothing moved. Once that is done:", "check", ring, None);
+        let json = json!({"moved_sat": 0, "members": seen.members});
+        return Ok(Shown { code: 4, text: seen.head() + &then, json });
+    }
+    if let Some(text) = seen.done() {
+        return Ok(Shown { code: 0, text, json: json!({"moved_sat": 0}) });
+    }
+    let Some(mut journal) = journal else {
+        let price = price(&seen.read, &seen.circle, sat)?;
+        limits.check_fee(&price, sat)?;
+        let fee = thousands(price.fee_msat.div_ceil(1_000));
+        let text = format!("would move {} sat around for {fee} sat\n", thousands(sat));
+        let json = json!({"dry_run": true, "would_move_sat": sat, "fee_msat": price.fee_msat});
+        return Ok(Shown { code: 0, text: seen.head() + &text, json });
+    };
+    let stop = if paying.handles_signals { Stop::on_signals() } else { Ok(Stop::new()) };
+    let stop = stop.map_err(|error| Failure::failed("failed", error.to_string()))?;
+    let options = Options { stop: Some(stop.clone()), records_moves: true, ..Options::default() };
+    let around = (&mut seen.read, &seen.circle);
+    let (found, fee_msat) =
+        move_within(node, &mut journal, around, (sat, limits), &options).await?;
+    if found == Found::Through {
+        let mut shown = moved_text(&seen, fee_msat);
+        if let Some((out, back)) = seen.circle.ends(&seen.read)
+            && let Err(error) = moves::write(&place, &moves::paid((out.id, back.id), sat, fee_msat))
+        {
+            let place = place.display();
+            shown.text += &format!("not recorded for `debal profit`: {place}: {error}\n");
+        }
+        return Ok(shown);
+    }
+    let text = show::stopped(&seen.read, &seen.circle, &found, sat) + "Nothing moved.\n";
+    let (less, then) = tokio::select! {
+        smaller = seen.smaller(node, &found, ring) => smaller?,
+        () = stop.after(Duration::ZERO) => return Err(around::interrupted()),
+    };
+    Ok(Shown { code: 5, text: text + &then, json: json!({"moved_sat": 0, "carries_sat": less}) })
+}
+
+fn moved_text(seen: &Seen, fee_msat: u64) -> Shown {
+    let sat = seen.sat;
+    let mut text = format!(
+        "moved {} sat on all {} channels of the ring for {} sat\n",
+        thousands(sat),
+        seen.circle.links.len(),
+        thousands(fee_msat.div_ceil(1_000))
+    );
+    if let Some((out, back)) = seen.circle.ends(&seen.read) {
+        let part = |sat: u64, of: u64| sat.saturating_mul(100).checked_div(of).unwrap_or(0);
+        text += &format!(
+            "your local balances are {} % and {} %, from {} % and {} %\n",
+            part(out.local_sat.saturating_sub(sat), out.capacity_sat),
+            part(back.local_sat.saturating_add(sat), back.capacity_sat),
+            show::share(out),
+            show::share(back),
+        );
+    }
+    text += &show::notes(&seen.read, &seen.circle, &seen.members);
+    Shown { code: 0, text, json: json!({"moved_sat": sat, "fee_msat": fee_msat}) }
+}
+
+/// Limits that cover today's fees in both directions, for every amount that `balance` may choose.
+fn recurring_limits(read: &Read, circle: &Circle) -> Option<(u64, u64)> {
+    let capacities = circle.links.iter().filter_map(|link| read.map.arc(link.arc?));
+    let largest = capacities.map(|arc| arc.capacity_sat / 2).min()?;
+    let (out, back) = circle.ends(read)?;
+    let smallest = out.capacity_sat.min(back.capacity_sat) / 100 * NEAR;
+    let each = [circle.clone(), circle.reversed()].into_iter().filter_map(|circle| {
+        let large = price(read, &circle, largest).ok().filter(|it| it.ppm <= UNUSUAL_PPM)?;
+        let small = price(read, &circle, smallest).map_or(0, |price| price.ppm);
+        // One more for the rounding of fees at amounts in between.
+        Some((large.ppm.max(small) + 1, large.fee_msat.div_ceil(1_000)))
+    });
+    each.reduce(|a, b| (a.0.max(b.0), a.1.max(b.1)))
+}
+
+/// `ring balance` for cron, which has its own directory and `PATH`, and reads `%` as a newline.
+fn cron_command(read: &Read, circle: &Circle, (ring, listed): (&Ring, &RingFile)) -> String {
+    let program = std::env::current_exe().ok().filter(|path| path.ends_with("debal"));
+    let program = program.map_or_else(|| "debal".to_owned(), |path| path.display().to_string());
+    let words = file_and_node(ring, &|path| match path.to_str() {
+        Some("-") => "FILE".into(),
+        _ => std::path::absolute(path).unwrap_or_else(|_| path.to_owned()),
+    });
+    let mut command = format!("{} ring balance {words}", shell_word(&program));
+    if listed.amount_sat.is_some() {
+        command += " --to-middle";
+    }
+    command += &ring.limits.options();
+    if !ring.limits.or_file(listed).has_fee_limit() {
+        command += &match recurring_limits(read, circle) {
+            Some((ppm, sat)) => format!(" --max-ppm {ppm} --max-fee {sat}"),
+            None => " --max-ppm YOUR_LIMIT".to_owned(),
+        };
+    }
+    command.replace('%', "\\%")
+}
+
+pub(super) async fn kept(
+    node: &dyn Node,
+    (ring, listed): (&Ring, &RingFile),
+    founding: (Option<String>, Option<u64>),
+    lines: Option<&[String]>,
+) -> Result<Shown, Failure> {
+    let read = look(node).await?;
+    let circle = Circle::new(&read, listed, true)?;
+    let plan = keep::plan(&read, &circle, founding, lines);
+    let code = if plan.members.iter().any(|one| one.line == Some(false)) { 4 } else { 0 };
+    let cron = cron_command(&read, &circle, (ring, listed));
+    let text = keep::text_with(&plan, &file_and_node(ring, &Path::to_owned), &cron);
+    Ok(Shown { code, text, json: json!(plan) })
+}

@@ -1,0 +1,83 @@
+//! What a payment around the ring may cost, and for how long it may lock its amount.
+
+use super::around::Price;
+use super::file::RingFile;
+use crate::failure::Failure;
+use crate::routes::MAX_DELTA;
+use crate::show::thousands;
+use debal_text::amount;
+
+/// Without a limit, no command that pays more than this is suggested: such a fee is meant to keep
+/// payments out.
+pub(super) const UNUSUAL_PPM: u64 = 5_000;
+/// With the final delta this makes 2,016 blocks, above which nodes refuse an HTLC.
+const HIGHEST_CLTV: u32 = 1_976;
+
+/// The limits of a ring payment. Where both fee limits are set, both apply.
+#[derive(Clone, Copy, Debug, Default, clap::Args)]
+pub(super) struct Limits {
+    /// Fee limit in ppm of the amount; replaces MAX_FEE of igniter.conf.
+    #[arg(long, visible_alias = "max-fee-ppm", value_name = "PPM", value_parser = amount::ppm)]
+    pub(super) max_ppm: Option<u64>,
+    /// Fee limit in sat; replaces MAX_FEE of igniter.conf.
+    #[arg(long, value_name = "SAT", value_parser = amount::sat)]
+    pub(super) max_fee: Option<u64>,
+    /// Limit on the sum of the members' CLTV deltas (default: 1008).
+    #[arg(long, value_name = "BLOCKS")]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=i64::from(HIGHEST_CLTV)))]
+    pub(super) max_cltv: Option<u32>,
+}
+
+impl Limits {
+    pub(super) fn of_ppm(max_ppm: u64) -> Self {
+        Self { max_ppm: Some(max_ppm), ..Self::default() }
+    }
+
+    /// With the file's `MAX_FEE`, unless the command line has a fee limit.
+    pub(super) fn or_file(self, file: &RingFile) -> Self {
+        if self.has_fee_limit() { self } else { Self { max_fee: file.max_fee_sat, ..self } }
+    }
+
+    pub(super) const fn has_fee_limit(&self) -> bool {
+        self.max_ppm.is_some() || self.max_fee.is_some()
+    }
+
+    /// The highest fee for moving `sat`, if there is a limit.
+    pub(super) fn fee_msat(&self, sat: u64) -> Option<u64> {
+        let by_rate = self.max_ppm.map(|ppm| sat.saturating_mul(ppm) / 1_000);
+        by_rate.into_iter().chain(self.max_fee.map(|sat| sat.saturating_mul(1_000))).min()
+    }
+
+    pub(super) fn cltv(&self) -> u32 {
+        self.max_cltv.unwrap_or(MAX_DELTA)
+    }
+
+    /// The `--max-cltv` that would admit this many blocks, if any does.
+    pub(super) fn cltv_for(blocks: u32) -> Option<u32> {
+        (blocks <= HIGHEST_CLTV).then_some(blocks)
+    }
+
+    /// Refuses a price above the limit; without a limit, any fee.
+    pub(super) fn check_fee(&self, price: &Price, sat: u64) -> Result<(), Failure> {
+        let limit = self.fee_msat(sat);
+        if price.fee_msat <= limit.unwrap_or(0) {
+            return Ok(());
+        }
+        let advice = match limit {
+            Some(msat) => format!("your limit is {} sat", thousands(msat / 1_000)),
+            None if price.ppm > UNUSUAL_PPM => "`debal ring check` shows who charges it".to_owned(),
+            None => format!("no fee limit is set. To pay it, add --max-ppm {}", price.ppm),
+        };
+        Err(Failure::failed("fee", format!("{}; {advice}", price.describe(sat))))
+    }
+
+    /// The same limits as options.
+    pub(super) fn options(&self) -> String {
+        let named = [
+            ("--max-ppm", self.max_ppm),
+            ("--max-fee", self.max_fee),
+            ("--max-cltv", self.max_cltv.map(u64::from)),
+        ];
+        named.iter().filter_map(|(flag, value)| Some(format!(" {flag} {}", (*value)?))).collect()
+    }
+}

@@ -53,10 +53,24 @@ pub struct Telegram {
     /// What @BotFather gave.
     pub token: Secret,
     /// The chat, by number or `@channel`.
+    #[serde(deserialize_with = "number_or_text")]
     pub chat: String,
     /// The Bot API, if you run your own.
     #[serde(default = "telegram")]
     pub api: String,
+}
+
+fn number_or_text<'de, D: serde::Deserializer<'de>>(from: D) -> Result<String, D::Error> {
+    #[derive(Deserialize)]
+    #[serde(untagged, expecting = "a chat is a number or an @name")]
+    enum Chat {
+        Number(i64),
+        Text(String),
+    }
+    Ok(match Chat::deserialize(from)? {
+        Chat::Number(number) => number.to_string(),
+        Chat::Text(text) => text,
+    })
 }
 
 fn telegram() -> String {

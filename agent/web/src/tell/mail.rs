@@ -27,6 +27,9 @@ pub async fn send(to: &Mail, message: &Message, proxy: Proxy<'_>, now_s: u64) ->
             return Err(Fault::new(format!("{address:?} is no mail address: write NAME@HOST")));
         }
     }
+    if to.password.is_some() && to.user.is_none() {
+        return Err(Fault::new("tell.mail.password needs tell.mail.user"));
+    }
     let (host, port) = to.server.rsplit_once(':').unwrap_or((&to.server, "587"));
     let port: u16 = port.parse().map_err(|_| Fault::new("tell.mail.server is HOST:PORT"))?;
     let security =
@@ -38,7 +41,6 @@ pub async fn send(to: &Mail, message: &Message, proxy: Proxy<'_>, now_s: u64) ->
         Security::Tls => {
             let mut talk = Talk(BufReader::new(encrypt(host, stream).await?));
             talk.hear(220).await?;
-            talk.ask("EHLO [127.0.0.1]", 250).await?;
             talk.deliver(to, message, now_s).await
         }
         Security::Starttls => {
@@ -51,13 +53,11 @@ pub async fn send(to: &Mail, message: &Message, proxy: Proxy<'_>, now_s: u64) ->
                 return Err(Fault::new("the mail server spoke out of turn"));
             }
             let mut talk = Talk(BufReader::new(encrypt(host, talk.0.into_inner()).await?));
-            talk.ask("EHLO [127.0.0.1]", 250).await?;
             talk.deliver(to, message, now_s).await
         }
         Security::None if here => {
             let mut talk = Talk(BufReader::new(stream));
             talk.hear(220).await?;
-            talk.ask("EHLO [127.0.0.1]", 250).await?;
             talk.deliver(to, message, now_s).await
         }
         Security::None => {
@@ -66,19 +66,25 @@ pub async fn send(to: &Mail, message: &Message, proxy: Proxy<'_>, now_s: u64) ->
     }
 }
 
+fn lost(error: std::io::Error) -> Fault {
+    Fault::new(format!("the connection to the mail server was lost: {error}"))
+}
+
 struct Talk<S>(BufReader<S>);
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Talk<S> {
-    /// Reads one answer, which may have several lines.
-    async fn hear(&mut self, expected: u16) -> Result<(), Fault> {
-        let lost = |error| Fault::new(format!("the mail server went away: {error}"));
+    /// Reads one answer of the same class as `expected`, and returns the text of its lines.
+    async fn hear(&mut self, expected: u16) -> Result<Vec<String>, Fault> {
+        let mut lines = Vec::new();
         for _ in 0..LINES_MAX {
-            let mut line = String::new();
-            (&mut self.0).take(LINE_MAX_BYTES).read_line(&mut line).await.map_err(lost)?;
+            let mut bytes = Vec::new();
+            (&mut self.0).take(LINE_MAX_BYTES).read_until(b'\n', &mut bytes).await.map_err(lost)?;
+            let line = String::from_utf8_lossy(&bytes);
             let code: Option<u16> = line.get(..3).and_then(|code| code.parse().ok());
-            match (code, line.as_bytes().get(3)) {
+            lines.push(line.get(4..).unwrap_or_default().to_uppercase());
+            match (code, bytes.get(3)) {
                 (Some(_), Some(b'-')) => {}
-                (Some(code), _) if code == expected => return Ok(()),
+                (Some(code), _) if code / 100 == expected / 100 => return Ok(lines),
                 _ if line.is_empty() => return Err(Fault::new("the mail server hung up")),
                 _ => {
                     let text = crate::words::line(&line);
@@ -86,20 +92,40 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Talk<S> {
                 }
             }
         }
-        Err(Fault::new("the mail server does not stop talking"))
+        Err(Fault::new("the answer of the mail server is too long"))
     }
 
-    async fn ask(&mut self, words: &str, expected: u16) -> Result<(), Fault> {
-        let lost = |error| Fault::new(format!("the mail server went away: {error}"));
+    async fn ask(&mut self, words: &str, expected: u16) -> Result<Vec<String>, Fault> {
         self.0.write_all(format!("{words}\r\n").as_bytes()).await.map_err(lost)?;
         self.0.flush().await.map_err(lost)?;
         self.hear(expected).await
     }
 
-    async fn deliver(&mut self, to: &Mail, message: &Message, now_s: u64) -> Result<(), Fault> {
-        if let (Some(user), Some(password)) = (&to.user, &to.password) {
-            let login = STANDARD.encode(format!("\0{user}\0{}", password.reveal()));
+    /// Logs in by a mechanism that the answer to EHLO offers.
+    async fn log_in(&mut self, ehlo: &[String], user: &str, password: &str) -> Result<(), Fault> {
+        let offers =
+            ehlo.iter().filter_map(|line| line.strip_prefix("AUTH")?.strip_prefix([' ', '=']));
+        let offered: Vec<&str> = offers.flat_map(str::split_whitespace).collect();
+        if offered.is_empty() || offered.contains(&"PLAIN") {
+            let login = STANDARD.encode(format!("\0{user}\0{password}"));
             self.ask(&format!("AUTH PLAIN {login}"), 235).await?;
+        } else if offered.contains(&"LOGIN") {
+            self.ask("AUTH LOGIN", 334).await?;
+            self.ask(&STANDARD.encode(user), 334).await?;
+            self.ask(&STANDARD.encode(password), 235).await?;
+        } else {
+            let offered = crate::words::line(&offered.join(", "));
+            return Err(Fault::new(format!(
+                "the mail server offers {offered}, not PLAIN or LOGIN"
+            )));
+        }
+        Ok(())
+    }
+
+    async fn deliver(&mut self, to: &Mail, message: &Message, now_s: u64) -> Result<(), Fault> {
+        let ehlo = self.ask("EHLO [127.0.0.1]", 250).await?;
+        if let (Some(user), Some(password)) = (&to.user, &to.password) {
+            self.log_in(&ehlo, user, password.reveal()).await?;
         }
         self.ask(&format!("MAIL FROM:<{}>", to.from), 250).await?;
         self.ask(&format!("RCPT TO:<{}>", to.to), 250).await?;
@@ -118,8 +144,12 @@ fn letter(to: &Mail, message: &Message, now_s: u64) -> String {
         .chunks(WORD_CHARS)
         .map(|word| format!("=?utf-8?B?{}?=", STANDARD.encode(word.iter().collect::<String>())));
     let subject = words.collect::<Vec<_>>().join("\r\n ");
+    // Gmail refuses mail without a Message-ID.
+    let domain = to.from.rsplit('@').next().unwrap_or_default();
+    let id = format!("{now_s}.{:016x}@{domain}", getrandom::u64().unwrap_or_default());
     let mut out = format!(
-        "From: DEBAL <{}>\r\nTo: <{}>\r\nSubject: {subject}\r\nDate: {}\r\nMIME-Version: 1.0\r\n\
+        "From: DEBAL <{}>\r\nTo: <{}>\r\nSubject: {subject}\r\nDate: {}\r\n\
+         Message-ID: <{id}>\r\nMIME-Version: 1.0\r\n\
          Content-Type: text/plain; charset=utf-8\r\nContent-Transfer-Encoding: base64\r\n",
         to.from,
         to.to,

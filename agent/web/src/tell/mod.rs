@@ -5,9 +5,11 @@
 //! page does.
 
 mod config;
+mod format;
 mod mail;
 mod outbox;
 mod post;
+mod retry;
 mod watch;
 mod way;
 
@@ -16,9 +18,11 @@ pub use config::{Mail, Ntfy, Quiet, Security, Telegram, Telling, Webhook};
 use crate::source::{Ask, Source};
 use crate::words::{self, Names, Weight};
 use outbox::Outbox;
+use retry::Pauses;
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use tokio::sync::Semaphore;
 use tokio::time::sleep;
 use watch::Watch;
 
@@ -27,6 +31,8 @@ const PATIENCE: Duration = Duration::from_secs(20);
 /// A message that did not get through is tried again after these times.
 const AGAIN: [Duration; 3] =
     [Duration::from_secs(5), Duration::from_secs(60), Duration::from_secs(600)];
+/// Messages that may wait for one service; further ones are dropped.
+const QUEUED: usize = 256;
 /// The status and what waits are looked at so often.
 const LOOK_S: u64 = 30;
 /// Events are asked for no more often than this.
@@ -34,12 +40,16 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// Why a message did not get through. No secret is in it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct Fault(String);
+#[error("{text}")]
+pub struct Fault {
+    text: String,
+    /// The service wants no request for this long.
+    retry_after: Option<Duration>,
+}
 
 impl Fault {
     fn new(text: impl Into<String>) -> Self {
-        Self(text.into())
+        Self { text: text.into(), retry_after: None }
     }
 }
 
@@ -58,13 +68,14 @@ pub struct Message {
 #[derive(Clone, Debug)]
 pub struct Teller {
     telling: Arc<Telling>,
+    pauses: Arc<Pauses>,
 }
 
 impl Teller {
     /// A teller, or nothing where nowhere to send messages is configured.
     #[must_use]
     pub fn new(telling: Telling) -> Option<Self> {
-        telling.is_on().then(|| Self { telling: Arc::new(telling) })
+        telling.is_on().then(|| Self { telling: Arc::new(telling), pauses: Arc::default() })
     }
 
     /// Sends a test message everywhere and says what became of it, by service.
@@ -111,7 +122,10 @@ impl Teller {
         all.into_iter().filter(|(_, on)| *on).map(|(name, _)| name).collect()
     }
 
-    async fn send_by(&self, service: &str, message: &Message) -> Result<(), Fault> {
+    async fn send_by(&self, service: &'static str, message: &Message) -> Result<(), Fault> {
+        if let Some(left) = self.pauses.left(service) {
+            return Err(Fault::new(format!("rate limited for another {} s", left.as_secs() + 1)));
+        }
         let telling = Arc::clone(&self.telling);
         let proxy = telling.proxy.as_deref();
         let sending = async {
@@ -130,7 +144,11 @@ impl Teller {
             }
         };
         let late = |_| Fault::new(format!("no answer within {} s", PATIENCE.as_secs()));
-        tokio::time::timeout(PATIENCE, sending).await.map_err(late)?
+        let result = tokio::time::timeout(PATIENCE, sending).await.map_err(late)?;
+        if let Err(Fault { retry_after: Some(wait), .. }) = &result {
+            self.pauses.begin(service, *wait);
+        }
+        result
     }
 
     /// Follows the agent's events and tells of them, until the task is dropped.
@@ -140,6 +158,8 @@ impl Teller {
         // What happened before is no news.
         let since_ms = now_s().saturating_mul(1_000);
         let (mut cursor, mut looked_s) = (0, 0);
+        let queue = |service| (service, Arc::new(Semaphore::new(QUEUED)));
+        let queues: Vec<_> = self.services().into_iter().map(queue).collect();
         loop {
             if let Ok(page) = source.ask(Ask::Events { after: cursor }).await {
                 cursor = page["cursor"].as_u64().unwrap_or(cursor);
@@ -161,27 +181,36 @@ impl Teller {
                 }
             }
             if let Some(message) = outbox.due(now_s()) {
-                self.send(&message);
+                queues.iter().for_each(|(service, queue)| self.send(service, queue, &message));
             }
             sleep(PAUSE).await;
         }
     }
 
-    /// Sends to every service, each in its own time.
-    fn send(&self, message: &Message) {
-        for service in self.services() {
-            let (teller, message) = (self.clone(), message.clone());
-            tokio::spawn(async move {
-                let mut waits = AGAIN.into_iter();
-                while let Err(fault) = teller.send_by(service, &message).await {
-                    let Some(wait) = waits.next() else {
-                        tracing::warn!(service, %fault, "a message was given up");
-                        return;
-                    };
-                    tracing::info!(service, %fault, "a message is tried again");
-                    sleep(wait).await;
-                }
-            });
+    /// Sends to one service in the background.
+    fn send(&self, service: &'static str, queue: &Arc<Semaphore>, message: &Message) {
+        let Ok(place) = Arc::clone(queue).try_acquire_owned() else {
+            return tracing::warn!(service, "notification dropped: too many are waiting");
+        };
+        let (teller, message) = (self.clone(), message.clone());
+        tokio::spawn(async move {
+            teller.deliver(service, &message).await;
+            drop(place);
+        });
+    }
+
+    async fn deliver(&self, service: &'static str, message: &Message) {
+        let mut waits = AGAIN.into_iter();
+        loop {
+            while let Some(left) = self.pauses.left(service) {
+                sleep(left).await;
+            }
+            let Err(fault) = self.send_by(service, message).await else { return };
+            let Some(wait) = waits.next() else {
+                return tracing::warn!(service, %fault, "notification dropped after all retries");
+            };
+            tracing::info!(service, %fault, "notification failed, will retry");
+            sleep(wait).await;
         }
     }
 }

@@ -3,9 +3,11 @@
 //! One request, one answer. Addresses can hold secrets, so no error repeats one.
 
 use super::way::connect;
-use super::{Fault, Message, Ntfy, Telegram, Webhook, fields};
+use super::{Fault, Message, Ntfy, Telegram, Webhook, fields, format, now_s, retry};
 use crate::secret::Secret;
 use crate::words::Weight;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Bytes;
 use hyper::{Request, Uri, header};
@@ -23,16 +25,15 @@ use tokio_rustls::rustls::{ClientConfig, RootCertStore, crypto};
 const ANSWER_MAX_BYTES: usize = 16 * 1024;
 /// What of an answer is shown.
 const SHOWN_MAX: usize = 200;
-/// Telegram refuses longer texts.
-const TELEGRAM_MAX: usize = 4_000;
+/// Discord's message flag that keeps links from being previewed.
+const SUPPRESS_EMBEDS: u32 = 1 << 2;
 
 /// Where a proxy listens, if there is one.
 pub type Proxy<'a> = Option<&'a str>;
 
 /// Writes to a Telegram chat.
 pub async fn telegram(to: &Telegram, message: &Message, proxy: Proxy<'_>) -> Result<(), Fault> {
-    let text: String = format!("{}\n{}", message.title, message.text);
-    let text: String = text.chars().take(TELEGRAM_MAX).collect();
+    let text = format::telegram(message);
     let api = to.api.trim_end_matches('/');
     let url = Secret::new(format!("{api}/bot{}/sendMessage", to.token.reveal()));
     // Without a parse mode, markup in a node's name stays text.
@@ -44,8 +45,10 @@ pub async fn telegram(to: &Telegram, message: &Message, proxy: Proxy<'_>) -> Res
 
 /// Publishes to a topic of ntfy.
 pub async fn ntfy(to: &Ntfy, message: &Message, proxy: Proxy<'_>) -> Result<(), Fault> {
-    let (server, topic) =
-        to.url.reveal().trim_end_matches('/').rsplit_once('/').unwrap_or_default();
+    // ntfy also takes a login as `?auth=`.
+    let url = to.url.reveal();
+    let (url, query) = url.split_at(url.find('?').unwrap_or(url.len()));
+    let (server, topic) = url.trim_end_matches('/').rsplit_once('/').unwrap_or_default();
     if topic.is_empty() || server.ends_with('/') {
         return Err(Fault::new("tell.ntfy.url needs a topic: https://ntfy.sh/TOPIC"));
     }
@@ -56,17 +59,20 @@ pub async fn ntfy(to: &Ntfy, message: &Message, proxy: Proxy<'_>) -> Result<(), 
         Weight::Alarm => 5,
     };
     let body = json!({
-        "topic": topic, "title": message.title, "message": message.text, "priority": priority,
+        "topic": topic, "title": message.title, "message": format::ntfy(message),
+        "priority": priority,
     });
-    post(&Secret::new(format!("{server}/")), to.token.as_ref(), &body, proxy).await
+    post(&Secret::new(format!("{server}/{query}")), to.token.as_ref(), &body, proxy).await
 }
 
 /// Posts to any service that takes JSON.
 pub async fn webhook(to: &Webhook, message: &Message, proxy: Proxy<'_>) -> Result<(), Fault> {
     let mut body = fields(message);
     // Slack and Mattermost read `text`, Discord reads `content`.
-    let text = format!("{}\n{}", message.title, message.text);
-    (body["text"], body["content"]) = (json!(text), json!(text));
+    body["text"] = json!(format::slack(message));
+    (body["mrkdwn"], body["unfurl_links"]) = (json!(false), json!(false));
+    body["content"] = json!(format::discord(message));
+    (body["allowed_mentions"], body["flags"]) = (json!({ "parse": [] }), json!(SUPPRESS_EMBEDS));
     post(&to.url, to.token.as_ref(), &body, proxy).await
 }
 
@@ -85,14 +91,15 @@ async fn post(
     };
     let port = uri.port_u16().unwrap_or(if https { 443 } else { 80 });
     let authority = uri.authority().map_or("", |authority| authority.as_str());
+    let (login, server) = authority.rsplit_once('@').unzip();
     let path = uri.path_and_query().map_or("/", |path| path.as_str());
     let mut request = Request::post(path)
-        // What stands before an @ is a login, which does not belong here.
-        .header(header::HOST, authority.rsplit('@').next().unwrap_or_default())
+        .header(header::HOST, server.unwrap_or(authority))
         .header(header::CONTENT_TYPE, "application/json")
         .header(header::USER_AGENT, "debal");
-    if let Some(token) = token {
-        request = request.header(header::AUTHORIZATION, format!("Bearer {}", token.reveal()));
+    let bearer = token.map(|token| format!("Bearer {}", token.reveal()));
+    if let Some(authorization) = bearer.or(login.map(basic)) {
+        request = request.header(header::AUTHORIZATION, authorization);
     }
     let request = request.body(Full::new(Bytes::from(body.to_string())));
     let request = request.map_err(|_| Fault::new("the address or the token cannot be sent"))?;
@@ -102,6 +109,21 @@ async fn post(
     } else {
         exchange(stream, request).await
     }
+}
+
+/// The `Authorization` for the percent-encoded `user:password` of a URL.
+fn basic(login: &str) -> String {
+    let mut parts = login.split('%');
+    let mut bytes = Vec::from(parts.next().unwrap_or_default());
+    for part in parts {
+        let escape = part.split_at_checked(2);
+        match escape.and_then(|(hex, rest)| Some((u8::from_str_radix(hex, 16).ok()?, rest))) {
+            Some((byte, rest)) => bytes.extend([byte].into_iter().chain(rest.bytes())),
+            None => bytes.extend([b'%'].into_iter().chain(part.bytes())),
+        }
+    }
+    bytes.extend((!login.contains(':')).then_some(b':'));
+    format!("Basic {}", STANDARD.encode(bytes))
 }
 
 /// Encrypts a connection; the certificate must be one that this machine trusts.
@@ -137,11 +159,14 @@ async fn exchange(
         Ok(answer) if answer.status().is_success() => Ok(()),
         Ok(answer) => {
             let status = answer.status();
+            let wait = answer.headers().get(header::RETRY_AFTER).cloned();
             let body = Limited::new(answer.into_body(), ANSWER_MAX_BYTES).collect().await;
             let bytes = body.map(|body| body.to_bytes()).unwrap_or_default();
             let text = crate::words::line(&String::from_utf8_lossy(&bytes));
             let text: String = text.chars().take(SHOWN_MAX).collect();
-            Err(Fault::new(format!("refused with {status}: {text}")))
+            let wait = wait.as_ref().and_then(|value| value.to_str().ok());
+            let retry_after = retry::requested(wait, &bytes, now_s());
+            Err(Fault { text: format!("refused with {status}: {text}"), retry_after })
         }
     };
     driven.abort();

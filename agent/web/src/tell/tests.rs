@@ -46,7 +46,7 @@ async fn tested(value: Value) -> Result<(), Fault> {
 #[tokio::test]
 async fn telegram_ntfy_and_webhooks_get_what_their_interfaces_want() {
     let (url, heard) = server("200 OK").await;
-    let to = json!({ "telegram": { "token": "12:ab", "chat": "-100", "api": url } });
+    let to = json!({ "telegram": { "token": "12:ab", "chat": -100, "api": url } });
     assert_eq!(tested(to).await, Ok(()));
     let (head, body) = heard.await.unwrap();
     assert!(head.starts_with("POST /bot12:ab/sendMessage HTTP/1.1\r\n"), "{head}");
@@ -80,7 +80,7 @@ async fn a_refusal_names_its_cause_and_no_secret() {
 }
 
 /// A mail server that takes everything and tells what it heard.
-async fn mail_server() -> (String, JoinHandle<String>) {
+async fn mail_server(logins: &'static str) -> (String, JoinHandle<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let heard = tokio::spawn(async move {
@@ -95,7 +95,9 @@ async fn mail_server() -> (String, JoinHandle<String>) {
             let answer = match line.split(' ').next().unwrap() {
                 "." => "250 taken",
                 _ if letter => continue,
-                "EHLO" => "250-test\r\n250 AUTH PLAIN",
+                "EHLO" => &format!("250-test\r\n250 AUTH {logins}"),
+                "AUTH" if line == "AUTH LOGIN" => "334 VXNlcm5hbWU6",
+                "bWU=" => "334 UGFzc3dvcmQ6",
                 "AUTH" => "235 welcome",
                 "DATA" => "354 go on",
                 "QUIT" => "221 bye",
@@ -113,7 +115,7 @@ async fn mail_server() -> (String, JoinHandle<String>) {
 
 #[tokio::test]
 async fn a_mail_is_handed_in_with_login_and_encoded_text() {
-    let (server, heard) = mail_server().await;
+    let (server, heard) = mail_server("LOGIN PLAIN").await;
     let to = json!({ "mail": { "server": server, "security": "none", "user": "me",
         "password": "pw", "from": "node@example.org", "to": "me@example.org" } });
     assert_eq!(tested(to).await, Ok(()));
@@ -124,6 +126,44 @@ async fn a_mail_is_handed_in_with_login_and_encoded_text() {
     // "If you can read this"
     assert!(heard.contains("\r\n\r\nSWYgeW91IGNhbiByZWFkIHRoaX"), "{heard}");
     assert!(heard.lines().all(|line| line.len() <= 90));
+    let id = heard.lines().find_map(|line| line.strip_prefix("Message-ID: <")).unwrap();
+    assert!(id.ends_with("@example.org>"), "{id}");
+}
+
+#[tokio::test]
+async fn a_mail_server_without_plain_is_logged_into_by_login() {
+    let to = |server: String| {
+        json!({ "mail": { "server": server, "security": "none", "user": "me",
+            "password": "pw", "from": "node@example.org", "to": "me@example.org" } })
+    };
+    let (server, heard) = mail_server("LOGIN XOAUTH2").await;
+    assert_eq!(tested(to(server)).await, Ok(()));
+    assert!(heard.await.unwrap().contains("AUTH LOGIN\r\nbWU=\r\ncHc=\r\n"));
+    let (server, heard) = mail_server("XOAUTH2").await;
+    assert!(tested(to(server)).await.unwrap_err().to_string().contains("offers XOAUTH2"));
+    heard.abort();
+}
+
+#[tokio::test]
+async fn a_login_in_the_url_is_sent_as_basic_authorization() {
+    for service in ["ntfy", "webhook"] {
+        let (url, heard) = server("200 OK").await;
+        let url = url.replace("//", "//me:p%40ss@") + "/node?auth=1";
+        assert_eq!(tested(json!({ service: { "url": url } })).await, Ok(()));
+        let (head, _) = heard.await.unwrap();
+        assert!(head.contains("authorization: Basic bWU6cEBzcw==\r\n"), "{head}");
+        assert!(head.contains("?auth=1 HTTP") && head.contains("host: 127.0.0.1:"), "{head}");
+    }
+}
+
+#[tokio::test]
+async fn no_request_is_made_while_a_service_asks_to_wait() {
+    let (url, _heard) = server("429 Too Many Requests\r\nretry-after: 3000").await;
+    let teller = Teller::new(telling(json!({ "webhook": { "url": url } }))).unwrap();
+    let fault = async || teller.test().await.remove(0).1.unwrap_err().to_string();
+    assert!(fault().await.contains("429"));
+    assert!(fault().await.starts_with("rate limited"));
+    assert!(teller.pauses.left("webhook").unwrap() > Duration::from_secs(2_000));
 }
 
 #[tokio::test]
@@ -167,7 +207,7 @@ fn the_example_in_the_docs_is_a_configuration() {
     struct File {
         tell: Telling,
     }
-    let docs = include_str!("../../../../docs/web.md");
+    let docs = include_str!("../../../../docs/notifications.md");
     let example = docs.split("```toml\n").nth(1).unwrap().split("```").next().unwrap();
     let File { tell } = toml::from_str(example).unwrap();
     let all = ["telegram", "ntfy", "webhook", "mail"];

@@ -45,7 +45,7 @@ impl Watch {
         }
         for waits in waiting["approvals"].as_array().into_iter().flatten() {
             let text =
-                format!("Waits for your word: {}", line(waits["what"].as_str().unwrap_or("-")));
+                format!("Awaiting approval: {}", line(waits["what"].as_str().unwrap_or("-")));
             found.push((
                 format!("approval {}", waits["id"]),
                 Said { weight: Weight::Warning, text },

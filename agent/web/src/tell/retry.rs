@@ -1,0 +1,69 @@
+//! How long a service asks us to wait, and the pause that all messages to it then share.
+
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// A longer wait is taken for an error of the service.
+const LONGEST_S: f64 = 86_400.0;
+
+/// The wait that a refusal asks for: by its `Retry-After` header, by Telegram's
+/// `parameters.retry_after` or by Discord's `retry_after`, whichever is longest.
+pub(super) fn requested(header: Option<&str>, body: &[u8], now_s: u64) -> Option<Duration> {
+    let header = header.and_then(|text| text.trim().parse().ok().or_else(|| until(text, now_s)));
+    let body: Value = serde_json::from_slice(body).unwrap_or_default();
+    let fields = [&body["parameters"]["retry_after"], &body["retry_after"]].map(Value::as_f64);
+    let seconds = fields.into_iter().chain([header]).flatten().reduce(f64::max)?;
+    Duration::try_from_secs_f64(seconds.min(LONGEST_S)).ok()
+}
+
+/// Seconds until an HTTP date of today or tomorrow, such as `Wed, 21 Oct 2026 07:28:00 GMT`.
+fn until(text: &str, now_s: u64) -> Option<f64> {
+    let [_, day, _, _, time, "GMT"] = *text.split_whitespace().collect::<Vec<_>>() else {
+        return None;
+    };
+    let (today, day) = (now_s / 86_400, day.parse::<u64>().ok()?);
+    let date = (today..=today + 1).find(|date| crate::money::date(*date).2 == day)?;
+    let mut parts = time.split(':').take(3).map(|part| part.parse::<u8>().ok());
+    let second = parts.try_fold(0, |sum, part| Some(sum * 60 + u64::from(part?)))?;
+    Some((date * 86_400 + second).saturating_sub(now_s) as f64)
+}
+
+/// Until when each service wants no request.
+#[derive(Debug, Default)]
+pub(super) struct Pauses(Mutex<BTreeMap<&'static str, Instant>>);
+
+impl Pauses {
+    pub(super) fn begin(&self, service: &'static str, wait: Duration) {
+        let (mut all, end) =
+            (self.0.lock().unwrap_or_else(PoisonError::into_inner), Instant::now() + wait);
+        all.entry(service).and_modify(|known| *known = end.max(*known)).or_insert(end);
+    }
+
+    /// What is left of a service's pause.
+    pub(super) fn left(&self, service: &str) -> Option<Duration> {
+        let end = *self.0.lock().unwrap_or_else(PoisonError::into_inner).get(service)?;
+        Some(end.saturating_duration_since(Instant::now())).filter(|left| !left.is_zero())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_form_of_a_requested_wait_is_read() {
+        // 31 December 2026, 23:59:59.
+        let seconds = |header, body: &str| {
+            requested(header, body.as_bytes(), 1_798_761_599).map(|wait| wait.as_secs_f64())
+        };
+        assert_eq!(seconds(Some("30"), "slow down"), Some(30.0));
+        assert_eq!(seconds(Some("Fri, 01 Jan 2027 00:01:00 GMT"), ""), Some(61.0));
+        assert_eq!(seconds(None, r#"{"parameters":{"retry_after":45}}"#), Some(45.0));
+        assert_eq!(seconds(Some("1"), r#"{"retry_after":64.5}"#), Some(64.5));
+        assert_eq!(seconds(Some("1e30"), ""), Some(LONGEST_S));
+        assert_eq!([Some("-5"), Some("soon"), None].map(|it| seconds(it, "{}")), [None; 3]);
+    }
+}

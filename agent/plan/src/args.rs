@@ -112,11 +112,11 @@ pub struct Paths {
     /// Who pays: a node's number, its alias, or the start of its public key.
     #[arg(long, value_name = "NODE")]
     pub from: String,
-    /// Who is paid. The payer itself for a circular payment, with --first and --last.
+    /// Who is paid. The payer itself for a circular payment, with --first, --last or both.
     #[arg(long, value_name = "NODE")]
     pub to: String,
     /// How much arrives.
-    #[arg(long, value_name = "MSAT")]
+    #[arg(long, value_name = "MSAT", value_parser = debal_text::amount::msat)]
     pub amount_msat: u64,
     /// How many paths are shown, 1 to 100.
     #[arg(long, value_name = "K", default_value_t = 5)]
@@ -126,7 +126,7 @@ pub struct Paths {
     pub max_hops: u32,
     /// The most that all fees of a path may be; without it there is no limit, but with --front the
     /// largest of 5 % of the amount, 10,000 msat and twice what the cheapest path costs.
-    #[arg(long, value_name = "MSAT")]
+    #[arg(long, value_name = "MSAT", value_parser = debal_text::amount::msat)]
     pub max_fee_msat: Option<u64>,
     /// Show the paths that no other beats in fee, lock time and probability at once, instead of
     /// the cheapest.

@@ -192,6 +192,19 @@ fn a_circular_payment_leaves_by_one_channel_and_returns_by_another() {
 }
 
 #[test]
+fn a_circular_payment_may_leave_one_end_open() {
+    let small = Small::new();
+    let words = "--from Alice --to Alice --amount-msat 1,000,000";
+    for end in ["--first 0x0x1", "--last 0x0x3", "--last 0x0x3 --front"] {
+        let (code, found, err) = small.run(&format!("{words} {end}"));
+        assert_eq!((code, err.as_str()), (0, ""));
+        assert_eq!(figures(&found), pairs(&[("55", "174")]), "{end}");
+    }
+    let (code, _, err) = small.run(words);
+    assert!(code == 3 && err.contains("--first, --last or both"), "{err}");
+}
+
+#[test]
 fn the_table_fits_eighty_columns() {
     for more in [&[][..], &["--front"], &["--balances", "uniform", "--front"]] {
         let words = ["paths", PIECE, "--from", "0", "--to", "11", "--amount-msat", "50000000"];

@@ -122,11 +122,13 @@ pub(crate) fn build(
     builder.finish(format!("{file} (lnd describegraph)"))
 }
 
-/// Channels whose capacity nobody has looked up, as on a node that runs on neutrino.
+/// Channels whose capacity nobody has looked up, as on a node that runs on neutrino, and nodes
+/// that the list of nodes lacks.
 #[derive(Default)]
 pub(crate) struct Unknown {
     taken: usize,
     left_out: usize,
+    unannounced: usize,
 }
 
 impl Unknown {
@@ -141,7 +143,10 @@ impl Unknown {
 
     /// Says what was done.
     pub fn tell(&self, builder: &mut GraphBuilder) {
-        let &Unknown { taken, left_out } = self;
+        let &Unknown { taken, left_out, unannounced } = self;
+        if unannounced > 0 {
+            builder.note(format!("nodes that are known only by their channels: {unannounced}"));
+        }
         if taken > 0 {
             builder.note(format!(
                 "{taken} channels name no capacity (a node on neutrino?): the largest payment that \
@@ -163,16 +168,16 @@ fn add_edge(
     unknown: &mut Unknown,
 ) -> Result<(), InputError> {
     let place = format!("edges[{index}]");
-    let end = |builder: &GraphBuilder, pubkey: &str, key: &str| {
-        builder.number_of(pubkey).ok_or_else(|| {
-            let short: String = pubkey.chars().take(70).collect();
-            let problem = format!("node {short:?} is not in the list of nodes");
-            let place = format!("{place}.{key}");
-            builder.refuse(&place, problem, "list the node or remove the channel")
-        })
+    // A node that never announced itself is known only by its channels.
+    let mut end = |pubkey: &str, field: &str| match builder.number_of(pubkey) {
+        Some(number) => Ok(number),
+        None => {
+            unknown.unannounced += 1;
+            builder.node(&format!("{place}.{field}"), pubkey, None)
+        }
     };
-    let first = end(builder, &edge.node1_pub, "node1_pub")?;
-    let second = end(builder, &edge.node2_pub, "node2_pub")?;
+    let first = end(&edge.node1_pub, "node1_pub")?;
+    let second = end(&edge.node2_pub, "node2_pub")?;
     let both = [edge.node1_policy, edge.node2_policy];
     let inbound =
         both.each_ref().map(|policy| policy.as_ref().map_or_else(Default::default, inbound));
@@ -254,7 +259,7 @@ mod tests {
     #[test]
     fn malformed_edges_name_the_entry_and_the_field() {
         for (edge, words) in [
-            (EDGE.replace("KEY2", "KEY9"), "edges[0].node2_pub"),
+            (EDGE.replace("KEY2", "02ab"), "edges[0].node2_pub"),
             (EDGE.replace("KEY2", "KEY1"), "joins node 0 to itself"),
             (EDGE.replace("\"500000\"", "\"1.52E+06\""), "field edges[0].capacity"),
             (EDGE.replace("\"500000\"", "many"), "many stands here without quotes"),
@@ -280,6 +285,13 @@ mod tests {
         }
         let two = format!("{{\"a\": {whole}, \"b\": {whole}}}");
         assert!(parse("f", &two).unwrap_err().problem.contains("second graph"));
+    }
+
+    #[test]
+    fn a_node_that_never_announced_itself_is_taken_from_its_channel() {
+        let graph = parse("f", &graph(&EDGE.replace("KEY2", "KEY9"))).unwrap();
+        assert_eq!(graph.nodes[1].pubkey, format!("02{:064x}", 9));
+        assert_eq!(graph.notes, ["nodes that are known only by their channels: 1"]);
     }
 
     #[test]

@@ -6,9 +6,7 @@ use crate::InputError;
 use crate::{Graph, capacities, json, lngraph};
 use std::path::Path;
 
-/// Largest file read, packed or plain, in bytes.
-const MAX_FILE_BYTES: u64 = 128 << 20;
-/// Largest content after unpacking, in bytes.
+/// Largest content, plain or after unpacking, in bytes.
 const MAX_CONTENT_BYTES: u64 = 512 << 20;
 
 /// The piece the project ships; `agent/topology/data/NOTICE` says where it is from.
@@ -29,8 +27,8 @@ pub fn embedded() -> Result<Graph, InputError> {
 /// [`InputError`] with file, place and fix for whatever is wrong with it.
 pub fn load(path: &Path) -> Result<Graph, InputError> {
     let name = path.display().to_string();
-    let bytes = read_bounded(path, MAX_FILE_BYTES)?;
-    parse(&name, &unpack(&name, &bytes)?)
+    let text = debal_text::read(path, MAX_CONTENT_BYTES);
+    parse(&name, &text.map_err(|error| InputError::of_text(&name, error))?)
 }
 
 /// Reads a file of at most `limit` bytes.
@@ -106,6 +104,18 @@ mod tests {
         assert_eq!((graph.nodes.len(), graph.channels.len()), (12, 21));
         assert_eq!(graph.median_capacity_sat(), 2_000_000);
         assert!(graph.channels.iter().all(crate::Channel::enabled_both_ways));
+    }
+
+    #[test]
+    fn a_plain_file_may_be_as_large_as_a_packed_one_unpacks_to() {
+        let name = format!("debal-topology-{}.json", std::process::id());
+        let path = std::env::temp_dir().join(name);
+        // Sparse, and refused by its first bytes: only the size limit is exercised.
+        std::fs::write(&path, "%PDF").unwrap();
+        std::fs::File::options().write(true).open(&path).unwrap().set_len(129 << 20).unwrap();
+        let refused = load(&path).unwrap_err().to_string();
+        std::fs::remove_file(&path).unwrap();
+        assert!(refused.contains("a PDF"), "{refused}");
     }
 
     #[test]

@@ -10,7 +10,7 @@ mod why;
 use std::io::Write;
 
 use debal_planner::document::Value;
-use debal_planner::paths::{Graph, InboundFee, MAX_LABELS, Path, PathArc, Query};
+use debal_planner::paths::{Graph, InboundFee, MAX_LABELS, Path, PathArc, PathError, Query};
 use debal_planner::score::uniform_prior_micronats;
 
 use crate::args::Paths;
@@ -142,31 +142,79 @@ impl Roads {
         if own { 0 } else { u32::from(self.channel(arc).policies[arc as usize % 2].cltv) }
     }
 
+    /// The query itself, or, for a circular payment with one end left open, one query for each
+    /// other channel of the node.
+    fn completed<'a>(&self, query: &Query<'a>) -> Vec<Query<'a>> {
+        let (named, leaves) = match (query.first_arc, query.last_arc) {
+            (Some(arc), None) if self.from == self.to => (arc, true),
+            (None, Some(arc)) if self.from == self.to => (arc, false),
+            _ => return vec![query.clone()],
+        };
+        let leaving = (0u32..).zip(self.graph.arcs()).filter(|(_, arc)| arc.tail == self.from);
+        let complete = |(out, _): (u32, _)| match leaves {
+            true => Query { last_arc: Some(out ^ 1), ..query.clone() },
+            false => Query { first_arc: Some(out), ..query.clone() },
+        };
+        leaving.filter(|(out, _)| out / 2 != named / 2).map(complete).collect()
+    }
+
+    fn cheapest(&self, query: &Query<'_>) -> Result<Vec<Path>, PathError> {
+        let mut paths: Vec<Path> = Vec::new();
+        for (number, mut one) in self.completed(query).into_iter().enumerate() {
+            // Once there are enough paths, only cheaper ones are worth a search.
+            if let Some(last) = paths.last().filter(|_| paths.len() == query.k) {
+                one.max_fee_msat = last.total_fee_msat;
+            }
+            paths.extend(self.graph.paths(&one)?);
+            if number > 0 {
+                paths.sort_by_key(|path| (path.total_fee_msat, path.hops.len()));
+                paths.truncate(query.k);
+            }
+        }
+        Ok(paths)
+    }
+
     fn find(&self, query: &Query<'_>, front: bool) -> Result<Found, Failure> {
-        let refused = |error: debal_planner::paths::PathError| {
-            let mut failure = Failure::of(3, "invalid_query", error.to_string());
+        let refused = |error: PathError| {
+            let text = match error {
+                PathError::CircularNeedsArcs => {
+                    "a circular payment needs --first, --last or both".to_owned()
+                }
+                _ => error.to_string(),
+            };
+            let mut failure = Failure::of(3, "invalid_query", text);
             failure.blame = vec![Value::table([("field", Value::text(option(&error)))])];
             failure
         };
+        let (paths, max_fee_msat) = (Vec::new(), query.max_fee_msat);
+        let mut all = Found { paths, cut_short: false, incomplete: false, labels: 0, max_fee_msat };
         if !front {
-            let paths = self.graph.paths(query).map_err(refused)?;
-            let cut_short = paths.len() == query.k;
-            let paths = paths.into_iter().map(|path| self.ranked(path)).collect();
-            let max_fee_msat = query.max_fee_msat;
-            return Ok(Found { paths, cut_short, incomplete: false, labels: 0, max_fee_msat });
+            let paths = self.cheapest(query).map_err(refused)?;
+            all.cut_short = paths.len() == query.k;
+            all.paths = paths.into_iter().map(|path| self.ranked(path)).collect();
+            return Ok(all);
         }
         let arcs = self.graph.arcs().len() as u32;
         let times: Vec<u32> = (0..arcs).map(|arc| self.blocks(arc)).collect();
-        let found = self.graph.front(query, &times, MAX_LABELS).map_err(refused)?;
-        let (cut_short, incomplete, labels) = (found.cut_short, found.label_cap_hit, found.labels);
-        let ranked = found.paths.into_iter().map(|found| self.ranked(found.path));
-        let (paths, max_fee_msat) = (ranked.collect(), query.max_fee_msat);
-        Ok(Found { paths, cut_short, incomplete, labels, max_fee_msat })
+        let queries = self.completed(query);
+        for one in &queries {
+            let found = self.graph.front(one, &times, MAX_LABELS).map_err(refused)?;
+            all.cut_short |= found.cut_short;
+            all.incomplete |= found.label_cap_hit;
+            all.labels += found.labels;
+            all.paths.extend(found.paths.into_iter().map(|found| self.ranked(found.path)));
+        }
+        if queries.len() > 1 {
+            all.paths = undominated(all.paths);
+            all.cut_short |= all.paths.len() > query.k;
+            all.paths.truncate(query.k);
+        }
+        Ok(all)
     }
 
     /// Beyond this fee nobody looks for a quicker or surer path, and the front would be very large.
     fn front_fee_msat(&self, query: &Query<'_>) -> u64 {
-        let cheapest = self.graph.paths(&Query { k: 1, ..query.clone() }).ok();
+        let cheapest = self.cheapest(&Query { k: 1, ..query.clone() }).ok();
         let cheapest = cheapest.and_then(|paths| paths.first().map(|path| path.total_fee_msat));
         let (part, floor_msat) = FRONT_FEE;
         let twice = cheapest.unwrap_or(0).saturating_mul(2);
@@ -184,6 +232,19 @@ impl Roads {
         let micronats = guessed.map(doubt).fold(0, u64::saturating_add);
         Ranked { path, blocks, micronats }
     }
+}
+
+/// The paths that no other beats in fee, lock time and probability at once, cheapest first.
+fn undominated(mut paths: Vec<Ranked>) -> Vec<Ranked> {
+    paths.sort_by_key(|one| (one.path.total_fee_msat, one.blocks, one.micronats));
+    let mut kept: Vec<Ranked> = Vec::new();
+    for one in paths {
+        if !kept.iter().any(|other| other.blocks <= one.blocks && other.micronats <= one.micronats)
+        {
+            kept.push(one);
+        }
+    }
+    kept
 }
 
 /// One direction of a channel.
@@ -227,8 +288,7 @@ fn outer(
 }
 
 /// The option that a wrong query comes from.
-fn option(error: &debal_planner::paths::PathError) -> &'static str {
-    use debal_planner::paths::PathError;
+fn option(error: &PathError) -> &'static str {
     match error {
         PathError::ZeroAmount => "--amount-msat",
         PathError::PathsRange { .. } => "--max-paths",

@@ -86,7 +86,7 @@ impl Why<'_> {
     /// Every arc carries the amount itself: what is left are the fees on the way.
     fn fees(&self) -> Failure {
         let free = Query { max_fee_msat: u64::MAX, k: 1, ..self.query.clone() };
-        let cheapest = self.roads.graph.paths(&free).ok();
+        let cheapest = self.roads.cheapest(&free).ok();
         let cheapest = cheapest.and_then(|paths| paths.first().map(|path| path.total_fee_msat));
         match cheapest {
             Some(fee) => {
@@ -115,6 +115,9 @@ impl Why<'_> {
     /// The fewest hops from the payer to who is paid over arcs that `open` admits.
     fn fewest_hops(&self, open: &dyn Fn(u32) -> bool) -> Option<u32> {
         let (arcs, query) = (self.roads.graph.arcs(), self.query);
+        // With one end of a circular payment open, it is any channel but the one that is named.
+        let one_end = query.first_arc.xor(query.last_arc).filter(|_| query.source == query.target);
+        let open = |arc: u32| open(arc) && one_end != Some(arc ^ 1);
         let mut reached = vec![false; self.leaving.len()];
         let mut queue = VecDeque::from([(query.source, 0)]);
         while let Some((node, hops)) = queue.pop_front() {

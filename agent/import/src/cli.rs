@@ -2,8 +2,8 @@
 //!
 //! Exit codes: 0 done, 1 failed, 2 wrong usage, 3 invalid input.
 
-use crate::source;
 use crate::write::{File, config, data, report, wrap};
+use crate::{lndg, source};
 use clap::Parser;
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -68,7 +68,9 @@ fn work(
         let found = found.map_err(|error| Failure(3, format!("{name}: {error}")))?;
         Ok(File { name, found })
     };
-    let files: Vec<File> = args.files.iter().map(read).collect::<Result<_, Failure>>()?;
+    let mut files: Vec<File> = args.files.iter().map(read).collect::<Result<_, Failure>>()?;
+    let founds = files.iter_mut().flat_map(|file| &mut file.found);
+    lndg::resolve(&mut founds.filter(|found| found.tool == lndg::NAME).collect::<Vec<_>>());
     let text = config(&files, known);
     if let Some(path) = &args.out {
         write(path, &text, args.force)?;
@@ -78,9 +80,9 @@ fn work(
         let _ = writeln!(out, "{}", data(&files, &text));
     } else if let Some(path) = &args.out {
         let next = format!("\n{} is written; look at the commands at its end.\n", path.display());
-        let _ = out.write_all((report(&files) + &next).as_bytes());
+        let _ = out.write_all((report(&files, known) + &next).as_bytes());
     } else {
-        let _ = err.write_all(report(&files).as_bytes());
+        let _ = err.write_all(report(&files, known).as_bytes());
         let _ = out.write_all(text.as_bytes());
     }
     Ok(())

@@ -2,16 +2,20 @@
 //!
 //! It must never hold a setting without its fate.
 
+use crate::lndg::Export;
+use crate::order::Order;
 use debal_protocol::ChannelId;
 use std::path::{Path, PathBuf};
 
 /// What becomes of a setting.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Fate {
     /// It is the same here, under this name.
     Kept(String),
     /// Nothing here is the same; this is done instead.
     Instead(String),
+    /// It may limit what is spent and cannot be carried over, so the command does not run.
+    Lost(String),
     /// The tool itself knows no such name.
     Unknown,
 }
@@ -29,32 +33,6 @@ pub(crate) struct Setting {
     pub(crate) fate: Fate,
 }
 
-/// How far a rebalancing goes.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Aim {
-    /// So much, sat.
-    Amount(u64),
-    /// Until the channels hold this share, hundredths.
-    Share(u64),
-}
-
-/// What one `debal rebalance` does.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Order {
-    pub(crate) from: Vec<String>,
-    pub(crate) not_from: Vec<String>,
-    pub(crate) to: Vec<String>,
-    pub(crate) not_to: Vec<String>,
-    pub(crate) avoid: Vec<String>,
-    /// To half if nobody said.
-    pub(crate) aim: Option<Aim>,
-    /// Nobody chose one if absent: then the operator has to.
-    pub(crate) max_ppm: Option<u64>,
-    pub(crate) max_fee_sat: Option<u64>,
-    /// When cron starts it.
-    pub(crate) when: Option<String>,
-}
-
 /// Where the tool's node is.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Place {
@@ -67,6 +45,11 @@ pub(crate) struct Place {
 }
 
 impl Place {
+    /// Whether it says anything.
+    pub(crate) fn is_named(&self) -> bool {
+        *self != Self::default()
+    }
+
     /// Takes over what another one knows; the first word about something counts.
     pub(crate) fn or(&mut self, other: Self) {
         let Self { lnddir, network, grpc, cert_path, macaroon_path, cln_rpc } = other;
@@ -90,8 +73,37 @@ pub(crate) struct Found {
     pub(crate) settings: Vec<Setting>,
     /// What it did, as ours.
     pub(crate) orders: Vec<Order>,
+    /// What applies to all commands of this tool, from whichever file.
+    pub(crate) shared: Shared,
+    /// LNDg's records, which become commands once all files are read.
+    pub(crate) export: Export,
+}
+
+/// Settings of a tool as a whole.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Shared {
     /// What none of its payments used.
     pub(crate) avoid: Vec<String>,
+    /// Channels that were never a source, and never a target.
+    pub(crate) never: [Vec<String>; 2],
+    /// The share that sling leaves on its candidates, percent.
+    pub(crate) deplete: Option<u64>,
+    pub(crate) max_hops: Option<u64>,
+    pub(crate) min_age_blocks: Option<u64>,
+    /// Settings that could not be carried over.
+    pub(crate) lacks: Vec<String>,
+}
+
+impl Shared {
+    /// Adds another file's settings; of two limits the stricter stays.
+    pub(crate) fn merge(&mut self, other: Self) {
+        self.avoid.extend(other.avoid);
+        self.never.iter_mut().zip(other.never).for_each(|(own, more)| own.extend(more));
+        self.deplete = self.deplete.max(other.deplete);
+        self.max_hops = self.max_hops.into_iter().chain(other.max_hops).min();
+        self.min_age_blocks = self.min_age_blocks.max(other.min_age_blocks);
+        self.lacks.extend(other.lacks);
+    }
 }
 
 impl Found {
@@ -114,19 +126,84 @@ impl Found {
         self.say(raw, Fate::Instead(what.into()));
     }
 
-    /// The tool has no setting of this name.
+    /// A limit or exclusion that cannot be carried over.
+    pub(crate) fn lost(&mut self, raw: &Raw, why: impl Into<String>) {
+        self.say(raw, Fate::Lost(why.into()));
+    }
+
+    /// A name that is not known. It may be a limit of a newer version of the tool.
     pub(crate) fn unknown(&mut self, raw: &Raw) {
+        let name = raw.name.to_lowercase();
+        let limits = ["exclu", "except", "limit", "max", "min", "fee", "ppm", "cost", "budget"];
+        if limits.iter().any(|part| name.contains(part)) {
+            return self.lost(raw, "unknown here, and it may be a limit");
+        }
         self.say(raw, Fate::Unknown);
     }
 
-    /// A value that the setting cannot have.
+    /// A word of a command line that no known option takes.
+    pub(crate) fn stray(&mut self, raw: &Raw) {
+        match raw.is_open() {
+            true => self.lost(raw, "known only when the script runs, and it may be a limit"),
+            false => self.lost(raw, "unknown here, and it may be a limit"),
+        }
+    }
+
+    /// A limit whose value cannot be read.
     pub(crate) fn wrong(&mut self, raw: &Raw, expected: &str) {
-        let text = if raw.shown().contains(['$', '`']) {
+        let text = if raw.is_open() {
             format!("its value is known only when the script runs; write {expected} yourself")
         } else {
-            format!("not taken over: it should be {expected}")
+            format!("it should be {expected}")
         };
-        self.instead(raw, text);
+        self.lost(raw, text);
+    }
+
+    /// The value of a limit, or `None` after [`Found::wrong`].
+    pub(crate) fn number(&mut self, raw: &Raw, unit: &str) -> Option<u64> {
+        let value = raw.whole();
+        if value.is_none() {
+            self.wrong(raw, &format!("a whole number of {unit}"));
+        }
+        value
+    }
+
+    /// The names of the settings from this position on that could not be carried over.
+    pub(crate) fn lacks(&self, first: usize) -> Vec<String> {
+        let lost = self.settings.iter().skip(first).filter(|one| matches!(one.fate, Fate::Lost(_)));
+        lost.map(|one| if one.name.is_empty() { &one.value } else { &one.name }).cloned().collect()
+    }
+
+    /// Adds the command that the settings from position `first` on have made. It is held if one of
+    /// them was lost, and a setting counts as kept only if its options are in it.
+    pub(crate) fn finish(&mut self, mut order: Order, first: usize) {
+        order.lacks.extend(self.lacks(first));
+        let options = format!("{} ", order.options().join(" "));
+        for setting in self.settings.iter_mut().skip(first) {
+            let Fate::Kept(becomes) = &setting.fate else { continue };
+            let Some(wanted) = becomes.strip_prefix("--") else { continue };
+            if !wanted.split(" --").all(|option| options.contains(&format!("--{option} "))) {
+                setting.fate = Fate::Instead("a stricter setting applies".to_owned());
+            }
+        }
+        self.orders.push(order);
+    }
+
+    /// Removes the settings that a later one of the same name overrides, and lists them.
+    pub(crate) fn last_of(&mut self, all: Vec<Raw>, repeats: fn(&str) -> bool) -> Vec<Raw> {
+        let mut seen = std::collections::BTreeSet::new();
+        let last =
+            |raw: &Raw| raw.name.is_empty() || repeats(&raw.name) || seen.insert(raw.name.clone());
+        let (mut kept, earlier): (Vec<Raw>, Vec<Raw>) = all.into_iter().rev().partition(last);
+        earlier.iter().for_each(|raw| self.instead(raw, "a later value overrides it"));
+        kept.reverse();
+        kept
+    }
+
+    /// Notes that a script starts a call only under a condition.
+    pub(crate) fn condition(&mut self, line: usize) {
+        let raw = Raw::new(Some(line), "(a condition)", "");
+        self.lost(&raw, "the script runs this call only under a condition; put the command there");
     }
 }
 
@@ -154,10 +231,14 @@ impl Raw {
         debal_text::visible(&self.values.join(", ")).into_owned()
     }
 
-    /// A whole number, however its digits are separated.
+    /// Whether its value comes from a variable or a program that only a run would tell.
+    pub(crate) fn is_open(&self) -> bool {
+        self.values.iter().any(|value| value.contains(['$', '`']))
+    }
+
+    /// A whole number, as operators write amounts.
     pub(crate) fn whole(&self) -> Option<u64> {
-        let digits: String = self.text().chars().filter(|c| !matches!(c, ',' | '_')).collect();
-        digits.trim().parse().ok()
+        debal_text::amount::sat(self.text()).ok()
     }
 
     /// Whether a switch is on.
@@ -179,10 +260,10 @@ pub(crate) fn millionths(text: &str) -> Option<u64> {
     whole.checked_mul(1_000_000)?.checked_add(part)
 }
 
-/// A share such as 0.4 in whole hundredths between 1 and 99.
-pub(crate) fn hundredths(text: &str) -> Option<u64> {
-    let ppm = millionths(text).filter(|ppm| ppm.is_multiple_of(10_000))?;
-    Some(ppm / 10_000).filter(|share| (1..=99).contains(share))
+/// A share from 0 to 1 in percent, rounded down and up.
+pub(crate) fn percent(text: &str) -> Option<(u64, u64)> {
+    let ppm = millionths(text).filter(|ppm| *ppm <= 1_000_000)?;
+    Some((ppm / 10_000, ppm.div_ceil(10_000)))
 }
 
 /// A channel or a node's key as this project writes it; `None` for anything else.
@@ -227,10 +308,9 @@ mod tests {
 
     #[test]
     fn shares_and_ids_are_read_exactly_or_not_at_all() {
-        assert_eq!(hundredths("0.4"), Some(40));
-        assert_eq!(hundredths(".25"), Some(25));
-        for text in ["0.405", "1", "0", "-0.4", "1e-1", "x", ""] {
-            assert_eq!(hundredths(text), None, "{text}");
+        assert_eq!((percent(".25"), percent("0.405")), (Some((25, 25)), Some((40, 41))));
+        for text in ["1.1", "0,4", "-0.4", "1e-1", "x", ""] {
+            assert_eq!(percent(text), None, "{text}");
         }
         assert_eq!(millionths("1.5"), Some(1_500_000));
         assert_eq!(end("757806X673x1").as_deref(), Some("757806x673x1"));

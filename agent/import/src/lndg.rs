@@ -1,9 +1,10 @@
 //! LNDg: its settings by name, and those of each channel, as its database or its API exports them.
 //!
-//! It refills a channel while the fee stays under a part of what that channel asks. The export says
-//! what it asked, so each limit here is the one that held then.
+//! It refills the channels that are marked for it, from the other public ones, while the fee stays
+//! under a share of the target's own rate. Settings and channels may come in separate files.
 
-use crate::found::{Aim, Base, Fate, Found, Order, Raw, Setting, end};
+use crate::found::{Base, Found, Raw, end};
+use crate::order::{Aim, Order, decimal, share};
 use crate::sling::raw;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
@@ -12,6 +13,27 @@ pub(crate) const NAME: &str = "LNDg";
 
 /// What LNDg does without being told, ppm.
 const USUAL_PPM: u64 = 500;
+
+/// What LNDg's exports hold.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Export {
+    settings: Vec<Raw>,
+    channels: Vec<Channel>,
+}
+
+/// An open channel. Shares are in percent.
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Channel {
+    id: String,
+    alias: String,
+    private: bool,
+    /// It is a target; otherwise a source.
+    auto_rebalance: bool,
+    in_target: Option<u64>,
+    out_target: Option<u64>,
+    max_cost: Option<u64>,
+    fee_rate: Option<u64>,
+}
 
 /// One record of an export: what it is, its key, its fields.
 struct Record<'a> {
@@ -57,98 +79,167 @@ pub(crate) fn exported(value: &Value) -> Option<Found> {
         .map(|record| raw(&record.key, record.fields.get("value").unwrap_or(&Value::Null)))
         .collect();
     let mut found = settings_of(&settings);
-    let avoid = records.iter().filter(|record| record.kind == "avoidnodes");
-    found.avoid = avoid.filter_map(|record| end(&record.key)).collect();
-    if !found.avoid.is_empty() {
-        let names = Raw { line: None, name: "avoid list".into(), values: found.avoid.clone() };
-        found.kept(&names, "--avoid");
+    let of = |kind: &'static str| records.iter().filter(move |record| record.kind == kind);
+    let values: Vec<String> = of("avoidnodes").map(|record| record.key.clone()).collect();
+    if !values.is_empty() {
+        let what = "it has nothing to do with rebalancing: it only hides suggested peers";
+        found.instead(&Raw { line: None, name: "avoid list".into(), values }, what);
     }
-    let most = settings.iter().find(|raw| raw.name == "AR-MaxFeeRate").and_then(Raw::whole);
-    let channels: Vec<&Record<'_>> =
-        records.iter().filter(|record| record.kind == "channels").collect();
-    if !channels.is_empty() {
-        found.orders = orders(&mut found, &channels, most.unwrap_or(USUAL_PPM));
+    found.export.channels = of("channels").filter_map(channel).collect();
+    if value.get("next").is_some_and(Value::is_string) {
+        let raw = Raw::new(None, "(further pages)", "");
+        found.instead(&raw, "this is one page of a longer list; import the others with it");
     }
     Some(found)
 }
 
-fn number(fields: &Map<String, Value>, name: &str) -> Option<u64> {
-    text(fields.get(name))?.parse().ok()
-}
-
-/// One command for all channels that were refilled to the same share at the same price.
-fn orders(found: &mut Found, channels: &[&Record<'_>], most_ppm: u64) -> Vec<Order> {
-    let is = |record: &Record<'_>, name: &str| record.fields.get(name) == Some(&Value::Bool(true));
-    let refilled = channels.iter().filter(|record| {
-        is(record, "auto_rebalance") && record.fields.get("is_open") != Some(&Value::Bool(false))
-    });
-    let mut groups: BTreeMap<(u64, u64), Vec<String>> = BTreeMap::new();
-    for record in refilled {
-        let Some(id) = end(&record.key) else { continue };
-        let fields = record.fields;
-        let part = number(fields, "ar_max_cost").unwrap_or(65);
-        let asks = number(fields, "local_fee_rate");
-        let ppm = asks.map_or(most_ppm, |asks| (asks.saturating_mul(part) / 100).min(most_ppm));
-        let until = 100_u64.saturating_sub(number(fields, "ar_in_target").unwrap_or(90));
-        let name = format!("{id} {}", text(fields.get("alias")).unwrap_or_default());
-        let value = format!("{part} % of {} ppm", asks.unwrap_or(0));
-        let fate = Fate::Kept(format!("--to --max-ppm {ppm} --until 0.{:02}", until.clamp(1, 99)));
-        let name = debal_text::visible(name.trim()).into_owned();
-        found.settings.push(Setting { line: None, name, value, fate });
-        groups.entry((until.clamp(1, 99), ppm)).or_default().push(id);
-    }
-    let all: Vec<String> = groups.values().flatten().cloned().collect();
-    let order = |((share, ppm), to): ((u64, u64), Vec<String>)| Order {
-        not_from: all.iter().filter(|id| !to.contains(id)).cloned().collect(),
-        to,
-        aim: Some(Aim::Share(share)),
-        max_ppm: Some(ppm),
-        ..Order::default()
+fn channel(record: &Record<'_>) -> Option<Channel> {
+    let flag = |name: &str| match record.fields.get(name)? {
+        Value::Bool(on) => Some(*on),
+        other => text(Some(other)).map(|text| text == "1" || text.eq_ignore_ascii_case("true")),
     };
-    // A channel that asks nothing was never refilled: there was nothing to pay from.
-    groups.into_iter().filter(|((_, ppm), _)| *ppm > 0).map(order).collect()
+    let number = |name: &str| text(record.fields.get(name))?.parse().ok();
+    flag("is_open").unwrap_or(true).then_some(Channel {
+        id: end(&record.key)?,
+        alias: debal_text::visible(&text(record.fields.get("alias")).unwrap_or_default()).into(),
+        private: flag("private").unwrap_or(false),
+        auto_rebalance: flag("auto_rebalance").unwrap_or(false),
+        in_target: number("ar_in_target"),
+        out_target: number("ar_out_target"),
+        max_cost: number("ar_max_cost"),
+        fee_rate: number("local_fee_rate"),
+    })
 }
 
-/// What the settings by name do, with one command for all channels.
+/// Settings by name. They are listed by [`resolve`].
 pub(crate) fn settings_of(settings: &[Raw]) -> Found {
-    let mut found = Found::of(NAME);
-    let mut order = Order::default();
-    for raw in settings {
-        match raw.name.as_str() {
-            "AR-MaxFeeRate" => match raw.whole() {
-                Some(ppm) => {
-                    order.max_ppm = Some(ppm);
-                    found.kept(raw, format!("--max-ppm {ppm}"));
-                }
-                None => found.wrong(raw, "a whole number of ppm"),
-            },
-            name => rest(&mut found, raw, name),
-        }
-    }
-    if settings.iter().any(|raw| raw.name.starts_with("AR-")) {
-        order.max_ppm.get_or_insert(USUAL_PPM);
-        found.orders.push(order);
-    }
-    found
+    let export = Export { settings: settings.to_vec(), channels: Vec::new() };
+    Found { export, ..Found::of(NAME) }
 }
 
-fn rest(found: &mut Found, raw: &Raw, name: &str) {
-    let text = match name {
-        "AR-Enabled" if raw.on() => "cron starts the command below as often as you like",
-        "AR-Enabled" => "it was off; here nothing runs by itself either",
-        "AR-Target%" | "AR-Variance" => "the search finds each payment's amount",
-        "AR-Time" => "a run ends when nothing is worth an HTLC any more: in seconds",
-        "AR-Outbound%" => "channels with more than 60 % pay, down to half; --from names others",
-        "AR-Inbound%" => "channels with less than 40 % are paid, up to half; --to names others",
-        "AR-MaxCost%" => {
-            "--max-ppm is a fixed limit; with the channels exported, too, theirs are worked out"
+/// Makes commands of all of LNDg's files together.
+pub(crate) fn resolve(all: &mut [&mut Found]) {
+    let settings: Vec<Raw> = all.iter().flat_map(|found| found.export.settings.clone()).collect();
+    let channels = all.iter().flat_map(|found| &found.export.channels);
+    let channels: BTreeMap<&String, &Channel> = channels.map(|one| (&one.id, one)).collect();
+    let channels: Vec<Channel> = channels.into_values().cloned().collect();
+    let number =
+        |name: &str| settings.iter().filter(|raw| raw.name == name).filter_map(Raw::whole).min();
+    let rebalances = settings.iter().any(|raw| raw.name.starts_with("AR-"));
+    let last = all.iter().rposition(|found| !found.export.channels.is_empty());
+    let last = last.or_else(|| all.iter().rposition(|found| !found.export.settings.is_empty()));
+    let max_ppm = number("AR-MaxFeeRate");
+    let mut listed = Found::of(NAME);
+    if !channels.is_empty() {
+        let defaults = ["AR-Inbound%", "AR-Outbound%", "AR-MaxCost%"].map(number);
+        if max_ppm.is_none() {
+            let what = "LNDg's default is assumed; import its settings too";
+            listed.instead(&Raw::new(None, "AR-MaxFeeRate", &USUAL_PPM.to_string()), what);
         }
-        "AR-WaitPeriod" => "what failed is remembered, and fades within 6 hours",
-        "AR-Autopilot" | "AR-APDays" => "no channel is switched on or off by its flow",
-        "AR-Workers" => "up to four payments run side by side, as the search needs",
-        "LND-CleanPayments" | "LND-RetentionDays" => "`lncli deletepayments --all` does it",
+        orders(&mut listed, &channels, max_ppm.unwrap_or(USUAL_PPM), defaults);
+    } else if rebalances {
+        let why = "LNDg refills only the channels marked for it; import its channels too";
+        listed.lost(&Raw::new(None, "(its channels)", ""), why);
+        let fee_ratio = Some(number("AR-MaxCost%").unwrap_or(65).min(1_000) * 10_000);
+        let max_ppm = Some(max_ppm.unwrap_or(USUAL_PPM));
+        listed.finish(Order { max_ppm, fee_ratio, ..Order::default() }, 0);
+    }
+    for found in all.iter_mut() {
+        for raw in std::mem::take(&mut found.export.settings) {
+            setting(found, &raw, &listed.orders);
+        }
+        found.shared.lacks = found.lacks(0);
+    }
+    if let Some(found) = last.and_then(|at| all.get_mut(at)) {
+        found.settings.extend(listed.settings);
+        found.orders = listed.orders;
+        found.shared.merge(listed.shared);
+    }
+}
+
+/// One command for each group of targets with the same limits, and of sources with the same floor.
+fn orders(found: &mut Found, channels: &[Channel], most_ppm: u64, defaults: [Option<u64>; 3]) {
+    let [in_target, out_target, max_cost] = defaults;
+    let mut targets: BTreeMap<(u64, u64, u64), Vec<String>> = BTreeMap::new();
+    let mut sources: BTreeMap<u64, Vec<String>> = BTreeMap::new();
+    let (mut protected, mut rows) = (Vec::new(), Vec::new());
+    for one in channels {
+        let floor = one.out_target.or(out_target).unwrap_or(75).max(1);
+        let until = 100_u64.saturating_sub(one.in_target.or(in_target).unwrap_or(90)).min(99);
+        let ratio = one.max_cost.or(max_cost).unwrap_or(65).min(1_000) * 10_000;
+        let own = one.fee_rate.map(|rate| rate.saturating_mul(ratio) / 1_000_000);
+        let ppm = own.unwrap_or(most_ppm).min(most_ppm);
+        let is_target = one.auto_rebalance && !one.private && until > 0 && ppm > 0;
+        let is_source = !one.auto_rebalance && !one.private && floor < 100;
+        let (value, becomes) = if is_target {
+            targets.entry((until, ppm, ratio)).or_default().push(one.id.clone());
+            let limits = format!("--max-ppm {ppm} --fee-ratio {}", decimal(ratio));
+            ("target".to_owned(), Some(format!("--to {limits} --ceiling {}", share(until))))
+        } else if is_source {
+            sources.entry(floor).or_default().push(one.id.clone());
+            (format!("out {floor} %"), Some(format!("--from --floor {}", share(floor))))
+        } else if !one.auto_rebalance && floor >= 100 {
+            protected.push(one.id.clone());
+            (format!("out {floor} %"), Some("--not-from".to_owned()))
+        } else {
+            (if one.private { "private" } else { "no budget" }.to_owned(), None)
+        };
+        let never = found.shared.never.iter_mut().zip([is_source, is_target]);
+        never.filter(|(_, is)| !is).for_each(|(list, _)| list.push(one.id.clone()));
+        rows.push((Raw::new(None, format!("{} {}", one.id, one.alias).trim(), &value), becomes));
+    }
+    for (raw, becomes) in rows {
+        match becomes.filter(|_| !targets.is_empty()) {
+            Some(becomes) => found.kept(&raw, becomes),
+            None => found.instead(&raw, "no command uses this channel"),
+        }
+    }
+    let mut sources: Vec<_> = sources.into_iter().map(|(floor, ids)| (Some(floor), ids)).collect();
+    if sources.is_empty() && !targets.is_empty() {
+        found.lost(
+            &Raw::new(None, "(its sources)", ""),
+            "no exported channel may be one; add --from",
+        );
+        sources.push((None, Vec::new()));
+    }
+    for ((until, ppm, ratio), to) in targets {
+        for (floor, from) in &sources {
+            found.orders.push(Order {
+                from: from.clone(),
+                not_from: protected.clone(),
+                to: to.clone(),
+                aim: Some(Aim::Share(until)),
+                max_ppm: Some(ppm),
+                fee_ratio: Some(ratio),
+                floor: *floor,
+                ceiling: Some(until),
+                lacks: found.lacks(0),
+                ..Order::default()
+            });
+        }
+    }
+}
+
+fn setting(found: &mut Found, raw: &Raw, orders: &[Order]) {
+    let text = match raw.name.as_str() {
+        "AR-MaxFeeRate" => match found.number(raw, "ppm") {
+            Some(ppm) if orders.iter().any(|order| order.max_ppm == Some(ppm)) => {
+                return found.kept(raw, format!("--max-ppm {ppm}"));
+            }
+            Some(_) => "each channel's own limit is lower",
+            None => return,
+        },
+        "AR-Enabled" if raw.on() => "a command runs once; start it from cron",
+        "AR-Enabled" => return found.lost(raw, "rebalancing was switched off"),
+        "AR-Target%" | "AR-Variance" => "the search finds each payment's amount",
+        "AR-Time" => "a run ends when no route is worth another attempt",
+        "AR-Outbound%" | "AR-Inbound%" | "AR-MaxCost%" => "each channel's own value applies",
+        "AR-WaitPeriod" => "liquidity estimates fade within 6 hours",
+        "AR-Autopilot" | "AR-APDays" => "no channel is marked or unmarked automatically",
+        "AR-Workers" => "up to four payments run in parallel",
+        "LND-CleanPayments" | "LND-RetentionDays" => "DEBAL deletes its own failed payments",
         name if name.starts_with("AF-") => "fees are set by rules: `debal fees`, docs/fees.md",
-        name if ["GUI-", "LND-", "AR-"].iter().any(|start| name.starts_with(start)) => {
+        name if ["GUI-", "LND-"].iter().any(|start| name.starts_with(start)) => {
             "it has nothing to do with rebalancing"
         }
         _ => return found.unknown(raw),
@@ -206,21 +297,23 @@ mod tests {
             channel("821913529170526209", 300, true), channel("821280210377179136", 5_000, true),
             channel("802741344926629888", 300, false),
         ]);
-        let found = exported(&export).unwrap();
+        let mut found = exported(&export).unwrap();
+        resolve(&mut [&mut found]);
         let limits: Vec<_> = found.orders.iter().map(|order| (order.aim, order.max_ppm)).collect();
         let share = Some(Aim::Share(40));
         assert_eq!(limits, [(share, Some(150)), (share, Some(400))]);
-        assert_eq!(found.orders[0].not_from, found.orders[1].to);
-        assert_eq!(found.avoid.len(), 1);
+        assert!(found.orders.iter().all(|order| order.from.len() == 1 && order.lacks.is_empty()));
+        assert_eq!(found.shared.avoid.len(), 0);
     }
 
     #[test]
     fn the_api_and_a_table_say_the_same() {
         let api =
             serde_json::json!({"count": 1, "results": [{"key": "AR-MaxFeeRate", "value": "250"}]});
-        let found = exported(&api).unwrap();
-        assert_eq!(found.orders[0].max_ppm, Some(250));
+        let mut found = exported(&api).unwrap();
         assert_eq!(settings_of(&[Raw::new(None, "AR-MaxFeeRate", "250")]), found);
+        resolve(&mut [&mut found]);
+        assert_eq!((found.orders[0].max_ppm, found.orders[0].lacks.len()), (Some(250), 1));
         assert_eq!(exported(&serde_json::json!([{"a": 1}])), None);
     }
 }

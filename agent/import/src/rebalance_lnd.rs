@@ -1,13 +1,19 @@
 //! rebalance-lnd, which has no settings but its command line.
 //!
-//! Its profit rule looks at the fees of both channels on each run; a fixed limit stands in for it
-//! here, and is never made up.
+//! Unless it is `--reckless`, it pays no more than the target channel would earn, less what the
+//! source would have earned. Without an amount it moves what `--min-local` and `--min-remote` need.
 
-use crate::found::{Aim, Base, Found, Order, Raw, end};
+use crate::found::{Base, Found, Raw, end, millionths};
 use crate::options::{Known, read, switch, valued};
+use crate::order::{Aim, CHANNEL, Order, decimal, lower};
 use crate::shell::Call;
 
 pub(crate) const NAME: &str = "rebalance-lnd";
+
+/// Its default for `--min-local` and `--min-remote`.
+const KEEPS_SAT: u64 = 1_000_000;
+/// It counts no higher fee rate as future income.
+const MAX_RATE_PPM: u64 = 2_000;
 
 const OPTIONS: [Known; 25] = [
     valued("lnddir", None),
@@ -47,35 +53,52 @@ pub(crate) fn begins(call: &Call) -> Option<usize> {
     call.words.iter().position(is).map(|at| at + 1)
 }
 
+/// The values that several settings decide together.
+#[derive(Default)]
+struct Given {
+    amount_sat: Option<u64>,
+    percentage: Option<u64>,
+    min_local_sat: Option<u64>,
+    min_remote_sat: Option<u64>,
+    fee_factor: Option<u64>,
+    adjusts: bool,
+    reckless: bool,
+    ignores_missed_fee: bool,
+    /// A channel is chosen at random.
+    random: bool,
+}
+
 /// What one call did.
 pub(crate) fn found(call: &Call, base: &Base) -> Option<Found> {
     let at = begins(call)?;
     let (before, words) = call.words.split_at_checked(at)?;
-    let settings = read(&OPTIONS, call.line, words);
     let mut found = Found::of(NAME);
     found.place.lnddir = mounted(before, base);
+    let settings = found.last_of(read(&OPTIONS, call.line, words), |name| name == "exclude");
+    let has = |names: &[&str]| settings.iter().any(|raw| names.contains(&raw.name.as_str()));
+    // Without a channel it only lists, or it is an alias that others call.
+    let pays = has(&["from", "to"]) && !has(&["list-candidates", "compact", "help"]);
     let mut order = Order { when: call.when.clone(), ..Order::default() };
-    let value = |name: &str| settings.iter().find(|raw| raw.name == name);
-    let amount = value("amount").and_then(Raw::whole);
-    let adjusts = value("adjust-amount-to-limits").is_some();
-    order.aim = amount.filter(|_| !adjusts).map(Aim::Amount);
+    let mut given = Given::default();
     for raw in &settings {
-        one(&mut found, &mut order, raw, (amount, adjusts), base);
+        match raw.name.as_str() {
+            "lnddir" | "network" | "grpc" => place(&mut found, raw, base),
+            _ if !pays => found.instead(raw, "this call pays nothing"),
+            "from" | "to" | "exclude" => channel(&mut found, (&mut order, &mut given), raw),
+            _ => one(&mut found, (&mut order, &mut given), raw),
+        }
     }
-    // Without one of them it only lists, or it is an alias that others call.
-    if value("from").or(value("to")).is_none() || value("list-candidates").is_some() {
+    if !pays {
         return Some(found);
     }
-    if order.max_ppm.is_none() {
-        let raw = Raw::new(Some(call.line), "(its profit rule)", "");
-        found.instead(&raw, PROFIT);
+    if call.conditional {
+        found.condition(call.line);
     }
-    found.orders.push(order);
+    amount(&mut found, &mut order, &given, call.line);
+    fees(&mut found, &mut order, &given, call.line);
+    found.finish(order, 0);
     Some(found)
 }
-
-const PROFIT: &str = "it pays no more than what the refilled channel asks, less what the other one \
-    asks; here --max-ppm is a fixed limit: write the difference of both fee rates";
 
 /// `docker run -v DIRECTORY:/.../.lnd`: where lnd's files are outside of the container.
 pub(crate) fn mounted(words: &[String], base: &Base) -> Option<std::path::PathBuf> {
@@ -88,105 +111,128 @@ pub(crate) fn mounted(words: &[String], base: &Base) -> Option<std::path::PathBu
     words.iter().find_map(mount)
 }
 
-fn one(
-    found: &mut Found,
-    order: &mut Order,
-    raw: &Raw,
-    (amount, adjusts): (Option<u64>, bool),
-    base: &Base,
-) {
+fn place(found: &mut Found, raw: &Raw, base: &Base) {
     match raw.name.as_str() {
-        "lnddir" => {
-            found.place.lnddir = Some(base.path(raw.text()));
-            found.kept(raw, "lightning.lnddir");
-        }
-        "network" => {
-            found.place.network = Some(raw.text().to_owned());
-            found.kept(raw, "lightning.network");
-        }
-        "grpc" => {
-            found.place.grpc = Some(raw.text().to_owned());
-            found.kept(raw, "lightning.grpc");
-        }
-        "from" | "to" => side(found, order, raw),
-        "amount" if raw.whole().is_none() => found.wrong(raw, "a whole number of sat"),
-        "amount" if adjusts => found.instead(
-            raw,
-            "-A moves such steps until the channel has enough; one run here goes on by itself, \
-             to half of the channel",
-        ),
-        "amount" => found.kept(raw, "--amount"),
-        "adjust-amount-to-limits" => found.kept(raw, "--to-half"),
-        "exclude" => match end(raw.text()) {
-            Some(id) => {
-                order.avoid.push(id);
-                found.kept(raw, "--avoid");
-            }
-            None => found.wrong(raw, "a channel"),
-        },
-        "fee-ppm-limit" => match raw.whole() {
-            Some(ppm) => {
-                order.max_ppm = Some(ppm);
-                found.kept(raw, format!("--max-ppm {ppm}"));
-            }
-            None => found.wrong(raw, "a whole number of ppm"),
-        },
-        "fee-limit" => fee_limit(found, order, raw, amount),
-        "reckless" => found.kept(raw, "--max-ppm alone decides here"),
-        other => rest(found, raw, other),
+        "lnddir" => found.place.lnddir = Some(base.path(raw.text())),
+        "network" => found.place.network = Some(raw.text().to_owned()),
+        _ => found.place.grpc = Some(raw.text().to_owned()),
     }
+    found.kept(raw, format!("lightning.{}", raw.name));
 }
 
-fn side(found: &mut Found, order: &mut Order, raw: &Raw) {
-    let flag = if raw.name == "from" { "--from" } else { "--to" };
-    if raw.text() == "-1" {
-        let who = if raw.name == "from" { "plenty" } else { "little" };
-        let text =
-            format!("without {flag} all channels that have {who} take part, not one by chance");
-        return found.instead(raw, text);
-    }
-    match end(raw.text()) {
-        Some(id) => {
-            let list = if raw.name == "from" { &mut order.from } else { &mut order.to };
-            list.push(id);
-            found.kept(raw, flag);
-        }
-        None => found.wrong(raw, "a channel"),
-    }
-}
-
-/// A limit in sat for one payment is one in ppm if the amount is known.
-fn fee_limit(found: &mut Found, order: &mut Order, raw: &Raw, amount: Option<u64>) {
-    let Some(sat) = raw.whole() else { return found.wrong(raw, "a whole number of sat") };
-    order.max_fee_sat = Some(sat);
-    let Some(amount) = amount.filter(|amount| *amount > 0) else {
-        let text = "--max-fee holds for the whole run here; --max-ppm has to be said, too";
-        return found.instead(raw, text);
+fn channel(found: &mut Found, (order, given): (&mut Order, &mut Given), raw: &Raw) {
+    let (list, flag) = match raw.name.as_str() {
+        "from" => (&mut order.from, "--from"),
+        "to" => (&mut order.to, "--to"),
+        _ => (&mut order.avoid, "--avoid"),
     };
-    let ppm = u128::from(sat) * 1_000_000 / u128::from(amount);
-    let ppm = u64::try_from(ppm).unwrap_or(u64::MAX);
-    order.max_ppm.get_or_insert(ppm);
-    found.kept(raw, format!("--max-fee {sat} --max-ppm {ppm}"));
+    if raw.text() == "-1" && raw.name != "exclude" {
+        given.random = true;
+        return found.instead(raw, format!("without {flag}, every channel that qualifies is used"));
+    }
+    let id = end(raw.text());
+    match id {
+        Some(_) => found.kept(raw, flag),
+        None => found.wrong(raw, "a channel id"),
+    }
+    list.push(id.unwrap_or_else(|| CHANNEL.to_owned()));
 }
 
-fn rest(found: &mut Found, raw: &Raw, name: &str) {
-    let what = match name {
-        "list-candidates" | "compact" | "show-all" | "show-only" | "outgoing" | "incoming" => {
-            "a list, no rebalancing; `debal rebalance --to-half --max-ppm 1000 --dry-run` shows \
-             what could be moved"
+fn one(found: &mut Found, (order, given): (&mut Order, &mut Given), raw: &Raw) {
+    let (switch, what) = match raw.name.as_str() {
+        "adjust-amount-to-limits" => (&mut given.adjusts, "--floor and --ceiling end the run"),
+        "reckless" => (&mut given.reckless, "no --fee-ratio is set"),
+        "ignore-missed-fee" => (&mut given.ignores_missed_fee, "no --lost-profit is set"),
+        "exclude-private" => return found.lost(raw, "add --avoid for each private channel"),
+        "fee-factor" => {
+            given.fee_factor = millionths(raw.text()).filter(|ppm| *ppm <= 10_000_000);
+            return match given.fee_factor {
+                Some(ratio) => found.kept(raw, format!("--fee-ratio {}", decimal(ratio))),
+                None => found.wrong(raw, "a number such as 1.5"),
+            };
         }
-        "percentage" => "all that is missing up to half is moved; --until 0.4 stops earlier",
-        "min-amount" => "no payment is under 50,000 sat unless it ends the wish",
-        "min-local" | "min-remote" => {
-            "channels go to half of their capacity, whatever it is; --until sets another share"
+        "show-all" | "show-only" | "outgoing" | "incoming" => {
+            return found.instead(raw, "it only changes a list");
         }
-        "exclude-private" => "unannounced channels take part; --avoid keeps one out",
-        "fee-factor" => "--max-ppm is the whole limit: multiply it by this factor",
-        "ignore-missed-fee" => "what the paying channel would have earned is not looked at",
-        "help" => "nothing to take over",
-        _ => return found.unknown(raw),
+        name if OPTIONS.iter().any(|known| known.long == name) => {
+            return number(found, (order, given), raw);
+        }
+        _ => return found.stray(raw),
     };
+    *switch = true;
     found.instead(raw, what);
+}
+
+fn number(found: &mut Found, (order, given): (&mut Order, &mut Given), raw: &Raw) {
+    let unit = match raw.name.as_str() {
+        "fee-ppm-limit" => "ppm",
+        "percentage" => "percent",
+        _ => "sat",
+    };
+    let Some(value) = found.number(raw, unit) else { return };
+    let (slot, flag) = match raw.name.as_str() {
+        "min-local" | "min-remote" | "percentage" => {
+            let (slot, what) = match raw.name.as_str() {
+                "min-local" => (&mut given.min_local_sat, "it sets --floor and --ceiling"),
+                "min-remote" => (&mut given.min_remote_sat, "it sets --min-inbound and --ceiling"),
+                _ => (&mut given.percentage, "--amount is reduced by it"),
+            };
+            *slot = Some(value);
+            return found.instead(raw, what);
+        }
+        _ if value == 0 => return found.instead(raw, "zero means that it is not set"),
+        "amount" => (&mut given.amount_sat, "--amount"),
+        "min-amount" => (&mut order.min_payment_sat, "--min-payment"),
+        "fee-limit" => (&mut order.max_fee_sat, "--max-fee"),
+        _ => (&mut order.max_ppm, "--max-ppm"),
+    };
+    *slot = Some(value);
+    found.kept(raw, format!("{flag} {value}"));
+}
+
+/// How much moves, and the balances that the channels keep.
+fn amount(found: &mut Found, order: &mut Order, given: &Given, line: usize) {
+    let local = given.min_local_sat.unwrap_or(KEEPS_SAT);
+    let remote = given.min_remote_sat.unwrap_or(KEEPS_SAT);
+    let part = given.percentage.unwrap_or(100).clamp(1, 100);
+    order.aim = given.amount_sat.map(|sat| Aim::Amount((sat * part / 100).max(1)));
+    // Channels that it chooses itself keep these balances.
+    order.floor_sat = Some(local).filter(|sat| order.from.is_empty() && *sat > 100);
+    order.min_inbound_sat = Some(remote).filter(|sat| order.to.is_empty() && *sat > 0);
+    let computes = given.amount_sat.is_none() || given.adjusts;
+    if !computes && !given.random {
+        return;
+    }
+    // A channel that is too small for both balances splits its capacity in their proportion.
+    let whole = (local + remote).max(1);
+    order.floor = Some((local * 100).div_ceil(whole).clamp(1, 99));
+    order.ceiling = Some((local * 100 / whole).clamp(1, 99));
+    order.ceiling_sat = Some(local.max(101));
+    order.aim = order.aim.or(order.ceiling.map(Aim::Share));
+    let unbounded = given.amount_sat.is_none() && (given.random || part < 100);
+    if unbounded || (computes && order.to.is_empty() && !given.random) {
+        let raw = Raw::new(Some(line), "(its computed amount)", "");
+        found.lost(&raw, "it cannot be computed in the same way here; choose an --amount");
+    }
+}
+
+fn fees(found: &mut Found, order: &mut Order, given: &Given, line: usize) {
+    if let (Some(fee), Some(Aim::Amount(sat))) = (order.max_fee_sat, order.aim) {
+        let ppm = u128::from(fee) * 1_000_000 / u128::from(sat);
+        lower(&mut order.max_ppm, u64::try_from(ppm).unwrap_or(u64::MAX));
+    }
+    if given.reckless {
+        return;
+    }
+    let ratio = given.fee_factor.unwrap_or(1_000_000);
+    lower(&mut order.max_ppm, MAX_RATE_PPM * ratio / 1_000_000);
+    (order.fee_ratio, order.lost_profit) = (Some(ratio), !given.ignores_missed_fee);
+    let missed = if order.lost_profit { " --lost-profit" } else { "" };
+    let text = format!(
+        "--fee-ratio {}{missed} limits the fee to what the target earns; base fees are not counted",
+        decimal(ratio)
+    );
+    found.instead(&Raw::new(Some(line), "(its profit rule)", ""), text);
 }
 
 #[cfg(test)]
@@ -198,7 +244,7 @@ mod tests {
     fn only(text: &str) -> Found {
         let base = Base { directory: "/data".into(), home: Some("/data/me".into()) };
         let mut all: Vec<Found> =
-            calls(text).iter().filter_map(|call| found(call, &base)).collect();
+            calls(text).unwrap().iter().filter_map(|call| found(call, &base)).collect();
         assert_eq!(all.len(), 1, "{text}");
         all.remove(0)
     }
@@ -219,7 +265,7 @@ mod tests {
         );
         assert_eq!(order.when.as_deref(), Some("0 * * * *"));
         assert_eq!(found.place.lnddir, Some("/data/me/.lnd".into()));
-        assert!(found.settings.iter().all(|one| matches!(one.fate, Fate::Kept(_))), "{found:?}");
+        assert_eq!((order.fee_ratio, order.floor, order.lacks.len()), (None, None, 0));
     }
 
     #[test]
@@ -236,14 +282,13 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_known_is_said_and_nothing_is_made_up() {
+    fn what_is_not_known_holds_the_command() {
         let found = only("./rebalance.py -t $1 --fee-factor 1.5 --turbo 3");
         let fate = |name: &str| &found.settings.iter().find(|one| one.name == name).unwrap().fate;
-        assert!(matches!(fate("to"), Fate::Instead(text) if text.contains("when the script runs")));
-        assert!(matches!(fate("fee-factor"), Fate::Instead(_)));
-        assert_eq!(fate("turbo"), &Fate::Unknown);
+        assert!(matches!(fate("to"), Fate::Lost(text) if text.contains("when the script runs")));
+        assert_eq!(fate("fee-factor"), &Fate::Kept("--fee-ratio 1.5".to_owned()));
         assert!(matches!(fate("(its profit rule)"), Fate::Instead(_)));
-        assert_eq!(found.orders[0].max_ppm, None);
+        assert_eq!(found.orders[0].lacks, ["to", "turbo", "3"]);
     }
 
     #[test]

@@ -1,10 +1,11 @@
 //! regolancer: its TOML, its JSON and its command line have the same settings.
 //!
-//! It ties the fee to what the refilled channel asks. There is no such rule here for a single run,
-//! so no limit is made up for it.
+//! It starts a payment when a channel is beyond `pfrom` or `pto`, and may then overshoot. Here
+//! these become a floor and a ceiling, which is stricter.
 
-use crate::found::{Aim, Base, Found, Order, Raw, end, hundredths, millionths};
+use crate::found::{Base, Fate, Found, Raw, Setting, end, millionths, percent};
 use crate::options::{Known, read, switch, valued};
+use crate::order::{Aim, CHANNEL, Order, decimal, lower, share};
 use crate::shell::Call;
 
 pub(crate) const NAME: &str = "regolancer";
@@ -89,83 +90,108 @@ pub(crate) fn begins(call: &Call) -> Option<usize> {
     call.words.iter().position(is).map(|at| at + 1)
 }
 
+fn is_list(name: &str) -> bool {
+    let excludes = name.starts_with("exclude") && name != "exclude-channel-age";
+    excludes || matches!(name, "to" | "from")
+}
+
+fn is_option(raw: &Raw) -> bool {
+    OPTIONS.iter().any(|option| option.long == plain(&raw.name))
+}
+
 /// What one call did.
 pub(crate) fn called(call: &Call, base: &Base) -> Option<Found> {
     let at = begins(call)?;
     let (before, words) = call.words.split_at_checked(at)?;
-    let mut settings: Vec<Raw> = Vec::new();
-    for raw in read(&OPTIONS, call.line, words) {
-        let list = raw.name.starts_with("exclude") || matches!(raw.name.as_str(), "to" | "from");
-        match settings.iter_mut().find(|one| list && one.name == raw.name) {
-            Some(one) => one.values.extend(raw.values),
-            None => settings.push(raw),
+    let mut found = Found::of(NAME);
+    let (given, strays): (Vec<Raw>, Vec<Raw>) =
+        read(&OPTIONS, call.line, words).into_iter().partition(is_option);
+    let mut settings = found.last_of(given, is_list);
+    if let Some(at) = settings.iter().position(|raw| raw.name == "config") {
+        let config = settings.remove(at);
+        match crate::source::regolancer_file(&base.path(config.text())) {
+            Some(held) => {
+                found.instead(&config, "read with this line");
+                // The line overrides the file; the exclusions of both apply.
+                let given: Vec<String> = settings.iter().map(|raw| plain(&raw.name)).collect();
+                let stays = |name: &str| {
+                    (is_list(name) && name.starts_with("exclude"))
+                        || !given.iter().any(|it| it == name)
+                };
+                settings.extend(held.into_iter().filter(|raw| stays(&plain(&raw.name))));
+            }
+            None => {
+                found.lost(&config, "cannot be read from here; write its full path in the line")
+            }
         }
     }
-    let config = settings.iter().position(|raw| raw.name == "config");
-    let config = config.map(|at| settings.remove(at));
-    let path = config.as_ref().map(|raw| base.path(raw.text()));
-    let held = path.as_deref().and_then(crate::source::regolancer_file);
-    // The line beats the file.
-    let given: Vec<String> = settings.iter().map(|raw| plain(&raw.name)).collect();
-    let others = held.iter().flatten().filter(|raw| !given.contains(&plain(&raw.name))).cloned();
-    settings.extend(others);
-    let mut found = found(&settings, base);
+    if settings.is_empty() && found.settings.is_empty() {
+        return Some(found);
+    }
+    strays.iter().for_each(|raw| found.stray(raw));
+    if call.conditional {
+        found.condition(call.line);
+    }
     found.place.lnddir = crate::rebalance_lnd::mounted(before, base);
-    found.orders.iter_mut().for_each(|order| order.when.clone_from(&call.when));
-    match (config, held) {
-        (Some(config), Some(_)) => found.kept(&config, "read with this line"),
-        (Some(config), None) => {
-            found.instead(&config, "cannot be read from here: give it to `debal import` itself");
-        }
-        _ => {}
-    }
-    Some(found)
+    let order = Order { when: call.when.clone(), ..Order::default() };
+    Some(translate(found, order, &settings, base))
 }
 
-/// What these settings do.
+/// What the settings of a file do.
 pub(crate) fn found(settings: &[Raw], base: &Base) -> Found {
-    let mut found = Found::of(NAME);
-    let mut order = Order::default();
-    let value = |name: &str| settings.iter().find(|raw| plain(&raw.name) == name);
+    translate(Found::of(NAME), Order::default(), settings, base)
+}
+
+fn translate(mut found: Found, mut order: Order, settings: &[Raw], base: &Base) -> Found {
+    // To regolancer, zero means that a setting is absent.
+    let is_set = |raw: &&Raw| is_list(&plain(&raw.name)) || millionths(raw.text()) != Some(0);
+    let value = |name: &str| settings.iter().filter(is_set).find(|raw| plain(&raw.name) == name);
     let directory = value("macaroon-dir").map(|raw| base.path(raw.text()));
     let file = value("macaroon-filename").map_or("admin.macaroon", Raw::text);
     found.place.macaroon_path = directory.map(|directory| directory.join(file));
+    let (fixed, repeats) = (value("fee-limit-ppm"), value("allow-rapid-rebalance"));
     for raw in settings {
         let name = plain(&raw.name);
         match name.as_str() {
-            _ if raw.text() == "0" => found.kept(raw, "not set, there as here"),
+            _ if !is_set(&raw) => found.instead(raw, "zero means that it is not set"),
             "connect" | "tlscert" | "macaroon-dir" | "macaroon-filename" | "network" => {
                 place(&mut found, raw, &name, base);
             }
-            "to" | "from" => ends(&mut found, &mut order, raw, &name),
-            exclude if exclude.starts_with("exclude") && exclude != "exclude-channel-age" => {
-                ends(&mut found, &mut order, raw, &name);
+            list if is_list(list) => ends(&mut found, &mut order, raw, list),
+            "econ-ratio" | "lost-profit" if fixed.is_some() => {
+                found.instead(raw, "regolancer ignores it beside fee-limit-ppm");
             }
-            "fee-limit-ppm" | "econ-ratio-max-ppm" => match raw.whole() {
-                Some(ppm) => {
-                    order.max_ppm = Some(ppm).filter(|ppm| *ppm > 0);
-                    found.kept(raw, format!("--max-ppm {ppm}"));
-                }
-                None => found.wrong(raw, "a whole number of ppm"),
-            },
-            "amount" | "rel-amount-to" | "rel-amount-from" | "allow-rapid-rebalance" => {
-                let repeats = value("allow-rapid-rebalance").is_some_and(Raw::on);
-                amount(&mut found, &mut order, raw, (&name, repeats));
+            "pfrom" | "pto" if value("perc").is_some() => found.instead(raw, "perc overrides it"),
+            "amount" if repeats.is_some_and(Raw::on) => {
+                found.instead(raw, "the search finds each amount; the run ends at --ceiling");
             }
-            "pfrom" | "pto" | "perc" => share(&mut found, raw, &name),
-            "econ-ratio" => econ_ratio(&mut found, raw),
-            other => rest(&mut found, raw, other),
+            "pfrom" | "pto" | "perc" | "rel-amount-to" | "rel-amount-from" => {
+                level(&mut found, &mut order, raw, &name);
+            }
+            other => limit(&mut found, &mut order, raw, other),
         }
     }
-    let rebalances = |name: &str| value(name).is_some();
-    if ["version", "info", "help"].into_iter().any(rebalances) || settings.is_empty() {
+    if ["version", "info", "help"].into_iter().any(|name| value(name).is_some_and(Raw::on)) {
+        let pays =
+            |one: &Setting| matches!(&one.fate, Fate::Kept(becomes) if becomes.starts_with("--"));
+        for setting in found.settings.iter_mut().filter(|one| pays(one)) {
+            setting.fate = Fate::Instead("this call pays nothing".to_owned());
+        }
         return found;
     }
-    if order.max_ppm.is_none() && value("econ-ratio").is_none() {
-        let raw = Raw::new(None, "econ_ratio", "1, its default");
-        econ_ratio(&mut found, &raw);
+    if fixed.is_none() && value("econ-ratio").is_none() {
+        limit(&mut found, &mut order, &Raw::new(None, "econ_ratio (default)", "1"), "econ-ratio");
     }
-    found.orders.push(order);
+    // `pfrom` and `pto` are 50 unless they are set.
+    if value("pfrom").or(value("perc")).is_none() {
+        order.floor = order.floor.max(Some(50));
+    }
+    if value("pto").or(value("perc")).is_none() {
+        lower(&mut order.ceiling, 50);
+    }
+    let drains = !order.from.is_empty() && order.to.is_empty();
+    order.aim = order.aim.or(if drains { order.floor } else { order.ceiling }.map(Aim::Share));
+    found.finish(order, 0);
     found
 }
 
@@ -185,7 +211,7 @@ fn place(found: &mut Found, raw: &Raw, name: &str, base: &Base) {
         }
         _ if found.place.macaroon_path.is_none() => {
             // Without a directory the file lies where it usually does, by the network's name.
-            found.instead(raw, "the macaroon is looked for in lnd's directory; --macaroon-path");
+            found.instead(raw, "without macaroon_dir, add --macaroon-path yourself");
         }
         _ => found.kept(raw, "lightning.macaroon_path"),
     }
@@ -205,84 +231,86 @@ fn ends(found: &mut Found, order: &mut Order, raw: &Raw, name: &str) {
     list.extend(good.iter().filter_map(|text| end(text)));
     let of =
         |values: Vec<&String>| Raw { values: values.into_iter().cloned().collect(), ..raw.clone() };
-    if !good.is_empty() || bad.is_empty() {
+    if raw.values.is_empty() {
+        found.instead(raw, "the list is empty");
+    }
+    if !good.is_empty() {
         found.kept(&of(good), flag);
     }
     if !bad.is_empty() {
-        found.wrong(&of(bad), "channels or keys of nodes");
+        list.push(CHANNEL.to_owned());
+        found.wrong(&of(bad), "channel ids or node keys");
     }
 }
 
-fn amount(found: &mut Found, order: &mut Order, raw: &Raw, (name, repeats): (&str, bool)) {
-    match name {
-        "amount" => match raw.whole().filter(|sat| *sat > 0) {
-            Some(_) if repeats => {
-                found.instead(raw, "the search finds each amount; the run ends at half");
-            }
-            Some(sat) => {
-                order.aim = Some(Aim::Amount(sat));
-                found.kept(raw, "--amount");
-            }
-            None => found.wrong(raw, "a whole number of sat"),
-        },
-        "rel-amount-to" => match hundredths(raw.text()) {
-            Some(share) => {
-                order.aim = Some(Aim::Share(share));
-                found.kept(raw, "--until");
-            }
-            None => found.wrong(raw, "a share such as 0.5"),
-        },
-        "rel-amount-from" => {
-            let text = "channels that pay go down to half; --from CHANNEL --until SHARE, without \
-                        --to, drains one further";
-            found.instead(raw, text);
-        }
-        _ if raw.on() => found.kept(raw, "--to-half"),
-        _ => found.kept(raw, "one amount, --amount"),
-    }
-}
-
-fn share(found: &mut Found, raw: &Raw, name: &str) {
-    if raw.whole() == Some(40) {
-        return found.kept(raw, "channels take part from 60 and below 40 % on by themselves");
-    }
-    let text = match name {
-        "pfrom" => "channels with more than 60 % pay, whoever is named by --from always does",
-        "pto" => "channels with less than 40 % are paid, whoever is named by --to always is",
-        _ => "channels pay from 60 % on and are paid below 40 %; --from and --to name others",
+/// A bound on the local balance of sources, of targets, or of both.
+fn level(found: &mut Found, order: &mut Order, raw: &Raw, name: &str) {
+    let relative = name.starts_with("rel");
+    let value = if relative { percent(raw.text()).map(|(down, _)| down) } else { raw.whole() };
+    let Some(value) = value.filter(|value| (1..=100).contains(value)).map(|it| it.min(99)) else {
+        return found.wrong(raw, if relative { "a share such as 0.5" } else { "a percentage" });
     };
-    found.instead(raw, text);
+    let mut becomes = Vec::new();
+    if !name.ends_with("to") {
+        order.floor = order.floor.max(Some(100 - value));
+        becomes.push(format!("--floor {}", share(100 - value)));
+    }
+    if !name.ends_with("from") {
+        lower(&mut order.ceiling, value);
+        becomes.push(format!("--ceiling {}", share(value)));
+    }
+    found.kept(raw, becomes.join(" "));
 }
 
-fn econ_ratio(found: &mut Found, raw: &Raw) {
-    let ratio = millionths(raw.text().split(',').next().unwrap_or_default());
-    let Some(ratio) = ratio else { return found.wrong(raw, "a number such as 0.5") };
-    // As an example, a channel that asks 500 ppm.
-    let ppm = ratio.saturating_mul(500) / 1_000_000;
-    let text = format!(
-        "--max-ppm is a fixed limit, not a part of what the refilled channel asks: {ppm} ppm if \
-         that asks 500"
-    );
-    found.instead(raw, text);
+fn limit(found: &mut Found, order: &mut Order, raw: &Raw, name: &str) {
+    match name {
+        "fee-limit-ppm" | "econ-ratio-max-ppm" => {
+            let Some(ppm) = found.number(raw, "ppm") else { return };
+            lower(&mut order.max_ppm, ppm);
+            found.kept(raw, format!("--max-ppm {ppm}"));
+        }
+        "econ-ratio" => match millionths(raw.text()).filter(|ppm| *ppm <= 10_000_000) {
+            Some(ratio) => {
+                order.fee_ratio = Some(ratio);
+                found.kept(raw, format!("--fee-ratio {}", decimal(ratio)));
+            }
+            None => found.wrong(raw, "a number such as 0.5"),
+        },
+        "lost-profit" if raw.on() || raw.is_open() => {
+            order.lost_profit = true;
+            found.kept(raw, "--lost-profit");
+        }
+        "amount" => {
+            let Some(sat) = found.number(raw, "sat") else { return };
+            order.aim = Some(Aim::Amount(sat));
+            found.kept(raw, format!("--amount {sat}"));
+        }
+        "min-amount" => {
+            let Some(sat) = found.number(raw, "sat") else { return };
+            order.min_payment_sat = Some(sat);
+            found.kept(raw, format!("--min-payment {sat}"));
+        }
+        "exclude-channel-age" => {
+            let Some(blocks) = found.number(raw, "blocks") else { return };
+            order.min_age_blocks = Some(blocks);
+            found.kept(raw, format!("--min-age {blocks}"));
+        }
+        other => rest(found, raw, other),
+    }
 }
 
 fn rest(found: &mut Found, raw: &Raw, name: &str) {
     let what = match name {
-        "probe-steps" => "probe and payment are one HTLC, and each one that fails teaches a bound",
-        "min-amount" => "no payment is under 50,000 sat unless it ends the wish",
-        "exclude-channel-age" => "young channels take part; --avoid keeps one out",
+        "probe-steps" => "each failed payment narrows the search for the amount",
+        "allow-rapid-rebalance" => "a run makes as many payments as it needs",
         "fail-tolerance" => "a payment never costs more than --max-ppm",
-        "allow-unbalance-from" | "allow-unbalance-to" => {
-            "regolancer itself ignores it; channels go to half, --until sets another share"
-        }
-        "lost-profit" => "what the paying channel would have earned is not looked at",
-        "node-cache-filename" | "node-cache-lifetime" | "node-cache-info" => {
-            "names come with the graph, in one call; no cache is needed"
-        }
-        "timeout-rebalance" => "a run ends when nothing is worth an HTLC any more: in seconds",
-        "timeout-attempt" => "an HTLC that hangs for 60 s can only come back, and is not awaited",
-        "timeout-info" | "timeout-route" => "calls have limits of their own",
-        "stat" => "`debal profit --csv` has what was paid",
+        "allow-unbalance-from" | "allow-unbalance-to" => "regolancer itself ignores it",
+        "lost-profit" => "it is off",
+        "node-cache-filename" | "node-cache-lifetime" | "node-cache-info" => "no cache is needed",
+        "timeout-rebalance" => "a run ends when no route is worth another attempt",
+        "timeout-attempt" => "a payment that is stuck for 60 s is cancelled",
+        "timeout-info" | "timeout-route" => "calls have timeouts of their own",
+        "stat" => "`debal profit --csv` lists the payments",
         "version" | "info" | "help" => "nothing to take over",
         _ => return found.unknown(raw),
     };
@@ -292,7 +320,6 @@ fn rest(found: &mut Found, raw: &Raw, name: &str) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::found::Fate;
 
     fn raw(name: &str, values: &[&str]) -> Raw {
         let values = values.iter().map(|text| (*text).to_owned()).collect();
@@ -317,12 +344,13 @@ mod tests {
         assert_eq!(found.place.macaroon_path, Some("/data/re.macaroon".into()));
         let order = &found.orders[0];
         assert_eq!((order.aim, order.max_ppm), (Some(Aim::Share(40)), Some(350)));
-        assert_eq!((order.not_from.len(), order.avoid.len(), order.to.len()), (1, 1, 0));
+        assert_eq!((order.not_from.len(), order.avoid.len(), order.to.len()), (2, 1, 0));
         let fate = |name: &str| -> Vec<&Fate> {
             found.settings.iter().filter(|one| one.name == name).map(|one| &one.fate).collect()
         };
-        assert!(matches!(fate("exclude_channels_out")[..], [Fate::Kept(_), Fate::Instead(_)]));
-        assert!(matches!(fate("econ_ratio")[0], Fate::Instead(text) if text.contains("200 ppm")));
+        assert!(matches!(fate("exclude_channels_out")[..], [Fate::Kept(_), Fate::Lost(_)]));
+        assert_eq!((order.fee_ratio, order.lost_profit), (Some(400_000), true));
+        assert_eq!(order.lacks, ["exclude_channels_out"]);
         assert_eq!(fate("amuont"), [&Fate::Unknown]);
     }
 
@@ -330,7 +358,7 @@ mod tests {
     fn a_limit_that_nobody_chose_is_not_made_up() {
         let found = found(&[raw("amount", &["100000"])], &Base::default());
         assert_eq!(found.orders[0].max_ppm, None);
-        assert!(found.settings.iter().any(|one| one.name == "econ_ratio"), "{found:?}");
+        assert_eq!(found.orders[0].fee_ratio, Some(1_000_000));
     }
 
     #[test]

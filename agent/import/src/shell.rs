@@ -3,10 +3,13 @@
 //! Assignments and `for` loops over given words are followed. What only a run would tell (`$1`, the
 //! output of a program) stays as it is written, so that whoever reads it sees that it is open.
 
+use debal_text::TextError;
 use std::collections::BTreeMap;
 
-/// A loop over more words than this is not unrolled.
-const MOST_CALLS: usize = 500;
+/// A line may unroll into this many calls, and a call into this many words.
+const MOST_CALLS: usize = 2_000;
+/// Calls of a whole script.
+const MOST_IN_ALL: usize = 20_000;
 /// Variables inside variables are followed so deep.
 const DEEP: usize = 8;
 /// And only in words up to this length, bytes.
@@ -21,6 +24,8 @@ pub(crate) struct Call {
     pub(crate) when: Option<String>,
     /// The program and its words, quotes removed and variables filled in.
     pub(crate) words: Vec<String>,
+    /// It runs only if a test in the script succeeds.
+    pub(crate) conditional: bool,
 }
 
 /// A word with what may still be in it.
@@ -242,7 +247,7 @@ fn filled(text: &str, known: &Variables, depth: usize) -> Vec<String> {
     let filled_in = values
         .iter()
         .flat_map(|value| filled(&format!("{before}{value}{after}"), known, depth + 1));
-    filled_in.take(MOST_CALLS).collect()
+    filled_in.take(MOST_CALLS + 1).collect()
 }
 
 /// The first loop variable that a call uses.
@@ -264,10 +269,10 @@ fn calls_of(line: usize, when: Option<&String>, words: &[Word], known: &Variable
             one.insert(name.clone(), Value::All(vec![value.clone()]));
             calls_of(line, when, words, &one)
         });
-        return each.take(MOST_CALLS).collect();
+        return each.take(MOST_CALLS + 1).collect();
     }
     let words = words.iter().flat_map(|word| filled(&word.text, known, 0)).collect();
-    vec![Call { line, when: when.cloned(), words }]
+    vec![Call { line, when: when.cloned(), words, conditional: false }]
 }
 
 /// Cron's times at the beginning of a line, and how many words they take.
@@ -291,7 +296,7 @@ fn cron(words: &[Word]) -> Option<(String, usize)> {
 }
 
 /// What a call leaves behind instead of starting a program.
-fn assigned(words: &[Word], known: &mut Variables) -> bool {
+fn assigned(words: &[Word], known: &mut Variables, conditional: bool) -> bool {
     let words = match words.first().map(|word| word.text.as_str()) {
         Some("export" | "declare" | "local" | "readonly" | "typeset") => {
             words.get(1..).unwrap_or_default()
@@ -309,6 +314,11 @@ fn assigned(words: &[Word], known: &mut Variables) -> bool {
         return false;
     };
     for ((name, value), list) in parts {
+        if conditional {
+            // Only a run would tell which branch sets it.
+            known.remove(name);
+            continue;
+        }
         let values = match list {
             Some(list) => list.iter().flat_map(|word| filled(&word.text, known, 0)).collect(),
             None => filled(value, known, 0),
@@ -318,13 +328,63 @@ fn assigned(words: &[Word], known: &mut Variables) -> bool {
     true
 }
 
+/// Tracks whether a call depends on a test.
+#[derive(Default)]
+struct Conditions {
+    /// For each open block, whether it has a condition.
+    blocks: Vec<bool>,
+    /// A test stands earlier on this line, as in `[ ... ] && call`.
+    on_line: bool,
+    /// The script may have ended already, as in `[ ... ] || exit`.
+    may_have_left: bool,
+}
+
+impl Conditions {
+    /// Takes the keywords off the front of a call, and tells whether the rest is conditional.
+    fn enter(&mut self, call: &mut Vec<Word>) -> bool {
+        let mut tested = false;
+        while let Some(first) = call.first().map(|word| word.text.as_str()) {
+            let forever =
+                call.get(1).is_some_and(|word| matches!(word.text.as_str(), "true" | ":"));
+            match first {
+                "if" | "case" | "until" => self.blocks.push(true),
+                "while" => self.blocks.push(!forever),
+                "for" => self.blocks.push(false),
+                "fi" | "esac" | "done" => drop(self.blocks.pop()),
+                "[" | "[[" | "test" => tested = true,
+                "exit" | "return" | "continue" | "break" => self.may_have_left |= self.holds(),
+                _ => {}
+            }
+            if !matches!(first, "do" | "then" | "else" | "{" | "if" | "while" | "!") {
+                break;
+            }
+            call.remove(0);
+        }
+        let holds = self.holds();
+        self.on_line |= tested;
+        holds
+    }
+
+    fn holds(&self) -> bool {
+        self.on_line || self.blocks.contains(&true)
+    }
+}
+
+fn too_many(line: usize) -> TextError {
+    let problem = format!("more than {MOST_CALLS} calls in one loop, or {MOST_IN_ALL} in all");
+    TextError::at(line, problem, "import the script in parts")
+}
+
 /// Every call in a script or a crontab, in order.
-pub(crate) fn calls(text: &str) -> Vec<Call> {
+///
+/// # Errors
+/// The script has too many calls.
+pub(crate) fn calls(text: &str) -> Result<Vec<Call>, TextError> {
     let mut reader = Reader { rest: text.chars().peekable(), line: 1 };
     let (mut known, mut found) = (Variables::new(), Vec::new());
     let (mut words, mut begins, mut when): (Vec<Word>, usize, Option<String>) =
         (Vec::new(), 1, None);
-    let mut fresh = true;
+    let (mut fresh, mut conditions) = (true, Conditions::default());
     loop {
         let token = reader.token();
         if let Some((line, Token::Word(word))) = token {
@@ -337,11 +397,7 @@ pub(crate) fn calls(text: &str) -> Vec<Call> {
             when = Some(times);
             call.drain(..taken);
         }
-        while call.first().is_some_and(|word| {
-            matches!(word.text.as_str(), "do" | "then" | "else" | "{" | "if" | "while" | "!")
-        }) {
-            call.remove(0);
-        }
+        let conditional = conditions.enter(&mut call);
         let text = |at: usize| call.get(at).map_or("", |word| word.text.as_str());
         if text(0) == "for" && text(2) == "in" {
             let each = call.iter().skip(3).flat_map(|word| filled(&word.text, &known, 0)).collect();
@@ -349,17 +405,26 @@ pub(crate) fn calls(text: &str) -> Vec<Call> {
         } else if text(0) == "alias" {
             // What an alias starts is a call of its own.
             let started = call.iter().filter_map(|word| word.text.split_once('='));
-            let started = started.flat_map(|(_, text)| calls(text));
-            found.extend(started.map(|call| Call { line: begins, ..call }));
-        } else if !call.is_empty() && !assigned(&call, &mut known) && found.len() < MOST_CALLS {
-            found.extend(calls_of(begins, when.as_ref(), &call, &known));
+            for (_, text) in started {
+                found.extend(calls(text)?.into_iter().map(|call| Call { line: begins, ..call }));
+            }
+        } else if !call.is_empty() && !assigned(&call, &mut known, conditional) {
+            let each = calls_of(begins, when.as_ref(), &call, &known);
+            let long = each.iter().any(|call| call.words.len() > MOST_CALLS);
+            if long || each.len() > MOST_CALLS || found.len() > MOST_IN_ALL {
+                return Err(too_many(begins));
+            }
+            let conditional = conditional || conditions.may_have_left;
+            found.extend(each.into_iter().map(|call| Call { conditional, ..call }));
         }
         match token {
             Some((_, Token::End { line })) => {
                 fresh = line || (fresh && call.is_empty());
                 when = when.filter(|_| !line);
+                // A line that ends in `&&` goes on below.
+                conditions.on_line &= !line || call.is_empty();
             }
-            _ => return found,
+            _ => return Ok(found),
         }
     }
 }
@@ -369,14 +434,14 @@ mod tests {
     use super::*;
 
     fn lines(text: &str) -> Vec<String> {
-        calls(text).into_iter().map(|call| call.words.join(" ")).collect()
+        calls(text).unwrap().into_iter().map(|call| call.words.join(" ")).collect()
     }
 
     #[test]
     fn a_crontab_line_has_its_times_and_its_program() {
         let text = "# refill\nMAILTO=me\n*/30 6-22 * * * cd /opt/r && ./rebalance.py -t 1 \\\n  \
                     -a 5 >> /var/log/r.log 2>&1\n@daily x\n";
-        let found = calls(text);
+        let found = calls(text).unwrap();
         let [enter, call, daily] = found.as_slice() else { panic!("{found:?}") };
         assert_eq!((enter.words.join(" ").as_str(), call.line), ("cd /opt/r", 3));
         assert_eq!(call.when.as_deref(), Some("*/30 6-22 * * *"));
@@ -399,9 +464,26 @@ mod tests {
     }
 
     #[test]
-    fn a_loop_in_a_loop_ends() {
+    fn a_loop_of_too_many_calls_is_refused() {
         let many = (0..60).map(|n| n.to_string()).collect::<Vec<_>>().join(" ");
         let text = format!("for a in {many}; do for b in {many}; do r $a $b; done; done");
-        assert!(calls(&text).len() <= MOST_CALLS + 2);
+        assert!(calls(&text).unwrap_err().problem.contains("more than 2000 calls"));
+    }
+
+    #[test]
+    fn a_call_behind_a_test_is_conditional() {
+        let conditional = |text: &str| {
+            let calls = calls(text).unwrap();
+            calls.iter().find(|call| call.words[0] == "r").unwrap().conditional
+        };
+        for text in ["if x; then\n r\nfi", "[ -f a ] &&\n r", "test -f a || exit\nr"] {
+            assert!(conditional(text), "{text}");
+        }
+        for text in
+            ["if x; then y; fi\nr", "[ -f a ] && y\nr", "while true; do r; done", "cd a && r"]
+        {
+            assert!(!conditional(text), "{text}");
+        }
+        assert_eq!(lines("A=1\nif x; then A=2; fi\nr $A").last().unwrap(), "r $A");
     }
 }

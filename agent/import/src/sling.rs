@@ -2,14 +2,17 @@
 //!
 //! Its jobs never end. Here each is a command that ends at the same share, by hand or from cron.
 
-use crate::found::{Aim, Base, Found, Order, Raw, end, millionths};
+use crate::found::{Base, Found, Raw, Shared, end, percent};
+use crate::order::{Aim, CHANNEL, Inherits, Order, lower, share};
 use crate::shell::Call;
 use serde_json::{Map, Value};
 
 pub(crate) const NAME: &str = "sling";
 
-/// The longest way that is looked for here, in hops.
+/// The most channels of a route here. sling counts the nodes between, which is one less.
 const HOPS: u64 = 8;
+/// Its default for `depleteuptopercent`.
+const DEPLETE_PERCENT: u64 = 20;
 
 /// What a JSON value says, as text; lists as several.
 pub(crate) fn raw(name: &str, value: &Value) -> Raw {
@@ -37,7 +40,7 @@ pub(crate) fn is_jobs(object: &Map<String, Value>) -> bool {
 pub(crate) fn jobs(object: &Map<String, Value>) -> Found {
     let mut found = Found::of(NAME);
     for (channel, job) in object {
-        let settings = job.as_object().into_iter().flatten();
+        let settings = job.as_object().into_iter().flatten().filter(|(_, value)| !value.is_null());
         let mut settings: Vec<Raw> = settings.map(|(name, value)| raw(name, value)).collect();
         settings.insert(0, Raw::new(None, "scid", channel));
         // These amounts are in msat, whatever older versions call them.
@@ -48,7 +51,7 @@ pub(crate) fn jobs(object: &Map<String, Value>) -> Found {
                 raw.values = vec![(msat / 1_000).to_string()];
             }
         }
-        job_of(&mut found, &settings, None);
+        job_of(&mut found, &settings, Order::default());
     }
     found
 }
@@ -59,7 +62,7 @@ pub(crate) fn exceptions(items: &[Value]) -> Option<Found> {
     let mut found = Found::of(NAME);
     let avoid = ids.filter(|ids| !ids.is_empty())?;
     found.kept(&Raw { line: None, name: "exceptions".into(), values: avoid.clone() }, "--avoid");
-    found.avoid = avoid;
+    found.shared.avoid = avoid;
     Some(found)
 }
 
@@ -67,7 +70,9 @@ pub(crate) fn exceptions(items: &[Value]) -> Option<Found> {
 pub(crate) fn called(call: &Call, base: &Base) -> Option<Found> {
     let at = call.words.iter().position(|word| word.starts_with("sling-"))?;
     let cli = |word: &String| word.rsplit('/').next().is_some_and(|file| file == "lightning-cli");
-    let first = call.words.iter().take(at).position(cli)?;
+    // An alias or a variable may stand for `lightning-cli`; an exclusion must not get lost by that.
+    let excludes = at > 0 && call.words.get(at)?.starts_with("sling-except-");
+    let first = call.words.iter().take(at).position(cli).or(excludes.then_some(0))?;
     let (before, words) = call.words.split_at_checked(at)?;
     let (command, words) = words.split_first()?;
     let mut found = Found::of(NAME);
@@ -82,14 +87,26 @@ pub(crate) fn called(call: &Call, base: &Base) -> Option<Found> {
     let words = words.iter().filter(|word| !word.starts_with('-'));
     let settings: Vec<Raw> = words.map(given).collect();
     match command.as_str() {
-        "sling-job" | "sling-once" => job_of(&mut found, &settings, call.when.clone()),
+        "sling-job" | "sling-once" => {
+            let lacks =
+                call.conditional.then(|| found.condition(call.line)).map(|()| found.lacks(0));
+            let lacks = lacks.unwrap_or_default();
+            job_of(
+                &mut found,
+                &settings,
+                Order { when: call.when.clone(), lacks, ..Order::default() },
+            );
+        }
         "sling-except-chan" | "sling-except-peer" => {
             let texts: Vec<&str> = settings.iter().map(Raw::text).collect();
             let avoid: Vec<String> = texts.iter().filter_map(|text| end(text)).collect();
             let raw = Raw::new(line, command, &texts.join(" "));
             if texts.contains(&"add") && !avoid.is_empty() {
                 found.kept(&raw, "--avoid");
-                found.avoid = avoid;
+                found.shared.avoid = avoid;
+            } else if texts.contains(&"add") || raw.is_open() {
+                found.wrong(&raw, "a channel id or node key");
+                found.shared.lacks = found.lacks(0);
             } else {
                 found.instead(&raw, "nothing to take over");
             }
@@ -123,122 +140,174 @@ fn socket(words: &[String], base: &Base) -> Option<std::path::PathBuf> {
     Some(directory.join(network.unwrap_or_else(|| "bitcoin".to_owned())).join(file))
 }
 
-fn job_of(found: &mut Found, settings: &[Raw], when: Option<String>) {
+fn job_of(found: &mut Found, settings: &[Raw], mut order: Order) {
     let value = |name: &str| settings.iter().find(|raw| raw.name == name);
     let direction = value("direction").or_else(|| value("sat_direction"));
-    let pulls = match direction.map(|raw| raw.text().to_lowercase()) {
-        Some(text) if text == "pull" => true,
-        Some(text) if text == "push" => false,
-        _ => {
-            let job = value("scid").cloned().unwrap_or_else(|| Raw::new(None, "a job", ""));
-            return found.wrong(&job, "a job with direction=pull or direction=push");
+    let pulls = match (direction.map(|raw| raw.text().to_lowercase()), value("scid")) {
+        (Some(text), Some(_)) if text == "pull" => true,
+        (Some(text), Some(_)) if text == "push" => false,
+        (_, scid) => {
+            let job = scid.cloned().unwrap_or_else(|| Raw::new(None, "a job", ""));
+            return found.instead(&job, "no command: it needs scid= and direction=pull or push");
         }
     };
-    let mut order = Order { when, ..Order::default() };
+    let first = found.settings.len();
+    order.inherits = Inherits { deplete: Some(pulls), hops: true };
     for raw in settings {
-        one(found, &mut order, raw, pulls);
+        match raw.name.as_str() {
+            "scid" | "candidates" | "candidatelist" => channels(found, &mut order, raw, pulls),
+            "target" | "depleteuptopercent" => level(found, &mut order, raw, pulls),
+            "direction" | "sat_direction" => found.kept(raw, if pulls { "--to" } else { "--from" }),
+            _ => one(found, &mut order, raw, pulls),
+        }
     }
-    // A share is that of the channels that are paid, once any are named.
-    if !pulls && !order.to.is_empty() && matches!(order.aim, Some(Aim::Share(share)) if share != 50)
-    {
+    if !pulls && !order.to.is_empty() && matches!(order.aim, Some(Aim::Share(_))) {
+        // Beside named targets `--until` would be their share; the source has its floor.
         order.aim = None;
-        let raw = value("target").cloned().unwrap_or_default();
-        found.instead(&raw, "with candidates named, a channel that pays goes down to half");
     }
-    found.orders.push(order);
+    found.finish(order, first);
+}
+
+fn channels(found: &mut Found, order: &mut Order, raw: &Raw, pulls: bool) {
+    let receives = pulls == (raw.name == "scid");
+    let (list, flag) = if receives { (&mut order.to, "--to") } else { (&mut order.from, "--from") };
+    list.extend(raw.values.iter().map(|text| end(text).unwrap_or_else(|| CHANNEL.to_owned())));
+    if list.is_empty() {
+        found.instead(raw, "the list is empty");
+    } else if list.iter().any(|id| id == CHANNEL) {
+        found.wrong(raw, "channel ids");
+    } else {
+        found.kept(raw, flag);
+    }
+}
+
+/// Leaves this share on the candidates: local balance when pulling, remote balance when pushing.
+fn deplete(order: &mut Order, percent: u64, pulls: bool) -> Option<String> {
+    let percent = Some(percent.min(99)).filter(|percent| *percent > 0)?;
+    if pulls {
+        order.floor = order.floor.max(Some(percent));
+        return Some(format!("--floor {}", share(percent)));
+    }
+    lower(&mut order.ceiling, 100 - percent);
+    Some(format!("--ceiling {}", share(100 - percent)))
+}
+
+fn level(found: &mut Found, order: &mut Order, raw: &Raw, pulls: bool) {
+    let is_target = raw.name == "target";
+    let Some((down, up)) = percent(raw.text()).filter(|(down, _)| *down > 0 || !is_target) else {
+        return found.wrong(raw, "a share such as 0.5");
+    };
+    if !is_target {
+        order.inherits.deplete = None;
+        return match deplete(order, up, pulls) {
+            Some(option) => found.kept(raw, option),
+            None => found.instead(raw, "zero sets no limit"),
+        };
+    }
+    let local = if pulls { down.min(99) } else { 100 - down.min(99) };
+    let (bound, flag) =
+        if pulls { (&mut order.ceiling, "--ceiling") } else { (&mut order.floor, "--floor") };
+    *bound = Some(local);
+    order.aim = order.aim.or(Some(Aim::Share(local)));
+    found.kept(raw, format!("{flag} {}", share(local)));
 }
 
 fn one(found: &mut Found, order: &mut Order, raw: &Raw, pulls: bool) {
-    let (side, others) = if pulls { ("--to", "--from") } else { ("--from", "--to") };
-    match raw.name.as_str() {
-        "scid" => match end(raw.text()) {
-            Some(id) => {
-                if pulls { &mut order.to } else { &mut order.from }.push(id);
-                found.kept(raw, side);
-            }
-            None => found.wrong(raw, "a channel"),
-        },
-        "direction" | "sat_direction" => found.kept(raw, side),
-        "candidates" | "candidatelist" => {
-            let ids: Vec<String> = raw.values.iter().filter_map(|text| end(text)).collect();
-            if ids.len() < raw.values.len() {
-                return found.wrong(raw, "a list of channels");
-            }
-            if pulls { &mut order.from } else { &mut order.to }.extend(ids);
-            found.kept(raw, others);
+    let (slot, flag, unit) = match raw.name.as_str() {
+        "maxppm" => (&mut order.max_ppm, "--max-ppm", "ppm"),
+        "amount" | "amount_msat" => (&mut order.min_payment_sat, "--min-payment", "sat"),
+        "outppm" if pulls => (&mut order.max_source_rate, "--max-source-rate", "ppm"),
+        "outppm" => (&mut order.min_target_rate, "--min-target-rate", "ppm"),
+        "onceamount" | "onceamount_msat" => {
+            let Some(sat) = found.number(raw, "sat") else { return };
+            order.aim = Some(Aim::Amount(sat));
+            return found.kept(raw, format!("--amount {sat}"));
         }
-        "maxppm" => match raw.whole() {
-            Some(ppm) => {
-                order.max_ppm = Some(ppm);
-                found.kept(raw, format!("--max-ppm {ppm}"));
-            }
-            None => found.wrong(raw, "a whole number of ppm"),
-        },
-        "target" => match millionths(raw.text()).filter(|ppm| *ppm <= 1_000_000) {
-            Some(ppm) => {
-                let share = (if pulls { ppm } else { 1_000_000 - ppm }) / 10_000;
-                order.aim = Some(Aim::Share(share.clamp(1, 99)));
-                found.kept(raw, format!("--until 0.{:02}, our share", share.clamp(1, 99)));
-            }
-            None => found.wrong(raw, "a share such as 0.5"),
-        },
-        "onceamount" | "onceamount_msat" => match raw.whole().filter(|sat| *sat > 0) {
-            Some(sat) => {
-                order.aim = Some(Aim::Amount(sat));
-                found.kept(raw, "--amount");
-            }
-            None => found.wrong(raw, "a whole number of sat"),
-        },
-        name => rest(found, raw, (name, others)),
-    }
+        "maxhops" => {
+            order.inherits.hops = false;
+            return order.max_hops = max_hops(found, raw);
+        }
+        name => return rest(found, raw, name),
+    };
+    let Some(value) = found.number(raw, unit) else { return };
+    *slot = Some(value);
+    found.kept(raw, format!("{flag} {value}"));
 }
 
-fn rest(found: &mut Found, raw: &Raw, (name, others): (&str, &str)) {
+fn max_hops(found: &mut Found, raw: &Raw) -> Option<u64> {
+    let hops = found.number(raw, "hops")? + 1;
+    if hops >= HOPS {
+        found.instead(raw, format!("routes have at most {HOPS} channels"));
+        return None;
+    }
+    found.kept(raw, format!("--max-hops {hops}"));
+    Some(hops)
+}
+
+fn rest(found: &mut Found, raw: &Raw, name: &str) {
     let text = match name {
-        "amount" | "amount_msat" => "the search finds each payment's amount".to_owned(),
-        "outppm" => {
-            format!("what a channel asks chooses nobody here; {others} names the candidates")
+        "depleteuptoamount" | "depleteuptoamount_msat" => {
+            "the share of depleteuptopercent always applies, which is stricter"
         }
-        "maxhops" if raw.whole() == Some(HOPS) => return found.kept(raw, "the same"),
-        "maxhops" => format!("ways have up to {HOPS} hops"),
-        name if name.starts_with("depleteupto") => {
-            "the others move to half and no further".to_owned()
-        }
-        "paralleljobs" => "up to four payments run side by side, as the search needs".to_owned(),
+        "paralleljobs" => "up to four payments run in parallel",
+        "" => return found.stray(raw),
         _ => return found.unknown(raw),
     };
     found.instead(raw, text);
+}
+
+/// Gives a job what it takes from the plugin's options, or from their defaults.
+pub(crate) fn inherit(order: &mut Order, shared: &Shared) {
+    if let Some(pulls) = order.inherits.deplete {
+        deplete(order, shared.deplete.unwrap_or(DEPLETE_PERCENT), pulls);
+    }
+    if order.inherits.hops {
+        order.max_hops = shared.max_hops;
+    }
+    order.min_age_blocks = order.min_age_blocks.max(shared.min_age_blocks);
 }
 
 /// Lines such as `sling-maxhops=6` of lightningd's configuration.
 pub(crate) fn options(lines: &[Raw]) -> Found {
     let mut found = Found::of(NAME);
     for raw in lines {
-        let name = raw.name.trim_start_matches("sling-").to_owned();
-        let text = match name.as_str() {
+        let text = match raw.name.trim_start_matches("sling-") {
+            "depleteuptopercent" => {
+                found.shared.deplete = percent(raw.text()).map(|(_, up)| up);
+                if found.shared.deplete.is_none() {
+                    found.wrong(raw, "a share such as 0.2");
+                    continue;
+                }
+                "--floor or --ceiling of each job without a value of its own"
+            }
+            "maxhops" => {
+                let Some(hops) = found.number(raw, "hops") else { continue };
+                found.shared.max_hops = Some(hops + 1).filter(|hops| *hops < HOPS);
+                "--max-hops of each job without a value of its own"
+            }
+            "candidates-min-age" => {
+                let Some(blocks) = found.number(raw, "blocks") else { continue };
+                found.shared.min_age_blocks = Some(blocks).filter(|blocks| *blocks > 0);
+                "--min-age of each job"
+            }
             "refresh-aliasmap-interval" | "refresh-peers-interval" | "refresh-gossmap-interval" => {
-                "everything is read anew by each run"
+                "each run reads everything anew"
             }
-            "reset-liquidity-interval" if raw.whole() == Some(360) => {
-                found.kept(raw, "what was learned fades within 6 hours");
-                continue;
-            }
-            "reset-liquidity-interval" => "what was learned fades within 6 hours",
-            "candidates-min-age" => "young channels take part; --avoid keeps one out",
-            "timeoutpay" => "an HTLC that hangs for 60 s can only come back, and is not awaited",
-            "max-htlc-count" => "no payment joins a channel where an HTLC hangs for 10 minutes",
-            "inform-layers" => "what was learned stays with `debal rebalance`",
-            "autogo" => "a command here runs once and ends; cron starts it again",
-            stats if stats.starts_with("stats-delete") => "`debal profit` has what was paid",
-            "utf8" | "stats-delete-age" => "nothing to take over",
-            _ => {
-                let plain = Raw { name, ..raw.clone() };
-                rest(&mut found, &plain, (&plain.name, "--from"));
+            "reset-liquidity-interval" => "liquidity estimates fade within 6 hours",
+            "timeoutpay" => "a payment that is stuck for 60 s is cancelled",
+            "max-htlc-count" => "a channel with an HTLC stuck for 10 minutes is skipped",
+            "inform-layers" => "liquidity estimates stay with `debal rebalance`",
+            "autogo" => "a command runs once; start it from cron",
+            stats if stats.starts_with("stats-delete") => "`debal profit` lists the payments",
+            "utf8" => "nothing to take over",
+            name => {
+                rest(&mut found, raw, name);
                 continue;
             }
         };
         found.instead(raw, text);
     }
+    found.shared.lacks = found.lacks(0);
     found
 }
 
@@ -250,7 +319,8 @@ mod tests {
 
     fn only(text: &str) -> Found {
         let base = Base { directory: "/data".into(), home: Some("/data/me".into()) };
-        let all: Vec<Found> = calls(text).iter().filter_map(|call| called(call, &base)).collect();
+        let all: Vec<Found> =
+            calls(text).unwrap().iter().filter_map(|call| called(call, &base)).collect();
         assert_eq!(all.len(), 1, "{text}");
         all.into_iter().next().unwrap()
     }
@@ -287,7 +357,7 @@ mod tests {
     #[test]
     fn exceptions_are_channels_and_keys_or_not_sling() {
         let items = |text: &str| serde_json::from_str::<Vec<Value>>(text).unwrap();
-        assert_eq!(exceptions(&items("[\"704776x2087x3\"]")).unwrap().avoid.len(), 1);
+        assert_eq!(exceptions(&items("[\"704776x2087x3\"]")).unwrap().shared.avoid.len(), 1);
         assert_eq!(exceptions(&items("[\"hello\"]")), None);
         assert_eq!(exceptions(&[]), None);
     }

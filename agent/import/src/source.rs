@@ -7,6 +7,7 @@ use crate::found::{Base, Found, Raw};
 use crate::{lndg, rebalance_lnd, regolancer, shell, sling};
 use debal_text::TextError;
 use serde_json::Value;
+use std::collections::HashSet;
 use std::path::Path;
 use toml::de::{DeTable, DeValue};
 
@@ -27,7 +28,11 @@ pub(crate) fn file(path: &Path) -> Result<Vec<Found>, TextError> {
     } else {
         debal_text::read(path, MAX_BYTES)?
     };
-    text_of(&text, &base(path))
+    let mut all = text_of(&text, &base(path))?;
+    for found in &mut all {
+        found.orders.iter_mut().for_each(|order| order.place = found.place.clone());
+    }
+    Ok(together(all))
 }
 
 fn base(path: &Path) -> Base {
@@ -82,7 +87,7 @@ fn of_object(text: &str, object: &serde_json::Map<String, Value>) -> Vec<Raw> {
         line: line_of(text, name),
         ..sling::raw(name, value)
     };
-    object.iter().map(one).collect()
+    object.iter().filter(|(_, value)| !value.is_null()).map(one).collect()
 }
 
 fn toml_settings(text: &str) -> Result<Vec<Raw>, TextError> {
@@ -166,7 +171,7 @@ fn text_of(text: &str, base: &Base) -> Result<Vec<Found>, TextError> {
     {
         return Ok(vec![regolancer::found(settings, base)]);
     }
-    let calls = shell::calls(text);
+    let calls = shell::calls(text)?;
     let called = calls.iter().filter_map(|call| {
         rebalance_lnd::found(call, base)
             .or_else(|| regolancer::called(call, base))
@@ -185,7 +190,7 @@ fn text_of(text: &str, base: &Base) -> Result<Vec<Found>, TextError> {
         found.push(lndg::settings_of(&rows));
     }
     if !found.is_empty() {
-        return Ok(together(found));
+        return Ok(found);
     }
     if text.lines().any(|line| line.trim_start().starts_with("strategy")) {
         let fix = "`debal charge-lnd -c FILE` takes them as they are";
@@ -200,23 +205,20 @@ fn text_of(text: &str, base: &Base) -> Result<Vec<Found>, TextError> {
 
 /// Calls of one tool as one: what several of them say is said once.
 fn together(all: Vec<Found>) -> Vec<Found> {
-    let mut tools: Vec<Found> = Vec::new();
-    for found in all {
-        let Some(same) = tools.iter_mut().find(|one| one.tool == found.tool) else {
+    let (mut tools, mut listed): (Vec<Found>, _) = (Vec::new(), HashSet::new());
+    for mut found in all {
+        let tool = found.tool;
+        found.settings.retain(|one| {
+            listed.insert((tool, one.name.clone(), one.value.clone(), one.fate.clone()))
+        });
+        let Some(same) = tools.iter_mut().find(|one| one.tool == tool) else {
             tools.push(found);
             continue;
         };
         same.place.or(found.place);
         same.orders.extend(found.orders);
-        same.avoid.extend(found.avoid);
-        for setting in found.settings {
-            let is = |one: &crate::found::Setting| {
-                (&one.name, &one.value, &one.fate) == (&setting.name, &setting.value, &setting.fate)
-            };
-            if !same.settings.iter().any(is) {
-                same.settings.push(setting);
-            }
-        }
+        same.shared.merge(found.shared);
+        same.settings.extend(found.settings);
     }
     tools
 }

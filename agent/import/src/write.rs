@@ -1,10 +1,13 @@
 //! What was found, as `debal.toml` and as a report for people and programs.
 //!
-//! A limit that nobody chose is written as a word, so that no command runs with an invented one.
+//! A limit that is missing is written as a word, so that no command runs without it.
 
-use crate::found::{Aim, Fate, Found, Order, Place, Setting};
+use crate::commands::{self, Command, node};
+use crate::config;
+use crate::found::{Fate, Found, Setting};
+use crate::order::HOLD;
 use serde_json::{Value, json};
-use std::path::Path;
+use std::collections::BTreeSet;
 
 /// Columns of a terminal.
 const WIDTH: usize = 80;
@@ -32,121 +35,16 @@ pub(crate) fn wrap(text: &str, width: usize) -> Vec<String> {
     lines
 }
 
-fn quoted(text: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=@,+%~".contains(c);
-    if !text.is_empty() && text.chars().all(plain) {
-        return text.to_owned();
-    }
-    format!("'{}'", text.replace('\'', "'\\''"))
-}
-
-/// The node of all files together: whoever names it first counts.
-fn place(files: &[File]) -> Place {
-    let mut place = Place::default();
-    files.iter().flat_map(|file| &file.found).for_each(|found| place.or(found.place.clone()));
-    let files_only = place.cert_path.is_some() || place.macaroon_path.is_some();
-    if files_only && place.grpc.is_none() && place.lnddir.is_none() {
-        // Where all these tools look if nobody says.
-        place.grpc = Some("127.0.0.1:10009".to_owned());
-    }
-    place
-}
-
-/// Other nodes than the one that counts.
-fn other_nodes(files: &[File]) -> Vec<String> {
-    let place = place(files);
-    let all = || files.iter().flat_map(|file| &file.found).map(|found| &found.place);
-    let addresses =
-        all().filter_map(|one| one.grpc.clone()).filter(|one| Some(one) != place.grpc.as_ref());
-    let sockets = all().filter_map(|one| one.cln_rpc.clone());
-    let sockets = sockets.filter(|one| Some(one) != place.cln_rpc.as_ref() || is_lnd(&place));
-    addresses.chain(sockets.map(|path| path.display().to_string())).collect()
-}
-
-const fn is_lnd(place: &Place) -> bool {
-    place.grpc.is_some() || place.lnddir.is_some()
-}
-
-fn shown(path: &Path) -> String {
-    path.display().to_string()
-}
-
-/// The node's settings, by their names in `debal.toml`.
-fn node(place: &Place) -> Vec<(&'static str, String)> {
-    let Place { lnddir, network, grpc, cert_path, macaroon_path, cln_rpc } = place;
-    let path = |path: &Option<std::path::PathBuf>| path.as_deref().map(shown);
-    let lnd = [
-        ("grpc", grpc.clone()),
-        ("lnddir", path(lnddir)),
-        ("network", network.clone()),
-        ("cert_path", path(cert_path)),
-        ("macaroon_path", path(macaroon_path)),
-    ];
-    let lnd = lnd.into_iter().filter_map(|(name, value)| Some((name, value?)));
-    if is_lnd(place) {
-        return lnd.collect();
-    }
-    path(cln_rpc).map(|value| ("cln_rpc", value)).into_iter().collect()
-}
-
-/// All commands, each with what its tool never used.
-fn orders(files: &[File]) -> Vec<(&'static str, Order)> {
-    let mut all = Vec::new();
-    for found in files.iter().flat_map(|file| &file.found) {
-        let same = files.iter().flat_map(|file| &file.found).filter(|one| one.tool == found.tool);
-        let avoid: Vec<String> = same.flat_map(|one| one.avoid.clone()).collect();
-        for order in &found.orders {
-            let mut order = order.clone();
-            order.avoid.extend(avoid.clone());
-            order.avoid.sort();
-            order.avoid.dedup();
-            all.push((found.tool, order));
-        }
-    }
-    all
-}
-
-/// The command's words, in groups that stay together.
-fn words(tool: &str, order: &Order, place: &Place) -> Vec<String> {
-    let aim = match order.aim {
-        Some(Aim::Amount(sat)) => format!("--amount {sat}"),
-        Some(Aim::Share(share)) if share != 50 => format!("--until 0.{share:02}"),
-        _ => "--to-half".to_owned(),
-    };
-    let ppm = order.max_ppm.map_or_else(|| "PPM".to_owned(), |ppm| ppm.to_string());
-    let mut words = vec!["debal rebalance".to_owned(), aim, format!("--max-ppm {ppm}")];
-    words.extend(order.max_fee_sat.map(|sat| format!("--max-fee {sat}")));
-    let lists = [
-        ("--from", &order.from),
-        ("--not-from", &order.not_from),
-        ("--to", &order.to),
-        ("--not-to", &order.not_to),
-        ("--avoid", &order.avoid),
-    ];
-    for (flag, names) in lists {
-        words.extend(names.iter().map(|name| format!("{flag} {}", quoted(name))));
-    }
-    let named = node(place);
-    let named =
-        named.iter().map(|(name, value)| format!("--{} {}", name.replace('_', "-"), quoted(value)));
-    words.extend(named);
-    if !is_lnd(place) && place.cln_rpc.is_none() {
-        // Without a word that names a node, the command would ask an agent.
-        let usual = if tool == crate::sling::NAME {
-            "--cln-rpc ~/.lightning/bitcoin/lightning-rpc"
-        } else {
-            "--lnddir ~/.lnd"
-        };
-        words.push(usual.to_owned());
-    }
-    words
+/// A text as comment lines of TOML.
+pub(crate) fn comment(text: &str) -> String {
+    wrap(&debal_text::visible(text), WIDTH - 2).iter().map(|line| format!("# {line}\n")).collect()
 }
 
 /// A command over several lines, ready to be pasted.
-fn command(tool: &str, order: &Order, place: &Place, start: &str) -> String {
+fn command(command: &Command, start: &str) -> String {
     let mut text = String::new();
     let mut line = start.to_owned();
-    for word in words(tool, order, place) {
+    for word in command.words() {
         if line.len() + word.len() + 3 > WIDTH && line.len() > start.len() {
             text += &format!("{line} \\\n");
             line = format!("{start}  {word}");
@@ -158,54 +56,24 @@ fn command(tool: &str, order: &Order, place: &Place, start: &str) -> String {
     text + &line + "\n"
 }
 
-/// The mode for what a tool did without being asked; nothing where nobody but its owner started it.
-fn mode(place: &Place, orders: &[(&'static str, Order)]) -> &'static str {
-    let alone = |(tool, order): &(&str, Order)| order.when.is_some() || *tool == crate::lndg::NAME;
-    if !is_lnd(place) || !orders.iter().any(alone) {
-        return "";
-    }
-    "\n[rebalancing]\n# It ran unattended there. suggest: each refill waits for you; act: none does.\n\
-     mode = \"suggest\"\n"
-}
-
-/// `debal.toml`, with no key that the agent does not know.
+/// `debal.toml`, with the commands as comments at its end.
 pub(crate) fn config(files: &[File], known: &dyn Fn(&str) -> bool) -> String {
-    let (place, orders) = (place(files), orders(files));
+    let commands = commands::all(files);
     let names: Vec<&str> = files.iter().map(|file| file.name.as_str()).collect();
-    let mut text = String::new();
-    for line in wrap(&format!("Made by `debal import` from {}.", names.join(", ")), WIDTH - 2) {
-        text += &format!("# {}\n", debal_text::visible(&line));
-    }
+    let mut text = comment(&format!("Made by `debal import` from {}.", names.join(", ")));
     text += "# Every other key has its default: docs/configuration.md.\n";
-    let named = node(&place);
-    if !named.is_empty() {
-        text += "\n[lightning]\n";
+    text += &config::settings(files, &commands, known);
+    if !commands.is_empty() {
+        text += "\n# The same rebalances as commands. Add --dry-run to see what one would do.\n";
     }
-    for (name, value) in &named {
-        if value.ends_with("admin.macaroon") {
-            text += "# It may do everything; `debal permissions settle` prints a smaller one.\n";
+    for one in &commands {
+        let when = one.order.when.as_ref();
+        let when = when.map(|when| format!(", by cron at `{when}` (on one line in a crontab)"));
+        text += &format!("#\n{}", comment(&format!("{}{}:", one.tool, when.unwrap_or_default())));
+        if !one.order.lacks.is_empty() {
+            text += &comment(&format!("Not carried over: {}.", one.order.lacks.join(", ")));
         }
-        text += &format!("{name} = {}\n", toml::Value::String(value.clone()));
-    }
-    let ppm = orders.iter().filter_map(|(_, order)| order.max_ppm).max();
-    if let Some(ppm) = ppm.filter(|ppm| *ppm <= 1_000_000) {
-        text +=
-            "\n[caps]\n# For cycles with other members, too: the highest limit that was found.\n";
-        text += &format!("fee_max_ppm = {ppm}\n");
-    }
-    if known("rebalancing.mode") {
-        text += mode(&place, &orders);
-    }
-    if !orders.is_empty() {
-        text += "\n# What moved liquidity there is a command here; --dry-run only shows it.\n";
-    }
-    for (tool, order) in &orders {
-        text += &format!("#\n# {tool}");
-        if let Some(when) = &order.when {
-            text += &format!(", by cron at `{when}` (a crontab wants it on one line)");
-        }
-        text += ":\n";
-        text += &command(tool, order, &place, "#   ");
+        text += &command(one, "#   ");
     }
     text
 }
@@ -240,7 +108,7 @@ fn rows(
 }
 
 /// What became of every setting, for people.
-pub(crate) fn report(files: &[File]) -> String {
+pub(crate) fn report(files: &[File], known: &dyn Fn(&str) -> bool) -> String {
     let mut text = String::new();
     for file in files {
         for found in &file.found {
@@ -250,8 +118,12 @@ pub(crate) fn report(files: &[File]) -> String {
                 Fate::Kept(becomes) => Some(becomes.clone()),
                 _ => None,
             });
-            rows(&mut text, "no equivalent; instead", &all, |fate| match fate {
+            rows(&mut text, "handled differently", &all, |fate| match fate {
                 Fate::Instead(what) => Some(what.clone()),
+                _ => None,
+            });
+            rows(&mut text, "not carried over", &all, |fate| match fate {
+                Fate::Lost(why) => Some(why.clone()),
                 _ => None,
             });
             let unknown = format!("{} has no such setting", found.tool);
@@ -260,26 +132,41 @@ pub(crate) fn report(files: &[File]) -> String {
             });
         }
     }
-    for other in other_nodes(files) {
-        text += &format!("Another node is named, too, and left out: {other}\n");
-    }
-    let open = orders(files).iter().filter(|(_, order)| order.max_ppm.is_none()).count();
-    if open > 0 {
-        text += "Write a number for PPM: no limit was set there that holds here.\n";
+    let commands = commands::all(files);
+    let nodes: BTreeSet<_> = commands.iter().map(|one| node(&one.order.place)).collect();
+    let notes = [
+        (nodes.len() > 1).then(|| {
+            "The commands have different connection options; debal.toml has the first.".to_owned()
+        }),
+        commands.iter().any(|one| one.order.max_ppm.is_none()).then(|| {
+            "Replace PPM in the commands with a fee limit: the source had no fixed one.".to_owned()
+        }),
+        commands.iter().any(|one| !one.order.lacks.is_empty()).then(|| {
+            format!(
+                "A command with {HOLD} does not run. Add what was not carried over, then remove \
+                 that word."
+            )
+        }),
+        config::held(&commands, known),
+    ];
+    for line in notes.into_iter().flatten().flat_map(|note| wrap(&note, WIDTH)) {
+        text += &format!("{line}\n");
     }
     text
 }
 
 /// The same as data.
 pub(crate) fn data(files: &[File], config: &str) -> Value {
-    let place = place(files);
     let setting = |one: &Setting| {
         let (fate, what) = match &one.fate {
             Fate::Kept(becomes) => ("kept", Some(becomes)),
-            Fate::Instead(what) => ("instead", Some(what)),
+            Fate::Instead(what) | Fate::Lost(what) => ("instead", Some(what)),
             Fate::Unknown => ("unknown", None),
         };
-        json!({"line": one.line, "name": one.name, "value": one.value, "fate": fate, "what": what})
+        json!({
+            "line": one.line, "name": one.name, "value": one.value, "fate": fate, "what": what,
+            "holds_command": matches!(one.fate, Fate::Lost(_)),
+        })
     };
     let of = |file: &File| -> Vec<Value> {
         let each = file.found.iter().map(|found| {
@@ -288,12 +175,11 @@ pub(crate) fn data(files: &[File], config: &str) -> Value {
         });
         each.collect()
     };
-    let commands: Vec<Value> = orders(files)
-        .iter()
-        .map(|(tool, order)| {
-            json!({"tool": tool, "when": order.when, "command": words(tool, order, &place).join(" ")})
-        })
-        .collect();
+    let command = |one: &Command| {
+        let (when, lacks) = (&one.order.when, &one.order.lacks);
+        json!({"tool": one.tool, "when": when, "command": one.words().join(" "), "lacks": lacks})
+    };
+    let commands: Vec<Value> = commands::all(files).iter().map(command).collect();
     let found: Vec<Value> = files.iter().flat_map(of).collect();
     json!({"config": config, "commands": commands, "found": found})
 }
@@ -301,6 +187,8 @@ pub(crate) fn data(files: &[File], config: &str) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::found::Place;
+    use crate::order::{Aim, Order};
 
     #[test]
     fn a_command_can_be_pasted_and_fits_the_terminal() {
@@ -310,7 +198,7 @@ mod tests {
             ..Order::default()
         };
         let place = Place { lnddir: Some("/data/my lnd".into()), ..Place::default() };
-        let text = command("regolancer", &order, &place, "");
+        let text = command(&Command { tool: "regolancer", order: Order { place, ..order } }, "");
         assert!(text.lines().all(|line| line.chars().count() <= WIDTH), "{text}");
         let plain = text.replace(" \\\n", "");
         assert!(

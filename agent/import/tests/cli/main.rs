@@ -2,6 +2,9 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod properties;
+mod tools;
+
 use debal_import::run;
 use std::path::Path;
 
@@ -29,6 +32,26 @@ fn file(directory: &Path, name: &str, bytes: &[u8]) -> String {
     let path = directory.join(name);
     std::fs::write(&path, bytes).unwrap();
     path.display().to_string()
+}
+
+/// The JSON of an import of files with these contents.
+fn imported(texts: &[&str]) -> serde_json::Value {
+    let directory = tempfile::tempdir().unwrap();
+    let write =
+        |(at, text): (usize, &&str)| file(directory.path(), &at.to_string(), text.as_bytes());
+    let files: Vec<String> = texts.iter().enumerate().map(write).collect();
+    let ran = import(&files.iter().map(String::as_str).chain(["--json"]).collect::<Vec<_>>());
+    assert_eq!(ran.code, 0, "{texts:?}: {}", ran.err);
+    serde_json::from_str(&ran.out).unwrap()
+}
+
+fn commands(imported: &serde_json::Value) -> Vec<&str> {
+    let all = imported["commands"].as_array().unwrap().iter();
+    all.map(|one| one["command"].as_str().unwrap()).collect()
+}
+
+fn config(imported: &serde_json::Value) -> toml::Table {
+    imported["config"].as_str().unwrap().parse().unwrap()
 }
 
 fn narrow(text: &str, directory: &Path) {
@@ -61,7 +84,7 @@ fn one_file_in_any_encoding_says_the_same() {
     ] {
         assert!(plain.out.contains(words), "{words}: {}", plain.out);
     }
-    for words in ["probe_steps = 5", "econ_ratio = 0.4", "200 ppm if that asks 500"] {
+    for words in ["probe_steps = 5", "econ_ratio = 0.4", "--fee-ratio 0.4"] {
         // The report is broken into columns.
         let said = plain.err.split_whitespace().collect::<Vec<_>>().join(" ");
         assert!(said.contains(words), "{words}: {said}");

@@ -6,11 +6,12 @@ pub use crate::start_error::StartError;
 
 use crate::api::{self, Commands, Service};
 use crate::clock::Clock;
-use crate::config::{AgentConfig, ConfigError, Founding, Peer};
+use crate::config::{AgentConfig, ConfigError, Founding, LiquidityConfig, Peer, Sources};
 use crate::driver::feed::GossipTrace;
 use crate::driver::{self, DriverHandle, Ended, Fatal, LightningOutbox, NetOutbox, Outbox, Parts};
 use crate::fees::{self, Fees};
-use crate::keeping::{Keeping, Setup};
+use crate::keeping::Keeping;
+use crate::keeping::member::{MemberManager, manages_node};
 use crate::legs::SmallestLeg;
 use crate::lightning::{self, Attached, attend_beside_swaps};
 use crate::metrics::Metrics;
@@ -18,12 +19,11 @@ use crate::payments::{Beliefs, Payer};
 use crate::shutdown::{self, Signals};
 use crate::steering::{Insights, Limits, Steering};
 use crate::swaps::{self, Swaps};
-use crate::{alone, history, init, web};
+use crate::{history, init, web};
 use debal_backends::ChannelBackend;
 use debal_backends::ledger::Ledger;
 use debal_crypto::{Identity, RealSuite, SeedFile, SeedFileError};
 use debal_htlc::HtlcNode;
-use debal_keeper::Mode;
 use debal_net::{Multiaddr, NetConfig, NetHandle, NetLimits, PeerKey};
 use debal_planner::leader::{CirculationPlanner, MemberCaps, PlanLimits};
 use debal_protocol::election::Genesis;
@@ -35,7 +35,6 @@ use debal_store::{DirLock, Journal, RealDisk};
 use debal_swap::Policy;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
-use tokio::net::UnixListener;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
@@ -74,6 +73,15 @@ impl Agent {
     /// # Errors
     /// [`StartError`] names what is wrong and what to do.
     pub async fn start_swapping(config: AgentConfig, policy: Policy) -> Result<Self, StartError> {
+        let mut liquidity = LiquidityConfig::load(&Sources::default())?;
+        liquidity.swaps = policy;
+        Self::start_with(config, liquidity).await
+    }
+
+    pub(crate) async fn start_with(
+        config: AgentConfig,
+        liquidity: LiquidityConfig,
+    ) -> Result<Self, StartError> {
         let directory = config.data_dir.clone();
         let (identity, founding, lock) = enter(&config)?;
         let node_id = identity.node();
@@ -88,7 +96,10 @@ impl Agent {
         let smallest_leg = SmallestLeg::new(config.lightning.as_ref());
         let node = node(&config, &founding, identity, settlement)?;
         let mut node = node.showing(proof).planning(Arc::new(planner));
-        let swapper = swaps::open(&config, policy, attached.as_ref(), options.clone())?;
+        let swapper = swaps::open(&config, liquidity.swaps, attached.as_ref(), options.clone())?;
+        let below_ppm = liquidity.swap_below_ppm();
+        let manager = MemberManager::of(&config, liquidity, &founding, swapper.is_some());
+        manager.iter().filter(|_| attached.is_some()).for_each(|it| it.restrict(&mut node));
         let journal = replay(&directory, options, &mut node)?;
         let (net, net_events) = debal_net::start(net_config).await?;
         let (swaps, net_events) = Swaps::listen(swapper, net_events);
@@ -96,10 +107,8 @@ impl Agent {
         metrics.with_registry(|registry| net.register(registry));
         let (outbox, asked) = outbox(net.clone(), attached.is_some());
         let (clock, plan) = (Clock::start(), plan_above(planner, smallest_leg.clone()));
-        let parts = {
-            let (metrics, trace) = (Arc::clone(&metrics), trace.clone());
-            Parts { node, journal, clock, outbox, plan, metrics, trace }
-        };
+        let (counts, times) = (Arc::clone(&metrics), trace.clone());
+        let parts = Parts { node, journal, clock, outbox, plan, metrics: counts, trace: times };
         let started = driver::start(parts, net_events);
         let (driver, ended) = started.map_err(StartError::io("start the driver's thread"))?;
         let (stop_in, stop) = watch::channel(false);
@@ -110,9 +119,10 @@ impl Agent {
         write_history(&directory, node_id, &driver);
         let backend = Arc::new(Ledger::new(Arc::new(driver.clone()), node_id));
         let payer = payer(&config, &founding, (&backend, &driver, &metrics), node_id);
-        let keeping = keep(&config, &founding, &driver, &metrics)?;
-        let (board, steering) =
-            steer(&config, keeping.is_some(), &founding, &driver, &metrics, node_id)?;
+        let (board, group) = (Insights::default(), (members.clone(), Swaps::buyer(swaps.as_ref())));
+        let keeping = manager.map(|it| it.start((&driver, node_id), group, &board, &metrics));
+        let keeping = keeping.transpose()?.flatten();
+        let steering = steer(&config, &founding, (&driver, node_id), &metrics, &board)?;
         let service = Arc::new(Service {
             driver,
             payer: Arc::new(payer),
@@ -131,10 +141,8 @@ impl Agent {
             keeping: keeping.map(Arc::new),
             stop: stop_in,
         });
-        let (listener, socket) = open_socket(&directory)?;
-        let (answers, swapping) = swaps::start(swaps, &service, founding.timetable.epoch_ms);
-        tasks.extend(swapping.into_iter().chain([tokio::spawn(api::serve(listener, answers))]));
-        tasks.push(tokio::spawn(steering.run()));
+        let (socket, serving) = serve(&service, swaps, founding.timetable.epoch_ms, below_ppm)?;
+        tasks.extend(serving.into_iter().chain([tokio::spawn(steering.run())]));
         tasks.extend(show(&config, cookie_key, &socket, &service, beside.clone()).await?);
         tasks.extend(crate::discovery::start_as_member(&config, &founding, &service));
         tracing::info!(node = %node_id, network = %founding.name, "agent started");
@@ -230,8 +238,21 @@ fn write_history(directory: &Path, node: NodeId, driver: &DriverHandle) {
     }
 }
 
-fn open_socket(directory: &Path) -> Result<(UnixListener, PathBuf), StartError> {
-    api::bind(directory).map_err(StartError::io("open the control socket"))
+/// Opens the control socket, and starts the tasks of swaps and of the limits on cycles.
+fn serve(
+    service: &Arc<Service>,
+    swaps: Option<Swaps>,
+    epoch_ms: u64,
+    swap_below_ppm: u32,
+) -> Result<(PathBuf, Vec<JoinHandle<()>>), StartError> {
+    let bound = api::bind(&service.directory);
+    let (listener, socket) = bound.map_err(StartError::io("open the control socket"))?;
+    let (answers, swapping) = swaps::start(swaps, service, epoch_ms, swap_below_ppm);
+    let keeping = service.keeping.as_deref();
+    let manual = keeping.map(|keeping| Arc::clone(keeping.manual()));
+    let serving = tokio::spawn(api::serve_with(listener, answers, api::Extensions { manual }));
+    let tasks = [Some(serving), swapping, keeping.and_then(Keeping::follow_cycles)];
+    Ok((socket, tasks.into_iter().flatten().collect()))
 }
 
 /// Pays over the channels of the ledger.
@@ -263,51 +284,22 @@ async fn show(
     Ok(tasks)
 }
 
-/// Looks after the Lightning node's channels, where this network settles over them. A ledger
-/// network has channels of its own, and goes on as it did.
-fn keep(
-    config: &AgentConfig,
-    founding: &Founding,
-    driver: &DriverHandle,
-    metrics: &Arc<Metrics>,
-) -> Result<Option<Keeping>, StartError> {
-    let Some(setup) = alone::setup(config, driver.feed()) else { return Ok(None) };
-    if founding.timelocks.is_none() {
-        tracing::info!("this network settles on its own ledger: nobody looks after lnd's channels");
-        return Ok(None);
-    }
-    let Some(lightning) = config.lightning.clone() else { return Ok(None) };
-    let (members, mode) = (lightning.settle.then(|| driver.clone()), setup.config.terms.mode);
-    match Keeping::beside(lightning.node, Setup { members, ..setup }, Arc::clone(metrics)) {
-        Ok(keeping) => Ok(Some(keeping)),
-        // Nobody has to ask for it, so it may not keep an agent from starting.
-        Err(error) if mode == Mode::Observe => {
-            tracing::warn!(%error, "nobody looks after the Lightning node's channels");
-            Ok(None)
-        }
-        Err(error) => Err(error.into()),
-    }
-}
-
-/// Starts the fee rules, if there are any, and readies the steering. Where somebody looks after a
-/// Lightning node, the rules are those of its channels.
+/// Starts the ledger's fee rules, if there are any, and readies the steering. The rules of a
+/// Lightning node's channels belong to its liquidity manager.
 fn steer(
     config: &AgentConfig,
-    kept: bool,
     founding: &Founding,
-    driver: &DriverHandle,
+    (driver, node): (&DriverHandle, NodeId),
     metrics: &Metrics,
-    node: NodeId,
-) -> Result<(Insights, Steering), StartError> {
-    let (board, liquidity) = (Insights::default(), config.liquidity);
-    if let Some(rules) = config.fees.clone().filter(|_| !kept) {
+    board: &Insights,
+) -> Result<Steering, StartError> {
+    let liquidity = config.liquidity;
+    if let Some(rules) = config.fees.clone().filter(|_| !manages_node(config, founding)) {
         let fees = Fees::new(driver.clone(), node, liquidity, rules, board.clone());
         fees::start(&config.data_dir, fees.counted_in(metrics))?;
     }
-    let epoch_ms = founding.timetable.epoch_ms;
-    let limits = Limits { liquidity, caps: config.caps, epoch_ms };
-    let steering = Steering::new(driver.clone(), board.clone(), limits, config.learning);
-    Ok((board, steering))
+    let limits = Limits { liquidity, caps: config.caps, epoch_ms: founding.timetable.epoch_ms };
+    Ok(Steering::new(driver.clone(), board.clone(), limits, config.learning))
 }
 
 fn remember_network(

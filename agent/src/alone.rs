@@ -4,7 +4,7 @@
 //! the same data directory.
 
 use crate::api::{self, Lone};
-use crate::config::{AgentConfig, ConfigError, NodeAccess};
+use crate::config::{AgentConfig, ConfigError, LiquidityConfig, Sources};
 use crate::driver::feed::{EVENTS_KEPT, Feed};
 use crate::keeping::{Keeping, Setup};
 use crate::metrics::{self, Metrics};
@@ -38,20 +38,7 @@ pub fn is_meant(config: &AgentConfig) -> bool {
 /// What looks after the configured node, if anything does.
 #[must_use]
 pub fn setup(config: &AgentConfig, feed: &Feed) -> Option<Setup> {
-    let lightning = config.lightning.as_ref()?;
-    let place = match &lightning.node {
-        NodeAccess::Lnd(place) => place.clone(),
-        NodeAccess::Cln { .. } => debal_lnd::Place::default(),
-        NodeAccess::Ldk { .. } => return None,
-    };
-    Some(Setup {
-        place,
-        config: config.keeping?,
-        rules: config.fees.as_ref().map(|fees| fees.rules.clone()),
-        directory: config.data_dir.clone(),
-        feed: feed.clone(),
-        members: None,
-    })
+    config.lightning.as_ref().and(config.keeping).map(|keeping| Setup::of(config, keeping, feed))
 }
 
 async fn serve_metrics(listener: TcpListener, service: Arc<Lone>, metrics: Arc<Metrics>) {
@@ -78,6 +65,13 @@ impl Alone {
     /// # Errors
     /// [`StartError`] names what is wrong and what to do.
     pub async fn start(config: AgentConfig) -> Result<Self, StartError> {
+        Self::start_with(config, LiquidityConfig::load(&Sources::default())?).await
+    }
+
+    pub(crate) async fn start_with(
+        config: AgentConfig,
+        liquidity: LiquidityConfig,
+    ) -> Result<Self, StartError> {
         let directory = config.data_dir.clone();
         let io = |source| StartError::Io { doing: format!("use {}", directory.display()), source };
         std::fs::create_dir_all(&directory).map_err(io)?;
@@ -90,7 +84,12 @@ impl Alone {
         let mode = setup.config.terms.mode.name();
         crate::history::start_alone(&directory, &feed);
         let metrics = Arc::new(Metrics::default());
-        let keeping = Keeping::beside(lightning.node, setup, Arc::clone(&metrics))?;
+        let keeping =
+            Keeping::beside(lightning.node, setup, liquidity, None, Arc::clone(&metrics))?;
+        if !config.rebalancing {
+            keeping.desk.pause(true);
+        }
+        let extensions = api::Extensions { manual: Some(Arc::clone(keeping.manual())) };
         let (stop_in, stop) = watch::channel(false);
         let service = Arc::new(Lone {
             keeping,
@@ -103,7 +102,7 @@ impl Alone {
         });
         let (listener, socket) = api::bind(&directory).map_err(io)?;
         let answers: Arc<dyn api::Answers> = Arc::clone(&service) as _;
-        let mut tasks = vec![tokio::spawn(api::serve(listener, answers))];
+        let mut tasks = vec![tokio::spawn(api::serve_with(listener, answers, extensions))];
         let shown = web::start(&config, cookie_key(&config)?, &socket).await?;
         // Nobody else sets them.
         let _ = shown.door.map(|door| service.door.set(door));

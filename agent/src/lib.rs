@@ -27,6 +27,7 @@ pub mod payments;
 pub mod ring;
 mod scrape;
 mod shutdown;
+mod spending;
 mod start_error;
 pub mod steering;
 mod swaps;

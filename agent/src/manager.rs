@@ -20,13 +20,16 @@ pub use tokio::runtime::Runtime;
 use crate::agent::Agent;
 use crate::clock;
 use crate::config::genesis::{GenesisFile, member_entry, network_id};
-use crate::config::{AgentConfig, Founding, Sources, table};
+use crate::config::{AgentConfig, Founding, LiquidityConfig, Sources, table};
 use crate::init;
 use debal_crypto::SeedFile;
 use debal_protocol::input::Operator;
 use debal_protocol::time::Timetable;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+
+/// Begins the name of the network that a manager founds for itself.
+pub(crate) const SOLO_PREFIX: &str = "solo-";
 
 /// Why a call of the manager failed.
 #[derive(Debug, thiserror::Error)]
@@ -145,12 +148,14 @@ impl Builder {
     pub fn build(mut self) -> Result<Manager, ManagerError> {
         let directory = self.data_dir.take().unwrap_or_else(|| PathBuf::from("debal-data"));
         self.flags.insert(0, format!("data_dir={}", directory.display()));
-        let config = AgentConfig::load(Sources { flags: self.flags, ..Sources::default() })?;
+        let sources = Sources { flags: self.flags, ..Sources::default() };
+        let liquidity = LiquidityConfig::load(&sources)?;
+        let config = AgentConfig::load(sources)?;
         if !directory.join(SeedFile::NAME).exists() {
             init::create(&directory, None)?;
         }
         found(&config.genesis, &directory, self.delta_t)?;
-        Ok(Manager { config, running: None })
+        Ok(Manager { config, liquidity, running: None })
     }
 }
 
@@ -172,7 +177,7 @@ fn found(genesis: &Path, directory: &Path, delta_t: Option<Duration>) -> Result<
         seed.map_err(|source| StartError::Seed { directory: directory.to_owned(), source })?;
     let timetable =
         Timetable { genesis_ms: clock::unix_ms(), epoch_ms: epoch_ms.unwrap_or(600_000) };
-    let name = format!("solo-{}", identity.node().short());
+    let name = format!("{SOLO_PREFIX}{}", identity.node().short());
     let network = network_id(&name, &timetable);
     let file = GenesisFile {
         network: name,
@@ -226,6 +231,7 @@ struct Running {
 /// ```
 pub struct Manager {
     config: AgentConfig,
+    liquidity: LiquidityConfig,
     running: Option<Running>,
 }
 
@@ -246,7 +252,8 @@ impl Manager {
                 .worker_threads(2)
                 .enable_all()
                 .build()?;
-            let agent = runtime.block_on(Agent::start(self.config.clone()))?;
+            let start = Agent::start_with(self.config.clone(), self.liquidity.clone());
+            let agent = runtime.block_on(start)?;
             self.running = Some(Running { agent, runtime });
         }
         Ok(())
@@ -304,6 +311,7 @@ impl Manager {
     }
 
     /// Moves `amount` out of channel `source` and into channel `target`, all or nothing.
+    /// Beside a Lightning node it is one circular payment, within the agent's budget and settings.
     ///
     /// # Errors
     /// [`RebalanceError::Failed`] if no route carried it, with what is known of why;

@@ -5,6 +5,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+use debal::manager::{ChannelId, Manager, Msat, RebalanceError};
 use debal_lnd_fake::{Fake, chan_id, lopsided};
 use debal_lnd_lab as lab;
 use debal_settle::permission::{Task, bake_macaroon};
@@ -75,6 +76,7 @@ impl Agent {
         let mut command = Command::new(env!("CARGO_BIN_EXE_debal"));
         command.arg("agent").arg("--config").arg(config);
         command.args(settings.iter().flat_map(|setting| ["--set", setting]));
+        command.env("DEBAL_STATE_DIR", directory.path().join("state"));
         let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).spawn();
         Self { child: child.unwrap(), directory }
     }
@@ -239,6 +241,78 @@ async fn a_budget_that_holds_a_refill_up_is_an_event() {
     let agent = Agent::with(&lightning, "mode = \"act\"", &["caps.fees_hour_sat=0"]);
     let events = agent.until(&["events", "--kind", "budget"], |events| !events[0].is_null());
     assert!(events[0]["what"].as_str().unwrap().contains("this hour's budget"), "{events}");
+}
+
+fn local_sat(fake: &Fake, channel: u64) -> i64 {
+    fake.with(|node| node.channel(chan_id(channel)).channel.local_balance)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn manual_rebalances_use_the_agents_node_settings_and_budget() {
+    let (fake, place) = (Fake::start(lopsided(now_s())).await, tempfile::tempdir().unwrap());
+    let agent = Agent::start(&found(&fake, place.path(), &Task::ALL), "");
+    agent.until(&["status"], |status| status["alias"] == "home");
+    let line = ["rebalance", "--from", "alias-peer1", "--to", "alias-peer2", "--amount", "100,000"];
+    let before = local_sat(&fake, 2);
+    let through = agent.json(&line)["fee_msat"].as_u64().unwrap();
+    assert!(through > 0 && local_sat(&fake, 2) == before + 100_000);
+
+    // A run that names the node itself is not limited by the agent, but counted by it.
+    let (grpc, state) = (fake.grpc().to_string(), agent.directory.path().join("state"));
+    let (lnd, state) = (place.path().to_str().unwrap(), state.to_str().unwrap());
+    let named = ["--max-ppm", "5000", "--grpc", &grpc, "--lnddir", lnd, "--state-dir", state];
+    let spent = through + agent.json(&[&line[..], &named].concat())["fee_msat"].as_u64().unwrap();
+    let page = Socket::new(agent.directory.path().join("control.sock"));
+    let profit = agent.json(&["profit", "--state-dir", state]);
+    let profit = profit.as_array().unwrap().iter().filter_map(|row| row["spent_msat"].as_u64());
+    assert_eq!(profit.sum::<u64>(), spent);
+    assert_eq!(agent.json(&["status"])["fees_day_msat"], spent);
+    assert_eq!(page.ask(Ask::Money { days: 30 }).await.unwrap()["spent_msat"], spent);
+
+    let config = agent.directory.path().join("debal.toml");
+    let text = std::fs::read_to_string(&config).unwrap();
+    let budget = format!("[rebalancing]\nbudget_day_sat = {}\n", spent / 1_000);
+    std::fs::write(&config, text.replace("[rebalancing]\n", &budget)).unwrap();
+    agent.until(&["status"], |status| status["budget_day_msat"] == spent / 1_000 * 1_000);
+    assert_eq!(agent.json(&line)["moved_sat"], 0);
+    let id = ChannelId(chan_id(2));
+    std::fs::write(&config, format!("{text}[channels.{id}]\nmanaged = false\n")).unwrap();
+    agent.until(&["why", "alias-peer2"], |why| why["reason"] == "unmanaged");
+    let (done, said) = agent.ask(&line);
+    assert!(!done && said.contains("unmanaged"), "{said}");
+    assert_eq!(local_sat(&fake, 2), before + 200_000);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_missing_permission_is_reported_at_the_start_and_refuses_approval() {
+    let (fake, place) = (Fake::start(lopsided(now_s())).await, tempfile::tempdir().unwrap());
+    let agent = Agent::start(&found(&fake, place.path(), &[Task::Observe]), "mode = \"suggest\"");
+    let told = agent.until(&["approvals"], |told| !told["approvals"][0].is_null());
+    let (done, said) = agent.ask(&["approve", told["approvals"][0]["id"].as_str().unwrap()]);
+    assert!(!done && said.contains("does not allow payments"), "{said}");
+    agent.until(&["events", "--kind", "permission_missing"], |events| !events[0].is_null());
+    assert!(debal(&["permissions", "rebalance"]).1.contains("SendToRouteV2"));
+}
+
+#[test]
+fn the_library_manager_rebalances_a_lightning_node_all_or_nothing() {
+    let (runtime, place) = (tokio::runtime::Runtime::new().unwrap(), tempfile::tempdir().unwrap());
+    let fake = runtime.block_on(Fake::start(lopsided(now_s())));
+    found(&fake, place.path(), &Task::ALL);
+    let builder = Manager::builder().data_dir(place.path().join("data"));
+    let builder = builder.set("lightning.grpc", &fake.grpc().to_string());
+    let builder = builder.set("lightning.lnddir", place.path().to_str().unwrap());
+    let error = builder.clone().set("swaps.enabled", "true").build().err().unwrap();
+    assert!(error.to_string().contains("swaps need lightning.settle"), "{error}");
+    let mut manager = builder.build().unwrap();
+    manager.start().unwrap();
+    let (before, [from, to]) = (local_sat(&fake, 2), [0, 2].map(|at| ChannelId(chan_id(at))));
+    let too_much = manager.rebalance(from, to, Msat(50_000_000_000));
+    assert!(matches!(too_much, Err(RebalanceError::Failed(_))), "{too_much:?}");
+    assert_eq!(local_sat(&fake, 2), before);
+    let paid = manager.rebalance(from, to, Msat(100_000_000)).unwrap();
+    assert!(paid.fee_msat > 0 && local_sat(&fake, 2) == before + 100_000, "{paid:?}");
+    manager.stop().unwrap();
 }
 
 /// What node 0 of a ring says of itself to an agent, with exactly the rights of these tasks.

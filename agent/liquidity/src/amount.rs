@@ -1,4 +1,6 @@
-//! Saturating arithmetic on amounts and rates.
+//! Amounts and rates: saturating arithmetic, and their text.
+
+use std::fmt::Write as _;
 
 /// 100 %, in parts per million.
 pub(crate) const WHOLE_PPM: u64 = 1_000_000;
@@ -12,4 +14,41 @@ pub(crate) fn scale(amount: u64, numerator: u64, denominator: u64) -> u64 {
 /// `ppm` millionths of `amount`, rounded down.
 pub(crate) fn part(amount: u64, ppm: impl Into<u64>) -> u64 {
     scale(amount, ppm.into(), WHOLE_PPM)
+}
+
+/// `msat` as a rate on `sat`, rounded down.
+pub(crate) fn rate_ppm(msat: u64, sat: u64) -> u64 {
+    scale(msat, 1_000, sat.max(1))
+}
+
+/// The fee on `sat` at a rate of `ppm`, rounded down.
+pub(crate) fn fee_msat(sat: u64, ppm: u64) -> u64 {
+    scale(sat, ppm, 1_000)
+}
+
+/// A number with separators between thousands.
+#[must_use]
+pub fn thousands(number: u64) -> String {
+    let digits = number.to_string();
+    let mut text = String::new();
+    for (index, digit) in digits.chars().enumerate() {
+        if index > 0 && (digits.len() - index).is_multiple_of(3) {
+            text.push(',');
+        }
+        text.push(digit);
+    }
+    text
+}
+
+/// A fee for people: rounded up to whole sat, with the unit.
+pub(crate) fn sat_up(msat: u64) -> String {
+    format!("{} sat", thousands(msat.div_ceil(1_000)))
+}
+
+/// A key in lower-case hex.
+pub(crate) fn hex(key: &[u8; 33]) -> String {
+    key.iter().fold(String::with_capacity(66), |mut text, byte| {
+        let _ = write!(text, "{byte:02x}");
+        text
+    })
 }

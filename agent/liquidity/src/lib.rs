@@ -1,8 +1,36 @@
-//! Liquidity decisions, without IO.
+//! The liquidity manager's decisions, without IO: no clock, disk or node is reached from here.
+//!
+//! Every method of rebalancing takes the same path:
+//!
+//! 1. [`Policy::deficit`] finds what a [`ChannelState`] lacks; with a value, that is a [`Need`].
+//! 2. Each [`Method`] offers a [`Quote`].
+//! 3. [`choose`] takes the method with the highest expected value less cost, and returns
+//!    [`Proposal`]s or the [`Reason`] why there are none.
+//! 4. The [`Book`] holds proposals for approval, reserves their cost within one set of [`Limits`],
+//!    and records the [`Outcome`]. The caller writes it to disk before any money moves.
 
+#![deny(clippy::indexing_slicing)]
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
 mod amount;
+mod book;
+mod budget;
+mod choice;
+mod need;
+mod policy;
+mod quote;
+mod reason;
 mod settings;
 
+#[cfg(test)]
+mod tests;
+
+pub use amount::thousands;
+pub use book::{Book, Outcome, PROPOSAL_TTL_S, Reservation};
+pub use budget::{Limit, Limits, Remaining, Spent};
+pub use choice::choose;
+pub use need::{ChannelState, Deficit, Need, Origin};
+pub use policy::{Mode, Policy};
+pub use quote::{Method, Proposal, Quote, Source};
+pub use reason::Reason;
 pub use settings::{ChannelSettings, Exclusion, Settings};

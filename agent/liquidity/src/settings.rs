@@ -1,9 +1,8 @@
 //! The operator's settings per channel and per peer, shared by the agent and `debal rebalance`.
 
-use crate::amount::part;
+use crate::amount::{hex, part};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 
 /// Settings of one channel. `None` inherits from the peer, then from the node-wide default.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -155,13 +154,6 @@ pub struct Settings {
     /// By public key, in lower-case hex.
     peers: BTreeMap<String, ChannelSettings>,
     channels: BTreeMap<u64, ChannelSettings>,
-}
-
-fn hex(key: &[u8; 33]) -> String {
-    key.iter().fold(String::with_capacity(66), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
 }
 
 impl Settings {

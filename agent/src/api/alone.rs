@@ -2,8 +2,7 @@
 
 use super::op::{ApiError, Op};
 use super::serve::Answers;
-use super::{kept, looks, ops, render};
-use crate::clock;
+use super::{kept, ops, render};
 use crate::driver::feed::Feed;
 use crate::keeping::Keeping;
 use async_trait::async_trait;
@@ -54,12 +53,11 @@ impl Lone {
             "budget_hour_msat": self.caps.fees_hour_msat.0,
             "budget_day_msat": self.caps.fees_day_msat.0,
             "messages": self.teller.get().map(Teller::services).unwrap_or_default(),
-            "channels": desk.channels(),
+            "channels": [],
             "pid": std::process::id(),
             "rss_bytes": ops::rss_bytes(),
         });
-        desk.tell(&mut status, clock::unix_ms() / 1_000);
-        kept::add_waiting_fees(&self.keeping, &mut status);
+        kept::add_to_status(&self.keeping, &mut status);
         status
     }
 
@@ -79,13 +77,10 @@ impl Answers for Lone {
         match op {
             Op::Status => Ok(self.status()),
             Op::Why { channel } => {
-                let id = ops::channel_id(&channel)?;
+                let id = kept::channel_named(Some(&self.keeping), &channel)?;
                 self.keeping.why(id).ok_or_else(|| ops::no_channel(id))
             }
             Op::Events { after } => Ok(self.events(after).await),
-            Op::Approvals | Op::Approve { .. } | Op::Decline { .. } => {
-                kept::decide_any(&self.keeping, &op)
-            }
             Op::SetRebalancing { enabled } => {
                 desk.pause(!enabled);
                 Ok(json!({}))
@@ -99,22 +94,13 @@ impl Answers for Lone {
                 let open: &[&str] = if desk.is_paying() { &["refill"] } else { &[] };
                 Ok(json!({ "open_transfers": open }))
             }
-            Op::Money { days } => looks::money(&self.directory, days).await,
-            Op::FeeChanges => looks::fee_changes(&self.directory).await,
-            Op::RollBackFee { which } => {
-                let fees = kept::FeesOf::Lightning(self.keeping.node.clone());
-                kept::roll_back(fees, self.directory.clone(), which).await
-            }
-            Op::TestMessage => kept::test_message(&self.teller).await,
-            Op::WebLink { at } => kept::web_link(&self.door, at.as_deref()),
             Op::Stop => {
                 self.stop.send_replace(true);
                 Ok(json!({}))
             }
-            _ => {
-                let text = "this agent is in no network of agents; docs/agent.md tells how to \
-                            found or join one";
-                Err(ApiError::new("unsupported", text))
+            other => {
+                let Self { directory, keeping, door, teller, .. } = self;
+                kept::Common { directory, keeping: Some(keeping), door, teller }.answer(other).await
             }
         }
     }

@@ -2,6 +2,7 @@
 //!
 //! It must never answer for a decision before that is on disk.
 
+use super::looks;
 use super::op::{ApiError, Op};
 use crate::config::NodeAccess;
 use crate::fees::undo::{UndoError, take_back};
@@ -11,10 +12,11 @@ use crate::{clock, keeping};
 use debal_fees_manager::FeeNode;
 use debal_keeper::{Desk, Mode, NotOpen};
 use debal_protocol::ChannelId;
+use debal_rebalance::names::Names;
 use debal_web::Door;
 use debal_web::tell::Teller;
 use serde_json::{Value, json};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 /// Whose fees are changed.
@@ -38,20 +40,25 @@ pub fn decide(desk: &Desk, op: &Op) -> Result<Value, ApiError> {
         Op::Decline { which } => (which, false),
         _ => return Ok(desk.approvals()),
     };
-    let decided = desk.decide(id, yes, clock::unix_ms() / 1_000);
-    let refill = decided.map_err(|error| match error {
+    let decided = desk.resolve(id, yes, clock::unix_ms() / 1_000);
+    let proposal = decided.map_err(|error| match error {
         NotOpen::Gone(_) => ApiError::new("not_found", error.to_string()),
         NotOpen::Book(_) => ApiError::new("failed", error.to_string()),
     })?;
-    Ok(json!({ "id": refill.id, "what": refill.what(), "approved": yes }))
+    Ok(
+        json!({ "id": proposal.id, "what": proposal.what(), "price": proposal.price(), "approved": yes }),
+    )
 }
 
 /// Lists, approves or declines refills and changes of fees.
-pub(super) fn decide_any(keeping: &Keeping, op: &Op) -> Result<Value, ApiError> {
+fn decide_any(keeping: &Keeping, op: &Op) -> Result<Value, ApiError> {
     let now_s = clock::unix_ms() / 1_000;
     if let Op::Approve { which } | Op::Decline { which } = op {
         let yes = matches!(op, Op::Approve { .. });
-        return match keeping.fees.decide(which, yes, now_s) {
+        if let Some(missing) = missing_permission(keeping, which, now_s).filter(|_| yes) {
+            return Err(ApiError::new("refused", missing));
+        }
+        return match keeping.fees().decide(which, yes, now_s) {
             Ok(Some(what)) => {
                 Ok(json!({ "id": which, "kind": "fee", "what": what, "approved": yes }))
             }
@@ -62,26 +69,111 @@ pub(super) fn decide_any(keeping: &Keeping, op: &Op) -> Result<Value, ApiError> 
     let mut answer = keeping.desk.approvals();
     let list = if keeping.desk.terms().mode == Mode::Suggest { "approvals" } else { "would" };
     if let Some(listed) = answer[list].as_array_mut() {
-        listed.extend(keeping.fees.listed(now_s));
+        listed.extend(keeping.fees().listed(now_s));
     }
     Ok(answer)
 }
 
-/// Counts changes of fees among what a status says is waiting.
-pub(super) fn add_waiting_fees(keeping: &Keeping, status: &mut Value) {
-    if keeping.desk.terms().mode == Mode::Suggest {
-        let fees = keeping.fees.listed(clock::unix_ms() / 1_000).len() as u64;
+/// The permission that approving `id` would need and the macaroon lacks.
+fn missing_permission<'a>(keeping: &'a Keeping, id: &str, now_s: u64) -> Option<&'a String> {
+    if keeping.fees().listed(now_s).iter().any(|change| change["id"] == id) {
+        return keeping.missing.fees.as_ref();
+    }
+    let waits = keeping.desk.book(|book| book.read().waiting().any(|proposal| proposal.id == id));
+    keeping.missing.payments.as_ref().filter(|_| waits)
+}
+
+/// Adds the liquidity manager's part to a status, of a member or of a lone agent.
+pub(super) fn add_to_status(keeping: &Keeping, status: &mut Value) {
+    keeping.manual().refresh();
+    add(&keeping.desk, status);
+    for channel in status["channels"].as_array_mut().into_iter().flatten() {
+        keeping.forecast(channel);
+    }
+    let policy = keeping.desk.policy();
+    if policy.mode == Mode::Suggest {
+        let fees = keeping.fees().listed(clock::unix_ms() / 1_000).len() as u64;
         status["waiting"] = json!(status["waiting"].as_u64().unwrap_or(0).saturating_add(fees));
+    }
+    // A member that chose no mode runs its cycles, so `observe` would be false.
+    if policy.mode != policy.group_mode {
+        status["mode"] = Value::Null;
+    }
+    status["missing_permissions"] = json!(keeping.missing.warnings().collect::<Vec<_>>());
+}
+
+/// The channel that a word names: an id in any spelling, or a peer with one channel.
+pub(super) fn channel_named(keeping: Option<&Keeping>, word: &str) -> Result<ChannelId, ApiError> {
+    let id = super::ops::channel_id(word);
+    let found = keeping.filter(|_| id.is_err()).and_then(|keeping| {
+        keeping.desk.picture(|picture| {
+            let channels: Vec<_> = picture.channels.iter().map(|(it, _)| it.clone()).collect();
+            Names::new(&[], &channels).channels(word, &channels)
+        })
+    });
+    match found.transpose().map_err(|failure| ApiError::invalid(failure.message))?.as_deref() {
+        None | Some([]) => id,
+        Some([one]) => Ok(ChannelId(*one)),
+        Some(several) => {
+            let ids: Vec<String> = several.iter().map(|id| ChannelId(*id).to_string()).collect();
+            Err(ApiError::invalid(format!("{word:?} has several channels: {}", ids.join(", "))))
+        }
+    }
+}
+
+/// The parts that every agent has, in a group or not.
+pub(super) struct Common<'a> {
+    pub(super) directory: &'a Path,
+    pub(super) keeping: Option<&'a Keeping>,
+    pub(super) door: &'a OnceLock<Door>,
+    pub(super) teller: &'a OnceLock<Teller>,
+}
+
+impl Common<'_> {
+    /// Answers the operations that do not depend on membership.
+    pub(super) async fn answer(&self, op: Op) -> Result<Value, ApiError> {
+        let keeping = || self.keeping.ok_or_else(nobody);
+        match op {
+            Op::Money { days } => looks::money(self.directory, days).await,
+            Op::FeeChanges => looks::fee_changes(self.directory).await,
+            Op::RollBackFee { which } => {
+                let fees = FeesOf::Lightning(keeping()?.node.clone());
+                roll_back(fees, self.directory.to_owned(), which).await
+            }
+            Op::Approvals | Op::Approve { .. } | Op::Decline { .. } => decide_any(keeping()?, &op),
+            Op::TestMessage => test_message(self.teller).await,
+            Op::WebLink { at } => web_link(self.door, at.as_deref()),
+            Op::Rebalance { min_success_ppm: Some(_), .. } => {
+                Err(ApiError::invalid("a minimum probability of success needs the embedded ledger"))
+            }
+            Op::Rebalance { from, to, amount_msat, max_fee_ppm, .. } => {
+                let pair = (channel_named(self.keeping, &from)?, channel_named(self.keeping, &to)?);
+                Ok(json!(keeping()?.manual().pay(pair, amount_msat, max_fee_ppm).await?))
+            }
+            _ => {
+                let text = "this agent is in no network of agents; docs/agent.md tells how to \
+                            found or join one";
+                Err(ApiError::new("unsupported", text))
+            }
+        }
     }
 }
 
 /// Adds what is known of the Lightning node to a status that has the core's channels.
 pub fn add(desk: &Desk, status: &mut Value) {
+    // The core follows the chain more closely than the last pass.
+    let height = status["height"].as_u64();
     desk.tell(status, clock::unix_ms() / 1_000);
+    status["height"] = json!(height.max(status["height"].as_u64()));
     let seen = desk.channels();
     let Some(channels) = status["channels"].as_array_mut() else { return };
+    let in_group = channels.len();
     for channel in seen {
-        match channels.iter_mut().find(|known| known["channel"] == channel["channel"]) {
+        match channels
+            .iter_mut()
+            .take(in_group)
+            .find(|known| known["channel"] == channel["channel"])
+        {
             Some(known) => known["alias"] = channel["alias"].clone(),
             None => channels.push(channel),
         }

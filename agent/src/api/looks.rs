@@ -4,12 +4,13 @@
 use super::op::ApiError;
 use super::ops::Service;
 use crate::driver::feed::{Entry, Happening};
-use crate::{clock, fees, history};
+use crate::{clock, fees, history, spending};
 use debal_fees_history::FeeHistory;
 use debal_protocol::election::{VerifiedCertificate, verify_file};
 use debal_protocol::event::Event;
 use debal_protocol::summary::Summary;
 use debal_protocol::{ChannelId, Epoch, NodeId};
+use debal_rebalance::run::usual_state;
 use debal_store::History;
 use debal_store::history::{MoveKind, MoveRow};
 use debal_web::Moved;
@@ -115,11 +116,15 @@ fn balances((node, summary): &(NodeId, Summary)) -> impl Iterator<Item = Value> 
 
 /// What the last days earned and cost, by channel and by day.
 pub(super) async fn money(directory: &Path, days: u32) -> Result<Value, ApiError> {
+    let directory = directory.to_owned();
     read(directory.join(history::FILE_NAME), move |path| {
         let from = clock::unix_ms().saturating_sub(u64::from(days).saturating_mul(DAY_MS));
         let rows = History::open_read_only(&path)
             .and_then(|history| history.range::<MoveRow>(from..u64::MAX));
-        let rows = rows.map_err(|error| error.to_string())?;
+        let mut rows = rows.map_err(|error| error.to_string())?;
+        if !spending::own_nodes(&directory).is_empty() {
+            rows.extend(spending::manual(Some(&directory), &usual_state()));
+        }
         Ok(debal_web::money(rows.into_iter().map(moved), days, clock::unix_ms()))
     })
     .await

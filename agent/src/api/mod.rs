@@ -5,6 +5,7 @@
 mod alone;
 mod budget;
 mod channels;
+mod extension;
 pub mod kept;
 pub mod looks;
 mod op;
@@ -14,6 +15,8 @@ mod serve;
 
 pub use alone::Lone;
 pub use channels::Commands;
+pub(crate) use extension::{Extension, Extensions};
 pub use op::{ApiError, Op, OpenFields, PolicyFields, Request};
 pub use ops::{Service, reserve_msat, rss_bytes};
+pub(crate) use serve::serve_with;
 pub use serve::{Answers, LINE_MAX_BYTES, SOCKET_NAME, bind, serve};

@@ -6,7 +6,7 @@
 use super::channels::Commands;
 use super::op::{ApiError, Op, OpenFields, PolicyFields};
 use super::serve::Answers;
-use super::{kept, looks, render};
+use super::{kept, render};
 use crate::config::genesis;
 use crate::driver::DriverHandle;
 use crate::driver::feed::GossipTrace;
@@ -117,7 +117,9 @@ impl Service {
                 self.pause_keeping(!enabled);
                 self.operator(Operator::SetRebalancing(enabled)).await.map(|_| json!({}))
             }
-            Op::Why { channel } => self.why(channel_id(&channel)?).await,
+            Op::Why { channel } => {
+                self.why(kept::channel_named(self.keeping.as_deref(), &channel)?).await
+            }
             Op::Privacy => self.privacy().await,
             Op::Roster => {
                 let (epoch, roster) = self.look(|node, now| node.roster(now)).await?;
@@ -139,7 +141,12 @@ impl Service {
             Op::GossipTrace => Ok(self.gossip_trace()),
             Op::Audit => {
                 let audit = self.look(|node, now| node.audit(now)).await?;
-                Ok(render::audit(&audit))
+                let mut shown = render::audit(&audit);
+                // `debal drain` waits until nothing is open.
+                let paying = self.keeping.as_ref().is_some_and(|it| it.desk.is_paying());
+                let open = shown["open_transfers"].as_array_mut().filter(|_| paying);
+                open.into_iter().for_each(|open| open.push(json!("refill")));
+                Ok(shown)
             }
             Op::Verify { epoch } => self.verify(epoch).await,
             Op::Network => self.network().await,
@@ -155,25 +162,21 @@ impl Service {
         }
     }
 
-    /// What the histories and the keeper answer, and the operator's word on it.
+    /// The ledger's own operations, and those that every agent has.
     async fn kept(&self, op: Op) -> Result<Value, ApiError> {
-        match op {
-            Op::Money { days } => looks::money(&self.directory, days).await,
-            Op::FeeChanges => looks::fee_changes(&self.directory).await,
-            Op::RollBackFee { which } => {
-                let fees = match &self.keeping {
-                    Some(keeping) => kept::FeesOf::Lightning(keeping.node.clone()),
-                    None => kept::FeesOf::Ledger(OwnNode::new(self.driver.clone(), self.node)),
-                };
-                kept::roll_back(fees, self.directory.clone(), which).await
+        let Self { directory, keeping, door, teller, .. } = self;
+        match &op {
+            Op::Invoice { .. } | Op::Pay { .. } => self.pay(op).await,
+            Op::Rebalance { .. } if keeping.is_none() => self.pay(op).await,
+            Op::RollBackFee { which } if keeping.is_none() => {
+                let fees = kept::FeesOf::Ledger(OwnNode::new(self.driver.clone(), self.node));
+                kept::roll_back(fees, directory.clone(), *which).await
             }
-            Op::Approvals | Op::Approve { .. } | Op::Decline { .. } => {
-                let keeping = self.keeping.as_ref().ok_or_else(kept::nobody)?;
-                kept::decide_any(keeping, &op)
+            _ => {
+                kept::Common { directory, keeping: keeping.as_deref(), door, teller }
+                    .answer(op)
+                    .await
             }
-            Op::TestMessage => kept::test_message(&self.teller).await,
-            Op::WebLink { at } => kept::web_link(&self.door, at.as_deref()),
-            payment => self.pay(payment).await,
         }
     }
 
@@ -265,22 +268,31 @@ impl Service {
         shown["budget_day_msat"] = json!(self.caps.fees_day_msat.0);
         shown["messages"] = json!(self.teller.get().map(Teller::services).unwrap_or_default());
         if let Some(keeping) = &self.keeping {
-            kept::add(&keeping.desk, &mut shown);
-            kept::add_waiting_fees(keeping, &mut shown);
+            kept::add_to_status(keeping, &mut shown);
         }
         Ok(shown)
     }
 
     async fn why(&self, channel: ChannelId) -> Result<Value, ApiError> {
         let why = self.look(move |node, now| node.why(channel, now)).await?;
-        // Of channels with others than members only the keeper knows.
-        let kept = || self.keeping.as_ref().and_then(|keeping| keeping.why(channel));
-        let why = match why {
-            Some(why) => why,
-            None => return kept().ok_or_else(|| no_channel(channel)),
+        let managed = self.keeping.as_ref().and_then(|keeping| keeping.why(channel));
+        let Some(why) = why else { return managed.ok_or_else(|| no_channel(channel)) };
+        // The estimate is that of the ledger's payers, and decides nothing on a Lightning node.
+        let carries = match managed {
+            Some(_) => None,
+            None => self.payer.carries(channel).await.map_err(pay_error)?,
         };
-        let carries = self.payer.carries(channel).await.map_err(pay_error)?;
-        Ok(render::why(&why, self.board.of(channel), carries))
+        let mut shown = render::why(&why, self.board.of(channel), carries);
+        if let Some(managed) = managed {
+            shown["channel"]["alias"] = managed["channel"]["alias"].clone();
+            // Forwards tell traffic from swaps and rebalances, which the core's balances do not.
+            if !managed["forecast"].is_null() {
+                shown["forecast"] = managed["forecast"].clone();
+                shown["channel"]["depletion_ms"] = managed["channel"]["depletion_ms"].clone();
+            }
+            shown["manager"] = managed;
+        }
+        Ok(shown)
     }
 
     async fn privacy(&self) -> Result<Value, ApiError> {

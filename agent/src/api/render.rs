@@ -221,7 +221,9 @@ pub fn entry(seq: u64, entry: &Entry) -> Value {
 fn agents(kind: &str, text: &str) -> Value {
     let weight = match kind {
         crate::driver::feed::FUNDS_AT_RISK => "alarm",
-        "htlc_hangs" | "node_away" => "warning",
+        "htlc_hangs" | "node_away" | "permission_missing" | "settings_problem" => "warning",
+        // Warnings are sent by default, and no on-chain spend may go unnoticed.
+        "swap_onchain" => "warning",
         "refill_failed" | "listening" | "warning" => "info",
         _ => return json!({ "kind": kind, "text": text }),
     };

@@ -3,6 +3,7 @@
 //! Only the owner can open it. Lines, requests in flight and connections are bounded; a client that
 //! sends too much is answered and cut, never buffered.
 
+use super::extension::{Extension, Extensions};
 use super::op::{self, ApiError, Op};
 use async_trait::async_trait;
 use serde_json::Value;
@@ -57,15 +58,23 @@ pub fn bind(directory: &Path) -> io::Result<(UnixListener, PathBuf)> {
 
 /// Serves until the task is dropped.
 pub async fn serve(listener: UnixListener, service: Arc<dyn Answers>) {
+    serve_with(listener, service, Extensions::default()).await;
+}
+
+pub(crate) async fn serve_with(
+    listener: UnixListener,
+    service: Arc<dyn Answers>,
+    more: Extensions,
+) {
     let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     while let Ok(slot) = Arc::clone(&slots).acquire_owned().await {
         let Ok((stream, _)) = listener.accept().await else {
             tokio::time::sleep(std::time::Duration::from_millis(100)).await;
             continue;
         };
-        let service = Arc::clone(&service);
+        let (service, more) = (Arc::clone(&service), more.clone());
         tokio::spawn(async move {
-            if let Err(error) = connection(stream, service).await {
+            if let Err(error) = connection(stream, service, more).await {
                 tracing::debug!(%error, "control connection ended");
             }
             drop(slot);
@@ -73,7 +82,11 @@ pub async fn serve(listener: UnixListener, service: Arc<dyn Answers>) {
     }
 }
 
-async fn connection(stream: UnixStream, service: Arc<dyn Answers>) -> io::Result<()> {
+async fn connection(
+    stream: UnixStream,
+    service: Arc<dyn Answers>,
+    more: Extensions,
+) -> io::Result<()> {
     let (read, mut write) = stream.into_split();
     let (answers, mut answers_out) = mpsc::channel::<String>(IN_FLIGHT_MAX);
     let writer = tokio::spawn(async move {
@@ -101,11 +114,14 @@ async fn connection(stream: UnixStream, service: Arc<dyn Answers>) -> io::Result
         if line.iter().all(u8::is_ascii_whitespace) {
             continue;
         }
-        let (service, answers) = (Arc::clone(&service), answers.clone());
+        let (service, more, answers) = (Arc::clone(&service), more.clone(), answers.clone());
         tokio::spawn(async move {
             let (id, answer) = match op::parse(&line) {
                 Ok(request) => (request.id, service.answer(request.op).await),
-                Err((id, error)) => (id, Err(error)),
+                Err((id, error)) => match Extension::parse(&line) {
+                    Some((id, request)) => (id, more.answer(request).await),
+                    None => (id, Err(error)),
+                },
             };
             // A client that went away does not want the answer.
             let _ = answers.send(op::answer_line(id, answer)).await;

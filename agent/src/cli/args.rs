@@ -4,6 +4,7 @@
 
 use super::filter::Books;
 use clap::{Args, Parser, Subcommand};
+use debal_settle::permission::{NoTask, Task};
 use std::path::PathBuf;
 
 /// Agents beside payment-channel nodes that rebalance together, all or nothing.
@@ -31,6 +32,18 @@ pub struct Target {
     /// The agent's configuration file.
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
+}
+
+/// The tasks that one word of `debal permissions` stands for.
+#[derive(Clone, Debug)]
+pub struct Tasks(pub Vec<Task>);
+
+fn parse_task(word: &str) -> Result<Tasks, NoTask> {
+    Ok(Tasks(if word == "rebalance" {
+        vec![Task::Observe, Task::Settle]
+    } else {
+        vec![word.parse()?]
+    }))
 }
 
 /// The founding parameters a member signs.
@@ -167,10 +180,10 @@ pub enum Command {
     Doctor(super::doctor::Args),
     /// Print the command that makes the smallest macaroon or rune for a task.
     Permissions {
-        /// What it may do: observe, fees, settle (moves money), join (signs once); several are one
-        /// credential.
-        #[arg(required = true, value_name = "TASK")]
-        tasks: Vec<debal_settle::permission::Task>,
+        /// What it may do: observe, fees, settle or rebalance (moves money), join (signs once);
+        /// several are one credential.
+        #[arg(required = true, value_name = "TASK", value_parser = parse_task)]
+        tasks: Vec<Tasks>,
         /// Add what swaps need: a key to the on-chain wallet.
         #[arg(long)]
         swaps: bool,
@@ -181,9 +194,7 @@ pub enum Command {
         target: Target,
     },
     /// Move sats out of one channel and into another, around the network and back to this node.
-    #[command(after_help = "  this node --FROM--> ... --> ... --TO--> this node\n\
-        FROM loses outbound, TO gains it. Nothing moves unless all of it does.\n\n\
-        Without an agent, on lnd alone: `debal rebalance --lnddir DIR --help`.")]
+    // These are the options on the embedded ledger; `super::rebalance` handles Lightning nodes.
     Rebalance {
         /// Channel that loses outbound.
         #[arg(long, value_name = "CHANNEL")]
@@ -192,10 +203,10 @@ pub enum Command {
         #[arg(long, value_name = "CHANNEL")]
         to: String,
         /// How much arrives.
-        #[arg(long, value_name = "SAT", value_parser = parse_sat)]
+        #[arg(long, value_name = "SAT", value_parser = debal_text::amount::sat)]
         amount: u64,
         /// Highest fee, millionths of the amount.
-        #[arg(long, value_name = "PPM")]
+        #[arg(long, visible_alias = "max-ppm", value_name = "PPM")]
         max_fee_ppm: Option<u32>,
         /// Use only routes that succeed with at least this probability, as far as is known.
         #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u32).range(1..=100))]
@@ -205,12 +216,12 @@ pub enum Command {
     },
     /// Explain what the node would do with a channel and what stands in the way.
     Why {
-        /// The channel: 800000x4x0, 800000:4:0 or lnd's number.
+        /// The channel (800000x4x0, 800000:4:0 or lnd's number), or its peer's alias or key.
         channel: String,
         #[command(flatten)]
         target: Target,
     },
-    /// List refills and fee changes that wait for your word, or that would be made.
+    /// List rebalances and fee changes that await approval, or that would be made.
     Approvals {
         #[command(flatten)]
         target: Target,
@@ -245,7 +256,7 @@ pub enum Command {
     /// Prepare to be paid; prints the invoice as one line of JSON.
     Invoice {
         /// Exact amount.
-        #[arg(long, value_name = "SAT", value_parser = parse_sat)]
+        #[arg(long, value_name = "SAT", value_parser = debal_text::amount::sat)]
         amount: u64,
         /// How long it may be paid.
         #[arg(long, value_name = "S", default_value_t = 3_600)]
@@ -261,7 +272,7 @@ pub enum Command {
         #[arg(long)]
         attempts: Option<u32>,
         /// Highest fee.
-        #[arg(long, value_name = "SAT", value_parser = parse_sat)]
+        #[arg(long, value_name = "SAT", value_parser = debal_text::amount::sat)]
         max_fee: Option<u64>,
         /// Use only routes that succeed with at least this probability, as far as is known.
         #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u32).range(1..=100))]
@@ -394,10 +405,10 @@ pub struct NewChannel {
     #[arg(long, value_name = "NODE")]
     pub peer: String,
     /// Capacity.
-    #[arg(long, value_name = "SAT", value_parser = parse_sat)]
+    #[arg(long, value_name = "SAT", value_parser = debal_text::amount::sat)]
     pub capacity: u64,
     /// What this end starts with; the peer has the rest.
-    #[arg(long, value_name = "SAT", value_parser = parse_sat)]
+    #[arg(long, value_name = "SAT", value_parser = debal_text::amount::sat)]
     pub local: u64,
     /// This end's fixed fee per payment.
     #[arg(long, value_name = "MSAT", default_value_t = 1_000)]
@@ -407,16 +418,6 @@ pub struct NewChannel {
     pub fee_ppm: u32,
     #[command(flatten)]
     pub target: Target,
-}
-
-/// A whole number of satoshi, with or without separators between thousands.
-fn parse_sat(text: &str) -> Result<u64, String> {
-    let digits: String = text.chars().filter(|c| !matches!(c, ',' | '_')).collect();
-    let sat: u64 = digits.parse().map_err(|_| "not a whole number of sat".to_owned())?;
-    if sat.checked_mul(1_000).is_none_or(|msat| msat > debal_protocol::Msat::MAX.0) {
-        return Err("more than can exist".to_owned());
-    }
-    Ok(sat)
 }
 
 #[cfg(test)]
@@ -463,14 +464,6 @@ mod tests {
             "debal manual --out man",
         ] {
             assert!(parse(line).is_ok(), "{line}: {:?}", parse(line).err());
-        }
-    }
-
-    #[test]
-    fn amounts_are_whole_sat_that_can_exist() {
-        assert_eq!(parse_sat("1,000_000"), Ok(1_000_000));
-        for text in ["", "1.5", "-1", "abc", "99999999999999999999", "9999999999999999"] {
-            assert!(parse_sat(text).is_err(), "{text}");
         }
     }
 

@@ -4,8 +4,9 @@
 
 use super::args::Target;
 use super::{DATA_DIR, Failure, SYSTEM_DIR};
-use crate::api::{Op, SOCKET_NAME};
+use crate::api::SOCKET_NAME;
 use crate::config::{AgentConfig, Sources};
+use serde::Serialize;
 use serde_json::{Value, json};
 use std::io::{ErrorKind, IsTerminal, Read, Write};
 use std::os::unix::net::UnixStream;
@@ -21,7 +22,7 @@ const PATIENCE: Duration = Duration::from_secs(2);
 ///
 /// # Errors
 /// [`Failure`] with the next step.
-pub fn ask(target: &Target, op: &Op) -> Result<Value, Failure> {
+pub fn ask(target: &Target, op: &impl Serialize) -> Result<Value, Failure> {
     let path = socket_of(target)?;
     let mut stream = UnixStream::connect(&path).map_err(|error| no_agent(&path, &error))?;
     let mut request = serde_json::to_value(op).map_err(|e| Failure::failed(e.to_string()))?;
@@ -90,7 +91,9 @@ pub fn directory_of(target: &Target) -> Result<PathBuf, Failure> {
     }
     if target.socket.is_none() && target.config.is_none() {
         let usual = ["", DATA_DIR, SYSTEM_DIR].map(PathBuf::from);
-        let found = usual.into_iter().find(|path| path.join(crate::init::CONFIG_NAME).exists());
+        let holding = |name: &str| usual.iter().find(|path| path.join(name).exists()).cloned();
+        let found =
+            holding(crate::init::CONFIG_NAME).or_else(|| holding(crate::history::FILE_NAME));
         return found.ok_or_else(|| Failure::failed("name the data directory with --data-dir DIR"));
     }
     Ok(socket_of(target)?.parent().unwrap_or(Path::new("")).to_owned())

@@ -5,14 +5,15 @@
 use super::{DATA_DIR, Failure, Shown};
 use crate::agent::{Agent, StartError};
 use crate::alone::{self, Alone};
-use crate::config::{AgentConfig, Founding, NodeAccess, Sources};
+use crate::config::{AgentConfig, Founding, LiquidityConfig, NodeAccess, Sources};
 use crate::init::CONFIG_NAME;
 use crate::keeping;
+use debal_crypto::SeedFile;
 use serde_json::json;
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use tracing_subscriber::EnvFilter;
+use tracing_subscriber::filter::{EnvFilter, LevelFilter};
 
 /// Threads of the agent's runtime beside the driver's: the network and the control socket.
 const WORKERS: usize = 2;
@@ -34,9 +35,12 @@ pub(super) fn run(
     if web && !sources.flags.iter().any(|flag| flag.starts_with("web.listen=")) {
         sources.flags.push(format!("web.listen={}", page_address(sources.file.as_deref())));
     }
+    if needs_data_dir(&sources) {
+        sources.flags.push(format!("data_dir={DATA_DIR}"));
+    }
     let config = AgentConfig::load(sources.clone()).map_err(|e| Failure::invalid(e.to_string()))?;
-    let swaps = sources.swaps().map_err(|e| Failure::invalid(e.to_string()))?;
-    if swaps.enabled && alone::is_meant(&config) {
+    let liquidity = LiquidityConfig::load(&sources).map_err(|e| Failure::invalid(e.to_string()))?;
+    if liquidity.swaps.enabled && alone::is_meant(&config) {
         return Err(Failure::invalid(
             "swaps.enabled: members swap, and this agent is in no network",
         ));
@@ -52,15 +56,15 @@ pub(super) fn run(
         .enable_all()
         .build()
         .map_err(|error| Failure::failed(format!("no runtime: {error}")))?;
-    if let Some(doctor) = crate::doctor::Doctor::new(&config, swaps.enabled) {
+    if let Some(doctor) = crate::doctor::Doctor::new(&config, liquidity.swaps.enabled) {
         runtime.spawn(doctor.log_findings());
     }
     let outcome = runtime.block_on(async {
         if alone::is_meant(&config) {
-            let agent = Alone::start(config).await.map_err(start_failure)?;
+            let agent = Alone::start_with(config, liquidity).await.map_err(start_failure)?;
             return agent.run().await.map_err(|error| Failure::failed(error.to_string()));
         }
-        let agent = Agent::start_swapping(config, swaps).await.map_err(start_failure)?;
+        let agent = Agent::start_with(config, liquidity).await.map_err(start_failure)?;
         agent.run().await.map_err(|fatal| {
             tracing::error!(%fatal, "stopped");
             Failure::failed(format!("stopped: {fatal}"))
@@ -70,6 +74,15 @@ pub(super) fn run(
     runtime.shutdown_timeout(Duration::from_secs(1));
     outcome?;
     Ok(Shown::new(json!({ "stopped": true }), String::new()))
+}
+
+/// Whether nothing names a data directory. The working directory is then left alone, unless an
+/// agent already lives in it.
+fn needs_data_dir(sources: &Sources) -> bool {
+    let named = sources.written().map_or(true, |values| values.contains_key("data_dir"));
+    let in_use =
+        [crate::history::FILE_NAME, SeedFile::NAME].iter().any(|it| Path::new(it).exists());
+    sources.file.is_none() && !named && !in_use
 }
 
 /// Where the configuration serves the page, or the usual place.
@@ -113,6 +126,13 @@ fn checked(config: &AgentConfig, changes: &str) -> Result<Shown, Failure> {
 }
 
 fn start_log(filter: &str) -> Result<(), Failure> {
+    // A bare word that is no level would be taken for a module's name, and silence everything else.
+    let mut bare = filter.split(',').map(str::trim).filter(|word| !word.contains(['=', '[']));
+    let is_module = |word: &str| word.starts_with("debal") || word.starts_with("libp2p");
+    if let Some(word) = bare.find(|word| word.parse::<LevelFilter>().is_err() && !is_module(word)) {
+        let text = format!("log: {word:?} is not a level; use error, warn, info, debug or trace");
+        return Err(Failure::invalid(text));
+    }
     // What the network library says of itself is no news to an operator.
     let plain = !filter.contains([',', '=']);
     let quiet =
@@ -124,4 +144,16 @@ fn start_log(filter: &str) -> Result<(), Failure> {
     // In tests of several commands in one process the first log stays.
     let _ = log.with_writer(std::io::stderr).try_init();
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_misspelt_log_level_is_refused() {
+        for word in ["verbose", "warning"] {
+            assert!(start_log(word).unwrap_err().message.contains("warn, info"), "{word}");
+        }
+    }
 }

@@ -1,10 +1,9 @@
 //! What an agent does for its Lightning node, for people: refills, reasons, the node at a glance.
 
 use super::args::Target;
-use super::show::{fee, number, percent, right, sat, table, text};
+use super::show::{channel_table, fee, number, percent, sat, text};
 use super::{Failure, Shown, client};
 use crate::api::Op;
-use comfy_table::Cell;
 use debal_web::words::{line, plain, span};
 use serde_json::Value;
 use std::fmt::Write as _;
@@ -21,14 +20,11 @@ pub fn approvals(target: &Target) -> Result<Shown, Failure> {
             out += &indented(6, "", &line(text(refill, "why")));
             continue;
         }
-        let (cost, gain) = (number(refill, "cost_msat"), number(refill, "gain_msat"));
-        let (about, most) = (number(refill, "about_ppm"), number(refill, "max_ppm"));
-        let _ = writeln!(
-            out,
-            "       costs about {about} ppm, at most {} ({most} ppm); earns about {}",
-            fee(cost),
-            fee(gain)
-        );
+        let purpose = match number(refill, "gain_msat") {
+            0 => "to meet your target".to_owned(),
+            gain => format!("earns about {}", fee(gain)),
+        };
+        out += &indented(6, "", &format!("costs {}; {purpose}", line(text(refill, "price"))));
     }
     let next = match (waiting.is_empty(), would.is_empty()) {
         (false, _) => "`debal approve ID` makes one, `debal decline ID` drops it.\n",
@@ -49,7 +45,8 @@ pub fn decide(target: &Target, id: String, yes: bool) -> Result<Shown, Failure> 
     let text = if yes && answer["kind"] == "fee" {
         indented(7, "agreed:", &format!("{what}. `debal events` shows when it is in force"))
     } else if yes {
-        format!("agreed: {what}. `debal status` shows the balances, the log what it cost\n")
+        let price = line(text(&answer, "price"));
+        indented(7, "agreed:", &format!("{what}, for {price}. `debal events` shows the outcome"))
     } else {
         format!("dropped: {what}. It is not suggested again for a day\n")
     };
@@ -70,14 +67,29 @@ pub fn status(status: &Value) -> String {
     let name =
         status["alias"].as_str().map_or_else(String::new, |alias| format!("  {}", plain(alias)));
     let _ = writeln!(out, "node         {}{name}", text(status, "node"));
-    let mode = match text(status, "mode") {
-        "observe" => "observe: it reads, and says what it would do",
-        "suggest" => "suggest: each refill and fee change waits for your word",
-        "act" => "act: by itself, within the budgets",
+    out += &manager_lines(status);
+    match status["channels"].as_array().map_or(0, Vec::len) {
+        0 => out + "\nNo channels seen yet.\n",
+        _ => format!("{out}{}\n", channel_table(status)),
+    }
+}
+
+/// The lines of `debal status` about the liquidity manager, in a group or not.
+pub fn manager_lines(status: &Value) -> String {
+    let mut out = String::new();
+    let mode = status["mode"].as_str().map(|mode| match mode {
+        "observe" => "observe: shows what it would do",
+        "suggest" => "suggest: spending and fee changes await approval",
+        "act" => "act: unattended, within the budget",
         other => other,
-    };
+    });
     let paused = if status["rebalancing"] == false { "   paused" } else { "" };
-    let _ = writeln!(out, "mode         {mode}{paused}");
+    if let Some(mode) = mode {
+        let _ = writeln!(out, "mode         {mode}{paused}");
+    }
+    for missing in status["missing_permissions"].as_array().into_iter().flatten() {
+        out += &indented(12, "trouble", &line(missing.as_str().unwrap_or("-")));
+    }
     if let Some(trouble) = status["trouble"].as_str() {
         let _ = writeln!(out, "trouble      {}", line(trouble));
     }
@@ -95,32 +107,12 @@ pub fn status(status: &Value) -> String {
         );
     }
     let spent = |spent: &str, most: &str| {
-        format!("{} of {}", fee(number(status, spent)), fee(number(status, most)))
+        let spent = fee(number(status, spent));
+        format!("{} of {}", spent.trim_end_matches(" sat"), fee(number(status, most)))
     };
     let hour = spent("fees_hour_msat", "budget_hour_msat");
     let day = spent("fees_day_msat", "budget_day_msat");
-    let _ = writeln!(out, "fees         {hour} in the last hour, {day} in the last day");
-    let channels = status["channels"].as_array().map_or(&[][..], Vec::as_slice);
-    if channels.is_empty() {
-        out.push_str("\nNo channels seen yet.\n");
-        return out;
-    }
-    let mut rows = table(&["channel", "peer", "capacity sat", "outbound sat", "out", "state"]);
-    for channel in channels {
-        let (capacity, local) = (number(channel, "capacity_msat"), number(channel, "local_msat"));
-        let up = if channel["peer_up"] == true { "up" } else { "away" };
-        let name: String = plain(text(channel, "alias")).chars().take(20).collect();
-        rows.add_row(vec![
-            Cell::new(text(channel, "channel")),
-            Cell::new(name),
-            right(sat(capacity)),
-            right(sat(local)),
-            right(percent(local, capacity)),
-            Cell::new(up),
-        ]);
-    }
-    let _ = writeln!(out, "{rows}");
-    out
+    out + &indented(12, "fees paid", &format!("{hour} in the last hour, {day} in the last day"))
 }
 
 /// A name and a sentence in lines of at most 80 columns.
@@ -148,6 +140,12 @@ pub fn why(why: &Value) -> String {
     if let Some(ms) = channel["depletion_ms"].as_u64().filter(|_| why["forecast"].is_null()) {
         let _ = writeln!(out, "empty in   about {} at the present flow", span(ms / 1_000));
     }
+    out + &verdict(why)
+}
+
+/// The liquidity manager's part of `debal why`.
+pub fn verdict(why: &Value) -> String {
+    let (mut out, fees) = (String::new(), &why["fees"]);
     if let Some(needs) = why["needs_msat"].as_u64() {
         let _ = writeln!(
             out,

@@ -4,7 +4,7 @@
 
 use super::args::Cli;
 use super::{Failure, Shown};
-use clap::{Arg, Command, CommandFactory};
+use clap::{Command, CommandFactory};
 use clap_complete::Shell;
 use serde_json::json;
 use std::path::Path;
@@ -17,7 +17,7 @@ pub(super) fn commands() -> Command {
             "plan" => ("plan", debal_plan::command()),
             "fees" => ("fees", debal_fees_cli::Args::command()),
             "charge-lnd" => ("charge-lnd", charge_lnd()),
-            "rebalance" => ("rebalance", rebalance(&entry)),
+            "rebalance" => ("rebalance", super::rebalance::command()),
             _ => return entry,
         };
         let about = entry.get_about().cloned().unwrap_or_default();
@@ -30,23 +30,6 @@ fn charge_lnd() -> Command {
     let fees = debal_fees_cli::Args::command();
     let common = fees.get_arguments().filter(|word| word.is_global_set()).cloned();
     fees.find_subcommand("charge-lnd").cloned().unwrap_or_default().args(common)
-}
-
-/// `rebalance` asks an agent, or works alone on the node it is given: one command with the words of
-/// both.
-fn rebalance(agent: &Command) -> Command {
-    let alone = debal_rebalance::cli::Args::command();
-    let alone = alone.mut_arg("max_ppm", |word| word.required(false));
-    let known: Vec<String> = alone.get_arguments().flat_map(names).collect();
-    let is_new = |word: &&Arg| names(word).iter().all(|name| !known.contains(name));
-    let others = agent.get_arguments().filter(is_new);
-    let others: Vec<Arg> = others.map(|word| word.clone().help_heading("With an agent")).collect();
-    alone.args(others)
-}
-
-fn names(word: &Arg) -> Vec<String> {
-    let names = word.get_long().into_iter().chain(word.get_all_aliases().unwrap_or_default());
-    names.map(str::to_owned).collect()
 }
 
 /// The script that lets a shell complete `debal`.

@@ -17,6 +17,7 @@ mod leaving;
 mod manual;
 mod members;
 mod paid;
+mod rebalance;
 mod show;
 mod swaps;
 mod why;
@@ -65,6 +66,19 @@ impl Failure {
         Self { code: 3, kind: "invalid".to_owned(), message: message.into() }
     }
 
+    fn usage(message: impl Into<String>) -> Self {
+        Self { code: 2, kind: "usage".to_owned(), message: message.into() }
+    }
+
+    fn report(self, json: bool) -> ExitCode {
+        let Self { code, kind, message } = self;
+        if json {
+            println!("{}", json!({ "error": { "kind": kind, "message": message } }));
+        }
+        let _ = writeln!(debal_text::stderr(), "debal: {message}");
+        ExitCode::from(code)
+    }
+
     /// An error of the control API.
     fn of_kind(kind: &str, message: String) -> Self {
         let input = matches!(kind, "invalid" | "not_found" | "bad_request" | "too_long");
@@ -88,8 +102,11 @@ impl Shown {
 /// Runs one command line, the program's name first.
 pub fn run(args: impl Iterator<Item = OsString>) -> ExitCode {
     let args: Vec<OsString> = args.collect();
-    if let Some(words) = alone(&args) {
-        return own_line(debal_rebalance::cli::run, &words);
+    if let Some(words) = rebalance_words(&args) {
+        let json = words.iter().any(|word| word == "--json");
+        if let Some(result) = rebalance::run(words) {
+            return result.unwrap_or_else(|failure| failure.report(json));
+        }
     }
     let cli = match Cli::try_parse_from(args) {
         Ok(cli) => cli,
@@ -110,13 +127,7 @@ pub fn run(args: impl Iterator<Item = OsString>) -> ExitCode {
             let _ = std::io::stdout().write_all(text.as_bytes());
             ExitCode::from(shown.code)
         }
-        Err(Failure { code, kind, message }) => {
-            if json {
-                println!("{}", json!({ "error": { "kind": kind, "message": message } }));
-            }
-            let _ = writeln!(debal_text::stderr(), "debal: {message}");
-            ExitCode::from(code)
-        }
+        Err(failure) => failure.report(json),
     }
 }
 
@@ -151,16 +162,14 @@ fn handed_on(cli: &Cli) -> Option<ExitCode> {
     Some(own_line(run, &words))
 }
 
-/// The words behind `rebalance` if they name a Lightning node: then no agent is asked.
-fn alone(args: &[OsString]) -> Option<Vec<String>> {
+/// The other words of a command line whose command is `rebalance`.
+fn rebalance_words(args: &[OsString]) -> Option<Vec<String>> {
     let words: Vec<String> =
         args.iter().skip(1).map(|word| word.to_string_lossy().into()).collect();
     let at = words.iter().position(|word| word != "--json")?;
     let (before, after) = words.split_at(at);
     let (command, after) = after.split_first()?;
-    let named = command == "rebalance"
-        && debal_rebalance::cli::names_node(after.iter().map(String::as_str));
-    named.then(|| before.iter().chain(after).cloned().collect())
+    (command == "rebalance").then(|| before.iter().chain(after).cloned().collect())
 }
 
 fn dispatch(cli: Cli) -> Result<Shown, Failure> {
@@ -231,6 +240,7 @@ fn look(command: Command) -> Result<Shown, Failure> {
             Ok(Shown::new(answer, text))
         }
         Command::Permissions { tasks, swaps } => {
+            let tasks: Vec<_> = tasks.into_iter().flat_map(|word| word.0).collect();
             let (lnd, cln) = if swaps {
                 with_swaps(&tasks)
             } else {

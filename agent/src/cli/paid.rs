@@ -8,7 +8,7 @@ use super::filter::Since;
 use super::{Failure, books, client};
 use crate::config::{AgentConfig, Sources};
 use crate::init::CONFIG_NAME;
-use debal_rebalance::moves::{self, Move};
+use crate::spending;
 use debal_rebalance::run::usual_state;
 use debal_store::history::{Direction, MoveKind, MoveRow, PaymentRow};
 use std::collections::BTreeSet;
@@ -23,39 +23,19 @@ fn beside_node(directory: &Path) -> bool {
     loaded.is_ok_and(|config| config.lightning.is_some())
 }
 
-/// The nodes that an agent pays by itself, as their state is named; nothing if it never did.
-fn own_nodes(directory: &Path) -> Vec<String> {
-    let listed = std::fs::read_dir(directory.join("rebalance")).into_iter().flatten().flatten();
-    listed.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect()
-}
-
-fn typed(since: &Since) -> Vec<Move> {
+fn typed(since: &Since) -> Vec<MoveRow> {
     let directory = client::directory_of(&since.target).ok();
-    let state = since.state_dir.clone();
-    let beside = directory.as_deref().is_none_or(beside_node);
-    if state.is_none() && !beside {
+    let has_node =
+        |directory: &Path| beside_node(directory) || !spending::own_nodes(directory).is_empty();
+    if since.state_dir.is_none() && !directory.as_deref().is_none_or(has_node) {
         return Vec::new();
     }
-    let nodes = directory.as_deref().map(own_nodes).unwrap_or_default();
-    moves::read(&state.unwrap_or_else(usual_state), &nodes)
-}
-
-fn row((number, one): (usize, Move)) -> MoveRow {
-    let Move { at_ms, from, out_msat, to, in_msat } = one;
-    MoveRow {
-        transfer_id: format!("typed-{at_ms}-{number}"),
-        kind: MoveKind::Rebalance,
-        channel_in: to,
-        in_msat,
-        channel_out: from,
-        out_msat,
-        done_ms: at_ms,
-    }
+    spending::manual(directory.as_deref(), &since.state_dir.clone().unwrap_or_else(usual_state))
 }
 
 /// All moves of a span of time, the oldest first.
 pub fn rows(since: &Since, span: Range<u64>) -> Result<Vec<MoveRow>, Failure> {
-    let typed = typed(since).into_iter().enumerate().map(row);
+    let typed = typed(since).into_iter();
     let typed: Vec<MoveRow> = typed.filter(|row| span.contains(&row.done_ms)).collect();
     let mut rows = match books::read::<MoveRow>(&since.target, span) {
         Ok(rows) => rows,
@@ -107,6 +87,7 @@ fn payment(row: MoveRow) -> Option<PaymentRow> {
 mod tests {
     use super::*;
     use crate::cli::args::Target;
+    use debal_rebalance::moves;
 
     fn since(data: &Path, state: Option<&Path>) -> Since {
         let target = Target { data_dir: Some(data.to_owned()), ..Target::default() };

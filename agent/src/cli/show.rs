@@ -3,8 +3,10 @@
 //! Nothing here may colour, move the cursor or guess the terminal: output may go to a file.
 
 pub use super::why::why;
+pub use debal_liquidity::thousands;
 
 use comfy_table::{Cell, CellAlignment, ContentArrangement, Table, presets};
+use debal_web::words::plain;
 use serde_json::Value;
 use std::fmt::Write as _;
 
@@ -14,20 +16,6 @@ pub(super) fn text<'a>(value: &'a Value, field: &str) -> &'a str {
 
 pub(super) fn number(value: &Value, field: &str) -> u64 {
     value[field].as_u64().unwrap_or(0)
-}
-
-/// A number with separators between thousands.
-#[must_use]
-pub fn thousands(number: u64) -> String {
-    let digits = number.to_string();
-    let mut out = String::new();
-    for (index, digit) in digits.chars().enumerate() {
-        if index > 0 && (digits.len() - index).is_multiple_of(3) {
-            out.push(',');
-        }
-        out.push(digit);
-    }
-    out
 }
 
 /// An amount in sat, rounded down.
@@ -83,6 +71,9 @@ pub fn status(status: &Value) -> String {
     );
     let on = if status["rebalancing"].as_bool().unwrap_or(false) { "on" } else { "off" };
     let _ = writeln!(out, "node         {}", text(status, "node"));
+    if let Some(alias) = status["alias"].as_str() {
+        let _ = writeln!(out, "alias        {}", plain(alias));
+    }
     for address in status["addresses"].as_array().into_iter().flatten() {
         // Longer than a terminal is wide, but in the form that others paste into `bootstrap`.
         let address = address.as_str().unwrap_or_default();
@@ -99,19 +90,17 @@ pub fn status(status: &Value) -> String {
     prices_line(&mut out, status);
     out += &legs(status);
     out += &super::swaps::open(status);
-    let _ = writeln!(
-        out,
-        "fees paid    {} in the last hour, {} in the last day",
-        fee(number(status, "fees_hour_msat")),
-        fee(number(status, "fees_day_msat"))
-    );
+    out += &super::kept::manager_lines(status);
     let deciders = status["deciders"].as_object().into_iter().flatten();
     let deciders: Vec<String> =
         deciders.map(|(by, ends)| format!("{by} for {}", count(ends, "channel"))).collect();
     if !deciders.is_empty() {
         let _ = writeln!(out, "policy       {}", deciders.join(", "));
     }
-    let _ = writeln!(out, "routes       rated by the {}", text(status, "payments_scored_by"));
+    // Only the ledger, which has no chain, routes by this estimate.
+    if status["height"].is_null() {
+        let _ = writeln!(out, "routes       rated by the {}", text(status, "payments_scored_by"));
+    }
     let channels = status["channels"].as_array().map_or(&[][..], Vec::as_slice);
     if channels.is_empty() {
         out.push_str("\nNo channels yet.\n");
@@ -121,7 +110,14 @@ pub fn status(status: &Value) -> String {
     out
 }
 
-fn channel_table(of: &Value) -> Table {
+fn peer_name(channel: &Value) -> String {
+    match channel["alias"].as_str().map(plain).filter(|alias| !alias.is_empty()) {
+        Some(alias) => alias.chars().take(20).collect(),
+        None => text(channel, "peer").get(..8).unwrap_or("-").to_owned(),
+    }
+}
+
+pub(super) fn channel_table(of: &Value) -> Table {
     let heads = ["channel", "peer", "capacity sat", "outbound sat", "out", "state"];
     let mut rows = table(&heads);
     for channel in of["channels"].as_array().into_iter().flatten() {
@@ -137,7 +133,7 @@ fn channel_table(of: &Value) -> Table {
         };
         rows.add_row(vec![
             Cell::new(text(channel, "channel")),
-            Cell::new(text(channel, "peer").get(..8).unwrap_or("-")),
+            Cell::new(peer_name(channel)),
             right(sat(capacity)),
             right(sat(local)),
             right(percent(local, capacity)),

@@ -13,7 +13,8 @@ pub fn why(why: &Value) -> String {
     let channel = &why["channel"];
     let (capacity, local) = (number(channel, "capacity_msat"), number(channel, "local_msat"));
     let mut out = String::new();
-    let _ = writeln!(out, "channel    {}", text(channel, "channel"));
+    let alias = channel["alias"].as_str().map(|it| format!("  {}", debal_web::words::plain(it)));
+    let _ = writeln!(out, "channel    {}{}", text(channel, "channel"), alias.unwrap_or_default());
     let _ = writeln!(
         out,
         "outbound   {} of {} sat ({})",
@@ -42,6 +43,9 @@ pub fn why(why: &Value) -> String {
     carries_line(&mut out, &why["carries"]);
     let _ = writeln!(out, "blocked by {}", text(why, "blocked_by"));
     let _ = writeln!(out, "{}", text(why, "explanation"));
+    if !why["manager"].is_null() {
+        out += &super::kept::verdict(&why["manager"]);
+    }
     out
 }
 

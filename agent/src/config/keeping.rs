@@ -43,17 +43,18 @@ pub(super) fn keeping(
             Ok(None)
         };
     }
-    let mode = match (named, lightning.settle) {
-        (Some(Mode::Observe | Mode::Suggest), true) => {
-            return wrong(
-                "act, or lightning.settle = false: agreed cycles move money by themselves",
-            );
-        }
-        // Whoever agreed to cycles and to nothing else gets nothing else.
-        (None, true) => return Ok(None),
-        (named, _) => named.unwrap_or(Mode::Observe),
-    };
-    let whole32 = |key| u32::try_from(read.whole(key)).unwrap_or(u32::MAX);
+    // A member that chose no mode allowed cycles and nothing else: see
+    // `LiquidityConfig::of_member`.
+    let mode = named.or((!lightning.settle).then_some(Mode::Observe));
+    Ok(mode.map(|mode| in_mode(read, mode, liquidity, caps)))
+}
+
+pub(super) fn in_mode(
+    read: &Reader,
+    mode: Mode,
+    liquidity: &Liquidity,
+    caps: &Caps,
+) -> KeepingConfig {
     let terms = Terms {
         mode,
         target_ppm: liquidity.target_ppm,
@@ -64,12 +65,9 @@ pub(super) fn keeping(
         day_msat: caps.fees_day_msat.0,
         peer_msat: read.sat("rebalancing.fees_peer_sat").0,
         cooldown_s: read.whole("rebalancing.cooldown_h").saturating_mul(HOUR_S),
-        demand_days: whole32("fees.demand_days"),
-        horizon_h: whole32("fees.horizon_h"),
+        demand_days: read.whole32("fees.demand_days"),
+        horizon_h: read.whole32("fees.horizon_h"),
         margin_ppm: read.share("fees.margin"),
     };
-    Ok(Some(KeepingConfig {
-        terms,
-        every: Duration::from_secs(read.whole("rebalancing.interval_s")),
-    }))
+    KeepingConfig { terms, every: Duration::from_secs(read.whole("rebalancing.interval_s")) }
 }

@@ -151,15 +151,15 @@ pub const KNOBS: &[Knob] = &[
         SAT,
         "sat",
         "1000",
-        "Most fees for cycles in an hour; reserved before a cycle begins, released if it fails.",
+        "Most that cycles, circular payments and manual rebalances may cost in an hour.",
     ),
-    knob("caps.fees_day_sat", SAT, "sat", "5000", "Most fees for cycles in a day."),
+    knob("caps.fees_day_sat", SAT, "sat", "5000", "The same for 24 hours."),
     knob(
         "caps.fee_max_ppm",
         whole(0, 1_000_000),
         "ppm",
         "1000",
-        "Highest fee of one cycle, millionths of its amount.",
+        "Highest fee rate of a cycle or circular payment.",
     ),
     knob(
         "caps.pair_cooldown_s",
@@ -231,23 +231,60 @@ pub const KNOBS: &[Knob] = &[
         Kind::Text,
         "",
         "",
-        "What is done for the channels of the Lightning node beside this agent: observe (it reads, \
-        and says what it would do), suggest (each action waits for your word) or act (by itself, \
-        within [caps]). Not set: observe; where lightning.settle is on, nothing beyond that.",
+        "observe (shows what it would do; nothing moves), suggest (free group cycles run, and \
+        everything that costs or changes a fee awaits approval) or act (unattended, within the \
+        budget). Not set: observe, except that lightning.settle runs cycles and swaps.enabled runs \
+        swaps.",
+    ),
+    knob(
+        "rebalancing.budget_day_sat",
+        SAT,
+        "sat",
+        "",
+        "Most that cycles, circular payments, manual rebalances and swaps together may cost in 24 \
+        hours. Not set: caps.fees_day_sat, plus swaps.fees_day_sat if swaps are enabled.",
+    ),
+    knob(
+        "rebalancing.enforce_target",
+        Kind::Switch,
+        "",
+        "false",
+        "Refill every channel to policy.target within the fee limits, even if no demand pays for it.",
+    ),
+    knob(
+        "rebalancing.fee_ratio",
+        Kind::Share { min_ppm: 0, max_ppm: 10_000_000 },
+        "times",
+        "",
+        "Highest fee for refilling a channel, as a multiple of that channel's own fee rate.",
+    ),
+    knob(
+        "rebalancing.min_payment_sat",
+        whole(1, 1_000_000_000_000),
+        "sat",
+        "50000",
+        "Smallest circular payment, and the smallest shortfall that is paid for.",
+    ),
+    knob(
+        "rebalancing.min_age_blocks",
+        whole(0, 1_000_000),
+        "blocks",
+        "0",
+        "Younger channels are neither a source nor a target.",
     ),
     knob(
         "rebalancing.floor",
         SHARE,
         "share",
         "0.5",
-        "Outbound share below which none of these channels lends to another.",
+        "No circular payment takes its source channel below this local balance.",
     ),
     knob(
         "rebalancing.fees_peer_sat",
         SAT,
         "sat",
         "2000",
-        "Most fees in a day for refills of one peer's channels.",
+        "Most that circular payments into one peer's channels may cost in 24 hours.",
     ),
     knob(
         "rebalancing.cooldown_h",
@@ -261,7 +298,7 @@ pub const KNOBS: &[Knob] = &[
         whole(1, 86_400),
         "s",
         "600",
-        "Pause between two looks at the Lightning node.",
+        "Polling interval. Unless it is set, a member polls at least once per epoch.",
     ),
     knob(
         "learning.policy",
@@ -463,8 +500,15 @@ pub const KNOBS: &[Knob] = &[
         Kind::Switch,
         "",
         "false",
-        "Where no cycle can refill a channel with a member, buy balance for coins on the chain, \
-        and sell it likewise. Off, because it spends from the node's wallet and pays miners.",
+        "Buy local balance from a member with on-chain funds where that is the best quote, and \
+        sell it likewise. Off, because it spends from the node's wallet and pays miners.",
+    ),
+    knob(
+        "swaps.below",
+        SHARE,
+        "share",
+        "0.2",
+        "A swap is considered only for a channel whose local balance is below this.",
     ),
     knob(
         "swaps.max_sat",
@@ -480,6 +524,12 @@ pub const KNOBS: &[Knob] = &[
         "2500",
         "Most that a swap's two transactions may cost. Keep it below what the balance earns you.",
     ),
-    knob("swaps.fees_day_sat", SAT, "sat", "5000", "No swap begins beyond this in 144 blocks."),
+    knob(
+        "swaps.fees_day_sat",
+        SAT,
+        "sat",
+        "5000",
+        "Most that swaps may cost in 24 hours, and in 144 blocks.",
+    ),
     knob("swaps.keep_sat", SAT, "sat", "200000", "Coins left in the wallet, for closing channels."),
 ];

@@ -2,10 +2,12 @@
 //!
 //! A key nobody knows must never be ignored: it is a slip, and a slip in a cap costs money.
 
+mod channels;
 pub mod genesis;
 pub mod keeping;
 mod knobs;
 pub mod lightning;
+mod liquidity;
 pub mod raw;
 pub mod resolved;
 pub mod table;
@@ -14,6 +16,7 @@ pub mod telling;
 pub use genesis::{Founding, GenesisError};
 pub use keeping::KeepingConfig;
 pub use lightning::{LightningConfig, NodeAccess};
+pub(crate) use liquidity::LiquidityConfig;
 pub use raw::{ConfigError, Peer};
 pub use resolved::{
     AgentConfig, Decides, FeesConfig, Learning, PlannerLimits, Scores, Sources, WebConfig,

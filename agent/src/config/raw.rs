@@ -132,12 +132,14 @@ pub type Values = BTreeMap<&'static str, (Value, Place)>;
 /// # Errors
 /// [`ConfigError`] with file, line and column.
 pub fn from_file(path: &Path) -> Result<Values, ConfigError> {
+    from_text(path, &read(path)?)
+}
+
+pub(super) fn read(path: &Path) -> Result<String, ConfigError> {
     // Whether there is a file is the system's answer; what is in it is ours.
     std::fs::metadata(path).map_err(|source| ConfigError::Io { path: path.to_owned(), source })?;
     let text = debal_text::read(path, FILE_MAX_BYTES);
-    let text =
-        text.map_err(|error| ConfigError::Invalid(format!("{}: {error}", path.display())))?;
-    from_text(path, &text)
+    text.map_err(|error| ConfigError::Invalid(format!("{}: {error}", path.display())))
 }
 
 /// Reads the content of a file; `path` is for messages.
@@ -146,26 +148,30 @@ pub fn from_file(path: &Path) -> Result<Values, ConfigError> {
 /// As [`from_file`].
 pub fn from_text(path: &Path, text: &str) -> Result<Values, ConfigError> {
     let reader = Reader { path, text };
-    let document = DeTable::parse(text).map_err(|error| {
-        let start = error.span().map_or(0, |span| span.start);
-        let before = text.get(..start).unwrap_or(text).rfind('\n').map_or(0, |end| end + 1);
-        let line = text.get(before..).and_then(|rest| rest.lines().next()).unwrap_or_default();
-        let odd = debal_text::odd_letter(line);
-        let message = odd.unwrap_or_else(|| error.message().to_owned());
-        ConfigError::Syntax { place: reader.place(start), message }
-    })?;
     let mut values = Values::new();
-    reader.table(document.get_ref(), "", &mut values)?;
+    reader.table(&reader.parse()?, "", &mut values)?;
     Ok(values)
 }
 
-struct Reader<'a> {
-    path: &'a Path,
-    text: &'a str,
+pub(super) struct Reader<'a> {
+    pub(super) path: &'a Path,
+    pub(super) text: &'a str,
 }
 
-impl Reader<'_> {
-    fn place(&self, offset: usize) -> Place {
+impl<'a> Reader<'a> {
+    pub(super) fn parse(&self) -> Result<DeTable<'a>, ConfigError> {
+        let text = self.text;
+        DeTable::parse(text).map(Spanned::into_inner).map_err(|error| {
+            let start = error.span().map_or(0, |span| span.start);
+            let before = text.get(..start).unwrap_or(text).rfind('\n').map_or(0, |end| end + 1);
+            let line = text.get(before..).and_then(|rest| rest.lines().next()).unwrap_or_default();
+            let odd = debal_text::odd_letter(line);
+            let message = odd.unwrap_or_else(|| error.message().to_owned());
+            ConfigError::Syntax { place: self.place(start), message }
+        })
+    }
+
+    pub(super) fn place(&self, offset: usize) -> Place {
         let before = self.text.get(..offset).unwrap_or(self.text);
         let line = before.matches('\n').count() + 1;
         let column = before.rsplit('\n').next().map_or(0, |last| last.chars().count()) + 1;
@@ -188,6 +194,7 @@ impl Reader<'_> {
                 }
                 // Read where messages are sent: see `telling`.
                 (None, DeValue::Table(_)) if key == "tell" => {}
+                (None, _) if super::channels::TABLES.contains(&key.as_str()) => {}
                 (None, DeValue::Table(inner)) if is_table(&key) => {
                     self.table(inner, &format!("{key}."), values)?;
                 }
@@ -200,7 +207,11 @@ impl Reader<'_> {
         Ok(())
     }
 
-    fn value(&self, knob: &Knob, value: &Spanned<DeValue<'_>>) -> Result<Value, ConfigError> {
+    pub(super) fn value(
+        &self,
+        knob: &Knob,
+        value: &Spanned<DeValue<'_>>,
+    ) -> Result<Value, ConfigError> {
         let wrong = |found: String| wrong(knob, self.place(value.span().start), found);
         match (knob.kind, value.get_ref()) {
             (Kind::Text | Kind::Path, DeValue::String(text)) => Ok(Value::Text(text.to_string())),
@@ -325,6 +336,10 @@ pub fn from_words(
         let nearest = table::nearest(key);
         return Err(ConfigError::Unknown { place, key: key.to_owned(), nearest });
     };
+    Ok((knob.key, parse_value(knob, text, place)?))
+}
+
+pub(super) fn parse_value(knob: &Knob, text: &str, place: Place) -> Result<Value, ConfigError> {
     let items = || text.split(',').map(str::trim).filter(|item| !item.is_empty());
     let value = match knob.kind {
         Kind::Text | Kind::Path => Some(Value::Text(text.to_owned())),
@@ -333,8 +348,7 @@ pub fn from_words(
         Kind::Whole { .. } | Kind::Share { .. } => checked(knob, text),
         Kind::Peers => items().map(peer_of).collect::<Option<_>>().map(Value::Peers),
     };
-    let value = value.ok_or_else(|| wrong(knob, place, format!("{text:?}")))?;
-    Ok((knob.key, value))
+    value.ok_or_else(|| wrong(knob, place, format!("{text:?}")))
 }
 
 /// `NODE@ADDRESS`.

@@ -175,6 +175,9 @@ impl Sources {
             let (key, text) = flag.split_once('=').ok_or_else(|| {
                 ConfigError::Invalid(format!("flag --set {flag}: write it as KEY=VALUE"))
             })?;
+            if super::channels::split(key).is_some() {
+                continue;
+            }
             let (key, value) = raw::from_words(key, text, Place::Flag)?;
             values.insert(key, (value, Place::Flag));
         }
@@ -186,12 +189,11 @@ impl Sources {
     /// # Errors
     /// [`ConfigError`] says where and what to change.
     pub fn swaps(&self) -> Result<debal_swap::Policy, ConfigError> {
-        let mut values = defaults()?;
-        values.extend(self.written()?);
-        let read = Reader { values, base: PathBuf::new() };
+        let read = Reader::of(self)?;
         let enabled = read.switch("swaps.enabled");
         if enabled && !read.switch("lightning.settle") {
-            return Err(read.wrong("swaps.enabled", "false unless lightning.settle is true"));
+            let text = "swaps.enabled: swaps need lightning.settle = true";
+            return Err(ConfigError::Invalid(text.to_owned()));
         }
         Ok(debal_swap::Policy {
             enabled,
@@ -206,7 +208,7 @@ impl Sources {
     pub(crate) fn changes(&self) -> Result<String, ConfigError> {
         let (defaults, mut written) = (defaults()?, self.written()?);
         written.retain(|key, (value, _)| defaults.get(key).is_none_or(|usual| usual.0 != *value));
-        let line = |(key, (value, place)): (&str, (Value, Place))| {
+        let line = |(key, (value, place)): (String, (Value, Place))| {
             let value = match value {
                 _ if key.ends_with("password") => "(not shown)".to_owned(),
                 Value::Text(text) => format!("{text:?}"),
@@ -220,7 +222,12 @@ impl Sources {
             };
             debal_text::wrapped(&format!("{key} = {value} ({place})"), 2)
         };
-        Ok(written.into_iter().map(line).collect())
+        let per_channel =
+            super::channels::written(self)?.into_iter().flat_map(|(subject, values)| {
+                values.into_iter().map(move |(key, value)| (format!("{subject}.{key}"), value))
+            });
+        let written = written.into_iter().map(|(key, value)| (key.to_owned(), value));
+        Ok(written.chain(per_channel).map(line).collect())
     }
 }
 
@@ -230,14 +237,12 @@ impl AgentConfig {
     /// # Errors
     /// [`ConfigError`] says where and what to change.
     pub fn load(sources: Sources) -> Result<Self, ConfigError> {
-        let mut values = defaults()?;
-        values.extend(sources.written()?);
-        let base =
-            sources.file.as_deref().and_then(Path::parent).unwrap_or(Path::new("")).to_owned();
+        let read = Reader::of(&sources)?;
+        super::channels::read(&sources)?;
         if let Some(file) = &sources.file {
             super::telling::read(file)?;
         }
-        Ok(Self { tell: sources.file, ..resolve(&Reader { values, base })? })
+        Ok(Self { tell: sources.file, ..resolve(&read)? })
     }
 }
 
@@ -256,12 +261,20 @@ fn defaults() -> Result<Values, ConfigError> {
     Ok(values.into_iter().map(|(key, (value, _))| (key, (value, Place::Default))).collect())
 }
 
+#[derive(Clone)]
 pub(super) struct Reader {
     values: Values,
     base: PathBuf,
 }
 
 impl Reader {
+    pub(super) fn of(sources: &Sources) -> Result<Self, ConfigError> {
+        let mut values = defaults()?;
+        values.extend(sources.written()?);
+        let base = sources.file.as_deref().and_then(Path::parent).unwrap_or(Path::new(""));
+        Ok(Self { values, base: base.to_owned() })
+    }
+
     fn value(&self, key: &str) -> Option<&Value> {
         self.values.get(key).map(|(value, _)| value)
     }
@@ -299,7 +312,7 @@ impl Reader {
     }
 
     /// A whole number whose range in the table fits 32 bits.
-    fn whole32(&self, key: &str) -> u32 {
+    pub(super) fn whole32(&self, key: &str) -> u32 {
         u32::try_from(self.whole(key)).unwrap_or(u32::MAX)
     }
 

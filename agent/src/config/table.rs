@@ -125,21 +125,31 @@ pub fn example_file() -> String {
             (Kind::Peers, _) => {
                 writeln!(text, "# bootstrap = [{{ node = \"<64 hex>\", address = \"/ip4/...\" }}]")
             }
-            (Kind::Path, "") => writeln!(text, "# {name} = \"{name}.conf\""),
-            (Kind::Switch, "") => writeln!(text, "# {name} = {}", example(knob.key)),
+            (Kind::Switch | Kind::Whole { .. } | Kind::Share { .. }, "") => {
+                writeln!(text, "# {name} = {}", example(knob.key))
+            }
             (_, "") => writeln!(text, "# {name} = \"{}\"", example(knob.key)),
             (_, default) => writeln!(text, "# {name} = {default}"),
         };
     }
-    text
+    text + "\n# Settings of one channel or peer: see docs/configuration.md.\n\
+            # [channels.\"800000x4x0\"]\n#   never_source=true\n"
 }
 
-/// An address to start from, for a knob that is not set.
+/// A value to start from, for a knob that is not set.
 fn example(key: &str) -> &'static str {
     match key {
         "lightning.grpc" => "127.0.0.1:10009",
         "lightning.rest" => "127.0.0.1:8080",
+        "lightning.lnddir" => "/var/lib/lnd",
+        "lightning.cert_path" => "tls.cert",
+        "lightning.macaroon_path" => "debal.macaroon",
+        "lightning.cln_rpc" => "/var/lib/lightning/bitcoin/lightning-rpc",
+        "lightning.ldk_token" => "token",
+        "fees.rules" => "rules.conf",
         "loopback" => "true",
+        "rebalancing.budget_day_sat" => "5000",
+        "rebalancing.fee_ratio" => "0.5",
         "rebalancing.mode" => "suggest",
         "web.listen" => "127.0.0.1:8088",
         "web.password" => "",
@@ -171,5 +181,35 @@ pub fn document() -> String {
             knob.reason
         );
     }
+    text.push_str(PER_CHANNEL);
+    for knob in super::channels::KEYS {
+        let unit = if knob.unit.is_empty() { "-" } else { knob.unit };
+        let _ =
+            writeln!(text, "| `{}` | {} | {unit} | {} |", knob.key, knob.kind.range(), knob.reason);
+    }
     text
 }
+
+const PER_CHANNEL: &str = r#"
+## Per channel and per peer
+
+```toml
+[channels."800000x4x0"]
+target_sat = 2_000_000
+fee_ratio = 0.65
+
+[peers."PUBLIC_KEY"]
+never_source = true
+```
+
+A channel's value overrides its peer's, which overrides `[rebalancing]`. As a flag:
+`--set channels.800000x4x0.managed=false`. They apply to cycles, circular payments, swaps and
+`debal rebalance`, not to fee rules or to channels of the embedded ledger.
+
+A running agent reloads these tables when the file changes, and with them `budget_day_sat`,
+`enforce_target`, `fee_ratio`, `min_payment_sat` and `min_age_blocks` of `[rebalancing]`. If the
+file is invalid, it keeps the old values and warns. Every other key needs a restart.
+
+| Key | Range | Unit | What for |
+|---|---|---|---|
+"#;

@@ -22,8 +22,20 @@ pub fn judge(
     liquidity: &Liquidity,
     model: &Model,
 ) -> Vec<(ChannelId, LiquidityWorth, Option<Steer>)> {
+    judge_some(rules, state, liquidity, model, |_| true)
+}
+
+/// The same for the channels that are `wanted`.
+pub(crate) fn judge_some(
+    rules: &Rules,
+    state: &NodeState,
+    liquidity: &Liquidity,
+    model: &Model,
+    wanted: impl Fn(u64) -> bool,
+) -> Vec<(ChannelId, LiquidityWorth, Option<Steer>)> {
     let judge = Judge { rules, state, liquidity, model };
-    state.channels.iter().map(|channel| judge.channel(channel)).collect()
+    let channels = state.channels.iter().filter(|channel| wanted(channel.chan_id));
+    channels.map(|channel| judge.channel(channel)).collect()
 }
 
 struct Judge<'a> {

@@ -6,7 +6,7 @@
 //! offers as they are.
 
 mod approvals;
-mod judge;
+pub(crate) mod judge;
 mod own;
 mod report;
 pub mod undo;

@@ -5,8 +5,8 @@
 use crate::clock;
 use crate::history::FILE_NAME;
 use debal_fees_history::ForwardRow;
-use debal_keeper::Refill;
 use debal_keeper::keeper::Done;
+use debal_liquidity::Proposal;
 use debal_protocol::ChannelId;
 use debal_store::History;
 use debal_store::history::{HistoryError, MoveKind, MoveRow};
@@ -71,18 +71,19 @@ impl Books {
         }]);
     }
 
-    /// A refill, if anything moved.
-    pub fn refill(&mut self, refill: &Refill, done: &Done) {
+    /// A circular payment, if anything moved.
+    pub fn circular(&mut self, proposal: &Proposal, done: &Done) {
         if done.moved_msat == 0 {
             return;
         }
-        let done_ms = clock::unix_ms();
+        let (from, to, done_ms) =
+            (proposal.quote.source_id(), proposal.need.channel, clock::unix_ms());
         self.write(&[MoveRow {
-            transfer_id: format!("refill-{done_ms}-{}-{}", refill.from, refill.to),
+            transfer_id: format!("refill-{done_ms}-{from}-{to}"),
             kind: MoveKind::Rebalance,
-            channel_in: ChannelId(refill.to).to_string(),
+            channel_in: ChannelId(to).to_string(),
             in_msat: done.moved_msat,
-            channel_out: ChannelId(refill.from).to_string(),
+            channel_out: ChannelId(from).to_string(),
             out_msat: done.moved_msat.saturating_add(done.fee_msat),
             done_ms,
         }]);

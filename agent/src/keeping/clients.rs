@@ -1,12 +1,16 @@
 //! The clients by which a node is looked after: one that reads and sets fees, one that pays.
 
+use super::ldk::ChannelsOnly;
 use crate::config::{ConfigError, NodeAccess};
 use debal_cln::{Cln, Limits};
 use debal_fees_manager::{ClnNode, FeeNode};
+use debal_ldk_client::LdkNode;
+use debal_liquidity::Mode;
 use debal_lnd::payments::Payments;
 use debal_rebalance::cln::ClnPayer;
 use debal_rebalance::lnd::LndPayer;
 use debal_rebalance::node::Node;
+use std::path::PathBuf;
 
 const NOT_LDK: &str = "only lnd and Core Lightning are looked after";
 
@@ -31,6 +35,69 @@ pub fn payer(node: &NodeAccess) -> Result<Box<dyn Node + Send>, ConfigError> {
             Ok(Box::new(LndPayer::new(client)))
         }
         NodeAccess::Cln { socket } => Ok(Box::new(ClnPayer::new(socket.clone()))),
-        NodeAccess::Ldk { .. } => Err(ConfigError::Invalid(NOT_LDK.to_owned())),
+        NodeAccess::Ldk { address, token } => {
+            Ok(Box::new(ChannelsOnly(LdkNode::at(address, token).map_err(super::invalid)?)))
+        }
+    }
+}
+
+/// The options by which `debal rebalance` reaches the same node from any directory.
+pub(super) fn options(node: &NodeAccess) -> Option<Vec<String>> {
+    let path = |path: Option<&PathBuf>| {
+        path.map(|it| std::path::absolute(it).unwrap_or_else(|_| it.clone()).display().to_string())
+    };
+    let options = match node {
+        NodeAccess::Lnd(place) => vec![
+            ("--lnddir", path(place.directory.as_ref())),
+            ("--network", Some(place.network.clone())),
+            ("--grpc", place.grpc.clone()),
+            ("--rest", place.rest.clone()),
+            ("--cert-path", path(place.certificate.as_ref())),
+            ("--macaroon-path", path(place.macaroon.as_ref())),
+        ],
+        NodeAccess::Cln { socket } => vec![("--cln-rpc", path(Some(socket)))],
+        NodeAccess::Ldk { .. } => return None,
+    };
+    Some(
+        options
+            .into_iter()
+            .filter_map(|(name, value)| Some(format!("{name}={}", value?)))
+            .collect(),
+    )
+}
+
+/// What the mode calls for and lnd's macaroon does not grant, each with its remedy.
+#[derive(Debug, Default)]
+pub(crate) struct MissingPermissions {
+    pub(crate) payments: Option<String>,
+    pub(crate) fees: Option<String>,
+}
+
+impl MissingPermissions {
+    /// Reads the macaroon's own list of grants. Core Lightning's socket allows everything.
+    pub(super) fn of(node: &NodeAccess, mode: Mode, has_rules: bool) -> Self {
+        let grants = match node {
+            NodeAccess::Lnd(place) if mode != Mode::Observe => {
+                super::access(place).ok().and_then(|config| config.macaroon.grants().ok())
+            }
+            _ => None,
+        };
+        let Some(grants) = grants else { return Self::default() };
+        let tasks = if has_rules { "fees rebalance" } else { "rebalance" };
+        let check = |method: &str, what: &str| {
+            let mut grants = grants.iter().map(ToString::to_string);
+            let granted = grants.any(|it| it == "offchain:write" || it.ends_with(method));
+            (!granted).then(|| {
+                format!("lnd's macaroon does not allow {what}; see `debal permissions {tasks}`")
+            })
+        };
+        Self {
+            payments: check("/SendToRouteV2", "payments"),
+            fees: check("/UpdateChannelPolicy", "fee changes").filter(|_| has_rules),
+        }
+    }
+
+    pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
+        self.payments.iter().chain(&self.fees).cloned()
     }
 }

@@ -1,26 +1,20 @@
-//! What the keeper sees beyond balances: fees, demand, and what members' cycles will do.
+//! The node as its fee rules see it: policies, forwards and failed forwards.
 //!
 //! The fee rules are also applied here: in `act` by themselves, in `suggest` as far as they were
 //! approved. In `observe` no fee changes.
 
 use super::{Setup, Shared};
-use crate::driver::DriverHandle;
 use crate::fees::{Approvals, FILE_NAME, Report};
-use async_trait::async_trait;
 use debal_fees::{NodeState, Options, Rules};
 use debal_fees_cli::read_rule_file;
 use debal_fees_history::{FeeHistory, ForwardRow};
 use debal_fees_manager::{FeeNode, Listener, Manager, ManagerError, Pace};
-use debal_keeper::Eyes;
-use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
 /// Rules that keep every fee as it is.
 const KEEP: &str = "[default]\nstrategy = ignore\n";
 const DAY_S: i64 = 86_400;
-/// Epochs that members' cycles have to refill a channel before somebody is paid for it.
-const EPOCHS: u64 = 12;
 
 /// Rules as they were last read.
 struct Known {
@@ -28,8 +22,15 @@ struct Known {
     digest: String,
 }
 
-/// Eyes on one lnd.
-pub struct LndEyes<'a> {
+/// Rules for a node that has none.
+pub(super) fn no_rules() -> Result<Rules, String> {
+    let mut none = |name: &str| Err(format!("no file {name}"));
+    let kept = Rules::compile(KEEP, "the usual rules", &mut none, Options::default());
+    kept.map_err(|fault| fault.to_string())
+}
+
+/// The fee rules of one node.
+pub struct FeeRules<'a> {
     node: &'a dyn FeeNode,
     history: PathBuf,
     rules: Option<PathBuf>,
@@ -40,14 +41,11 @@ pub struct LndEyes<'a> {
     /// What went wrong in this pass so far.
     faults: Vec<String>,
     listener: Listener,
-    members: Option<DriverHandle>,
-    /// Since when cycles could refill a channel, by their epochs.
-    offered: BTreeMap<u64, u64>,
     forwards: Vec<ForwardRow>,
     told_s: i64,
 }
 
-impl<'a> LndEyes<'a> {
+impl<'a> FeeRules<'a> {
     pub fn new(setup: &Setup, node: &'a dyn FeeNode, listener: Listener, shared: &Shared) -> Self {
         Self {
             node,
@@ -59,8 +57,6 @@ impl<'a> LndEyes<'a> {
             report: Report::new(setup.feed.clone(), shared.fee_metrics.clone()),
             faults: Vec::new(),
             listener,
-            members: setup.members.clone(),
-            offered: BTreeMap::new(),
             forwards: Vec::new(),
             told_s: 0,
         }
@@ -75,11 +71,7 @@ impl<'a> LndEyes<'a> {
     fn read_rules(&mut self) -> Result<(Arc<Rules>, String), String> {
         let fresh = match &self.rules {
             Some(path) => read_rule_file(path).map(|file| (file.rules, file.digest)),
-            None => {
-                let mut none = |name: &str| Err(format!("no file {name}"));
-                let kept = Rules::compile(KEEP, "the usual rules", &mut none, Options::default());
-                kept.map(|rules| (rules, String::new())).map_err(|fault| fault.to_string())
-            }
+            None => no_rules().map(|rules| (rules, String::new())),
         };
         match fresh.inspect_err(|_| self.report.metrics.bad_rules()) {
             Ok((rules, digest)) => self.known = Some(Known { rules: Arc::new(rules), digest }),
@@ -116,11 +108,9 @@ impl<'a> LndEyes<'a> {
         self.report.faults(faults);
         self.report.metrics.heard(&self.listener);
     }
-}
 
-#[async_trait(?Send)]
-impl Eyes for LndEyes<'_> {
-    async fn state(&mut self, now_s: u64) -> Result<(Arc<Rules>, NodeState), String> {
+    /// Applies the rules, then reads the node.
+    pub async fn state(&mut self, now_s: u64) -> Result<(Arc<Rules>, NodeState), String> {
         let now_s = i64::try_from(now_s).unwrap_or(i64::MAX);
         let (rules, digest) = self.read_rules()?;
         let history = FeeHistory::open(&self.history).map_err(|error| error.to_string())?;
@@ -140,35 +130,5 @@ impl Eyes for LndEyes<'_> {
         self.forwards = manager.history().forwards_since(since_s).unwrap_or_default();
         self.told_s = now_s.saturating_sub(60);
         Ok((rules, state))
-    }
-
-    async fn provided(&mut self) -> BTreeSet<u64> {
-        let Some(driver) = &self.members else { return BTreeSet::new() };
-        let look = |node: &debal_protocol::Node, now| {
-            let status = node.status(now);
-            let offered = status.channels.iter().filter(|channel| {
-                node.why(channel.channel, now).is_some_and(|why| {
-                    why.want == "receive" && why.blocked_by == "none" && why.receive_msat.0 > 0
-                })
-            });
-            let offered: Vec<u64> = offered.map(|channel| channel.channel.0).collect();
-            (status.epoch.0, offered)
-        };
-        let Ok((epoch, offered)) = driver.look(look).await else { return BTreeSet::new() };
-        self.offered.retain(|id, _| offered.contains(id));
-        for id in offered {
-            self.offered.entry(id).or_insert(epoch);
-        }
-        let young = |since: &u64| epoch.saturating_sub(*since) < EPOCHS;
-        self.offered.iter().filter(|(_, since)| young(since)).map(|(id, _)| *id).collect()
-    }
-
-    async fn elsewhere(&mut self) -> [u64; 2] {
-        let Some(driver) = &self.members else { return [0, 0] };
-        let look = |node: &debal_protocol::Node, now| {
-            let status = node.status(now);
-            [status.fees_hour_msat.0, status.fees_day_msat.0]
-        };
-        driver.look(look).await.unwrap_or_default()
     }
 }

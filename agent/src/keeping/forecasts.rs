@@ -6,6 +6,7 @@
 use crate::steering::DepletionForecast;
 use debal_fees_history::ForwardRow;
 use debal_learn::forecast::{Drift, Forecast, Settings};
+use debal_rebalance::node::Channel;
 use std::collections::BTreeMap;
 
 /// Only differences count, so a channel's running sum starts where it can fall as well as rise.
@@ -20,6 +21,8 @@ const HORIZON_S: u64 = 7 * 86_400;
 pub struct Forecasts {
     flows: BTreeMap<u64, (Drift, u64)>,
     newest_ns: i64,
+    /// As of the last pass. Every view shows these, so that none contradicts another.
+    current: BTreeMap<u64, DepletionForecast>,
 }
 
 impl Forecasts {
@@ -40,8 +43,22 @@ impl Forecasts {
         }
     }
 
+    /// Forecasts all channels anew.
+    pub fn update<'a>(&mut self, channels: impl Iterator<Item = &'a Channel>, now_ms: u64) {
+        let forecast = |channel: &Channel| {
+            let balance =
+                [channel.local_sat, channel.capacity_sat].map(|it| it.saturating_mul(1_000));
+            Some((channel.id, self.of(channel.id, balance, now_ms)?))
+        };
+        self.current = channels.filter_map(forecast).collect();
+    }
+
     /// Nothing for a channel that has never forwarded.
-    pub fn of(
+    pub fn current(&self, channel: u64) -> Option<DepletionForecast> {
+        self.current.get(&channel).copied()
+    }
+
+    fn of(
         &self,
         channel: u64,
         [local_msat, capacity_msat]: [u64; 2],

@@ -4,6 +4,7 @@
 //! It must never decide anything: the fee pass and the steering write it, people read it.
 
 use crate::worth::LiquidityWorth;
+use debal_fees_history::ForwardRow;
 use debal_protocol::ChannelId;
 use debal_protocol::steer::ChannelTarget;
 use serde::Serialize;
@@ -52,9 +53,20 @@ pub struct ChannelInsight {
 /// What is known of each channel, and what the fee rules want of it.
 type Entries = BTreeMap<ChannelId, (ChannelInsight, Option<ChannelTarget>)>;
 
+/// What the liquidity manager knows of a Lightning node's channels, and the core does not.
+#[derive(Debug, Default)]
+struct NodeFacts {
+    /// The operator's targets, in ppm of the capacity.
+    targets: BTreeMap<ChannelId, u32>,
+    /// Fees of forwards out of and into each channel that the steering has not taken yet.
+    fees_msat: BTreeMap<ChannelId, [u64; 2]>,
+    /// The newest forward that was counted; `None` before the first report.
+    newest_ns: Option<i64>,
+}
+
 /// The newest of everything, shared by the fee pass, the steering and `why`.
 #[derive(Clone, Debug, Default)]
-pub struct Insights(Arc<Mutex<Entries>>);
+pub struct Insights(Arc<Mutex<Entries>>, Arc<Mutex<NodeFacts>>);
 
 impl Insights {
     /// What is known of a channel.
@@ -105,6 +117,40 @@ impl Insights {
         known.forecast = outlook;
         known.decision = decision.filter(|_| by_fees.is_none());
         *by_fees
+    }
+
+    fn facts(&self) -> std::sync::MutexGuard<'_, NodeFacts> {
+        self.1.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn set_targets(&self, targets: BTreeMap<ChannelId, u32>) {
+        self.facts().targets = targets;
+    }
+
+    pub(super) fn target_ppm(&self, channel: ChannelId) -> Option<u32> {
+        self.facts().targets.get(&channel).copied()
+    }
+
+    /// Takes the Lightning node's forwards. Reports may overlap, and the first holds the past
+    /// weeks, which would look like one moment's income.
+    pub(crate) fn earned(&self, forwards: &[ForwardRow]) {
+        let mut facts = self.facts();
+        let known_ns = facts.newest_ns;
+        let newest_ns = forwards.iter().map(|forward| forward.timestamp_ns).chain(known_ns).max();
+        facts.newest_ns = newest_ns.or(Some(0));
+        for forward in forwards.iter().filter(|it| known_ns.is_some_and(|ns| it.timestamp_ns > ns))
+        {
+            for (side, channel) in [forward.channel_out, forward.channel_in].into_iter().enumerate()
+            {
+                let fees_msat = facts.fees_msat.entry(ChannelId(channel)).or_default();
+                let fee_msat = u64::try_from(forward.fee_msat).unwrap_or(0);
+                fees_msat[side] = fees_msat[side].saturating_add(fee_msat);
+            }
+        }
+    }
+
+    pub(super) fn take_fees(&self) -> BTreeMap<ChannelId, [u64; 2]> {
+        std::mem::take(&mut self.facts().fees_msat)
     }
 
     pub(super) fn keep(&self, wanted: impl Fn(ChannelId) -> bool) {

@@ -96,7 +96,11 @@ impl Steering {
     pub async fn tick(&mut self) -> Result<(), PortError> {
         let since_ms = self.looked_ms;
         let look = self.driver.look(move |node, now| (samples_of(node, since_ms), now.wall_ms));
-        let (seen, now_ms) = look.await?;
+        let (mut seen, now_ms) = look.await?;
+        let earned = self.board.take_fees();
+        for end in &mut seen {
+            end.fees_msat = earned.get(&end.channel).copied().unwrap_or(end.fees_msat);
+        }
         self.looked_ms = now_ms;
         let there = |channel: &ChannelId| seen.iter().any(|seen| seen.channel == *channel);
         self.board.keep(|channel| there(&channel));
@@ -136,7 +140,25 @@ impl Steering {
         let outlook = report.as_ref().map(|report| self.outlook(report));
         let decision = report.as_ref().and_then(|report| self.decide(end, report, now_ms, needy));
         let by_fees = self.board.foreseen(end.channel, outlook, decision.clone());
-        self.steer(by_fees, outlook, decision.as_ref())
+        // The operator's own target for a channel replaces what the policy decides.
+        let Some(target_ppm) = self.board.target_ppm(end.channel) else {
+            return self.steer(by_fees, outlook, decision.as_ref());
+        };
+        let steer = self.steer(by_fees, outlook, None).unwrap_or_else(|| self.configured());
+        Some(ChannelTarget { target_ppm, ..steer })
+    }
+
+    fn configured(&self) -> ChannelTarget {
+        let liquidity = &self.limits.liquidity;
+        ChannelTarget {
+            target_ppm: liquidity.target_ppm,
+            lend_band_ppm: liquidity.lend_band_ppm,
+            dead_band_ppm: liquidity.dead_band_ppm,
+            price_ppm: liquidity.price_ppm,
+            fee_max_ppm: self.limits.caps.fee_max_ppm,
+            urgency: None,
+            forecast: None,
+        }
     }
 
     /// The forecast, once the channel was watched long enough.
@@ -240,18 +262,7 @@ impl Steering {
             median_s.map_or(Depletion::Never, |s| Depletion::InMs(s.saturating_mul(1_000)))
         });
         let decided = || decision.map(|it| it.steer(liquidity.price_ppm, &self.limits.caps));
-        let configured = || {
-            forecast.map(|_| ChannelTarget {
-                target_ppm: liquidity.target_ppm,
-                lend_band_ppm: liquidity.lend_band_ppm,
-                dead_band_ppm: liquidity.dead_band_ppm,
-                price_ppm: liquidity.price_ppm,
-                fee_max_ppm: self.limits.caps.fee_max_ppm,
-                urgency: None,
-                forecast: None,
-            })
-        };
-        let base = by_fees.or_else(decided).or_else(configured);
+        let base = by_fees.or_else(decided).or_else(|| forecast.map(|_| self.configured()));
         base.map(|steer| ChannelTarget { forecast, ..steer })
     }
 }

@@ -73,7 +73,7 @@ pub fn samples_of(node: &Node, since_ms: u64) -> Vec<BalanceSample> {
             capacity_msat: end.capacity_msat.0,
             // The node's balance follows a leg with a delay: until then every look differs.
             cycles: if moving { (usize::MAX, since_ms) } else { marks },
-            // The node forwards without the core, which sees balances only.
+            // The core sees only balances; the liquidity manager reports the forwards.
             fees_msat: [0; 2],
         }
     });

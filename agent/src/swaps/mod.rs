@@ -1,10 +1,13 @@
 //! Swaps in the daemon: their journal, their wallet, their turns and their messages.
 //!
-//! What a swap does next is the word of `debal_swap`.
+//! The state machine is in `debal_swap`. Whether to buy is the liquidity manager's decision.
 
 mod alerts;
+mod purchases;
 pub(crate) mod recover;
 mod shown;
+
+pub(crate) use purchases::Buyer;
 
 use crate::api::{Answers, Service};
 use crate::config::{AgentConfig, ConfigError, NodeAccess};
@@ -17,9 +20,10 @@ use debal_net::{NetEvent, PeerKey};
 use debal_protocol::NodeId;
 use debal_settle::wallet::{ClnWallet, LndWallet};
 use debal_store::{OpenOptions, RealDisk};
-use debal_swap::{Book, Error, Hashes, Message, Network, Policy, Swapper, Wallet, shortfall_sat};
+use debal_swap::{Book, Hashes, Message, Policy, Swapper, Wallet};
 use futures::StreamExt as _;
-use shown::{Board, Drained};
+use purchases::{Purchases, Request};
+use shown::Board;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -86,11 +90,30 @@ pub(crate) fn start(
     swaps: Option<Swaps>,
     service: &Arc<Service>,
     epoch_ms: u64,
+    below_ppm: u32,
 ) -> (Arc<dyn Answers>, Option<JoinHandle<()>>) {
     let Some(swaps) = swaps else { return (Arc::clone(service) as _, None) };
-    let board = Arc::new(Board::new(Arc::clone(service), swaps.swapper.rows()));
+    let board = Arc::new(Board::new(Arc::clone(service), swaps.swapper.rows(), below_ppm));
+    let purchases = service.keeping.as_ref().map(|keeping| Purchases {
+        desk: Arc::clone(&keeping.desk),
+        node: Arc::clone(&swaps.node),
+        members: swaps.members.clone(),
+        feed: service.driver.feed().clone(),
+        directory: service.directory.clone(),
+        below_ppm,
+        requests: Default::default(),
+    });
     let every = Duration::from_millis((epoch_ms / TURNS).clamp(250, 60_000));
-    (Arc::clone(&board) as _, Some(tokio::spawn(swaps.run(board, every))))
+    (Arc::clone(&board) as _, Some(tokio::spawn(swaps.run(board, purchases, every))))
+}
+
+/// Why the task of swaps runs.
+enum Wake {
+    Tick,
+    /// The payment of an open swap has changed.
+    Payment,
+    Message(NodeId, Message),
+    Request(Request),
 }
 
 /// The swaps of a running agent.
@@ -99,6 +122,8 @@ pub(crate) struct Swaps {
     node: Arc<dyn HtlcNode>,
     members: Members,
     heard: mpsc::Receiver<(NodeId, Message)>,
+    buyer: Buyer,
+    requests: mpsc::Receiver<Request>,
 }
 
 impl Swaps {
@@ -127,7 +152,13 @@ impl Swaps {
                 }
             }
         });
-        (Some(Self { swapper, node, members, heard }), rest)
+        let (buyer, requests) = mpsc::channel(1);
+        (Some(Self { swapper, node, members, heard, buyer: Buyer(buyer), requests }), rest)
+    }
+
+    /// The handle by which the liquidity manager quotes and buys, if new swaps may begin.
+    pub(crate) fn buyer(swaps: Option<&Self>) -> Option<Buyer> {
+        swaps.filter(|swaps| swaps.swapper.policy.enabled).map(|swaps| swaps.buyer.clone())
     }
 
     /// The hashes that cycles have to leave alone.
@@ -135,20 +166,23 @@ impl Swaps {
         swaps.map(|swaps| swaps.swapper.hashes()).unwrap_or_default()
     }
 
-    async fn run(mut self, board: Arc<Board>, every: Duration) {
-        let (service, enabled) = (&board.service, self.swapper.policy.enabled);
+    async fn run(mut self, board: Arc<Board>, mut purchases: Option<Purchases>, every: Duration) {
+        let service = &board.service;
+        // Without the manager, no budget or setting would govern a new swap.
+        let enabled = self.swapper.policy.enabled && purchases.is_some();
         let mut ticks = tokio::time::interval(every);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         let mut changes = self.node.changes().fuse();
         loop {
-            let (due, heard) = tokio::select! {
-                _ = ticks.tick() => (true, None),
-                Some(heard) = self.heard.recv() => (false, Some(heard)),
+            let wake = tokio::select! {
+                _ = ticks.tick() => Wake::Tick,
+                Some((from, message)) = self.heard.recv() => Wake::Message(from, message),
+                Some(request) = self.requests.recv() => Wake::Request(request),
                 Some(hash) = changes.next() => {
                     if !self.swapper.follows(hash) {
                         continue;
                     }
-                    (false, None)
+                    Wake::Payment
                 }
             };
             let _working = board.working.lock().await;
@@ -157,55 +191,41 @@ impl Swaps {
             };
             let active = status.rebalancing && !status.draining && !*service.stop.borrow();
             self.swapper.policy.enabled = enabled && active;
-            let mut outcome =
-                alerts::report(&mut self.swapper, &self.members, &service.driver).await;
-            // Only an agreement calls for a turn at once: its funding is to be published.
-            let turn = matches!(heard, None | Some((_, Message::Agree(..))));
-            if let Some((from, message)) = heard
-                && let Some(peer) = self.members.key(&from)
-            {
-                outcome = outcome.and(self.swapper.hear(peer, message).await);
+            if matches!(wake, Wake::Tick) && changes.is_done() {
+                changes = self.node.changes().fuse();
             }
-            if turn {
-                outcome = outcome.and(self.swapper.turn().await);
-            }
-            if due {
-                outcome = outcome.and(self.buy(service).await.map(|found| board.drained(found)));
-                if changes.is_done() {
-                    changes = self.node.changes().fuse();
-                }
-            }
-            board.show(self.swapper.rows(), outcome.err());
+            let alerted = alerts::report(&mut self.swapper, &self.members, &service.driver).await;
+            let outcome = alerted.and(self.handle(wake, purchases.as_mut()).await);
+            let rows = self.swapper.rows();
+            let booked = purchases.as_mut().map(|it| it.reconcile(&mut self.swapper, &rows));
+            let unbooked = booked.and_then(Result::err).map(|error| error.to_string());
+            board.show(rows, outcome.err().map(|error| error.to_string()).or(unbooked));
             self.send(service);
         }
     }
 
-    /// Asks for balance where cycles cannot bring it; returns the channels that stay drained.
-    async fn buy(&mut self, service: &Service) -> Result<Vec<Drained>, Error> {
-        let mut drained = Vec::new();
-        if !self.swapper.policy.enabled {
-            return Ok(drained);
-        }
-        let all = self.node.channels().await?.channels.into_iter();
-        let ours: Vec<_> = all.filter_map(|it| Some((self.members.node(&it.peer)?, it))).collect();
-        let summaries = service.driver.look(|node, _| node.summaries()).await.unwrap_or_default();
-        let network = Network::new(service.node, &ours, &summaries);
-        for (peer, channel) in &ours {
-            let Some(lacks_sat) = shortfall_sat(channel) else { continue };
-            // Just after a start, no cycle would seem possible anywhere.
-            let why = if summaries.iter().all(|(node, _)| node != peer) {
-                "waiting for the peer's summary".to_owned()
-            } else if network.by_cycles_sat(*peer) >= lacks_sat {
-                "cycles can refill it for nothing".to_owned()
-            } else {
-                match self.swapper.buy(channel, lacks_sat).await {
-                    Ok(()) => self.swapper.answer(channel.channel).unwrap_or_default().to_owned(),
-                    Err(error) => error.to_string(),
-                }
-            };
-            drained.push(Drained { channel: channel.channel.to_string(), lacks_sat, why });
-        }
-        Ok(drained)
+    async fn handle(
+        &mut self,
+        wake: Wake,
+        purchases: Option<&mut Purchases>,
+    ) -> Result<(), debal_swap::Error> {
+        let (from, message) = match (wake, purchases) {
+            (Wake::Message(from, Message::Ask(terms)), Some(purchases)) => {
+                self.swapper.policy.enabled &= purchases.may_sell(&terms);
+                (from, Message::Ask(terms))
+            }
+            (Wake::Message(from, message), _) => (from, message),
+            (Wake::Request(request), Some(purchases)) => {
+                purchases.answer(&mut self.swapper, request).await;
+                return Ok(());
+            }
+            _ => return self.swapper.turn().await,
+        };
+        let Some(peer) = self.members.key(&from) else { return Ok(()) };
+        // Only an agreement calls for a turn at once: its funding is to be published.
+        let agreed = matches!(message, Message::Agree(..));
+        let heard = self.swapper.hear(peer, message).await;
+        if agreed { heard.and(self.swapper.turn().await) } else { heard }
     }
 
     fn send(&mut self, service: &Service) {

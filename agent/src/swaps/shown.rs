@@ -1,26 +1,17 @@
-//! What operators see of swaps: in `status`, in the audit, in the books, and as metrics.
+//! What operators see of swaps: in `status`, in the audit and as metrics.
 
 use crate::api::{Answers, ApiError, Op, Service};
-use crate::keeping::books::Books;
 use async_trait::async_trait;
-use debal_swap::{Error, Outcome, Row};
+use debal_htlc::LightningKey;
+use debal_protocol::{ChannelId, Msat};
+use debal_swap::{Outcome, Row};
 use prometheus_client::metrics::gauge::Gauge;
-use serde::Serialize;
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-
-/// A drained channel, and why no swap has refilled it yet.
-#[derive(Serialize)]
-pub(super) struct Drained {
-    pub(super) channel: String,
-    pub(super) lacks_sat: u64,
-    pub(super) why: String,
-}
 
 #[derive(Default)]
 struct Seen {
     rows: Vec<Row>,
-    drained: Vec<Drained>,
     error: Option<String>,
 }
 
@@ -45,16 +36,17 @@ pub(super) struct Board {
     pub(super) working: tokio::sync::Mutex<()>,
     seen: Mutex<Seen>,
     gauges: [Gauge; SUMS.len()],
+    below_ppm: u32,
 }
 
 impl Board {
-    pub(super) fn new(service: Arc<Service>, rows: Vec<Row>) -> Self {
+    pub(super) fn new(service: Arc<Service>, rows: Vec<Row>, below_ppm: u32) -> Self {
         let gauges = SUMS.map(|(name, help, _)| {
             let gauge = Gauge::default();
             service.metrics.with_registry(|all| all.register(name, help, gauge.clone()));
             gauge
         });
-        let board = Self { service, working: ().into(), seen: Mutex::default(), gauges };
+        let board = Self { service, working: ().into(), seen: Mutex::default(), gauges, below_ppm };
         board.show(rows, None);
         board
     }
@@ -63,24 +55,40 @@ impl Board {
         self.seen.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn drained(&self, drained: Vec<Drained>) {
-        self.seen().drained = drained;
+    /// Channels with members that are low enough for a swap, with the manager's verdict on each.
+    fn drained(&self) -> Vec<Value> {
+        let Some((keeping, members)) =
+            self.service.keeping.as_ref().zip(self.service.members.as_ref())
+        else {
+            return Vec::new();
+        };
+        let target_ppm = keeping.desk.policy().target_ppm;
+        let listed = keeping.desk.picture(|picture| {
+            let drained = picture.channels.iter().filter_map(|(channel, verdict)| {
+                members.node(&LightningKey(channel.peer))?;
+                let share_sat = |ppm| Msat(channel.capacity_sat).ppm(ppm).0;
+                let to_target_sat = share_sat(target_ppm).saturating_sub(channel.local_sat);
+                (channel.local_sat < share_sat(self.below_ppm)).then(|| {
+                    json!({
+                        "channel": ChannelId(channel.id).to_string(),
+                        "lacks_sat": verdict.wish.map_or(to_target_sat, |wish| wish.sat),
+                        "why": debal_text::visible(&verdict.text),
+                    })
+                })
+            });
+            drained.collect()
+        });
+        listed.unwrap_or_default()
     }
 
-    pub(super) fn show(&self, rows: Vec<Row>, error: Option<Error>) {
+    pub(super) fn show(&self, rows: Vec<Row>, error: Option<String>) {
         for (gauge, (_, _, adds)) in self.gauges.iter().zip(SUMS) {
             let sum = rows.iter().filter_map(adds).fold(0, u64::saturating_add);
             gauge.set(i64::try_from(sum).unwrap_or(i64::MAX));
         }
-        let (mut seen, error) = (self.seen(), error.map(|error| error.to_string()));
+        let mut seen = self.seen();
         if error.is_some() && error != seen.error {
             tracing::warn!(error, "a swap is held up");
-        }
-        for open in seen.rows.iter().filter(|row| row.outcome.is_none()) {
-            if let Some(ended) = rows.iter().find(|it| it.hash == open.hash && it.outcome.is_some())
-            {
-                Books::open(&self.service.directory).swap(ended);
-            }
         }
         (seen.rows, seen.error) = (rows, error);
     }
@@ -92,7 +100,8 @@ impl Answers for Board {
         let (status, audit) = (op == Op::Status, op == Op::Audit);
         let mut answer = self.service.run(op).await?;
         if status {
-            let Seen { rows, drained, error } = &*self.seen();
+            let drained = self.drained();
+            let Seen { rows, error } = &*self.seen();
             let open: Vec<_> = rows.iter().filter(|row| row.outcome.is_none()).collect();
             answer["swaps"] = json!({ "open": open, "drained": drained, "error": error });
         } else if audit {

@@ -36,7 +36,7 @@ function learn(list) {
 
 const MODES = {
   observe: ["Observing", "DEBAL only watches: it changes nothing and pays nothing"],
-  suggest: ["Suggesting", "DEBAL asks before it does anything"],
+  suggest: ["Suggesting", "DEBAL asks before it spends or changes a fee"],
   act: ["Acting", "DEBAL acts by itself, within your limits"],
 };
 

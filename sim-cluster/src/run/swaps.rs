@@ -7,7 +7,6 @@ use crate::error::ClusterError;
 use crate::launch::{Agent, NodeSpec};
 use debal_swap::{Outcome, Role, Row};
 use serde::{Deserialize, Serialize};
-use std::io::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -39,8 +38,11 @@ pub(super) fn allow(spec: &NodeSpec) -> Result<(), ClusterError> {
     let largest = COINS_SAT[0] / 2;
     let table =
         format!("\n[swaps]\nenabled = true\nmax_sat = {largest}\nfees_day_sat = {largest}\n");
-    let file = std::fs::OpenOptions::new().append(true).open(&spec.config);
-    let written = file.and_then(|mut file| file.write_all(table.as_bytes()));
+    // A run's fees never pay for a swap, so the members swap to meet a target.
+    let target = "[rebalancing]\nenforce_target = true\ninterval_s = 1\n";
+    let written = std::fs::read_to_string(&spec.config).and_then(|text| {
+        std::fs::write(&spec.config, text.replacen("[rebalancing]\n", target, 1) + &table)
+    });
     written.map_err(|error| ClusterError::io("write", &spec.config, &error))
 }
 

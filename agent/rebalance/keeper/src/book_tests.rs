@@ -1,7 +1,10 @@
 //! The book across crashes.
 
 use super::*;
+use crate::terms::{Mode, Terms};
 
+const HOUR_S: u64 = 3_600;
+const DAY_S: u64 = 86_400;
 const NOW: u64 = 1_800_000_000;
 
 fn terms() -> Terms {

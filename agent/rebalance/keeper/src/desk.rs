@@ -3,14 +3,16 @@
 //! Answers come from the last pass, so a question never costs the node anything. It must never
 //! wait for a payment.
 
-use crate::book::{Book, BookError, Pending, Refill};
+use crate::book::{Book, BookError, Pending};
 use crate::judge::{Verdict, percent};
 use crate::terms::{Mode, Terms};
+use debal_liquidity::{Method, Policy, Proposal};
 use debal_protocol::ChannelId;
+use debal_rebalance::Stop;
 use debal_rebalance::names::hex;
 use debal_rebalance::node::{Channel, Info};
 use serde_json::{Value, json};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
 /// Why a decision was not taken.
@@ -41,9 +43,9 @@ pub struct Picture {
 struct State {
     book: Book,
     picture: Option<Picture>,
-    found: Vec<Refill>,
+    policy: Arc<Policy>,
+    chosen: Vec<Proposal>,
     paused: bool,
-    paying: bool,
     trouble: Option<String>,
 }
 
@@ -52,6 +54,7 @@ pub struct Desk {
     terms: Terms,
     state: Mutex<State>,
     wake: Notify,
+    stop: Stop,
 }
 
 impl std::fmt::Debug for Desk {
@@ -68,8 +71,8 @@ impl Desk {
     /// A desk over a book.
     #[must_use]
     pub fn new(terms: Terms, book: Book) -> Self {
-        let state = State { book, ..State::default() };
-        Self { terms, state: Mutex::new(state), wake: Notify::new() }
+        let state = State { book, policy: Arc::new(Policy::from(&terms)), ..State::default() };
+        Self { terms, state: Mutex::new(state), wake: Notify::new(), stop: Stop::new() }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -88,15 +91,51 @@ impl Desk {
         act(&mut self.state().book)
     }
 
-    /// Takes in what a pass saw and found.
+    /// Changes the book, on disk or not at all.
     ///
     /// # Errors
     /// The disk's.
-    pub fn seen(&self, picture: Picture, found: Vec<Refill>) -> Result<(), BookError> {
+    pub fn update<T>(
+        &self,
+        change: impl FnOnce(&mut debal_liquidity::Book) -> T,
+    ) -> Result<T, BookError> {
+        self.state().book.update(change)
+    }
+
+    /// The policy in force. Until another is set, it is that of [`Self::terms`].
+    #[must_use]
+    pub fn policy(&self) -> Arc<Policy> {
+        Arc::clone(&self.state().policy)
+    }
+
+    /// Replaces the policy for everything that has not begun.
+    pub fn set_policy(&self, policy: Policy) {
+        self.state().policy = Arc::new(policy);
+    }
+
+    /// The signal that ends a circular payment early, in an orderly way.
+    #[must_use]
+    pub fn stop_signal(&self) -> Stop {
+        self.stop.clone()
+    }
+
+    /// Takes in the result of a pass.
+    pub(crate) fn publish(&self, picture: Picture, chosen: Vec<Proposal>) -> Result<(), BookError> {
         let mut state = self.state();
-        state.book.propose(&found, self.terms.mode, picture.at_s)?;
-        (state.picture, state.found, state.trouble) = (Some(picture), found, None);
+        let policy = Arc::clone(&state.policy);
+        state.book.update(|book| book.propose(&chosen, &policy, picture.at_s))?;
+        (state.picture, state.chosen, state.trouble) = (Some(picture), chosen, None);
         Ok(())
+    }
+
+    /// Reads what the last pass saw, if one has finished.
+    pub fn picture<T>(&self, read: impl FnOnce(&Picture) -> T) -> Option<T> {
+        self.state().picture.as_ref().map(read)
+    }
+
+    /// Asks for the next pass now.
+    pub fn wake(&self) {
+        self.wake.notify_one();
     }
 
     /// The last pass failed; whether that is news.
@@ -124,46 +163,28 @@ impl Desk {
     /// Whether a payment is under way.
     #[must_use]
     pub fn is_paying(&self) -> bool {
-        self.state().paying
+        let paying = |method| matches!(method, Method::Circular | Method::Manual);
+        self.state().book.read().reservations().any(|held| paying(held.method))
     }
 
-    pub(crate) fn paying(&self, paying: bool) {
-        self.state().paying = paying;
-    }
-
-    /// The operator's word on a refill.
+    /// Approves or declines a proposal.
     ///
     /// # Errors
     /// [`NotOpen`].
-    pub fn decide(&self, id: &str, yes: bool, now_s: u64) -> Result<Refill, NotOpen> {
-        let decided = self.state().book.decide(id, yes, now_s)?;
-        let refill = decided.ok_or_else(|| NotOpen::Gone(id.chars().take(40).collect()))?;
-        self.wake.notify_one();
-        Ok(refill)
+    pub fn resolve(&self, id: &str, approve: bool, now_s: u64) -> Result<Proposal, NotOpen> {
+        let decided = self.update(|book| book.decide(id, approve, now_s))?;
+        let proposal = decided.ok_or_else(|| NotOpen::Gone(id.chars().take(40).collect()))?;
+        self.wake();
+        Ok(proposal)
     }
 
-    /// What waits for a word; in `observe` also what would be done.
+    /// The proposals that await approval, and those that only the mode `observe` holds back.
     #[must_use]
     pub fn approvals(&self) -> Value {
         let state = self.state();
-        let shown = |refill: &Refill| {
-            json!({
-                "id": refill.id,
-                "what": refill.what(),
-                "why": refill.why,
-                "from": ChannelId(refill.from).to_string(),
-                "to": ChannelId(refill.to).to_string(),
-                "amount_msat": msat(refill.sat),
-                "cost_msat": refill.cost_msat(),
-                "max_ppm": refill.max_ppm,
-                "about_ppm": refill.about_ppm,
-                "gain_msat": refill.gain_msat,
-                "expires_unix_ms": msat(refill.made_s.saturating_add(crate::book::OPEN_S)),
-            })
-        };
-        let waiting: Vec<Value> = state.book.waiting().map(shown).collect();
-        let would = state.found.iter().filter(|_| self.terms.mode == Mode::Observe);
-        let would: Vec<Value> = would.map(shown).collect();
+        let waiting: Vec<Value> = state.book.read().waiting().map(proposal).collect();
+        let observed = |it: &&Proposal| state.policy.mode_of(it.quote.method) == Mode::Observe;
+        let would: Vec<Value> = state.chosen.iter().filter(observed).map(proposal).collect();
         json!({ "mode": self.terms.mode, "approvals": waiting, "would": would })
     }
 
@@ -172,7 +193,10 @@ impl Desk {
         let state = self.state();
         let [hour, day] = state.book.spent_msat(now_s);
         status["mode"] = json!(self.terms.mode);
-        status["waiting"] = json!(state.book.waiting().count());
+        status["waiting"] = json!(state.book.read().waiting().count());
+        let ceiling = state.policy.limits.ceiling();
+        status["budget_hour_msat"] = json!(ceiling.hour_msat);
+        status["budget_day_msat"] = json!(ceiling.day_msat);
         status["trouble"] = json!(state.trouble);
         let more = |status: &Value, field: &str| status[field].as_u64().unwrap_or(0);
         status["fees_hour_msat"] = json!(more(status, "fees_hour_msat").saturating_add(hour));
@@ -205,20 +229,21 @@ impl Desk {
         let state = self.state();
         let mut all = state.picture.iter().flat_map(|picture| &picture.channels);
         let (channel, verdict) = all.find(|(channel, _)| channel.id == id.0)?;
-        let refills = state.found.iter().filter(|refill| refill.to == id.0);
-        let planned: u64 = refills.map(|refill| refill.sat).fold(0, u64::saturating_add);
+        let chosen = state.chosen.iter().filter(|it| it.need.channel == id.0);
+        let planned = chosen.clone().map(|it| it.quote.amount_sat).fold(0, u64::saturating_add);
         let (wish, [before, after]) = (verdict.wish, verdict.fee_ppm);
         Some(json!({
             "channel": shown(channel, verdict),
             "want": if wish.is_some() { "receive" } else { "nothing" },
             "send_msat": msat(verdict.spare_sat),
             "receive_msat": msat(planned),
+            "method": chosen.map(|it| it.quote.method).next(),
             "urgency": 0,
             "priced": false,
             "reason": if state.paused { "paused" } else { verdict.code },
             "blocked_by": match verdict.code {
                 _ if state.paused => "paused",
-                "balanced" | "no_demand" | "members" => "none",
+                "balanced" | "no_demand" | "members" | "in_progress" => "none",
                 code => code,
             },
             "explanation": if state.paused { "rebalancing is paused" } else { verdict.text.as_str() },
@@ -239,6 +264,25 @@ impl Desk {
             },
         }))
     }
+}
+
+fn proposal(proposal: &Proposal) -> Value {
+    let quote = &proposal.quote;
+    json!({
+        "id": proposal.id,
+        "method": quote.method,
+        "what": proposal.what(),
+        "price": proposal.price(),
+        "why": proposal.why,
+        "from": quote.source.as_ref().map(|source| ChannelId(source.channel).to_string()),
+        "to": ChannelId(proposal.need.channel).to_string(),
+        "amount_msat": msat(quote.amount_sat),
+        "cost_msat": quote.max_cost_msat,
+        "max_ppm": quote.max_ppm(),
+        "about_ppm": quote.cost_ppm(),
+        "gain_msat": proposal.gain_msat,
+        "expires_unix_ms": msat(proposal.expires_s()),
+    })
 }
 
 fn hanging(picture: &Picture, one: &Pending) -> Value {

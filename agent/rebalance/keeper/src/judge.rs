@@ -1,39 +1,21 @@
-//! What each channel needs, and what stands in the way.
+//! The value of each channel's need, and the verdict that explains what becomes of it.
 //!
-//! A refill counts for what it sells in the time ahead, at the fees that apply while it drains.
-//! Every verdict has a stable code, words, and where there is one the smallest change that helps.
+//! A refill is worth what it sells within the horizon, at the fees that apply while it drains.
 
-use crate::book::Book;
 use crate::demand::dependable;
 use crate::look::Look;
-use crate::terms::{Terms, part};
-use debal_fees::state::{Channel as Seen, NodeState};
+use crate::terms::{Mode, Terms};
+use debal_fees::state::{Channel as FeeChannel, NodeState};
 use debal_fees::worth::{Demand, Move, Worth, observed_demand, worth};
 use debal_fees::{Rules, state};
-use debal_rebalance::ask::LEAST_SAT;
+use debal_liquidity::{
+    Book, ChannelState, Method, Need, Origin, Policy, Proposal, Quote, Reason, choose, thousands,
+};
 use debal_rebalance::node::Channel;
-use debal_rebalance::show::thousands;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-/// Everything a judgement rests on.
-pub struct Sight<'a> {
-    /// What is allowed.
-    pub terms: &'a Terms,
-    /// The node.
-    pub look: &'a Look,
-    /// The same for the fee rules, with what was forwarded and what failed.
-    pub state: &'a NodeState,
-    /// The rules that set its fees.
-    pub rules: &'a Rules,
-    /// What was done before.
-    pub book: &'a Book,
-    /// Channels in which an HTLC hangs.
-    pub stuck: &'a BTreeSet<u64>,
-    /// Channels that cycles of members can refill at no cost.
-    pub provided: &'a BTreeSet<u64>,
-    /// Fees that others paid out of the same budget in the last hour and day.
-    pub elsewhere: [u64; 2],
-}
+pub use crate::compat::Sight;
 
 /// A refill that would earn something.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,11 +54,42 @@ pub struct Verdict {
 }
 
 impl Verdict {
-    /// Says why, and what would help.
-    pub(crate) fn say(&mut self, code: &'static str, text: impl Into<String>, next: &str) {
-        self.code = code;
-        self.text = text.into();
-        self.next = (!next.is_empty()).then(|| next.to_owned());
+    fn set(&mut self, code: &'static str, text: String, next: Option<&str>) {
+        (self.code, self.text, self.next) = (code, text, next.map(str::to_owned));
+    }
+
+    /// The first reason gives the code and the remedy. Other kinds of reason add their text.
+    pub(crate) fn reject(&mut self, reasons: &[Reason]) {
+        let Some(first) = reasons.first() else { return };
+        let mut texts: Vec<String> = reasons.iter().map(ToString::to_string).collect();
+        texts.dedup();
+        let remedy = first.remedy(self.fee_ppm[1].unsigned_abs());
+        self.set(first.code(), texts.join("; "), remedy.as_deref());
+    }
+
+    pub(crate) fn left_to_cycles(&mut self) {
+        self.set("members", "the group's next cycles can refill it".to_owned(), None);
+    }
+
+    fn accept(&mut self, proposal: &Proposal, policy: &Policy) {
+        let mode = policy.mode_of(proposal.quote.method);
+        let automatic = mode != Mode::Observe && !policy.needs_approval(&proposal.quote);
+        if proposal.quote.method == Method::Cycle && automatic {
+            return self.left_to_cycles();
+        }
+        let mut text = format!("{} for {}", proposal.what(), proposal.price());
+        if proposal.gain_msat > 0 {
+            text +=
+                &format!("; it earns about {} sat", thousands(proposal.gain_msat.div_ceil(1_000)));
+        }
+        match mode {
+            Mode::Observe => {
+                let next = "rebalancing.mode = \"suggest\" asks you each time, \"act\" does it";
+                self.set("observe", text, Some(next));
+            }
+            Mode::Suggest => self.set("approval", text, Some("approve or decline it")),
+            Mode::Act => self.set("none", text, None),
+        }
     }
 }
 
@@ -86,25 +99,56 @@ pub fn percent(sat: u64, capacity_sat: u64) -> u64 {
     sat.saturating_mul(100).checked_div(capacity_sat).unwrap_or(0)
 }
 
-impl Sight<'_> {
-    /// What a channel may lend: what it has above the floor, unless it needs all itself.
-    #[must_use]
-    pub fn spare_sat(&self, channel: &Channel) -> u64 {
-        let floor = part(channel.capacity_sat, self.terms.floor_ppm);
-        let free = channel.local_sat.saturating_sub(floor).min(channel.can_send_sat);
-        if channel.usable && !self.stuck.contains(&channel.id) { free } else { 0 }
+/// A channel as the liquidity decisions take it, without its fee rate.
+pub(crate) fn channel_state(channel: &Channel, height: u32, stuck: &BTreeSet<u64>) -> ChannelState {
+    let mut state =
+        ChannelState::new(channel.id, channel.peer, channel.capacity_sat, channel.local_sat);
+    plain(&channel.name).clone_into(&mut state.alias);
+    state.pending_sat = channel.open.iter().map(|htlc| htlc.sat).fold(0, u64::saturating_add);
+    (state.can_send_sat, state.can_receive_sat) = (channel.can_send_sat, channel.can_receive_sat);
+    (state.online, state.stuck) = (channel.usable, stuck.contains(&channel.id));
+    state.height = height;
+    state
+}
+
+/// Everything that one pass decides by.
+pub(crate) struct Survey<'a> {
+    terms: &'a Terms,
+    pub(crate) policy: Arc<Policy>,
+    pub(crate) look: &'a Look,
+    rules: &'a Rules,
+    state: &'a NodeState,
+    fee_channels: BTreeMap<u64, &'a FeeChannel>,
+    pub(crate) book: Book,
+    stuck: BTreeSet<u64>,
+}
+
+impl<'a> Survey<'a> {
+    pub(crate) fn new(
+        terms: &'a Terms,
+        policy: Arc<Policy>,
+        look: &'a Look,
+        (rules, state): (&'a Rules, &'a NodeState),
+        book: Book,
+        stuck: BTreeSet<u64>,
+    ) -> Self {
+        let fee_channels = state.channels.iter().map(|it| (it.chan_id, it)).collect();
+        Self { terms, policy, look, rules, state, fee_channels, book, stuck }
     }
 
-    fn seen(&self, id: u64) -> Option<&Seen> {
-        self.state.channels.iter().find(|channel| channel.chan_id == id)
+    fn fee_rate_ppm(&self, id: u64) -> Option<i64> {
+        self.fee_channels.get(&id).map(|channel| channel.local_policy.fee_ppm)
+    }
+
+    pub(crate) fn state_of(&self, channel: &Channel) -> ChannelState {
+        let mut state = channel_state(channel, self.look.info.height, &self.stuck);
+        state.fee_rate_ppm = self.fee_rate_ppm(channel.id).unwrap_or(0).unsigned_abs();
+        state
     }
 
     /// What a move is worth to a channel; below zero sats leave it.
-    ///
-    /// # Errors
-    /// Why it cannot be said, for people.
-    pub fn worth(&self, chan_id: u64, sat: i64) -> Result<Worth, String> {
-        // Doubt counts against a move on both sides: the lender is judged by all that was asked.
+    pub(crate) fn worth(&self, chan_id: u64, sat: i64) -> Result<Worth, String> {
+        // Doubt counts against a move on both sides: the source is judged by all that was asked.
         let demand = if sat > 0 {
             dependable(self.state, chan_id, self.terms.demand_days)
         } else {
@@ -115,107 +159,105 @@ impl Sight<'_> {
         worth(self.rules, self.state, &asked).map_err(|error| error.to_string())
     }
 
-    /// Judges a channel by itself; what a refill costs is asked afterwards.
-    #[must_use]
-    pub fn judge(&self, channel: &Channel) -> Verdict {
-        let mut verdict = Verdict { spare_sat: self.spare_sat(channel), ..Verdict::default() };
-        if !channel.usable {
-            verdict.say("away", "the peer is away", "nothing can move before it is back");
-            return verdict;
-        }
-        if self.stuck.contains(&channel.id) {
-            let text = "an HTLC hangs in it for over 10 minutes; no other one joins it";
-            verdict.say("hangs", text, "wait for its end, or ask the peer");
-            return verdict;
-        }
-        let Some(seen) = self.seen(channel.id) else {
-            let text = "the node does not tell this channel's fees yet";
-            verdict.say("unlisted", text, "wait until the peer has announced its policy");
-            return verdict;
+    /// A channel's need, or a verdict that says why it has none.
+    pub(crate) fn assess(&self, channel: &Channel) -> (Verdict, Option<Need>) {
+        let state = self.state_of(channel);
+        let mut verdict = Verdict {
+            spare_sat: self.policy.spare_sat(&state),
+            demand: observed_demand(self.state, channel.id, self.terms.demand_days),
+            fee_ppm: [self.fee_rate_ppm(channel.id).unwrap_or(0); 2],
+            ..Verdict::default()
         };
-        verdict.demand = observed_demand(self.state, channel.id, self.terms.demand_days);
-        verdict.fee_ppm = [seen.local_policy.fee_ppm; 2];
-        let target = part(channel.capacity_sat, self.terms.target_ppm);
-        let wanted = target.saturating_sub(channel.local_sat).min(channel.can_receive_sat);
-        let near = part(channel.capacity_sat, self.terms.band_ppm).max(LEAST_SAT);
-        if wanted < near {
-            verdict.say("balanced", balanced(channel, verdict.spare_sat), "");
-        } else if self.provided.contains(&channel.id) {
-            let text = "the members' next cycles can refill it at no cost";
-            verdict.say("members", text, "");
-        } else if let Err(fault) = self.wish(channel, wanted, &mut verdict) {
-            verdict.say("rules", fault, "`debal fees lint` says what is wrong with the rules");
-        }
-        verdict
+        let need = self.need(&state, &mut verdict);
+        verdict.wish =
+            need.as_ref().ok().map(|it| Wish { sat: it.amount_sat, gain_msat: it.value_msat });
+        let need = need.map_err(|reason| verdict.reject(&[reason])).ok();
+        (verdict, need)
     }
 
-    /// How large a refill sells, and for how much.
-    fn wish(&self, channel: &Channel, most: u64, verdict: &mut Verdict) -> Result<(), String> {
-        let whole = self.worth(channel.id, signed(most))?;
-        let days = self.terms.horizon_h / 24;
-        let more_msat = whole.served_after_msat.saturating_sub(whole.served_before_msat);
-        let more = u64::try_from(more_msat / 1_000).unwrap_or(0);
-        if more == 0 {
-            let share = percent(channel.local_sat, channel.capacity_sat);
-            let text = if verdict.demand.out_msat_per_day == 0 {
-                let days = self.terms.demand_days;
-                format!("it holds {share} %, but nobody paid out of it in {days} days")
-            } else if self.lacks(channel, verdict.demand) {
-                format!("it holds {share} %, but too few payments drain it to count on more")
-            } else {
-                format!("it holds {share} %, which is enough for the next {days} days")
-            };
-            verdict.say("no_demand", text, "");
-            return Ok(());
+    fn need(&self, channel: &ChannelState, verdict: &mut Verdict) -> Result<Need, Reason> {
+        let deficit = self.policy.deficit(channel)?;
+        let most_sat = deficit.amount_sat;
+        let whole = match self.fee_rate_ppm(channel.id) {
+            Some(_) => self.worth(channel.id, signed(most_sat)).map_err(Reason::BadRules),
+            None => Err(Reason::PolicyUnknown),
+        };
+        let gain_msat = |worth: &Worth| u64::try_from(worth.gain_msat).unwrap_or(0);
+        if deficit.origin == Origin::Target {
+            let value_msat = whole.as_ref().map_or(0, gain_msat);
+            return Ok(self.policy.need(channel, deficit.origin, most_sat, value_msat));
+        }
+        let whole = whole?;
+        let sold_msat = whole.served_after_msat.saturating_sub(whole.served_before_msat);
+        let sold_sat = u64::try_from(sold_msat / 1_000).unwrap_or(0);
+        if sold_sat == 0 {
+            return Err(self.no_demand(channel, verdict.demand));
         }
         // More than is sold would only cost.
-        let sat = more.next_multiple_of(1_000).clamp(LEAST_SAT.min(most), most);
-        let found = if sat == most { whole } else { self.worth(channel.id, signed(sat))? };
-        verdict.fee_ppm = [found.fee_before_ppm, found.fee_after_ppm];
-        let gain_msat = u64::try_from(found.gain_msat).unwrap_or(0);
-        if gain_msat == 0 {
-            let text = "a refill would earn nothing at the fees that your rules ask then";
-            verdict.say("not_worth", text, "a higher fee on this channel");
-            return Ok(());
+        let least_sat = self.policy.min_payment_sat().min(most_sat);
+        let sat = sold_sat.next_multiple_of(1_000).clamp(least_sat, most_sat);
+        let worth = if sat == most_sat { Ok(whole) } else { self.worth(channel.id, signed(sat)) };
+        let worth = worth.map_err(Reason::BadRules)?;
+        verdict.fee_ppm = [worth.fee_before_ppm, worth.fee_after_ppm];
+        match gain_msat(&worth) {
+            0 => Err(Reason::NoGain),
+            value_msat => Ok(self.policy.need(channel, deficit.origin, sat, value_msat)),
         }
-        verdict.wish = Some(Wish { sat, gain_msat });
-        Ok(())
     }
 
-    /// Whether a channel would run dry within the horizon if this demand went on.
-    fn lacks(&self, channel: &Channel, demand: Demand) -> bool {
+    fn no_demand(&self, channel: &ChannelState, demand: Demand) -> Reason {
+        let (local_percent, horizon_h) = (channel.local_percent(), self.terms.horizon_h);
         let daily_sat = demand.out_msat_per_day.saturating_sub(demand.in_msat_per_day) / 1_000;
-        daily_sat.saturating_mul(u64::from(self.terms.horizon_h)) / 24 > channel.local_sat
+        if demand.out_msat_per_day == 0 {
+            Reason::NoForwards { local_percent, days: self.terms.demand_days }
+        } else if daily_sat.saturating_mul(horizon_h.into()) / 24 > channel.local_sat {
+            Reason::IrregularDemand { local_percent }
+        } else {
+            Reason::Sufficient { local_percent, days: horizon_h / 24 }
+        }
     }
 
-    /// What nobody can lend, and the floor at which somebody could.
-    pub(crate) fn nobody_lends(&self, to: &Channel, verdict: &mut Verdict) {
-        let others = self.look.channels.iter().filter(|other| other.id != to.id && other.usable);
-        let best = others
-            .filter(|other| other.local_sat > LEAST_SAT && !self.stuck.contains(&other.id))
-            .map(|other| {
-                let left = other.local_sat - LEAST_SAT;
-                (percent(left, other.capacity_sat), other.name.as_str())
-            })
-            .max();
-        let floor = self.terms.floor_ppm / 10_000;
-        let text = format!("no other channel has sats to spare above its floor of {floor} %");
-        let next = best.filter(|(share, _)| *share > 0 && *share < u64::from(floor)).map_or_else(
-            || "a channel with more outbound, or wait for the cool-down".to_owned(),
-            |(share, name)| {
-                format!("rebalancing.floor = 0.{share:02} would let {} lend", plain(name))
-            },
-        );
-        verdict.say("no_source", text, &next);
+    /// Chooses among the answers of all methods, and writes the result into the verdict.
+    pub(crate) fn decide(
+        &self,
+        channel: &Channel,
+        need: &Need,
+        answers: Vec<Result<Quote, Reason>>,
+        verdict: &mut Verdict,
+    ) -> Vec<Proposal> {
+        let quotes = answers.iter().flatten().cloned().collect();
+        match choose(need, quotes, &self.policy, &self.book, self.look.now_s) {
+            Ok(mut proposals) => {
+                for proposal in &mut proposals {
+                    proposal.why = self.justify(channel, verdict, proposal);
+                }
+                proposals.iter().take(1).for_each(|first| verdict.accept(first, &self.policy));
+                proposals
+            }
+            Err(mut reasons) => {
+                reasons.extend(answers.into_iter().filter_map(Result::err));
+                verdict.reject(&reasons);
+                Vec::new()
+            }
+        }
     }
-}
 
-fn balanced(channel: &Channel, spare: u64) -> String {
-    let share = percent(channel.local_sat, channel.capacity_sat);
-    if spare >= LEAST_SAT {
-        return format!("it holds {share} % and can lend {} sat", thousands(spare));
+    fn justify(&self, channel: &Channel, verdict: &Verdict, proposal: &Proposal) -> String {
+        let share = percent(channel.local_sat, channel.capacity_sat);
+        let balance = format!("Your side of the channel with {} is {share} %", proposal.need.alias);
+        if proposal.need.origin == Origin::Target {
+            return format!(
+                "{balance}, {} sat below your target",
+                thousands(proposal.need.amount_sat)
+            );
+        }
+        format!(
+            "{balance}; demand is {} sat a day. The refill earns about {} sat within {} days",
+            thousands(verdict.demand.out_msat_per_day / 1_000),
+            thousands(proposal.gain_msat.div_ceil(1_000)),
+            self.terms.horizon_h / 24
+        )
     }
-    format!("it holds {share} %, near its target")
 }
 
 /// A peer's name, or a word for one without.

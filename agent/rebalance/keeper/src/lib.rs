@@ -1,23 +1,25 @@
-//! Keeps one node's channels liquid with nobody at the keyboard.
+//! Runs the liquidity manager's decisions against one Lightning node.
 //!
-//! A pass looks at the node, judges each channel and finds refills that earn more than they cost.
-//! The [`Mode`] says what becomes of them: they are shown, they wait for a word, or they are made.
-//! It must never pay what was not set aside on disk before, nor in another mode than
-//! [`Mode::Act`] without an approval.
+//! A pass reads the node, values each channel's need by its forwards and fee rules, collects quotes
+//! and lets [`debal_liquidity`] choose. This crate quotes and pays circular payments itself; the
+//! agent supplies group cycles and swaps through [`Eyes`]. Nothing is paid before its reservation
+//! is on disk.
 //!
-//! | module | answers |
+//! | module | holds |
 //! | --- | --- |
-//! | [`terms`] | what is allowed |
-//! | [`book`] | what outlives a crash: money set aside, approvals, who paid whom |
-//! | [`look`] | what a pass sees, and a node that cannot pay |
-//! | [`judge`] | what each channel needs, and what stands in the way |
-//! | [`quote`] | what a refill would cost |
-//! | [`keeper`] | one pass, one refill |
-//! | [`desk`] | what an operator asks and decides meanwhile |
+//! | [`terms`] | the basic configuration |
+//! | [`book`] | the book's file, and HTLCs that are stuck |
+//! | [`look`] | a snapshot of the node, and a node that cannot pay |
+//! | [`judge`] | the value of each channel's need |
+//! | [`quote`] | quotes for circular payments |
+//! | [`keeper`] | one pass, and one circular payment |
+//! | [`desk`] | the state that the operator reads and approves |
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
 pub mod book;
+mod circular;
+mod compat;
 mod demand;
 pub mod desk;
 pub mod judge;

@@ -5,7 +5,7 @@
 use async_trait::async_trait;
 use debal_rebalance::ask::HANGS_S;
 use debal_rebalance::node::{
-    Arrival, Channel, Due, End, Error, Graph, Info, Node, Payment, Result, Standing,
+    Arrival, Channel, ChannelAliases, Due, End, Error, Graph, Info, Node, Payment, Result, Standing,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -133,6 +133,15 @@ impl Node for Floored<'_> {
     }
     async fn graph(&self) -> Result<Graph> {
         self.node.graph().await
+    }
+    async fn channel_aliases(&self) -> Result<Vec<ChannelAliases>> {
+        self.node.channel_aliases().await
+    }
+    async fn channel_points(&self) -> Result<Option<Vec<ChannelAliases>>> {
+        self.node.channel_points().await
+    }
+    async fn delete_failed(&self, hash: [u8; 32]) -> Result<()> {
+        self.node.delete_failed(hash).await
     }
     async fn hold(&self, hash: [u8; 32], msat: u64) -> Result<[u8; 32]> {
         self.node.hold(hash, msat).await

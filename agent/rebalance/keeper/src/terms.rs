@@ -1,36 +1,8 @@
 //! What the keeper may do, and up to where.
 
-use serde::Serialize;
+use debal_liquidity::Policy;
 
-/// What becomes of a refill that is worth its price.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Mode {
-    /// It is only shown. Nothing is written or paid.
-    Observe,
-    /// It waits for the operator's word.
-    Suggest,
-    /// It is made.
-    Act,
-}
-
-impl Mode {
-    /// The mode of that name.
-    #[must_use]
-    pub fn named(name: &str) -> Option<Self> {
-        [Self::Observe, Self::Suggest, Self::Act].into_iter().find(|mode| mode.name() == name)
-    }
-
-    /// Its name.
-    #[must_use]
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Observe => "observe",
-            Self::Suggest => "suggest",
-            Self::Act => "act",
-        }
-    }
-}
+pub use debal_liquidity::Mode;
 
 /// What is allowed. Shares are millionths of a channel's capacity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,6 +31,22 @@ pub struct Terms {
     pub horizon_h: u32,
     /// What a refill must earn beyond its cost, as a share of what it earns, millionths.
     pub margin_ppm: u32,
+}
+
+impl From<&Terms> for Policy {
+    /// The policy of a node that has no swaps and no settings per channel.
+    fn from(terms: &Terms) -> Self {
+        let mut policy = Self::default();
+        (policy.mode, policy.group_mode) = (terms.mode, terms.mode);
+        (policy.target_ppm, policy.band_ppm) = (terms.target_ppm, terms.band_ppm);
+        (policy.floor_ppm, policy.fee_max_ppm) = (terms.floor_ppm, terms.fee_max_ppm);
+        (policy.margin_ppm, policy.cooldown_s) = (terms.margin_ppm, terms.cooldown_s);
+        policy.limits.total_day_msat = terms.day_msat;
+        policy.limits.routing_hour_msat = terms.hour_msat;
+        policy.limits.routing_day_msat = terms.day_msat;
+        policy.limits.peer_day_msat = terms.peer_msat;
+        policy
+    }
 }
 
 /// A part in millionths, rounded down.

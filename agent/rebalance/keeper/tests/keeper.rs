@@ -9,6 +9,7 @@ use debal_keeper::{
     Book, Desk, Eyes, Keeper, Mode, Refill, Terms,
     keeper::{Last, News},
 };
+use debal_liquidity::{ChannelSettings, Method, Need, Policy, Proposal, Quote, Reason};
 use debal_protocol::ChannelId;
 use debal_rebalance::model::{Network, read};
 use debal_rebalance::node::{
@@ -217,7 +218,7 @@ async fn a_suggestion_is_paid_once_it_is_approved_and_not_before() {
     assert!(heard.borrow().iter().any(|news| news.kind == "refill"), "{heard:?}");
     // The way back is closed for a day.
     let rests = keeper.desk.book(|book| book.rests_s(refill.to, refill.from, DAY_S, NOW + 60));
-    assert_eq!(rests, DAY_S - 60);
+    assert!((DAY_S - 60..DAY_S).contains(&rests), "counted from the payment's end: {rests}");
 }
 
 #[tokio::test(start_paused = true)]
@@ -404,4 +405,83 @@ async fn channels_that_no_way_leads_to_do_not_keep_another_from_being_priced() {
     let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
     assert_eq!(pass(&mut keeper, &world, NOW).await, []);
     assert_eq!(pass(&mut keeper, &world, NOW + 600).await[0].names, ["hub", "z"]);
+}
+
+/// The same past, and a swap at this price for every need.
+struct WithSwap<'a>(Past<'a>, u64);
+
+#[async_trait(?Send)]
+impl Eyes for WithSwap<'_> {
+    async fn state(&mut self, now_s: u64) -> std::result::Result<(Arc<Rules>, NodeState), String> {
+        self.0.state(now_s).await
+    }
+
+    async fn quotes(&mut self, need: &Need) -> Vec<std::result::Result<Quote, Reason>> {
+        vec![Ok(Quote::new(Method::Swap, need.amount_sat, self.1, self.1))]
+    }
+}
+
+fn change_policy(keeper: &Keeper<'_>, change: impl FnOnce(&mut Policy)) {
+    let mut policy = Policy::clone(&keeper.desk.policy());
+    change(&mut policy);
+    keeper.desk.set_policy(policy);
+}
+
+fn set(keeper: &Keeper<'_>, channel: u64, change: impl FnOnce(&mut ChannelSettings)) {
+    let mut settings = ChannelSettings::default();
+    change(&mut settings);
+    change_policy(keeper, |policy| _ = policy.settings.insert_channel(channel, settings));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_swap_is_chosen_only_without_a_better_route_and_then_serves_the_need_alone() {
+    let (world, directory) = (World::new(&[("cyd", 100_000)]), tempfile::tempdir().unwrap());
+    let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
+    change_policy(&keeper, |it| {
+        (it.swap_fee_max_ppm, it.limits.swap_day_msat) = (2_500, 5_000_000)
+    });
+    let mut eyes = WithSwap(Past { world: &world, provided: BTreeSet::new() }, 649_000);
+    let methods = |all: &[Proposal]| all.iter().map(|it| it.quote.method).collect::<BTreeSet<_>>();
+    let routes = keeper.plan(&mut eyes, NOW).await.unwrap();
+    assert_eq!(methods(&routes), [Method::Circular].into());
+
+    change_policy(&keeper, |policy| policy.floor_ppm = 1_000_000);
+    let swaps = keeper.plan(&mut eyes, NOW).await.unwrap();
+    assert_eq!(methods(&swaps), [Method::Swap].into());
+    let policy = keeper.desk.policy();
+    keeper.desk.update(|book| book.reserve(&swaps[0], &policy, NOW)).unwrap().unwrap();
+
+    change_policy(&keeper, |policy| policy.floor_ppm = 500_000);
+    assert_eq!(keeper.plan(&mut eyes, NOW + 600).await.unwrap(), []);
+    assert_eq!(why(&keeper, &world, "cyd").await["explanation"], "a swap is in progress");
+    let late = keeper.pay_circular(&routes[0], NOW + 600).await.unwrap();
+    assert_eq!((late.why.as_deref(), world.network.attempts()), (Some("a swap is in progress"), 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn settings_per_channel_choose_targets_sources_and_fee_limits() {
+    let (world, directory) = (World::new(&[]), tempfile::tempdir().unwrap());
+    let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
+    let cyd = world.with("cyd").await;
+    let target_sat = Some(cyd.local_sat + 300_000);
+    set(&keeper, cyd.id, |it| it.target_sat = target_sat);
+    let found = pass(&mut keeper, &world, NOW).await;
+    assert_eq!(
+        found.iter().map(|it| (it.to == cyd.id).then_some(it.sat)).sum::<Option<u64>>(),
+        Some(300_000)
+    );
+
+    // A setting also stops what was planned before it.
+    set(&keeper, found[0].from, |it| it.never_source = Some(true));
+    assert_eq!(keeper.refill(&found[0], NOW).await.unwrap().moved_msat, 0);
+    assert!(pass(&mut keeper, &world, NOW).await.iter().all(|it| it.from != found[0].from));
+    set(&keeper, found[0].from, |_| {});
+
+    set(&keeper, cyd.id, |it| (it.target_sat, it.fee_ratio_ppm) = (target_sat, Some(2_000)));
+    assert_eq!(pass(&mut keeper, &world, NOW).await, []);
+    let text = why(&keeper, &world, "cyd").await["explanation"].to_string();
+    assert!(text.ends_with("you allow 3\""), "0.002 of 1,500 ppm: {text}");
+    set(&keeper, cyd.id, |it| (it.target_sat, it.never_target) = (target_sat, Some(true)));
+    assert_eq!(pass(&mut keeper, &world, NOW).await, []);
+    assert_eq!(why(&keeper, &world, "cyd").await["reason"], "never_target");
 }

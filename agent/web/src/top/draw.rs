@@ -213,7 +213,9 @@ fn lines_of(model: &Model) -> (&'static str, Vec<(String, Style)>) {
         View::Menu => ("Menu", MENU.iter().map(|(_, name)| plainly((*name).to_owned())).collect()),
         View::Approvals => {
             let said = model.refills().iter().map(|waits| {
-                plainly(format!("{}\n  {}", text(&waits["what"]), text(&waits["why"])))
+                let price = waits["price"].as_str().map(|it| format!("Costs {}. ", line(it)));
+                let (what, price) = (text(&waits["what"]), price.unwrap_or_default());
+                plainly(format!("{what}\n  {price}{}", text(&waits["why"])))
             });
             let observes = model.status()["mode"] == "observe";
             let head = if observes { "What would be done" } else { "Waiting for your approval" };

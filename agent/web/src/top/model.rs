@@ -319,8 +319,11 @@ impl Model {
                 let waits = &self.news.approvals["approvals"][self.cursor];
                 let Some(id) = waits["id"].as_str().map(str::to_owned) else { return };
                 let what = text(&waits["what"]);
+                // The price comes first, because a narrow terminal cuts the end off.
+                let price = waits["price"].as_str().map(|it| format!(" for {}", words::line(it)));
+                let price = price.unwrap_or_default();
                 Some(match letter {
-                    'y' => (format!("Approve: {what}?"), Ask::Approve { id }),
+                    'y' => (format!("Approve{price}: {what}?"), Ask::Approve { id }),
                     _ => (format!("Decline: {what}?"), Ask::Decline { id }),
                 })
             }

@@ -1,0 +1,452 @@
+//! The approval queue, the reservations and the costs of all methods.
+//!
+//! A rebalance goes from proposed to approved to reserved to finished. A reservation counts against
+//! the budget in full until it is finished, however long that takes and across restarts.
+
+use crate::budget::{Limit, Limits, Remaining, Spent};
+use crate::policy::{Mode, Policy};
+use crate::quote::{Method, Proposal};
+use crate::reason::Reason;
+use serde::{Deserialize, Serialize};
+
+const HOUR_S: u64 = 3_600;
+const DAY_S: u64 = 86_400;
+/// A proposal expires after this long, because prices change. A reservation that is open for longer
+/// keeps its budget, but no longer keeps other methods away from its channel.
+pub const PROPOSAL_TTL_S: u64 = 6 * HOUR_S;
+/// A pair of channels is retried this long after a failed circular payment.
+const RETRY_AFTER_S: u64 = 1_800;
+/// No cooldown is longer.
+const COOLDOWN_MAX_S: u64 = 31 * DAY_S;
+
+/// A cost that is reserved or paid.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Entry {
+    id: u64,
+    at_s: u64,
+    peer: String,
+    msat: u64,
+    #[serde(default)]
+    method: Method,
+    /// Source and target channel, until the outcome is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    open: Option<[u64; 2]>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    reference: Option<String>,
+    #[serde(default)]
+    max_ppm: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum PairEvent {
+    Moved,
+    #[serde(rename = "in_vain")]
+    Failed,
+    Declined,
+}
+
+/// The latest event of its kind between two channels.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Pair {
+    from: u64,
+    to: u64,
+    #[serde(default)]
+    method: Method,
+    #[serde(rename = "past")]
+    event: PairEvent,
+    at_s: u64,
+}
+
+/// Budget that is set aside for one rebalance.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Reservation {
+    /// Its number in the book.
+    pub id: u64,
+    /// The method.
+    pub method: Method,
+    /// The target channel; zero if there is no single one.
+    pub channel: u64,
+    /// The most that may be spent.
+    pub max_cost_msat: u64,
+    /// The highest rate that may be paid.
+    pub max_ppm: u64,
+    /// The method's own name for it, such as a payment hash.
+    pub reference: Option<String>,
+    /// When it was made, in Unix seconds.
+    pub at_s: u64,
+}
+
+/// How a rebalance ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Outcome {
+    /// Liquidity moved.
+    Moved {
+        /// The net cost to this node.
+        cost_msat: u64,
+    },
+    /// Nothing moved.
+    Failed {
+        /// What the attempt cost, or may still cost.
+        cost_msat: u64,
+    },
+    /// Nothing is charged to the reservation.
+    Released,
+}
+
+/// The book.
+///
+/// Group cycles and manual payments have journals of their own, which guard the funds. Their costs
+/// are mirrored here and not stored twice.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Book {
+    next: u64,
+    #[serde(rename = "fees")]
+    entries: Vec<Entry>,
+    pairs: Vec<Pair>,
+    proposals: Vec<Proposal>,
+    #[serde(skip)]
+    cycle_fees: Spent,
+    /// Unix seconds and fee.
+    #[serde(skip)]
+    manual_fees: Vec<(u64, u64)>,
+}
+
+impl Entry {
+    fn reservation(&self) -> Option<Reservation> {
+        let [_, channel] = self.open?;
+        Some(Reservation {
+            id: self.id,
+            method: self.method,
+            channel,
+            max_cost_msat: self.msat,
+            max_ppm: self.max_ppm,
+            reference: self.reference.clone(),
+            at_s: self.at_s,
+        })
+    }
+
+    fn within(&self, span_s: u64, now_s: u64) -> bool {
+        self.open.is_some() || self.at_s.saturating_add(span_s) > now_s
+    }
+}
+
+impl Proposal {
+    /// When it leaves the approval queue, in Unix seconds.
+    #[must_use]
+    pub const fn expires_s(&self) -> u64 {
+        self.made_s.saturating_add(PROPOSAL_TTL_S)
+    }
+}
+
+/// Costs.
+impl Book {
+    /// Takes what group cycles have cost, open ones included.
+    pub const fn mirror_cycle_fees(&mut self, fees: Spent) {
+        self.cycle_fees = fees;
+    }
+
+    /// Takes the time in Unix seconds and the fee of each recent manual payment.
+    pub fn mirror_manual_fees(&mut self, fees: Vec<(u64, u64)>) {
+        self.manual_fees = fees;
+    }
+
+    /// What group cycles have cost, as last mirrored.
+    #[must_use]
+    pub const fn cycle_fees(&self) -> Spent {
+        self.cycle_fees
+    }
+
+    fn sum(&self, now_s: u64, counts: impl Fn(&Entry) -> bool) -> Spent {
+        let over = |span_s| {
+            let entries = self.entries.iter().filter(|it| it.within(span_s, now_s) && counts(it));
+            entries.map(|entry| entry.msat).fold(0, u64::saturating_add)
+        };
+        Spent::new(over(HOUR_S), over(DAY_S))
+    }
+
+    fn manual(&self, now_s: u64) -> Spent {
+        let over = |span_s: u64| {
+            let fees = self.manual_fees.iter().filter(|it| it.0.saturating_add(span_s) > now_s);
+            fees.map(|(_, msat)| *msat).fold(0, u64::saturating_add)
+        };
+        Spent::new(over(HOUR_S), over(DAY_S))
+    }
+
+    /// What circular payments, manual rebalances and swaps have cost, with payments and swaps in
+    /// flight. Add [`Self::cycle_fees`] for the total.
+    #[must_use]
+    pub fn spent(&self, now_s: u64) -> Spent {
+        // Reservations of the other two methods are allowances; their real costs are mirrored.
+        let own = |entry: &Entry| matches!(entry.method, Method::Circular | Method::Swap);
+        self.sum(now_s, own).plus(self.manual(now_s))
+    }
+
+    /// What `method` may still spend on the channels of `peer`.
+    #[must_use]
+    pub fn remaining(&self, limits: &Limits, method: Method, peer: &str, now_s: u64) -> Remaining {
+        let swaps = self.sum(now_s, |entry| entry.method == Method::Swap);
+        let routing = self.sum(now_s, |entry| entry.method != Method::Swap);
+        let routing = routing.plus(self.cycle_fees).plus(self.manual(now_s));
+        let to_peer = |entry: &Entry| entry.method == Method::Circular && entry.peer == peer;
+        let each = limits.of(method).into_iter().map(|(limit, limit_msat)| {
+            let spent_msat = match limit {
+                Limit::Total => routing.plus(swaps).day_msat,
+                Limit::RoutingHour => routing.hour_msat,
+                Limit::RoutingDay => routing.day_msat,
+                Limit::Peer => self.sum(now_s, to_peer).day_msat,
+                Limit::Swap => swaps.day_msat,
+            };
+            Remaining { msat: limit_msat.saturating_sub(spent_msat), limit, limit_msat }
+        });
+        let nothing = Remaining { msat: 0, limit: Limit::Total, limit_msat: 0 };
+        each.min_by_key(|remaining| remaining.msat).unwrap_or(nothing)
+    }
+
+    fn push(&mut self, method: Method, peer: &str, msat: u64, now_s: u64) -> &mut Entry {
+        self.next = self.next.saturating_add(1);
+        self.entries.retain(|entry| entry.within(DAY_S, now_s));
+        let (id, peer, index) = (self.next, peer.to_owned(), self.entries.len());
+        let (open, reference) = (None, None);
+        self.entries.push(Entry {
+            id,
+            at_s: now_s,
+            peer,
+            msat,
+            method,
+            open,
+            reference,
+            max_ppm: 0,
+        });
+        #[allow(clippy::indexing_slicing, reason = "it was just pushed")]
+        &mut self.entries[index]
+    }
+
+    /// Records a cost that needs no reservation, and returns its number.
+    pub fn record(&mut self, method: Method, peer: &str, msat: u64, now_s: u64) -> u64 {
+        self.push(method, peer, msat, now_s).id
+    }
+
+    /// Corrects the cost of an entry.
+    pub fn set_cost(&mut self, id: u64, msat: u64) {
+        self.entries.iter_mut().filter(|it| it.id == id).for_each(|it| it.msat = msat);
+        self.entries.retain(|entry| entry.msat > 0 || entry.open.is_some());
+    }
+}
+
+/// Reservations.
+impl Book {
+    /// The open reservations, oldest first.
+    pub fn reservations(&self) -> impl Iterator<Item = Reservation> {
+        self.entries.iter().filter_map(Entry::reservation)
+    }
+
+    /// The reservation that serves a channel's need. A manual rebalance may serve any channel.
+    #[must_use]
+    pub fn serving(&self, channel: u64, now_s: u64) -> Option<Reservation> {
+        let current =
+            self.reservations().filter(|it| it.at_s.saturating_add(PROPOSAL_TTL_S) > now_s);
+        current.into_iter().find(|it| it.channel == channel || it.method == Method::Manual)
+    }
+
+    /// Sets the cost of a proposal aside. An approval is used up by this, whatever follows.
+    ///
+    /// # Errors
+    /// The mode forbids it, another rebalance serves the need, or the budget is used up.
+    pub fn reserve(
+        &mut self,
+        proposal: &Proposal,
+        policy: &Policy,
+        now_s: u64,
+    ) -> Result<Reservation, Reason> {
+        let Proposal { need, quote, .. } = proposal;
+        let approved = self.approved().any(|it| it.id == proposal.id && it.expires_s() > now_s);
+        match policy.mode_of(quote.method) {
+            Mode::Act => {}
+            Mode::Suggest if approved => {}
+            _ => return Err(Reason::NotApproved(quote.method)),
+        }
+        if let Some(other) = self.serving(need.channel, now_s) {
+            return Err(Reason::InProgress(other.method));
+        }
+        let left = self.remaining(&policy.limits, quote.method, &need.peer, now_s);
+        // Cycles and circular payments can move a part for less.
+        let least_msat =
+            quote.cost_msat.min(if quote.method == Method::Swap { u64::MAX } else { 1 });
+        if left.msat < least_msat {
+            return Err(Reason::Budget(left));
+        }
+        self.withdraw(&proposal.id);
+        let entry = self.push(quote.method, &need.peer, quote.max_cost_msat.min(left.msat), now_s);
+        entry.max_ppm = quote.max_ppm();
+        Ok(entry.reserve([quote.source_id(), need.channel]))
+    }
+
+    /// Sets up to `max_cost_msat` aside for a rebalance that the operator ordered. It may be
+    /// granted nothing, and can then still use free routes.
+    ///
+    /// # Errors
+    /// Another circular payment is in progress: a node has one payment journal.
+    pub fn reserve_manual(
+        &mut self,
+        max_cost_msat: u64,
+        limits: &Limits,
+        now_s: u64,
+    ) -> Result<Reservation, Reason> {
+        let paying = |it: &Reservation| matches!(it.method, Method::Circular | Method::Manual);
+        if let Some(other) = self.reservations().find(paying) {
+            return Err(Reason::InProgress(other.method));
+        }
+        let msat = self.remaining(limits, Method::Manual, "", now_s).msat.min(max_cost_msat);
+        Ok(self.push(Method::Manual, "", msat, now_s).reserve([0, 0]))
+    }
+
+    /// Opens a reservation for something that began without one, such as a swap that a peer asked
+    /// for. It is beyond refusal, so no limit is checked.
+    pub fn adopt(&mut self, method: Method, channel: u64, msat: u64, now_s: u64) -> Reservation {
+        self.push(method, "", msat, now_s).reserve([0, channel])
+    }
+
+    /// Gives a reservation the name by which its method finds it again after a restart.
+    pub fn set_reference(&mut self, id: u64, reference: &str) {
+        let entries = self.entries.iter_mut().filter(|entry| entry.id == id);
+        entries.for_each(|entry| entry.reference = Some(reference.to_owned()));
+    }
+
+    /// Closes a reservation. Its cost counts from now: dated earlier, it would leave the hourly
+    /// window too soon.
+    pub fn finish(&mut self, id: u64, outcome: Outcome, now_s: u64) {
+        let Some(entry) = self.entries.iter_mut().find(|entry| entry.id == id) else { return };
+        let Some([from, to]) = entry.open.take() else { return };
+        entry.at_s = entry.at_s.max(now_s);
+        let method = entry.method;
+        let (cost_msat, moved) = match outcome {
+            Outcome::Moved { cost_msat } => (cost_msat, Some(true)),
+            Outcome::Failed { cost_msat } => (cost_msat, Some(false)),
+            Outcome::Released => (0, None),
+        };
+        self.set_cost(id, cost_msat);
+        if let Some(moved) = moved {
+            self.note_attempt(method, (from, to), moved, now_s);
+        }
+    }
+}
+
+impl Entry {
+    fn reserve(&mut self, [source, channel]: [u64; 2]) -> Reservation {
+        self.open = Some([source, channel]);
+        let Self { id, method, msat: max_cost_msat, max_ppm, at_s, .. } = *self;
+        Reservation { id, method, channel, max_cost_msat, max_ppm, reference: None, at_s }
+    }
+}
+
+/// Cooldowns.
+impl Book {
+    /// Remembers an attempt from one channel to another.
+    pub fn note_attempt(&mut self, method: Method, pair: (u64, u64), moved: bool, now_s: u64) {
+        if moved {
+            // They describe a balance that the channel no longer has.
+            self.proposals.retain(|it| it.approved || it.need.channel != pair.1);
+        }
+        // Swaps and cycles back off by themselves, and have no way back to close.
+        if method == Method::Circular {
+            self.note(
+                method,
+                pair,
+                if moved { PairEvent::Moved } else { PairEvent::Failed },
+                now_s,
+            );
+        }
+    }
+
+    fn note(&mut self, method: Method, (from, to): (u64, u64), event: PairEvent, at_s: u64) {
+        let new = Pair { from, to, method, event, at_s };
+        let current = |old: &Pair| old.at_s.saturating_add(COOLDOWN_MAX_S) > at_s;
+        self.pairs.retain(|old| current(old) && Pair { at_s, ..*old } != new);
+        self.pairs.push(new);
+    }
+
+    /// Seconds until `method` may move liquidity from one channel to another: it moved the other
+    /// way within `cooldown_s`, or failed, or was declined.
+    #[must_use]
+    pub fn cooldown_left_s(
+        &self,
+        method: Method,
+        (from, to): (u64, u64),
+        cooldown_s: u64,
+        now_s: u64,
+    ) -> u64 {
+        let left = |pair: &Pair| {
+            let span_s = match pair.event {
+                PairEvent::Moved if (pair.from, pair.to) == (to, from) => cooldown_s,
+                PairEvent::Failed if (pair.from, pair.to) == (from, to) => RETRY_AFTER_S,
+                PairEvent::Declined if (pair.from, pair.to) == (from, to) => DAY_S,
+                _ => 0,
+            };
+            pair.at_s.saturating_add(span_s).saturating_sub(now_s)
+        };
+        self.pairs.iter().filter(|pair| pair.method == method).map(left).max().unwrap_or(0)
+    }
+}
+
+/// The approval queue.
+impl Book {
+    /// Updates the queue with what a pass has chosen. A waiting proposal stays as the operator saw
+    /// it until it expires, is no longer chosen, or is much larger than the need has become.
+    pub fn propose(&mut self, chosen: &[Proposal], policy: &Policy, now_s: u64) {
+        self.proposals.retain(|old| {
+            let smallest_sat = old.quote.amount_sat - old.quote.amount_sat / 4;
+            let current = |new: &Proposal| old.is_like(new) && new.quote.amount_sat >= smallest_sat;
+            let wanted = old.approved || chosen.iter().any(current);
+            wanted && policy.needs_approval(&old.quote) && old.expires_s() > now_s
+        });
+        for new in chosen.iter().filter(|new| policy.needs_approval(&new.quote)) {
+            let replaces = |old: &Proposal| {
+                let other_method = old.quote.method != new.quote.method;
+                old.is_like(new) || (other_method && old.need.channel == new.need.channel)
+            };
+            if !self.proposals.iter().any(replaces) {
+                self.next = self.next.saturating_add(1);
+                self.proposals.push(Proposal { id: format!("r{}", self.next), ..new.clone() });
+            }
+        }
+    }
+
+    /// Puts a proposal of an older file format back into the queue, under its own name.
+    pub fn restore(&mut self, proposal: Proposal) {
+        self.withdraw(&proposal.id);
+        self.proposals.push(proposal);
+    }
+
+    /// Removes a proposal from the queue.
+    pub fn withdraw(&mut self, id: &str) {
+        self.proposals.retain(|proposal| proposal.id != id);
+    }
+
+    /// The proposals that await approval.
+    pub fn waiting(&self) -> impl Iterator<Item = &Proposal> {
+        self.proposals.iter().filter(|proposal| !proposal.approved)
+    }
+
+    /// The approved proposals that have not begun, oldest first.
+    pub fn approved(&self) -> impl Iterator<Item = &Proposal> {
+        self.proposals.iter().filter(|proposal| proposal.approved)
+    }
+
+    /// Approves or declines a proposal; `None` if none of that name is waiting.
+    pub fn decide(&mut self, id: &str, approve: bool, now_s: u64) -> Option<Proposal> {
+        let waits = |it: &&mut Proposal| it.id == id && !it.approved && it.expires_s() > now_s;
+        let proposal = self.proposals.iter_mut().find(waits)?;
+        proposal.approved = approve;
+        let proposal = proposal.clone();
+        if !approve {
+            let pair = (proposal.quote.source_id(), proposal.need.channel);
+            self.note(proposal.quote.method, pair, PairEvent::Declined, now_s);
+            self.withdraw(id);
+        }
+        Some(proposal)
+    }
+}

@@ -1,0 +1,118 @@
+//! One budget for all methods, with its sub-limits.
+
+use crate::quote::Method;
+
+/// The budget. Windows are the last hour and the last 24 hours.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Limits {
+    /// All methods together, per day.
+    pub total_day_msat: u64,
+    /// Cycles, circular payments and manual rebalances, per hour.
+    pub routing_hour_msat: u64,
+    /// The same per day.
+    pub routing_day_msat: u64,
+    /// Circular payments into one peer's channels, per day.
+    pub peer_day_msat: u64,
+    /// Swaps, per day.
+    pub swap_day_msat: u64,
+}
+
+impl Limits {
+    /// The most that all methods together can spend in an hour and in a day.
+    #[must_use]
+    pub fn ceiling(&self) -> Spent {
+        let most =
+            |routing: u64| routing.saturating_add(self.swap_day_msat).min(self.total_day_msat);
+        Spent::new(most(self.routing_hour_msat), most(self.routing_day_msat))
+    }
+
+    /// The limits that bind a method. On a tie the first is named.
+    pub(crate) fn of(&self, method: Method) -> Vec<(Limit, u64)> {
+        let hour = (Limit::RoutingHour, self.routing_hour_msat);
+        let day = (Limit::RoutingDay, self.routing_day_msat);
+        let total = (Limit::Total, self.total_day_msat);
+        match method {
+            Method::Circular => vec![hour, day, (Limit::Peer, self.peer_day_msat), total],
+            Method::Cycle | Method::Manual => vec![hour, day, total],
+            Method::Swap => vec![(Limit::Swap, self.swap_day_msat), total],
+        }
+    }
+}
+
+/// One of the [`Limits`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Limit {
+    /// [`Limits::total_day_msat`].
+    Total,
+    /// [`Limits::routing_hour_msat`].
+    RoutingHour,
+    /// [`Limits::routing_day_msat`].
+    RoutingDay,
+    /// [`Limits::peer_day_msat`].
+    Peer,
+    /// [`Limits::swap_day_msat`].
+    Swap,
+}
+
+impl Limit {
+    /// Stable name, for JSON.
+    #[must_use]
+    pub const fn code(self) -> &'static str {
+        self.names().0
+    }
+
+    /// Its configuration key.
+    #[must_use]
+    pub const fn key(self) -> &'static str {
+        self.names().1
+    }
+
+    pub(crate) const fn names(self) -> (&'static str, &'static str, &'static str) {
+        match self {
+            Self::Total => ("budget_total", "rebalancing.budget_day_sat", "the total daily"),
+            Self::RoutingHour => ("budget_hour", "caps.fees_hour_sat", "this hour's"),
+            Self::RoutingDay => ("budget_day", "caps.fees_day_sat", "this day's"),
+            Self::Peer => ("budget_peer", "rebalancing.fees_peer_sat", "this peer's daily"),
+            Self::Swap => ("budget_swap", "swaps.fees_day_sat", "the daily swap"),
+        }
+    }
+}
+
+/// What is left of the tightest limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Remaining {
+    /// What may still be spent.
+    pub msat: u64,
+    /// The limit.
+    pub limit: Limit,
+    /// Its size.
+    pub limit_msat: u64,
+}
+
+/// Costs within the budget's two windows.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Spent {
+    /// In the last hour.
+    pub hour_msat: u64,
+    /// In the last 24 hours.
+    pub day_msat: u64,
+}
+
+impl Spent {
+    /// Costs of the last hour and the last 24 hours.
+    #[must_use]
+    pub const fn new(hour_msat: u64, day_msat: u64) -> Self {
+        Self { hour_msat, day_msat }
+    }
+
+    /// The sum of both.
+    #[must_use]
+    pub const fn plus(self, other: Self) -> Self {
+        let hour_msat = self.hour_msat.saturating_add(other.hour_msat);
+        Self::new(hour_msat, self.day_msat.saturating_add(other.day_msat))
+    }
+}

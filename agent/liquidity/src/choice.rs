@@ -1,0 +1,108 @@
+//! Picks one method for a need.
+
+use crate::amount::{fee_msat, rate_ppm, scale};
+use crate::book::Book;
+use crate::need::{Need, Origin};
+use crate::policy::Policy;
+use crate::quote::{Method, Proposal, Quote};
+use crate::reason::Reason;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+/// Chooses the method whose quotes have the highest expected value less cost, among those that are
+/// worth their price, and cuts its quotes to the budget.
+///
+/// The budget is applied last. If the best method has to wait for it, so does the need: an empty
+/// hourly budget for routing is no reason to buy a dearer swap.
+///
+/// # Errors
+/// Why each quote was rejected; empty if there was none.
+pub fn choose(
+    need: &Need,
+    quotes: Vec<Quote>,
+    policy: &Policy,
+    book: &Book,
+    now_s: u64,
+) -> Result<Vec<Proposal>, Vec<Reason>> {
+    let mut rejected = Vec::new();
+    let mut by_method: BTreeMap<Method, Vec<Proposal>> = BTreeMap::new();
+    for quote in quotes {
+        match appraise(need, quote, policy, book, now_s) {
+            Ok(proposal) => by_method.entry(proposal.quote.method).or_default().push(proposal),
+            Err(reason) => rejected.push(reason),
+        }
+    }
+    // Meeting a target is worth the most that the operator would pay for it.
+    let target_ppm = by_method.keys().map(|method| need.limit_ppm(*method)).max().unwrap_or(0);
+    let score = |proposal: &Proposal| {
+        let quote = &proposal.quote;
+        let by_target = fee_msat(quote.amount_sat, target_ppm).saturating_sub(quote.loss_msat());
+        let by_target = if need.origin == Origin::Target { by_target } else { 0 };
+        quote.net_msat(proposal.gain_msat.max(by_target))
+    };
+    let best = by_method
+        .into_iter()
+        .max_by_key(|(method, all)| (all.iter().map(score).sum::<i128>(), Reverse(*method)));
+    let Some((_, proposals)) = best else { return Err(rejected) };
+    let (mut affordable, mut unaffordable) = (Vec::new(), Vec::new());
+    for proposal in proposals {
+        match fit_budget(proposal, policy, book, now_s) {
+            Ok(proposal) => affordable.push(proposal),
+            Err(reason) => unaffordable.push(reason),
+        }
+    }
+    if affordable.is_empty() { Err(unaffordable) } else { Ok(affordable) }
+}
+
+/// Values a quote and lowers its maximum price to what the need justifies.
+fn appraise(
+    need: &Need,
+    mut quote: Quote,
+    policy: &Policy,
+    book: &Book,
+    now_s: u64,
+) -> Result<Proposal, Reason> {
+    let (method, amount_sat) = (quote.method, quote.amount_sat);
+    let pair = (quote.source_id(), need.channel);
+    // A declined price for cycles does not stop the free ones.
+    let free_cycle = method == Method::Cycle && quote.max_cost_msat == 0;
+    if !free_cycle && book.cooldown_left_s(method, pair, policy.cooldown_s, now_s) > 0 {
+        return Err(Reason::Cooldown(method));
+    }
+    let value_msat =
+        scale(need.value_msat, amount_sat.min(need.amount_sat), need.amount_sat.max(1));
+    let gain_msat = value_msat.saturating_sub(quote.loss_msat());
+    let gain_ppm = rate_ppm(gain_msat, amount_sat);
+    let limit_msat = fee_msat(amount_sat, policy.max_price_ppm(need, method, gain_ppm));
+    if quote.cost_msat > limit_msat {
+        let cost_ppm = quote.cost_msat.saturating_mul(1_000).div_ceil(amount_sat.max(1));
+        return Err(policy.too_expensive(need, method, gain_ppm, cost_ppm));
+    }
+    quote.max_cost_msat = quote.max_cost_msat.min(limit_msat);
+    Ok(Proposal::new(need.clone(), quote, gain_msat, now_s))
+}
+
+/// Shrinks a proposal to what the budget pays for now. The rest is proposed later.
+fn fit_budget(
+    mut proposal: Proposal,
+    policy: &Policy,
+    book: &Book,
+    now_s: u64,
+) -> Result<Proposal, Reason> {
+    let quote = &mut proposal.quote;
+    let left = book.remaining(&policy.limits, quote.method, &proposal.need.peer, now_s);
+    if quote.cost_msat <= left.msat {
+        return Ok(proposal);
+    }
+    let (whole_sat, max_ppm) = (quote.amount_sat, quote.max_ppm());
+    let amount_sat = scale(whole_sat, left.msat, quote.cost_msat);
+    // A smaller swap costs no less.
+    if quote.method == Method::Swap || amount_sat < policy.min_payment_sat().min(whole_sat).max(1) {
+        return Err(Reason::Budget(left));
+    }
+    quote.amount_sat = amount_sat;
+    quote.cost_msat = scale(quote.cost_msat, amount_sat, whole_sat);
+    quote.max_cost_msat = fee_msat(amount_sat, max_ppm);
+    proposal.gain_msat = scale(proposal.gain_msat, amount_sat, whole_sat);
+    Ok(proposal)
+}

@@ -1,0 +1,235 @@
+//! What a channel lacks or can spare, and what refilling it is worth.
+
+use crate::amount::{WHOLE_PPM, hex, part, rate_ppm, scale};
+use crate::policy::Policy;
+use crate::quote::Method;
+use crate::reason::Reason;
+use serde::{Deserialize, Serialize};
+
+/// One of the node's channels.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ChannelState {
+    /// Short channel id.
+    pub id: u64,
+    /// The peer's public key.
+    pub peer: [u8; 33],
+    /// The peer's alias.
+    pub alias: String,
+    /// Capacity.
+    pub capacity_sat: u64,
+    /// Local balance, without pending HTLCs.
+    pub local_sat: u64,
+    /// Pending HTLCs in both directions.
+    pub pending_sat: u64,
+    /// The most that can leave now.
+    pub can_send_sat: u64,
+    /// The most that can arrive now.
+    pub can_receive_sat: u64,
+    /// Whether the peer is connected.
+    pub online: bool,
+    /// Whether an HTLC is stuck in it.
+    pub stuck: bool,
+    /// Our own fee rate; zero if it is not known.
+    pub fee_rate_ppm: u64,
+    /// The block height at which it was read.
+    pub height: u32,
+}
+
+impl ChannelState {
+    /// An online channel without reserves or pending HTLCs.
+    #[must_use]
+    pub const fn new(id: u64, peer: [u8; 33], capacity_sat: u64, local_sat: u64) -> Self {
+        Self {
+            id,
+            peer,
+            alias: String::new(),
+            capacity_sat,
+            local_sat,
+            pending_sat: 0,
+            can_send_sat: local_sat,
+            can_receive_sat: capacity_sat.saturating_sub(local_sat),
+            online: true,
+            stuck: false,
+            fee_rate_ppm: 0,
+            height: 0,
+        }
+    }
+
+    /// The local balance, in whole percent of the capacity.
+    #[must_use]
+    pub fn local_percent(&self) -> u64 {
+        scale(self.local_sat, 100, self.capacity_sat.max(1))
+    }
+
+    const fn check_usable(&self) -> Result<(), Reason> {
+        match (self.online, self.stuck) {
+            (false, _) => Err(Reason::PeerOffline),
+            (_, true) => Err(Reason::StuckHtlc),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// Why a channel should be refilled.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Origin {
+    /// Forwards would earn more. The refill must cost less than that.
+    Demand,
+    /// The operator set a target. Only the fee limits bound the price.
+    Target,
+}
+
+/// The distance from a channel's balance up to its target.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Deficit {
+    /// The amount.
+    pub amount_sat: u64,
+    /// What justifies paying for it.
+    pub origin: Origin,
+}
+
+/// An amount that a channel should receive, with its value and price limits.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Need {
+    /// The target channel.
+    pub channel: u64,
+    /// Its peer's public key, in hex.
+    pub peer: String,
+    /// Its peer's alias.
+    pub alias: String,
+    /// The amount.
+    pub amount_sat: u64,
+    /// The additional fee income expected from the whole amount.
+    pub value_msat: u64,
+    /// What justifies paying for it.
+    pub origin: Origin,
+    /// Highest fee rate of a cycle or circular payment.
+    pub fee_limit_ppm: u64,
+    /// Highest cost of a swap, in ppm of its amount.
+    pub swap_limit_ppm: u64,
+}
+
+impl Need {
+    /// A need from demand, without a name and without permission to pay.
+    #[must_use]
+    pub const fn new(channel: u64, amount_sat: u64, value_msat: u64) -> Self {
+        Self {
+            channel,
+            peer: String::new(),
+            alias: String::new(),
+            amount_sat,
+            value_msat,
+            origin: Origin::Demand,
+            fee_limit_ppm: 0,
+            swap_limit_ppm: 0,
+        }
+    }
+
+    /// The value as a rate on the amount.
+    #[must_use]
+    pub fn value_ppm(&self) -> u64 {
+        rate_ppm(self.value_msat, self.amount_sat)
+    }
+
+    pub(crate) const fn limit_ppm(&self, method: Method) -> u64 {
+        if matches!(method, Method::Swap) { self.swap_limit_ppm } else { self.fee_limit_ppm }
+    }
+}
+
+impl Policy {
+    /// What a channel lacks.
+    ///
+    /// # Errors
+    /// Why it is not refilled, whatever the price.
+    pub fn deficit(&self, channel: &ChannelState) -> Result<Deficit, Reason> {
+        let settings = self.settings.channel(channel.id, &channel.peer);
+        settings.check_target(channel.id, channel.height)?;
+        channel.check_usable()?;
+        let own_target = settings.target_sat(channel.capacity_sat);
+        let target_sat = own_target.unwrap_or_else(|| part(channel.capacity_sat, self.target_ppm));
+        // Pending HTLCs count as ours. A refill that has just settled is still pending for a
+        // moment, and must not be bought a second time.
+        let expected_sat = channel.local_sat.saturating_add(channel.pending_sat);
+        let amount_sat = target_sat.saturating_sub(expected_sat).min(channel.can_receive_sat);
+        // The band is a share of the capacity, and would swallow a small target of a large channel.
+        let band_sat = part(channel.capacity_sat, self.band_ppm);
+        let band_sat = own_target.map_or(band_sat, |target_sat| band_sat.min(target_sat / 2));
+        if amount_sat < band_sat.max(self.min_payment_sat()).max(1) {
+            let spare_sat =
+                Some(self.spare_sat(channel)).filter(|it| *it >= self.min_payment_sat());
+            return Err(Reason::Balanced { local_percent: channel.local_percent(), spare_sat });
+        }
+        let enforced = own_target.is_some() || self.enforce_target;
+        Ok(Deficit { amount_sat, origin: if enforced { Origin::Target } else { Origin::Demand } })
+    }
+
+    /// What a channel can give as the source of a circular payment.
+    #[must_use]
+    pub fn spare_sat(&self, channel: &ChannelState) -> u64 {
+        let settings = self.settings.channel(channel.id, &channel.peer);
+        let allowed = settings.check_source(channel.id, channel.height).is_ok();
+        if !allowed || channel.check_usable().is_err() {
+            return 0;
+        }
+        let default_sat = || part(channel.capacity_sat, self.floor_ppm);
+        let floor_sat = settings.floor_sat(channel.capacity_sat).unwrap_or_else(default_sat);
+        channel.local_sat.saturating_sub(floor_sat).min(channel.can_send_sat)
+    }
+
+    /// The need of a channel for which `amount_sat` is expected to earn `value_msat`.
+    #[must_use]
+    pub fn need(
+        &self,
+        channel: &ChannelState,
+        origin: Origin,
+        amount_sat: u64,
+        value_msat: u64,
+    ) -> Need {
+        let settings = self.settings.channel(channel.id, &channel.peer);
+        let limit = |default: u32| settings.fee_limit_ppm(default.into(), channel.fee_rate_ppm);
+        Need {
+            peer: hex(&channel.peer),
+            alias: channel.alias.clone(),
+            origin,
+            fee_limit_ppm: limit(self.fee_max_ppm),
+            swap_limit_ppm: limit(self.swap_fee_max_ppm).min(self.swap_fee_max_ppm.into()),
+            ..Need::new(channel.id, amount_sat, value_msat)
+        }
+    }
+
+    /// The highest rate that `method` may charge for liquidity that earns `value_ppm`.
+    #[must_use]
+    pub fn max_price_ppm(&self, need: &Need, method: Method, value_ppm: u64) -> u64 {
+        let after_margin = part(value_ppm, WHOLE_PPM.saturating_sub(self.margin_ppm.into()));
+        match need.origin {
+            Origin::Demand => need.limit_ppm(method).min(after_margin),
+            Origin::Target => need.limit_ppm(method),
+        }
+    }
+
+    /// Why `method` may not charge `cost_ppm` for liquidity that earns `value_ppm`.
+    #[must_use]
+    pub fn too_expensive(
+        &self,
+        need: &Need,
+        method: Method,
+        value_ppm: u64,
+        cost_ppm: u64,
+    ) -> Reason {
+        let limit_ppm = need.limit_ppm(method);
+        let unlimited = Need { fee_limit_ppm: u64::MAX, swap_limit_ppm: u64::MAX, ..need.clone() };
+        if self.max_price_ppm(&unlimited, method, value_ppm) < cost_ppm {
+            let kept_ppm = WHOLE_PPM.saturating_sub(self.margin_ppm.into()).max(1);
+            let required_ppm = scale(cost_ppm, WHOLE_PPM, kept_ppm);
+            return Reason::NotWorth { method, cost_ppm, value_ppm, required_ppm };
+        }
+        let default = if method == Method::Swap { self.swap_fee_max_ppm } else { self.fee_max_ppm };
+        let own_limit = limit_ppm != u64::from(default);
+        Reason::FeeLimit { method, cost_ppm, limit_ppm, own_limit }
+    }
+}

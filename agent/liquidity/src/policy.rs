@@ -1,0 +1,98 @@
+//! What the operator allows.
+
+use crate::budget::Limits;
+use crate::quote::{Method, Quote};
+use crate::settings::Settings;
+use serde::Serialize;
+
+/// Smallest circular payment, unless the operator sets another.
+const MIN_PAYMENT_SAT: u64 = 50_000;
+
+/// What becomes of a rebalance that is worth its price.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Mode {
+    /// It is only shown.
+    #[default]
+    Observe,
+    /// It waits for the operator's approval, unless it is a free group cycle.
+    Suggest,
+    /// It is executed.
+    Act,
+}
+
+impl Mode {
+    /// The mode of that name.
+    #[must_use]
+    pub fn named(name: &str) -> Option<Self> {
+        [Self::Observe, Self::Suggest, Self::Act].into_iter().find(|mode| mode.name() == name)
+    }
+
+    /// Its name.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Observe => "observe",
+            Self::Suggest => "suggest",
+            Self::Act => "act",
+        }
+    }
+}
+
+/// Modes, targets and limits. Shares are in ppm of a channel's capacity. The default spends
+/// nothing.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Policy {
+    /// The mode of circular payments.
+    pub mode: Mode,
+    /// The mode of group cycles and swaps. It differs from `mode` only for a member that switched
+    /// those on and chose no mode.
+    pub group_mode: Mode,
+    /// Local balance that a channel is refilled to.
+    pub target_ppm: u32,
+    /// Whether channels are refilled to that target even if no demand pays for it.
+    pub enforce_target: bool,
+    /// A channel this close to its target needs nothing.
+    pub band_ppm: u32,
+    /// No circular payment takes a source below this.
+    pub floor_ppm: u32,
+    /// Highest fee rate of a cycle or circular payment.
+    pub fee_max_ppm: u32,
+    /// Highest cost of a swap, in ppm of its amount.
+    pub swap_fee_max_ppm: u32,
+    /// The share of a rebalance's value that must remain after its cost.
+    pub margin_ppm: u32,
+    /// For this long after a rebalance, nothing moves back between the same two channels.
+    pub cooldown_s: u64,
+    /// The budget.
+    pub limits: Limits,
+    /// Values per channel and peer, which override the ones above.
+    pub settings: Settings,
+}
+
+impl Policy {
+    /// The mode that governs a method.
+    #[must_use]
+    pub const fn mode_of(&self, method: Method) -> Mode {
+        match method {
+            Method::Circular => self.mode,
+            Method::Cycle | Method::Swap => self.group_mode,
+            // The operator's command is its own approval.
+            Method::Manual => Mode::Act,
+        }
+    }
+
+    /// Whether a quote must be approved before it is executed.
+    #[must_use]
+    pub fn needs_approval(&self, quote: &Quote) -> bool {
+        let free_cycle = quote.method == Method::Cycle && quote.max_cost_msat == 0;
+        self.mode_of(quote.method) == Mode::Suggest && !free_cycle
+    }
+
+    /// The smallest amount that is worth a payment.
+    #[must_use]
+    pub fn min_payment_sat(&self) -> u64 {
+        self.settings.min_payment_sat.unwrap_or(MIN_PAYMENT_SAT)
+    }
+}

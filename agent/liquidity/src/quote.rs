@@ -1,0 +1,182 @@
+//! What a method offers for a need, and the proposal that results from accepting it.
+
+use crate::amount::{WHOLE_PPM, part, rate_ppm, sat_up, thousands};
+use crate::need::Need;
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// A way to move liquidity. The order breaks ties between equally good quotes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Method {
+    /// A cycle that the group's leader plans.
+    Cycle,
+    /// A payment from this node to itself.
+    #[default]
+    Circular,
+    /// On-chain funds for local balance.
+    Swap,
+    /// Circular payments that the operator ordered. They have no quote.
+    Manual,
+}
+
+impl fmt::Display for Method {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Cycle => "group cycle",
+            Self::Circular => "circular payment",
+            Self::Swap => "swap",
+            Self::Manual => "manual rebalance",
+        })
+    }
+}
+
+/// The channel that a quote takes its liquidity from.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Source {
+    /// Short channel id.
+    pub channel: u64,
+    /// Its peer's alias.
+    pub alias: String,
+    /// The fee income that it is expected to lose.
+    pub loss_msat: u64,
+}
+
+impl Source {
+    /// A source that loses `loss_msat` of fee income.
+    #[must_use]
+    pub fn new(channel: u64, alias: impl Into<String>, loss_msat: u64) -> Self {
+        Self { channel, alias: alias.into(), loss_msat }
+    }
+}
+
+/// An offer to meet a need, or a part of it. Quotes of one method add up.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Quote {
+    /// The method.
+    pub method: Method,
+    /// The source channel, if this node picks it.
+    pub source: Option<Source>,
+    /// What the target channel receives.
+    pub amount_sat: u64,
+    /// The expected cost to this node, net of anything that others pay back.
+    pub cost_msat: u64,
+    /// The maximum price. This is what is approved and reserved.
+    pub max_cost_msat: u64,
+    /// The probability of success. A failed attempt costs nothing.
+    pub probability_ppm: u32,
+}
+
+impl Quote {
+    /// A quote that is expected to succeed.
+    #[must_use]
+    pub const fn new(method: Method, amount_sat: u64, cost_msat: u64, max_cost_msat: u64) -> Self {
+        let probability_ppm = WHOLE_PPM as u32;
+        Self { method, source: None, amount_sat, cost_msat, max_cost_msat, probability_ppm }
+    }
+
+    /// The same quote, taken from `source`.
+    #[must_use]
+    pub fn with_source(self, source: Source) -> Self {
+        Self { source: Some(source), ..self }
+    }
+
+    /// The source channel; zero, which no channel has, if there is none.
+    #[must_use]
+    pub fn source_id(&self) -> u64 {
+        self.source.as_ref().map_or(0, |source| source.channel)
+    }
+
+    /// The expected cost as a rate.
+    #[must_use]
+    pub fn cost_ppm(&self) -> u64 {
+        rate_ppm(self.cost_msat, self.amount_sat)
+    }
+
+    /// The maximum price as a rate, rounded up.
+    #[must_use]
+    pub fn max_ppm(&self) -> u64 {
+        self.max_cost_msat.saturating_mul(1_000).div_ceil(self.amount_sat.max(1))
+    }
+
+    pub(crate) fn loss_msat(&self) -> u64 {
+        self.source.as_ref().map_or(0, |source| source.loss_msat)
+    }
+
+    /// The expected value less cost, if success is worth `value_msat`.
+    pub(crate) fn net_msat(&self, value_msat: u64) -> i128 {
+        let expected = |msat| i128::from(part(msat, self.probability_ppm));
+        expected(value_msat) - expected(self.cost_msat)
+    }
+}
+
+/// A chosen quote: shown in `observe`, approved in `suggest`, executed in `act`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Proposal {
+    /// Its name in the approval queue; empty outside it.
+    pub id: String,
+    /// The need that it serves.
+    pub need: Need,
+    /// The quote, cut to the price limits and the budget.
+    pub quote: Quote,
+    /// The additional fee income expected, less what the source loses.
+    pub gain_msat: u64,
+    /// The justification, for people.
+    pub why: String,
+    /// When it was made, in Unix seconds.
+    pub made_s: u64,
+    /// Whether the operator approved it.
+    pub approved: bool,
+}
+
+impl Proposal {
+    /// A proposal that is not in the approval queue.
+    #[must_use]
+    pub const fn new(need: Need, quote: Quote, gain_msat: u64, made_s: u64) -> Self {
+        Self {
+            id: String::new(),
+            need,
+            quote,
+            gain_msat,
+            why: String::new(),
+            made_s,
+            approved: false,
+        }
+    }
+
+    /// The expected gain less cost; negative where only a target justifies it.
+    #[must_use]
+    pub fn net_msat(&self) -> i128 {
+        self.quote.net_msat(self.gain_msat)
+    }
+
+    /// What it does, for people.
+    #[must_use]
+    pub fn what(&self) -> String {
+        let (sat, to) = (thousands(self.quote.amount_sat), &self.need.alias);
+        match (&self.quote.source, self.quote.method) {
+            (Some(source), _) => format!("Move {sat} sat from {} to {to}", source.alias),
+            (None, Method::Swap) => format!("Swap {sat} sat on-chain into the channel with {to}"),
+            (None, _) => format!("Let group cycles move up to {sat} sat to {to}"),
+        }
+    }
+
+    /// What it costs, for people.
+    #[must_use]
+    pub fn price(&self) -> String {
+        let Quote { cost_msat, max_cost_msat, .. } = self.quote;
+        let (cost, ppm, most) = (sat_up(cost_msat), self.quote.cost_ppm(), sat_up(max_cost_msat));
+        format!("about {cost} ({ppm} ppm), at most {most}")
+    }
+
+    /// Whether both use the same method between the same channels.
+    #[must_use]
+    pub fn is_like(&self, other: &Self) -> bool {
+        let key = |it: &Self| (it.quote.method, it.quote.source_id(), it.need.channel);
+        key(self) == key(other)
+    }
+}

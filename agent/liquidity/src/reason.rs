@@ -1,0 +1,195 @@
+//! Why a channel is not refilled: a stable code, a sentence, and the change that would help.
+
+use crate::amount::{sat_up, scale, thousands};
+use crate::budget::Remaining;
+use crate::quote::Method;
+use crate::settings::Exclusion;
+
+/// Why a channel is not refilled, or not by some method.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum Reason {
+    /// The operator's settings.
+    #[error(transparent)]
+    Excluded(#[from] Exclusion),
+    /// The peer is not connected.
+    #[error("the peer is offline")]
+    PeerOffline,
+    /// No HTLC is added to one that is stuck.
+    #[error("an HTLC has been pending for over 10 minutes")]
+    StuckHtlc,
+    /// Without the channel's fees, a refill has no value.
+    #[error("the channel's policy is not available yet")]
+    PolicyUnknown,
+    /// The fee rules cannot be evaluated for this channel.
+    #[error("{0}")]
+    BadRules(String),
+    /// It is near or above its target.
+    #[error("local balance is {local_percent} %; no refill needed{}", spare(*.spare_sat))]
+    Balanced {
+        /// Its balance.
+        local_percent: u64,
+        /// What it can give as a source, if that is worth a payment.
+        spare_sat: Option<u64>,
+    },
+    /// Nothing was forwarded out of it.
+    #[error("local balance is {local_percent} %, but nothing was sent out in {days} days")]
+    NoForwards {
+        /// Its balance.
+        local_percent: u64,
+        /// The period observed.
+        days: u32,
+    },
+    /// The forwards may have been chance.
+    #[error("local balance is {local_percent} %, but too few payments drain it to count on more")]
+    IrregularDemand {
+        /// Its balance.
+        local_percent: u64,
+    },
+    /// The balance covers the expected demand.
+    #[error("local balance is {local_percent} %, enough for {days} days at the average demand")]
+    Sufficient {
+        /// Its balance.
+        local_percent: u64,
+        /// The planning horizon.
+        days: u32,
+    },
+    /// More balance would earn no more fees.
+    #[error("a refill would earn nothing at the fees that your rules set")]
+    NoGain,
+    /// Another rebalance serves this need.
+    #[error("a {0} is in progress")]
+    InProgress(Method),
+    /// Only so many channels are quoted per pass.
+    #[error("other channels come first; it is quoted in a later pass")]
+    Deferred,
+    /// No channel can be the source of a circular payment.
+    #[error("no other channel has funds to spare above its floor")]
+    NoSource {
+        /// A lower `rebalancing.floor` in percent, and the peer that it would make a source.
+        lower_floor: Option<(u64, String)>,
+    },
+    /// The route search found nothing.
+    #[error("{text}")]
+    NoRoute {
+        /// The search's own code.
+        code: &'static str,
+        /// Its explanation.
+        text: String,
+    },
+    /// A method cannot quote.
+    #[error("no {method}: {text}")]
+    Unavailable {
+        /// The method.
+        method: Method,
+        /// Its explanation.
+        text: String,
+    },
+    /// It failed, was declined or ran the other way recently.
+    #[error("this {0} is in its cooldown")]
+    Cooldown(Method),
+    /// The price is above the operator's limit.
+    #[error("{}needs {cost_ppm} ppm, you allow {limit_ppm}", subject(*.method))]
+    FeeLimit {
+        /// The method.
+        method: Method,
+        /// Its price.
+        cost_ppm: u64,
+        /// The limit.
+        limit_ppm: u64,
+        /// Whether the limit comes from a fee ratio or a setting of this channel.
+        own_limit: bool,
+    },
+    /// The price is above the value.
+    #[error("{}needs {cost_ppm} ppm, the refill would earn {value_ppm} ppm", subject(*.method))]
+    NotWorth {
+        /// The method.
+        method: Method,
+        /// Its price.
+        cost_ppm: u64,
+        /// The value, less what the source loses.
+        value_ppm: u64,
+        /// The value at which the price would be acceptable.
+        required_ppm: u64,
+    },
+    /// The budget is used up.
+    #[error("{} budget of {} has {} left", .0.limit.names().2, sat_up(.0.limit_msat), sat_up(.0.msat))]
+    Budget(Remaining),
+    /// The mode does not allow it.
+    #[error("the mode does not allow a {0} without approval")]
+    NotApproved(Method),
+}
+
+fn spare(sat: Option<u64>) -> String {
+    sat.map_or_else(String::new, |sat| format!(", and it can lend {} sat", thousands(sat)))
+}
+
+fn subject(method: Method) -> String {
+    if method == Method::Circular { String::new() } else { format!("a {method} ") }
+}
+
+impl Reason {
+    /// Stable name, for JSON.
+    #[must_use]
+    pub const fn code(&self) -> &'static str {
+        match self {
+            Self::Excluded(exclusion) => exclusion.code(),
+            Self::PeerOffline => "away",
+            Self::StuckHtlc => "hangs",
+            Self::PolicyUnknown => "unlisted",
+            Self::BadRules(_) => "rules",
+            Self::Balanced { .. } => "balanced",
+            Self::NoForwards { .. } | Self::IrregularDemand { .. } | Self::Sufficient { .. } => {
+                "no_demand"
+            }
+            Self::NoGain | Self::NotWorth { .. } => "not_worth",
+            Self::InProgress(_) => "in_progress",
+            Self::Deferred => "later",
+            Self::NoSource { .. } => "no_source",
+            Self::NoRoute { code, .. } => code,
+            Self::Unavailable { .. } => "unavailable",
+            Self::Cooldown(_) => "cool_down",
+            Self::FeeLimit { .. } => "fee",
+            Self::Budget(remaining) => remaining.limit.code(),
+            Self::NotApproved(_) => "approval",
+        }
+    }
+
+    /// The smallest change that would help a channel whose own fee rate is `fee_rate_ppm`.
+    #[must_use]
+    pub fn remedy(&self, fee_rate_ppm: u64) -> Option<String> {
+        Some(match self {
+            Self::PeerOffline => "wait until the peer is back online".to_owned(),
+            Self::StuckHtlc => "wait until it resolves, or ask the peer".to_owned(),
+            Self::PolicyUnknown => "wait until the peer has announced its policy".to_owned(),
+            Self::BadRules(_) => "`debal fees lint` shows what is wrong with the rules".to_owned(),
+            Self::NoForwards { .. } | Self::IrregularDemand { .. } => {
+                "a target for this channel under [channels] refills it anyway".to_owned()
+            }
+            Self::NoGain => "a higher fee on this channel".to_owned(),
+            Self::NoSource { lower_floor: Some((percent, alias)) } => {
+                format!("rebalancing.floor = 0.{percent:02} would make {alias} a source")
+            }
+            Self::NoSource { .. } => {
+                "a channel with more local balance, or wait for the cooldown".to_owned()
+            }
+            Self::NoRoute { .. } => {
+                "wait: balances change, and each pass searches again".to_owned()
+            }
+            Self::FeeLimit { own_limit: true, .. } => {
+                "a higher fee_ratio, or a higher fee_max_ppm for this channel".to_owned()
+            }
+            Self::FeeLimit { method: Method::Swap, cost_ppm, .. } => {
+                format!("swaps.max_fee_ppm = {cost_ppm}")
+            }
+            Self::FeeLimit { cost_ppm, .. } => format!("caps.fee_max_ppm = {cost_ppm}"),
+            Self::NotWorth { value_ppm: 0, .. } => "another source with funds to spare".to_owned(),
+            Self::NotWorth { value_ppm, required_ppm, .. } => {
+                let rate = scale(fee_rate_ppm, *required_ppm, *value_ppm).saturating_add(1);
+                format!("a fee of {rate} ppm on this channel would pay for it")
+            }
+            Self::Budget(remaining) => format!("a higher {}, or wait", remaining.limit.key()),
+            _ => return None,
+        })
+    }
+}

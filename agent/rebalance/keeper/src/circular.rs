@@ -1,0 +1,192 @@
+//! Executes a circular payment: check again, reserve on disk, pay, record the cost.
+
+use crate::book::BookError;
+use crate::judge::channel_state;
+use crate::keeper::{Done, Keeper, Trouble};
+use crate::look::{Floored, LONG_S};
+use crate::terms::Mode;
+use debal_liquidity::{Method, Outcome, Policy, Proposal, Reason, Reservation, thousands};
+use debal_protocol::ChannelId;
+use debal_rebalance::Options;
+use debal_rebalance::ask::{Aim, Ask};
+use debal_rebalance::map::Map;
+use debal_rebalance::names::Names;
+use debal_rebalance::node::Channel;
+use debal_rebalance::pay;
+use debal_rebalance::report::ppm;
+use debal_rebalance::run::{self, rebalance_with};
+use debal_rebalance::session::{Budget, Try};
+use std::collections::BTreeMap;
+
+/// The options of a route search. Its channels and its fee limit are decided before it.
+pub(crate) fn search_options(policy: &Policy) -> Options {
+    let mut options = Options::default();
+    options.settings.min_payment_sat = policy.settings.min_payment_sat;
+    options
+}
+
+impl Keeper<'_> {
+    /// A payment whose end nobody saw counts as made just now, at its maximum price.
+    pub(crate) fn close_interrupted(&self, now_s: u64) -> Result<(), BookError> {
+        self.desk.update(|book| {
+            let open: Vec<_> =
+                book.reservations().filter(|it| it.method == Method::Circular).collect();
+            for held in open {
+                book.finish(held.id, Outcome::Moved { cost_msat: held.max_cost_msat }, now_s);
+            }
+        })
+    }
+
+    /// Pays a proposed circular payment, or says why not.
+    ///
+    /// # Errors
+    /// [`Trouble`]; what may have been spent stays reserved then.
+    pub async fn pay_circular(&mut self, proposal: &Proposal, now_s: u64) -> Result<Done, Trouble> {
+        let policy = self.desk.policy();
+        if policy.mode == Mode::Observe {
+            return Err(Trouble::Node("nothing is paid in observe".to_owned()));
+        }
+        self.close_interrupted(now_s)?;
+        let failed = |error: debal_rebalance::node::Error| Trouble::Node(error.to_string());
+        let height = self.node.info().await.map_err(failed)?.height;
+        let channels = self.node.channels().await.map_err(failed)?;
+        let reserved = match self.recheck(proposal, &policy, (&channels, height), now_s) {
+            Ok(current) => {
+                let held = self.desk.update(|book| book.reserve(&current, &policy, now_s))?;
+                held.map(|held| (current, held))
+            }
+            Err(reason) => Err(reason),
+        };
+        let done = match reserved {
+            Ok((current, held)) => self.send(&current, &held, &policy, now_s).await?,
+            Err(reason) => {
+                self.desk.update(|book| book.withdraw(&proposal.id))?;
+                Done { why: Some(reason.to_string()), ..Done::default() }
+            }
+        };
+        let mut moved = proposal.clone();
+        moved.quote.amount_sat = done.moved_msat / 1_000;
+        match &done.why {
+            Some(why) => {
+                self.report("refill_failed", format!("{}: not done, {why}", proposal.what()))
+            }
+            None => {
+                let what = moved.what().replacen("Move", "Moved", 1);
+                let fee = thousands(done.fee_msat.div_ceil(1_000));
+                let ppm = ppm(done.fee_msat, moved.quote.amount_sat);
+                self.report("refill", format!("{what} for {fee} sat ({ppm} ppm)"));
+            }
+        }
+        Ok(done)
+    }
+
+    /// Cuts a proposal to what balances and settings allow now.
+    fn recheck(
+        &self,
+        proposal: &Proposal,
+        policy: &Policy,
+        (channels, height): (&[Channel], u32),
+        now_s: u64,
+    ) -> Result<Proposal, Reason> {
+        let pair = (proposal.quote.source_id(), proposal.need.channel);
+        let (stuck, cooldown_s) = self.desk.book(|book| {
+            let left_s =
+                book.read().cooldown_left_s(Method::Circular, pair, policy.cooldown_s, now_s);
+            (book.stuck(LONG_S, now_s), left_s)
+        });
+        let state = |id: u64| {
+            let channel = channels.iter().find(|channel| channel.id == id);
+            channel.map(|it| channel_state(it, height, &stuck)).ok_or(Reason::PeerOffline)
+        };
+        let (source, target) = (state(pair.0)?, state(pair.1)?);
+        let quoted_sat = proposal.quote.amount_sat;
+        // Another method may have refilled the channel while this waited for approval.
+        let wanted_sat = policy.deficit(&target)?.amount_sat.min(quoted_sat);
+        let sat = wanted_sat.min(policy.spare_sat(&source));
+        if sat < policy.min_payment_sat().min(quoted_sat) {
+            return Err(Reason::NoSource { lower_floor: None });
+        }
+        if cooldown_s > 0 {
+            return Err(Reason::Cooldown(Method::Circular));
+        }
+        let mut current = proposal.clone();
+        current.quote.amount_sat = sat;
+        current.quote.max_cost_msat = sat.saturating_mul(proposal.quote.max_ppm()) / 1_000;
+        Ok(current)
+    }
+
+    async fn send(
+        &self,
+        proposal: &Proposal,
+        held: &Reservation,
+        policy: &Policy,
+        now_s: u64,
+    ) -> Result<Done, Trouble> {
+        let (from, to, sat) = (proposal.quote.source_id(), held.channel, proposal.quote.amount_sat);
+        let (name, max_ppm) = (|id: u64| vec![ChannelId(id).to_string()], held.max_ppm);
+        let ask = Ask {
+            from: name(from),
+            to: name(to),
+            avoid: Vec::new(),
+            aim: Aim::Amount(sat),
+            max_ppm,
+        };
+        // What leaves carries the fee as well, and the search keeps room for it.
+        let fee_sat = sat.saturating_mul(max_ppm) / 1_000_000;
+        let most = sat.saturating_add(fee_sat).saturating_add(max_ppm).saturating_add(1);
+        let node = Floored { node: self.node, most: BTreeMap::from([(from, most)]) };
+        let budget = Budget { run_msat: Some(held.max_cost_msat), day_msat: None };
+        let terms = run::Terms { budget, state: self.state.clone(), ..run::Terms::default() };
+        let mut options = search_options(policy);
+        options.stop = Some(self.desk.stop_signal());
+        let (mut stuck_msat, mut unsent) = (0_u64, None);
+        let mut hear = |_: &Map, _: &Names, one: &Try| match &one.outcome {
+            pay::Outcome::Hangs => stuck_msat = stuck_msat.saturating_add(one.fee_msat),
+            pay::Outcome::NotSent(why) => unsent = Some(why.clone()),
+            _ => {}
+        };
+        let report = match rebalance_with(&node, &ask, &terms, &options, now_s, &mut hear).await {
+            Ok(report) => report,
+            // Before the first payment nothing was spent. After that the journal alone can fail.
+            Err(failure) => {
+                if failure.kind != "state" {
+                    self.desk.update(|book| book.finish(held.id, Outcome::Released, now_s))?;
+                }
+                return Err(Trouble::Node(failure.message));
+            }
+        };
+        // A stuck payment may still cost its fee.
+        let cost_msat = report.fee_msat.saturating_add(stuck_msat);
+        let moved = report.moved_sat > 0;
+        let outcome =
+            if moved { Outcome::Moved { cost_msat } } else { Outcome::Failed { cost_msat } };
+        let ended_s = now_s.saturating_add(report.took_ms.div_ceil(1_000));
+        self.desk.update(|book| book.finish(held.id, outcome, ended_s))?;
+        let to = ChannelId(to).to_string();
+        let row = report.channels.iter().find(|row| row.channel == to);
+        let reason = row.and_then(|row| row.reason.as_ref()).map(|reason| reason.text.clone());
+        let why = || unsent.or(reason).unwrap_or_else(|| "no route carries it now".to_owned());
+        Ok(Done {
+            moved_msat: report.moved_sat.saturating_mul(1_000),
+            fee_msat: report.fee_msat,
+            why: (!moved).then(why),
+        })
+    }
+
+    /// Ends payments that an earlier run left open. Nothing new may begin before.
+    ///
+    /// # Errors
+    /// [`Trouble::Node`].
+    pub async fn end_open(&mut self) -> Result<(), Trouble> {
+        let Some(state) = self.state.clone().filter(|_| self.desk.terms().mode != Mode::Observe)
+        else {
+            return Ok(());
+        };
+        let ended = run::end_open(self.node, &state).await;
+        let ended = ended.map_err(|failure| Trouble::Node(failure.message))?;
+        if ended > 0 {
+            self.report("refill_ended", format!("{ended} payments of an earlier run were ended"));
+        }
+        Ok(())
+    }
+}

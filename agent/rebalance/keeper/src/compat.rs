@@ -1,0 +1,309 @@
+//! The released interface, which knew only circular payments, on top of [`debal_liquidity`].
+
+use crate::book::{Book, BookError};
+use crate::desk::{Desk, NotOpen, Picture};
+use crate::judge::{Survey, Verdict};
+use crate::keeper::{Done, Eyes, Keeper, Trouble};
+use crate::look::Look;
+use crate::terms::{Mode, Terms, part};
+use debal_fees::worth::Worth;
+use debal_fees::{NodeState, Rules};
+use debal_liquidity::{Method, Need, Origin, Policy, Proposal, Quote, Source, Spent};
+use debal_rebalance::node::Channel;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+/// A refill that would earn more than it costs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Refill {
+    /// What the operator calls it.
+    pub id: String,
+    /// The channel that pays.
+    pub from: u64,
+    /// The channel that is refilled.
+    pub to: u64,
+    /// Names of both peers.
+    pub names: [String; 2],
+    /// Key of the peer whose channel is refilled, hex.
+    pub peer: String,
+    /// How much.
+    pub sat: u64,
+    /// Highest fee, millionths.
+    pub max_ppm: u64,
+    /// What the cheapest way asks, as far as is known, millionths.
+    pub about_ppm: u64,
+    /// What both channels earn more by it.
+    pub gain_msat: u64,
+    /// Why, for people.
+    pub why: String,
+    /// When it was found, Unix seconds.
+    pub made_s: u64,
+    /// The operator agreed.
+    pub approved: bool,
+}
+
+impl Refill {
+    /// The most it can cost.
+    #[must_use]
+    pub fn cost_msat(&self) -> u64 {
+        part(self.sat.saturating_mul(1_000), u32::try_from(self.max_ppm).unwrap_or(u32::MAX))
+    }
+
+    /// What it does, for people.
+    #[must_use]
+    pub fn what(&self) -> String {
+        let sat = debal_rebalance::show::thousands(self.sat);
+        let [from, to] = &self.names;
+        format!("Move {sat} sat from {from} to {to}")
+    }
+
+    pub(crate) fn queue(book: &debal_liquidity::Book) -> Vec<Self> {
+        Self::circular(book.waiting().chain(book.approved()))
+    }
+
+    fn circular<'a>(proposals: impl IntoIterator<Item = &'a Proposal>) -> Vec<Self> {
+        let all = proposals.into_iter();
+        all.filter(|it| it.quote.method == Method::Circular).map(Self::from).collect()
+    }
+}
+
+impl From<&Proposal> for Refill {
+    fn from(proposal: &Proposal) -> Self {
+        let Proposal { need, quote, .. } = proposal;
+        let source = quote.source.as_ref().map(|source| source.alias.clone());
+        Self {
+            id: proposal.id.clone(),
+            from: quote.source_id(),
+            to: need.channel,
+            names: [source.unwrap_or_default(), need.alias.clone()],
+            peer: need.peer.clone(),
+            sat: quote.amount_sat,
+            max_ppm: quote.max_ppm(),
+            about_ppm: quote.cost_ppm(),
+            gain_msat: proposal.gain_msat,
+            why: proposal.why.clone(),
+            made_s: proposal.made_s,
+            approved: proposal.approved,
+        }
+    }
+}
+
+impl From<&Refill> for Proposal {
+    fn from(refill: &Refill) -> Self {
+        let Refill { id, names: [source, target], why, .. } = refill.clone();
+        let mut need = Need::new(refill.to, refill.sat, refill.gain_msat);
+        (need.peer, need.alias, need.fee_limit_ppm) = (refill.peer.clone(), target, refill.max_ppm);
+        let cost_msat = refill.sat.saturating_mul(refill.about_ppm).div_ceil(1_000);
+        let quote = Quote::new(Method::Circular, refill.sat, cost_msat, refill.cost_msat());
+        let quote = quote.with_source(Source::new(refill.from, source, 0));
+        let mut proposal = Self::new(need, quote, refill.gain_msat, refill.made_s);
+        (proposal.id, proposal.why, proposal.approved) = (id, why, refill.approved);
+        proposal
+    }
+}
+
+/// What is left of a budget, and which one is the tightest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Left {
+    /// So much may still be spent.
+    pub msat: u64,
+    /// `budget_hour`, `budget_day` or `budget_peer`.
+    pub code: &'static str,
+    /// All of that budget.
+    pub of_msat: u64,
+}
+
+impl Book {
+    /// Fees of the last hour and the last day, what is set aside included.
+    #[must_use]
+    pub fn spent_msat(&self, now_s: u64) -> [u64; 2] {
+        let spent = self.read().spent(now_s);
+        [spent.hour_msat, spent.day_msat]
+    }
+
+    fn with_cycle_fees(&self, [hour_msat, day_msat]: [u64; 2]) -> debal_liquidity::Book {
+        let mut book = self.read().clone();
+        book.mirror_cycle_fees(Spent::new(hour_msat, day_msat));
+        book
+    }
+
+    /// What may still be spent on a peer's channels. `elsewhere` are fees of the last hour and day
+    /// that somebody else paid out of the same budget.
+    #[must_use]
+    pub fn left(&self, terms: &Terms, peer: &str, elsewhere: [u64; 2], now_s: u64) -> Left {
+        let (book, limits) = (self.with_cycle_fees(elsewhere), Policy::from(terms).limits);
+        let left = book.remaining(&limits, Method::Circular, peer, now_s);
+        Left { msat: left.msat, code: left.limit.code(), of_msat: left.limit_msat }
+    }
+
+    /// Sets a fee aside; only then may its payment leave.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub fn set_aside(&mut self, peer: &str, msat: u64, now_s: u64) -> Result<u64, BookError> {
+        self.update(|book| book.record(Method::Circular, peer, msat, now_s))
+    }
+
+    /// The payment ended: it cost this much of what was set aside.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub fn paid(&mut self, id: u64, msat: u64) -> Result<(), BookError> {
+        self.update(|book| book.set_cost(id, msat))
+    }
+
+    /// What became of a refill between two channels.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub fn ended(&mut self, refill: &Refill, moved: bool, now_s: u64) -> Result<(), BookError> {
+        self.update(|book| {
+            book.note_attempt(Method::Circular, (refill.from, refill.to), moved, now_s);
+            book.withdraw(&refill.id);
+        })
+    }
+
+    /// Seconds until a circular payment may go from one channel to another.
+    #[must_use]
+    pub fn rests_s(&self, from: u64, to: u64, cooldown_s: u64, now_s: u64) -> u64 {
+        self.read().cooldown_left_s(Method::Circular, (from, to), cooldown_s, now_s)
+    }
+
+    /// Updates the approval queue with what a pass found.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub fn propose(&mut self, found: &[Refill], mode: Mode, now_s: u64) -> Result<(), BookError> {
+        let mut policy = Policy::default();
+        policy.mode = mode;
+        let found: Vec<Proposal> = found.iter().map(Proposal::from).collect();
+        self.update(|book| book.propose(&found, &policy, now_s))
+    }
+
+    /// Refills that await approval.
+    pub fn waiting(&self) -> impl Iterator<Item = &Refill> {
+        self.refills.iter().filter(|refill| !refill.approved)
+    }
+
+    /// Approved refills, oldest first.
+    pub fn approved(&self) -> impl Iterator<Item = &Refill> {
+        self.refills.iter().filter(|refill| refill.approved)
+    }
+
+    /// Approves or declines a refill; nothing if none of that name waits.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub fn decide(&mut self, id: &str, yes: bool, now_s: u64) -> Result<Option<Refill>, BookError> {
+        self.update(|book| book.decide(id, yes, now_s).as_ref().map(Refill::from))
+    }
+}
+
+impl Desk {
+    /// Takes in what a pass saw and found.
+    ///
+    /// # Errors
+    /// The disk's.
+    pub fn seen(&self, picture: Picture, found: Vec<Refill>) -> Result<(), BookError> {
+        self.publish(picture, found.iter().map(Proposal::from).collect())
+    }
+
+    /// [`Self::resolve`], for a circular payment.
+    ///
+    /// # Errors
+    /// [`NotOpen`].
+    pub fn decide(&self, id: &str, yes: bool, now_s: u64) -> Result<Refill, NotOpen> {
+        self.resolve(id, yes, now_s).map(|proposal| Refill::from(&proposal))
+    }
+}
+
+impl Keeper<'_> {
+    /// The circular payments of [`Self::plan`].
+    ///
+    /// # Errors
+    /// [`Trouble`]; what the last pass saw stays on the desk.
+    pub async fn pass(&mut self, eyes: &mut dyn Eyes, now_s: u64) -> Result<Vec<Refill>, Trouble> {
+        Ok(Refill::circular(&self.plan(eyes, now_s).await?))
+    }
+
+    /// [`Self::pay_circular`], for a refill.
+    ///
+    /// # Errors
+    /// [`Trouble`]; what may have been spent stays set aside then.
+    pub async fn refill(&mut self, refill: &Refill, now_s: u64) -> Result<Done, Trouble> {
+        self.pay_circular(&Proposal::from(refill), now_s).await
+    }
+}
+
+/// Everything a judgement rests on.
+pub struct Sight<'a> {
+    /// What is allowed.
+    pub terms: &'a Terms,
+    /// The node.
+    pub look: &'a Look,
+    /// The same for the fee rules, with what was forwarded and what failed.
+    pub state: &'a NodeState,
+    /// The rules that set its fees.
+    pub rules: &'a Rules,
+    /// What was done before.
+    pub book: &'a Book,
+    /// Channels in which an HTLC hangs.
+    pub stuck: &'a BTreeSet<u64>,
+    /// Channels that cycles of members can refill at no cost.
+    pub provided: &'a BTreeSet<u64>,
+    /// Fees that others paid out of the same budget in the last hour and day.
+    pub elsewhere: [u64; 2],
+}
+
+impl Sight<'_> {
+    fn survey(&self) -> Survey<'_> {
+        let Self { terms, look, state, rules, stuck, .. } = *self;
+        let book = self.book.with_cycle_fees(self.elsewhere);
+        Survey::new(terms, Policy::from(terms).into(), look, (rules, state), book, stuck.clone())
+    }
+
+    /// What a channel may lend.
+    #[must_use]
+    pub fn spare_sat(&self, channel: &Channel) -> u64 {
+        let survey = self.survey();
+        survey.policy.spare_sat(&survey.state_of(channel))
+    }
+
+    /// What a move is worth to a channel; below zero sats leave it.
+    ///
+    /// # Errors
+    /// Why it cannot be said, for people.
+    pub fn worth(&self, chan_id: u64, sat: i64) -> Result<Worth, String> {
+        self.survey().worth(chan_id, sat)
+    }
+
+    /// Judges a channel by itself; what a refill costs is asked afterwards.
+    #[must_use]
+    pub fn judge(&self, channel: &Channel) -> Verdict {
+        let (mut verdict, need) = self.survey().assess(channel);
+        if need.is_some() && self.provided.contains(&channel.id) {
+            verdict.wish = None;
+            verdict.left_to_cycles();
+        }
+        verdict
+    }
+
+    /// Finds refills for a channel that would earn by one, and says in the verdict what stands in
+    /// the way of them. `state` is where findings of earlier payments are kept.
+    ///
+    /// # Errors
+    /// The search's, for people.
+    pub async fn quote(
+        &self,
+        to: &Channel,
+        verdict: &mut Verdict,
+        state: Option<PathBuf>,
+    ) -> Result<Vec<Refill>, String> {
+        let (survey, Some(wish)) = (self.survey(), verdict.wish) else { return Ok(Vec::new()) };
+        let need =
+            survey.policy.need(&survey.state_of(to), Origin::Demand, wish.sat, wish.gain_msat);
+        let quotes = survey.circular_quotes(&need, state).await?;
+        Ok(Refill::circular(&survey.decide(to, &need, quotes, verdict)))
+    }
+}

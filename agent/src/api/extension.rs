@@ -1,0 +1,48 @@
+//! Requests of the control socket beyond [`super::Op`], which is released and cannot gain variants.
+
+use super::kept;
+use super::op::ApiError;
+use crate::keeping::manual::Manual;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+use std::sync::Arc;
+
+/// What can be asked.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
+pub(crate) enum Extension {
+    /// Reserve budget for `debal rebalance`, and say how to reach the node.
+    BeginRebalance { max_fee_msat: u64, dry_run: bool },
+    /// The command has ended.
+    FinishRebalance { reservation: u64 },
+}
+
+impl Extension {
+    /// The request in a line, with its number, if it is one of these.
+    pub(super) fn parse(line: &[u8]) -> Option<(u64, Self)> {
+        let mut object: Map<String, Value> = serde_json::from_slice(line).ok()?;
+        let id = object.remove("id")?.as_u64()?;
+        Some((id, serde_json::from_value(Value::Object(object)).ok()?))
+    }
+}
+
+/// What these requests can reach.
+#[derive(Clone, Default)]
+pub(crate) struct Extensions {
+    pub(crate) manual: Option<Arc<Manual>>,
+}
+
+impl Extensions {
+    pub(super) async fn answer(&self, request: Extension) -> Result<Value, ApiError> {
+        let manual = || self.manual.as_ref().ok_or_else(kept::nobody);
+        match request {
+            Extension::BeginRebalance { max_fee_msat, dry_run } => {
+                let grant = manual()?.begin(max_fee_msat, dry_run).await?;
+                serde_json::to_value(grant).map_err(|it| ApiError::new("failed", it.to_string()))
+            }
+            Extension::FinishRebalance { reservation } => {
+                manual()?.finish(reservation).map(|()| json!({}))
+            }
+        }
+    }
+}

@@ -1,0 +1,249 @@
+//! The tables `[channels."ID"]` and `[peers."KEY"]`: settings per channel and per peer.
+//!
+//! Peers are named by public key only. An alias is the peer's own choice, and by changing it a peer
+//! could escape a restriction.
+
+use super::raw::{self, ConfigError, Place, Value, Values};
+use super::resolved::Sources;
+use super::table::{Kind, Knob};
+use debal_htlc::LightningKey;
+use debal_liquidity::{ChannelSettings, Settings};
+use debal_protocol::ChannelId;
+use std::collections::BTreeMap;
+use std::path::Path;
+use toml::de::{DeTable, DeValue};
+
+/// The names of the two tables.
+pub(super) const TABLES: [&str; 2] = ["channels", "peers"];
+
+const SHARE: Kind = Kind::Share { min_ppm: 0, max_ppm: 1_000_000 };
+
+const fn key(key: &'static str, kind: Kind, unit: &'static str, reason: &'static str) -> Knob {
+    Knob { key, kind, unit, default: "", reason }
+}
+
+/// The keys of one channel or peer.
+pub(super) const KEYS: &[Knob] = &[
+    key("managed", Kind::Switch, "", "`false`: neither a source nor a target."),
+    key("never_source", Kind::Switch, "", "No rebalance lowers its local balance."),
+    key("never_target", Kind::Switch, "", "No rebalance raises its local balance."),
+    key(
+        "target",
+        SHARE,
+        "share",
+        "Local balance that it is refilled to, within the fee limits, even if no demand pays for it.",
+    ),
+    key(
+        "target_sat",
+        Kind::Whole { min: 0, max: 1_000_000_000_000 },
+        "sat",
+        "The same as an amount.",
+    ),
+    key(
+        "floor",
+        SHARE,
+        "share",
+        "It is no source below this local balance. Not set: its own target, else `rebalancing.floor`.",
+    ),
+    key(
+        "fee_max_ppm",
+        Kind::Whole { min: 0, max: 1_000_000 },
+        "ppm",
+        "Highest fee for refilling it. Replaces `caps.fee_max_ppm` for circular payments; for \
+         cycles, swaps and `--max-ppm` the lower one applies.",
+    ),
+    key(
+        "fee_ratio",
+        Kind::Share { min_ppm: 0, max_ppm: 10_000_000 },
+        "times",
+        "Replaces `rebalancing.fee_ratio`.",
+    ),
+    key(
+        "min_age_blocks",
+        Kind::Whole { min: 0, max: 1_000_000 },
+        "blocks",
+        "Replaces `rebalancing.min_age_blocks`.",
+    ),
+];
+
+/// What a table is about.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Subject {
+    Channel(ChannelId),
+    Peer(LightningKey),
+}
+
+impl Subject {
+    fn parse(table: &str, name: &str, place: &Place) -> Result<Self, ConfigError> {
+        let (subject, expected) = if table == "channels" {
+            (name.trim().parse().ok().map(Self::Channel), "a short channel id such as 800000x4x0")
+        } else {
+            let key = name.trim().split('@').next().unwrap_or(name).to_lowercase();
+            (key.parse().ok().map(Self::Peer), "a public key of 66 hex digits, not an alias")
+        };
+        subject.ok_or_else(|| ConfigError::Value {
+            place: place.clone(),
+            key: format!("the name after {table}"),
+            expected: expected.to_owned(),
+            found: format!("{name:?}"),
+        })
+    }
+}
+
+impl std::fmt::Display for Subject {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Channel(id) => write!(f, "channels.{id}"),
+            Self::Peer(key) => write!(f, "peers.{key}"),
+        }
+    }
+}
+
+fn find(subject: Subject, name: &str, place: &Place) -> Result<&'static Knob, ConfigError> {
+    KEYS.iter().find(|knob| knob.key == name).ok_or_else(|| {
+        let scored = KEYS.iter().map(|knob| (strsim::jaro_winkler(name, knob.key), knob.key));
+        let nearest = scored.max_by(|a, b| a.0.total_cmp(&b.0)).filter(|best| best.0 > 0.6);
+        let (place, key) = (place.clone(), format!("{subject}.{name}"));
+        ConfigError::Unknown { place, key, nearest: nearest.map(|best| best.1) }
+    })
+}
+
+fn from_text(path: &Path, text: &str) -> Result<BTreeMap<Subject, Values>, ConfigError> {
+    let reader = raw::Reader { path, text };
+    let document: DeTable<'_> = reader.parse()?;
+    let mut all = BTreeMap::new();
+    for (table, entries) in document.iter().filter(|it| TABLES.contains(&it.0.get_ref().as_ref())) {
+        let table = table.get_ref().as_ref();
+        let shape = |offset| {
+            let place = reader.place(offset);
+            ConfigError::Invalid(format!("{place}: write these settings as [{table}.\"NAME\"]"))
+        };
+        let DeValue::Table(named) = entries.get_ref() else {
+            return Err(shape(entries.span().start));
+        };
+        for (name, entry) in named {
+            let DeValue::Table(keys) = entry.get_ref() else {
+                return Err(shape(name.span().start));
+            };
+            let place = reader.place(name.span().start);
+            let subject = Subject::parse(table, name.get_ref(), &place)?;
+            let mut values = Values::new();
+            for (name, value) in keys {
+                let knob = find(subject, name.get_ref(), &reader.place(name.span().start))?;
+                let place = reader.place(value.span().start);
+                values.insert(knob.key, (reader.value(knob, value)?, place));
+            }
+            if all.insert(subject, values).is_some() {
+                return Err(ConfigError::Invalid(format!("{place}: {subject} is set twice")));
+            }
+        }
+    }
+    Ok(all)
+}
+
+/// Splits `channels.ID.KEY` or `peers.KEY.KEY`; `None` for every other key.
+pub(super) fn split(key: &str) -> Option<(&str, &str, &str)> {
+    let (table, rest) = key.split_once('.').filter(|(table, _)| TABLES.contains(table))?;
+    let (name, key) = rest.rsplit_once('.')?;
+    Some((table, name.trim_matches('"'), key))
+}
+
+/// The values of the file, overridden by those of flags.
+pub(super) fn written(sources: &Sources) -> Result<BTreeMap<Subject, Values>, ConfigError> {
+    let of_file = |path: &Path| from_text(path, &raw::read(path)?);
+    let mut all = sources.file.as_deref().map(of_file).transpose()?.unwrap_or_default();
+    let flags = sources.flags.iter().filter_map(|flag| flag.split_once('='));
+    for ((table, name, key), text) in flags.filter_map(|(key, text)| Some((split(key)?, text))) {
+        let subject = Subject::parse(table, name, &Place::Flag)?;
+        let knob = find(subject, key, &Place::Flag)?;
+        let value = raw::parse_value(knob, text, Place::Flag)?;
+        all.entry(subject).or_default().insert(knob.key, (value, Place::Flag));
+    }
+    Ok(all)
+}
+
+/// The settings of all channels and peers, without node-wide values.
+pub(super) fn read(sources: &Sources) -> Result<Settings, ConfigError> {
+    let mut all = Settings::default();
+    for (subject, values) in written(sources)? {
+        if let Some((_, place)) = values.get("target").filter(|_| values.contains_key("target_sat"))
+        {
+            let text = format!("{place}: {subject} has both target and target_sat; keep one");
+            return Err(ConfigError::Invalid(text));
+        }
+        match subject {
+            Subject::Channel(id) => all.insert_channel(id.0, settings(&values)),
+            Subject::Peer(key) => all.insert_peer(&key.0, settings(&values)),
+        };
+    }
+    Ok(all)
+}
+
+fn settings(values: &Values) -> ChannelSettings {
+    let switch = |key| values.get(key).map(|(value, _)| *value == Value::Switch(true));
+    let number = |key| match values.get(key)?.0 {
+        Value::Whole(number) => Some(number),
+        Value::Share(ppm) => Some(ppm.into()),
+        _ => None,
+    };
+    let small = |key| number(key).and_then(|number| u32::try_from(number).ok());
+    let mut settings = ChannelSettings::default();
+    settings.managed = switch("managed");
+    settings.never_source = switch("never_source");
+    settings.never_target = switch("never_target");
+    settings.target_ppm = small("target");
+    settings.target_sat = number("target_sat");
+    settings.floor_ppm = small("floor");
+    settings.fee_max_ppm = small("fee_max_ppm");
+    settings.fee_ratio_ppm = small("fee_ratio");
+    settings.min_age_blocks = small("min_age_blocks");
+    settings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn load(text: &str, flags: &[&str]) -> Result<Settings, String> {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("debal.toml");
+        std::fs::write(&file, text).unwrap();
+        let flags = flags.iter().map(|flag| (*flag).to_owned()).collect();
+        let sources = Sources { file: Some(file), environment: Vec::new(), flags };
+        let config = crate::config::LiquidityConfig::load(&sources);
+        config.map(|config| config.settings).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn file_flags_and_defaults_are_merged() {
+        let peer = "AB".repeat(33);
+        let text = format!(
+            "[rebalancing]\nfee_ratio = 0.5\n[channels.\"800000:4:0\"]\ntarget = 0.4\nfee_max_ppm = 9\n\
+             [peers.{peer}]\nnever_source = true\n"
+        );
+        let settings = load(&text, &["channels.800000x4x0.fee_max_ppm=450"]).unwrap();
+        let id = "800000x4x0".parse::<ChannelId>().unwrap().0;
+        let merged = settings.channel(id, &[0xab; 33]);
+        assert_eq!((merged.target_ppm, merged.fee_max_ppm), (Some(400_000), Some(450)));
+        assert_eq!((merged.never_source, merged.fee_ratio_ppm), (Some(true), Some(500_000)));
+    }
+
+    #[test]
+    fn mistakes_are_refused_with_their_place() {
+        for (text, expected) in [
+            ("[peers.ACINQ]\nmanaged = false", "1:8: the name after peers must be a public key"),
+            (
+                "[channels.1x2x3]\nnever_sorce = true",
+                "2:1: unknown key channels.1x2x3.never_sorce; did you mean never_source?",
+            ),
+            ("[channels.1x2x3]\ntarget = 40", "2:10: target must be 0 to 1 share, found 40"),
+            ("[channels.1x2x3]\ntarget = 0.4\ntarget_sat = 5", "both target and target_sat"),
+            ("[channels.1x2x3]\n[channels.\"1:2:3\"]", "channels.1x2x3 is set twice"),
+            ("[[channels]]\nid = \"1x2x3\"", "write these settings as [channels.\"NAME\"]"),
+            ("[channels]\nmanaged = false", "write these settings as [channels.\"NAME\"]"),
+        ] {
+            let error = load(text, &[]).unwrap_err();
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! The liquidity manager's configuration beyond [`AgentConfig`], which cannot gain fields.
+
+use super::keeping::{self, KeepingConfig};
+use super::raw::ConfigError;
+use super::resolved::{AgentConfig, Reader, Sources};
+use debal_liquidity::{Mode, Policy, Settings};
+use std::time::Duration;
+
+/// Settings per channel, the total budget and swaps.
+#[derive(Clone)]
+pub(crate) struct LiquidityConfig {
+    pub(crate) settings: Settings,
+    pub(crate) swaps: debal_swap::Policy,
+    /// Where it came from, for reloading.
+    pub(crate) sources: Sources,
+    read: Reader,
+}
+
+impl LiquidityConfig {
+    pub(crate) fn load(sources: &Sources) -> Result<Self, ConfigError> {
+        let read = Reader::of(sources)?;
+        let mut settings = super::channels::read(sources)?;
+        let set = |key: &'static str| Some(key).filter(|key| read.is_set(key));
+        settings.min_payment_sat = set("rebalancing.min_payment_sat").map(|key| read.whole(key));
+        settings.defaults.fee_ratio_ppm = set("rebalancing.fee_ratio").map(|key| read.share(key));
+        settings.defaults.min_age_blocks =
+            set("rebalancing.min_age_blocks").map(|key| read.whole32(key));
+        Ok(Self { settings, swaps: sources.swaps()?, sources: sources.clone(), read })
+    }
+
+    /// A swap is quoted only for a channel whose local balance is below this, in ppm.
+    pub(crate) fn swap_below_ppm(&self) -> u32 {
+        self.read.share("swaps.below")
+    }
+
+    /// The manager's configuration in a group whose epochs last `epoch`.
+    pub(crate) fn of_member(&self, config: &AgentConfig, epoch: Duration) -> KeepingConfig {
+        let observing =
+            || keeping::in_mode(&self.read, Mode::Observe, &config.liquidity, &config.caps);
+        let mut keeping = config.keeping.unwrap_or_else(observing);
+        if !self.read.is_set("rebalancing.interval_s") {
+            keeping.every = keeping.every.min(epoch.max(Duration::from_secs(1)));
+        }
+        keeping
+    }
+
+    /// The policy in force. Cycles and swaps follow `group_mode`.
+    pub(crate) fn policy(&self, keeping: &KeepingConfig, group_mode: Mode) -> Policy {
+        let mut policy = Policy::from(&keeping.terms);
+        policy.group_mode = group_mode;
+        policy.enforce_target = self.read.switch("rebalancing.enforce_target");
+        policy.swap_fee_max_ppm = u32::try_from(self.swaps.max_fee_ppm).unwrap_or(u32::MAX);
+        policy.settings = self.settings.clone();
+        let limits = &mut policy.limits;
+        if self.swaps.enabled {
+            limits.swap_day_msat = self.swaps.fees_day_sat.saturating_mul(1_000);
+        }
+        limits.total_day_msat = match "rebalancing.budget_day_sat" {
+            key if self.read.is_set(key) => self.read.sat(key).0,
+            _ => limits.routing_day_msat.saturating_add(limits.swap_day_msat),
+        };
+        policy
+    }
+}

@@ -1,0 +1,232 @@
+//! Rebalances that the operator orders, within the agent's budget and settings.
+//!
+//! `debal rebalance` pays in its own process, so that it behaves the same with and without an
+//! agent. The agent lends it the connection options and a reservation. Payments are read back from
+//! the journal that the command writes, also those that were made without asking the agent.
+
+use super::cycles::Cycles;
+use super::{clients, now_s};
+use crate::api::ApiError;
+use crate::config::NodeAccess;
+use crate::payments::{Paid, REBALANCE_FEE_MAX_PPM};
+use debal_keeper::Desk;
+use debal_liquidity::{Method, Outcome, Reservation, Settings};
+use debal_protocol::ChannelId;
+use debal_rebalance::Options;
+use debal_rebalance::ask::{Aim, Ask};
+use debal_rebalance::journal::Journal;
+use debal_rebalance::map::{Key, Map};
+use debal_rebalance::moves;
+use debal_rebalance::names::Names;
+use debal_rebalance::node::Node;
+use debal_rebalance::run::{self, rebalance_with, usual_state};
+use debal_rebalance::session::{Budget, Try};
+use serde::{Deserialize, Serialize};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+
+/// A command has this long to lock the payment journal. After that, an unlocked journal means that
+/// the command was killed.
+const START_WITHIN_S: u64 = 60;
+
+/// What `debal rebalance` needs to run on the agent's node.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Grant {
+    /// The reservation to finish afterwards; none for a dry run.
+    pub(crate) reservation: Option<u64>,
+    pub(crate) max_fee_msat: u64,
+    /// The configuration key of the tightest budget.
+    pub(crate) limited_by: String,
+    pub(crate) max_ppm: u32,
+    /// Connection options.
+    pub(crate) options: Vec<String>,
+    pub(crate) state_dir: PathBuf,
+    pub(crate) settings: Settings,
+}
+
+/// The method.
+pub(crate) struct Manual {
+    desk: Arc<Desk>,
+    node: NodeAccess,
+    directory: PathBuf,
+    cycles: Option<Arc<Cycles>>,
+    key: OnceLock<Key>,
+    /// The sizes of the two payment logs when they were last read.
+    read_bytes: Mutex<[u64; 2]>,
+}
+
+fn failed(error: impl std::fmt::Display) -> ApiError {
+    ApiError::new("failed", error.to_string())
+}
+
+impl Manual {
+    pub(super) fn new(
+        desk: Arc<Desk>,
+        node: NodeAccess,
+        directory: &Path,
+        cycles: Option<Arc<Cycles>>,
+    ) -> Self {
+        let directory = std::path::absolute(directory).unwrap_or_else(|_| directory.to_owned());
+        Self { desk, node, directory, cycles, key: OnceLock::new(), read_bytes: Mutex::default() }
+    }
+
+    /// Learns the node's key. Its state directory tells `debal profit` whose payments are ours.
+    pub(super) async fn identify(&self, node: &dyn Node) -> Result<(), String> {
+        if self.key.get().is_none() {
+            let key = node.info().await.map_err(|error| error.to_string())?.key;
+            let place = moves::place(&self.directory, &key);
+            std::fs::create_dir_all(&place).map_err(|it| format!("{}: {it}", place.display()))?;
+            self.key.get_or_init(|| key);
+        }
+        Ok(())
+    }
+
+    /// Mirrors new manual payments in the book, and frees the reservation of a killed command.
+    pub(crate) fn refresh(&self) {
+        let Some(key) = self.key.get() else { return };
+        let old =
+            |it: &Reservation| it.method == Method::Manual && it.at_s + START_WITHIN_S < now_s();
+        let abandoned = self.desk.book(|book| book.read().reservations().find(old));
+        let unlocked =
+            |_: &Reservation| Journal::open(&moves::place(&self.directory, key), now_s()).is_ok();
+        let abandoned = abandoned.filter(unlocked);
+        let mut read_bytes = self.read_bytes.lock().unwrap_or_else(PoisonError::into_inner);
+        let bytes = [self.directory.clone(), usual_state()].map(|state| {
+            let log = moves::place(&state, key).join("moves.jsonl");
+            std::fs::metadata(log).map_or(0, |metadata| metadata.len())
+        });
+        let fees = (bytes != *read_bytes).then(|| {
+            let since_ms = now_s().saturating_sub(86_400).saturating_mul(1_000);
+            let rows = crate::spending::manual(Some(&self.directory), &usual_state()).into_iter();
+            let recent = rows.filter(|row| row.done_ms >= since_ms);
+            recent.map(|it| (it.done_ms / 1_000, it.out_msat.saturating_sub(it.in_msat))).collect()
+        });
+        let updated = self.desk.update(|book| {
+            fees.into_iter().for_each(|fees| book.mirror_manual_fees(fees));
+            abandoned.into_iter().for_each(|held| book.finish(held.id, Outcome::Released, now_s()));
+        });
+        if updated.is_ok() {
+            *read_bytes = bytes;
+        }
+    }
+
+    /// Reserves up to `max_fee_msat`. Nothing else is started until [`Self::finish`].
+    pub(crate) async fn begin(&self, max_fee_msat: u64, dry_run: bool) -> Result<Grant, ApiError> {
+        let options = clients::options(&self.node).ok_or_else(crate::api::kept::nobody)?;
+        self.identify(&*clients::payer(&self.node).map_err(failed)?).await.map_err(failed)?;
+        self.refresh();
+        let policy = self.desk.policy();
+        if let Some(cycles) = &self.cycles {
+            // No channel has the id zero, so this only stops paid cycles.
+            let _ = cycles.hold(0).await;
+        }
+        let reserved = self.desk.update(|book| {
+            let left = book.remaining(&policy.limits, Method::Manual, "", now_s());
+            let held =
+                (!dry_run).then(|| book.reserve_manual(max_fee_msat, &policy.limits, now_s()));
+            held.transpose().map(|held| (left, held))
+        });
+        if let Some(cycles) = &self.cycles {
+            cycles.release(0).await;
+        }
+        let busy = |reason| ApiError::new("busy", format!("{reason}; try again when it has ended"));
+        let (left, held) = reserved.map_err(failed)?.map_err(busy)?;
+        Ok(Grant {
+            reservation: held.map(|held| held.id),
+            max_fee_msat: left.msat.min(max_fee_msat),
+            limited_by: left.limit.key().to_owned(),
+            max_ppm: policy.fee_max_ppm,
+            options,
+            state_dir: self.directory.clone(),
+            settings: policy.settings.clone(),
+        })
+    }
+
+    /// Replaces a reservation by what was paid.
+    pub(crate) fn finish(&self, reservation: u64) -> Result<(), ApiError> {
+        self.refresh();
+        let released = self.desk.update(|book| {
+            if book.reservations().any(|it| it.id == reservation && it.method == Method::Manual) {
+                book.finish(reservation, Outcome::Released, now_s());
+            }
+        });
+        self.desk.wake();
+        released.map_err(failed)
+    }
+
+    /// Moves an amount by one payment, or not at all.
+    pub(crate) async fn pay(
+        self: &Arc<Self>,
+        pair: (ChannelId, ChannelId),
+        amount_msat: u64,
+        max_fee_ppm: Option<u32>,
+    ) -> Result<Paid, ApiError> {
+        if amount_msat == 0 || !amount_msat.is_multiple_of(1_000) {
+            return Err(ApiError::invalid(
+                "on a Lightning node the amount is a whole number of sat",
+            ));
+        }
+        let (sat, max_ppm) = (amount_msat / 1_000, max_fee_ppm.unwrap_or(REBALANCE_FEE_MAX_PPM));
+        let grant = self.begin(sat.saturating_mul(max_ppm.into()) / 1_000, false).await?;
+        let this = Arc::clone(self);
+        // The search's future is not `Send`, and must run to its end even if the caller goes away.
+        let work = move || {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+            let paid = runtime.map_err(failed);
+            let paid =
+                paid.and_then(|it| it.block_on(this.send(&grant, pair, sat, max_ppm.into())));
+            grant.reservation.map_or(Ok(()), |id| this.finish(id)).and(paid)
+        };
+        tokio::task::spawn_blocking(work).await.map_err(failed)?
+    }
+
+    async fn send(
+        &self,
+        grant: &Grant,
+        (from, to): (ChannelId, ChannelId),
+        sat: u64,
+        max_ppm: u64,
+    ) -> Result<Paid, ApiError> {
+        let node = clients::payer(&self.node).map_err(failed)?;
+        let (from, to) = (vec![from.to_string()], vec![to.to_string()]);
+        let ask = Ask { from, to, avoid: Vec::new(), aim: Aim::Amount(sat), max_ppm };
+        let budget = Budget { run_msat: Some(grant.max_fee_msat), day_msat: None };
+        let state = Some(self.directory.clone());
+        let mut terms = run::Terms { budget, state, dry_run: true, ..run::Terms::default() };
+        let mut options = Options::default();
+        (options.settings, options.stop) = (grant.settings.clone(), Some(self.desk.stop_signal()));
+        options.settings.min_payment_sat = Some(sat);
+        let refused = |failure: debal_rebalance::failure::Failure| match failure.code {
+            1 => failed(failure.message),
+            _ => ApiError::invalid(failure.message),
+        };
+        let plan = rebalance_with(&*node, &ask, &terms, &options, now_s(), &mut |_, _, _| {}).await;
+        let mut report = plan.map_err(refused)?;
+        // A channel that cannot take the whole amount would otherwise get a part of it.
+        let whole = report.payments.first().is_some_and(|payment| payment.sat == sat);
+        if whole {
+            terms.dry_run = false;
+            let place = self.key.get().map(|key| moves::place(&self.directory, key));
+            let mut log = |map: &Map, _: &Names, one: &Try| {
+                let paid = place.as_ref().zip(moves::of(map, one));
+                if let Some(Err(error)) = paid.map(|(place, paid)| moves::write(place, &paid)) {
+                    tracing::warn!(%error, "a manual payment is missing from the books");
+                }
+            };
+            let sent = rebalance_with(&*node, &ask, &terms, &options, now_s(), &mut log).await;
+            report = sent.map_err(refused)?;
+        }
+        let (moved, last) =
+            (whole && report.moved_sat > 0, report.payments.last().filter(|_| whole));
+        Ok(Paid {
+            outcome: if moved { "succeeded" } else { "failed" }.to_owned(),
+            reason: (!moved).then(|| "no_route".to_owned()),
+            refused_channel: None,
+            fee_msat: if moved { report.fee_msat } else { 0 },
+            hops: last.map_or(0, |payment| payment.channels.len() as u64),
+            attempts: if whole { u32::try_from(report.htlcs).unwrap_or(u32::MAX) } else { 0 },
+            chance_ppm: 0,
+            duration_ms: report.took_ms,
+        })
+    }
+}

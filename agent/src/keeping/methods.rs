@@ -1,0 +1,107 @@
+//! What a pass reads beyond balances: forwards and fee rules, and the quotes of cycles and swaps.
+
+use super::cycles::CycleQuotes;
+use super::eyes::{FeeRules, no_rules};
+use crate::steering::Insights;
+use crate::swaps::Buyer;
+use crate::worth::Model;
+use async_trait::async_trait;
+use debal_fees::{NodeState, Rules};
+use debal_fees_history::ForwardRow;
+use debal_keeper::Eyes;
+use debal_liquidity::{Method, Need, Quote, Reason};
+use debal_protocol::config::Liquidity;
+use serde_json::json;
+use std::sync::Arc;
+
+/// Passes what fee rules make liquidity worth on to the offers for cycles.
+pub(crate) struct CycleValuation {
+    pub(crate) board: Insights,
+    pub(crate) liquidity: Liquidity,
+    pub(crate) model: Model,
+}
+
+/// The inputs of a pass.
+pub(super) struct Methods<'a> {
+    /// `None` for a node whose fees cannot be read.
+    pub(super) fees: Option<FeeRules<'a>>,
+    /// A member goes on without fees and forwards: its macaroon may allow only cycles and swaps.
+    pub(super) fees_optional: bool,
+    pub(super) fees_failed: bool,
+    pub(super) cycles: Option<CycleQuotes>,
+    pub(super) valuation: Option<CycleValuation>,
+    pub(super) swaps: Option<Buyer>,
+}
+
+impl Methods<'_> {
+    /// Forwards that came in since this was last called.
+    pub(super) fn forwards(&mut self) -> Vec<ForwardRow> {
+        self.fees.as_mut().map(FeeRules::forwards).unwrap_or_default()
+    }
+
+    fn value_for_cycles(&self, rules: &Rules, state: &NodeState) {
+        let core = self.cycles.as_ref().and_then(|cycles| cycles.core.as_ref());
+        let Some((CycleValuation { board, liquidity, model }, core)) =
+            self.valuation.as_ref().zip(core)
+        else {
+            return;
+        };
+        let in_group = |id: u64| core.ends.iter().any(|end| end.channel.0 == id);
+        board.judged(crate::fees::judge::judge_some(rules, state, liquidity, model, in_group));
+    }
+}
+
+/// A node without fees or forwards. Only the operator's targets make needs then.
+fn without_fees(now_s: u64) -> Result<(Arc<Rules>, NodeState), String> {
+    let node = json!({ "pubkey": "", "version": "", "block_height": 0, "now": now_s });
+    let state = serde_json::from_value(json!({ "node": node, "channels": [] }));
+    Ok((Arc::new(no_rules()?), state.map_err(|error| error.to_string())?))
+}
+
+#[async_trait(?Send)]
+impl Eyes for Methods<'_> {
+    async fn state(&mut self, now_s: u64) -> Result<(Arc<Rules>, NodeState), String> {
+        if let Some(cycles) = &mut self.cycles {
+            cycles.refresh().await;
+        }
+        let Some(fees) = &mut self.fees else { return without_fees(now_s) };
+        let read = fees.state(now_s).await;
+        let warned = std::mem::replace(&mut self.fees_failed, read.is_err());
+        match read {
+            Ok((rules, state)) => {
+                self.value_for_cycles(&rules, &state);
+                Ok((rules, state))
+            }
+            Err(why) if self.fees_optional => {
+                if !warned {
+                    tracing::warn!(
+                        why,
+                        "earnings and demand are unknown; the macaroon needs `observe`"
+                    );
+                }
+                without_fees(now_s)
+            }
+            Err(why) => Err(why),
+        }
+    }
+
+    async fn quotes(&mut self, need: &Need) -> Vec<Result<Quote, Reason>> {
+        let cycle = self.cycles.as_mut().and_then(|cycles| cycles.quote(need));
+        let offline = self.cycles.as_ref().is_some_and(|it| it.agent_is_offline(need.channel));
+        let swap = match &self.swaps {
+            // The request would be lost, and the next one would have to wait for blocks.
+            Some(_) if offline => {
+                let text = "the peer's agent is offline".to_owned();
+                Some(Err(Reason::Unavailable { method: Method::Swap, text }))
+            }
+            Some(buyer) => buyer.quote(need).await,
+            None => None,
+        };
+        cycle.into_iter().chain(swap).collect()
+    }
+
+    async fn elsewhere(&mut self) -> [u64; 2] {
+        let core = self.cycles.as_ref().and_then(|cycles| cycles.core.as_ref());
+        core.map_or([0, 0], |core| [core.fees.hour_msat, core.fees.day_msat])
+    }
+}

@@ -1,0 +1,192 @@
+//! The manager's loop: execute what was approved, plan, and execute what the mode allows.
+
+use super::books::Books;
+use super::methods::Methods;
+use super::{Shared, node_away, now_s};
+use debal_keeper::keeper::News;
+use debal_keeper::{Keeper, Trouble};
+use debal_liquidity::{Method, Mode, Proposal, Reason};
+use debal_protocol::ChannelId;
+use std::collections::BTreeSet;
+use std::sync::{Arc, PoisonError};
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// Circular payments between two pauses.
+const AT_ONCE: usize = 5;
+
+pub(super) struct Rounds<'a> {
+    keeper: Keeper<'a>,
+    methods: Methods<'a>,
+    books: Books,
+    shared: &'a Shared,
+    stopping: watch::Receiver<bool>,
+    /// The proposals of the last pass.
+    logged: Vec<Proposal>,
+    /// Whether a budget held a refill up in the last pass.
+    short: bool,
+    /// Channels in the settings that the node does not have.
+    unknown: BTreeSet<u64>,
+}
+
+impl<'a> Rounds<'a> {
+    pub(super) fn new(
+        keeper: Keeper<'a>,
+        methods: Methods<'a>,
+        books: Books,
+        shared: &'a Shared,
+        stopping: watch::Receiver<bool>,
+    ) -> Self {
+        let (logged, short, unknown) = Default::default();
+        Self { keeper, methods, books, shared, stopping, logged, short, unknown }
+    }
+
+    pub(super) async fn run(&mut self, every: Duration) {
+        if let Err(trouble) = self.keeper.end_open().await {
+            tracing::warn!(%trouble, "payments of an earlier run are not ended yet");
+        }
+        let desk = Arc::clone(&self.keeper.desk);
+        while !*self.stopping.borrow() {
+            if let Err(trouble) = self.round().await {
+                let why = trouble.to_string();
+                if matches!(trouble, Trouble::Node(_)) {
+                    self.shared.fee_metrics.pass_failed(true);
+                }
+                tracing::debug!(why, "the pass ended early");
+                if !*self.stopping.borrow() && desk.failed(&why) {
+                    (self.keeper.tell)(node_away(&why));
+                }
+            }
+            tokio::select! {
+                () = tokio::time::sleep(every) => {}
+                () = desk.decided() => {}
+                () = self.shared.approvals.decided() => {}
+                _ = self.stopping.wait_for(|stop| *stop) => {}
+            }
+        }
+    }
+
+    async fn round(&mut self) -> Result<(), Trouble> {
+        self.shared.manual.identify(self.keeper.node).await.map_err(Trouble::Node)?;
+        self.shared.manual.refresh();
+        let approved: Vec<_> = self.keeper.desk.book(|it| it.read().approved().cloned().collect());
+        for proposal in &approved {
+            self.execute(proposal).await?;
+        }
+        for _ in 0..AT_ONCE {
+            let chosen = self.plan().await?;
+            let policy = self.keeper.desk.policy();
+            let of = |method| {
+                let acts = policy.mode_of(method) == Mode::Act;
+                chosen.iter().filter(move |it| acts && it.quote.method == method)
+            };
+            // Cycles need no start: the core consents to them within the limits it was given.
+            for swap in of(Method::Swap) {
+                self.execute(swap).await?;
+            }
+            // A payment changes balances and what is known of routes, so the rest is planned anew.
+            let Some(best) = of(Method::Circular).next() else { break };
+            if !self.execute(best).await? {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    async fn plan(&mut self) -> Result<Vec<Proposal>, Trouble> {
+        let chosen = self.keeper.plan(&mut self.methods, now_s()).await?;
+        let forwards = self.methods.forwards();
+        let channels = self.keeper.desk.picture(|it| it.channels.clone()).unwrap_or_default();
+        let mut forecasts = self.shared.forecasts.lock().unwrap_or_else(PoisonError::into_inner);
+        forecasts.observe(&forwards);
+        forecasts.update(channels.iter().map(|(channel, _)| channel), crate::clock::unix_ms());
+        drop(forecasts);
+        if let Some(cycles) = &self.shared.cycles {
+            cycles.group.board.earned(&forwards);
+        }
+        self.books.forwards(forwards);
+        self.log_proposals(&chosen);
+        self.warn_of_budget();
+        self.warn_of_unknown_channels();
+        Ok(chosen)
+    }
+
+    /// Starts a proposal; `false` if it has to wait.
+    async fn execute(&mut self, proposal: &Proposal) -> Result<bool, Trouble> {
+        let (desk, channel) = (&self.keeper.desk, proposal.need.channel);
+        let served = desk.book(|book| book.read().serving(channel, now_s()).is_some());
+        if served || desk.is_paused() || *self.stopping.borrow() {
+            return Ok(false);
+        }
+        let Some(cycles) = &self.shared.cycles else { return self.start(proposal).await };
+        let held = cycles.hold(channel).await;
+        let started = if held.is_ok() { self.start(proposal).await } else { Ok(false) };
+        cycles.release(channel).await;
+        started
+    }
+
+    async fn start(&mut self, proposal: &Proposal) -> Result<bool, Trouble> {
+        let (desk, method) = (Arc::clone(&self.keeper.desk), proposal.quote.method);
+        let started = match (method, &self.methods.swaps) {
+            (Method::Circular, _) => {
+                let done = self.keeper.pay_circular(proposal, now_s()).await?;
+                self.books.circular(proposal, &done);
+                self.shared.metrics.circular(done.moved_msat > 0, done.moved_msat, done.fee_msat);
+                Ok(())
+            }
+            (Method::Swap, Some(buyer)) => buyer.buy(proposal).await,
+            (Method::Cycle, _) => {
+                let policy = desk.policy();
+                desk.update(|book| book.reserve(proposal, &policy, now_s()))?.map(drop)
+            }
+            _ => Err(Reason::Unavailable { method, text: "it is disabled".to_owned() }),
+        };
+        if let Err(reason) = started {
+            desk.update(|book| book.withdraw(&proposal.id))?;
+            self.report("refill_failed", format!("{}: not done, {reason}", proposal.what()));
+        }
+        Ok(true)
+    }
+
+    fn report(&mut self, kind: &'static str, text: String) {
+        (self.keeper.tell)(News { kind, text });
+    }
+
+    /// Logs each proposal that is not executed at once, when it first appears.
+    fn log_proposals(&mut self, chosen: &[Proposal]) {
+        let policy = self.keeper.desk.policy();
+        for new in chosen.iter().filter(|it| policy.mode_of(it.quote.method) != Mode::Act) {
+            if !self.logged.iter().any(|old| old.is_like(new)) {
+                tracing::info!("proposed: {} for {}. {}", new.what(), new.price(), new.why);
+            }
+        }
+        chosen.clone_into(&mut self.logged);
+    }
+
+    fn warn_of_budget(&mut self) {
+        let short = self.keeper.desk.picture(|picture| {
+            let mut verdicts = picture.channels.iter().map(|(_, verdict)| verdict);
+            verdicts.find(|it| it.code.starts_with("budget")).map(|it| it.text.clone())
+        });
+        let short = short.flatten();
+        let warned = std::mem::replace(&mut self.short, short.is_some());
+        if let Some(text) = short.filter(|_| !warned) {
+            self.report("budget_spent", format!("A refill waits: {text}"));
+        }
+    }
+
+    /// A mistyped channel id would leave the real channel without its restrictions.
+    fn warn_of_unknown_channels(&mut self) {
+        let mut unknown: BTreeSet<u64> = self.keeper.desk.policy().settings.channel_ids().collect();
+        self.keeper.desk.picture(|picture| {
+            picture.channels.iter().for_each(|(channel, _)| _ = unknown.remove(&channel.id));
+        });
+        let warned = std::mem::replace(&mut self.unknown, unknown.clone());
+        for id in unknown.difference(&warned).map(|id| ChannelId(*id)) {
+            self.report(
+                "settings_problem",
+                format!("[channels.{id}]: the node has no such channel"),
+            );
+        }
+    }
+}

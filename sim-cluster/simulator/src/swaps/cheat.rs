@@ -31,7 +31,7 @@ struct Purchase {
     /// With its script, once the victim has agreed.
     contract: Option<(Contract, ScriptBuf)>,
     fund_at: u32,
-    /// The wallet coin that the funding spends.
+    /// The wallet coin that the funding spends, if the cheat means to spend it again.
     funded_from: Option<(OutPoint, Amount)>,
     payment_secret: Option<PaymentSecret>,
     /// It claims here, or as soon as the victim is offline.
@@ -141,12 +141,13 @@ impl Cheat {
         let (key, height) = (self.secret(), chain.height());
         let Ok(seller) = Key::of(&key) else { return };
         let mut agree_at = height + self.delay().min(7);
-        if self.rng.random_bool(0.3) {
+        let mut pay_at = agree_at + self.delay();
+        if self.rng.random_bool(0.4) {
             // It buys under the victim's own hash, and agrees once the victim has paid for that.
             self.ask(terms.hash, height, chain);
             agree_at = height + self.rng.random_range(4..=6);
+            pay_at = agree_at;
         }
-        let pay_at = agree_at + self.delay();
         let release_at = if self.rng.random_bool(0.5) { agree_at + self.delay() } else { u32::MAX };
         let contract = Contract { terms, seller };
         let (script, payment_secret) = (contract.output().script_pubkey, None);
@@ -178,7 +179,8 @@ impl Cheat {
         }
         if height >= purchase.fund_at {
             purchase.fund_at = u32::MAX;
-            purchase.funded_from = self.fund(contract, scene.chain);
+            purchase.funded_from =
+                self.fund(contract, scene.chain).filter(|_| self.rng.random_bool(0.3));
         }
         // Takes the funding back while it is unconfirmed, or after a reorganization.
         if let Some((coin, value)) = purchase.funded_from.filter(|_| self.rng.random_bool(0.1)) {

@@ -1,4 +1,4 @@
-//! Swaps between two real nodes: each buys once, one loses its journal, and one swap is rolled back.
+//! Swaps between two real nodes: each buys, one loses its journal, and one swap is rolled back.
 
 use bitcoin::hashes::Hash as _;
 use debal_htlc::conformance::Lab;

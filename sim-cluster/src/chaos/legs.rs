@@ -1,14 +1,15 @@
 //! Chaos over Lightning: agents and nodes are killed while a leg hangs between two of them.
 //!
 //! Nobody is struck at random: who is killed was just seen to pay or to hold a leg, and a kill
-//! counts as a hit only if the leg is still open at its other end afterwards. Blocks come all the
-//! while. Channels ask no fees here: then every node's balance must follow from its own account to
-//! the millisatoshi, whatever crashed.
+//! counts as a hit only if the leg is still open at its other end afterwards. Members with an open
+//! swap are killed too. Blocks come all the while. Channels ask no fees here: then every node's
+//! balance must follow from its own account to the millisatoshi, whatever crashed.
 
 use super::outcomes::Outcomes;
 use super::runner::{
     ChaosPlan, ChaosReport, Measured, Struck, mean, peer_counts, report, settings,
 };
+use super::swaps::{self, SwapChaos, Wallets};
 use crate::error::ClusterError;
 use crate::launch::lightning::failed;
 use crate::launch::{Agent, Cluster, Layout, Signal, Starter, prepare_beside, start_lightning};
@@ -18,11 +19,12 @@ use crate::topology::Graph;
 use debal_htlc::{HtlcNode as _, Incoming, LegState, Outgoing};
 use debal_ldk_client::{Chain, LdkNetwork, LdkNode, NetworkAudit};
 use debal_protocol::{ChannelId, LockHash};
+use debal_swap::Row;
 use futures::future::join_all;
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 use serde::Serialize;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -37,6 +39,8 @@ const LOOK_MS: (u64, u64) = (5, 60);
 const LOOK_LIMIT: Duration = Duration::from_secs(2);
 /// Shortest and longest pause after a kill: a cluster that only starts again makes no cycles.
 const REST_MS: (u64, u64) = (300, 3_000);
+/// Least time between two kills aimed at swaps, which are open far longer than legs.
+const SWAP_KILL_EVERY: Duration = Duration::from_secs(5);
 /// Shortest and longest time until what was killed is started again.
 const DOWN_MS: (u64, u64) = (100, 4_000);
 /// Time after healing in which a cycle that hangs is given up and goes back from one to the next.
@@ -78,11 +82,11 @@ impl LegChaos {
 }
 
 /// Runs chaos over LDK nodes from nothing to nothing.
-pub(super) async fn chaos(
+pub(crate) async fn chaos(
     plan: &ChaosPlan,
     starter: &Arc<dyn Starter>,
     progress: &Progress,
-) -> Result<ChaosReport, ClusterError> {
+) -> Result<(ChaosReport, SwapChaos), ClusterError> {
     let (nodes, channels) = (plan.graph.nodes.len(), plan.graph.channels.len());
     progress.stage(&format!("starting {nodes} Lightning nodes, opening {channels} channels"));
     let (free, lightning) = (without_fees(&plan.graph), plan.directory.join("lightning"));
@@ -91,6 +95,7 @@ pub(super) async fn chaos(
     let (settings, layout) = (settings(plan), Layout::direct(&graph)?);
     let directory = plan.directory.join("agents");
     let specs = prepare_beside(&network, &graph, &settings, &layout, &directory).await?;
+    let wallets = Wallets::fill(&network, &specs).await?;
     let cluster = Cluster::start(specs, Arc::clone(starter)).await?;
     let agents = cluster.agents();
     settings.genesis().await;
@@ -111,12 +116,16 @@ pub(super) async fn chaos(
     let healed = Instant::now();
     // Only rebalancing that goes on could be in the way of settling; the audit judges.
     drop(switch(&agents, false).await);
-    let Hunt { mut cluster, network, mut kills, .. } = hunt;
+    let Hunt { mut cluster, network, mut kills, kills_on_open_swaps, .. } = hunt;
+    settled(&network, &agents, &blocks).await?;
+    let rows = swaps::ended(&network, &agents).await?;
     let (found, still_open) = settled(&network, &agents, &blocks).await?;
     let mut audit = audit_of_ldk(&found, &graph);
     audit.violations.extend(still_open);
     hear_agents(&mut audit, &agents).await?;
-    kills.outcomes = Outcomes::of(&every_leg(&network).await?);
+    let figures = wallets.audit(&network, &rows, &mut audit).await?;
+    let swaps = SwapChaos { figures, kills_on_open_swaps };
+    kills.outcomes = Outcomes::of(&every_leg(&network, &rows).await?);
     (kills.channels_lost, kills.unexplained_msat) = (found.closed, found.unexplained_msat);
     kills.blocks = blocks.made.load(Ordering::Relaxed);
     let settled_s = audit.is_clean().then(|| healed.elapsed().as_secs_f64());
@@ -128,7 +137,7 @@ pub(super) async fn chaos(
     let measured = Measured { peers_whole, settled_s, succeeded, payments: payments.len() };
     let mut struck = Struck::default();
     struck.counts.kills = kills.agents_killed.saturating_add(kills.nodes_killed);
-    Ok(ChaosReport { lightning: Some(kills), ..report(plan, &struck, &measured, audit) })
+    Ok((ChaosReport { lightning: Some(kills), ..report(plan, &struck, &measured, audit) }, swaps))
 }
 
 fn without_fees(graph: &Graph) -> Graph {
@@ -199,11 +208,18 @@ async fn settled(
     }
 }
 
-async fn every_leg(network: &LdkNetwork) -> Result<Vec<Vec<(LockHash, LegState)>>, ClusterError> {
+/// The legs of cycles at every node. The payment of a swap is none.
+async fn every_leg(
+    network: &LdkNetwork,
+    swaps: &[Vec<Row>],
+) -> Result<Vec<Vec<(LockHash, LegState)>>, ClusterError> {
+    let swaps: BTreeSet<LockHash> =
+        swaps.iter().flatten().filter_map(|row| row.hash.parse().ok()).collect();
     let mut all = Vec::with_capacity(network.members.len());
     for member in &network.members {
         let told = |e| ClusterError::Failed(format!("Lightning: {e}"));
-        all.push(member.node.legs(false).await.map_err(told)?);
+        let legs = member.node.legs(false).await.map_err(told)?;
+        all.push(legs.into_iter().filter(|(hash, _)| !swaps.contains(hash)).collect());
     }
     Ok(all)
 }
@@ -239,6 +255,7 @@ struct Hunt {
     /// Members that may be struck at a time: a third.
     most_down: usize,
     kills: LegChaos,
+    kills_on_open_swaps: u64,
 }
 
 impl Hunt {
@@ -247,7 +264,16 @@ impl Hunt {
         let rng = random::stream(plan.seed, "legs struck", 0);
         let most_down = (graph.nodes.len() / 3).max(1);
         let kills = LegChaos::default();
-        Self { cluster, network, ends, rng, down: Vec::new(), most_down, kills }
+        Self {
+            cluster,
+            network,
+            ends,
+            rng,
+            down: Vec::new(),
+            most_down,
+            kills,
+            kills_on_open_swaps: 0,
+        }
     }
 
     fn between(&mut self, (least_ms, most_ms): (u64, u64)) -> Duration {
@@ -257,7 +283,7 @@ impl Hunt {
     /// Looks for legs and strikes until the time is over; then everything runs again.
     async fn run(&mut self, duration: Duration, progress: &Progress) -> Result<(), ClusterError> {
         let end = Instant::now() + duration;
-        let mut rested = Instant::now();
+        let (mut rested, mut swap_due) = (Instant::now(), Instant::now());
         while Instant::now() < end {
             self.revive(Instant::now())?;
             self.cluster.check_alive()?;
@@ -268,6 +294,10 @@ impl Hunt {
             {
                 self.strike(leg, progress).await?;
                 rested = Instant::now() + self.between(REST_MS);
+            }
+            if Instant::now() >= swap_due && self.down.len() < self.most_down {
+                let struck = self.strike_swap(progress).await?;
+                swap_due = Instant::now() + SWAP_KILL_EVERY / if struck { 1 } else { 10 };
             }
             let pause = self.between(LOOK_MS);
             sleep(pause).await;
@@ -321,10 +351,35 @@ impl Hunt {
     /// Kills the agent, the node or both at one end of a leg.
     async fn strike(&mut self, leg: Leg, progress: &Progress) -> Result<(), ClusterError> {
         let member = if self.rng.random() { leg.payer } else { leg.payee };
-        let part = match self.rng.random_range(0..3) {
-            0 => Part::Agent,
-            1 => Part::Node,
-            _ => Part::Both,
+        let killed = self.kill(member)?;
+        let hit = self.is_open_beyond(member, leg).await;
+        self.kills.kills_on_open_legs += u64::from(hit);
+        let does = if member == leg.payer { "pays" } else { "holds" };
+        let late = if hit { "" } else { " (which ended that moment)" };
+        progress.stage(&format!("{killed}: it {does} a leg{late}"));
+        Ok(())
+    }
+
+    /// Picks a member, and kills it if it has an open swap.
+    async fn strike_swap(&mut self, progress: &Progress) -> Result<bool, ClusterError> {
+        let agents = self.cluster.agents();
+        let member = self.rng.random_range(0..agents.len());
+        let up = self.down.iter().all(|down| down.member != member);
+        let Some(agent) = agents.get(member).filter(|_| up) else { return Ok(false) };
+        let Ok(Ok(rows)) = timeout(LOOK_LIMIT, agent.swaps()).await else { return Ok(false) };
+        let Some(open) = rows.iter().find(|row| row.outcome.is_none()) else { return Ok(false) };
+        let killed = self.kill(member)?;
+        self.kills_on_open_swaps += 1;
+        progress.stage(&format!("{killed}: its swap is {}", open.stage));
+        Ok(true)
+    }
+
+    /// Kills a member's agent, node or both for a while, and says which.
+    fn kill(&mut self, member: usize) -> Result<String, ClusterError> {
+        let (part, what) = match self.rng.random_range(0..3) {
+            0 => (Part::Agent, "agent"),
+            1 => (Part::Node, "node"),
+            _ => (Part::Both, "agent and node"),
         };
         if part != Part::Node {
             self.cluster.signal(member, Signal::Kill)?;
@@ -334,22 +389,9 @@ impl Hunt {
             self.network.kill(member).map_err(failed)?;
             self.kills.nodes_killed += 1;
         }
-        let hit = self.is_open_beyond(member, leg).await;
-        self.kills.kills_on_open_legs += u64::from(hit);
         let time = self.between(DOWN_MS);
         self.down.push(Down { member, part, until: Instant::now() + time });
-        let what = match part {
-            Part::Agent => "agent",
-            Part::Node => "node",
-            Part::Both => "agent and node",
-        };
-        let does = if member == leg.payer { "pays" } else { "holds" };
-        let late = if hit { "" } else { " (which ended that moment)" };
-        progress.stage(&format!(
-            "kill {what} {member} for {} ms: it {does} a leg{late}",
-            time.as_millis()
-        ));
-        Ok(())
+        Ok(format!("kill {what} {member} for {} ms", time.as_millis()))
     }
 
     /// Whether the other end of the leg still has it open.

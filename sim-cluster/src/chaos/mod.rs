@@ -8,9 +8,12 @@ mod outcomes;
 mod proxy;
 mod runner;
 mod schedule;
+mod swaps;
 
 pub use legs::LegChaos;
+pub(crate) use legs::chaos as chaos_over_ldk;
 pub use outcomes::Outcomes;
 pub use proxy::{Link, Proxies};
 pub use runner::{ChaosPlan, ChaosReport, FaultCounts, chaos};
 pub use schedule::{Fault, Kind, draw};
+pub(crate) use swaps::SwapChaos;

@@ -117,7 +117,7 @@ pub async fn chaos(
     progress: &Progress,
 ) -> Result<ChaosReport, ClusterError> {
     if plan.backend == Backend::Ldk {
-        return super::legs::chaos(plan, starter, progress).await;
+        return super::legs::chaos(plan, starter, progress).await.map(|(report, _)| report);
     }
     let ports = Layout::direct(&plan.graph)?.ports;
     let count = plan.graph.nodes.len();

@@ -4,11 +4,12 @@
 
 use super::options::ChaosOptions;
 use super::run::{agents_directory, kept, network};
-use crate::chaos::{ChaosPlan, ChaosReport, LegChaos, Outcomes, chaos};
+use crate::chaos::{ChaosPlan, ChaosReport, LegChaos, Outcomes, SwapChaos, chaos, chaos_over_ldk};
 use crate::demand::{Amounts, DemandOptions, Pattern, schedule};
 use crate::error::ClusterError;
 use crate::launch::{Backend, ProcessStarter, Starter};
-use crate::run::Progress;
+use crate::run::{Progress, SwapFigures};
+use serde::Serialize;
 use std::sync::Arc;
 
 /// Payments per second while faults are made.
@@ -17,6 +18,15 @@ const PAYMENTS_PER_SECOND: f64 = 4.0;
 const MAX_AGENTS: usize = 20;
 /// Name of the file for programs.
 const JSON_NAME: &str = "chaos.json";
+
+/// What is printed and written as JSON.
+#[derive(Serialize)]
+struct Written<'a> {
+    #[serde(flatten)]
+    report: &'a ChaosReport,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    swaps: Option<&'a SwapChaos>,
+}
 
 /// Makes the plan.
 ///
@@ -75,10 +85,14 @@ pub async fn run(options: &ChaosOptions) -> Result<(), ClusterError> {
     let plan = plan(options)?;
     let starter: Arc<dyn Starter> = Arc::new(ProcessStarter::this_executable()?);
     let progress = Progress::standard();
-    let report = chaos(&plan, &starter, &progress).await;
+    let report = if plan.backend == Backend::Ldk {
+        chaos_over_ldk(&plan, &starter, &progress).await.map(|(it, swaps)| (it, Some(swaps)))
+    } else {
+        chaos(&plan, &starter, &progress).await.map(|report| (report, None))
+    };
     progress.finish();
-    let report = report.map_err(|error| kept(error, &plan.directory))?;
-    let text = serde_json::to_string_pretty(&report)
+    let (report, swaps) = report.map_err(|error| kept(error, &plan.directory))?;
+    let text = serde_json::to_string_pretty(&Written { report: &report, swaps: swaps.as_ref() })
         .map_err(|e| ClusterError::Failed(format!("writing the report: {e}")))?;
     let path = options.out.join(JSON_NAME);
     std::fs::write(&path, format!("{text}\n")).map_err(|e| ClusterError::io("write", &path, &e))?;
@@ -86,6 +100,10 @@ pub async fn run(options: &ChaosOptions) -> Result<(), ClusterError> {
         println!("{text}");
     } else {
         print!("{}", summary(&report));
+        if let Some(SwapChaos { figures, kills_on_open_swaps: kills }) = swaps {
+            let SwapFigures { done, rolled_back, .. } = figures;
+            println!("swaps       {done} done, {rolled_back} rolled back; {kills} kills hit one");
+        }
     }
     if !report.is_clean() {
         let text = format!("not clean after healing:\n  {}", report.violations.join("\n  "));

@@ -10,7 +10,7 @@ mod page;
 mod payments;
 mod progress;
 mod rail;
-mod swaps;
+pub(crate) mod swaps;
 
 pub(crate) use arm::run_knowing;
 pub use arm::{ArmOutcome, Sample, run_arm};
@@ -21,7 +21,7 @@ pub(crate) use payments::drive_by;
 pub use payments::{PaymentResult, Tally, drive};
 pub use progress::{Live, Progress};
 pub use rail::LightningFigures;
-pub(crate) use rail::{audit_of_ldk, hear_agents, pay_over_ldk};
+pub(crate) use rail::{Nodes, audit_of_ldk, hear_agents, pay_over_ldk};
 pub use swaps::SwapFigures;
 
 use crate::demand::Payment;

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 /// Every node's coins in both arms: enough that a wallet is seldom the limit. The report says how
 /// much was drawn.
-pub(super) const COINS_SAT: [u64; 4] = [12_500_000; 4];
+pub(crate) const COINS_SAT: [u64; 4] = [12_500_000; 4];
 /// Time for open swaps to end after the last payment.
 const END_LIMIT: Duration = Duration::from_secs(90);
 
@@ -34,7 +34,7 @@ pub struct SwapFigures {
 }
 
 /// Switches swaps on. A run is much traffic in few blocks: of the limits only the price stays.
-pub(super) fn allow(spec: &NodeSpec) -> Result<(), ClusterError> {
+pub(crate) fn allow(spec: &NodeSpec) -> Result<(), ClusterError> {
     let largest = COINS_SAT[0] / 2;
     let table =
         format!("\n[swaps]\nenabled = true\nmax_sat = {largest}\nfees_day_sat = {largest}\n");
@@ -60,7 +60,7 @@ pub(super) async fn ended(agents: &[Arc<Agent>]) -> Result<Vec<Vec<Row>>, Cluste
 }
 
 /// Audits each node's `rows` against what its wallet has `gained_sat`.
-pub(super) fn audit(
+pub(crate) fn audit(
     audit: &mut ClusterAudit,
     rows: &[Vec<Row>],
     gained_sat: &[i64],

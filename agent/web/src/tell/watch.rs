@@ -46,6 +46,8 @@ impl Watch {
         for waits in waiting["approvals"].as_array().into_iter().flatten() {
             let text =
                 format!("Awaiting approval: {}", line(waits["what"].as_str().unwrap_or("-")));
+            let price = waits["price"].as_str().map(|price| format!(" for {}", line(price)));
+            let text = text + &price.unwrap_or_default();
             found.push((
                 format!("approval {}", waits["id"]),
                 Said { weight: Weight::Warning, text },
@@ -199,6 +201,14 @@ mod tests {
         );
         assert_eq!(watch.look(&at(965), &Value::Null), []);
         assert_eq!(watch.look(&at(994), &Value::Null)[0].weight, Weight::Alarm);
+    }
+
+    #[test]
+    fn an_approval_shows_its_price() {
+        let waiting =
+            json!({ "approvals": [{ "id": 7, "what": "Refill ada", "price": "81 sat" }] });
+        let told = texts(Watch::default().look(&Ok(json!({})), &waiting));
+        assert_eq!(told, ["Awaiting approval: Refill ada for 81 sat"]);
     }
 
     #[test]

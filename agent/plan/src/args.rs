@@ -71,6 +71,7 @@ pub struct Circulate {
     pub max_hops: u32,
     /// The least amount of a cycle.
     #[arg(long, value_name = "MSAT", default_value_t = 1_000_000)]
+    #[arg(value_parser = debal_text::amount::msat)]
     pub min_amount: u64,
     /// The most cycles.
     #[arg(long, value_name = "N", default_value_t = usize::MAX, hide_default_value = true)]

@@ -14,16 +14,16 @@ use std::path::{Path, PathBuf};
 /// Where the node is and what to show it.
 #[derive(Debug, Clone, Default, Args)]
 pub struct Access {
-    /// lnd's directory: certificate and macaroon are looked for there.
+    /// lnd's directory, with its certificate and macaroon.
     #[arg(long, alias = "lnd-dir", value_name = "DIR")]
     pub lnddir: Option<PathBuf>,
-    /// The bitcoin network, for the macaroon's usual place.
+    /// The bitcoin network, which selects the default macaroon.
     #[arg(long, default_value = "mainnet")]
     pub network: String,
-    /// Where gRPC is served.
+    /// lnd's gRPC address.
     #[arg(long, alias = "lnd-grpc-host", value_name = "HOST:PORT")]
     pub grpc: Option<String>,
-    /// Where REST is served; the fallback, or the only way if --grpc is not given.
+    /// lnd's REST address; a fallback if --grpc is given too.
     #[arg(long, alias = "lnd-rest-url", value_name = "HOST:PORT")]
     pub rest: Option<String>,
     /// The node's TLS certificate.

@@ -141,6 +141,11 @@ impl Journal {
         Ok(Self { place: Some((directory.to_owned(), file, lock)), entries })
     }
 
+    /// A copy for a dry run: it takes no lock and writes nothing.
+    pub(crate) fn snapshot(directory: &Path) -> Self {
+        Self { place: None, entries: read(&directory.join("payments.jsonl")).unwrap_or_default() }
+    }
+
     /// Payments that may still be under way.
     #[must_use]
     pub fn open_payments(&self) -> Vec<Entry> {

@@ -239,14 +239,15 @@ async fn prepare(
 ) -> Result<(Journal, usize, Read), Failure> {
     let info = node.info().await.map_err(node_failed)?;
     let place = terms.state.as_ref().map(|state| place_of(state, &info));
-    if !terms.dry_run {
+    let (journal, ended_before) = if terms.dry_run {
+        (place.as_deref().map(Journal::snapshot).unwrap_or_default(), 0)
+    } else {
         node.ready().await.map_err(node_failed)?;
-    }
-    let mut journal = match &place {
-        Some(place) if !terms.dry_run => Journal::open(place, now_s).map_err(journal_failed)?,
-        _ => Journal::default(),
+        let journal = place.as_deref().map(|place| Journal::open(place, now_s)).transpose();
+        let mut journal = journal.map_err(journal_failed)?.unwrap_or_default();
+        let ended = recover_with(node, &mut journal, options).await.map_err(journal_failed)?;
+        (journal, ended)
     };
-    let ended_before = recover_with(node, &mut journal, options).await.map_err(journal_failed)?;
     let known = place.as_deref().map(learned).unwrap_or_default();
     let mut read = read(node, info, known, now_s).await?;
     // Only an avoid list can name other nodes' channels, and their points cost a second graph.

@@ -112,6 +112,8 @@ pub struct Session<'a> {
     pub now: Start,
     began: Instant,
     spent_msat: u64,
+    /// Fees of a dry run, which are not in the journal.
+    supposed_msat: u64,
     held: BTreeMap<u32, u64>,
     past: BTreeMap<u32, Past>,
     dear: BTreeSet<Vec<u32>>,
@@ -159,6 +161,7 @@ impl<'a> Session<'a> {
             now: start,
             began: Instant::now(),
             spent_msat: 0,
+            supposed_msat: 0,
             held: BTreeMap::new(),
             past: BTreeMap::new(),
             dear: BTreeSet::new(),
@@ -330,7 +333,8 @@ impl<'a> Session<'a> {
     fn left_msat(&self) -> Option<u64> {
         let Budget { run_msat, day_msat } = self.now.budget;
         let run = run_msat.map(|most| most.saturating_sub(self.spent_msat));
-        let day = day_msat.map(|most| most.saturating_sub(self.journal.day_msat(self.now_s())));
+        let today = || self.journal.day_msat(self.now_s()).saturating_add(self.supposed_msat);
+        let day = day_msat.map(|most| most.saturating_sub(today()));
         run.into_iter().chain(day).min()
     }
 
@@ -340,6 +344,7 @@ impl<'a> Session<'a> {
         let last = choice.ways.last().and_then(|way| self.now.map.arc(*way));
         let outcome = Outcome::Paid(last.map_or(0, |arc| arc.id));
         self.spent_msat = self.spent_msat.saturating_add(*fee_msat);
+        self.supposed_msat = self.supposed_msat.saturating_add(*fee_msat);
         self.count(choice, true);
         self.learn(choice, &outcome);
         let (ways, sat, fee_msat) = (choice.ways.clone(), choice.sat, *fee_msat);

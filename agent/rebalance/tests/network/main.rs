@@ -130,6 +130,9 @@ async fn a_budget_is_never_exceeded_and_the_reason_says_so() {
     let codes: Vec<_> = done.channels.iter().filter_map(|row| row.reason.as_ref()).collect();
     assert!(codes.iter().any(|reason| reason.code == "budget"), "{codes:?}");
     // The day's budget counts what the run before has paid.
+    let planned = Terms { dry_run: true, ..budget(None, Some(600_000)) };
+    let plan = run(&network, &half(1_000), &planned).await;
+    assert!(done.fee_msat + plan.fee_msat <= 600_000, "{} {}", done.fee_msat, plan.fee_msat);
     let more = run(&network, &half(1_000), &budget(None, Some(600_000))).await;
     assert!(done.fee_msat + more.fee_msat <= 600_000, "{} {}", done.fee_msat, more.fee_msat);
 }

@@ -93,7 +93,8 @@ impl Node {
         if claim.node != from {
             return Err(Reject::malformed("plan", "the sender is not the certified leader"));
         }
-        if epoch != self.epoch(now) {
+        // A quorum has certified the next epoch only if our own clock is slow (P1).
+        if epoch != self.epoch(now) && epoch != self.epoch(now).plus(1) {
             return Err(Reject::Epoch { found: epoch.0, now: self.epoch(now).0 });
         }
         let digest = plan_digest(&plan)?;

@@ -12,14 +12,14 @@ use crate::{
     config::{NetConfig, NetError},
     gate::Gate,
     gossip::{self, Gossip},
-    limits::{NetLimits, STREAM_DEADLINE, STREAMS_PER_CONNECTION},
+    limits::{
+        IDENTIFY_INTERVAL, NetLimits, PING_INTERVAL, STREAM_DEADLINE, STREAMS_PER_CONNECTION,
+    },
     topic::Names,
 };
 
 /// Connections to one peer; two, because both ends may dial at once and neither may cut the other.
 const CONNECTIONS_PER_PEER: u32 = 2;
-/// How often the routing table is refreshed.
-const ROUTING_REFRESH: Duration = Duration::from_secs(60);
 
 /// Everything this node speaks.
 #[derive(NetworkBehaviour)]
@@ -63,8 +63,8 @@ impl NetBehaviour {
                 limits.max_process_bytes,
             ),
             blocked: allow_block_list::Behaviour::default(),
-            gate: Gate::new(limits.inbound_per_prefix, config.loopback),
-            gossip: gossip::build(key, names, limits, config.loopback)?,
+            gate: Gate::new(limits.inbound_per_prefix),
+            gossip: gossip::build(key, names, limits)?,
             direct: request_response::Behaviour::new(
                 [(protocol(names.direct())?, request_response::ProtocolSupport::Full)],
                 request_response::Config::default()
@@ -77,10 +77,11 @@ impl NetBehaviour {
                     // Its own cache would offer every stated address to every dial, past the
                     // address book and what the book believes.
                     .with_cache_size(0)
+                    .with_interval(IDENTIFY_INTERVAL)
                     .with_push_listen_addr_updates(true),
             ),
             routing: routing(me, protocol(names.routing())?),
-            ping: ping::Behaviour::default(),
+            ping: ping::Behaviour::new(ping::Config::new().with_interval(PING_INTERVAL)),
             #[cfg(feature = "mdns")]
             mdns: local_discovery(me, config.loopback)?,
             #[cfg(feature = "nat")]
@@ -113,7 +114,8 @@ fn routing(me: PeerId, protocol: StreamProtocol) -> kad::Behaviour<kad::store::M
         .set_record_filtering(kad::StoreInserts::FilterBoth)
         .set_query_timeout(Duration::from_secs(20))
         .set_substreams_timeout(STREAM_DEADLINE)
-        .set_periodic_bootstrap_interval(Some(ROUTING_REFRESH));
+        // Lookups run when a peer is new or missing. Periodic ones cost 600 MB a day with 50 peers.
+        .set_periodic_bootstrap_interval(None);
     let mut routing = kad::Behaviour::with_config(me, kad::store::MemoryStore::new(me), config);
     routing.set_mode(Some(kad::Mode::Server));
     routing

@@ -7,7 +7,7 @@ use libp2p::Multiaddr;
 use thiserror::Error;
 use zeroize::Zeroizing;
 
-use crate::{key::PeerKey, limits::NetLimits};
+use crate::{key::PeerKey, lightning::LightningTransport, limits::NetLimits};
 
 /// Everything [`crate::start`] needs.
 pub struct NetConfig {
@@ -21,8 +21,8 @@ pub struct NetConfig {
     pub bootstrap: Vec<(PeerKey, Multiaddr)>,
     /// Caps that an operator may change.
     pub limits: NetLimits,
-    /// Whether 127.0.0.1 and ::1 are ordinary neighbours: exempt from address colocation scoring
-    /// and prefix caps, and believed when a peer states them. Only for clusters on one machine.
+    /// Whether 127.0.0.1 and ::1 are ordinary neighbours: believed when a peer states them. Only
+    /// for clusters on one machine.
     pub loopback: bool,
     /// Channel counterparties: always forwarded to, kept connected, redialled.
     pub explicit_peers: Vec<PeerKey>,
@@ -37,6 +37,21 @@ impl fmt::Debug for NetConfig {
             .field("loopback", &self.loopback)
             .field("explicit_peers", &self.explicit_peers)
             .finish_non_exhaustive()
+    }
+}
+
+/// Further settings, for [`crate::start_with`].
+#[non_exhaustive]
+pub struct NetOptions {
+    /// Connections through the Lightning node, beside those over IP.
+    pub lightning: Option<LightningTransport>,
+    /// Whether peers are dialled over IP, which shows them this machine's address. Default: yes.
+    pub dial_ip: bool,
+}
+
+impl Default for NetOptions {
+    fn default() -> Self {
+        Self { lightning: None, dial_ip: true }
     }
 }
 

@@ -33,7 +33,6 @@ pub(crate) struct PrefixFull {
 /// The behaviour; see the module's text.
 pub(crate) struct Gate {
     cap: u32,
-    loopback: bool,
     /// The prefix under which each inbound connection is counted, pending or established.
     counted: HashMap<ConnectionId, IpAddr>,
     per_prefix: HashMap<IpAddr, u32>,
@@ -44,11 +43,10 @@ pub(crate) struct Gate {
 }
 
 impl Gate {
-    /// A gate that admits `cap` inbound connections per prefix; `loopback` exempts this machine.
-    pub(crate) fn new(cap: u32, loopback: bool) -> Self {
+    /// A gate that admits `cap` inbound connections per prefix.
+    pub(crate) fn new(cap: u32) -> Self {
         Self {
             cap,
-            loopback,
             counted: HashMap::new(),
             per_prefix: HashMap::new(),
             kept: HashSet::new(),
@@ -70,7 +68,7 @@ impl Gate {
 
     fn admit(&mut self, id: ConnectionId, remote: &Multiaddr) -> Result<(), PrefixFull> {
         let Some(address) = ip_of(remote) else { return Ok(()) };
-        if self.loopback && is_this_machine(address) {
+        if is_this_machine(address) {
             return Ok(());
         }
         let prefix = prefix_of(address);
@@ -94,8 +92,8 @@ impl Gate {
     }
 }
 
-/// The address this machine uses for itself in local clusters; the rest of 127.0.0.0/8 is not
-/// exempt, which lets tests stand in for strangers.
+/// All peers of a local cluster, and all that come through a Tor service, have this address. The
+/// rest of 127.0.0.0/8 is not exempt, which lets tests stand in for strangers.
 fn is_this_machine(address: IpAddr) -> bool {
     address == IpAddr::V4(Ipv4Addr::LOCALHOST) || address == IpAddr::V6(Ipv6Addr::LOCALHOST)
 }
@@ -246,7 +244,7 @@ mod tests {
 
     #[test]
     fn a_prefix_gets_its_share_and_no_more() {
-        let mut gate = Gate::new(2, false);
+        let mut gate = Gate::new(2);
         let id = ConnectionId::new_unchecked;
         assert!(gate.admit(id(1), &address("10.0.0.1")).is_ok());
         assert!(gate.admit(id(2), &address("10.0.0.2")).is_ok());
@@ -259,20 +257,17 @@ mod tests {
     }
 
     #[test]
-    fn only_this_machines_own_address_is_exempt_and_only_when_told() {
+    fn only_this_machines_own_address_is_exempt() {
         let id = ConnectionId::new_unchecked;
-        let mut local = Gate::new(1, true);
+        let mut local = Gate::new(1);
         assert!((0..9).all(|n| local.admit(id(n), &address("127.0.0.1")).is_ok()));
         assert!(local.admit(id(10), &address("127.0.1.1")).is_ok());
         assert!(local.admit(id(11), &address("127.0.1.2")).is_err());
-        let mut public = Gate::new(1, false);
-        assert!(public.admit(id(1), &address("127.0.0.1")).is_ok());
-        assert!(public.admit(id(2), &address("127.0.0.1")).is_err());
     }
 
     #[test]
     fn released_connections_leave_nothing_behind() {
-        let mut gate = Gate::new(3, false);
+        let mut gate = Gate::new(3);
         for round in 0..1000 {
             let id = ConnectionId::new_unchecked(round);
             let octet = round % 250;

@@ -21,7 +21,7 @@ use crate::{
     topic::{Names, Topic},
 };
 
-/// Subscriptions to anything but our four topics are not even stored.
+/// Subscriptions to anything but our own topics are not even stored.
 pub(crate) type Filter = MaxCountSubscriptionFilter<WhitelistSubscriptionFilter>;
 /// Gossipsub with that filter.
 pub(crate) type Gossip = Behaviour<IdentityTransform, Filter>;
@@ -33,29 +33,23 @@ pub(crate) const APP_SCORE_MIN: f64 = -1000.0;
 /// See [`APP_SCORE_MIN`]. A trusted peer's bonus covers one invalid message, not two.
 pub(crate) const APP_SCORE_MAX: f64 = 50.0;
 
-/// Builds gossipsub, subscribed to all four topics.
-pub(crate) fn build(
-    key: &Keypair,
-    names: &Names,
-    limits: &NetLimits,
-    loopback: bool,
-) -> Result<Gossip, NetError> {
+/// Builds gossipsub, subscribed to the four topics and to relayed messages.
+pub(crate) fn build(key: &Keypair, names: &Names, limits: &NetLimits) -> Result<Gossip, NetError> {
     let refuse = |error: &dyn std::fmt::Display| NetError::Gossip(error.to_string());
     let config = settings(names, limits).build().map_err(|error| refuse(&error))?;
-    let ours = Topic::ALL.map(|topic| names.gossip(topic).hash());
+    let ours: Vec<_> =
+        Topic::ALL.map(|topic| names.gossip(topic)).into_iter().chain([names.relay()]).collect();
     let filter = MaxCountSubscriptionFilter {
-        filter: WhitelistSubscriptionFilter(ours.into_iter().collect()),
-        max_subscribed_topics: Topic::ALL.len(),
-        max_subscriptions_per_request: 2 * Topic::ALL.len(),
+        filter: WhitelistSubscriptionFilter(ours.iter().map(|topic| topic.hash()).collect()),
+        max_subscribed_topics: ours.len(),
+        max_subscriptions_per_request: 2 * ours.len(),
     };
     let signed = MessageAuthenticity::Signed(key.clone());
     let mut gossip = Gossip::new_with_subscription_filter(signed, config, filter)
         .map_err(|error| refuse(&error))?;
-    gossip
-        .with_peer_score(scores(names, loopback), thresholds())
-        .map_err(|error| refuse(&error))?;
-    for topic in Topic::ALL {
-        gossip.subscribe(&names.gossip(topic)).map_err(|error| refuse(&format!("{error:?}")))?;
+    gossip.with_peer_score(scores(names), thresholds()).map_err(|error| refuse(&error))?;
+    for topic in &ours {
+        gossip.subscribe(topic).map_err(|error| refuse(&format!("{error:?}")))?;
     }
     Ok(gossip)
 }
@@ -65,11 +59,15 @@ pub(crate) fn build(
 /// costs each node a frame and a signature check per message.
 /// History of 10 heartbeats: a verdict within 7 s still forwards.
 fn settings(names: &Names, limits: &NetLimits) -> ConfigBuilder {
-    let mut settings = ConfigBuilder::default();
+    let (mut settings, relay) = (ConfigBuilder::default(), names.relay().hash());
     settings
         .validation_mode(ValidationMode::Strict)
         .validate_messages()
-        .message_id_fn(|message| content_id(message.topic.as_str(), &message.data))
+        .message_id_fn(move |message| match message.source.filter(|_| message.topic == relay) {
+            // The signer of a relayed message is its sender, so a copy by another is not the same.
+            Some(sender) => content_id(&sender.to_base58(), &message.data),
+            None => content_id(message.topic.as_str(), &message.data),
+        })
         .max_transmit_size(
             limits.largest_gossip_bytes() + GOSSIP_OVERHEAD_BYTES + GOSSIP_READ_SLACK_BYTES,
         )
@@ -126,7 +124,7 @@ fn thresholds() -> PeerScoreThresholds {
     }
 }
 
-fn scores(names: &Names, loopback: bool) -> PeerScoreParams {
+fn scores(names: &Names) -> PeerScoreParams {
     let mut params = PeerScoreParams {
         topics: Topic::ALL.map(|topic| (names.gossip(topic).hash(), topic_scores(topic))).into(),
         topic_score_cap: 11.0,
@@ -149,10 +147,9 @@ fn scores(names: &Names, loopback: bool) -> PeerScoreParams {
         slow_peer_decay: 0.5,
         ..PeerScoreParams::default()
     };
-    if loopback {
-        let this_machine = [IpAddr::from([127, 0, 0, 1]), IpAddr::from([0, 0, 0, 0, 0, 0, 0, 1])];
-        params.ip_colocation_factor_whitelist.extend(this_machine);
-    }
+    // Behind a Tor service every peer connects from this machine.
+    let this_machine = [IpAddr::from([127, 0, 0, 1]), IpAddr::from([0, 0, 0, 0, 0, 0, 0, 1])];
+    params.ip_colocation_factor_whitelist.extend(this_machine);
     params
 }
 
@@ -189,12 +186,13 @@ mod tests {
     #[test]
     fn the_settings_and_scores_pass_the_upstream_checks() {
         let key = Keypair::ed25519_from_bytes([1; 32]).unwrap();
-        for loopback in [false, true] {
-            let built = build(&key, &Names::new(&[3; 32]), &NetLimits::default(), loopback);
-            assert!(built.is_ok(), "{:?}", built.err());
-        }
+        let built = build(&key, &Names::new(&[3; 32]), &NetLimits::default());
+        assert_eq!(built.map(|gossip| gossip.topics().count()).ok(), Some(5));
         assert!(thresholds().validate().is_ok());
-        assert!(scores(&Names::new(&[3; 32]), false).validate().is_ok());
+        let scores = scores(&Names::new(&[3; 32]));
+        assert!(scores.validate().is_ok());
+        let through_tor = IpAddr::from([127, 0, 0, 1]);
+        assert!(scores.ip_colocation_factor_whitelist.contains(&through_tor));
     }
 
     #[test]

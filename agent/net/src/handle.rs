@@ -3,6 +3,7 @@
 //! same caller asked for before it (a dial, a block, a verdict).
 
 use std::{
+    collections::BTreeMap,
     sync::{Arc, Mutex, PoisonError},
     time::Instant,
 };
@@ -24,14 +25,33 @@ use crate::{
 /// A message for the network task.
 #[derive(Debug)]
 pub(crate) enum Outgoing {
-    Direct { to: PeerKey, parcel: Parcel },
-    Publish { topic: Topic, parcel: Parcel },
+    Direct {
+        to: PeerKey,
+        parcel: Parcel,
+    },
+    /// The same, relayed as gossip if there is no connection.
+    Public {
+        to: PeerKey,
+        parcel: Parcel,
+    },
+    Publish {
+        topic: Topic,
+        parcel: Parcel,
+    },
 }
 
 /// A request to change how the network task treats peers.
 #[derive(Debug)]
 pub(crate) enum Control {
-    Dial { peer: PeerKey, address: Multiaddr },
+    Dial {
+        peer: PeerKey,
+        address: Multiaddr,
+    },
+    /// Add an address as if the peer had stated it.
+    Remember {
+        peer: PeerKey,
+        address: Multiaddr,
+    },
     Block(PeerKey),
     Unblock(PeerKey),
     Explicit(PeerKey),
@@ -51,6 +71,7 @@ pub(crate) struct Shared {
     pub(crate) stop: watch::Sender<bool>,
     pub(crate) stopped: watch::Receiver<bool>,
     pub(crate) addresses: watch::Receiver<Vec<Multiaddr>>,
+    pub(crate) peer_addresses: watch::Receiver<BTreeMap<PeerKey, Vec<Multiaddr>>>,
 }
 
 /// The rest of the agent's access to the network. Cheap to clone; the network stops when
@@ -77,6 +98,30 @@ impl NetHandle {
     /// # Errors
     /// [`SendRefused`] names the cap that refuses it; the message is then gone.
     pub fn send(&self, to: PeerKey, bytes: Vec<u8>) -> Result<(), SendRefused> {
+        self.hand_over(Outgoing::Direct { to, parcel: self.parcel(to, bytes)? })
+    }
+
+    /// As [`Self::send`], for a small message that all peers may read. If there is no connection
+    /// to `to`, the others relay it; it may then arrive twice.
+    ///
+    /// # Errors
+    /// Those of [`Self::send`].
+    pub fn send_public(&self, to: PeerKey, bytes: Vec<u8>) -> Result<(), SendRefused> {
+        self.hand_over(Outgoing::Public { to, parcel: self.parcel(to, bytes)? })
+    }
+
+    /// The IP addresses of the peers that were connected since the start, to be kept for the next.
+    #[must_use]
+    pub fn peer_addresses(&self) -> watch::Receiver<BTreeMap<PeerKey, Vec<Multiaddr>>> {
+        self.shared.peer_addresses.clone()
+    }
+
+    /// Adds an address from an earlier run. Unlike with [`Self::dial`], newer ones replace it.
+    pub fn remember(&self, peer: PeerKey, address: Multiaddr) {
+        self.order(Control::Remember { peer, address });
+    }
+
+    fn parcel(&self, to: PeerKey, bytes: Vec<u8>) -> Result<Parcel, SendRefused> {
         if to == self.shared.me {
             return Err(SendRefused::ToSelf);
         }
@@ -84,7 +129,7 @@ impl NetHandle {
             return Err(SendRefused::TooLarge { bytes: bytes.len(), cap: DIRECT_MAX_BYTES });
         }
         let budget = self.reserve(bytes.len())?;
-        self.hand_over(Outgoing::Direct { to, parcel: Parcel { bytes, budget } })
+        Ok(Parcel { bytes, budget })
     }
 
     /// Publishes on a topic. Identical bytes travel once in two minutes. A failure after this

@@ -93,6 +93,11 @@ impl Judge {
         if signer == neighbour { Ruling::DropAndBlame } else { Ruling::Drop }
     }
 
+    /// Whether the consumer has accepted a message of this signer.
+    pub(crate) fn knows(&self, signer: &PeerId) -> bool {
+        self.known.contains(signer)
+    }
+
     /// A message of this signer was accepted.
     pub(crate) fn accepted(&mut self, signer: PeerId) {
         if !self.known.insert(signer) {

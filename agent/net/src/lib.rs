@@ -11,12 +11,14 @@ mod book;
 mod codec;
 mod config;
 mod counters;
+mod dialer;
 mod event;
 mod gate;
 mod gossip;
 mod handle;
 mod judge;
 mod key;
+mod lightning;
 pub mod limits;
 mod outbox;
 mod rate;
@@ -51,11 +53,12 @@ use crate::{
     topic::Names,
 };
 pub use crate::{
-    config::{NetConfig, NetError},
+    config::{NetConfig, NetError, NetOptions},
     counters::NetCounters,
     event::{GossipToken, NetEvent, PublishFailure, SendFailure, SendRefused, Verdict, Warning},
     handle::NetHandle,
     key::PeerKey,
+    lightning::{LightningLink, LightningPeer, LightningTransport},
     limits::{NetLimits, TopicLimits},
     topic::Topic,
 };
@@ -68,17 +71,22 @@ pub use crate::{
 /// # Errors
 /// [`NetError`] when the seed, the limits or a listening address cannot be used.
 pub async fn start(config: NetConfig) -> Result<(NetHandle, mpsc::Receiver<NetEvent>), NetError> {
+    start_with(config, NetOptions::default()).await
+}
+
+/// As [`start`], with further settings.
+///
+/// # Errors
+/// Those of [`start`].
+pub async fn start_with(
+    config: NetConfig,
+    options: NetOptions,
+) -> Result<(NetHandle, mpsc::Receiver<NetEvent>), NetError> {
     let key = identity(&config)?;
     let names = Names::new(&config.network);
     let counters = Arc::<Counters>::default();
-    let mut swarm = build_swarm(&key, &names, &config, &counters)?;
-    for address in &config.listen {
-        let refuse = |reason: String| NetError::Listen { address: address.clone(), reason };
-        if let Some(error) = transport::is_taken(address) {
-            return Err(refuse(error.to_string()));
-        }
-        swarm.listen_on(address.clone()).map_err(|error| refuse(format!("{error:?}")))?;
-    }
+    let mut swarm = build_swarm(&key, &names, &config, &counters, options)?;
+    config.listen.iter().try_for_each(|address| listen(&mut swarm, address))?;
     let now = Instant::now();
     let (events_in, events) = mpsc::channel(limits::EVENT_QUEUE);
     let (outgoing, outgoing_out) = mpsc::channel(limits::COMMAND_QUEUE);
@@ -87,6 +95,7 @@ pub async fn start(config: NetConfig) -> Result<(NetHandle, mpsc::Receiver<NetEv
     let (stop, stop_out) = watch::channel(false);
     let (stopped_in, stopped) = watch::channel(false);
     let (listening, addresses) = watch::channel(Vec::new());
+    let (reachable, peer_addresses) = watch::channel(Default::default());
     let direct =
         Rate { per_second: config.limits.direct_per_second, burst: config.limits.direct_burst };
     let mut shell = Shell {
@@ -107,6 +116,7 @@ pub async fn start(config: NetConfig) -> Result<(NetHandle, mpsc::Receiver<NetEv
         direct_rates: RateTable::new(direct, now),
         peers: Peers::default(),
         listening,
+        reachable,
         ticks: 0,
     };
     shell.configure(&config.bootstrap, &config.explicit_peers);
@@ -126,8 +136,17 @@ pub async fn start(config: NetConfig) -> Result<(NetHandle, mpsc::Receiver<NetEv
         stop,
         stopped,
         addresses,
+        peer_addresses,
     });
     Ok((handle, events))
+}
+
+fn listen(swarm: &mut Swarm<NetBehaviour>, address: &Multiaddr) -> Result<(), NetError> {
+    let refuse = |reason: String| NetError::Listen { address: address.clone(), reason };
+    if let Some(error) = transport::is_taken(address) {
+        return Err(refuse(error.to_string()));
+    }
+    swarm.listen_on(address.clone()).map(drop).map_err(|error| refuse(format!("{error:?}")))
 }
 
 fn identity(config: &NetConfig) -> Result<Keypair, NetError> {
@@ -153,10 +172,12 @@ fn build_swarm(
     names: &Names,
     config: &NetConfig,
     counters: &Arc<Counters>,
+    options: NetOptions,
 ) -> Result<Swarm<NetBehaviour>, NetError> {
     let transport = transport::build(key, counters)?;
     #[cfg(feature = "nat")]
     let (transport, relay) = transport::with_relay(transport, key)?;
+    let transport = transport::with_options(transport, key, counters, options)?;
     let behaviour = NetBehaviour::new(
         key,
         names,

@@ -49,14 +49,15 @@ pub const GOSSIP_CONTROL_MESSAGES: usize = 1000;
 pub const GOSSIP_PEER_QUEUE: usize = 512;
 
 /// From a stream's opening to its answer. A stream that dribbles is cut here, whatever it sends.
-pub const STREAM_DEADLINE: Duration = Duration::from_secs(5);
+pub const STREAM_DEADLINE: Duration = Duration::from_secs(15);
 /// From the first byte of a direct message to its last; shorter than [`STREAM_DEADLINE`], because
 /// upstream tells nobody about a stream it cuts before the message is whole.
-pub const READ_DEADLINE: Duration = Duration::from_secs(4);
-/// From an accepted or dialled socket to an authenticated, multiplexed connection.
-pub const HANDSHAKE_DEADLINE: Duration = Duration::from_secs(5);
+pub const READ_DEADLINE: Duration = Duration::from_secs(12);
+/// From an accepted or dialled socket to an authenticated, multiplexed connection. That takes
+/// four round trips, and one over Tor can take 3 s.
+pub const HANDSHAKE_DEADLINE: Duration = Duration::from_secs(20);
 /// From an authenticated connection to the identify answer that proves the network id.
-pub const IDENTIFY_DEADLINE: Duration = Duration::from_secs(10);
+pub const IDENTIFY_DEADLINE: Duration = Duration::from_secs(20);
 /// How long a connection that nothing uses stays open; explicit peers are kept regardless.
 pub const IDLE_DEADLINE: Duration = Duration::from_secs(120);
 /// How long `shutdown` waits for direct messages that are already on the wire.
@@ -64,6 +65,25 @@ pub const SHUTDOWN_GRACE: Duration = Duration::from_millis(500);
 
 /// How long `shutdown` lets the connections flush gossip, even when no direct message waits.
 pub const SHUTDOWN_FLUSH: Duration = Duration::from_millis(30);
+
+/// Pause between two pings of a peer. They find dead connections, and are most of an idle node's
+/// traffic.
+pub(crate) const PING_INTERVAL: Duration = Duration::from_secs(120);
+/// Pause between two identify requests; a peer pushes a change of its addresses at once.
+pub(crate) const IDENTIFY_INTERVAL: Duration = Duration::from_secs(6 * 3_600);
+
+/// Largest payload of a frame over Lightning; a custom message holds 65,533 bytes.
+pub(crate) const LIGHTNING_FRAME_BYTES: usize = 16 << 10;
+/// Unacknowledged bytes of one stream. Payments share the connection, and queue behind these.
+pub(crate) const LIGHTNING_WINDOW_BYTES: usize = 32 << 10;
+/// How long an acknowledgement waits for data that it can travel with.
+pub(crate) const LIGHTNING_ACK_DELAY: Duration = Duration::from_secs(10);
+/// Without an acknowledgement for this long, a frame counts as lost.
+pub(crate) const LIGHTNING_LOSS_DEADLINE: Duration = Duration::from_secs(45);
+/// Streams over Lightning at once: both directions with each member of the largest roster.
+pub(crate) const LIGHTNING_STREAMS: usize = 512;
+/// Streams that one peer may open, or resets that it may provoke: per second, and at once.
+pub(crate) const LIGHTNING_OPENS: (u32, u32) = (1, 8);
 
 /// First pause before an anchor (bootstrap or explicit peer) is dialled again.
 pub const REDIAL_BASE: Duration = Duration::from_millis(250);

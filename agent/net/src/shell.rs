@@ -5,16 +5,17 @@
 mod direct;
 mod gossip;
 mod peers;
+mod relay;
 
 use std::{
-    collections::{HashMap, HashSet},
+    collections::{BTreeMap, HashMap, HashSet},
     sync::Arc,
     time::Instant,
 };
 
 use futures::StreamExt;
 use libp2p::{
-    Multiaddr, PeerId, Swarm, identify, kad, request_response,
+    Multiaddr, PeerId, Swarm, identify, kad, ping, request_response,
     swarm::{ListenError, SwarmEvent},
 };
 use tokio::{
@@ -30,6 +31,7 @@ use crate::{
     event::{GossipToken, NetEvent, Verdict, Warning},
     handle::{Control, Outgoing},
     judge::Judge,
+    key::PeerKey,
     limits::{SHUTDOWN_FLUSH, SHUTDOWN_GRACE, TICK},
     outbox::Outbox,
     rate::RateTable,
@@ -72,6 +74,8 @@ pub(crate) struct Shell {
     pub(crate) peers: Peers,
     /// Where others reach us, as the operating system tells it.
     pub(crate) listening: watch::Sender<Vec<Multiaddr>>,
+    /// Where peers that proved the network id can be dialled over IP.
+    pub(crate) reachable: watch::Sender<BTreeMap<PeerKey, Vec<Multiaddr>>>,
     pub(crate) ticks: u64,
 }
 
@@ -140,6 +144,7 @@ impl Shell {
         }
         match outgoing {
             Outgoing::Direct { to, parcel } => self.send_direct(to, parcel),
+            Outgoing::Public { to, parcel } => self.send_or_relay(to, parcel),
             Outgoing::Publish { topic, parcel } => self.publish(topic, parcel.bytes),
         }
     }
@@ -196,6 +201,10 @@ impl Shell {
             NetBehaviourEvent::Direct(event) => self.on_direct(event),
             NetBehaviourEvent::Identify(identify::Event::Received { peer_id, info, .. }) => {
                 self.on_identified(peer_id, &info);
+            }
+            NetBehaviourEvent::Ping(ping::Event { connection, result: Err(error), .. }) => {
+                tracing::debug!(%error, "a connection that answers no ping is closed");
+                self.swarm.close_connection(connection);
             }
             NetBehaviourEvent::Routing(event) => self.on_routing(event),
             #[cfg(feature = "mdns")]

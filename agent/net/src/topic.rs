@@ -88,6 +88,11 @@ impl Names {
         IdentTopic::new(format!("/debal/{}/1/{}", topic.name(), self.network_hex))
     }
 
+    /// The gossipsub topic of direct messages between peers that have no connection.
+    pub(crate) fn relay(&self) -> IdentTopic {
+        IdentTopic::new(format!("/debal/relay/1/{}", self.network_hex))
+    }
+
     /// Which of our topics a hash names, if any.
     pub(crate) fn topic_of(&self, hash: &TopicHash) -> Option<Topic> {
         let rest =

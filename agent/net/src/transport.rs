@@ -20,9 +20,11 @@ use libp2p::{
 };
 
 use crate::{
-    config::NetError,
+    config::{NetError, NetOptions},
     counters::{self, Counters},
+    dialer::IpDialer,
     gate::ip_of,
+    lightning,
     limits::{HANDSHAKE_DEADLINE, YAMUX_STREAMS},
 };
 
@@ -132,7 +134,26 @@ fn encryption(key: &Keypair) -> Result<noise::Config, NetError> {
     noise::Config::new(key).map_err(|error| NetError::Transport(error.to_string()))
 }
 
-/// Builds the transport of this node.
+/// The IP transports with the Lightning transport beside them, if there is one.
+pub(crate) fn with_options(
+    ip: NetTransport,
+    key: &Keypair,
+    counters: &Arc<Counters>,
+    options: NetOptions,
+) -> Result<NetTransport, NetError> {
+    let (ip, counters) = (IpDialer::new(ip, options.dial_ip), Arc::clone(counters));
+    let Some(lightning) = options.lightning else { return Ok(ip.boxed()) };
+    let lightning = lightning::Adapter(lightning)
+        .map(move |inner, _| Counted { inner, counters })
+        .upgrade(Version::V1Lazy)
+        .authenticate(encryption(key)?)
+        .multiplex(multiplexer())
+        .timeout(HANDSHAKE_DEADLINE)
+        .boxed();
+    Ok(lightning.or_transport(ip).map(|either, _| either.into_inner()).boxed())
+}
+
+/// Builds the IP transports of this node.
 pub(crate) fn build(key: &Keypair, counters: &Arc<Counters>) -> Result<NetTransport, NetError> {
     let counters = Arc::clone(counters);
     let tcp = tcp::tokio::Transport::new(tcp::Config::default().nodelay(true));

@@ -16,11 +16,13 @@ use std::path::PathBuf;
 const LIST_PEERS: &str = "listpeers";
 const SEND: &str = "sendcustommsg";
 const GREETINGS: &str = "debal1-greetings";
+const FRAMES: &str = "debal1-frames";
 
-static METHODS: [Method; 3] = [
+static METHODS: [Method; 4] = [
     read(LIST_PEERS, 64 * MIB, 4),
     Method { kind: Kind::Repeatable, ..read(SEND, MIB, 1) },
     read(GREETINGS, 4 * MIB, 1),
+    read(FRAMES, 16 * MIB, 4),
 ];
 
 /// Names of the methods a [`Peers`] may call.
@@ -53,6 +55,11 @@ struct Greetings {
     greetings: BTreeMap<String, String>,
 }
 
+#[derive(Deserialize)]
+struct Frames {
+    frames: Vec<(String, String)>,
+}
+
 impl Peers {
     /// A client of the node behind a socket; nothing is dialled until something is asked.
     #[must_use]
@@ -76,6 +83,14 @@ impl Peers {
     /// The peer is not connected; those of any read.
     pub async fn send(&self, peer: &str, message: &str) -> Result<()> {
         self.cln.call::<Value>(SEND, json!({"node_id": peer, "msg": message})).await.map(drop)
+    }
+
+    /// Waits for frames of the agents' transport, and returns them in order with their senders.
+    ///
+    /// # Errors
+    /// As [`Peers::greetings`]; also when nothing has come for a long time: ask again.
+    pub async fn frames(&self) -> Result<Vec<(String, String)>> {
+        Ok(self.cln.call::<Frames>(FRAMES, json!({})).await?.frames)
     }
 
     /// Each peer's newest greeting since this was last asked.

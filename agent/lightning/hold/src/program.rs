@@ -4,6 +4,7 @@
 //! only after the decision is on disk.
 
 use crate::GIVES_BACK_BEFORE;
+use crate::frames::Frames;
 use crate::greetings::Greetings;
 use crate::htlc::{Htlc, Terms, is_hash};
 use crate::legs::{Decision, Leg, Legs};
@@ -57,6 +58,7 @@ pub struct Program {
     newest: u64,
     waiting: VecDeque<(Value, u64)>,
     greetings: Greetings,
+    frames: Frames,
 }
 
 type Answer = Result<Value, (i64, String)>;
@@ -72,6 +74,10 @@ fn reply(id: &Value, answer: Answer) -> Value {
             json!({"jsonrpc": "2.0", "id": id, "error": {"code": code, "message": message}})
         }
     }
+}
+
+fn replies(answered: Option<(Value, Value)>) -> Vec<Value> {
+    answered.into_iter().map(|(id, result)| reply(&id, Ok(result))).collect()
 }
 
 fn note(message: &str) -> Value {
@@ -109,6 +115,7 @@ impl Program {
             newest: 0,
             waiting: VecDeque::new(),
             greetings: Greetings::default(),
+            frames: Frames::default(),
         }
     }
 
@@ -125,7 +132,7 @@ impl Program {
                 "sendpay_success" => self.paid(params),
                 "custommsg" => {
                     self.greetings.hear(params);
-                    Vec::new()
+                    replies(self.frames.receive(params))
                 }
                 _ => Vec::new(),
             });
@@ -146,6 +153,7 @@ impl Program {
             Some("giveback") => self.give_back(params, &mut out),
             Some("leg") => self.leg(params),
             Some("greetings") => Ok(self.greetings.take()),
+            Some("frames") => return Ok(replies(self.frames.request(id.clone()))),
             Some("changes") => {
                 let after = params.get("after").and_then(Value::as_u64).unwrap_or(0);
                 self.waiting.push_back((id.clone(), after));
@@ -174,6 +182,7 @@ impl Program {
                 method("giveback", "payment_hash", "Gives a leg back, or refuses it in advance"),
                 method("leg", "payment_hash [taken]", "Says how a leg stands"),
                 method("changes", "[after]", "Waits until a leg changes"),
+                method("frames", "", "Waits for messages between the agents of a group"),
                 method("greetings", "", "Hands over what the agents of peers have sent"),
             ],
         })

@@ -1,4 +1,4 @@
-//! Greetings between the agents of two peers, over the connection that their nodes have anyway.
+//! Messages between the agents of two peers, over the connection that their nodes have anyway.
 
 use crate::{cln, lnd};
 use async_trait::async_trait;
@@ -10,6 +10,10 @@ use std::time::Duration;
 
 /// The custom message type. It is odd, so a node without an agent ignores it (BOLT 1).
 pub const GREETING: u16 = 0xdebb;
+/// The custom message type of the frames that carry the agents' connections.
+const FRAME: u16 = 0xdebd;
+/// A poll of Core Lightning that fails later than this has merely timed out.
+const IDLE_POLL: Duration = Duration::from_secs(5);
 /// Core Lightning is asked this often; only first contact waits for it.
 const POLL_EVERY: Duration = Duration::from_secs(2);
 
@@ -36,6 +40,24 @@ pub trait PeerLink: Send + Sync {
     /// # Errors
     /// As above.
     async fn hear(&self, heard: OnGreeting<'_>) -> Result<()>;
+
+    /// Sends one frame of the agents' transport.
+    ///
+    /// # Errors
+    /// As above, or the peer is not connected.
+    async fn send_frame(&self, peer: LightningKey, frame: &[u8]) -> Result<()> {
+        let _ = (peer, frame);
+        Err(Error::Refused("it carries no custom messages".into()))
+    }
+
+    /// Hands over each frame that comes, in order, until the node is gone.
+    ///
+    /// # Errors
+    /// As above.
+    async fn receive_frames(&self, received: OnGreeting<'_>) -> Result<()> {
+        let _ = received;
+        Err(Error::Refused("it carries no custom messages".into()))
+    }
 }
 
 #[async_trait]
@@ -51,6 +73,15 @@ impl PeerLink for debal_lnd::peers::Peers {
 
     async fn hear(&self, heard: OnGreeting<'_>) -> Result<()> {
         let ended = self.listen(GREETING, |peer, data| heard(LightningKey(peer.0), data));
+        ended.await.map_err(lnd::port_error)
+    }
+
+    async fn send_frame(&self, peer: LightningKey, frame: &[u8]) -> Result<()> {
+        self.send(NodeKey(peer.0), FRAME, frame).await.map_err(lnd::port_error)
+    }
+
+    async fn receive_frames(&self, received: OnGreeting<'_>) -> Result<()> {
+        let ended = self.listen(FRAME, |peer, data| received(LightningKey(peer.0), data));
         ended.await.map_err(lnd::port_error)
     }
 }
@@ -69,20 +100,45 @@ impl PeerLink for debal_cln::peers::Peers {
 
     async fn hear(&self, heard: OnGreeting<'_>) -> Result<()> {
         loop {
-            let greetings = self.greetings().await.map_err(|error| match error {
-                debal_cln::Error::Unimplemented { .. } => Error::Refused(
-                    "debal-hold-1 does not run in this node, or is older than this agent".into(),
-                ),
-                other => cln::port_error(other),
-            })?;
-            for (peer, message) in greetings {
-                if let (Ok(peer), Ok(message)) = (peer.parse(), hex::decode(message))
-                    && let Some(greeting) = message.strip_prefix(&GREETING.to_be_bytes())
-                {
-                    heard(peer, greeting);
-                }
-            }
+            let greetings = self.greetings().await.map_err(plugin_error)?;
+            hand_over(greetings, GREETING, heard);
             tokio::time::sleep(POLL_EVERY).await;
+        }
+    }
+
+    async fn send_frame(&self, peer: LightningKey, frame: &[u8]) -> Result<()> {
+        let message = format!("{FRAME:04x}{}", hex::encode(frame));
+        self.send(&peer.to_string(), &message).await.map_err(cln::port_error)
+    }
+
+    async fn receive_frames(&self, received: OnGreeting<'_>) -> Result<()> {
+        loop {
+            let asked = tokio::time::Instant::now();
+            match self.frames().await {
+                Ok(frames) => hand_over(frames, FRAME, received),
+                Err(_) if asked.elapsed() >= IDLE_POLL => {}
+                Err(error) => return Err(plugin_error(error)),
+            }
+        }
+    }
+}
+
+fn plugin_error(error: debal_cln::Error) -> Error {
+    match error {
+        debal_cln::Error::Unimplemented { .. } => Error::Refused(
+            "debal-hold-1 does not run in this node, or is older than this agent".into(),
+        ),
+        other => cln::port_error(other),
+    }
+}
+
+/// Passes on the messages of type `kind`; keys and messages are in hex.
+fn hand_over(messages: impl IntoIterator<Item = (String, String)>, kind: u16, to: OnGreeting<'_>) {
+    for (peer, message) in messages {
+        if let (Ok(peer), Ok(message)) = (peer.parse(), hex::decode(message))
+            && let Some(payload) = message.strip_prefix(&kind.to_be_bytes())
+        {
+            to(peer, payload);
         }
     }
 }

@@ -174,7 +174,8 @@ mod tests {
         assert_eq!(create_rune(&[Task::Fees]), debal_cln::create_rune());
         let join = "lightning-cli createrune restrictions='[[\"method=getinfo\",\
                     \"method=listpeerchannels\",\"method=signmessage\",\"method=listpeers\",\
-                    \"method=sendcustommsg\",\"method=debal1-greetings\"]]'";
+                    \"method=sendcustommsg\",\"method=debal1-greetings\",\
+                    \"method=debal1-frames\"]]'";
         assert_eq!(create_rune(&[Task::Join]), join);
     }
 }

@@ -56,6 +56,10 @@ impl Shell {
 
     fn hear(&mut self, neighbour: PeerId, id: MessageId, message: Message) {
         let topic = self.names.topic_of(&message.topic);
+        if topic.is_none() && message.topic == self.names.relay().hash() {
+            let acceptance = self.on_relayed(neighbour, &message);
+            return self.report(&id, &neighbour, acceptance);
+        }
         let signer = message.source;
         let keys = signer.as_ref().and_then(PeerKey::from_peer_id);
         let keys = keys.zip(PeerKey::from_peer_id(&neighbour));

@@ -26,13 +26,17 @@ use crate::{
     handle::Control,
     key::PeerKey,
     limits::{
-        BOOK_ADDRESSES, FOREIGN_MEMORY, IDENTIFY_DEADLINE, LOOKUPS, STABLE_AFTER, TARGET_PEERS,
-        TRACKED_KEYS,
+        BOOK_ADDRESSES, BOOK_PEERS, FOREIGN_MEMORY, IDENTIFY_DEADLINE, LOOKUPS, STABLE_AFTER,
+        TARGET_PEERS, TRACKED_KEYS,
     },
 };
 
 /// Strangers dialled in one round while connections are missing.
 const DIALS_PER_ROUND: usize = 3;
+/// Failed dials in a row after which a peer is looked up only now and then.
+const MOVED_AFTER: u32 = 8;
+/// From then on a peer without an address is looked up once in so many dials: every ten minutes.
+const LOOKUP_EVERY: u32 = 20;
 
 /// The first `limit` characters of a text that a peer or the system chose.
 pub(super) fn cut(text: &str, limit: usize) -> String {
@@ -64,6 +68,7 @@ impl Shell {
         let now = Instant::now();
         let key = match &control {
             Control::Dial { peer, .. }
+            | Control::Remember { peer, .. }
             | Control::Block(peer)
             | Control::Unblock(peer)
             | Control::Explicit(peer)
@@ -78,6 +83,7 @@ impl Shell {
                 self.book.configure(peer, address, now);
                 self.dial(peer);
             }
+            Control::Remember { address, .. } => self.learn(peer, address, now),
             Control::Block(_) => {
                 self.give_up(peer, SendFailure::Unreachable);
                 let behaviour = self.swarm.behaviour_mut();
@@ -204,7 +210,10 @@ impl Shell {
         let reason = if nowhere { SendFailure::NoAddress } else { SendFailure::Unreachable };
         self.give_up(peer, reason);
         let attempts = self.book.failed(&peer, Instant::now(), jitter());
-        if nowhere {
+        // An anchor that stays unreachable may have moved.
+        let moved =
+            self.book.is_anchor(&peer) && attempts >= MOVED_AFTER && attempts.is_power_of_two();
+        if (nowhere && (attempts < MOVED_AFTER || attempts.is_multiple_of(LOOKUP_EVERY))) || moved {
             self.look_up(peer);
         }
         if self.book.is_anchor(&peer)
@@ -264,6 +273,12 @@ impl Shell {
             let routing = &mut self.swarm.behaviour_mut().routing;
             routing.add_address(&peer, without_peer(address));
         }
+        let mut known = self.book.addresses(&peer);
+        known.retain(|address| believable(address, self.loopback));
+        self.reachable.send_if_modified(|all| {
+            let room = all.len() < BOOK_PEERS || all.contains_key(&key);
+            room && !known.is_empty() && all.insert(key, known.clone()) != Some(known)
+        });
         let Some(link) = self.peers.links.get_mut(&peer) else { return };
         if !link.verified {
             link.verified = true;

@@ -9,5 +9,6 @@ mod hostile;
 mod latency;
 mod membership;
 mod node;
+mod reach;
 mod refusals;
 mod rogue;

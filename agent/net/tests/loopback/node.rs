@@ -4,7 +4,8 @@
 use std::{collections::VecDeque, time::Duration};
 
 use debal_net::{
-    Multiaddr, NetConfig, NetEvent, NetHandle, NetLimits, PeerKey, Topic, Verdict, start,
+    Multiaddr, NetConfig, NetEvent, NetHandle, NetLimits, NetOptions, PeerKey, Topic, Verdict,
+    start_with,
 };
 use tokio::{sync::mpsc, time::timeout};
 use zeroize::Zeroizing;
@@ -39,11 +40,19 @@ pub fn config(seed: u8) -> NetConfig {
 
 impl Node {
     pub async fn start(config: NetConfig) -> Self {
-        let (handle, events) = start(config).await.unwrap();
+        Self::start_with(config, NetOptions::default()).await
+    }
+
+    pub async fn start_with(config: NetConfig, options: NetOptions) -> Self {
+        let listens = !config.listen.is_empty();
+        let (handle, events) = start_with(config, options).await.unwrap();
         let key = handle.local_key();
         let address = "/memory/0".parse().unwrap();
         let unseen = VecDeque::new();
         let mut node = Self { handle, key, address, events, unseen, verdict: Verdict::Accept };
+        if !listens {
+            return node;
+        }
         node.address = node
             .wait("listening", |event| match event {
                 NetEvent::Listening(address) => Some(address.clone()),

@@ -1,0 +1,86 @@
+//! Frames of the agents' transport, queued in order until our own agent asks.
+//!
+//! Any peer can send them, so they are bounded, never parsed, and never written to disk. The agent
+//! notices a dropped one by the gap.
+
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+/// The custom message type of a frame, in hex.
+const TYPE: &str = "debd";
+/// Hex digits queued for one peer: more than its two streams may have unacknowledged.
+const PEER_DIGITS_MAX: usize = 256 << 10;
+/// Hex digits queued for all peers.
+const DIGITS_MAX: usize = 4 << 20;
+
+#[derive(Default)]
+pub(crate) struct Frames {
+    queue: Vec<(String, String)>,
+    digits: BTreeMap<String, usize>,
+    total: usize,
+    /// The agent's request that waits for a frame.
+    waiting: Option<Value>,
+}
+
+impl Frames {
+    /// Takes lightningd's `custommsg` notification; returns a request and its answer.
+    pub(crate) fn receive(&mut self, params: &Value) -> Option<(Value, Value)> {
+        let message = params.get("custommsg").unwrap_or(params);
+        let text = |name: &str| message.get(name).and_then(Value::as_str);
+        let (peer, payload) = (text("peer_id")?, text("payload")?);
+        let size = peer.len().saturating_add(payload.len());
+        let of_peer = self.digits.get(peer).copied().unwrap_or(0).saturating_add(size);
+        let total = self.total.saturating_add(size);
+        if !payload.starts_with(TYPE) || of_peer > PEER_DIGITS_MAX || total > DIGITS_MAX {
+            return None;
+        }
+        self.digits.insert(peer.to_owned(), of_peer);
+        self.total = total;
+        self.queue.push((peer.to_owned(), payload.to_owned()));
+        self.waiting.take().map(|request| (request, self.take()))
+    }
+
+    /// Takes the agent's request, and answers it if frames are queued. An earlier one that still
+    /// waits has timed out at the agent, and is answered with nothing.
+    pub(crate) fn request(&mut self, request: Value) -> Option<(Value, Value)> {
+        let answered =
+            if self.queue.is_empty() { self.waiting.replace(request) } else { Some(request) };
+        answered.map(|request| (request, self.take()))
+    }
+
+    fn take(&mut self) -> Value {
+        (self.digits, self.total) = Default::default();
+        json!({"frames": std::mem::take(&mut self.queue)})
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn message(peer: &str, payload: &str) -> Value {
+        json!({"custommsg": {"peer_id": peer, "payload": payload}})
+    }
+
+    #[test]
+    fn frames_keep_their_order_and_answer_the_request_that_waits() {
+        let mut frames = Frames::default();
+        assert_eq!(frames.request(json!(1)), None);
+        assert_eq!(frames.request(json!(2)), Some((json!(1), json!({"frames": []}))));
+        assert_eq!(frames.receive(&message("a", "debb00")), None);
+        let first = json!({"frames": [["a", "debd01"]]});
+        assert_eq!(frames.receive(&message("a", "debd01")), Some((json!(2), first)));
+        ["debd02", "debd03"].iter().for_each(|it| drop(frames.receive(&message("a", it))));
+        let rest = json!({"frames": [["a", "debd02"], ["a", "debd03"]]});
+        assert_eq!(frames.request(json!(3)), Some((json!(3), rest)));
+    }
+
+    #[test]
+    fn a_flooding_peer_leaves_room_for_the_others() {
+        let (mut frames, large) = (Frames::default(), format!("debd{}", "00".repeat(60_000)));
+        (0..100).for_each(|_| drop(frames.receive(&message("flood", &large))));
+        frames.receive(&message("member", "debd01"));
+        let peers: Vec<&str> = frames.queue.iter().map(|(peer, _)| peer.as_str()).collect();
+        assert_eq!(peers, ["flood", "flood", "member"]);
+    }
+}

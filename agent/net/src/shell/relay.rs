@@ -1,0 +1,51 @@
+//! Direct messages between peers without a connection, carried as gossip.
+//!
+//! The payload is the recipient's key and the message. Every peer can read it, and passes it on
+//! only for a signer whose ordinary gossip its consumer has accepted.
+
+use std::time::Instant;
+
+use libp2p::{
+    PeerId,
+    gossipsub::{Message, MessageAcceptance},
+};
+
+use super::Shell;
+use crate::{counters, event::NetEvent, judge::Ruling, key::PeerKey, outbox::Parcel, topic::Topic};
+
+impl Shell {
+    /// Sends directly, and as gossip too while there is no connection: the dial may well fail.
+    pub(super) fn send_or_relay(&mut self, to: PeerKey, parcel: Parcel) {
+        if to.to_peer_id().is_some_and(|peer| !self.swarm.is_connected(&peer)) {
+            let (topic, payload) = (self.names.relay(), [&to.0[..], &parcel.bytes].concat());
+            if let Err(error) = self.swarm.behaviour_mut().gossip.publish(topic, payload) {
+                tracing::debug!(%to, %error, "not relayed");
+            }
+        }
+        self.send_direct(to, parcel);
+    }
+
+    /// Delivers a relayed message if it is for us; returns whether to pass it on.
+    pub(super) fn on_relayed(&mut self, neighbour: PeerId, message: &Message) -> MessageAcceptance {
+        let (Some(signer), Some((to, bytes))) = (message.source, message.data.split_first_chunk())
+        else {
+            return MessageAcceptance::Reject;
+        };
+        // Like receipts they are small and come a few per cycle, so they share those limits.
+        let (length, now) = (message.data.len(), Instant::now());
+        if !self.judge.knows(&signer)
+            || self.judge.rule(Topic::Receipts, length, signer, neighbour, now) != Ruling::Pass
+        {
+            return MessageAcceptance::Ignore;
+        }
+        if PeerKey(*to).to_peer_id().as_ref() != Some(self.swarm.local_peer_id()) {
+            return MessageAcceptance::Accept;
+        }
+        if let Some(from) = PeerKey::from_peer_id(&signer)
+            && self.sink.traffic(NetEvent::Direct { from, bytes: bytes.to_vec() })
+        {
+            counters::one(&self.counters.direct_in);
+        }
+        MessageAcceptance::Ignore
+    }
+}

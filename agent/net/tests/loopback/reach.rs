@@ -1,0 +1,100 @@
+//! Reaching peers: through Lightning nodes, by relay, by host name, and after a restart.
+
+use std::{
+    io,
+    sync::{Arc, Mutex},
+};
+
+use debal_net::{
+    LightningLink, LightningPeer, NetConfig, NetEvent, NetOptions, SendFailure, Topic, limits,
+};
+
+use crate::node::{Node, config, warm_up};
+
+/// Lightning nodes in a line: each is connected to its neighbours only.
+#[derive(Clone, Default)]
+struct Line(Arc<Mutex<[Option<LightningLink>; 3]>>);
+
+const fn peer(index: usize) -> LightningPeer {
+    LightningPeer::new([index as u8; 33])
+}
+
+impl Line {
+    /// An agent that neither listens on TCP nor dials it.
+    async fn agent(&self, own: usize) -> Node {
+        let line = self.clone();
+        let (link, transport) = LightningLink::new(move |to, message| {
+            let (line, to) = (line.clone(), usize::from(to.key()[0]));
+            Box::pin(async move {
+                let link = line.0.lock().unwrap()[to].clone().filter(|_| to.abs_diff(own) == 1);
+                link.ok_or(io::ErrorKind::NotConnected)?.receive(peer(own), &message);
+                Ok(())
+            })
+        });
+        self.0.lock().unwrap()[own] = Some(link);
+        let mut options = NetOptions::default();
+        (options.lightning, options.dial_ip) = (Some(transport), false);
+        Node::start_with(NetConfig { listen: vec![], ..config(200 + own as u8) }, options).await
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn agents_without_a_port_talk_through_their_nodes_and_relay_for_each_other() {
+    let line = Line::default();
+    let (mut alice, mut bob, mut carol) =
+        (line.agent(0).await, line.agent(1).await, line.agent(2).await);
+    for (index, other) in [(0, &mut alice), (2, &mut carol)] {
+        bob.handle.set_explicit_peer(other.key);
+        bob.handle.dial(other.key, peer(index).address());
+        other.peer_up(bob.key).await;
+    }
+    let largest = vec![7; limits::DIRECT_MAX_BYTES];
+    alice.handle.send(bob.key, largest.clone()).unwrap();
+    assert_eq!(bob.direct(alice.key).await, largest);
+
+    // Bob and Carol accept gossip of Alice, and so know her for a member.
+    tokio::select! {
+        () = warm_up(&mut alice, &mut carol, Topic::Summaries) => {}
+        () = bob.wait("nothing", |_| None) => {}
+    }
+    alice.handle.send(carol.key, b"private".to_vec()).unwrap();
+    alice.handle.send_public(carol.key, b"consent".to_vec()).unwrap();
+    assert_eq!(carol.direct(alice.key).await, b"consent");
+
+    // Alice's node restarts; Bob redials by himself.
+    line.0.lock().unwrap()[0].as_ref().unwrap().reset();
+    alice.peer_down(bob.key).await;
+    alice.peer_up(bob.key).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_peer_is_dialled_by_host_name_and_its_address_serves_the_next_run() {
+    let alice = Node::start(config(210)).await;
+    let by_name = alice.address.to_string().replace("/ip4/127.0.0.1", "/dns4/localhost");
+    let bootstrap = vec![(alice.key, by_name.parse().unwrap())];
+    let mut bob = Node::start(NetConfig { bootstrap, ..config(211) }).await;
+    bob.peer_up(alice.key).await;
+    let known = bob.handle.peer_addresses().borrow().clone();
+    assert_eq!(known[&alice.key], [alice.address.clone()]);
+    bob.handle.shutdown().await;
+
+    let mut bob = Node::start(config(211)).await;
+    bob.handle.remember(alice.key, known[&alice.key][0].clone());
+    bob.peer_up(alice.key).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_agent_that_may_not_dial_ip_does_not() {
+    let alice = Node::start(config(220)).await;
+    let mut options = NetOptions::default();
+    options.dial_ip = false;
+    let mut bob = Node::start_with(config(221), options).await;
+    bob.handle.dial(alice.key, alice.address.clone());
+    bob.handle.send(alice.key, vec![1]).unwrap();
+    let failed = |event: &NetEvent| match event {
+        NetEvent::SendFailed { reason, .. } => Some(*reason),
+        _ => None,
+    };
+    assert_eq!(bob.wait("failure", failed).await, SendFailure::Unreachable);
+    assert_eq!(alice.handle.counters().bytes_in, 0);
+}

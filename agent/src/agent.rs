@@ -101,7 +101,7 @@ impl Agent {
         let manager = MemberManager::of(&config, liquidity, &founding, swapper.is_some());
         manager.iter().filter(|_| attached.is_some()).for_each(|it| it.restrict(&mut node));
         let journal = replay(&directory, options, &mut node)?;
-        let (net, net_events) = debal_net::start(net_config).await?;
+        let (net, net_events, reaching) = connect(&config, net_config, attached.as_ref()).await?;
         let (swaps, net_events) = Swaps::listen(swapper, net_events);
         let (metrics, trace) = (Arc::new(Metrics::default()), GossipTrace::default());
         metrics.with_registry(|registry| net.register(registry));
@@ -115,6 +115,9 @@ impl Agent {
         let (beside, members) = attached.as_ref().map(Attached::shared).unzip();
         let (legs, hashes) = (attached.zip(asked), Swaps::hashes(swaps.as_ref()));
         let mut tasks = attend_beside_swaps(legs, &driver, founding.network, &stop_in, hashes);
+        tasks.extend(reaching);
+        tasks
+            .push(tokio::spawn(crate::clock_check::run(driver.feed().clone(), founding.timetable)));
         tasks.extend(smallest_leg.follow(beside.clone(), &driver));
         write_history(&directory, node_id, &driver);
         let backend = Arc::new(Ledger::new(Arc::new(driver.clone()), node_id));
@@ -401,6 +404,21 @@ fn replay(
     node.resume_at(debal_protocol::effect::Position(journal.appended().0));
     tracing::info!(records, "journal replayed");
     Ok(journal)
+}
+
+/// Starts the network, with the tasks that keep the members reachable.
+async fn connect(
+    config: &AgentConfig,
+    net_config: NetConfig,
+    attached: Option<&Attached>,
+) -> Result<(NetHandle, mpsc::Receiver<debal_net::NetEvent>, Vec<JoinHandle<()>>), StartError> {
+    use crate::discovery::{addresses, transport};
+    let (options, bridge) = transport::prepare(config, attached);
+    let (net, events) = debal_net::start_with(net_config, options).await?;
+    let file = config.data_dir.join(addresses::FILE_NAME);
+    let mut tasks = vec![tokio::spawn(addresses::keep(file, net.clone()))];
+    tasks.extend(bridge.map(|bridge| tokio::spawn(bridge.run(net.clone()))));
+    Ok((net, events, tasks))
 }
 
 fn net_config(

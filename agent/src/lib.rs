@@ -10,6 +10,7 @@ pub mod alone;
 pub mod api;
 pub mod cli;
 pub mod clock;
+mod clock_check;
 pub mod config;
 mod discovery;
 mod doctor;

@@ -23,12 +23,12 @@ struct Agents {
     running: Vec<Option<Child>>,
     directory: tempfile::TempDir,
     /// The port of each one's metrics.
-    metrics: [u16; NODES],
+    metrics: Vec<u16>,
 }
 
 impl Drop for Agents {
     fn drop(&mut self) {
-        (0..NODES).for_each(|node| self.kill(node));
+        (0..self.running.len()).for_each(|node| self.kill(node));
     }
 }
 
@@ -47,24 +47,29 @@ impl Agents {
     /// Founds the network as its operators would: each line signed by identity and node. Nobody
     /// is given an address: the agents find each other through their nodes.
     fn found(lab: &lab::Lab) -> Self {
+        Self::found_with(lab, NODES, true)
+    }
+
+    fn found_with(lab: &lab::Lab, nodes: usize, tcp: bool) -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let metrics = std::array::from_fn(|_| free_port());
-        let agents = Self { running: (0..NODES).map(|_| None).collect(), directory, metrics };
+        let metrics = (0..nodes).map(|_| free_port()).collect();
+        let agents = Self { running: (0..nodes).map(|_| None).collect(), directory, metrics };
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
         let genesis = (now.as_millis() + 5_000).to_string();
         let network =
             ["--network", "ring", "--genesis-unix-ms", &genesis, "--epoch-ms", EPOCH_MS, "--htlc"];
         let mut lines = String::new();
-        for node in 0..NODES {
+        for node in 0..nodes {
             let place = agents.place(node);
             let data = place.to_str().unwrap();
             debal(&["init", "--data-dir", data]);
-            let port = free_port();
+            let listen = tcp.then(|| format!("\"/ip4/127.0.0.1/tcp/{}\"", free_port()));
+            let listen = listen.unwrap_or_default();
             let (lnd, rpc) = lab.place(node);
             let text = format!(
-                "listen = [\"/ip4/127.0.0.1/tcp/{port}\"]\n\
+                "listen = [{listen}]\n[deadlines]\nlast_hop_ms = 10000\ngap_ms = 3000\n\
                  [learning]\nwatch_epochs = 1\n[caps]\npair_cooldown_s = 0\n\
-                 [lightning]\nsettle = true\nfind_peers = true\n\
+                 [lightning]\nsettle = true\nfind_peers = {tcp}\n\
                  grpc = \"127.0.0.1:{rpc}\"\nlnddir = \"{}\"\n\
                  network = \"regtest\"\nexposure_sat = 2000000\nexposure_share = 1\n",
                 lnd.display()
@@ -82,7 +87,7 @@ impl Agents {
         let mut genesis = vec!["genesis", from.to_str().unwrap(), "--out", out.to_str().unwrap()];
         genesis.extend(network);
         debal(&genesis);
-        for node in 0..NODES {
+        for node in 0..nodes {
             std::fs::copy(&out, agents.place(node).join("genesis.json")).unwrap();
         }
         agents
@@ -126,7 +131,7 @@ impl Agents {
     /// How often the agents logged `words`.
     fn said(&self, words: &str) -> usize {
         let log = |node| std::fs::read_to_string(self.place(node).join("log")).unwrap_or_default();
-        (0..NODES).map(|node| log(node).matches(words).count()).sum()
+        (0..self.running.len()).map(|node| log(node).matches(words).count()).sum()
     }
 
     fn wait_for(&self, words: &str, times: usize) {
@@ -251,6 +256,24 @@ fn a_ring_of_real_nodes_settles_all_or_nothing_whatever_is_killed() {
 
     assert_eq!(lnd_is_up(&agents), "1");
     lab.without(0, || assert_eq!(lnd_is_up(&agents), "0"));
+}
+
+#[test]
+fn four_agents_without_a_port_commit_a_cycle_over_their_nodes_connections() {
+    let Some(programs) = lab::programs() else {
+        println!("skipped: no lnd here; tests/lnd/build.sh makes one, if there is Go");
+        return;
+    };
+    // Opposite nodes of the ring are not connected, so one consent and one Go are relayed.
+    let lab = lab::Lab::ring(&programs, 4);
+    let mut agents = Agents::found_with(&lab, 4, false);
+    (0..4).for_each(|node| agents.start(node, None));
+    agents.wait_for("cycle committed", 4);
+    assert_eq!(agents.said("listening"), 0);
+    let config = agents.place(0).join("debal.toml");
+    let doctor = debal(&["doctor", "--json", "--config", config.to_str().unwrap()]);
+    let doctor: Value = serde_json::from_str(&doctor).unwrap();
+    assert_eq!(doctor["findings"][1]["severity"], "ok", "the version is a tested one: {doctor}");
 }
 
 /// What the alert for a node that is away looks at.

@@ -174,21 +174,24 @@ pub const KNOBS: &[Knob] = &[
         whole(10, 86_400_000),
         "ms",
         "3000",
-        "Time between the deadlines of neighbouring hops: how long a crashed peer has to restart.",
+        "Time between the deadlines of neighbouring hops: how long a crashed peer has to restart. \
+        Unset, it is 15000 where cycles settle on lnd or Core Lightning.",
     ),
     knob(
         "deadlines.last_hop_ms",
         whole(10, 86_400_000),
         "ms",
         "10000",
-        "Time the last hop has from the start of a transfer.",
+        "Time the last hop has from the start of a transfer. \
+        Unset, it is 60000 where cycles settle on lnd or Core Lightning.",
     ),
     knob(
         "deadlines.accept_ttl_ms",
         whole(10, 86_400_000),
         "ms",
         "5000",
-        "How long amounts stay reserved for a cycle that does not begin.",
+        "How long amounts stay reserved for a cycle that does not begin. \
+        Unset, it is 30000 where cycles settle on lnd or Core Lightning.",
     ),
     knob(
         "deadlines.reveal_margin_ms",

@@ -490,10 +490,14 @@ fn caps(read: &Reader) -> Caps {
 }
 
 fn deadlines(read: &Reader) -> Deadlines {
+    // Real nodes may be connected over Tor, where a round trip takes up to 3 s.
+    let real_node = read.switch("lightning.settle") && read.text("lightning.ldk").is_empty();
+    let or_on_real_node =
+        |key, ms| if real_node && !read.is_set(key) { ms } else { read.whole(key) };
     Deadlines {
-        gap_ms: read.whole("deadlines.gap_ms"),
-        last_hop_ms: read.whole("deadlines.last_hop_ms"),
-        accept_ttl_ms: read.whole("deadlines.accept_ttl_ms"),
+        gap_ms: or_on_real_node("deadlines.gap_ms", 15_000),
+        last_hop_ms: or_on_real_node("deadlines.last_hop_ms", 60_000),
+        accept_ttl_ms: or_on_real_node("deadlines.accept_ttl_ms", 30_000),
         reveal_margin_ms: read.whole("deadlines.reveal_margin_ms"),
         retry_ms: read.whole("deadlines.retry_ms"),
     }

@@ -4,7 +4,9 @@
 //! Being found gives a peer no rights: who is a member, and whose channels count, is decided
 //! elsewhere.
 
+pub(crate) mod addresses;
 mod greeting;
+pub(crate) mod transport;
 
 use crate::api::Service;
 use crate::config::{AgentConfig, Founding, NodeAccess};
@@ -210,7 +212,10 @@ impl Finder {
 
 /// The TCP port of an address at which peers can reach us.
 fn port_of(address: &Multiaddr, loopback: bool) -> Option<u16> {
-    let text = address.to_string();
+    port_of_text(&address.to_string(), loopback)
+}
+
+fn port_of_text(text: &str, loopback: bool) -> Option<u16> {
     let parts: Vec<&str> = text.split('/').collect();
     let ["", _, ip, "tcp", port] = parts.as_slice() else { return None };
     let reachable = loopback || !ip.parse::<IpAddr>().ok()?.is_loopback();

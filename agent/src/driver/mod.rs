@@ -445,7 +445,12 @@ impl Driver {
         match effect {
             Effect::Send { to, bytes, name, .. } => {
                 self.metrics.sent(name, bytes.len());
-                self.outbox.send(to, bytes);
+                // The only messages between members that share no channel, and so maybe no link.
+                if matches!(name, "accept" | "refuse" | "go") {
+                    self.outbox.send_public(to, bytes);
+                } else {
+                    self.outbox.send(to, bytes);
+                }
             }
             Effect::Gossip { travel, bytes, .. } => {
                 self.trace.published.push(gossip_time(&bytes));

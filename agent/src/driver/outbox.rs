@@ -13,6 +13,10 @@ pub trait Outbox: Send {
     /// Sends a sealed envelope to one member; a failure is counted by the network, the core
     /// repeats.
     fn send(&self, to: NodeId, bytes: Vec<u8>);
+    /// The same for an envelope that holds no secret: other members may relay it.
+    fn send_public(&self, to: NodeId, bytes: Vec<u8>) {
+        self.send(to, bytes);
+    }
     /// Publishes a sealed envelope.
     fn gossip(&self, travel: Travel, bytes: Vec<u8>);
     /// Says what to do with a gossiped message.
@@ -33,6 +37,12 @@ impl Outbox for NetOutbox {
     fn send(&self, to: NodeId, bytes: Vec<u8>) {
         if let Err(error) = self.0.send(PeerKey(to.0), bytes) {
             tracing::debug!(to = %to.short(), %error, "not sent; the core repeats it");
+        }
+    }
+
+    fn send_public(&self, to: NodeId, bytes: Vec<u8>) {
+        if let Err(error) = self.0.send_public(PeerKey(to.0), bytes) {
+            tracing::debug!(to = %to.short(), %error, "not sent");
         }
     }
 
@@ -68,6 +78,10 @@ pub struct LightningOutbox {
 impl Outbox for LightningOutbox {
     fn send(&self, to: NodeId, bytes: Vec<u8>) {
         self.net.send(to, bytes);
+    }
+
+    fn send_public(&self, to: NodeId, bytes: Vec<u8>) {
+        self.net.send_public(to, bytes);
     }
 
     fn gossip(&self, travel: Travel, bytes: Vec<u8>) {

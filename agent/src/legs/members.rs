@@ -41,6 +41,11 @@ impl Members {
         self.0.read().unwrap_or_else(PoisonError::into_inner).keys.get(node).copied()
     }
 
+    /// All members whose Lightning key is known.
+    pub(crate) fn all(&self) -> BTreeMap<NodeId, LightningKey> {
+        self.0.read().unwrap_or_else(PoisonError::into_inner).keys.clone()
+    }
+
     /// The member behind a Lightning key.
     #[must_use]
     pub fn node(&self, key: &LightningKey) -> Option<NodeId> {

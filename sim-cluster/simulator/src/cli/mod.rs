@@ -9,7 +9,7 @@ mod swaps;
 pub use args::{Args, HELP, parse};
 
 use crate::batch::{self, Batch};
-use crate::mutants::{self, hunt, hunt_over_lightning};
+use crate::mutants::{self, LegFlaw, Mutant, hunt, hunt_over_lightning};
 use crate::run::{Options, run};
 use crate::scenario::Scenario;
 use crate::{chart, crash_points, shrink};
@@ -166,8 +166,19 @@ fn repeat(file: &str, args: &Args) -> ExitCode {
     if outcome.violations.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(FAILED) }
 }
 
+/// A planted bug of either kind.
+#[derive(Clone, Copy)]
+enum Bug {
+    Mutant(Mutant),
+    Flaw(LegFlaw),
+}
+
 fn hunt_mutants(name: &str, args: &Args) -> ExitCode {
-    let all: &[_] = if args.lightning { &mutants::OVER_LIGHTNING } else { &mutants::ALL };
+    let listed: &[_] = if args.lightning { &mutants::OVER_LIGHTNING } else { &mutants::ALL };
+    let flaws = if args.lightning { mutants::LEG_FLAWS } else { &[] };
+    let listed = listed.iter().map(|(name, rule, bug)| (*name, *rule, Bug::Mutant(*bug)));
+    let flaws = flaws.iter().map(|(name, rule, bug)| (*name, *rule, Bug::Flaw(*bug)));
+    let all: Vec<_> = listed.chain(flaws).collect();
     let chosen: Vec<_> =
         all.iter().filter(|(known, _, _)| name == "all" || *known == name).collect();
     if chosen.is_empty() {
@@ -180,14 +191,21 @@ fn hunt_mutants(name: &str, args: &Args) -> ExitCode {
         "{:<26} {:<6} {:>5} {:>8} {:>8}  found by",
         "planted bug", "breaks", "seed", "seeds", "seconds"
     );
-    for (name, rule, mutant) in chosen {
-        if !mutant.available() {
+    for (name, rule, bug) in chosen {
+        let available = match bug {
+            Bug::Mutant(mutant) => mutant.available(),
+            Bug::Flaw(flaw) => *flaw != LegFlaw::SharedHash || debal_protocol::mutant::COMPILED,
+        };
+        if !available {
             eprintln!("simulate: {name} needs a build with --features mutants");
             return ExitCode::from(USAGE);
         }
         let began = Instant::now();
         let hunt = if args.lightning { hunt_over_lightning } else { hunt };
-        let found = hunt(*mutant, HUNT_SEEDS, args.threads());
+        let found = match *bug {
+            Bug::Mutant(mutant) => hunt(mutant, HUNT_SEEDS, args.threads()),
+            Bug::Flaw(flaw) => mutants::hunt_flaw(flaw, HUNT_SEEDS, args.threads()),
+        };
         let wall_s = began.elapsed().as_secs_f64();
         let row = |seed: &str, seeds: u64, by: &str| {
             println!("{name:<26} {rule:<6} {seed:>5} {seeds:>8} {wall_s:>8.1}  {by}");

@@ -135,9 +135,12 @@ impl World {
 
     /// A dishonest leader pays less on its own leg than it receives.
     pub(super) fn skim(&mut self, host: usize, cycle: &mut CyclePlan) {
+        if !self.steals(host) {
+            return;
+        }
         let thief = self.founding.ids[host];
         let party = cycle.hops.iter().any(|hop| hop.payer == thief);
-        if !(self.steals(host) && party && happens(&mut self.thieves.rng, 300)) {
+        if !(party && happens(&mut self.thieves.rng, 300)) {
             return;
         }
         let ppm = self.thieves.rng.random_range(1..=1_500);

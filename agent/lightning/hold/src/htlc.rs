@@ -110,6 +110,11 @@ impl Htlc {
         Some((hash, read))
     }
 
+    /// Whether it is meant for this leg at all.
+    pub(crate) fn knows_secret(&self, terms: &Terms) -> bool {
+        self.onion.payment_secret.as_ref() == Some(&terms.payment_secret)
+    }
+
     /// Why it is not what was agreed.
     pub(crate) fn misfit(&self, terms: &Terms) -> Option<&'static str> {
         let other_channel = (self.channel != terms.channel).then_some("it came by another channel");
@@ -121,9 +126,6 @@ impl Htlc {
     pub(crate) fn misfit_on_any_channel(&self, terms: &Terms) -> Option<&'static str> {
         let onion = &self.onion;
         let amount = Some(terms.amount_msat);
-        if onion.payment_secret.as_ref() != Some(&terms.payment_secret) {
-            return Some("its payer does not know the payment secret");
-        }
         if self.amount_msat != terms.amount_msat || onion.forward_msat != amount {
             return Some("its amount is another one");
         }

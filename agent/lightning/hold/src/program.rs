@@ -247,7 +247,9 @@ impl Program {
     fn htlc(&mut self, request: &Value, params: &Value) -> Vec<Value> {
         let pass = || vec![reply(request, Ok(json!({"result": "continue"})))];
         let Some((hash, htlc)) = Htlc::read(params) else { return pass() };
-        let Some(leg) = self.legs.get(&hash) else { return pass() };
+        // The peer chose the hash, so it may be that of an invoice or of another plugin's payment.
+        let ours = self.legs.get(&hash).filter(|leg| htlc.knows_secret(&leg.terms));
+        let Some(leg) = ours else { return pass() };
         let fits_any_channel = htlc.misfit_on_any_channel(&leg.terms).is_none();
         match &leg.decision {
             Decision::Claim { preimage, htlc: which }

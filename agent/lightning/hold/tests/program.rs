@@ -85,9 +85,7 @@ fn a_fitting_htlc_is_held_until_it_is_claimed() {
 
 #[test]
 fn what_differs_from_what_was_agreed_goes_back_at_once() {
-    let changes: [(&str, Value); 10] = [
-        ("/onion/payment_secret", "66".repeat(32).into()),
-        ("/onion/payment_secret", Value::Null),
+    let changes: [(&str, Value); 8] = [
         ("/onion/forward_msat", 20_000_000.into()),
         ("/onion/total_msat", 40_000_002.into()),
         ("/onion/outgoing_cltv_value", (HEIGHT + 81).into()),
@@ -124,6 +122,21 @@ fn other_payments_pass() {
     through["onion"]["short_channel_id"] = "1x2x3".into();
     assert_eq!(resolved(&ask(&mut program, "htlc_accepted", through)), ["continue"]);
     assert_eq!(resolved(&ask(&mut program, "htlc_accepted", json!({"odd": 1}))), ["continue"]);
+}
+
+#[test]
+fn a_payment_of_the_operator_passes_even_under_the_hash_of_a_leg() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut program = start(directory.path());
+    call(&mut program, "debal1-hold", terms());
+    for decision in ["debal1-leg", "debal1-giveback", "debal1-leg"] {
+        call(&mut program, decision, json!([HASH]));
+        for secret in ["66".repeat(32).into(), Value::Null] {
+            let mut theirs = htlc();
+            theirs["onion"]["payment_secret"] = secret;
+            assert_eq!(resolved(&ask(&mut program, "htlc_accepted", theirs)), ["continue"]);
+        }
+    }
 }
 
 #[test]

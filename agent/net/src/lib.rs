@@ -98,6 +98,7 @@ pub async fn start_with(
     let (reachable, peer_addresses) = watch::channel(Default::default());
     let direct =
         Rate { per_second: config.limits.direct_per_second, burst: config.limits.direct_burst };
+    let (per_second, burst) = limits::RELAY_RATE;
     let mut shell = Shell {
         swarm,
         inbox: Inbox {
@@ -114,6 +115,7 @@ pub async fn start_with(
         outbox: outbox::Outbox::default(),
         judge: judge::Judge::new(&config.limits, now),
         direct_rates: RateTable::new(direct, now),
+        relay_rates: RateTable::new(Rate { per_second, burst }, now),
         peers: Peers::default(),
         listening,
         reachable,

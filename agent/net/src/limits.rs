@@ -85,6 +85,11 @@ pub(crate) const LIGHTNING_STREAMS: usize = 512;
 /// Streams that one peer may open, or resets that it may provoke: per second, and at once.
 pub(crate) const LIGHTNING_OPENS: (u32, u32) = (1, 8);
 
+/// Largest relayed message; a `Go` of eight parties has about 1.3 KiB.
+pub(crate) const RELAY_MAX_BYTES: usize = 2 << 10;
+/// Messages relayed for one signer: per second, and at once. A full plan has 288 `Go`s.
+pub(crate) const RELAY_RATE: (u32, u32) = (1, 320);
+
 /// First pause before an anchor (bootstrap or explicit peer) is dialled again.
 pub const REDIAL_BASE: Duration = Duration::from_millis(250);
 /// Longest pause between two dials of one anchor.

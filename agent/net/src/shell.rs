@@ -71,6 +71,7 @@ pub(crate) struct Shell {
     pub(crate) outbox: Outbox,
     pub(crate) judge: Judge,
     pub(crate) direct_rates: RateTable<PeerId>,
+    pub(crate) relay_rates: RateTable<PeerId>,
     pub(crate) peers: Peers,
     /// Where others reach us, as the operating system tells it.
     pub(crate) listening: watch::Sender<Vec<Multiaddr>>,

@@ -57,7 +57,7 @@ impl Shell {
     fn hear(&mut self, neighbour: PeerId, id: MessageId, message: Message) {
         let topic = self.names.topic_of(&message.topic);
         if topic.is_none() && message.topic == self.names.relay().hash() {
-            let acceptance = self.on_relayed(neighbour, &message);
+            let acceptance = self.on_relayed(&message);
             return self.report(&id, &neighbour, acceptance);
         }
         let signer = message.source;

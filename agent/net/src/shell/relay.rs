@@ -5,13 +5,10 @@
 
 use std::time::Instant;
 
-use libp2p::{
-    PeerId,
-    gossipsub::{Message, MessageAcceptance},
-};
+use libp2p::gossipsub::{Message, MessageAcceptance};
 
 use super::Shell;
-use crate::{counters, event::NetEvent, judge::Ruling, key::PeerKey, outbox::Parcel, topic::Topic};
+use crate::{counters, event::NetEvent, key::PeerKey, limits::RELAY_MAX_BYTES, outbox::Parcel};
 
 impl Shell {
     /// Sends directly, and as gossip too while there is no connection: the dial may well fail.
@@ -26,15 +23,14 @@ impl Shell {
     }
 
     /// Delivers a relayed message if it is for us; returns whether to pass it on.
-    pub(super) fn on_relayed(&mut self, neighbour: PeerId, message: &Message) -> MessageAcceptance {
+    pub(super) fn on_relayed(&mut self, message: &Message) -> MessageAcceptance {
         let (Some(signer), Some((to, bytes))) = (message.source, message.data.split_first_chunk())
         else {
             return MessageAcceptance::Reject;
         };
-        // Like receipts they are small and come a few per cycle, so they share those limits.
-        let (length, now) = (message.data.len(), Instant::now());
-        if !self.judge.knows(&signer)
-            || self.judge.rule(Topic::Receipts, length, signer, neighbour, now) != Ruling::Pass
+        if message.data.len() > RELAY_MAX_BYTES
+            || !self.judge.knows(&signer)
+            || !self.relay_rates.take(signer, Instant::now())
         {
             return MessageAcceptance::Ignore;
         }

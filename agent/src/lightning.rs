@@ -200,6 +200,7 @@ pub(crate) fn attend_beside_swaps(
     tokio::spawn(Carrier::beside_swaps(node, members.clone(), driver.clone(), swaps).run(asked));
     vec![
         tokio::spawn(learn(members, driver.clone(), network)),
+        tokio::spawn(crate::legs::expiry::watch(driver.clone())),
         tokio::spawn(give_way(replaced, stop.clone())),
     ]
 }

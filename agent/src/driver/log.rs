@@ -76,6 +76,11 @@ impl EventLog {
                         "the node has a leg open that this journal does not know: it is kept until \
                          its end is certain; `debal status` shows it"
                     ),
+                    "unverified" => tracing::error!(
+                        %cycle, %channel, sat,
+                        "the node has no record of this expired leg: it was never sent, or its \
+                         payment was deleted and the amount may be lost"
+                    ),
                     _ => tracing::info!(%cycle, %channel, sat, what, "a forgotten leg ended"),
                 }
             }

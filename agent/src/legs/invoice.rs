@@ -6,6 +6,7 @@
 
 use super::Carrier;
 use debal_htlc::{Error, HashOwner, Hold, HtlcNode, Incoming, Result};
+use debal_protocol::channel::LockKey;
 use debal_protocol::htlc::PaymentSecret;
 use debal_protocol::{LockHash, TransferId};
 use debal_swap::Hashes;
@@ -54,23 +55,21 @@ impl OwnInvoice {
         Ok((Self { node: Arc::clone(&carrier.node), hash: hold.hash }, payment_secret))
     }
 
-    /// The invoice that an earlier run of the agent created for `cycle`, if there is one.
+    /// The invoice that an earlier run of the agent created for this leg, if there is one.
     ///
     /// `hash_used` says that the node has refused to create it; then only a label proves that it
     /// is ours. Otherwise an unlabelled one is ours, because the core gives a hash to one cycle.
     pub(super) async fn find(
         carrier: &Carrier,
-        cycle: TransferId,
+        key: LockKey,
         hash: LockHash,
         hash_used: bool,
     ) -> Result<Option<Self>> {
         if carrier.swaps.contains(hash) {
             return Ok(None);
         }
-        // The core names legs that it recovered from the node by their hash, not by their cycle.
-        let recovered = cycle.0.0 == hash.0;
         let ours = match carrier.node.owner(hash).await? {
-            HashOwner::Leg(label) => label == cycle || recovered,
+            HashOwner::Leg(label) => label == key.transfer || key.is_recovered(),
             HashOwner::Unlabelled => !hash_used,
             _ => false,
         };

@@ -209,8 +209,8 @@ impl Leg {
 
     async fn invoice(&mut self) -> debal_htlc::Result<Option<OwnInvoice>> {
         if self.invoice.is_none() {
-            let (carrier, cycle) = (&self.carrier, self.key.transfer);
-            self.invoice = OwnInvoice::find(carrier, cycle, self.hash, self.hash_used).await?;
+            self.invoice =
+                OwnInvoice::find(&self.carrier, self.key, self.hash, self.hash_used).await?;
         }
         Ok(self.invoice.clone())
     }

@@ -4,6 +4,7 @@
 //! may be made out of a lost answer. A payment is handed over once; everything else is tried again
 //! until the node has an answer.
 
+pub(crate) mod expiry;
 mod invoice;
 mod leg;
 mod members;
@@ -191,7 +192,7 @@ impl Carrier {
                     continue;
                 }
                 Ok(Poll::Again) => continue,
-                // The core offers, accepts and pays nothing on an unusable channel; it still claims.
+                // On an unusable channel the core starts nothing, but it still claims.
                 Ok(Poll::Behind) => known.clone().map(|(height, mut ends)| {
                     ends.iter_mut().for_each(|end| end.usable = false);
                     (height, ends)

@@ -2,18 +2,30 @@
 
 use crate::driver::DriverHandle;
 use crate::legs::Members;
+use debal_protocol::LockHash;
 use debal_swap::{Error, Swapper};
+use std::collections::BTreeSet;
 
 /// An alert is acknowledged only once its ban is on disk, so a crash repeats it and loses nothing.
+/// `reported` holds those that were raised and still wait for their ban.
 pub(super) async fn report(
     swapper: &mut Swapper,
     members: &Members,
     driver: &DriverHandle,
+    reported: &mut BTreeSet<LockHash>,
 ) -> Result<(), Error> {
     let mut outcome = Ok(());
     for alert in swapper.alerts() {
         let mut text = alert.to_string();
-        if let Some(peer) = members.node(&alert.peer).filter(|_| alert.cause.is_loss()) {
+        if alert.cause.is_loss() {
+            // A member that joined later is known only once it connects. Until then the swapper
+            // refuses it because of the open alert.
+            let Some(peer) = members.node(&alert.peer) else {
+                if reported.insert(alert.hash) {
+                    driver.alert(text);
+                }
+                continue;
+            };
             if driver.change(move |node, _| node.set_banned(peer, true)).await.is_err() {
                 break;
             }

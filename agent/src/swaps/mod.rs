@@ -172,6 +172,7 @@ impl Swaps {
         let enabled = self.swapper.policy.enabled && purchases.is_some();
         let mut ticks = tokio::time::interval(every);
         ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut reported = std::collections::BTreeSet::new();
         let mut changes = self.node.changes().fuse();
         loop {
             let wake = tokio::select! {
@@ -194,7 +195,8 @@ impl Swaps {
             if matches!(wake, Wake::Tick) && changes.is_done() {
                 changes = self.node.changes().fuse();
             }
-            let alerted = alerts::report(&mut self.swapper, &self.members, &service.driver).await;
+            let (swapper, driver) = (&mut self.swapper, &service.driver);
+            let alerted = alerts::report(swapper, &self.members, driver, &mut reported).await;
             let outcome = alerted.and(self.handle(wake, purchases.as_mut()).await);
             let rows = self.swapper.rows();
             let booked = purchases.as_mut().map(|it| it.reconcile(&mut self.swapper, &rows));

@@ -261,6 +261,14 @@ fn money(event: &Value, names: &Names) -> (Weight, String) {
                 format!("Channel {channel} holds {amount} of a cycle that the journal lacks");
             (Weight::Warning, said)
         }
+        "stray_leg" if text("what") == "unverified" => {
+            let channel = plain(text("channel"));
+            let said = format!(
+                "The node has no record of a cycle's {amount} on channel {channel}: it was never \
+                 sent, or its payment was deleted and the amount may be lost"
+            );
+            (Weight::Alarm, said)
+        }
         "channel_opened" => {
             let peer = names.name(text("peer"));
             (Weight::Notice, format!("Channel {} with {peer} is open", plain(text("channel"))))

@@ -66,6 +66,19 @@ pub struct LockKey {
     pub hop: u8,
 }
 
+impl LockKey {
+    /// The first of two hops that no transfer has. They name the legs that were recovered from the
+    /// Lightning node, by their payment hash in place of a transfer. An opener chooses hashes and
+    /// could pick a cycle's id, so only the hop keeps the two kinds of key apart.
+    pub(crate) const RECOVERED_HOP: u8 = u8::MAX - 1;
+
+    /// Whether it names a leg that was recovered from the Lightning node, and not one of a cycle.
+    #[must_use]
+    pub const fn is_recovered(&self) -> bool {
+        self.hop >= Self::RECOVERED_HOP
+    }
+}
+
 /// An amount one end has set aside for the other, until its secret or its release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lock {

@@ -107,9 +107,12 @@ impl Node {
                 channel: incoming.channel,
                 amount_msat,
             });
-            let payer = transfer.hops.get(usize::from(incoming.hop)).map(|hop| hop.payer);
-            if let Some(payer) = payer.filter(|_| self.over_lightning().is_some()) {
-                self.ban(payer);
+            // The amount went to the opener, whose own leg comes back, or stayed with our payer.
+            let gainers = [0, usize::from(incoming.hop)].map(|hop| transfer.hops.get(hop));
+            for payer in gainers.into_iter().flatten().map(|hop| hop.payer) {
+                if self.over_lightning().is_some() && payer != self.config.node {
+                    self.ban(payer);
+                }
             }
         }
     }

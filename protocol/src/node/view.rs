@@ -117,13 +117,8 @@ impl Node {
             let text = "new cycles wait until the drain is taken back or the agent starts again";
             return ("draining", text.into());
         }
-        if self.is_banned(&entry.peer) {
-            return ("banned", "this peer is banned after a loss; see `debal bans`".into());
-        }
-        if self.shuns(&entry.peer, now) {
-            let text =
-                "a leg to this peer hangs, or one did a short while ago; it is tried again later";
-            return ("hung_leg", text.into());
+        if let Some((reason, text)) = self.why_avoided(&entry.peer, now) {
+            return (reason, text.into());
         }
         if entry.frozen {
             let text = "the channel is frozen because its peer broke the rules; see the log";
@@ -173,6 +168,14 @@ impl Node {
             }
             _ => ("no_leader", "no leader was certified lately; see status".into()),
         }
+    }
+
+    fn why_avoided(&self, peer: &NodeId, now: Now) -> Option<(&'static str, &'static str)> {
+        if self.is_banned(peer) {
+            return Some(("banned", "this peer is banned after a loss; see `debal bans`"));
+        }
+        let text = "a leg to this peer is or was recently stuck; the peer is tried again later";
+        self.shuns(peer, now).then_some(("hung_leg", text))
     }
 
     /// Checks every invariant a node can check by itself.

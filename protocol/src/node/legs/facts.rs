@@ -7,6 +7,7 @@ use super::LATER_BLOCKS;
 use super::fail_back::OutgoingRisk;
 use crate::amount::Msat;
 use crate::channel::LockKey;
+use crate::event::Event;
 use crate::htlc::{Height, HtlcFact, HtlcRequest, LegSide};
 use crate::ids::ChannelId;
 use crate::journal::Record;
@@ -200,6 +201,14 @@ impl Node {
     ) {
         let expired = self.durable.expiries.get(&key).is_some_and(|expiry| height >= *expiry);
         if expired || self.believes_unlisted(key) {
+            // Never sent, or deleted from the node: only the operator can tell which.
+            let (channel, amount_msat, what) = (leg.channel, leg.amount_msat, "unverified");
+            self.outbox.emit(Event::StrayLeg {
+                transfer: key.transfer,
+                channel,
+                amount_msat,
+                what,
+            });
             self.out_leg_ended(key, transfer, leg, LegStatus::Released, now);
         }
     }

@@ -53,11 +53,11 @@ pub(super) struct Stray {
     opener: bool,
 }
 
-/// A cycle's name and hop may be unknown. The hash is as good a name, and no cycle has it.
+/// A cycle's name and hop may be unknown, so its hash stands in for the name.
 const fn key(hash: LockHash, side: LegSide) -> LockKey {
     let hop = match side {
-        LegSide::Outgoing => 0,
-        LegSide::Incoming => 1,
+        LegSide::Outgoing => LockKey::RECOVERED_HOP,
+        LegSide::Incoming => u8::MAX,
     };
     LockKey { transfer: TransferId(Digest(hash.0)), hop }
 }
@@ -186,6 +186,9 @@ impl Node {
 
     /// A fact about a leg that no cycle here knows; `false` if it is none of those.
     pub(super) fn on_stray_fact(&mut self, fact: &HtlcFact) -> bool {
+        if !fact.key().is_recovered() {
+            return false;
+        }
         let hash = LockHash(fact.key().transfer.0.0);
         let Some(mut stray) = self.rail.legs.strays.get(&hash).cloned() else { return false };
         let last = stray.last(self.timelocks().unwrap_or_default().gap_blocks);
@@ -265,7 +268,7 @@ impl Node {
                 let Some(OpenHtlc { channel, amount_msat, expiry }) = leg else { continue };
                 legs.push(OpenLeg {
                     cycle: stray.name(),
-                    hop: key(stray.found.hash, side).hop,
+                    hop: u8::from(side == LegSide::Incoming),
                     side,
                     channel,
                     peer: self.channel(channel).map(|view| view.peer),

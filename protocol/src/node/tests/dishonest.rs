@@ -1,14 +1,17 @@
 //! Cycles over Lightning with a dishonest opener or leader.
 
 use super::world::World;
+use crate::amount::Msat;
 use crate::event::Event;
-use crate::htlc::HtlcRequest;
+use crate::htlc::{FoundLegs, Height, HtlcRequest, OpenHtlc};
+use crate::input::Input;
 use crate::message::Refusal;
 use crate::node::leading::choose_opener;
 use crate::plan::{CyclePlan, LeaderPlan};
 use crate::time::Now;
-use debal_crypto::{Digest, Domain, NodeId, Secret, Signature, SignatureError, Suite};
+use debal_crypto::{Digest, Domain, LockHash, NodeId, Secret, Signature, SignatureError, Suite};
 use debal_crypto::{VrfError, VrfKey, VrfOutput, VrfPreout, VrfProof};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// An opener that uses one preimage for all its cycles.
@@ -138,25 +141,46 @@ fn a_leg_that_expires_before_our_node_can_claim_it_is_refused() {
 }
 
 #[test]
-fn a_loss_bans_the_payer_across_restarts_until_the_ban_is_lifted() {
+fn a_loss_bans_opener_and_payer_across_restarts_until_the_ban_is_lifted() {
     let mut world = World::lightning_ring(3);
     let fair = choose_opener(cycle(&world, [300_000; 3]));
     let index = |hop: usize| (0..3).find(|host| world.id(*host) == fair.hops[hop].payer).unwrap();
-    let (opener, victim) = (index(0), index(1));
+    let (suspects, victim) = ([0, 1].map(|hop| fair.hops[hop].payer), index(2));
     world.lightning.stalls = Some(victim);
     world.lead(fair.hops.to_vec());
     world.run();
     // Its node fails the incoming HTLC back, after the outgoing one was claimed.
-    let key = *world.lightning.legs.keys().find(|key| key.hop == 0).unwrap();
+    let key = *world.lightning.legs.keys().find(|key| key.hop == 1).unwrap();
     let facts = world.lightning.give_back(victim, key);
     world.hear(facts);
     world.crash(victim);
     world.restart(victim);
-    let (thief, now) = (world.id(opener), world.now);
-    let node = &mut world.hosts[victim].node;
-    assert_eq!(node.banned_peers().collect::<Vec<_>>(), [thief]);
+    let (now, node) = (world.now, &mut world.hosts[victim].node);
+    assert_eq!(node.banned_peers().collect::<BTreeSet<_>>(), suspects.into());
     let in_a_year = Now { wall_ms: now.wall_ms + 365 * 86_400_000, ..now };
-    assert_eq!(node.check_stakes(&fair, in_a_year), Err(Refusal::HungLeg));
-    assert_eq!(node.set_banned(thief, false).effects.len(), 1, "one journal record");
+    for suspect in suspects {
+        assert_eq!(node.check_stakes(&fair, in_a_year), Err(Refusal::HungLeg));
+        assert_eq!(node.set_banned(suspect, false).effects.len(), 1, "one journal record");
+    }
     assert_eq!(node.check_stakes(&fair, now), Ok(()));
+}
+
+#[test]
+fn a_recovered_leg_whose_hash_is_a_cycles_id_does_not_hide_that_cycle() {
+    let mut world = World::lightning_ring(3);
+    let fair = choose_opener(cycle(&world, [300_000; 3]));
+    let index = |hop: usize| (0..3).find(|host| world.id(*host) == fair.hops[hop].payer).unwrap();
+    let (opener, victim) = (index(0), index(1));
+    world.lightning.stalls = Some(opener);
+    world.lead(fair.hops.to_vec());
+    world.run();
+    let id = world.lightning.legs.keys().next().unwrap().transfer;
+    let leg =
+        OpenHtlc { channel: fair.hops[0].channel, amount_msat: Msat(1), expiry: Height(9_000) };
+    let hash = LockHash(id.0.0);
+    let found = FoundLegs { hash, cycle: None, incoming: Some(leg), held: false, outgoing: None };
+    world.input(victim, Input::Legs { height: Height(1_000), found: vec![found] });
+    world.lightning.stalls = None;
+    world.pass(5_000);
+    assert_eq!((owned(&world), world.free()), ([1_000_000; 3], vec![600_000; 3]));
 }

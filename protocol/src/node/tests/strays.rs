@@ -33,7 +33,7 @@ fn found(hash: LockHash, cycle: Option<TransferId>) -> FoundLegs {
 }
 
 fn key(hash: LockHash, side: LegSide) -> LockKey {
-    LockKey { transfer: TransferId(Digest(hash.0)), hop: u8::from(side == LegSide::Incoming) }
+    LockKey { transfer: TransferId(Digest(hash.0)), hop: 254 + u8::from(side == LegSide::Incoming) }
 }
 
 fn tell(world: &mut World, found: FoundLegs) {

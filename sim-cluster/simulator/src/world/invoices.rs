@@ -8,6 +8,7 @@ use crate::planted::LegFlaw;
 use crate::streams::{happens, stream};
 use debal_htlc::model::Lightning as Model;
 use debal_htlc::{AcceptedHtlc, ExpectedHtlc, Hold, Incoming, Outgoing};
+use debal_protocol::channel::LockKey;
 use debal_protocol::{ChannelId, LockHash, TransferId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -53,12 +54,11 @@ impl Invoices {
         self.payments.entry((host, hash)).or_insert(life);
     }
 
-    /// Whether the leg of `cycle` may read and cancel the invoice under `hash` (L7).
-    pub(super) fn belongs_to(&self, host: usize, hash: LockHash, cycle: TransferId) -> bool {
-        let recovered = cycle.0.0 == hash.0;
-        recovered
+    /// Whether this leg may read and cancel the invoice under `hash` (L7).
+    pub(super) fn belongs_to(&self, host: usize, hash: LockHash, key: LockKey) -> bool {
+        key.is_recovered()
             || self.flaw == Some(LegFlaw::SharedHash)
-            || self.invoices.get(&(host, hash)).is_none_or(|invoice| invoice.owner == cycle)
+            || self.invoices.get(&(host, hash)).is_none_or(|invoice| invoice.owner == key.transfer)
     }
 
     pub(super) fn pay_as_keysend(&mut self, payee: usize, hash: LockHash) {

@@ -210,7 +210,7 @@ impl World {
         self.marks.hit("leg", name);
         self.watch.now_ms = self.now_ms;
         let Some(lightning) = &mut self.lightning else { return };
-        if side == LegSide::Incoming && !lightning.invoices.belongs_to(host, hash, key.transfer) {
+        if side == LegSide::Incoming && !lightning.invoices.belongs_to(host, hash, key) {
             if matches!(name, "hold" | "give_back") {
                 self.input(host, Input::Htlc(HtlcFact::GivenBack { key }));
             }

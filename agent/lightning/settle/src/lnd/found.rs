@@ -6,7 +6,7 @@
 use super::incoming::Lookup;
 use super::{LndNode, msat, port_error};
 use debal_htlc::{Incoming, Result};
-use debal_lnd::payments::{ChannelHtlc, PaymentHash};
+use debal_lnd::payments::{ChannelHtlc, PaymentHash, PaymentState};
 use debal_protocol::htlc::{FoundLegs, Height, OpenHtlc};
 use debal_protocol::{ChannelId, Digest, LockHash, Msat, TransferId};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
@@ -43,6 +43,9 @@ impl LndNode {
         };
         let pays = htlcs.iter().any(|(_, htlc)| !htlc.incoming);
         let payment = if pays { self.calls.payment(wire).await.map_err(port_error)? } else { None };
+        // Anybody can route a payment through us under the hash of an old one of ours.
+        let payment = payment
+            .filter(|it| matches!(it.state, PaymentState::Initiated | PaymentState::InFlight));
         let label = payment.as_ref().and_then(|payment| payment.label);
         if terms.is_none() && label.is_none() {
             return Ok(None);
@@ -55,6 +58,7 @@ impl LndNode {
             let mut expiry = terms.expiry;
             match self.leg_state(hash, terms, &details).await? {
                 Incoming::Claimed => return Ok(None),
+                Incoming::GivenBack if label.is_none() => return Ok(None),
                 Incoming::Held { expiry: actual, .. } => (expiry, held) = (actual, true),
                 _ => {}
             }

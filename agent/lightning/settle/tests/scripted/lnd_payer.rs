@@ -172,3 +172,12 @@ async fn the_mark_of_an_earlier_release_is_cancelled_at_the_start() {
     let invoice = lab.calls(0).lookup_invoice(hash).await.unwrap().unwrap();
     assert_eq!(invoice.state, InvoiceState::Cancelled);
 }
+
+#[tokio::test]
+async fn a_forward_under_the_hash_of_a_cancelled_leg_is_no_open_leg() {
+    let lab = Scripted::start(Wire::Grpc).await;
+    let (_, pay) = lab.held_leg().await;
+    // The HTLC stays in the channel, as one that is only being forwarded would.
+    lab.edit(1, pay.hash, |invoice| invoice.set_state(invoice::InvoiceState::Canceled));
+    assert_eq!(lab.nodes[1].open_legs().await, Ok(Vec::new()));
+}

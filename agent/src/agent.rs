@@ -115,9 +115,8 @@ impl Agent {
         let (beside, members) = attached.as_ref().map(Attached::shared).unzip();
         let (legs, hashes) = (attached.zip(asked), Swaps::hashes(swaps.as_ref()));
         let mut tasks = attend_beside_swaps(legs, &driver, founding.network, &stop_in, hashes);
-        tasks.extend(reaching);
-        tasks
-            .push(tokio::spawn(crate::clock_check::run(driver.feed().clone(), founding.timetable)));
+        let clock_check = crate::clock_check::run(driver.feed().clone(), founding.timetable);
+        tasks.extend(reaching.into_iter().chain([tokio::spawn(clock_check)]));
         tasks.extend(smallest_leg.follow(beside.clone(), &driver));
         write_history(&directory, node_id, &driver);
         let backend = Arc::new(Ledger::new(Arc::new(driver.clone()), node_id));
@@ -253,7 +252,10 @@ fn serve(
     let (answers, swapping) = swaps::start(swaps, service, epoch_ms, swap_below_ppm);
     let keeping = service.keeping.as_deref();
     let manual = keeping.map(|keeping| Arc::clone(keeping.manual()));
-    let serving = tokio::spawn(api::serve_with(listener, answers, api::Extensions { manual }));
+    let driver = service.driver.clone();
+    let bans = service.members.clone().map(|members| api::Bans { driver, members });
+    let extensions = api::Extensions { manual, bans };
+    let serving = tokio::spawn(api::serve_with(listener, answers, extensions));
     let tasks = [Some(serving), swapping, keeping.and_then(Keeping::follow_cycles)];
     Ok((socket, tasks.into_iter().flatten().collect()))
 }

@@ -89,7 +89,7 @@ impl Alone {
         if !config.rebalancing {
             keeping.desk.pause(true);
         }
-        let extensions = api::Extensions { manual: Some(Arc::clone(keeping.manual())) };
+        let extensions = api::Extensions { manual: Some(Arc::clone(keeping.manual())), bans: None };
         let (stop_in, stop) = watch::channel(false);
         let service = Arc::new(Lone {
             keeping,

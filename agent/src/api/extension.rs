@@ -1,5 +1,6 @@
 //! Requests of the control socket beyond [`super::Op`], which is released and cannot gain variants.
 
+use super::bans::Bans;
 use super::kept;
 use super::op::ApiError;
 use crate::keeping::manual::Manual;
@@ -15,6 +16,8 @@ pub(crate) enum Extension {
     BeginRebalance { max_fee_msat: u64, dry_run: bool },
     /// The command has ended.
     FinishRebalance { reservation: u64 },
+    /// List the banned peers, after lifting the ban of one.
+    Bans { lift: Option<String> },
 }
 
 impl Extension {
@@ -30,12 +33,19 @@ impl Extension {
 #[derive(Clone, Default)]
 pub(crate) struct Extensions {
     pub(crate) manual: Option<Arc<Manual>>,
+    /// Absent unless cycles settle over Lightning: no other peer is ever banned.
+    pub(crate) bans: Option<Bans>,
 }
 
 impl Extensions {
     pub(super) async fn answer(&self, request: Extension) -> Result<Value, ApiError> {
         let manual = || self.manual.as_ref().ok_or_else(kept::nobody);
         match request {
+            Extension::Bans { lift } => match (&self.bans, lift) {
+                (Some(bans), lift) => bans.answer(lift).await,
+                (None, None) => Ok(json!({ "bans": [], "lifted": null })),
+                (None, Some(_)) => Err(ApiError::new("not_found", "no peer is banned")),
+            },
             Extension::BeginRebalance { max_fee_msat, dry_run } => {
                 let grant = manual()?.begin(max_fee_msat, dry_run).await?;
                 serde_json::to_value(grant).map_err(|it| ApiError::new("failed", it.to_string()))

@@ -3,6 +3,7 @@
 //! Everything a client can do goes through [`Op`]; nothing here may reach around it.
 
 mod alone;
+mod bans;
 mod budget;
 mod channels;
 mod extension;
@@ -14,6 +15,7 @@ pub mod render;
 mod serve;
 
 pub use alone::Lone;
+pub(crate) use bans::Bans;
 pub use channels::Commands;
 pub(crate) use extension::{Extension, Extensions};
 pub use op::{ApiError, Op, OpenFields, PolicyFields, Request};

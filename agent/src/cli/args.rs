@@ -178,6 +178,8 @@ pub enum Command {
     },
     /// Check the Lightning node's version, sync state, permissions and settings.
     Doctor(super::doctor::Args),
+    /// List the peers that are banned after a loss, or lift a ban.
+    Bans(super::bans::Args),
     /// Print the command that makes the smallest macaroon or rune for a task.
     Permissions {
         /// What it may do: observe, fees, settle or rebalance (moves money), join (signs once);

@@ -5,6 +5,7 @@
 //! launcher can be the agent too.
 
 mod args;
+mod bans;
 mod books;
 mod client;
 mod daemon;
@@ -226,6 +227,7 @@ fn look(command: Command) -> Result<Shown, Failure> {
         Command::Approvals { target } => kept::approvals(&target),
         Command::Approve { id, target } => kept::decide(&target, id, true),
         Command::Decline { id, target } => kept::decide(&target, id, false),
+        Command::Bans(args) => bans::run(args),
         Command::Roster { target } => members::roster(&target),
         Command::Sponsor { entry, target } => members::sponsor(&entry, &target),
         Command::Leave { target } => members::leave(&target),

@@ -87,9 +87,10 @@ fn missing_methods(doctor: &Doctor, grants: &[Grant]) -> Vec<&'static str> {
     let needed = doctor.tasks.iter().flat_map(|task| task.lnd_methods()).chain(wallet);
     let missing = needed.filter(|(name, _)| !debal_lnd::covers(grants, name));
     let short = missing.filter_map(|(name, _)| name.rsplit('/').next());
-    // Cleaning up is optional, and only `debal member` signs.
-    let mut missing: Vec<_> =
-        short.filter(|name| !name.starts_with("Delete") && *name != "SignMessage").collect();
+    // Cleaning up is optional; only `debal member` signs and `debal swaps recover` lists invoices.
+    let optional =
+        |name: &str| name.starts_with("Delete") || ["SignMessage", "ListInvoices"].contains(&name);
+    let mut missing: Vec<_> = short.filter(|name| !optional(name)).collect();
     missing.sort_unstable();
     missing.dedup();
     missing

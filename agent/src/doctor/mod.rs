@@ -94,7 +94,7 @@ impl Doctor {
         let lightning = config.lightning.as_ref()?;
         let acts = config.keeping.is_some_and(|it| it.terms.mode != debal_keeper::Mode::Observe);
         let tasks = [
-            (Task::Observe, config.keeping.is_some()),
+            (Task::Observe, config.keeping.is_some() || swaps),
             (Task::Fees, acts && config.fees.is_some()),
             (Task::Settle, acts || lightning.settle),
             (Task::Join, lightning.find_peers),

@@ -75,7 +75,7 @@ async fn a_peer_is_dialled_by_host_name_and_its_address_serves_the_next_run() {
     let mut bob = Node::start(NetConfig { bootstrap, ..config(211) }).await;
     bob.peer_up(alice.key).await;
     let known = bob.handle.peer_addresses().borrow().clone();
-    assert_eq!(known[&alice.key], [alice.address.clone()]);
+    assert_eq!(known[&alice.key], std::slice::from_ref(&alice.address));
     bob.handle.shutdown().await;
 
     let mut bob = Node::start(config(211)).await;

@@ -1,9 +1,8 @@
-//! A new agent's data directory: identity, empty journal, explained configuration file.
+//! A new agent's data directory: identity, empty journal, configuration file.
 //!
 //! Only this makes a journal: an identity that lost its journal must not start over as if it had
 //! promised nothing. Nothing that exists is ever overwritten.
 
-use crate::config::table;
 use debal_crypto::{Digest, Domain, Identity, SeedFile, SeedFileError};
 use debal_store::{Journal, JournalError, OpenOptions, RealDisk};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
@@ -11,6 +10,9 @@ use std::path::{Path, PathBuf};
 
 /// Name of the configuration file in a data directory.
 pub const CONFIG_NAME: &str = "debal.toml";
+
+/// The configuration that a new agent starts with: the keys that most operators set.
+pub(crate) const STARTER_CONFIG: &str = include_str!("config/starter.toml");
 
 /// Why a data directory was not made.
 #[derive(Debug, thiserror::Error)]
@@ -37,6 +39,15 @@ pub enum InitError {
 /// # Errors
 /// [`InitError`]; an identity that exists is never touched.
 pub fn create(directory: &Path, seed: Option<&[u8; 32]>) -> Result<Identity, InitError> {
+    create_with(directory, seed, STARTER_CONFIG)
+}
+
+/// [`create`], with `text` as the configuration file unless there is one.
+pub(crate) fn create_with(
+    directory: &Path,
+    seed: Option<&[u8; 32]>,
+    text: &str,
+) -> Result<Identity, InitError> {
     let io = |path: &Path| {
         let path = path.to_owned();
         move |source| InitError::Io { path, source }
@@ -54,7 +65,6 @@ pub fn create(directory: &Path, seed: Option<&[u8; 32]>) -> Result<Identity, Ini
     if !config.exists() {
         let mut options = std::fs::OpenOptions::new();
         let opened = options.write(true).create_new(true).mode(0o600).open(&config);
-        let text = table::example_file();
         opened
             .and_then(|mut file| std::io::Write::write_all(&mut file, text.as_bytes()))
             .map_err(io(&config))?;

@@ -7,9 +7,9 @@ use clap::{Args, Parser, Subcommand};
 use debal_settle::permission::{NoTask, Task};
 use std::path::PathBuf;
 
-/// Agents beside payment-channel nodes that rebalance together, all or nothing.
+/// Keeps the channels of Lightning nodes liquid.
 #[derive(Debug, Parser)]
-#[command(name = "debal", version, about, max_term_width = 80)]
+#[command(name = "debal", version, max_term_width = 80)]
 #[command(after_help = "Exit codes: 0 done, 1 failed, 2 wrong usage, 3 invalid input.")]
 pub struct Cli {
     /// What to do.
@@ -67,7 +67,7 @@ pub struct Network {
     /// Over Lightning: blocks until the last leg of a cycle expires.
     #[arg(long, value_name = "BLOCKS", requires = "htlc")]
     pub last_blocks: Option<u32>,
-    /// Over Lightning: blocks more for each leg before it, the time a member may be away.
+    /// Over Lightning: CLTV delta between legs, which limits how long a member may be offline.
     #[arg(long, value_name = "BLOCKS", requires = "htlc")]
     pub gap_blocks: Option<u32>,
 }
@@ -89,55 +89,58 @@ pub struct Founder {
 /// The commands.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Plan movements of funds over a network, exactly (`debal plan --help`).
+    /// Compute an exact plan over any flow network.
     #[command(disable_help_flag = true)]
     Plan {
         /// What `debal plan --help` lists.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         words: Vec<String>,
     },
-    /// Decide channel fees by rule files: charge-lnd's and more (`debal fees --help`).
+    /// Set channel fees from rule files, including charge-lnd's.
     #[command(disable_help_flag = true)]
     Fees {
         /// What `debal fees --help` lists.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         words: Vec<String>,
     },
-    /// Train and compare what the node decides with (`debal learn --help`).
+    /// Train and evaluate the models.
     #[command(disable_help_flag = true)]
     Learn {
         /// What `debal learn --help` lists.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         words: Vec<String>,
     },
-    /// Take over another rebalancer's settings: regolancer, rebalance-lnd, sling, LNDg.
+    /// Import settings from regolancer, rebalance-lnd, sling or LNDg.
     #[command(disable_help_flag = true)]
     Import {
         /// What `debal import --help` lists.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         words: Vec<String>,
     },
-    /// Check and balance a ring of fire: members whose channels form a circle.
+    /// Check and balance a ring of fire.
     #[command(disable_help_flag = true)]
     Ring {
         /// What `debal ring --help` lists.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         words: Vec<String>,
     },
-    /// Run charge-lnd's command line: the same flags, the same rule files.
+    /// Set fees with charge-lnd's flags and rule files.
     #[command(name = "charge-lnd", disable_help_flag = true)]
     ChargeLnd {
         /// charge-lnd's flags.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         words: Vec<String>,
     },
-    /// Make a data directory: identity, journal, commented configuration file.
+    /// Create a data directory with an identity and a configuration.
     Init {
         /// The new data directory.
         #[arg(long, value_name = "DIR", default_value = super::DATA_DIR, env = "DEBAL_DATA_DIR")]
         data_dir: PathBuf,
+        /// Write every key into the configuration file, not only the usual ones.
+        #[arg(long)]
+        full: bool,
     },
-    /// Print this node's entry for a network's founding file.
+    /// Print this node's signed line for a group's genesis file.
     Member {
         /// The data directory with the identity.
         #[arg(long, value_name = "DIR", default_value = super::DATA_DIR, env = "DEBAL_DATA_DIR")]
@@ -149,7 +152,7 @@ pub enum Command {
         #[command(flatten)]
         founder: Founder,
     },
-    /// Make a network's founding file from its members' lines, and check it.
+    /// Create a group's genesis file from its members' lines.
     Genesis {
         /// Files with the lines that `debal member` printed, one a line; `-` for standard input.
         #[arg(required = true, value_name = "FILE")]
@@ -169,18 +172,18 @@ pub enum Command {
         /// Override one key of the configuration; may be repeated.
         #[arg(long = "set", value_name = "KEY=VALUE")]
         set: Vec<String>,
-        /// Serve the web page, at 127.0.0.1:8088 unless web.listen says otherwise.
+        /// Serve the dashboard, on 127.0.0.1:8088 unless web.listen is set.
         #[arg(long)]
         web: bool,
-        /// Check the configuration and the founding file, print what is not default, and end.
+        /// Check the configuration and the genesis file, print non-default values, and exit.
         #[arg(long)]
         check: bool,
     },
-    /// Check the Lightning node's version, sync state, permissions and settings.
+    /// Check the node's version, sync state, permissions and settings.
     Doctor(super::doctor::Args),
     /// List the peers that are banned after a loss, or lift a ban.
     Bans(super::bans::Args),
-    /// Print the command that makes the smallest macaroon or rune for a task.
+    /// Print the command that bakes a minimal macaroon or rune.
     Permissions {
         /// What it may do: observe, fees, settle or rebalance (moves money), join (signs once);
         /// several are one credential.
@@ -190,12 +193,12 @@ pub enum Command {
         #[arg(long)]
         swaps: bool,
     },
-    /// Show the node, its leader and its channels.
+    /// Show the node, its channels and its group.
     Status {
         #[command(flatten)]
         target: Target,
     },
-    /// Move sats out of one channel and into another, around the network and back to this node.
+    /// Move balance between channels with circular payments.
     // These are the options on the embedded ledger; `super::rebalance` handles Lightning nodes.
     Rebalance {
         /// Channel that loses outbound.
@@ -216,33 +219,33 @@ pub enum Command {
         #[command(flatten)]
         target: Target,
     },
-    /// Explain what the node would do with a channel and what stands in the way.
+    /// Explain why a channel is or is not being rebalanced.
     Why {
         /// The channel (800000x4x0, 800000:4:0 or lnd's number), or its peer's alias or key.
         channel: String,
         #[command(flatten)]
         target: Target,
     },
-    /// List rebalances and fee changes that await approval, or that would be made.
+    /// List proposed rebalances and fee changes.
     Approvals {
         #[command(flatten)]
         target: Target,
     },
-    /// Agree to a refill or a fee change: it is made at once.
+    /// Approve a rebalance or fee change, and execute it.
     Approve {
-        /// Its name in `debal approvals`.
+        /// Its id in `debal approvals`.
         id: String,
         #[command(flatten)]
         target: Target,
     },
-    /// Drop a refill or a fee change; the same is not suggested again for a day.
+    /// Decline a proposal; it is not repeated for a day.
     Decline {
-        /// Its name in `debal approvals`.
+        /// Its id in `debal approvals`.
         id: String,
         #[command(flatten)]
         target: Target,
     },
-    /// Check a leader's certificate; needs no agent.
+    /// Verify a leader's certificate offline.
     Verify {
         /// The certificate file.
         file: PathBuf,
@@ -255,7 +258,7 @@ pub enum Command {
         #[command(flatten)]
         target: Target,
     },
-    /// Prepare to be paid; prints the invoice as one line of JSON.
+    /// Create an invoice, as one line of JSON.
     Invoice {
         /// Exact amount.
         #[arg(long, value_name = "SAT", value_parser = debal_text::amount::sat)]
@@ -282,54 +285,54 @@ pub enum Command {
         #[command(flatten)]
         target: Target,
     },
-    /// Open, list and close channels of the ledger.
+    /// Open, list and close channels.
     Channel {
         #[command(subcommand)]
         action: ChannelAction,
     },
-    /// Print a link that lets a browser into the agent's page; it works once.
+    /// Print a single-use login link for the dashboard.
     WebLink {
-        /// Where a proxy shows the page.
+        /// The dashboard's URL behind a reverse proxy.
         #[arg(long, value_name = "URL")]
         at: Option<String>,
         #[command(flatten)]
         target: Target,
     },
-    /// Send a test message by every service of the `[tell]` table.
+    /// Send a test notification through every service in `[tell]`.
     TestMessage {
         #[command(flatten)]
         target: Target,
     },
-    /// Watch the node in this terminal.
+    /// Show the status live in this terminal.
     Top {
         #[command(flatten)]
         target: Target,
     },
-    /// Show who may lead and vote, now and soon.
+    /// List the current and upcoming members.
     Roster {
         #[command(flatten)]
         target: Target,
     },
-    /// Sponsor a newcomer that this node has a channel with; it can vote about 9 epochs later.
+    /// Admit a channel peer; it can vote about 9 epochs later.
     Sponsor {
         /// The line that `debal member` printed on the newcomer's side, in quotes.
         entry: String,
         #[command(flatten)]
         target: Target,
     },
-    /// Leave the roster: no more votes and plans; channels and payments go on.
+    /// Leave the group; channels and payments are unaffected.
     Leave {
         #[command(flatten)]
         target: Target,
     },
-    /// Show what this node publishes of its channels, beside what it keeps private.
+    /// Show what this node publishes about its channels.
     Privacy {
         #[command(flatten)]
         target: Target,
     },
     #[command(flatten)]
     History(Books),
-    /// List swaps with members, and why drained channels get none.
+    /// List or recover swaps.
     #[command(args_conflicts_with_subcommands = true)]
     Swaps {
         #[command(subcommand)]
@@ -340,7 +343,7 @@ pub enum Command {
         #[command(flatten)]
         target: Target,
     },
-    /// Begin no more cycles, swaps and payments, and wait until the open ones have ended.
+    /// Start nothing new, and wait for open HTLCs and swaps to end.
     Drain {
         /// Allow them again.
         #[arg(long)]
@@ -348,12 +351,12 @@ pub enum Command {
         #[command(flatten)]
         target: Target,
     },
-    /// Stop the agent gracefully; returns when it has ended.
+    /// Stop the agent, and wait until it has exited.
     Stop {
         #[command(flatten)]
         target: Target,
     },
-    /// Print the script that lets a shell complete these commands.
+    /// Print a shell completion script.
     #[command(
         after_help = "  bash: debal completions bash > ~/.local/share/bash-completion/completions/debal\n  \
         zsh:  debal completions zsh > DIRECTORY/_debal, for a DIRECTORY in $fpath\n  \
@@ -365,7 +368,7 @@ pub enum Command {
     },
     /// Write a manual page for each command.
     Manual {
-        /// Where to.
+        /// The output directory.
         #[arg(long, value_name = "DIR")]
         out: PathBuf,
     },

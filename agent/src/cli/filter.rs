@@ -31,9 +31,9 @@ pub enum Books {
         #[command(flatten)]
         rows: Rows,
     },
-    /// List payments of others that went through this node, with both channels.
+    /// List forwards with their incoming and outgoing channels.
     Forwards(Moves),
-    /// List cycles and own circular payments, both sides of each, for the books.
+    /// List cycles and circular payments, with both channels.
     Cycles {
         /// Only members' cycles, or only own circular payments.
         #[arg(long, value_parser = ["cycle", "rebalance"])]
@@ -41,7 +41,7 @@ pub enum Books {
         #[command(flatten)]
         moves: Moves,
     },
-    /// List everything else that was kept.
+    /// List all other recorded events.
     Events {
         /// Only kinds that begin like this: fee, channel_opened.
         #[arg(long)]
@@ -52,7 +52,7 @@ pub enum Books {
         #[command(flatten)]
         rows: Rows,
     },
-    /// Show what each channel earned, what its refills cost, and when they are paid back.
+    /// Show each channel's earnings and rebalancing costs.
     Profit(Since),
 }
 

@@ -12,6 +12,7 @@ mod daemon;
 mod doctor;
 mod filter;
 mod found;
+mod help;
 mod kept;
 pub mod lab;
 mod leaving;
@@ -28,7 +29,7 @@ use crate::config::table;
 use crate::init;
 use crate::payments::Invoice;
 use args::{Cli, Command, Target};
-use clap::Parser;
+use clap::FromArgMatches;
 use debal_protocol::election::verify_file;
 use debal_settle::permission::{bake_macaroon, create_rune, with_swaps};
 use serde_json::{Value, json};
@@ -109,7 +110,8 @@ pub fn run(args: impl Iterator<Item = OsString>) -> ExitCode {
             return result.unwrap_or_else(|failure| failure.report(json));
         }
     }
-    let cli = match Cli::try_parse_from(args) {
+    let matches = help::command().try_get_matches_from(args);
+    let cli = match matches.and_then(|matches| Cli::from_arg_matches(&matches)) {
         Ok(cli) => cli,
         Err(error) => {
             // Help and version are answers, not errors; clap knows which is which.
@@ -175,7 +177,7 @@ fn rebalance_words(args: &[OsString]) -> Option<Vec<String>> {
 
 fn dispatch(cli: Cli) -> Result<Shown, Failure> {
     match cli.command {
-        Command::Init { data_dir } => make(&data_dir),
+        Command::Init { data_dir, full } => make(&data_dir, full),
         Command::Member { data_dir, network, founder } => {
             found::member(&data_dir, &network, &founder)
         }
@@ -291,8 +293,10 @@ fn paid(target: &Target, op: &Op, amount_msat: u64) -> Result<Shown, Failure> {
     Ok(Shown { json: paid, text, code })
 }
 
-fn make(directory: &Path) -> Result<Shown, Failure> {
-    let identity = init::create(directory, None).map_err(|e| Failure::failed(e.to_string()))?;
+fn make(directory: &Path, full: bool) -> Result<Shown, Failure> {
+    let text = if full { &table::example_file() } else { init::STARTER_CONFIG };
+    let identity = init::create_with(directory, None, text);
+    let identity = identity.map_err(|error| Failure::failed(error.to_string()))?;
     let node = identity.node().to_string();
     let config = directory.join(init::CONFIG_NAME);
     let json = json!({
@@ -302,14 +306,12 @@ fn make(directory: &Path) -> Result<Shown, Failure> {
         "config": config,
     });
     let text = format!(
-        "identity  {node}\nconfig    {}\n\n\
-         Next: `debal member` prints this node's line for a founding file, `debal genesis` makes\n\
-         the file of all members' lines. Put genesis.json into {},\n\
-         then run `debal agent --config {}`.\n\
-         Alone beside one node, it needs only lightning.lnddir or lightning.cln_rpc.\n",
+        "identity  {node}\nconfig    {0}\n\n\
+         Next, name your node in the configuration (lnddir or cln_rpc), then run:\n\n  \
+         debal doctor --config {0}\n  \
+         debal agent --web --config {0}\n\n\
+         To found a group, see `debal member --help` and `debal genesis --help`.\n",
         config.display(),
-        directory.display(),
-        config.display()
     );
     Ok(Shown::new(json, text))
 }

@@ -108,9 +108,8 @@ pub fn share_text(ppm: u32) -> String {
 #[must_use]
 pub fn example_file() -> String {
     let mut text = String::from(
-        "# Configuration of one DEBAL agent. Lines without # are the defaults; those with # are \
-        examples.\n\
-         # A flag beats the environment (DEBAL_...), the environment beats this file.\n",
+        "# DEBAL agent. Each key is shown with its default, or with an example if it has none.\n\
+         # A flag overrides the environment (DEBAL_...), which overrides this file.\n",
     );
     let mut table = "";
     for knob in KNOBS {

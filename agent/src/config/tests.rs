@@ -158,6 +158,15 @@ fn the_example_file_is_valid_and_changes_nothing() {
 }
 
 #[test]
+fn the_starter_file_fits_one_screen_and_names_only_real_keys() {
+    let (text, path) = (crate::init::STARTER_CONFIG, Path::new("debal.toml"));
+    assert!(text.lines().count() <= 24 && text.lines().all(|line| line.len() <= 80));
+    assert!(from_text(path, text).unwrap().is_empty());
+    let keys = text.find('[').unwrap();
+    assert_eq!(from_text(path, &text[keys..].replace("\n# ", "\n")).unwrap().len(), 9);
+}
+
+#[test]
 fn the_document_is_generated_from_the_table() {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/configuration.md");
     let expected = table::document();

@@ -169,6 +169,9 @@ impl Proposal {
     #[must_use]
     pub fn price(&self) -> String {
         let Quote { cost_msat, max_cost_msat, .. } = self.quote;
+        if max_cost_msat == 0 {
+            return "nothing".to_owned();
+        }
         let (cost, ppm, most) = (sat_up(cost_msat), self.quote.cost_ppm(), sat_up(max_cost_msat));
         format!("about {cost} ({ppm} ppm), at most {most}")
     }

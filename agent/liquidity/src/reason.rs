@@ -64,7 +64,7 @@ pub enum Reason {
     #[error("other channels come first; it is quoted in a later pass")]
     Deferred,
     /// No channel can be the source of a circular payment.
-    #[error("no other channel has funds to spare above its floor")]
+    #[error("no other channel is available as a source above its floor")]
     NoSource {
         /// A lower `rebalancing.floor` in percent, and the peer that it would make a source.
         lower_floor: Option<(u64, String)>,

@@ -283,6 +283,13 @@ impl Service {
             None => self.payer.carries(channel).await.map_err(pay_error)?,
         };
         let mut shown = render::why(&why, self.board.of(channel), carries);
+        // The core knows only that its offer is empty.
+        let keeping = self.keeping.as_ref().filter(|_| why.want != "nothing");
+        if let Some((code, text)) =
+            keeping.and_then(|it| it.cycle_restriction(channel, why.want == "send"))
+        {
+            (shown["blocked_by"], shown["explanation"]) = (json!(code), json!(text));
+        }
         if let Some(managed) = managed {
             shown["channel"]["alias"] = managed["channel"]["alias"].clone();
             // Forwards tell traffic from swaps and rebalances, which the core's balances do not.

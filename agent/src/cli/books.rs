@@ -238,7 +238,9 @@ fn table(sheet: &Sheet, span: &Range<u64>) -> String {
         shown.add_row(cells.map(|(value, _)| match value {
             Value::Number(number) => show::right(match number.as_u64() {
                 Some(number) => show::thousands(number),
-                None => number.to_string(),
+                None => {
+                    format!("-{}", show::thousands(number.as_i64().unwrap_or(0).unsigned_abs()))
+                }
             }),
             Value::String(text) => Cell::new(text),
             Value::Null => Cell::new("-"),

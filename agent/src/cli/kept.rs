@@ -140,12 +140,6 @@ pub fn why(why: &Value) -> String {
     if let Some(ms) = channel["depletion_ms"].as_u64().filter(|_| why["forecast"].is_null()) {
         let _ = writeln!(out, "empty in   about {} at the present flow", span(ms / 1_000));
     }
-    out + &verdict(why)
-}
-
-/// The liquidity manager's part of `debal why`.
-pub fn verdict(why: &Value) -> String {
-    let (mut out, fees) = (String::new(), &why["fees"]);
     if let Some(needs) = why["needs_msat"].as_u64() {
         let _ = writeln!(
             out,
@@ -156,8 +150,13 @@ pub fn verdict(why: &Value) -> String {
             fees["fee_after_ppm"]
         );
     }
+    out + &verdict(why)
+}
+
+/// The liquidity manager's reason, and the change that would help.
+pub fn verdict(why: &Value) -> String {
     let reason = format!("{}: {}", text(why, "reason"), line(text(why, "explanation")));
-    out += &wrapped("reason", &reason);
+    let mut out = wrapped("reason", &reason);
     if let Some(next) = why["next"].as_str() {
         out += &wrapped("next", &line(next));
     }

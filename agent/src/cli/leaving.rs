@@ -20,7 +20,8 @@ pub fn stop(target: &Target) -> Result<Shown, Failure> {
     let status = client::ask(target, &Op::Status).unwrap_or_default();
     let answer = client::ask(target, &Op::Stop)?;
     let mut waited = Duration::ZERO;
-    while client::runs(target)? {
+    // In the usual directories, an agent is found by its socket, which is gone once it has stopped.
+    while client::runs(target).unwrap_or(false) {
         if waited >= STOP_MAX {
             let seconds = STOP_MAX.as_secs();
             let text = format!("asked to stop, but still running after {seconds} s; see its log");

@@ -284,6 +284,17 @@ impl CycleQuotes {
         Some(Ok(Quote::new(Method::Cycle, amount_sat, cost_msat, max_msat)))
     }
 
+    /// The channels with members whose offers are valued by demand and not by an operator's target.
+    pub(super) fn valued_by_demand(&self) -> BTreeSet<u64> {
+        let policy = self.cycles.desk.policy();
+        let has_target = |end: &&ChannelView| {
+            let own = self.cycles.settings(&policy, end).target_sat(end.capacity_msat.0 / 1_000);
+            policy.enforce_target || own.is_some()
+        };
+        let ends = self.core.iter().flat_map(|core| &core.ends);
+        ends.filter(|end| !has_target(end)).map(|end| end.channel.0).collect()
+    }
+
     /// Whether a channel's peer is a member whose agent is not connected.
     pub(super) fn agent_is_offline(&self, channel: u64) -> bool {
         let mut ends = self.core.iter().flat_map(|core| &core.ends);

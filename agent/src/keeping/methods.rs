@@ -2,6 +2,7 @@
 
 use super::cycles::CycleQuotes;
 use super::eyes::{FeeRules, no_rules};
+use crate::fees::judge::judge_some;
 use crate::steering::Insights;
 use crate::swaps::Buyer;
 use crate::worth::Model;
@@ -40,14 +41,12 @@ impl Methods<'_> {
     }
 
     fn value_for_cycles(&self, rules: &Rules, state: &NodeState) {
-        let core = self.cycles.as_ref().and_then(|cycles| cycles.core.as_ref());
-        let Some((CycleValuation { board, liquidity, model }, core)) =
-            self.valuation.as_ref().zip(core)
-        else {
+        let Some((valuation, cycles)) = self.valuation.as_ref().zip(self.cycles.as_ref()) else {
             return;
         };
-        let in_group = |id: u64| core.ends.iter().any(|end| end.channel.0 == id);
-        board.judged(crate::fees::judge::judge_some(rules, state, liquidity, model, in_group));
+        let (CycleValuation { board, liquidity, model }, valued) =
+            (valuation, cycles.valued_by_demand());
+        board.judged(judge_some(rules, state, liquidity, model, |id| valued.contains(&id)));
     }
 }
 

@@ -34,6 +34,7 @@ use cycles::{CycleQuotes, Cycles, Group};
 use debal_fees_manager::{FIRST_PAUSE, FeeMetrics, FeeNode, Listener, LndNode, listen};
 use debal_keeper::keeper::{Last, News};
 use debal_keeper::{Book, Desk, Keeper, Mode};
+use debal_liquidity::{Method, Reason};
 use debal_lnd::{Config, Lnd, Place, Prefer};
 use debal_protocol::ChannelId;
 use debal_rebalance::node::Node;
@@ -229,6 +230,34 @@ impl Keeping {
         let [_, median_s, _] = forecast.depletion_s;
         channel["depletion_ms"] = json!(median_s.map(|seconds| seconds.saturating_mul(1_000)));
         Some(forecast)
+    }
+
+    /// What keeps cycles from moving a channel the way it wants, as a code and a sentence.
+    pub(crate) fn cycle_restriction(
+        &self,
+        channel: ChannelId,
+        sends: bool,
+    ) -> Option<(&'static str, String)> {
+        let (policy, id) = (self.desk.policy(), channel.0);
+        if policy.group_mode == Mode::Observe {
+            return Some(("observe", "nothing is offered in observe mode".to_owned()));
+        }
+        let excluded = self.desk.picture(|picture| {
+            let (channel, _) = picture.channels.iter().find(|(channel, _)| channel.id == id)?;
+            let (settings, height) =
+                (policy.settings.channel(id, &channel.peer), picture.info.height);
+            if sends {
+                settings.check_source(id, height)
+            } else {
+                settings.check_target(id, height)
+            }
+            .err()
+        });
+        let serving = self.desk.book(|book| book.read().serving(id, now_s())).map(|it| it.method);
+        let busy =
+            serving.filter(|method| !sends && *method != Method::Cycle).map(Reason::InProgress);
+        let reason = excluded.flatten().map(Reason::from).or(busy)?;
+        Some((reason.code(), reason.to_string()))
     }
 
     /// Where the node is.

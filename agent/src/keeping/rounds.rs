@@ -46,14 +46,14 @@ impl<'a> Rounds<'a> {
             tracing::warn!(%trouble, "payments of an earlier run are not ended yet");
         }
         let desk = Arc::clone(&self.keeper.desk);
-        while !*self.stopping.borrow() {
+        while !self.is_stopping() {
             if let Err(trouble) = self.round().await {
                 let why = trouble.to_string();
                 if matches!(trouble, Trouble::Node(_)) {
                     self.shared.fee_metrics.pass_failed(true);
                 }
                 tracing::debug!(why, "the pass ended early");
-                if !*self.stopping.borrow() && desk.failed(&why) {
+                if !self.is_stopping() && desk.failed(&why) {
                     (self.keeper.tell)(node_away(&why));
                 }
             }
@@ -64,6 +64,11 @@ impl<'a> Rounds<'a> {
                 _ = self.stopping.wait_for(|stop| *stop) => {}
             }
         }
+    }
+
+    /// An agent that was dropped without being stopped has also given up its data directory.
+    fn is_stopping(&self) -> bool {
+        *self.stopping.borrow() || self.stopping.has_changed().is_err()
     }
 
     async fn round(&mut self) -> Result<(), Trouble> {
@@ -115,7 +120,7 @@ impl<'a> Rounds<'a> {
     async fn execute(&mut self, proposal: &Proposal) -> Result<bool, Trouble> {
         let (desk, channel) = (&self.keeper.desk, proposal.need.channel);
         let served = desk.book(|book| book.read().serving(channel, now_s()).is_some());
-        if served || desk.is_paused() || *self.stopping.borrow() {
+        if served || desk.is_paused() || self.is_stopping() {
             return Ok(false);
         }
         let Some(cycles) = &self.shared.cycles else { return self.start(proposal).await };

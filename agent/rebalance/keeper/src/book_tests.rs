@@ -133,3 +133,22 @@ fn a_damaged_book_stops_payments_rather_than_budgets() {
     std::fs::write(directory.path().join(FILE_NAME), "{\"next\": ").unwrap();
     assert!(matches!(Book::open(directory.path()), Err(BookError::Damaged { .. })));
 }
+
+/// The file was written by release 1dc3b08 beside lnd, after one payment and with one proposal.
+#[test]
+fn a_released_book_keeps_its_spending_cooldown_and_approvals() {
+    const WRITTEN_S: u64 = 1_798_227_707;
+    let directory = tempfile::tempdir().unwrap();
+    let old = include_str!("../tests/keeper-1dc3b08.json");
+    std::fs::write(directory.path().join(FILE_NAME), old).unwrap();
+    let old: serde_json::Value = serde_json::from_str(old).unwrap();
+    let waiting: Refill = serde_json::from_value(old["waiting"][0].clone()).unwrap();
+    // The second time it is read in the new format.
+    for paid_msat in [182_350, 182_351] {
+        let mut book = Book::open(directory.path()).unwrap();
+        assert_eq!(book.spent_msat(WRITTEN_S), [paid_msat; 2]);
+        assert_eq!(book.rests_s(waiting.to, waiting.from, DAY_S, WRITTEN_S), DAY_S - 3);
+        assert_eq!(book.waiting().collect::<Vec<_>>(), [&waiting]);
+        assert!(book.set_aside("ab", 1, WRITTEN_S).unwrap() > 3, "no number is used twice");
+    }
+}

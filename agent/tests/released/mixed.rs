@@ -60,9 +60,9 @@ fn old_and_new_agents_pay_and_rebalance_on_the_ledger() {
     }
 }
 
-fn start_beside(lab: &Lab, nodes: &mut [Node], more: &str) {
+fn start_beside(lab: &Lab, nodes: &mut [Node], more: impl Fn(usize) -> String) {
     found(nodes, "--epoch-ms 5000 --htlc", |at| {
-        let (directory, port) = lab.place(at);
+        let ((directory, port), more) = (lab.place(at), more(at));
         format!(
             "[learning]\nwatch_epochs = 1\n[caps]\npair_cooldown_s = 0\n\
              [lightning]\nsettle = true\ngrpc = \"127.0.0.1:{port}\"\nlnddir = \"{}\"\n\
@@ -98,7 +98,7 @@ fn old_and_new_agents_settle_cycles_on_lnd() {
     let Some(mut nodes) = nodes(&[0, 1]) else { return };
     let Some(lab) = lnd_ring() else { return };
     let before = balances(&lab);
-    start_beside(&lab, &mut nodes, "");
+    start_beside(&lab, &mut nodes, |_| String::new());
     wait_for_cycle(&nodes);
     nodes[2].json("drain");
     assert_eq!(balances(&lab), before);
@@ -121,7 +121,9 @@ fn swap_with_old(old: usize) {
     // No cycle is large enough to interfere.
     let settings = "leg_min_sat = 990000\n\
                     [swaps]\nenabled = true\nmax_fee_ppm = 90000\nfees_day_sat = 90000\n";
-    start_beside(&lab, &mut nodes[..2], settings);
+    // Without demand, a current agent buys only to reach a target. An old one lacks that key.
+    let target = |at| if at == old { "" } else { "[rebalancing]\nenforce_target = true\n" };
+    start_beside(&lab, &mut nodes[..2], |at| format!("{settings}{}", target(at)));
     let is_done = |list: &Value| {
         lab.mine(1);
         std::thread::sleep(Duration::from_secs(1));

@@ -116,6 +116,10 @@ pub struct Keeping {
     ended: watch::Receiver<bool>,
 }
 
+// Released as unwind-safe. All mutable state behind the handle is in locks and channels.
+impl std::panic::UnwindSafe for Keeping {}
+impl std::panic::RefUnwindSafe for Keeping {}
+
 /// Certificate, macaroon and addresses; nothing is dialled.
 ///
 /// # Errors

@@ -144,7 +144,10 @@ pub(crate) fn settings(
     known: &dyn Fn(&str) -> bool,
 ) -> String {
     let named = place(files, commands).map(node).unwrap_or_default();
-    let mut text = String::from(if named.is_empty() { "" } else { "\n[lightning]\n" });
+    let mut text = String::from(match named.is_empty() {
+        true => "\n# No node is named. An agent needs lightning.lnddir or lightning.cln_rpc.\n",
+        false => "\n[lightning]\n",
+    });
     for (name, value) in &named {
         if value.ends_with("admin.macaroon") {
             text += "# It may do everything; `debal permissions settle` prints a smaller one.\n";

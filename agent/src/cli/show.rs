@@ -82,9 +82,9 @@ pub fn status(status: &Value) -> String {
     let _ = writeln!(out, "epoch        {}   leader {leader}", number(status, "epoch"));
     let _ = writeln!(
         out,
-        "members      {} of {} connected",
-        number(status, "peers"),
-        number(status, "members")
+        "members      {}   peers connected {}",
+        number(status, "members"),
+        number(status, "peers")
     );
     let _ = writeln!(out, "rebalancing  {on}, {}", need(text(status, "request")));
     prices_line(&mut out, status);

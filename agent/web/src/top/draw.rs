@@ -74,7 +74,7 @@ fn header(model: &Model) -> Vec<Line<'static>> {
         || "none yet".to_owned(),
         |leader| format!("{} (epoch {})", model.names.name(leader), number("leader_epoch")),
     );
-    let members = format!("  members {} of {} connected", number("peers"), number("members"));
+    let members = format!("  members {}  peers {}", number("members"), number("peers"));
     let second = match (status["trouble"].as_str(), status["members"].is_null()) {
         (Some(trouble), _) => Line::from(line(trouble)),
         (None, true) => Line::from(format!("in no network  {}", hanging(status))),

@@ -153,7 +153,7 @@ async fn an_agent_that_nobody_configured_only_reads_and_says_what_it_would_do() 
     assert!(!done && said.contains("waits for a decision"), "{said}");
     let (_, why) = agent.ask(&["why", &chan_id(2).to_string()]);
     assert!(why.contains("reason     observe: Move ") && why.contains("next       "), "{why}");
-    let (_, why) = agent.ask(&["why", &chan_id(0).to_string()]);
+    let (_, why) = agent.ask(&["why", &debal_lnd_fake::channel_point(0)]);
     assert!(why.contains("can lend"), "{why}");
     std::thread::sleep(Duration::from_secs(2));
     only_read(&fake);

@@ -77,7 +77,7 @@ impl Answers for Lone {
         match op {
             Op::Status => Ok(self.status()),
             Op::Why { channel } => {
-                let id = kept::channel_named(Some(&self.keeping), &channel)?;
+                let id = kept::channel_named(Some(&self.keeping), &channel).await?;
                 self.keeping.why(id).ok_or_else(|| ops::no_channel(id))
             }
             Op::Events { after } => Ok(self.events(after).await),

@@ -102,19 +102,30 @@ pub(super) fn add_to_status(keeping: &Keeping, status: &mut Value) {
     status["missing_permissions"] = json!(keeping.missing.warnings().collect::<Vec<_>>());
 }
 
-/// The channel that a word names: an id in any spelling, or a peer with one channel.
-pub(super) fn channel_named(keeping: Option<&Keeping>, word: &str) -> Result<ChannelId, ApiError> {
+/// The channel that a word names: its id, alias id or channel point, or a peer with one channel.
+pub(super) async fn channel_named(
+    keeping: Option<&Keeping>,
+    word: &str,
+) -> Result<ChannelId, ApiError> {
     let id = super::ops::channel_id(word);
-    let found = keeping.filter(|_| id.is_err()).and_then(|keeping| {
-        keeping.desk.picture(|picture| {
-            let channels: Vec<_> = picture.channels.iter().map(|(it, _)| it.clone()).collect();
-            Names::new(&[], &channels).channels(word, &channels)
-        })
-    });
-    match found.transpose().map_err(|failure| ApiError::invalid(failure.message))?.as_deref() {
-        None | Some([]) => id,
-        Some([one]) => Ok(ChannelId(*one)),
-        Some(several) => {
+    let Some(keeping) = keeping else { return id };
+    let channels: Option<Vec<_>> =
+        keeping.desk.picture(|picture| picture.channels.iter().map(|(it, _)| it.clone()).collect());
+    let Some(channels) = channels else { return id };
+    if id.as_ref().is_ok_and(|id| channels.iter().any(|channel| channel.id == id.0)) {
+        return id;
+    }
+    let names = Names::new(&[], &channels).with_aliases(&keeping.manual().channel_aliases().await);
+    let found = match names.channels(word, &channels) {
+        Ok(found) => found,
+        // The caller says that there is no such channel, or finds it on the ledger.
+        Err(_) if id.is_ok() => return id,
+        Err(failure) => return Err(ApiError::invalid(failure.message)),
+    };
+    match found.as_slice() {
+        [] => id,
+        [one] => Ok(ChannelId(*one)),
+        several => {
             let ids: Vec<String> = several.iter().map(|id| ChannelId(*id).to_string()).collect();
             Err(ApiError::invalid(format!("{word:?} has several channels: {}", ids.join(", "))))
         }
@@ -147,7 +158,8 @@ impl Common<'_> {
                 Err(ApiError::invalid("a minimum probability of success needs the embedded ledger"))
             }
             Op::Rebalance { from, to, amount_msat, max_fee_ppm, .. } => {
-                let pair = (channel_named(self.keeping, &from)?, channel_named(self.keeping, &to)?);
+                let from = channel_named(self.keeping, &from).await?;
+                let pair = (from, channel_named(self.keeping, &to).await?);
                 Ok(json!(keeping()?.manual().pay(pair, amount_msat, max_fee_ppm).await?))
             }
             _ => {

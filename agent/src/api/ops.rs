@@ -118,7 +118,7 @@ impl Service {
                 self.operator(Operator::SetRebalancing(enabled)).await.map(|_| json!({}))
             }
             Op::Why { channel } => {
-                self.why(kept::channel_named(self.keeping.as_deref(), &channel)?).await
+                self.why(kept::channel_named(self.keeping.as_deref(), &channel).await?).await
             }
             Op::Privacy => self.privacy().await,
             Op::Roster => {

@@ -46,6 +46,16 @@ fn parse_task(word: &str) -> Result<Tasks, NoTask> {
     }))
 }
 
+type ParseError = Box<dyn std::error::Error + Send + Sync>;
+
+fn parse_ppm(word: &str) -> Result<u32, ParseError> {
+    Ok(debal_text::amount::ppm(word)?.try_into()?)
+}
+
+fn parse_base_fee(word: &str) -> Result<u32, ParseError> {
+    Ok(debal_text::amount::msat(word)?.try_into()?)
+}
+
 /// The founding parameters a member signs.
 #[derive(Clone, Debug, Args)]
 pub struct Network {
@@ -59,7 +69,7 @@ pub struct Network {
     #[arg(long, value_name = "MS", default_value_t = 600_000)]
     pub epoch_ms: u64,
     /// Election weight: your public capacity.
-    #[arg(long, value_name = "SAT", default_value_t = 1)]
+    #[arg(long, value_name = "SAT", default_value_t = 1, value_parser = debal_text::amount::sat)]
     pub weight: u64,
     /// Cycles move money over the members' Lightning nodes, not on the embedded ledger.
     #[arg(long)]
@@ -210,8 +220,8 @@ pub enum Command {
         /// How much arrives.
         #[arg(long, value_name = "SAT", value_parser = debal_text::amount::sat)]
         amount: u64,
-        /// Highest fee, millionths of the amount.
-        #[arg(long, visible_alias = "max-ppm", value_name = "PPM")]
+        /// Highest fee rate.
+        #[arg(long, visible_alias = "max-ppm", value_name = "PPM", value_parser = parse_ppm)]
         max_fee_ppm: Option<u32>,
         /// Use only routes that succeed with at least this probability, as far as is known.
         #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u32).range(1..=100))]
@@ -221,7 +231,7 @@ pub enum Command {
     },
     /// Explain why a channel is or is not being rebalanced.
     Why {
-        /// The channel (800000x4x0, 800000:4:0 or lnd's number), or its peer's alias or key.
+        /// The channel (800000x4x0, lnd's number or TXID:INDEX), or its peer's alias or key.
         channel: String,
         #[command(flatten)]
         target: Target,
@@ -416,10 +426,10 @@ pub struct NewChannel {
     #[arg(long, value_name = "SAT", value_parser = debal_text::amount::sat)]
     pub local: u64,
     /// This end's fixed fee per payment.
-    #[arg(long, value_name = "MSAT", default_value_t = 1_000)]
+    #[arg(long, value_name = "MSAT", default_value_t = 1_000, value_parser = parse_base_fee)]
     pub base_fee_msat: u32,
-    /// This end's fee, millionths of the amount.
-    #[arg(long, value_name = "PPM", default_value_t = 100)]
+    /// This end's fee rate.
+    #[arg(long, value_name = "PPM", default_value_t = 100, value_parser = parse_ppm)]
     pub fee_ppm: u32,
     #[command(flatten)]
     pub target: Target,
@@ -439,7 +449,7 @@ mod tests {
             "debal init --data-dir d --json",
             "debal agent --config debal.toml --set policy.kappa=0.2",
             "debal status --json --data-dir d",
-            "debal rebalance --from 1x2x3 --to 4x5x6 --amount 100,000 --max-fee-ppm 500",
+            "debal rebalance --from 1x2x3 --to 4x5x6 --amount 100,000 --max-fee-ppm 1,500",
             "debal why 800000x4x0 --socket s",
             "debal verify leader.txt",
             "debal certificate --epoch 7",

@@ -14,6 +14,11 @@ const DAY_MS: u64 = 86_400_000;
 /// Days from 1970 on that have a date here: to the year 2243.
 const DAYS_MAX: u64 = 100_000;
 
+/// An amount, or a number as a spreadsheet writes it (`1.5E+06`).
+fn parse_min_sat(word: &str) -> Result<u64, debal_text::amount::AmountError> {
+    debal_text::whole(word).or_else(|_| debal_text::amount::sat(word))
+}
+
 /// What happened, out of the history beside the agent, running or not.
 #[derive(Debug, Subcommand)]
 pub enum Books {
@@ -26,7 +31,7 @@ pub enum Books {
         #[arg(long)]
         failed: bool,
         /// Only payments of at least this amount.
-        #[arg(long, value_name = "SAT", value_parser = debal_text::whole)]
+        #[arg(long, value_name = "SAT", value_parser = parse_min_sat)]
         min_sat: Option<u64>,
         #[command(flatten)]
         rows: Rows,
@@ -95,7 +100,7 @@ pub struct Moves {
     #[arg(long)]
     pub channel: Option<ChannelId>,
     /// Only moves of at least this amount.
-    #[arg(long, value_name = "SAT", value_parser = debal_text::whole)]
+    #[arg(long, value_name = "SAT", value_parser = parse_min_sat)]
     pub min_sat: Option<u64>,
     #[command(flatten)]
     pub rows: Rows,

@@ -18,16 +18,19 @@ use debal_rebalance::journal::Journal;
 use debal_rebalance::map::{Key, Map};
 use debal_rebalance::moves;
 use debal_rebalance::names::Names;
-use debal_rebalance::node::Node;
+use debal_rebalance::node::{ChannelAliases, Node};
 use debal_rebalance::run::{self, rebalance_with, usual_state};
 use debal_rebalance::session::{Budget, Try};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::Duration;
 
 /// A command has this long to lock the payment journal. After that, an unlocked journal means that
 /// the command was killed.
 const START_WITHIN_S: u64 = 60;
+/// `debal why` must still answer for a peer's name while the node is offline.
+const ALIASES_WITHIN: Duration = Duration::from_secs(3);
 
 /// What `debal rebalance` needs to run on the agent's node.
 #[derive(Debug, Serialize, Deserialize)]
@@ -79,6 +82,13 @@ impl Manual {
             self.key.get_or_init(|| key);
         }
         Ok(())
+    }
+
+    /// The alias ids and channel points of our channels; none if the node does not answer soon.
+    pub(crate) async fn channel_aliases(&self) -> Vec<ChannelAliases> {
+        let Ok(node) = clients::payer(&self.node) else { return Vec::new() };
+        let answer = tokio::time::timeout(ALIASES_WITHIN, node.channel_aliases()).await;
+        answer.ok().and_then(Result::ok).unwrap_or_default()
     }
 
     /// Mirrors new manual payments in the book, and frees the reservation of a killed command.

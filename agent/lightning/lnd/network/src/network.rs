@@ -30,7 +30,7 @@ const ANNOUNCED_AFTER: u32 = 6;
 /// Channels being opened at one time.
 const AT_ONCE: usize = 4;
 /// The least blocks between an incoming and an outgoing HTLC that lnd announces.
-const CLTV_MIN: u16 = 18;
+const CLTV_MIN: u16 = 24;
 
 /// What one end asks for payments that leave it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -39,7 +39,7 @@ pub struct Policy {
     pub base_msat: u32,
     /// Millionths of the amount.
     pub ppm: u32,
-    /// Blocks between the two HTLCs; lnd takes 18 at least.
+    /// Blocks between the two HTLCs; lnd 0.21 requires at least 24.
     pub cltv: u16,
 }
 

@@ -57,8 +57,16 @@ fn version(version: Version) -> Finding {
     Finding::new(Check::Version, Severity::Warning, text, fix)
 }
 
+/// Tasks without which a member still settles cycles, and what it then lacks.
+const USEFUL_TO_MEMBERS: [(Task, &str); 2] = [
+    (Task::Observe, "cannot read forwards or value a rebalance"),
+    (Task::Join, "cannot reach members through lnd, only over TCP"),
+];
+
 fn permissions(doctor: &Doctor, macaroon: &Macaroon) -> Finding {
-    let names: Vec<&str> = doctor.tasks.iter().map(|task| task.name()).collect();
+    let useful = USEFUL_TO_MEMBERS.iter().map(|(task, _)| task).filter(|_| doctor.legs);
+    let useful = useful.filter(|task| !doctor.tasks.contains(task));
+    let names: Vec<&str> = doctor.tasks.iter().chain(useful).map(|task| task.name()).collect();
     let tasks = names.join(" ") + if doctor.swaps { " --swaps" } else { "" };
     let fix = format!(
         "Bake a macaroon with the command that `debal permissions {tasks}` prints, and set \
@@ -70,10 +78,13 @@ fn permissions(doctor: &Doctor, macaroon: &Macaroon) -> Finding {
             return Finding::new(Check::Permissions, Severity::Skipped, error.to_string(), fix);
         }
     };
-    let missing = missing_methods(doctor, &grants);
+    let missing = missing_methods(&doctor.tasks, doctor.swaps, &grants);
     if !missing.is_empty() {
         let text = format!("The macaroon does not allow {}", missing.join(", "));
         return Finding::new(Check::Permissions, Severity::Error, text, fix);
+    }
+    if let Some(text) = member_limitations(&grants).filter(|_| doctor.legs) {
+        return Finding::new(Check::Permissions, Severity::Warning, text, fix);
     }
     if grants.iter().any(|grant| grant.entity != "uri" && grant.action == "write") {
         let text = "The macaroon allows more than the agent needs; if it leaks, so do the funds";
@@ -82,9 +93,15 @@ fn permissions(doctor: &Doctor, macaroon: &Macaroon) -> Finding {
     Finding::ok(Check::Permissions, format!("The macaroon covers: {tasks}"))
 }
 
-fn missing_methods(doctor: &Doctor, grants: &[Grant]) -> Vec<&'static str> {
-    let wallet = debal_lnd::coins::allow_list().filter(|_| doctor.swaps);
-    let needed = doctor.tasks.iter().flat_map(|task| task.lnd_methods()).chain(wallet);
+fn member_limitations(grants: &[Grant]) -> Option<String> {
+    let lacks = |(task, _): &&(Task, &str)| !missing_methods(&[*task], false, grants).is_empty();
+    let limits: Vec<&str> = USEFUL_TO_MEMBERS.iter().filter(lacks).map(|(_, it)| *it).collect();
+    (!limits.is_empty()).then(|| format!("With this macaroon the agent {}", limits.join(", and ")))
+}
+
+fn missing_methods(tasks: &[Task], swaps: bool, grants: &[Grant]) -> Vec<&'static str> {
+    let wallet = debal_lnd::coins::allow_list().filter(|_| swaps);
+    let needed = tasks.iter().flat_map(|task| task.lnd_methods()).chain(wallet);
     let missing = needed.filter(|(name, _)| !debal_lnd::covers(grants, name));
     let short = missing.filter_map(|(name, _)| name.rsplit('/').next());
     // Cleaning up is optional; only `debal member` signs and `debal swaps recover` lists invoices.
@@ -196,14 +213,23 @@ mod tests {
     #[test]
     fn the_printed_macaroon_covers_its_tasks_and_a_read_only_one_cannot_pay() {
         let settle = grants(&debal_settle::permission::bake_macaroon(&[Task::Settle]));
-        assert_eq!(missing_methods(&doctor(&[Task::Settle], false), &settle), [""; 0]);
-        assert!(missing_methods(&doctor(&[Task::Settle], true), &settle).contains(&"FundPsbt"));
+        assert_eq!(missing_methods(&[Task::Settle], false, &settle), [""; 0]);
+        assert!(missing_methods(&[Task::Settle], true, &settle).contains(&"FundPsbt"));
         let read_only = grants("info:read offchain:read onchain:read invoices:read macaroon:read");
-        assert_eq!(missing_methods(&doctor(&[Task::Observe], false), &read_only), [""; 0]);
+        assert_eq!(missing_methods(&[Task::Observe], false, &read_only), [""; 0]);
         assert_eq!(
-            missing_methods(&doctor(&[Task::Settle], false), &read_only),
+            missing_methods(&[Task::Settle], false, &read_only),
             ["AddHoldInvoice", "CancelInvoice", "SendToRouteV2", "SettleInvoice"]
         );
+    }
+
+    #[test]
+    fn a_member_is_told_what_its_macaroon_keeps_it_from_doing() {
+        let limitations =
+            |tasks| member_limitations(&grants(&debal_settle::permission::bake_macaroon(tasks)));
+        assert_eq!(limitations(&[Task::Observe, Task::Settle, Task::Join]), None);
+        let text = limitations(&[Task::Observe, Task::Settle]).unwrap();
+        assert!(text.contains("only over TCP") && !text.contains("forwards"), "{text}");
     }
 
     #[test]

@@ -163,8 +163,7 @@ impl Common<'_> {
                 Ok(json!(keeping()?.manual().pay(pair, amount_msat, max_fee_ppm).await?))
             }
             _ => {
-                let text = "this agent is in no network of agents; docs/agent.md tells how to \
-                            found or join one";
+                let text = "this agent is not in a group; see docs/agent.md to found or join one";
                 Err(ApiError::new("unsupported", text))
             }
         }
@@ -223,7 +222,7 @@ pub async fn roll_back(fees: FeesOf, directory: PathBuf, id: i64) -> Result<Valu
 /// Sends a test message everywhere.
 pub async fn test_message(teller: &OnceLock<Teller>) -> Result<Value, ApiError> {
     let Some(teller) = teller.get() else {
-        let text = "no messages are sent; docs/web.md tells how to configure a service";
+        let text = "no notification service is configured; see docs/notifications.md";
         return Err(ApiError::new("unsupported", text));
     };
     teller.tested().await.map_err(|refusal| ApiError::new("failed", refusal.message))

@@ -36,7 +36,8 @@ pub const KNOBS: &[Knob] = &[
         Kind::Path,
         "",
         "\"genesis.json\"",
-        "The founding file of the network: name, timetable, first members. Equal on every member.",
+        "The network's genesis file: name, timetable and first members. Identical on every \
+        member.",
     ),
     knob(
         "listen",
@@ -60,8 +61,8 @@ pub const KNOBS: &[Knob] = &[
         Kind::Peers,
         "",
         "[]",
-        "Members to connect to first, each with its identity, so that nobody can stand in for \
-        them.",
+        "Members to connect to first, each with its identity, so that they cannot be \
+        impersonated.",
     ),
     knob(
         "log",
@@ -120,7 +121,7 @@ pub const KNOBS: &[Knob] = &[
         whole(0, 1_000_000),
         "ppm",
         "0",
-        "What others pay for using this node's liquidity, millionths of the amount.",
+        "Fee rate that other members pay for using this node's liquidity.",
     ),
     knob(
         "policy.summary_bits",
@@ -174,7 +175,7 @@ pub const KNOBS: &[Knob] = &[
         whole(10, 86_400_000),
         "ms",
         "3000",
-        "Time between the deadlines of neighbouring hops: how long a crashed peer has to restart. \
+        "Time between the deadlines of adjacent hops: how long a crashed peer has to restart. \
         Unset, it is 15000 where cycles settle on lnd or Core Lightning.",
     ),
     knob(
@@ -198,7 +199,7 @@ pub const KNOBS: &[Knob] = &[
         whole(1, 86_400_000),
         "ms",
         "1000",
-        "How long before its deadline an HTLC to this node is given back instead of claimed.",
+        "How long before its deadline an HTLC to this node is failed back instead of claimed.",
     ),
     knob(
         "deadlines.retry_ms",
@@ -294,7 +295,8 @@ pub const KNOBS: &[Knob] = &[
         whole(0, 720),
         "h",
         "24",
-        "For so long after a refill, none goes back between the same two channels.",
+        "For this long after a rebalance, none is made in the opposite direction between the same \
+        two channels.",
     ),
     knob(
         "rebalancing.interval_s",
@@ -353,7 +355,7 @@ pub const KNOBS: &[Knob] = &[
         whole(1, 86_400),
         "s",
         "600",
-        "Pause between two passes of the rules. A channel changes at most twice a day.",
+        "Interval between runs of the fee rules. A channel changes at most twice a day.",
     ),
     knob(
         "fees.horizon_h",
@@ -395,22 +397,22 @@ pub const KNOBS: &[Knob] = &[
         Kind::Text,
         "",
         "",
-        "host:port of the web page (docs/web.md). Not set: none; `debal agent --web` serves it at \
-        127.0.0.1:8088.",
+        "host:port of the dashboard (docs/web.md). Not set: none; `debal agent --web` serves it \
+        at 127.0.0.1:8088.",
     ),
     knob(
         "web.hosts",
         Kind::List,
         "",
         "[]",
-        "Names under which a proxy or Tor shows the page; local addresses always work.",
+        "Host names of the dashboard behind a reverse proxy or Tor; local addresses always work.",
     ),
     knob(
         "web.password",
         Kind::Text,
         "",
         "",
-        "Opens the page as well as a link from `debal web-link` does; at least 10 characters.",
+        "Dashboard password, as an alternative to `debal web-link`; at least 10 characters.",
     ),
     knob(
         "lightning.settle",
@@ -450,15 +452,9 @@ pub const KNOBS: &[Knob] = &[
         Kind::Path,
         "",
         "",
-        "The macaroon to use; `debal permissions settle` prints how to bake the smallest one.",
+        "The macaroon to use; `debal permissions` prints the command that bakes a minimal one.",
     ),
-    knob(
-        "lightning.cln_rpc",
-        Kind::Path,
-        "",
-        "",
-        "Core Lightning beside this agent: its socket, lightning-rpc.",
-    ),
+    knob("lightning.cln_rpc", Kind::Path, "", "", "Core Lightning's RPC socket, lightning-rpc."),
     knob(
         "lightning.ldk",
         Kind::Text,
@@ -472,15 +468,15 @@ pub const KNOBS: &[Knob] = &[
         SAT,
         "sat",
         "500000",
-        "Most that may be locked with one peer. An agent that is away too long can lose it.",
+        "Most that may be locked with one peer. An agent that is offline too long can lose it.",
     ),
     knob(
         "lightning.exposure_share",
         SHARE,
         "share",
         "0.01",
-        "Most that may be locked with one peer, as a share of the node's capacity; the smaller \
-        of the two counts.",
+        "Most that may be locked with one peer, as a share of the node's capacity; the smaller of \
+        the two limits applies.",
     ),
     knob(
         "lightning.sat_blocks",
@@ -495,8 +491,8 @@ pub const KNOBS: &[Knob] = &[
         SAT,
         "sat",
         "10000",
-        "Smallest amount moved: ten times what it costs to claim it on the chain at 3 sat per \
-        byte, should the peer vanish. Unless you set it, it rises with the node's fee estimate.",
+        "Smallest leg: ten times the cost of claiming it on-chain at 3 sat/vB. Unless you set it, \
+        it rises with the node's fee estimate.",
     ),
     knob(
         "swaps.enabled",
@@ -518,7 +514,8 @@ pub const KNOBS: &[Knob] = &[
         SAT,
         "sat",
         "500000",
-        "Most in open swaps with one peer: what it could take if this agent were away for days.",
+        "Most in open swaps with one peer: what it could take if this agent were offline for \
+        days.",
     ),
     knob(
         "swaps.max_fee_ppm",

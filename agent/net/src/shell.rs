@@ -49,6 +49,8 @@ struct Link {
     since: Instant,
     /// Whether identify has shown the right network id; `PeerUp` has then been reported.
     verified: bool,
+    /// Whether a connection goes through the Lightning node, where a peer's end goes unnoticed.
+    over_lightning: bool,
 }
 
 /// The queues from the handle.

@@ -25,9 +25,10 @@ use crate::{
     gate::ip_of,
     handle::Control,
     key::PeerKey,
+    lightning::LightningPeer,
     limits::{
-        BOOK_ADDRESSES, BOOK_PEERS, FOREIGN_MEMORY, IDENTIFY_DEADLINE, LOOKUPS, STABLE_AFTER,
-        TARGET_PEERS, TRACKED_KEYS,
+        BOOK_ADDRESSES, BOOK_PEERS, FOREIGN_MEMORY, HANDSHAKE_DEADLINE, IDENTIFY_DEADLINE, LOOKUPS,
+        STABLE_AFTER, TARGET_PEERS, TRACKED_KEYS,
     },
 };
 
@@ -172,7 +173,19 @@ impl Shell {
             let _ = self.swarm.disconnect_peer_id(peer);
             return;
         }
-        self.peers.links.entry(peer).or_insert(Link { since: now, verified: false });
+        let over_lightning = LightningPeer::from_address(endpoint.get_remote_address()).is_some();
+        let new = Link { since: now, verified: false, over_lightning };
+        let link = self.peers.links.entry(peer).or_insert(new);
+        // A peer dials only if it has no connection, so ours is dead unless both dials crossed.
+        // Gossip subscriptions are sent on a first connection only: both sides must start over.
+        let too_late_to_cross = now.duration_since(link.since) > 2 * HANDSHAKE_DEADLINE
+            || (link.over_lightning && !over_lightning);
+        if endpoint.is_listener() && link.verified && too_late_to_cross {
+            tracing::debug!(%peer, "disconnected: it has restarted");
+            let _ = self.swarm.disconnect_peer_id(peer);
+            return;
+        }
+        link.over_lightning |= over_lightning;
         if let ConnectedPoint::Dialer { address, .. } = endpoint {
             self.book.learn(peer, without_peer(address), now);
         }

@@ -11,9 +11,9 @@ use debal_net::{
 
 use crate::node::{Node, config, warm_up};
 
-/// Lightning nodes in a line: each is connected to its neighbours only.
+/// Lightning nodes in a line, each connected to its neighbours only, and the agent that was killed.
 #[derive(Clone, Default)]
-struct Line(Arc<Mutex<[Option<LightningLink>; 3]>>);
+struct Line(Arc<Mutex<[Option<LightningLink>; 3]>>, Arc<Mutex<Option<usize>>>);
 
 const fn peer(index: usize) -> LightningPeer {
     LightningPeer::new([index as u8; 33])
@@ -22,10 +22,17 @@ const fn peer(index: usize) -> LightningPeer {
 impl Line {
     /// An agent that neither listens on TCP nor dials it.
     async fn agent(&self, own: usize) -> Node {
+        self.agent_with(own, NetConfig { listen: vec![], ..config(200 + own as u8) }).await
+    }
+
+    async fn agent_with(&self, own: usize, config: NetConfig) -> Node {
         let line = self.clone();
         let (link, transport) = LightningLink::new(move |to, message| {
             let (line, to) = (line.clone(), usize::from(to.key()[0]));
             Box::pin(async move {
+                if *line.1.lock().unwrap() == Some(own) {
+                    return Ok(());
+                }
                 let link = line.0.lock().unwrap()[to].clone().filter(|_| to.abs_diff(own) == 1);
                 link.ok_or(io::ErrorKind::NotConnected)?.receive(peer(own), &message);
                 Ok(())
@@ -34,7 +41,7 @@ impl Line {
         self.0.lock().unwrap()[own] = Some(link);
         let mut options = NetOptions::default();
         (options.lightning, options.dial_ip) = (Some(transport), false);
-        Node::start_with(NetConfig { listen: vec![], ..config(200 + own as u8) }, options).await
+        Node::start_with(config, options).await
     }
 }
 
@@ -65,6 +72,20 @@ async fn agents_without_a_port_talk_through_their_nodes_and_relay_for_each_other
     line.0.lock().unwrap()[0].as_ref().unwrap().reset();
     alice.peer_down(bob.key).await;
     alice.peer_up(bob.key).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_agent_that_was_killed_on_lightning_and_returns_over_tcp_can_publish() {
+    let line = Line::default();
+    let (mut alice, mut bob) = (line.agent(0).await, line.agent_with(1, config(201)).await);
+    alice.handle.dial(bob.key, peer(1).address());
+    warm_up(&mut alice, &mut bob, Topic::Summaries).await;
+    bob.peer_up(alice.key).await;
+
+    // Her node stays connected, so nothing tells Bob.
+    *line.1.lock().unwrap() = Some(0);
+    let mut alice = Node::join(200, &[&bob]).await;
+    warm_up(&mut alice, &mut bob, Topic::Receipts).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -25,15 +25,7 @@ fn fitted(name: &str, mut columns: usize) -> String {
 /// A number with separators between thousands.
 #[must_use]
 pub fn thousands(number: u64) -> String {
-    let digits = number.to_string();
-    let mut text = String::new();
-    for (index, digit) in digits.chars().enumerate() {
-        if index > 0 && (digits.len() - index).is_multiple_of(3) {
-            text.push(',');
-        }
-        text.push(digit);
-    }
-    text
+    debal_liquidity::thousands(number)
 }
 
 /// One payment.

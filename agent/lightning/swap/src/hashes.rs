@@ -2,7 +2,7 @@
 //!
 //! A node knows invoices and payments only by their hash, and the peer often chooses it. If two
 //! transfers shared one, a single HTLC would pay for both, and ending one would end the other.
-//! The first to reserve a hash keeps it; whoever comes later must refuse before touching the node.
+//! The first to reserve a hash keeps it; a later user must refuse before calling the node.
 
 use debal_protocol::LockHash;
 use std::collections::BTreeMap;

@@ -31,7 +31,7 @@ pub struct Refill {
     pub sat: u64,
     /// Highest fee, millionths.
     pub max_ppm: u64,
-    /// What the cheapest way asks, as far as is known, millionths.
+    /// The fee rate of the cheapest known route, in ppm.
     pub about_ppm: u64,
     /// What both channels earn more by it.
     pub gain_msat: u64,

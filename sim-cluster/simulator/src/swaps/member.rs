@@ -40,7 +40,7 @@ impl Member {
         Self { index, node, wallet, disk, agent: None, away_until: 0, alerts, defects }
     }
 
-    /// Starts the agent, as after a power cut, unless it runs or is away.
+    /// Starts the agent, as after a power cut, unless it is running or has to stay offline.
     pub(super) fn start(&mut self, height: u32, rng: &mut ChaCha8Rng) {
         if self.agent.is_some() || height < self.away_until {
             return;

@@ -9,7 +9,7 @@ mod raw;
 /// The service's messages.
 #[allow(missing_docs, clippy::all, clippy::pedantic)]
 pub mod proto {
-    include!("../../generated/circuitbreaker.rs");
+    include!("../../../../agent/lightning/breaker/generated/circuitbreaker.rs");
 }
 
 use futures::future::BoxFuture;

@@ -27,16 +27,16 @@ mod stream;
 #[allow(missing_docs, clippy::all, clippy::pedantic)]
 pub mod proto {
     pub mod lnrpc {
-        include!("../../generated/lnrpc.rs");
+        include!("../../../../agent/lightning/lnd/generated/lnrpc.rs");
     }
     pub mod routerrpc {
-        include!("../../generated/routerrpc.rs");
+        include!("../../../../agent/lightning/lnd/generated/routerrpc.rs");
     }
     pub mod invoicesrpc {
-        include!("../../generated/invoicesrpc.rs");
+        include!("../../../../agent/lightning/lnd/generated/invoicesrpc.rs");
     }
     pub mod walletrpc {
-        include!("../../generated/walletrpc.rs");
+        include!("../../../../agent/lightning/lnd/generated/walletrpc.rs");
     }
 }
 

@@ -11,7 +11,7 @@ use serde_json::Value;
 use std::sync::LazyLock;
 
 static POOL: LazyLock<DescriptorPool> = LazyLock::new(|| {
-    let bytes: &[u8] = include_bytes!("../../generated/descriptors.bin");
+    let bytes: &[u8] = include_bytes!("../../../../agent/lightning/lnd/generated/descriptors.bin");
     DescriptorPool::decode(bytes).unwrap()
 });
 

@@ -142,6 +142,8 @@ fn no_tracked_text_names_a_path_of_one_machine() {
 const LAYERS: &[(&str, &str)] = &[
     ("crypto", ""),
     ("protocol", "crypto"),
+    ("protocol/cycles", "protocol crypto"),
+    ("protocol/group", "protocol crypto"),
     ("agent/planner", "protocol crypto"),
     ("agent/plan", "planner topology text"),
     ("agent/text", ""),
@@ -157,7 +159,8 @@ const LAYERS: &[(&str, &str)] = &[
     ("agent/store", ""),
     ("agent/web", ""),
     ("agent/liquidity", ""),
-    ("agent/rebalance", "fees liquidity protocol lnd cln text"),
+    ("agent/rebalance", "fees learn liquidity protocol lnd cln text"),
+    ("agent/rebalance/joint", "cycles learn planner protocol rebalance"),
     ("agent/rebalance/keeper", "fees liquidity protocol rebalance"),
     ("agent/lightning", "protocol crypto"),
     ("agent/lightning/htlc", "protocol crypto"),
@@ -180,9 +183,9 @@ const LAYERS: &[(&str, &str)] = &[
         "agent",
         "crypto protocol planner plan fees fees-cli fees-history fees-manager learn metrics \
          net store backends htlc text import rebalance keeper web settle lnd cln ldk-client swap \
-         liquidity",
+         liquidity cycles group joint",
     ),
-    ("sim-cluster/simulator", "crypto protocol planner store htlc swap"),
+    ("sim-cluster/simulator", "crypto protocol cycles group planner store htlc swap"),
     ("sim-cluster/lab/bench", "crypto protocol planner topology learn train simulator sim-cluster"),
     (
         "sim-cluster/lab",
@@ -233,7 +236,7 @@ fn the_core_touches_no_clock_no_disk_no_network_and_no_hash_map() {
     ];
     let mut offenders = Vec::new();
     for (name, text) in files("rs") {
-        if !name.starts_with("protocol/src") || name.contains("tests") {
+        if !name.starts_with("protocol/") || name.contains("tests") {
             continue;
         }
         let library = text.split("#[cfg(test)]").next().unwrap_or_default();
@@ -275,7 +278,8 @@ fn rule_numbers(text: &str) -> impl Iterator<Item = &str> {
 
 #[test]
 fn every_rule_of_the_protocol_is_cited_and_every_citation_is_a_rule() {
-    let specification = std::fs::read_to_string(root().join("protocol/SPEC.md")).unwrap();
+    let parts = files("md").into_iter().filter(|(name, _)| name.ends_with("/SPEC.md"));
+    let specification: String = parts.map(|(_, text)| text).collect();
     let named = |line: &str| {
         let rule = line.strip_prefix("- **").or_else(|| line.strip_prefix("| I").map(|_| line));
         rule.and_then(|rule| rule_numbers(rule).next().map(str::to_owned))
@@ -284,10 +288,11 @@ fn every_rule_of_the_protocol_is_cited_and_every_citation_is_a_rule() {
     assert!(rules.len() > 60, "the specification has only {} rules", rules.len());
     let letters: BTreeSet<char> = rules.iter().filter_map(|rule| rule.chars().next()).collect();
 
-    let core = ["protocol/src/", "crypto/src/", "agent/planner/src/"];
+    let core = ["protocol/src/", "protocol/cycles/src/", "protocol/group/src/"];
+    let core: Vec<&str> = core.into_iter().chain(["crypto/src/", "agent/planner/src/"]).collect();
     let others = ["protocol/", "sim-cluster/simulator/", "tests/tests/model.rs", "docs/decisions/"];
     let others = others.into_iter().chain(["README.md", "ARCHITECTURE.md"]);
-    let places: Vec<&str> = core.into_iter().chain(others).collect();
+    let places: Vec<&str> = core.iter().copied().chain(others).collect();
     let (mut cited, mut dead) = (BTreeSet::new(), Vec::new());
     for (name, text) in files("rs").into_iter().chain(files("md")) {
         if !places.iter().any(|place| name.starts_with(place)) {

@@ -1,0 +1,1 @@
+//! Plans a group's cycles over the public graph.

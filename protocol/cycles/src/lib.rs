@@ -1,0 +1,1 @@
+//! Forwarded cycles: offers, plans, consent and rebates; no IO.

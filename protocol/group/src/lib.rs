@@ -1,0 +1,1 @@
+//! Membership, invitations and leader election of a group; no IO.

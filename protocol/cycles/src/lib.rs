@@ -1,1 +1,32 @@
-//! Forwarded cycles: offers, plans, consent and rebates; no IO.
+//! Forwarded cycles, the settlement of protocol version 2. `SPEC.md` is normative.
+//!
+//! A cycle is one ordinary circular payment. One member, the opener, sends it and pays every
+//! public fee; the other members' nodes and non-members only forward it. Lightning makes it atomic,
+//! so this crate never handles the amount. It decides who consents to which cycle, and keeps the
+//! accounts of the rebates by which the members share the cost.
+//!
+//! Like `debal-protocol`, it reads no clock, draws no randomness and does no IO.
+#![deny(clippy::indexing_slicing, clippy::arithmetic_side_effects)]
+#![cfg_attr(
+    test,
+    allow(
+        clippy::unwrap_used,
+        clippy::expect_used,
+        clippy::panic,
+        clippy::indexing_slicing,
+        clippy::arithmetic_side_effects
+    )
+)]
+
+mod key;
+pub mod limits;
+mod observation;
+mod plan;
+mod report;
+mod summary;
+
+pub use key::NodeKey;
+pub use observation::Observation;
+pub use plan::{Cycle, CycleError, CycleId, Hop, Party, Plan, Scorer};
+pub use report::{FeePolicy, HopFailure, Outcome, Refusal};
+pub use summary::{ChannelSummary, Credit, Summary, Tier, Tiers};

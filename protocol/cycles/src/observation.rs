@@ -1,0 +1,26 @@
+//! What a member's own rebalancing HTLCs have shown about a public channel.
+
+use debal_protocol::ChannelId;
+use serde::{Deserialize, Serialize};
+
+/// Bounds on what the end with the smaller key can send over a public channel.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Observation {
+    /// The channel.
+    pub channel: ChannelId,
+    /// The lower bound.
+    pub min_sat: u64,
+    /// The upper bound.
+    pub max_sat: u64,
+    /// Seconds between the observation and its publication. An age needs no common clock.
+    pub age_s: u32,
+}
+
+impl Observation {
+    /// An observation of `channel`.
+    #[must_use]
+    pub const fn new(channel: ChannelId, min_sat: u64, max_sat: u64, age_s: u32) -> Self {
+        Self { channel, min_sat, max_sat, age_s }
+    }
+}

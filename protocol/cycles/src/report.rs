@@ -1,0 +1,97 @@
+//! How an attempt ended, as its opener reports it to the group.
+
+use crate::key::NodeKey;
+use serde::{Deserialize, Serialize};
+
+/// The end of an attempt.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Outcome {
+    /// The payment succeeded.
+    Committed,
+    /// The payment was failed back, and moved nothing.
+    RolledBack {
+        /// The hop that could not be sent. The number of hops if the opener itself failed it back.
+        hop: u8,
+        /// Why.
+        failure: HopFailure,
+    },
+    /// A member did not consent, so nothing was sent.
+    Refused {
+        /// The member.
+        node: NodeKey,
+        /// Why.
+        reason: Refusal,
+    },
+    /// The HTLC is still pending. Another outcome follows.
+    Stuck,
+}
+
+/// Why a hop could not be sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum HopFailure {
+    /// The channel lacks the balance.
+    Liquidity,
+    /// The channel's policy has changed; the new one, if the failure carried it.
+    Policy(Option<FeePolicy>),
+    /// The next node is offline, or the channel is disabled.
+    Offline,
+    /// Anything else, or not known.
+    Other,
+}
+
+/// A channel policy from a failure message.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FeePolicy {
+    /// The base fee.
+    pub base_msat: u64,
+    /// The fee rate.
+    pub ppm: u64,
+    /// The CLTV expiry delta.
+    pub cltv_delta: u32,
+    /// The smallest HTLC.
+    pub min_msat: u64,
+    /// The largest HTLC.
+    pub max_msat: u64,
+    /// Whether the channel is disabled.
+    pub disabled: bool,
+}
+
+/// Why a member does not consent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Refusal {
+    /// It did not answer in time.
+    #[error("no answer in time")]
+    Silent,
+    /// The cycle breaks the rules.
+    #[error("the cycle is malformed")]
+    Malformed,
+    /// Its own graph disagrees with the route or its fees.
+    #[error("the route does not match the channel graph")]
+    Route,
+    /// It offers less on one of the two channels.
+    #[error("the amount is not on offer")]
+    Amount,
+    /// Its share is too high, or its price too low.
+    #[error("the cost exceeds the offer")]
+    Price,
+    /// Its fee budget does not cover the cost.
+    #[error("the fee budget is used up")]
+    Budget,
+    /// As the opener, it gives a member no more credit; or too many rebates are unpaid.
+    #[error("the credit limit is reached")]
+    Credit,
+    /// Another of its cycles has the same amount, so its node could not tell them apart.
+    #[error("the amount is not unique")]
+    DuplicateAmount,
+    /// The HTLC would expire too late.
+    #[error("the CLTV expiry is too far")]
+    Expiry,
+    /// Rebalancing is paused, or its node is not ready.
+    #[error("it is paused, or its node is not ready")]
+    Unavailable,
+}

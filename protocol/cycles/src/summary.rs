@@ -1,0 +1,144 @@
+//! What a member publishes each epoch: bucketed balances, offers, credit and observations.
+
+use crate::key::NodeKey;
+use crate::limits::{BUCKETS, OBSERVATIONS, REDUCED_CREDITS, SUMMARY_CHANNELS, TIERS};
+use crate::observation::Observation;
+use debal_protocol::{Bounded, ChannelId};
+use serde::{Deserialize, Serialize};
+
+/// An amount at one price.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Tier {
+    /// The amount.
+    pub amount_sat: u64,
+    /// For receiving, the most that the member pays. For sending, the least that it charges.
+    pub price_ppm: u32,
+    /// Whether the move brings the channel nearer to its target. Only such a move justifies a
+    /// cycle in which no member pays.
+    pub wanted: bool,
+}
+
+impl Tier {
+    /// A tier.
+    #[must_use]
+    pub const fn new(amount_sat: u64, price_ppm: u32, wanted: bool) -> Self {
+        Self { amount_sat, price_ppm, wanted }
+    }
+}
+
+/// One direction of an offer. Cycles use up its tiers in order.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Tiers(Bounded<Tier, TIERS>);
+
+impl FromIterator<Tier> for Tiers {
+    fn from_iter<I: IntoIterator<Item = Tier>>(tiers: I) -> Self {
+        Self(Bounded::first_of(tiers.into_iter().filter(|tier| tier.amount_sat > 0)))
+    }
+}
+
+impl Tiers {
+    /// The tiers, in the order in which they are used.
+    pub fn iter(&self) -> impl Iterator<Item = &Tier> {
+        self.0.iter()
+    }
+
+    /// The amount of all tiers.
+    #[must_use]
+    pub fn total_sat(&self) -> u64 {
+        self.iter().map(|tier| tier.amount_sat).fold(0, u64::saturating_add)
+    }
+
+    /// The price of the first `amount_msat`, rounded down; `None` if less is offered.
+    #[must_use]
+    pub fn price_msat(&self, amount_msat: u64) -> Option<u64> {
+        let (mut left_msat, mut sum) = (amount_msat, 0_u128);
+        for tier in self.iter() {
+            let part_msat = left_msat.min(tier.amount_sat.saturating_mul(1_000));
+            left_msat = left_msat.saturating_sub(part_msat);
+            sum = sum.saturating_add(u128::from(part_msat).saturating_mul(tier.price_ppm.into()));
+        }
+        u64::try_from(sum / 1_000_000).ok().filter(|_| left_msat == 0)
+    }
+
+    /// Uses up the first `amount_msat`, or all if less is offered.
+    pub fn take(&mut self, amount_msat: u64) {
+        let mut left_sat = amount_msat.div_ceil(1_000);
+        let rest = self.iter().map(|tier| {
+            let part_sat = left_sat.min(tier.amount_sat);
+            left_sat = left_sat.saturating_sub(part_sat);
+            Tier { amount_sat: tier.amount_sat.saturating_sub(part_sat), ..*tier }
+        });
+        *self = rest.collect();
+    }
+}
+
+/// A public channel of a member.
+///
+/// Parallel channels form one need: only one of them has tiers, and those hold for the peer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ChannelSummary {
+    /// The channel.
+    pub channel: ChannelId,
+    /// The local balance is in this one of [`BUCKETS`] equal parts of the capacity, counted from 0.
+    pub bucket: u8,
+    /// What the member would receive from the peer.
+    pub receive: Tiers,
+    /// What it would send to the peer.
+    pub send: Tiers,
+}
+
+impl ChannelSummary {
+    /// A channel without an offer.
+    #[must_use]
+    pub fn new(channel: ChannelId, local_sat: u64, capacity_sat: u64) -> Self {
+        let bucket = local_sat.saturating_mul(BUCKETS.into()).checked_div(capacity_sat);
+        let bucket = u8::try_from(bucket.unwrap_or(0)).unwrap_or(u8::MAX);
+        let (receive, send) = Default::default();
+        Self { channel, bucket: bucket.min(BUCKETS - 1), receive, send }
+    }
+}
+
+/// The rebates that a member would still wait for as an opener.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Credit {
+    /// From all members together.
+    pub total_sat: u64,
+    /// From any one member, except those in `reduced`.
+    pub per_member_sat: u64,
+    /// The members with the least credit left.
+    pub reduced: Bounded<(NodeKey, u64), REDUCED_CREDITS>,
+}
+
+impl Credit {
+    /// The credit that is left for `member`.
+    #[must_use]
+    pub fn for_member_sat(&self, member: NodeKey) -> u64 {
+        let reduced = self.reduced.iter().find(|(key, _)| *key == member);
+        reduced.map_or(self.per_member_sat, |(_, sat)| *sat).min(self.total_sat)
+    }
+}
+
+/// What a member publishes. A newer summary replaces an older one.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Summary {
+    /// The epoch that it is for.
+    pub epoch: u64,
+    /// Orders the summaries of one epoch.
+    pub sequence: u64,
+    /// Its public channels, except those that the operator left out.
+    pub channels: Bounded<ChannelSummary, SUMMARY_CHANNELS>,
+    /// The most that its net costs of all cycles may add up to.
+    pub budget_sat: u64,
+    /// It takes part in no smaller cycle.
+    pub min_amount_sat: u64,
+    /// It takes part in no larger cycle.
+    pub max_amount_sat: u64,
+    /// `None` if it opens no cycles.
+    pub credit: Option<Credit>,
+    /// What its own circular payments have shown since its last summary.
+    pub observations: Bounded<Observation, OBSERVATIONS>,
+}

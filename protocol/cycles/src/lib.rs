@@ -18,15 +18,38 @@
     )
 )]
 
+mod account;
 mod key;
+mod leader;
 pub mod limits;
+mod member;
+mod message;
+pub mod mutant;
+mod node;
 mod observation;
+mod offers;
 mod plan;
 mod report;
+mod state;
 mod summary;
 
+#[cfg(test)]
+mod tests;
+
+pub use account::Balance;
 pub use key::NodeKey;
+pub use leader::Leader;
+pub use member::{
+    Conditions, CreditLimits, Effect, Event, Input, InvoiceTerms, Member, OwnCycle, Step, Task,
+};
+pub use message::{Consent, Message, Statement};
+pub use node::{ChannelState, Forward, NodeState};
 pub use observation::Observation;
+pub use offers::{LoneQuote, Offer, Offers};
 pub use plan::{Cycle, CycleError, CycleId, Hop, Party, Plan, Scorer};
 pub use report::{FeePolicy, HopFailure, Outcome, Refusal};
+pub use state::{Attempt, Record};
 pub use summary::{ChannelSummary, Credit, Summary, Tier, Tiers};
+
+/// A payment hash.
+pub type PaymentHash = [u8; 32];

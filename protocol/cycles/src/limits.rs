@@ -22,3 +22,29 @@ pub const CLTV_DELTA: u32 = 2_016;
 pub const FINAL_CLTV_DELTA: u32 = 40;
 /// Largest amount of a hop: 10 bitcoin. Sums of all amounts of a cycle fit any integer used here.
 pub const HOP_MSAT: u64 = 1_000_000_000_000;
+/// Messages in one payload.
+pub const BATCH: usize = 2 * PLAN_CYCLES;
+/// Unpaid rebates between two members. At this number they begin no further cycle together.
+pub const ACCOUNT_ITEMS: usize = 128;
+/// Bytes of a BOLT 11 invoice.
+pub const INVOICE_BYTES: usize = 2_048;
+
+/// How long an opener waits for consents. It covers several round trips over Tor.
+pub const CONSENT_WAIT_MS: u64 = 30_000;
+/// An opener hands the payment to its node within this time after its first request.
+pub const START_WITHIN_MS: u64 = 45_000;
+/// An opener fails back a payment that has not come back to it this long after it left.
+pub const ARRIVE_WITHIN_MS: u64 = 60_000;
+/// Before a consent lapses, the node shows neither its HTLC nor its forward for this long. lnd
+/// writes forwards in batches, and can miss one that is being written.
+pub const QUIET_MS: u64 = 20_000;
+/// The clock of a node may differ from that of its agent by this much.
+pub const NODE_CLOCK_MS: u64 = 600_000;
+/// Blocks that a consent adds to the planned expiry, for new blocks and for nodes that pad it.
+pub const EXPIRY_MARGIN: u32 = 144;
+/// A rebate falls due at this age at the latest.
+pub const DUE_AFTER_MS: u64 = 86_400_000;
+/// A statement is overdue after this long.
+pub const OVERDUE_AFTER_MS: u64 = 3_600_000;
+/// Lifetime of a statement's invoice. A debtor accepts twice as much.
+pub const INVOICE_EXPIRY_S: u32 = 1_800;

@@ -71,11 +71,39 @@ impl Tiers {
         });
         *self = rest.collect();
     }
+
+    /// The first `amount_sat` of these tiers.
+    #[must_use]
+    pub fn limited(&self, amount_sat: u64) -> Self {
+        let mut left_sat = amount_sat;
+        let cut = |tier: &Tier| {
+            let amount_sat = left_sat.min(tier.amount_sat);
+            left_sat = left_sat.saturating_sub(amount_sat);
+            Tier { amount_sat, ..*tier }
+        };
+        self.iter().map(cut).collect()
+    }
+
+    /// The tiers as they are published (F1). Each ends at a multiple of `step_sat`, or below that
+    /// at an amount with one significant digit, so they tell little more than the bucket does.
+    pub(crate) fn rounded(&self, step_sat: u64) -> Self {
+        let (mut exact_sat, mut published_sat) = (0_u64, 0_u64);
+        let round = |tier: &Tier| {
+            exact_sat = exact_sat.saturating_add(tier.amount_sat);
+            let digit_sat = 10_u64.saturating_pow(exact_sat.checked_ilog10().unwrap_or(0));
+            let unit_sat = if exact_sat < step_sat { digit_sat } else { step_sat };
+            let end_sat = exact_sat.saturating_sub(exact_sat.checked_rem(unit_sat).unwrap_or(0));
+            let amount_sat = end_sat.saturating_sub(published_sat);
+            published_sat = published_sat.max(end_sat);
+            Tier { amount_sat, ..*tier }
+        };
+        self.iter().map(round).collect()
+    }
 }
 
 /// A public channel of a member.
 ///
-/// Parallel channels form one need: only one of them has tiers, and those hold for the peer.
+/// Parallel channels form one need: only the first of them has tiers, and those hold for the peer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ChannelSummary {
@@ -83,6 +111,8 @@ pub struct ChannelSummary {
     pub channel: ChannelId,
     /// The local balance is in this one of [`BUCKETS`] equal parts of the capacity, counted from 0.
     pub bucket: u8,
+    /// Whether it has the same peer as the channel before it.
+    pub parallel: bool,
     /// What the member would receive from the peer.
     pub receive: Tiers,
     /// What it would send to the peer.
@@ -96,7 +126,7 @@ impl ChannelSummary {
         let bucket = local_sat.saturating_mul(BUCKETS.into()).checked_div(capacity_sat);
         let bucket = u8::try_from(bucket.unwrap_or(0)).unwrap_or(u8::MAX);
         let (receive, send) = Default::default();
-        Self { channel, bucket: bucket.min(BUCKETS - 1), receive, send }
+        Self { channel, bucket: bucket.min(BUCKETS - 1), parallel: false, receive, send }
     }
 }
 
@@ -141,4 +171,19 @@ pub struct Summary {
     pub credit: Option<Credit>,
     /// What its own circular payments have shown since its last summary.
     pub observations: Bounded<Observation, OBSERVATIONS>,
+}
+
+impl Summary {
+    /// Changes the offer for the peer of `channel`.
+    pub(crate) fn change_offer(
+        &mut self,
+        channel: ChannelId,
+        change: impl FnOnce(&mut ChannelSummary),
+    ) {
+        let mut channels = std::mem::take(&mut self.channels).into_vec();
+        let index = channels.iter().position(|it| it.channel == channel);
+        let before = index.and_then(|index| channels.get_mut(..=index)).unwrap_or_default();
+        before.iter_mut().rfind(|it| !it.parallel).map(change);
+        self.channels = Bounded::first_of(channels);
+    }
 }

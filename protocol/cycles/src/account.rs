@@ -1,0 +1,121 @@
+//! The unpaid rebates between this member and one other.
+
+use crate::PaymentHash;
+use crate::key::NodeKey;
+use crate::limits::{DUE_AFTER_MS, OVERDUE_AFTER_MS};
+use crate::message::Statement;
+use crate::mutant::{Mutant, planted};
+use crate::plan::CycleId;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// A claim below this waits for more, however old it is: routing would cost as much.
+pub(crate) const SMALL_MSAT: i64 = 10_000;
+
+/// The rebate of one cycle.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Item {
+    /// Positive if the other member owes it.
+    pub(crate) msat: i64,
+    pub(crate) at_ms: u64,
+    pub(crate) disputed: bool,
+}
+
+/// A statement with what its invoice says.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Bill {
+    pub(crate) statement: Statement,
+    pub(crate) hash: PaymentHash,
+    pub(crate) at_ms: u64,
+}
+
+/// A statement that we pay.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Payment {
+    pub(crate) bill: Bill,
+    pub(crate) max_fee_msat: u64,
+    pub(crate) expires_s: u64,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Account {
+    pub(crate) items: BTreeMap<CycleId, Item>,
+    /// Our statement, while its invoice can be paid.
+    pub(crate) issued: Option<Bill>,
+    /// When we first billed what is still unpaid.
+    pub(crate) billed_ms: Option<u64>,
+    pub(crate) paying: Option<Payment>,
+}
+
+/// An account as the operator sees it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Balance {
+    /// The other member.
+    pub member: NodeKey,
+    /// What it owes, net and without disputed claims; negative if we owe.
+    pub net_msat: i64,
+    /// Our claims that it disputes.
+    pub disputed_msat: u64,
+    /// The credit that it uses, with cycles in flight.
+    pub credit_used_msat: u64,
+    /// The number of cycles.
+    pub cycles: usize,
+    /// The time of the oldest, in Unix milliseconds.
+    pub oldest_ms: u64,
+    /// Whether our claim is overdue.
+    pub overdue: bool,
+    /// Whether a statement is open, in either direction.
+    pub settling: bool,
+}
+
+pub(crate) fn sum<'a>(items: impl Iterator<Item = &'a Item>) -> i64 {
+    items.map(|item| item.msat).fold(0, i64::saturating_add)
+}
+
+impl Account {
+    pub(crate) fn undisputed(&self) -> impl Iterator<Item = (CycleId, i64)> {
+        self.items.iter().filter(|(_, it)| !it.disputed).map(|(id, it)| (*id, it.msat))
+    }
+
+    /// What a statement would ask for.
+    pub(crate) fn net_msat(&self) -> i64 {
+        sum(self.items.values().filter(|item| !item.disputed))
+    }
+
+    pub(crate) fn oldest_ms(&self) -> Option<u64> {
+        self.items.values().map(|item| item.at_ms).min()
+    }
+
+    /// What we lose if the member never pays and we withhold our debts, once `paid` is cleared.
+    pub(crate) fn at_risk_without(&self, paid: Option<&Statement>) -> i64 {
+        let counts = |(id, item): &(&CycleId, &Item)| {
+            let free = item.disputed && planted(Mutant::DisputesFree);
+            !(free || paid.is_some_and(|statement| statement.lists(**id)))
+        };
+        sum(self.items.iter().filter(counts).map(|(_, item)| item))
+    }
+
+    /// The same as things stand. A debt that is on its way can no longer be withheld.
+    pub(crate) fn at_risk_msat(&self) -> i64 {
+        self.at_risk_without(self.paying.as_ref().map(|payment| &payment.bill.statement))
+    }
+
+    /// A member that is offline gets no statement, so age alone makes a claim overdue too.
+    pub(crate) fn is_overdue(&self, now_ms: u64) -> bool {
+        let claims = self.items.values().filter(|item| item.msat > 0 && !item.disputed);
+        let due_ms = claims.map(|item| item.at_ms.saturating_add(DUE_AFTER_MS));
+        let since_ms = due_ms.chain(self.billed_ms).min();
+        self.net_msat() >= SMALL_MSAT
+            && since_ms.is_some_and(|ms| now_ms.saturating_sub(ms) >= OVERDUE_AFTER_MS)
+    }
+
+    pub(crate) fn clear(&mut self, statement: &Statement) {
+        self.items.retain(|id, _| !statement.lists(*id));
+        self.billed_ms = None;
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.items.is_empty() && self.issued.is_none() && self.paying.is_none()
+    }
+}

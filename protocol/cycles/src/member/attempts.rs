@@ -1,0 +1,241 @@
+//! One attempt, from the opener's request to the end of the payment.
+
+use super::{Effect, Event, Turn};
+use crate::key::NodeKey;
+use crate::limits::{ARRIVE_WITHIN_MS, CONSENT_WAIT_MS, NODE_CLOCK_MS, QUIET_MS, START_WITHIN_MS};
+use crate::message::{Consent, Message};
+use crate::mutant::{Mutant, planted};
+use crate::node::{Forward, NodeState};
+use crate::plan::CycleId;
+use crate::report::{Outcome, Refusal};
+use crate::state::{Attempt, Change, Role};
+
+/// Pause before a request is repeated.
+const ASK_EVERY_MS: u64 = 5_000;
+
+impl Attempt {
+    fn consent(&self) -> Option<Consent> {
+        let Role::Forwarder { max_expiry } = self.role else { return None };
+        let [_, amount_msat] = self.amounts_msat;
+        Some(Consent {
+            cycle: self.id,
+            peers: self.peers,
+            amount_msat,
+            fee_msat: self.cycle.fee_received_msat(&self.party),
+            cost_msat: self.cost_msat(),
+            start_within_ms: START_WITHIN_MS,
+            max_expiry,
+        })
+    }
+
+    /// The opener's clock started before ours, so it accepts no payment after this (F6).
+    const fn deadline_ms(&self) -> u64 {
+        self.started_ms.saturating_add(START_WITHIN_MS + ARRIVE_WITHIN_MS)
+    }
+
+    /// The peers count too: the opener could send the same amounts over channels that we did not
+    /// offer (D1).
+    fn is_forward(&self, forward: &Forward, node: &NodeState) -> bool {
+        let mut sides = forward.channels.iter().zip(self.channels).zip(self.peers);
+        let between_peers = sides.all(|((used, planned), peer)| {
+            *used == planned || node.channel(*used).is_some_and(|it| it.peer == peer)
+        });
+        forward.amounts_msat == self.amounts_msat
+            && forward.settled_ms.saturating_add(NODE_CLOCK_MS) >= self.started_ms
+            && (between_peers || planted(Mutant::AnyPeers))
+    }
+
+    fn is_pending(&self, node: &NodeState) -> bool {
+        self.peers.iter().zip(self.amounts_msat).any(|(peer, msat)| {
+            let channels = node.channels.iter().filter(|channel| channel.peer == *peer);
+            channels.flat_map(|it| &it.pending_sat).any(|sat| sat.abs_diff(msat / 1_000) <= 1)
+        })
+    }
+}
+
+/// The opener.
+impl Turn<'_> {
+    /// Asks for missing consents, pays when none is missing, and lets reservations lapse.
+    pub(super) fn drive_reserved(&mut self) {
+        let (ids, now_ms): (Vec<_>, _) =
+            (self.member.reserved.keys().copied().collect(), self.now_ms);
+        for id in ids {
+            let Some(reserved) = self.member.reserved.get_mut(&id) else { continue };
+            let waited_ms = now_ms.saturating_sub(reserved.attempt.started_ms);
+            if !reserved.attempt.is_opener() {
+                if waited_ms >= START_WITHIN_MS {
+                    self.member.reserved.remove(&id);
+                }
+                continue;
+            }
+            match reserved.missing.first().copied() {
+                None => self.pay(id),
+                Some(node) if waited_ms >= CONSENT_WAIT_MS => {
+                    self.refused(node, id, Refusal::Silent)
+                }
+                Some(_) if now_ms.abs_diff(reserved.asked_ms) >= ASK_EVERY_MS => {
+                    reserved.asked_ms = now_ms;
+                    let ask = |to: &NodeKey| Effect::Send(*to, Message::Request(id));
+                    self.step.effects.extend(reserved.missing.iter().map(ask));
+                }
+                Some(_) => {}
+            }
+        }
+    }
+
+    fn pay(&mut self, id: CycleId) {
+        let Some(attempt) = self.member.reserved.remove(&id).map(|it| it.attempt) else { return };
+        let late = self.now_ms.saturating_sub(attempt.started_ms) >= START_WITHIN_MS;
+        if late || self.member.conditions.paused {
+            let (node, reason) = (self.member.me, Refusal::Unavailable);
+            return self.report(id, Outcome::Refused { node, reason });
+        }
+        let deadline_ms = attempt.deadline_ms();
+        self.record(Change::Opened(attempt));
+        self.step.effects.push(Effect::Pay(id, deadline_ms));
+    }
+
+    /// Checks a consent against the route that we are going to send (F5).
+    pub(super) fn consented(&mut self, from: NodeKey, consent: &Consent) {
+        let (id, me, height) = (consent.cycle, self.member.me, self.member.node.height);
+        let reserved = self.member.reserved.get_mut(&id).filter(|it| it.attempt.is_opener());
+        let Some(reserved) = reserved.filter(|it| it.missing.contains(&from)) else { return };
+        let cycle = &reserved.attempt.cycle;
+        let agrees = cycle.party(from).and_then(|party| {
+            let (into, out) = cycle.hops_of(party)?;
+            let mut nodes = [&me].into_iter().chain(&reserved.nodes).copied();
+            let before = nodes.nth(usize::from(party.hop).checked_sub(1)?)?;
+            let (node, after) = nodes.next().zip(nodes.next())?;
+            let cost = i128::from(party.share_msat).checked_sub(party.price_msat.into())?;
+            let same = (node, [before, after]) == (from, consent.peers)
+                && consent.amount_msat == out.amount_msat
+                && consent.fee_msat == cycle.fee_received_msat(party)
+                && i128::from(consent.cost_msat) == cost
+                && consent.start_within_ms >= START_WITHIN_MS;
+            same.then(|| height.saturating_add(into.cltv_delta) <= consent.max_expiry)
+        });
+        match agrees {
+            None => self.refused(from, id, Refusal::Malformed),
+            Some(false) => self.refused(from, id, Refusal::Expiry),
+            Some(true) => {
+                reserved.missing.remove(&from);
+                if reserved.missing.is_empty() {
+                    self.pay(id);
+                }
+            }
+        }
+    }
+
+    pub(super) fn refused(&mut self, node: NodeKey, id: CycleId, reason: Refusal) {
+        let reserved = self.member.reserved.get(&id);
+        if reserved.is_some_and(|it| it.attempt.is_opener() && it.missing.contains(&node)) {
+            self.member.reserved.remove(&id);
+            self.report(id, Outcome::Refused { node, reason });
+        }
+    }
+
+    pub(super) fn cycle_ended(&mut self, id: CycleId, outcome: Outcome) {
+        if !self.member.state.open.get(&id).is_some_and(Attempt::is_opener) {
+            return;
+        }
+        match outcome {
+            Outcome::Committed => self.commit(id),
+            Outcome::RolledBack { .. } | Outcome::Refused { .. } => self.release(id),
+            // Need, budget and credit stay reserved (F7).
+            Outcome::Stuck
+                if self.member.planned.get(&id).is_some_and(|it| it.outcome.is_none()) => {}
+            Outcome::Stuck => return,
+        }
+        self.report(id, outcome);
+    }
+
+    pub(super) fn report(&mut self, id: CycleId, outcome: Outcome) {
+        self.step.effects.push(Effect::Publish(Message::Report(id, outcome)));
+        self.note_outcome(self.member.me, id, outcome);
+    }
+}
+
+/// The other members.
+impl Turn<'_> {
+    pub(super) fn request(&mut self, from: NodeKey, id: CycleId) {
+        let reserved = self.member.reserved.get(&id).map(|it| &it.attempt);
+        if let Some(attempt) = reserved.filter(|it| it.opener() == Some(from)).cloned() {
+            self.member.reserved.remove(&id);
+            if !self.member.conditions.paused {
+                self.record(Change::Opened(Attempt { started_ms: self.now_ms, ..attempt }));
+            }
+        }
+        let open = self.member.state.open.get(&id).filter(|it| it.opener() == Some(from));
+        // A later request is not answered from an old consent, which would lapse too early for it.
+        let fresh = open.filter(|it| self.now_ms.saturating_sub(it.started_ms) < CONSENT_WAIT_MS);
+        let planned =
+            self.member.planned.get(&id).filter(|it| it.cycle.party(self.member.me).is_some());
+        if let Some(consent) = fresh.and_then(Attempt::consent) {
+            self.send(from, Message::Consent(consent));
+        } else if let Some(planned) = planned {
+            self.send(from, Message::Refuse(id, planned.refusal.unwrap_or(Refusal::Unavailable)));
+        }
+    }
+
+    /// An opener that reports a failure and pays all the same has paid the public fee, like any
+    /// customer. Its report of a success proves nothing (D1).
+    pub(super) fn reported(&mut self, from: NodeKey, id: CycleId, outcome: Outcome) {
+        let theirs = |it: &Attempt| !it.is_opener() && it.opener() == Some(from);
+        if self.member.reserved.get(&id).is_some_and(|it| theirs(&it.attempt)) {
+            self.member.reserved.remove(&id);
+        }
+        if self.member.state.open.get(&id).is_some_and(theirs) {
+            match outcome {
+                Outcome::RolledBack { .. } | Outcome::Refused { .. } => self.release(id),
+                Outcome::Committed if planted(Mutant::TrustReport) => self.commit(id),
+                Outcome::Committed | Outcome::Stuck => {}
+            }
+        }
+        self.note_outcome(from, id, outcome);
+    }
+
+    fn note_outcome(&mut self, from: NodeKey, id: CycleId, outcome: Outcome) {
+        let Some(planned) = self.member.planned.get_mut(&id) else { return };
+        let news = planned.outcome.is_none_or(|old| old == Outcome::Stuck && old != outcome);
+        if news && planned.cycle.opener().is_some_and(|opener| opener.node == from) {
+            planned.outcome = Some(outcome);
+            let event = Event::Reported(id, planned.cycle.clone(), outcome);
+            self.event(event);
+        }
+    }
+
+    /// Books the forwards that the node shows, and lets consents lapse (F6, D1).
+    pub(super) fn read_node(&mut self, node: NodeState) {
+        let (mut forwarded, mut lapsed) = (Vec::new(), Vec::new());
+        for (id, attempt) in &self.member.state.open {
+            let Role::Forwarder { max_expiry } = attempt.role else { continue };
+            let waiting = self.now_ms < attempt.deadline_ms() || attempt.is_pending(&node);
+            if node.forwards.iter().any(|forward| attempt.is_forward(forward, &node)) {
+                forwarded.push(*id);
+            } else if waiting && node.height <= max_expiry {
+                self.member.quiet_ms.remove(id);
+            } else {
+                let since_ms = *self.member.quiet_ms.entry(*id).or_insert(self.now_ms);
+                lapsed.extend((self.now_ms.saturating_sub(since_ms) >= QUIET_MS).then_some(*id));
+            }
+        }
+        self.member.node = node;
+        forwarded.into_iter().for_each(|id| self.commit(id));
+        lapsed.into_iter().for_each(|id| self.release(id));
+    }
+
+    fn commit(&mut self, id: CycleId) {
+        self.close(id, Change::Committed { id, at_ms: self.now_ms }, Event::Committed);
+    }
+
+    fn release(&mut self, id: CycleId) {
+        self.close(id, Change::Released { id }, Event::Released);
+    }
+
+    fn close(&mut self, id: CycleId, change: Change, event: fn(Attempt) -> Event) {
+        let Some(attempt) = self.member.state.open.get(&id).cloned() else { return };
+        self.member.quiet_ms.remove(&id);
+        self.record(change);
+        self.event(event(attempt));
+    }
+}

@@ -1,0 +1,138 @@
+//! A member's check of a plan against its own offers, budget and credit.
+
+use super::{Member, OwnCycle, Planned, Reserved, Turn};
+use crate::limits::{ACCOUNT_ITEMS, EXPIRY_MARGIN, PLAN_CYCLES, ROUNDS};
+use crate::mutant::{Mutant, planted};
+use crate::plan::{Cycle, CycleId, Plan};
+use crate::report::{Outcome, Refusal};
+use crate::state::{Attempt, Role};
+use std::collections::BTreeMap;
+
+/// Cycles remembered of two epochs, each of which may have had two leaders.
+const PLANNED_MAX: usize = 4 * ROUNDS as usize * PLAN_CYCLES;
+
+fn require(holds: bool, refusal: Refusal) -> Result<(), Refusal> {
+    if holds { Ok(()) } else { Err(refusal) }
+}
+
+impl Turn<'_> {
+    /// Reserves our cycles in the plan's order, which is the order in which the leader priced them.
+    /// Each gets its own slice of the tiers, so any subset of them stays within the offer (F4).
+    pub(super) fn plan(&mut self, plan: &Plan, mut own: BTreeMap<CycleId, OwnCycle>) {
+        let (me, epoch) = (self.member.me, plan.epoch);
+        self.member.planned.retain(|_, old| old.epoch.saturating_add(1) >= epoch);
+        let mut accepted = 0_usize;
+        for (id, cycle) in plan.identified() {
+            let seen =
+                self.member.knows(id) || self.member.committed_since(0).any(|it| it.id == id);
+            if seen || self.member.planned.len() >= PLANNED_MAX {
+                continue;
+            }
+            let route = own.remove(&id);
+            let verdict = cycle.party(me).map(|_| {
+                require(accepted < self.member.offers.max_cycles, Refusal::Unavailable)?;
+                self.member.check((id, epoch), cycle, route.as_ref(), self.now_ms)
+            });
+            let refusal = verdict.as_ref().and_then(|it| it.as_ref().err().copied());
+            let planned = Planned { epoch, cycle: cycle.clone(), refusal, outcome: None };
+            self.member.planned.insert(id, planned);
+            match verdict {
+                Some(Ok(attempt)) => {
+                    accepted = accepted.saturating_add(1);
+                    self.reserve(attempt, route);
+                }
+                Some(Err(reason)) if cycle.opener().is_some_and(|it| it.node == me) => {
+                    self.report(id, Outcome::Refused { node: me, reason });
+                }
+                _ => {}
+            }
+        }
+        self.drive_reserved();
+        for (from, messages) in std::mem::take(&mut self.member.early) {
+            messages.into_iter().for_each(|(_, message)| self.message(from, message));
+        }
+    }
+
+    fn reserve(&mut self, attempt: Attempt, route: Option<OwnCycle>) {
+        let budget_msat = &mut self.member.conditions.budget_msat;
+        *budget_msat = budget_msat.saturating_sub(attempt.budget_msat());
+        let missing = attempt.cycle.forwarders().map(|party| party.node).collect();
+        let nodes = route.map(|it| it.nodes).unwrap_or_default();
+        self.member.reserved.insert(attempt.id, Reserved { attempt, nodes, missing, asked_ms: 0 });
+    }
+}
+
+impl Member {
+    /// Our part in a cycle, if we consent to it (F3, F4).
+    fn check(
+        &self,
+        (id, epoch): (CycleId, u64),
+        cycle: &Cycle,
+        route: Option<&OwnCycle>,
+        now_ms: u64,
+    ) -> Result<Attempt, Refusal> {
+        cycle.check().map_err(|_| Refusal::Malformed)?;
+        require(!self.conditions.paused, Refusal::Unavailable)?;
+        let party = *cycle.party(self.me).ok_or(Refusal::Malformed)?;
+        let (into, out) = cycle.hops_of(&party).ok_or(Refusal::Malformed)?;
+        let role = match party.hop {
+            0 => Role::Opener { hash: route.ok_or(Refusal::Route)?.hash },
+            _ => {
+                let blocks = into.cltv_delta.saturating_add(EXPIRY_MARGIN);
+                Role::Forwarder { max_expiry: self.node.height.saturating_add(blocks) }
+            }
+        };
+        let peer = |channel| self.offers.peer_of(channel).ok_or(Refusal::Amount);
+        let peers @ [from, to] = [peer(into.channel)?, peer(out.channel)?];
+        require(from != to, Refusal::Malformed)?;
+        let sizes = self.offers.min_amount_sat..=self.offers.max_amount_sat;
+        require(sizes.contains(&(cycle.amount_msat() / 1_000)), Refusal::Amount)?;
+        let target = self.available(from);
+        let bid_msat = target.receive.price_msat(into.amount_msat).ok_or(Refusal::Amount)?;
+        let ask_msat =
+            self.available(to).send.price_msat(out.amount_msat).ok_or(Refusal::Amount)?;
+        let fair = party.share_msat <= bid_msat && party.price_msat >= ask_msat;
+        require(fair || planted(Mutant::AnyShare), Refusal::Price)?;
+        let attempt = Attempt {
+            id,
+            epoch,
+            cycle: cycle.clone(),
+            party,
+            channels: [into.channel, out.channel],
+            peers,
+            amounts_msat: [into.amount_msat, out.amount_msat],
+            lone_cost_msat: target.lone.price_msat(into.amount_msat),
+            started_ms: now_ms,
+            role,
+        };
+        require(attempt.budget_msat() <= self.conditions.budget_msat, Refusal::Budget)?;
+        if attempt.is_opener() {
+            require(self.offers.opens, Refusal::Credit)?;
+        } else {
+            require(self.is_unique(out.amount_msat), Refusal::DuplicateAmount)?;
+        }
+        self.check_credit(&attempt).map(|()| attempt)
+    }
+
+    /// lnd's forwarding history has no payment hashes, so the amount must identify the forward.
+    fn is_unique(&self, outgoing_msat: u64) -> bool {
+        let ours = self.in_flight().chain(self.committed_since(0)).map(|it| it.amounts_msat);
+        let mut amounts = ours.chain(self.node.forwards.iter().map(|it| it.amounts_msat));
+        amounts.all(|[_, msat]| msat != outgoing_msat) || planted(Mutant::DuplicateAmounts)
+    }
+
+    fn check_credit(&self, attempt: &Attempt) -> Result<(), Refusal> {
+        let mut at_risk = self.at_risk();
+        for (member, msat) in attempt.rebates() {
+            let booked = self.state.accounts.get(&member).map_or(0, |it| it.items.len());
+            let open = self.in_flight().flat_map(Attempt::rebates).filter(|it| it.0 == member);
+            require(booked.saturating_add(open.count()) < ACCOUNT_ITEMS, Refusal::Credit)?;
+            if msat > 0 {
+                require(self.has_credit(&at_risk, member, msat), Refusal::Credit)?;
+                let sum = at_risk.entry(member).or_default();
+                *sum = sum.saturating_add(msat);
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,194 @@
+//! Everything that a member receives and does.
+
+use crate::PaymentHash;
+use crate::key::NodeKey;
+use crate::message::{Message, Statement};
+use crate::node::NodeState;
+use crate::plan::{Cycle, CycleId, Plan};
+use crate::report::Outcome;
+use crate::state::{Attempt, Record};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The most that other members may owe this one, cycles in flight included (D2).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct CreditLimits {
+    /// Any one member.
+    pub per_member_msat: u64,
+    /// All together.
+    pub total_msat: u64,
+}
+
+impl Default for CreditLimits {
+    fn default() -> Self {
+        Self { per_member_msat: 2_000_000, total_msat: 10_000_000 }
+    }
+}
+
+/// What changes between two passes of the liquidity manager. The default allows only free cycles.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Conditions {
+    /// What is left of the fee budget, after [`crate::Member::spent_msat`]. The member lowers it as
+    /// it reserves.
+    pub budget_msat: u64,
+    /// Peers whose channels another method is refilling.
+    pub busy: BTreeSet<NodeKey>,
+    /// Whether no new cycle may begin.
+    pub paused: bool,
+    /// The members that are online.
+    pub online: BTreeSet<NodeKey>,
+}
+
+/// A cycle that this member opens, checked against its own graph.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct OwnCycle {
+    /// The node that receives each hop.
+    pub nodes: Vec<NodeKey>,
+    /// The hash of a fresh preimage.
+    pub hash: PaymentHash,
+}
+
+impl OwnCycle {
+    /// A checked route.
+    #[must_use]
+    pub const fn new(nodes: Vec<NodeKey>, hash: PaymentHash) -> Self {
+        Self { nodes, hash }
+    }
+}
+
+/// What our node reads in a statement's invoice.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct InvoiceTerms {
+    /// The node that is paid.
+    pub payee: NodeKey,
+    /// The payment hash.
+    pub hash: PaymentHash,
+    /// The amount.
+    pub amount_msat: u64,
+    /// When it expires, in Unix seconds.
+    pub expires_s: u64,
+    /// Whether our node has neither a payment nor an invoice with this hash.
+    pub unused: bool,
+}
+
+impl InvoiceTerms {
+    /// The terms of an invoice whose hash is not known to be unused.
+    #[must_use]
+    pub const fn new(payee: NodeKey, hash: PaymentHash, amount_msat: u64, expires_s: u64) -> Self {
+        Self { payee, hash, amount_msat, expires_s, unused: false }
+    }
+}
+
+/// Something that happened.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub enum Input {
+    /// Time has passed. Expected about once a second.
+    Tick,
+    /// The node was read.
+    Node(NodeState),
+    /// The certified leader's plan, with those of our own cycles whose routes fit our graph. A
+    /// fresh [`Input::Node`] comes before it.
+    Plan(Plan, BTreeMap<CycleId, OwnCycle>),
+    /// A member's message. Summaries, plans and statements are ignored here.
+    Message(NodeKey, Message),
+    /// A member's statement.
+    Statement(NodeKey, Statement, InvoiceTerms),
+    /// The result of [`Effect::Pay`] or [`Task::ResolveCycle`].
+    CycleEnded(CycleId, Outcome),
+    /// The result of [`Task::CreateInvoice`]: the member, the hash and the invoice.
+    InvoiceCreated(NodeKey, PaymentHash, String),
+    /// The invoice with this hash was paid.
+    InvoicePaid(PaymentHash),
+    /// The invoice with this hash was not paid, and never can be.
+    InvoiceCancelled(PaymentHash),
+    /// The result of [`Task::PayInvoice`]: the hash and the routing fee.
+    RebatePaid(PaymentHash, u64),
+    /// The payment with this hash failed, and no attempt is left that could succeed.
+    RebateFailed(PaymentHash),
+    /// The operator wants all accounts settled now.
+    SettleAll,
+    /// The operator gives up the disputed claims on a member, and all others if they are overdue.
+    WriteOff(NodeKey),
+}
+
+/// Something to do once the records of the same [`Step`] are on disk.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Effect {
+    /// Send a message to one member.
+    Send(NodeKey, Message),
+    /// Send a message to all.
+    Publish(Message),
+    /// Send the payment of a cycle, once. It must fail unless it is back by the Unix millisecond
+    /// given: the other members' consents lapse after that.
+    Pay(CycleId, u64),
+    /// For the books, the estimator and the operator.
+    Event(Event),
+}
+
+/// Work for the node that follows from the state. It is listed until its result is given, also
+/// after a restart, so there is no separate recovery.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Task {
+    /// Unless the payment is still being sent: cancel its invoice, and find out how it ended.
+    ResolveCycle(CycleId, PaymentHash),
+    /// Create an invoice for so many msat from a member.
+    CreateInvoice(NodeKey, u64),
+    /// Find out whether an invoice was paid or has expired.
+    WatchInvoice(PaymentHash),
+    /// Cancel an invoice, unless it was paid.
+    CancelInvoice(PaymentHash),
+    /// Pay an invoice, or find out how its payment ended.
+    PayInvoice {
+        /// Its hash.
+        hash: PaymentHash,
+        /// The invoice.
+        invoice: String,
+        /// The cap on routing fees.
+        max_fee_msat: u64,
+        /// When it expires, in Unix seconds.
+        expires_s: u64,
+    },
+}
+
+/// Something that has been decided.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Event {
+    /// An opener has reported on a planned cycle; we need not be part of it.
+    Reported(CycleId, Cycle, Outcome),
+    /// Our own node shows that a cycle has moved our liquidity.
+    Committed(Attempt),
+    /// A cycle of ours has ended without moving it.
+    Released(Attempt),
+    /// A member has paid so many msat.
+    RebateReceived(NodeKey, u64),
+    /// We have paid a member so many msat, and so many for routing.
+    RebatePaid(NodeKey, u64, u64),
+    /// No route within the fee cap was found for so many msat that we owe a member.
+    Unroutable(NodeKey, u64),
+    /// A member disputes so many msat of our claims.
+    Disputed(NodeKey, u64),
+    /// A member bills so many msat for forwards that our node does not show.
+    StatementRejected(NodeKey, u64),
+    /// A member has not paid so many msat in time.
+    Overdue(NodeKey, u64),
+    /// The operator has given up a net claim of so many msat.
+    WrittenOff(NodeKey, i64),
+}
+
+/// The result of one input.
+#[derive(Debug, Default)]
+#[non_exhaustive]
+#[must_use]
+pub struct Step {
+    /// To be appended to the journal and flushed first.
+    pub records: Vec<Record>,
+    /// To be done after that, in order.
+    pub effects: Vec<Effect>,
+}

@@ -1,0 +1,177 @@
+//! A member's state machine.
+
+mod attempts;
+mod billing;
+mod consent;
+mod io;
+mod paying;
+mod view;
+
+pub use io::{Conditions, CreditLimits, Effect, Event, Input, InvoiceTerms, OwnCycle, Step, Task};
+
+use crate::key::NodeKey;
+use crate::limits::{BATCH, START_WITHIN_MS};
+use crate::message::Message;
+use crate::node::NodeState;
+use crate::offers::Offers;
+use crate::plan::{Cycle, CycleId};
+use crate::report::{Outcome, Refusal};
+use crate::state::{Attempt, Change, Record, State};
+use billing::Billing;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A cycle of a recent plan.
+#[derive(Clone, Debug)]
+struct Planned {
+    epoch: u64,
+    cycle: Cycle,
+    /// Why we do not forward it.
+    refusal: Option<Refusal>,
+    outcome: Option<Outcome>,
+}
+
+/// A cycle that fits our offers and holds its part of them, but binds nobody yet.
+#[derive(Clone, Debug)]
+struct Reserved {
+    attempt: Attempt,
+    /// As the opener: the node that receives each hop, the members that have not consented, and
+    /// when they were last asked.
+    nodes: Vec<NodeKey>,
+    missing: BTreeSet<NodeKey>,
+    asked_ms: u64,
+}
+
+/// One member: a deterministic value that is given facts and says what to do.
+#[derive(Clone, Debug)]
+pub struct Member {
+    me: NodeKey,
+    limits: CreditLimits,
+    state: State,
+    // A restart loses everything below.
+    offers: Offers,
+    conditions: Conditions,
+    node: NodeState,
+    planned: BTreeMap<CycleId, Planned>,
+    reserved: BTreeMap<CycleId, Reserved>,
+    /// Requests and reports that overtook their plan, by sender, with their time of arrival.
+    early: BTreeMap<NodeKey, Vec<(u64, Message)>>,
+    /// Since when the node has shown nothing of a consent that is past its deadline.
+    quiet_ms: BTreeMap<CycleId, u64>,
+    billing: BTreeMap<NodeKey, Billing>,
+    /// Creditors that we have failed to pay, and have warned of.
+    warned: BTreeSet<NodeKey>,
+}
+
+/// A member during one input.
+struct Turn<'a> {
+    member: &'a mut Member,
+    now_ms: u64,
+    step: Step,
+}
+
+impl Member {
+    /// The member that `journal` describes. It offers nothing until [`Self::set_offers`].
+    #[must_use]
+    pub fn new(
+        me: NodeKey,
+        limits: CreditLimits,
+        journal: impl IntoIterator<Item = Record>,
+    ) -> Self {
+        let mut state = State::default();
+        journal.into_iter().for_each(|record| state.apply(record.0));
+        Self {
+            me,
+            limits,
+            state,
+            offers: Offers::default(),
+            conditions: Conditions::default(),
+            node: NodeState::default(),
+            planned: BTreeMap::new(),
+            reserved: BTreeMap::new(),
+            early: BTreeMap::new(),
+            quiet_ms: BTreeMap::new(),
+            billing: BTreeMap::new(),
+            warned: BTreeSet::new(),
+        }
+    }
+
+    /// One record that replaces the whole journal.
+    #[must_use]
+    pub fn snapshot(&self) -> Record {
+        Record(Change::Snapshot(self.state.clone()))
+    }
+
+    /// Replaces the offers. Cycles that are reserved or open keep their terms.
+    pub fn set_offers(&mut self, offers: Offers) {
+        self.offers = offers;
+    }
+
+    /// Replaces the conditions.
+    pub fn set_conditions(&mut self, conditions: Conditions) {
+        self.conditions = conditions;
+    }
+
+    /// Handles one input at `now_ms`, Unix milliseconds.
+    pub fn handle(&mut self, input: Input, now_ms: u64) -> Step {
+        let mut turn = Turn { member: self, now_ms, step: Step::default() };
+        match input {
+            Input::Tick => turn.tick(),
+            Input::Node(node) => turn.read_node(node),
+            Input::Plan(plan, own) => turn.plan(&plan, own),
+            Input::Message(from, message) => turn.message(from, message),
+            Input::Statement(from, statement, terms) => turn.statement(from, statement, &terms),
+            Input::CycleEnded(id, outcome) => turn.cycle_ended(id, outcome),
+            Input::InvoiceCreated(member, hash, invoice) => turn.issue(member, hash, &invoice),
+            Input::InvoicePaid(hash) => turn.invoice_paid(hash),
+            Input::InvoiceCancelled(hash) => turn.invoice_cancelled(hash),
+            Input::RebatePaid(hash, fee_msat) => turn.rebate_paid(hash, fee_msat),
+            Input::RebateFailed(hash) => turn.rebate_failed(hash),
+            Input::SettleAll => turn.settle_all(),
+            Input::WriteOff(member) => turn.write_off(member),
+        }
+        turn.step
+    }
+}
+
+impl Turn<'_> {
+    fn record(&mut self, change: Change) {
+        self.step.records.push(Record(change.clone()));
+        self.member.state.apply(change);
+    }
+
+    fn send(&mut self, to: NodeKey, message: Message) {
+        self.step.effects.push(Effect::Send(to, message));
+    }
+
+    fn event(&mut self, event: Event) {
+        self.step.effects.push(Effect::Event(event));
+    }
+
+    fn tick(&mut self) {
+        let now_ms = self.now_ms;
+        self.member.early.retain(|_, messages| {
+            messages.retain(|(at_ms, _)| now_ms.saturating_sub(*at_ms) < START_WITHIN_MS);
+            !messages.is_empty()
+        });
+        self.drive_reserved();
+        self.drive_billing();
+    }
+
+    fn message(&mut self, from: NodeKey, message: Message) {
+        match message {
+            Message::Request(id) | Message::Report(id, _) if !self.member.knows(id) => {
+                let early = self.member.early.entry(from).or_default();
+                if early.len() < BATCH {
+                    early.push((self.now_ms, message));
+                }
+            }
+            Message::Request(id) => self.request(from, id),
+            Message::Report(id, outcome) => self.reported(from, id, outcome),
+            Message::Consent(consent) => self.consented(from, &consent),
+            Message::Refuse(id, reason) => self.refused(from, id, reason),
+            Message::Unpaid(hash, disputed) => self.unpaid(from, hash, disputed.into_vec()),
+            Message::RequestStatement => self.statement_requested(from),
+            Message::Summary(_) | Message::Plan(_) | Message::Statement(_) => {}
+        }
+    }
+}

@@ -1,0 +1,239 @@
+//! What follows from a member's state: offers, credit, costs and the node's work.
+
+use super::{Member, Task};
+use crate::account::{Balance, sum};
+use crate::key::NodeKey;
+use crate::limits::{BUCKETS, NODE_CLOCK_MS, REDUCED_CREDITS};
+use crate::mutant::{Mutant, planted};
+use crate::offers::Offer;
+use crate::plan::CycleId;
+use crate::state::{Attempt, Role};
+use crate::summary::{ChannelSummary, Credit, Summary, Tiers};
+use debal_protocol::Bounded;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Budget and credit are published in whole multiples of this.
+const STEP_SAT: u64 = 10;
+
+const fn published_sat(msat: u64) -> u64 {
+    (msat / 1_000 / STEP_SAT).saturating_mul(STEP_SAT)
+}
+
+fn total(amounts: impl Iterator<Item = u64>) -> u64 {
+    amounts.fold(0, u64::saturating_add)
+}
+
+impl Member {
+    /// The cycles that hold a part of our offers, budget and credit.
+    pub fn in_flight(&self) -> impl Iterator<Item = &Attempt> {
+        self.state.open.values().chain(self.reserved.values().map(|it| &it.attempt))
+    }
+
+    /// Our cycles that have committed since `since_ms`; those of the last day at most.
+    pub fn committed_since(&self, since_ms: u64) -> impl Iterator<Item = &Attempt> {
+        let recent = self.state.committed.iter().rev().take_while(move |it| it.0 >= since_ms);
+        recent.map(|(_, attempt)| attempt)
+    }
+
+    pub(super) fn knows(&self, id: CycleId) -> bool {
+        self.planned.contains_key(&id) || self.state.open.contains_key(&id)
+    }
+
+    /// What cycles and rebate payments have cost since `since_ms`, with those in flight.
+    #[must_use]
+    pub fn spent_msat(&self, since_ms: u64) -> u64 {
+        let cycles = self.committed_since(since_ms).chain(self.in_flight());
+        let fees = self.state.rebate_fees.iter().filter(|it| it.0 >= since_ms).map(|it| it.1);
+        let paying = self.state.accounts.values().flat_map(|account| &account.paying);
+        total(cycles.map(Attempt::budget_msat).chain(fees).chain(paying.map(|it| it.max_fee_msat)))
+    }
+
+    /// The incoming and outgoing amounts of our node's forwards that are cycles, or may be. They
+    /// are neither customer demand nor income (D7).
+    #[must_use]
+    pub fn cycle_forwards(&self) -> BTreeSet<[u64; 2]> {
+        let open = self.state.open.values().filter(|it| !it.is_opener());
+        self.state.forwards.iter().map(|it| it.1).chain(open.map(|it| it.amounts_msat)).collect()
+    }
+
+    /// Whether a consent is open, so that the node must be read every few seconds.
+    #[must_use]
+    pub fn awaits_forward(&self) -> bool {
+        self.state.open.values().any(|attempt| !attempt.is_opener())
+    }
+
+    /// From when on the next reading of the node must list its forwards.
+    #[must_use]
+    pub fn forwards_since_ms(&self, now_ms: u64) -> u64 {
+        let open = self.state.open.values().filter(|it| !it.is_opener());
+        open.map(|it| it.started_ms).fold(now_ms, u64::min).saturating_sub(NODE_CLOCK_MS)
+    }
+
+    /// What is left of the offer for `peer`.
+    pub(super) fn available(&self, peer: NodeKey) -> Offer {
+        let Some(mut offer) = self.offers.peers.get(&peer).cloned() else {
+            return Offer::default();
+        };
+        let channels = offer.channels.iter().filter_map(|id| self.node.channel(*id));
+        if self.conditions.paused || !channels.clone().any(|channel| channel.online) {
+            return Offer::default();
+        }
+        // Customers move the balance too. One bucket is tolerated, or a busy channel would refuse
+        // every cycle that was planned on its summary.
+        let local_sat = total(channels.map(|channel| channel.local_sat));
+        let drift = |from_sat: u64, to_sat: u64| {
+            let tolerated_sat = from_sat.saturating_add(self.step_sat(&offer));
+            to_sat.saturating_sub(tolerated_sat).saturating_mul(1_000)
+        };
+        let used = |side: usize, drift_msat: u64| {
+            let part = |it: &Attempt| {
+                it.amounts_msat.get(side).copied().filter(|_| it.peers.get(side) == Some(&peer))
+            };
+            let committed_msat = total(self.committed_since(self.offers.made_ms).filter_map(part));
+            committed_msat.max(drift_msat).saturating_add(total(self.in_flight().filter_map(part)))
+        };
+        let received_msat = used(0, drift(offer.local_sat, local_sat));
+        let sent_msat = used(1, drift(local_sat, offer.local_sat));
+        offer.receive.take(received_msat);
+        offer.lone.take(received_msat);
+        offer.send.take(sent_msat);
+        if self.conditions.busy.contains(&peer) {
+            offer.receive = Tiers::default();
+        }
+        offer
+    }
+
+    fn step_sat(&self, offer: &Offer) -> u64 {
+        let channels = offer.channels.iter().filter_map(|id| self.node.channel(*id));
+        total(channels.map(|it| it.capacity_sat)).checked_div(BUCKETS.into()).unwrap_or(0)
+    }
+
+    /// What each member would owe us net if every cycle that we open committed.
+    pub(super) fn at_risk(&self) -> BTreeMap<NodeKey, i64> {
+        let accounts = self.state.accounts.iter();
+        let mut at_risk: BTreeMap<_, _> =
+            accounts.map(|(key, it)| (*key, it.at_risk_msat())).collect();
+        let opened =
+            self.in_flight().filter(|it| it.is_opener() && !planted(Mutant::OpenCyclesFree));
+        for (member, msat) in opened.flat_map(Attempt::rebates) {
+            let sum = at_risk.entry(member).or_default();
+            *sum = sum.saturating_add(msat);
+        }
+        at_risk
+    }
+
+    /// Whether we may add `more_msat` to what `member` owes (D2). Our own debts to it offset that.
+    pub(super) fn has_credit(
+        &self,
+        at_risk: &BTreeMap<NodeKey, i64>,
+        member: NodeKey,
+        more_msat: i64,
+    ) -> bool {
+        let used_msat = used(at_risk.get(&member).copied().unwrap_or(0).saturating_add(more_msat));
+        let others = at_risk.iter().filter(|(key, _)| **key != member).map(|(_, it)| used(*it));
+        used_msat == 0
+            || (used_msat <= self.limits.per_member_msat
+                && total(others).saturating_add(used_msat) <= self.limits.total_msat)
+    }
+
+    fn credit(&self) -> Credit {
+        let (limits, at_risk) = (self.limits, self.at_risk());
+        let left = |msat: i64| published_sat(limits.per_member_msat.saturating_sub(used(msat)));
+        let indebted = at_risk.iter().filter(|(_, msat)| **msat > 0);
+        let mut reduced: Vec<_> = indebted.map(|(key, msat)| (*key, left(*msat))).collect();
+        reduced.sort_by_key(|(_, sat)| *sat);
+        let used_msat = total(at_risk.values().copied().map(used));
+        Credit {
+            total_sat: published_sat(limits.total_msat.saturating_sub(used_msat)),
+            per_member_sat: reduced.get(REDUCED_CREDITS).map_or(left(0), |(_, sat)| *sat),
+            reduced: Bounded::first_of(reduced),
+        }
+    }
+
+    /// What to publish now, without observations (F1).
+    #[must_use]
+    pub fn summary(&self, epoch: u64, sequence: u64) -> Summary {
+        let mut peers = Vec::new();
+        for (peer, offer) in &self.offers.peers {
+            let (left, step_sat) = (self.available(*peer), self.step_sat(offer));
+            let channels = offer.channels.iter().filter_map(|id| self.node.channel(*id));
+            let summarise = |(index, channel): (usize, &crate::ChannelState)| {
+                let mut it =
+                    ChannelSummary::new(channel.id, channel.local_sat, channel.capacity_sat);
+                it.parallel = index > 0;
+                if index == 0 {
+                    (it.receive, it.send) =
+                        (left.receive.rounded(step_sat), left.send.rounded(step_sat));
+                }
+                it
+            };
+            peers.push(channels.enumerate().map(summarise).collect::<Vec<_>>());
+        }
+        // A very large node publishes the peers for which it bids most, then its largest surpluses.
+        peers.sort_by_cached_key(|channels| {
+            let rank = |it: &ChannelSummary| {
+                let bid_msat = it.receive.price_msat(it.receive.total_sat().saturating_mul(1_000));
+                (bid_msat, it.send.total_sat())
+            };
+            std::cmp::Reverse(channels.first().map(rank))
+        });
+        Summary {
+            epoch,
+            sequence,
+            channels: Bounded::first_of(peers.into_iter().flatten()),
+            budget_sat: published_sat(self.conditions.budget_msat),
+            min_amount_sat: self.offers.min_amount_sat,
+            max_amount_sat: self.offers.max_amount_sat,
+            credit: (self.offers.opens && !self.conditions.paused).then(|| self.credit()),
+            observations: Bounded::new(),
+        }
+    }
+
+    /// The accounts that are not settled.
+    #[must_use]
+    pub fn balances(&self, now_ms: u64) -> Vec<Balance> {
+        let at_risk = self.at_risk();
+        let balance = |(member, account): (&NodeKey, &crate::account::Account)| Balance {
+            member: *member,
+            net_msat: account.net_msat(),
+            disputed_msat: used(sum(account.items.values().filter(|item| item.disputed))),
+            credit_used_msat: at_risk.get(member).copied().map_or(0, used),
+            cycles: account.items.len(),
+            oldest_ms: account.oldest_ms().unwrap_or(now_ms),
+            overdue: account.is_overdue(now_ms),
+            settling: account.issued.is_some() || account.paying.is_some(),
+        };
+        self.state.accounts.iter().map(balance).collect()
+    }
+
+    /// What the node has to do or to find out.
+    #[must_use]
+    pub fn tasks(&self) -> Vec<Task> {
+        let mut tasks = Vec::new();
+        for attempt in self.state.open.values() {
+            if let Role::Opener { hash } = attempt.role {
+                tasks.push(Task::ResolveCycle(attempt.id, hash));
+            }
+        }
+        for (member, account) in &self.state.accounts {
+            let billing = self.billing.get(member);
+            let draft = billing.and_then(|it| it.draft.as_ref()?.total_msat());
+            tasks.extend(draft.map(|msat| Task::CreateInvoice(*member, msat)));
+            let cancel = billing.is_some_and(|it| it.withdrawing.is_some());
+            let task = if cancel { Task::CancelInvoice } else { Task::WatchInvoice };
+            tasks.extend(account.issued.iter().map(|bill| task(bill.hash)));
+            tasks.extend(account.paying.iter().map(|payment| Task::PayInvoice {
+                hash: payment.bill.hash,
+                invoice: payment.bill.statement.invoice().to_owned(),
+                max_fee_msat: payment.max_fee_msat,
+                expires_s: payment.expires_s,
+            }));
+        }
+        tasks
+    }
+}
+
+/// The credit that a net position uses.
+pub(super) fn used(net_msat: i64) -> u64 {
+    u64::try_from(net_msat).unwrap_or(0)
+}

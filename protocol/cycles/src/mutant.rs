@@ -1,0 +1,62 @@
+//! Planted bugs in the rebate rules, for the simulator to find. They exist only with the feature
+//! `mutants`.
+
+/// A planted bug.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Mutant {
+    /// F4: a member consents to any share.
+    AnyShare,
+    /// F4: two consents may have the same amount.
+    DuplicateAmounts,
+    /// D1: the opener's report is enough for a debt.
+    TrustReport,
+    /// D1: a forward matches by its amounts alone.
+    AnyPeers,
+    /// D2: cycles in flight use no credit.
+    OpenCyclesFree,
+    /// D2: disputed claims use no credit.
+    DisputesFree,
+    /// D4: a debtor pays for items that it does not know.
+    PayUnknownItems,
+    /// D4: a debtor pays any payee.
+    AnyPayee,
+    /// D5: a debtor takes a new statement while it pays another.
+    PayTwice,
+}
+
+impl Mutant {
+    /// All of them.
+    pub const ALL: &[Self] = &[
+        Self::AnyShare,
+        Self::DuplicateAmounts,
+        Self::TrustReport,
+        Self::AnyPeers,
+        Self::OpenCyclesFree,
+        Self::DisputesFree,
+        Self::PayUnknownItems,
+        Self::AnyPayee,
+        Self::PayTwice,
+    ];
+}
+
+#[cfg(feature = "mutants")]
+thread_local! {
+    static PLANTED: std::cell::Cell<Option<Mutant>> = const { std::cell::Cell::new(None) };
+}
+
+/// Plants a bug in this thread's members, or none.
+#[cfg(feature = "mutants")]
+pub fn plant(mutant: Option<Mutant>) {
+    PLANTED.set(mutant);
+}
+
+#[cfg(feature = "mutants")]
+pub(crate) fn planted(mutant: Mutant) -> bool {
+    PLANTED.get() == Some(mutant)
+}
+
+#[cfg(not(feature = "mutants"))]
+pub(crate) const fn planted(_: Mutant) -> bool {
+    false
+}

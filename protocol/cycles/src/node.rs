@@ -1,0 +1,75 @@
+//! What a member's own Lightning node shows.
+
+use crate::key::NodeKey;
+use debal_protocol::ChannelId;
+
+/// One of the node's channels.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ChannelState {
+    /// Its id.
+    pub id: ChannelId,
+    /// Its peer.
+    pub peer: NodeKey,
+    /// Its capacity.
+    pub capacity_sat: u64,
+    /// The local balance, without pending HTLCs.
+    pub local_sat: u64,
+    /// Whether the peer is connected.
+    pub online: bool,
+    /// The amounts of its pending HTLCs.
+    pub pending_sat: Vec<u64>,
+}
+
+impl ChannelState {
+    /// An online channel without pending HTLCs.
+    #[must_use]
+    pub const fn new(id: ChannelId, peer: NodeKey, capacity_sat: u64, local_sat: u64) -> Self {
+        Self { id, peer, capacity_sat, local_sat, online: true, pending_sat: Vec::new() }
+    }
+}
+
+/// A settled forward.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Forward {
+    /// The incoming and the outgoing channel.
+    pub channels: [ChannelId; 2],
+    /// The incoming and the outgoing amount.
+    pub amounts_msat: [u64; 2],
+    /// When it settled, in Unix milliseconds by the node's clock.
+    pub settled_ms: u64,
+}
+
+impl Forward {
+    /// A forward.
+    #[must_use]
+    pub const fn new(channels: [ChannelId; 2], amounts_msat: [u64; 2], settled_ms: u64) -> Self {
+        Self { channels, amounts_msat, settled_ms }
+    }
+}
+
+/// One reading of the node. The channels must be read before the forwards: an HTLC that settles
+/// in between then appears in both, not in neither.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct NodeState {
+    /// The block height.
+    pub height: u32,
+    /// All its channels.
+    pub channels: Vec<ChannelState>,
+    /// All forwards since [`crate::Member::forwards_since_ms`].
+    pub forwards: Vec<Forward>,
+}
+
+impl NodeState {
+    /// A reading.
+    #[must_use]
+    pub const fn new(height: u32, channels: Vec<ChannelState>, forwards: Vec<Forward>) -> Self {
+        Self { height, channels, forwards }
+    }
+
+    pub(crate) fn channel(&self, id: ChannelId) -> Option<&ChannelState> {
+        self.channels.iter().find(|channel| channel.id == id)
+    }
+}

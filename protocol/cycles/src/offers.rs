@@ -1,0 +1,105 @@
+//! What the liquidity manager allows cycles to do. Only a rounded form of it leaves the node.
+
+use crate::key::NodeKey;
+use crate::limits::PLAN_CYCLES;
+use crate::summary::{Tier, Tiers};
+use debal_protocol::ChannelId;
+use std::collections::BTreeMap;
+
+/// What the node could do for a need by a circular payment of its own.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LoneQuote {
+    /// The amount.
+    pub amount_sat: u64,
+    /// Its routing fees and what its source channel loses.
+    pub cost_ppm: u32,
+    /// The probability that it succeeds.
+    pub probability_ppm: u32,
+}
+
+impl LoneQuote {
+    /// A quote.
+    #[must_use]
+    pub const fn new(amount_sat: u64, cost_ppm: u32, probability_ppm: u32) -> Self {
+        Self { amount_sat, cost_ppm, probability_ppm }
+    }
+}
+
+impl Tier {
+    /// The bids for a need: the lesser of its value and its expected cost alone (F1).
+    ///
+    /// `max_ppm` is what the node would pay at most, by the need's value and its fee limit. The
+    /// part that `quotes` are not expected to serve is bid at that; the rest at their mean cost.
+    #[must_use]
+    pub fn bids(amount_sat: u64, max_ppm: u32, quotes: &[LoneQuote]) -> [Self; 2] {
+        let (mut served_sat, mut cost) = (0_u64, 0_u64);
+        for quote in quotes.iter().filter(|quote| quote.cost_ppm <= max_ppm) {
+            let part_sat =
+                quote.amount_sat.saturating_mul(quote.probability_ppm.into()) / 1_000_000;
+            served_sat = served_sat.saturating_add(part_sat);
+            cost = cost.saturating_add(part_sat.saturating_mul(quote.cost_ppm.into()));
+        }
+        let mean_ppm = u32::try_from(cost.checked_div(served_sat).unwrap_or(0)).unwrap_or(max_ppm);
+        let served_sat = served_sat.min(amount_sat);
+        [
+            Self::new(amount_sat.saturating_sub(served_sat), max_ppm, true),
+            Self::new(served_sat, mean_ppm, true),
+        ]
+    }
+}
+
+/// The offer for all public channels with one peer.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Offer {
+    /// The channels.
+    pub channels: Vec<ChannelId>,
+    /// Their local balance when the offer was made. Later changes use up its tiers.
+    pub local_sat: u64,
+    /// What may arrive, dearest bid first.
+    pub receive: Tiers,
+    /// What may leave, cheapest first.
+    pub send: Tiers,
+    /// The routing fees of the node's own circular payments into these channels, for reporting
+    /// what a cycle saved.
+    pub lone: Tiers,
+}
+
+/// All offers of a member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Offers {
+    /// When the balances were read, in Unix milliseconds.
+    pub made_ms: u64,
+    /// By peer.
+    pub peers: BTreeMap<NodeKey, Offer>,
+    /// The smallest cycle.
+    pub min_amount_sat: u64,
+    /// The largest cycle.
+    pub max_amount_sat: u64,
+    /// The most cycles of one plan.
+    pub max_cycles: usize,
+    /// Whether this member opens cycles.
+    pub opens: bool,
+}
+
+impl Default for Offers {
+    fn default() -> Self {
+        Self {
+            made_ms: 0,
+            peers: BTreeMap::new(),
+            min_amount_sat: 1_000,
+            max_amount_sat: 10_000_000,
+            max_cycles: PLAN_CYCLES,
+            opens: true,
+        }
+    }
+}
+
+impl Offers {
+    /// The peer of an offered channel.
+    pub(crate) fn peer_of(&self, channel: ChannelId) -> Option<NodeKey> {
+        self.peers.iter().find(|(_, it)| it.channels.contains(&channel)).map(|(peer, _)| *peer)
+    }
+}

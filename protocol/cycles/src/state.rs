@@ -1,0 +1,207 @@
+//! What a member must not forget, and the journal records that change it.
+
+use crate::PaymentHash;
+use crate::account::{Account, Bill, Item, Payment};
+use crate::key::NodeKey;
+use crate::limits::DUE_AFTER_MS;
+use crate::plan::{Cycle, CycleId, Party};
+use debal_protocol::wire::codec;
+use debal_protocol::{ChannelId, Reject};
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, VecDeque};
+
+/// Fee rules look back 90 days at most.
+const FORWARDS_KEPT_MS: u64 = 92 * DUE_AFTER_MS;
+const FORWARDS_KEPT: usize = 100_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Role {
+    Opener { hash: PaymentHash },
+    Forwarder { max_expiry: u32 },
+}
+
+/// This member's part in one cycle.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Attempt {
+    /// The cycle's id.
+    pub id: CycleId,
+    /// The epoch of its plan.
+    pub epoch: u64,
+    /// The cycle.
+    pub cycle: Cycle,
+    /// Our place in it.
+    pub party: Party,
+    /// The incoming and the outgoing channel.
+    pub channels: [ChannelId; 2],
+    /// Their peers.
+    pub peers: [NodeKey; 2],
+    /// The incoming and the outgoing amount.
+    pub amounts_msat: [u64; 2],
+    /// What a circular payment of our own was quoted at, if one could have moved the amount.
+    pub lone_cost_msat: Option<u64>,
+    /// When we consented, or first asked for consent, in Unix milliseconds.
+    pub started_ms: u64,
+    pub(crate) role: Role,
+}
+
+/// Amounts are bounded by [`crate::limits::HOP_MSAT`].
+pub(crate) fn signed(msat: u64) -> i64 {
+    i64::try_from(msat).unwrap_or(i64::MAX)
+}
+
+impl Attempt {
+    /// Our cost after rebates; negative if we earn.
+    #[must_use]
+    pub fn cost_msat(&self) -> i64 {
+        signed(self.party.share_msat).saturating_sub(signed(self.party.price_msat))
+    }
+
+    /// What counts against the fee budget.
+    pub(crate) const fn budget_msat(&self) -> u64 {
+        self.party.share_msat.saturating_sub(self.party.price_msat)
+    }
+
+    /// Whether we send the payment.
+    #[must_use]
+    pub const fn is_opener(&self) -> bool {
+        matches!(self.role, Role::Opener { .. })
+    }
+
+    pub(crate) fn opener(&self) -> Option<NodeKey> {
+        self.cycle.opener().map(|party| party.node)
+    }
+
+    /// What each other member owes us if it commits; negative for what we owe.
+    pub(crate) fn rebates(&self) -> impl Iterator<Item = (NodeKey, i64)> {
+        let of = |party: &Party| {
+            let msat = signed(self.cycle.rebate_msat(party));
+            match self.role {
+                Role::Opener { .. } => Some((party.node, msat)),
+                Role::Forwarder { .. } => {
+                    self.opener().filter(|_| *party == self.party).zip(msat.checked_neg())
+                }
+            }
+        };
+        self.cycle.forwarders().filter_map(of).filter(|(_, msat)| *msat != 0)
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct State {
+    /// Consents given and payments sent.
+    pub(crate) open: BTreeMap<CycleId, Attempt>,
+    /// The cycles of the last day, with the time at which they committed.
+    pub(crate) committed: VecDeque<(u64, Attempt)>,
+    /// Time and amount of the last day's routing fees for rebates.
+    pub(crate) rebate_fees: VecDeque<(u64, u64)>,
+    /// Time and amounts of our node's forwards that were cycles.
+    pub(crate) forwards: VecDeque<(u64, [u64; 2])>,
+    pub(crate) accounts: BTreeMap<NodeKey, Account>,
+}
+
+/// Variants are only ever added at the end: journals store their index.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Change {
+    Snapshot(State),
+    Opened(Attempt),
+    Committed { id: CycleId, at_ms: u64 },
+    Released { id: CycleId },
+    Issued { member: NodeKey, bill: Bill },
+    Withdrawn { member: NodeKey, disputed: Vec<CycleId> },
+    Received { member: NodeKey },
+    Paying { member: NodeKey, payment: Payment },
+    Paid { member: NodeKey, fee_msat: u64, at_ms: u64 },
+    PaymentFailed { member: NodeKey },
+    WrittenOff { member: NodeKey, cycles: Vec<CycleId> },
+}
+
+/// An entry of a member's journal.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Record(pub(crate) Change);
+
+impl Record {
+    /// Its bytes.
+    ///
+    /// # Errors
+    /// None for this type; see [`codec::encode`].
+    pub fn encode(&self) -> Result<Vec<u8>, Reject> {
+        codec::encode(&self.0)
+    }
+
+    /// The record with these bytes.
+    ///
+    /// # Errors
+    /// They are no record of this version.
+    pub fn decode(bytes: &[u8]) -> Result<Self, Reject> {
+        codec::decode_record(bytes).map(Self)
+    }
+}
+
+fn expire<T>(entries: &mut VecDeque<(u64, T)>, kept_ms: u64, now_ms: u64) {
+    while entries.front().is_some_and(|(at_ms, _)| at_ms.saturating_add(kept_ms) < now_ms) {
+        entries.pop_front();
+    }
+}
+
+impl State {
+    fn account(&mut self, member: NodeKey) -> &mut Account {
+        self.accounts.entry(member).or_default()
+    }
+
+    pub(crate) fn apply(&mut self, change: Change) {
+        match change {
+            Change::Snapshot(state) => *self = state,
+            Change::Opened(attempt) => _ = self.open.insert(attempt.id, attempt),
+            Change::Committed { id, at_ms } => self.commit(id, at_ms),
+            Change::Released { id } => _ = self.open.remove(&id),
+            Change::Issued { member, bill } => {
+                let account = self.account(member);
+                account.billed_ms.get_or_insert(bill.at_ms);
+                account.issued = Some(bill);
+            }
+            Change::Withdrawn { member, disputed } => {
+                let account = self.account(member);
+                account.issued = None;
+                for (_, item) in account.items.iter_mut().filter(|(id, _)| disputed.contains(id)) {
+                    item.disputed = item.msat > 0;
+                }
+                account.billed_ms = account.billed_ms.filter(|_| account.net_msat() > 0);
+            }
+            Change::Received { member } => {
+                let account = self.account(member);
+                account.issued.take().inspect(|bill| account.clear(&bill.statement));
+            }
+            Change::Paying { member, payment } => self.account(member).paying = Some(payment),
+            Change::Paid { member, fee_msat, at_ms } => {
+                let account = self.account(member);
+                account.paying.take().inspect(|it| account.clear(&it.bill.statement));
+                expire(&mut self.rebate_fees, DUE_AFTER_MS, at_ms);
+                self.rebate_fees.push_back((at_ms, fee_msat));
+            }
+            Change::PaymentFailed { member } => self.account(member).paying = None,
+            Change::WrittenOff { member, cycles } => {
+                let account = self.account(member);
+                account.items.retain(|id, _| !cycles.contains(id));
+                account.billed_ms = None;
+            }
+        }
+        self.accounts.retain(|_, account| !account.is_empty());
+    }
+
+    fn commit(&mut self, id: CycleId, at_ms: u64) {
+        let Some(attempt) = self.open.remove(&id) else { return };
+        for (member, msat) in attempt.rebates() {
+            self.account(member).items.insert(id, Item { msat, at_ms, disputed: false });
+        }
+        if !attempt.is_opener() {
+            expire(&mut self.forwards, FORWARDS_KEPT_MS, at_ms);
+            if self.forwards.len() >= FORWARDS_KEPT {
+                self.forwards.pop_front();
+            }
+            self.forwards.push_back((at_ms, attempt.amounts_msat));
+        }
+        expire(&mut self.committed, DUE_AFTER_MS, at_ms);
+        self.committed.push_back((at_ms, attempt));
+    }
+}

@@ -1,0 +1,261 @@
+//! Two members on the ring a > x > b > y > a, where x and y are no members.
+
+use crate::limits::{ARRIVE_WITHIN_MS, DUE_AFTER_MS, QUIET_MS, START_WITHIN_MS};
+use crate::*;
+use debal_protocol::ChannelId;
+use std::collections::BTreeMap;
+
+const NOW: u64 = 1_800_000_000_000;
+const A: u8 = 1;
+const B: u8 = 2;
+const X: u8 = 8;
+const Y: u8 = 9;
+
+fn key(number: u8) -> NodeKey {
+    [number; 33].into()
+}
+
+/// It sends to `to` over channel `out`, and wants 1,000,000 sat from `from` over `into`.
+fn member(me: u8, (into, from): (u64, u8), (out, to): (u64, u8)) -> (Member, NodeState) {
+    let offer = |id, local_sat, receive: &[Tier], send: &[Tier]| Offer {
+        channels: vec![ChannelId(id)],
+        local_sat,
+        receive: receive.iter().copied().collect(),
+        send: send.iter().copied().collect(),
+        lone: Tiers::default(),
+    };
+    let peers = BTreeMap::from([
+        (key(from), offer(into, 0, &[Tier::new(1_000_000, 200, true)], &[])),
+        (key(to), offer(out, 2_000_000, &[], &[Tier::new(1_000_000, 10, true)])),
+    ]);
+    let mut member = Member::new(key(me), CreditLimits::default(), []);
+    member.set_offers(Offers { peers, made_ms: NOW, ..Offers::default() });
+    let online = [key(A), key(B)].into();
+    member.set_conditions(Conditions { budget_msat: 1_000_000, online, ..Conditions::default() });
+    let channel = |id, peer, sat| ChannelState::new(ChannelId(id), key(peer), 2_000_000, sat);
+    let node =
+        NodeState::new(100, vec![channel(into, from, 0), channel(out, to, 2_000_000)], vec![]);
+    let _ = member.handle(Input::Node(node.clone()), NOW);
+    (member, node)
+}
+
+/// x and y charge 50 sat each, b charges `fee_sat`, and each member's price is 10 sat.
+fn cycle(sat: u64, fee_sat: u64, share_sat: u64) -> Cycle {
+    let amounts = [sat + 100 + fee_sat, sat + 50 + fee_sat, sat + 50, sat];
+    let hops = (1..).zip(amounts).map(|(id, sat)| Hop::new(ChannelId(id), sat * 1_000, 40));
+    let parties = vec![
+        Party::new(key(A), 0, 10_000, (120 - share_sat) * 1_000),
+        Party::new(key(B), 2, 10_000, share_sat * 1_000),
+    ];
+    Cycle::new(hops.collect(), parties, 900_000, Scorer::Model).unwrap()
+}
+
+struct Pair {
+    a: Member,
+    b: Member,
+    node_b: NodeState,
+    events: Vec<Event>,
+    paid: Vec<CycleId>,
+    statements: Vec<Statement>,
+    journal_b: Vec<Record>,
+    now_ms: u64,
+}
+
+impl Pair {
+    fn new() -> Self {
+        let ((a, _), (b, node_b)) = (member(A, (4, Y), (1, X)), member(B, (2, X), (3, Y)));
+        let (events, paid, statements, journal_b) = Default::default();
+        Self { a, b, node_b, events, paid, statements, journal_b, now_ms: NOW }
+    }
+
+    fn give(&mut self, who: u8, input: Input) {
+        let step = if who == A { &mut self.a } else { &mut self.b }.handle(input, self.now_ms);
+        self.journal_b.extend(step.records.into_iter().filter(|_| who == B));
+        for effect in step.effects {
+            match effect {
+                Effect::Send(_, Message::Statement(it)) => self.statements.push(it),
+                Effect::Send(_, message) | Effect::Publish(message) => {
+                    self.give(A + B - who, Input::Message(key(who), message));
+                }
+                Effect::Pay(id, _) => self.paid.push(id),
+                Effect::Event(event) => self.events.push(event),
+            }
+        }
+    }
+
+    /// The opener hears the plan first, so its request overtakes the plan.
+    fn plan(&mut self, cycles: &[Cycle]) {
+        let plan = Plan::new(1, 0, cycles.iter().cloned());
+        let own = || OwnCycle::new([X, B, Y, A].map(key).into(), [7; 32]);
+        let routes = plan.identified().map(|(id, _)| (id, own())).collect();
+        self.give(A, Input::Plan(plan.clone(), routes));
+        self.give(B, Input::Plan(plan, BTreeMap::new()));
+    }
+
+    fn read_b(&mut self, forwarded: Option<&Cycle>) {
+        let mut node = self.node_b.clone();
+        node.forwards.extend(forwarded.map(|cycle| {
+            let amounts = [cycle.hops[1].amount_msat, cycle.hops[2].amount_msat];
+            Forward::new([ChannelId(2), ChannelId(3)], amounts, self.now_ms)
+        }));
+        self.give(B, Input::Node(node));
+    }
+
+    fn refusals(&self) -> Vec<(NodeKey, Refusal)> {
+        let refusal = |event: &Event| match event {
+            Event::Reported(_, _, Outcome::Refused { node, reason }) => Some((*node, *reason)),
+            _ => None,
+        };
+        let mut all: Vec<_> = self.events.iter().filter_map(refusal).collect();
+        all.dedup();
+        all
+    }
+
+    /// The opener bills, and the statement reaches the debtor.
+    fn bill(&mut self, change: impl FnOnce(&mut InvoiceTerms)) {
+        self.give(A, Input::Tick);
+        let [Task::CreateInvoice(member, msat)] = self.a.tasks()[..] else { panic!("not due") };
+        self.give(A, Input::InvoiceCreated(member, [5; 32], "lnbc".to_owned()));
+        let mut terms = InvoiceTerms::new(key(A), [5; 32], msat, self.now_ms / 1_000 + 1_800);
+        terms.unused = true;
+        change(&mut terms);
+        let statement = self.statements.pop().unwrap();
+        self.give(B, Input::Statement(key(A), statement, terms));
+    }
+
+    fn committed(fee_sat: u64) -> Self {
+        let (mut pair, cycle) = (Self::new(), cycle(500_000, fee_sat, 60));
+        pair.plan(std::slice::from_ref(&cycle));
+        pair.give(A, Input::CycleEnded(pair.paid[0], Outcome::Committed));
+        pair.read_b(Some(&cycle));
+        pair
+    }
+}
+
+#[test]
+fn a_rebate_is_the_fee_less_the_price_plus_the_share() {
+    let pair = Pair::committed(400);
+    assert_eq!(pair.a.balances(NOW)[0].net_msat, 450_000);
+    assert_eq!(pair.b.balances(NOW)[0].net_msat, -450_000);
+    assert_eq!((pair.a.spent_msat(0), pair.b.spent_msat(0)), (50_000, 50_000));
+    assert_eq!(pair.b.cycle_forwards(), [[500_450_000, 500_050_000]].into());
+}
+
+#[test]
+fn a_share_above_the_bid_or_a_rebate_above_the_credit_is_refused() {
+    for (cycle, refusal) in [
+        (cycle(500_000, 400, 101), (key(B), Refusal::Price)),
+        (cycle(500_000, 1_951, 60), (key(A), Refusal::Credit)),
+        (cycle(1_000_000, 400, 60), (key(A), Refusal::Amount)),
+    ] {
+        let mut pair = Pair::new();
+        pair.plan(&[cycle]);
+        assert_eq!((pair.refusals(), pair.paid.len()), (vec![refusal], 0));
+        assert_eq!(pair.a.in_flight().chain(pair.b.in_flight()).count(), 0);
+    }
+}
+
+#[test]
+fn two_cycles_of_one_amount_get_one_consent() {
+    let mut pair = Pair::new();
+    pair.plan(&[cycle(400_000, 100, 60), cycle(400_000, 100, 61)]);
+    assert_eq!((pair.refusals(), pair.paid.len()), (vec![(key(B), Refusal::DuplicateAmount)], 1));
+}
+
+#[test]
+fn a_debt_falls_due_at_half_the_credit_or_after_a_day() {
+    let mut small = Pair::committed(400);
+    small.give(A, Input::Tick);
+    assert_eq!(small.a.tasks(), []);
+    small.now_ms += DUE_AFTER_MS;
+    small.give(A, Input::Tick);
+    assert_eq!(small.a.tasks(), [Task::CreateInvoice(key(B), 450_000)]);
+    let mut large = Pair::committed(950);
+    large.give(A, Input::Tick);
+    assert_eq!(large.a.tasks(), [Task::CreateInvoice(key(B), 1_000_000)]);
+}
+
+#[test]
+fn a_restarted_debtor_follows_the_payment_that_it_began() {
+    let mut pair = Pair::committed(950);
+    pair.bill(|_| {});
+    let tasks = pair.b.tasks();
+    assert!(matches!(tasks[..], [Task::PayInvoice { max_fee_msat: 13_000, .. }]), "{tasks:?}");
+    let journal = pair.journal_b.iter().map(|it| Record::decode(&it.encode().unwrap()).unwrap());
+    pair.b = Member::new(key(B), CreditLimits::default(), journal);
+    assert_eq!(pair.b.tasks(), tasks);
+    pair.give(B, Input::RebatePaid([5; 32], 1_000));
+    pair.give(A, Input::InvoicePaid([5; 32]));
+    assert_eq!((pair.a.balances(NOW), pair.b.balances(NOW)), (vec![], vec![]));
+    assert_eq!(pair.b.spent_msat(0), 51_000);
+}
+
+#[test]
+fn an_invoice_with_another_payee_or_amount_or_a_used_hash_is_not_paid() {
+    let changes: [fn(&mut InvoiceTerms); 4] = [
+        |terms| terms.payee = key(X),
+        |terms| terms.amount_msat += 1,
+        |terms| terms.unused = false,
+        |terms| terms.expires_s += 86_400,
+    ];
+    for change in changes {
+        let mut pair = Pair::committed(950);
+        pair.bill(change);
+        assert_eq!((pair.b.tasks(), pair.a.tasks()), (vec![], vec![Task::CancelInvoice([5; 32])]));
+    }
+}
+
+#[test]
+fn a_forward_that_the_node_does_not_show_is_disputed_and_uses_credit_until_it_is_cleared() {
+    let mut pair = Pair::new();
+    pair.plan(&[cycle(500_000, 950, 60)]);
+    pair.give(A, Input::CycleEnded(pair.paid[0], Outcome::Committed));
+    for pause_ms in [START_WITHIN_MS + ARRIVE_WITHIN_MS, QUIET_MS] {
+        assert!(pair.b.awaits_forward());
+        pair.now_ms += pause_ms;
+        pair.read_b(None);
+    }
+    pair.bill(|_| {});
+    pair.give(A, Input::InvoiceCancelled([5; 32]));
+    assert!(pair.events.contains(&Event::Disputed(key(B), 1_000_000)));
+    let credit = |pair: &Pair| pair.a.summary(2, 0).credit.unwrap().for_member_sat(key(B));
+    assert_eq!((credit(&pair), pair.b.spent_msat(0)), (1_000, 0));
+    pair.give(A, Input::WriteOff(key(B)));
+    assert_eq!(credit(&pair), 2_000);
+}
+
+#[test]
+fn a_consent_stays_reserved_while_its_htlc_is_pending() {
+    let mut pair = Pair::new();
+    pair.plan(&[cycle(500_000, 400, 60)]);
+    pair.node_b.channels[1].pending_sat.push(500_050);
+    for _ in 0..3 {
+        pair.now_ms += DUE_AFTER_MS;
+        pair.read_b(None);
+    }
+    assert_eq!(pair.b.spent_msat(pair.now_ms), 50_000);
+    assert_eq!(pair.b.summary(2, 0).channels[0].receive.total_sat(), 400_000);
+}
+
+#[test]
+fn a_need_is_bid_at_its_value_only_as_far_as_the_node_cannot_serve_it_alone() {
+    let quotes = [LoneQuote::new(400_000, 80, 500_000), LoneQuote::new(100_000, 900, 1_000_000)];
+    let bids = [Tier::new(800_000, 400, true), Tier::new(200_000, 80, true)];
+    assert_eq!(Tier::bids(1_000_000, 400, &quotes), bids);
+}
+
+#[test]
+fn the_leader_replans_on_what_is_left() {
+    let pair = Pair::new();
+    let mut leader = Leader::default();
+    leader.add(key(A), pair.a.summary(1, 0));
+    leader.add(key(B), pair.b.summary(1, 0));
+    let plan = Plan::new(1, 0, [cycle(500_000, 400, 60)]);
+    leader.planned(&plan, NOW);
+    assert_eq!(leader.next_round(NOW), None);
+    leader.ended(plan.identified().next().unwrap().0, Outcome::Committed);
+    assert_eq!(leader.next_round(NOW), Some(1));
+    let left = &leader.offers()[&key(A)];
+    assert_eq!(left.channels[0].receive.total_sat(), 500_000);
+    assert_eq!(left.credit.as_ref().unwrap().for_member_sat(key(B)), 1_550);
+}

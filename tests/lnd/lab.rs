@@ -206,6 +206,11 @@ impl Lab {
         (self.ground.node_directory(node), self.node_ports(node)[0])
     }
 
+    /// Where a node listens for peers.
+    pub fn peer_address(&self, node: usize) -> String {
+        format!("127.0.0.1:{}", self.node_ports(node)[2])
+    }
+
     /// Pays the next node of a ring directly.
     pub fn pay_next(&self, node: usize, sat: u64) {
         let next = self.key((node + 1) % self.nodes);

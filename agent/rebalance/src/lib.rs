@@ -16,6 +16,7 @@
 //! | [`report`] | what was done, and what stands in the way of the rest |
 //! | [`suggest`](mod@suggest) | what each payment of a plan is worth |
 //! | [`node`], [`lnd`], [`cln`] | what is asked of a Lightning node |
+//! | [`rebates`] | the same for the rebates of a group's cycles |
 //! | [`ring`] | a circle of members, balanced by one payment |
 //! | [`model`] | a simulated network for tests and comparisons |
 
@@ -41,6 +42,7 @@ pub mod node;
 mod options;
 pub mod packing;
 pub mod pay;
+pub mod rebates;
 pub mod report;
 pub mod ring;
 pub mod routes;

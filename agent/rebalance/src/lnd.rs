@@ -46,7 +46,7 @@ struct ChannelIds {
 }
 
 /// Every id that our node has for a channel.
-fn own_ids(open: &OpenChannel, aliases: &Aliases) -> Vec<u64> {
+pub(crate) fn own_ids(open: &OpenChannel, aliases: &Aliases) -> Vec<u64> {
     [open.channel.channel_id, open.public_id()].into_iter().chain(aliases.local.clone()).collect()
 }
 

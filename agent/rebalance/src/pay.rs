@@ -96,7 +96,12 @@ pub async fn pay(node: &dyn Node, order: &Order) -> Outcome {
     pay_until(node, order, &Stop::new()).await.outcome
 }
 
-/// The same, but leaves nothing that could be held once `stop` is requested.
+/// As [`pay`], but leaves nothing that could be held once `stop` is requested.
+pub async fn pay_with(node: &dyn Node, order: &Order, stop: &Stop) -> Outcome {
+    pay_until(node, order, stop).await.outcome
+}
+
+/// The same, and tells whether the preimage was revealed.
 pub(crate) async fn pay_until(node: &dyn Node, order: &Order, stop: &Stop) -> Ended {
     let unrevealed = |outcome| Ended { outcome, revealed: false };
     let payment = match prepare(node, order).await {
@@ -205,6 +210,6 @@ async fn ended(node: &dyn Node, hash: [u8; 32], end: crate::node::Result<End>) -
 
 /// Deletes the node's records of a payment whose failure is journaled. They only take up space, so
 /// a refusal or a slow node is no error.
-pub(crate) async fn delete_failed(node: &dyn Node, hash: [u8; 32]) {
+pub async fn delete_failed(node: &dyn Node, hash: [u8; 32]) {
     let _ = timeout(GRACE, node.delete_failed(hash)).await;
 }

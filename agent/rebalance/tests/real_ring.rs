@@ -3,7 +3,13 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod rebate;
+
+use debal_lnd::payments::rebates::{self, Rebates};
+use debal_lnd::peers::{self, Peers};
+use debal_lnd::{Config, Prefer};
 use debal_lnd_lab::{CAPACITY_SAT, Lab, programs};
+use debal_rebalance::rebates::{ClnRebates, LndRebates};
 use debal_rebalance::ring::run;
 use serde_json::Value;
 use std::time::{Duration, Instant};
@@ -91,6 +97,42 @@ fn one_command_brings_a_ring_of_real_nodes_to_the_middle() {
         });
     }
     rebalance_and_find_no_failed_attempts(&lab, one, listed.path());
+    tokio::runtime::Runtime::new().unwrap().block_on(rebates_on_lnd(&lab, &keys));
+}
+
+/// Node 0 pays node 2 with exactly the macaroon of a group's member, over each transport.
+async fn rebates_on_lnd(lab: &Lab, keys: &[String]) {
+    let methods = rebates::allow_list().chain(peers::connect_allow_list());
+    let grants: Vec<String> = methods.map(|(name, _)| format!("uri:{name}")).collect();
+    let grants: Vec<&str> = grants.iter().map(String::as_str).collect();
+    // Both routes now charge a fee.
+    ask(lab, 3, &keys[3], 20);
+    for (seed, prefer) in [(10, Prefer::Grpc), (20, Prefer::Rest)] {
+        let config = |node| Config { prefer, ..lab.config(node, &grants) };
+        let [payer, one, payee, three] =
+            [0, 1, 2, 3].map(|node| LndRebates::new(Rebates::new(config(node)).unwrap()));
+        rebate::is_paid_once(&payer, [&one, &three], &payee, seed).await;
+
+        let key = keys[2].parse().unwrap();
+        let peers = Peers::new(config(0)).unwrap();
+        let address = lab.peer_address(2);
+        assert_eq!(peers.connect(key, &address).await, Ok(()));
+        assert_eq!(peers.connect(key, &address).await, Ok(()), "it is connected already");
+        peers.addresses(key).await.unwrap();
+    }
+}
+
+/// With `DEBAL_TEST_CLN_PATH`: the sockets of a payer, a forwarder that charges a fee and a payee,
+/// separated by colons.
+#[tokio::test]
+async fn a_rebate_is_paid_once_on_core_lightning() {
+    let Ok(sockets) = std::env::var("DEBAL_TEST_CLN_PATH") else {
+        eprintln!("skipped: DEBAL_TEST_CLN_PATH names no nodes");
+        return;
+    };
+    let nodes: Vec<_> = sockets.split(':').map(|path| ClnRebates::new(path.into())).collect();
+    let [payer, forwarder, payee] = nodes.as_slice() else { panic!("three sockets") };
+    rebate::is_paid_once(payer, [forwarder], payee, 30).await;
 }
 
 /// `debal rebalance` over the same ring. The node then has neither the probe of `ring check` nor

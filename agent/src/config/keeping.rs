@@ -36,9 +36,9 @@ pub(super) fn keeping(
         let expected = "unset without a Lightning node; lightning.lnddir names one";
         return if named.is_some() { wrong(expected) } else { Ok(None) };
     };
-    if matches!(lightning.node, NodeAccess::Ldk { .. }) {
+    if matches!(lightning.node, NodeAccess::Ldk { .. }) && (lightning.settle || named.is_none()) {
         return if named.is_some() {
-            wrong("unset: this is for lnd and Core Lightning")
+            wrong("unset for an LDK node with lightning.settle")
         } else {
             Ok(None)
         };

@@ -1,18 +1,18 @@
-//! The clients by which a node is looked after: one that reads and sets fees, one that pays.
+//! The clients of a node: for fees, for circular payments and for rebates.
 
-use super::ldk::ChannelsOnly;
+use super::ldk::{LdkFees, LdkPayer, LdkRebates};
 use crate::config::{ConfigError, NodeAccess};
 use debal_cln::{Cln, Limits};
 use debal_fees_manager::{ClnNode, FeeNode};
 use debal_ldk_client::LdkNode;
 use debal_liquidity::Mode;
 use debal_lnd::payments::Payments;
+use debal_lnd::payments::rebates::Rebates;
 use debal_rebalance::cln::ClnPayer;
 use debal_rebalance::lnd::LndPayer;
 use debal_rebalance::node::Node;
+use debal_rebalance::rebates::{ClnRebates, LndRebates, RebateNode};
 use std::path::PathBuf;
-
-const NOT_LDK: &str = "only lnd and Core Lightning are looked after";
 
 /// Asks the node who it is, ready to read and set fees.
 pub async fn fees(node: &NodeAccess) -> Result<Box<dyn FeeNode>, String> {
@@ -22,7 +22,9 @@ pub async fn fees(node: &NodeAccess) -> Result<Box<dyn FeeNode>, String> {
             let node = ClnNode::connect(Cln::new(socket.clone(), Limits::default())).await;
             Ok(Box::new(node.map_err(|error| error.to_string())?))
         }
-        NodeAccess::Ldk { .. } => Err(NOT_LDK.to_owned()),
+        NodeAccess::Ldk { address, token } => {
+            Ok(Box::new(LdkFees(LdkNode::at(address, token).map_err(|error| error.to_string())?)))
+        }
     }
 }
 
@@ -36,9 +38,31 @@ pub fn payer(node: &NodeAccess) -> Result<Box<dyn Node + Send>, ConfigError> {
         }
         NodeAccess::Cln { socket } => Ok(Box::new(ClnPayer::new(socket.clone()))),
         NodeAccess::Ldk { address, token } => {
-            Ok(Box::new(ChannelsOnly(LdkNode::at(address, token).map_err(super::invalid)?)))
+            Ok(Box::new(LdkPayer::new(LdkNode::at(address, token).map_err(super::invalid)?)))
         }
     }
+}
+
+/// The same for a member of a version 1 network. A cluster's LDK nodes rebalance there by cycles
+/// and swaps only, so no circular payment may be quoted in their place.
+#[allow(dead_code)]
+pub fn member_payer(node: &NodeAccess) -> Result<Box<dyn Node + Send>, ConfigError> {
+    let NodeAccess::Ldk { address, token } = node else { return payer(node) };
+    Ok(Box::new(LdkPayer::without_graph(LdkNode::at(address, token).map_err(super::invalid)?)))
+}
+
+/// Readies the client for rebates; nothing is dialled.
+#[allow(dead_code)]
+pub fn rebates(node: &NodeAccess) -> Result<Box<dyn RebateNode>, ConfigError> {
+    Ok(match node {
+        NodeAccess::Lnd(place) => {
+            Box::new(LndRebates::new(Rebates::new(super::access(place)?).map_err(super::invalid)?))
+        }
+        NodeAccess::Cln { socket } => Box::new(ClnRebates::new(socket.clone())),
+        NodeAccess::Ldk { address, token } => {
+            Box::new(LdkRebates(LdkNode::at(address, token).map_err(super::invalid)?))
+        }
+    })
 }
 
 /// The options by which `debal rebalance` reaches the same node from any directory.

@@ -5,7 +5,8 @@
 
 use crate::client::Cln;
 use crate::error::Result;
-use crate::method::{AllowList, Kind, MIB, Method, read};
+use crate::method::{AllowList, GET_INFO, Kind, LIST_NODES, MIB, Method, read};
+use crate::number::text;
 use crate::socket::Limits;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -17,17 +18,31 @@ const LIST_PEERS: &str = "listpeers";
 const SEND: &str = "sendcustommsg";
 const GREETINGS: &str = "debal1-greetings";
 const FRAMES: &str = "debal1-frames";
+const CONNECT: &str = "connect";
 
-static METHODS: [Method; 4] = [
+/// Longest host name.
+const MAX_HOST: usize = 255;
+/// The methods from this index on are for connecting to a peer.
+const FIRST_CONNECTING: usize = 4;
+
+static METHODS: [Method; 7] = [
     read(LIST_PEERS, 64 * MIB, 4),
     Method { kind: Kind::Repeatable, ..read(SEND, MIB, 1) },
     read(GREETINGS, 4 * MIB, 1),
     read(FRAMES, 16 * MIB, 4),
+    read(GET_INFO, MIB, 1),
+    read(LIST_NODES, MIB, 1),
+    Method { kind: Kind::Repeatable, ..read(CONNECT, MIB, 2) },
 ];
 
-/// Names of the methods a [`Peers`] may call.
+/// Names of the methods by which a [`Peers`] exchanges messages.
 pub fn allow_list() -> impl Iterator<Item = &'static str> {
-    METHODS.iter().map(|method| method.name)
+    METHODS.iter().take(FIRST_CONNECTING).map(|method| method.name)
+}
+
+/// The same for [`Peers::addresses`] and [`Peers::connect`].
+pub fn connect_allow_list() -> impl Iterator<Item = &'static str> {
+    METHODS.iter().skip(FIRST_CONNECTING).map(|method| method.name)
 }
 
 /// A client of one node that talks to its peers. Keys and messages are in hex, and a message
@@ -60,6 +75,33 @@ struct Frames {
     frames: Vec<(String, String)>,
 }
 
+#[derive(Deserialize)]
+struct Nodes {
+    nodes: Vec<Announced>,
+}
+
+/// An entry of `listnodes`, or the answer of `getinfo`.
+#[derive(Deserialize)]
+struct Announced {
+    #[serde(alias = "nodeid")]
+    id: String,
+    #[serde(default, alias = "address")]
+    addresses: Vec<Address>,
+}
+
+#[derive(Deserialize)]
+struct Address {
+    address: Option<String>,
+    port: Option<u16>,
+}
+
+impl Address {
+    fn host_and_port(&self) -> Option<String> {
+        let (host, port) = (text(self.address.as_ref()?, MAX_HOST), self.port?);
+        Some(if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") })
+    }
+}
+
 impl Peers {
     /// A client of the node behind a socket; nothing is dialled until something is asked.
     #[must_use]
@@ -75,6 +117,29 @@ impl Peers {
         let listed: Listed = self.cln.call(LIST_PEERS, json!({})).await?;
         let read = |peer: Peer| (peer.id, peer.netaddr.iter().find_map(|at| at.parse().ok()));
         Ok(listed.peers.into_iter().filter(|peer| peer.connected).map(read).collect())
+    }
+
+    /// The announced `host:port` addresses of any node, ours included; none if it is unknown.
+    ///
+    /// # Errors
+    /// Those of any read.
+    pub async fn addresses(&self, node: &str) -> Result<Vec<String>> {
+        // Our own node is not in the graph until it has a public channel.
+        let own: Announced = self.cln.call(GET_INFO, json!({})).await?;
+        let nodes = match own.id == node {
+            true => vec![own],
+            false => self.cln.call::<Nodes>(LIST_NODES, json!({"id": node})).await?.nodes,
+        };
+        let addresses = nodes.iter().flat_map(|node| &node.addresses);
+        Ok(addresses.filter_map(Address::host_and_port).collect())
+    }
+
+    /// Connects to a peer at `host:port`, unless it is connected.
+    ///
+    /// # Errors
+    /// The peer cannot be reached; those of any read.
+    pub async fn connect(&self, peer: &str, host: &str) -> Result<()> {
+        self.cln.call::<Value>(CONNECT, json!({"id": format!("{peer}@{host}")})).await.map(drop)
     }
 
     /// Sends one message.

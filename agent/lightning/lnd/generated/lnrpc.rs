@@ -573,6 +573,8 @@ pub struct InvoiceRecord {
     pub memo: ::prost::alloc::string::String,
     #[prost(bytes = "vec", tag = "4")]
     pub r_hash: ::prost::alloc::vec::Vec<u8>,
+    #[prost(string, tag = "9")]
+    pub payment_request: ::prost::alloc::string::String,
     #[prost(int64, tag = "11")]
     pub expiry: i64,
     #[prost(uint64, tag = "13")]
@@ -860,6 +862,63 @@ pub struct DelCanceledInvoiceReq {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DelCanceledInvoiceResp {
+}
+/// The part of an Invoice that creates one.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct NewInvoice {
+    #[prost(string, tag = "1")]
+    pub memo: ::prost::alloc::string::String,
+    #[prost(bytes = "vec", tag = "3")]
+    pub r_preimage: ::prost::alloc::vec::Vec<u8>,
+    #[prost(int64, tag = "11")]
+    pub expiry: i64,
+    #[prost(int64, tag = "23")]
+    pub value_msat: i64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AddInvoiceResponse {
+    #[prost(string, tag = "2")]
+    pub payment_request: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PayReqString {
+    #[prost(string, tag = "1")]
+    pub pay_req: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PayReq {
+    #[prost(string, tag = "1")]
+    pub destination: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub payment_hash: ::prost::alloc::string::String,
+    #[prost(int64, tag = "4")]
+    pub timestamp: i64,
+    #[prost(int64, tag = "5")]
+    pub expiry: i64,
+    #[prost(int64, tag = "12")]
+    pub num_msat: i64,
+    #[prost(map = "uint32, message", tag = "13")]
+    pub features: ::std::collections::HashMap<u32, Feature>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Feature {
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ConnectPeerRequest {
+    #[prost(message, optional, tag = "1")]
+    pub addr: ::core::option::Option<LightningAddress>,
+    #[prost(uint64, tag = "3")]
+    pub timeout: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LightningAddress {
+    #[prost(string, tag = "1")]
+    pub pubkey: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub host: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ConnectPeerResponse {
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]

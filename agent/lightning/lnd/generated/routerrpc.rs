@@ -137,6 +137,17 @@ pub struct TrackPaymentRequest {
     #[prost(bool, tag = "2")]
     pub no_inflight_updates: bool,
 }
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SendPaymentRequest {
+    #[prost(string, tag = "5")]
+    pub payment_request: ::prost::alloc::string::String,
+    #[prost(int32, tag = "6")]
+    pub timeout_seconds: i32,
+    #[prost(int32, tag = "9")]
+    pub cltv_limit: i32,
+    #[prost(int64, tag = "13")]
+    pub fee_limit_msat: i64,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum ChanStatusAction {

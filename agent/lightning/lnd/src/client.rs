@@ -117,6 +117,10 @@ impl Lnd {
         self.macaroon.grants().map(|grants| audit(&grants))
     }
 
+    pub(crate) const fn allow_list(&self) -> AllowList {
+        self.list
+    }
+
     pub(crate) fn macaroon(&self) -> &Macaroon {
         &self.macaroon
     }

@@ -2,6 +2,8 @@
 //!
 //! Nothing here may guess a shape: what the descriptors do not name is skipped in answers.
 
+mod forwards;
+
 use crate::error::{Error, Result};
 use crate::permission::Route;
 use prost::Message as _;
@@ -69,6 +71,11 @@ impl Shapes {
 
     /// Reads a JSON answer into the encoded message.
     pub(crate) fn answer(&self, json: &[u8]) -> std::result::Result<Vec<u8>, String> {
+        if self.answer.full_name() == forwards::MESSAGE
+            && let Some(encoded) = forwards::read(json)
+        {
+            return Ok(encoded);
+        }
         let mut reader = serde_json::Deserializer::from_slice(json);
         let options = DeserializeOptions::new().deny_unknown_fields(false);
         let message =

@@ -3,11 +3,11 @@
 
 use crate::client::Lnd;
 use crate::config::Config;
-use crate::convert::{Reading, read_hex};
-use crate::error::Result;
-use crate::permission::Permission::{OffchainRead, PeersRead};
-use crate::permission::Route::Get;
-use crate::permission::{AllowList, Kind, MIB, Method, large, read, write};
+use crate::convert::{Reading, read_hex, text};
+use crate::error::{Error, Refusal, Result};
+use crate::permission::Permission::{InfoRead, OffchainRead, PeersRead};
+use crate::permission::Route::{Get, Post};
+use crate::permission::{AllowList, GET_NODE_INFO, Kind, MIB, Method, large, read, write};
 use crate::proto::lnrpc;
 use crate::types::NodeKey;
 use prost::Message as _;
@@ -16,18 +16,38 @@ use std::net::SocketAddr;
 const LIST_PEERS: &str = "/lnrpc.Lightning/ListPeers";
 const SEND: &str = "/lnrpc.Lightning/SendCustomMessage";
 const SUBSCRIBE: &str = "/lnrpc.Lightning/SubscribeCustomMessages";
+pub(crate) const CONNECT: &str = "/lnrpc.Lightning/ConnectPeer";
 
-static METHODS: [Method; 3] = [
+/// Seconds that a connection may take, over Tor too.
+const CONNECT_S: u64 = 30;
+/// Longest `host:port`.
+const MAX_ADDRESS: usize = 261;
+/// The methods from this index on are for connecting to a peer.
+const FIRST_CONNECTING: usize = 3;
+
+static METHODS: [Method; 5] = [
     large(read(LIST_PEERS, Get("/v1/peers"), PeersRead, "where peers connect from"), 64 * MIB, 4),
     Method { kind: Kind::Repeatable, ..write(SEND, "/v1/custommessage", "greet peers' agents") },
     read(SUBSCRIBE, Get("/v1/custommessage/subscribe"), OffchainRead, "hear peers' agents"),
+    read(GET_NODE_INFO, Get("/v1/graph/node/{pub_key}"), InfoRead, "a member's addresses"),
+    // It needs `peers:write`, which the released `Permission` cannot name.
+    Method {
+        kind: Kind::Repeatable,
+        patience: 2,
+        ..read(CONNECT, Post("/v1/peers"), PeersRead, "connect to a member's node")
+    },
 ];
 
 pub(crate) const PEERS: AllowList = AllowList(&METHODS);
 
-/// Full names of the methods a [`Peers`] may call, with what each is for.
+/// Full names of the methods by which a [`Peers`] exchanges messages, with what each is for.
 pub fn allow_list() -> impl Iterator<Item = (&'static str, &'static str)> {
-    METHODS.iter().map(|method| (method.name, method.purpose))
+    METHODS.iter().take(FIRST_CONNECTING).map(|method| (method.name, method.purpose))
+}
+
+/// The same for [`Peers::addresses`] and [`Peers::connect`].
+pub fn connect_allow_list() -> impl Iterator<Item = (&'static str, &'static str)> {
+    METHODS.iter().skip(FIRST_CONNECTING).map(|method| (method.name, method.purpose))
 }
 
 /// A client of one node that talks to its peers.
@@ -55,6 +75,38 @@ impl Peers {
             Some((NodeKey(read_hex(&peer.pub_key)?), peer.address.parse().ok()))
         };
         Ok(answer.peers.iter().filter_map(read).collect())
+    }
+
+    /// The announced `host:port` addresses of any node, ours included; none if it is unknown.
+    ///
+    /// # Errors
+    /// Those of any read.
+    pub async fn addresses(&self, node: NodeKey) -> Result<Vec<String>> {
+        let request = lnrpc::NodeInfoRequest { pub_key: node.to_string(), include_channels: false };
+        let answer: lnrpc::NodeInfo = match self.lnd.call(GET_NODE_INFO, &request).await {
+            Err(Error::NotFound { .. }) => return Ok(Vec::new()),
+            answer => answer?,
+        };
+        let announced = answer.node.iter().flat_map(|node| &node.addresses);
+        Ok(announced.map(|address| text(&address.addr, MAX_ADDRESS)).collect())
+    }
+
+    /// Connects to a peer at `host:port`, unless it is connected. LND does not reconnect by itself.
+    ///
+    /// # Errors
+    /// The peer cannot be reached; those of any read.
+    pub async fn connect(&self, peer: NodeKey, host: &str) -> Result<()> {
+        let address = lnrpc::LightningAddress { pubkey: peer.to_string(), host: host.to_owned() };
+        let request = lnrpc::ConnectPeerRequest { addr: Some(address), timeout: CONNECT_S };
+        match self.lnd.call(CONNECT, &request).await {
+            Ok(lnrpc::ConnectPeerResponse {}) => Ok(()),
+            Err(Error::Refused { reason, .. }) if reason.contains("already connected") => Ok(()),
+            Err(Error::Denied { .. }) => {
+                let reason = format!("the macaroon does not allow {CONNECT} (peers:write)");
+                Err(Error::Refused { refusal: Refusal::Call, reason })
+            }
+            Err(error) => Err(error),
+        }
     }
 
     /// Sends one message of type `kind`.

@@ -258,10 +258,15 @@ pub struct Audit {
 /// Whether the grants allow a method of any of this crate's clients, by name or by permission.
 #[must_use]
 pub fn covers(grants: &[Grant], name: &str) -> bool {
-    let lists = [FEES, crate::payments::method::PAYMENTS, crate::peers::PEERS];
+    use crate::payments::{method::PAYMENTS, rebates::REBATES};
+    let lists = [FEES, PAYMENTS, REBATES, crate::peers::PEERS];
     let listed = lists.into_iter().find_map(|list| list.find(name).ok());
     // The rest are the wallet's; a macaroon that may spend on-chain has the others too.
-    let (entity, action) = listed.map_or(("onchain", "write"), |method| method.permission.parts());
+    let (entity, action) = match listed {
+        Some(method) if method.name == crate::peers::CONNECT => ("peers", "write"),
+        Some(method) => method.permission.parts(),
+        None => ("onchain", "write"),
+    };
     grants.iter().any(|grant| {
         (grant.entity == "uri" && grant.action == name)
             || (grant.entity == entity && grant.action == action)

@@ -134,6 +134,29 @@ pub fn with_swaps(tasks: &[Task]) -> (String, String) {
     (macaroon(uris), rune(names.chain(debal_cln::coins::allow_list())))
 }
 
+/// The tasks of a group's member. It also needs the methods of [`group_lnd_methods`].
+pub const GROUP_TASKS: [Task; 3] = [Task::Observe, Task::Settle, Task::Join];
+
+/// lnd's methods for connecting to a group's members and for rebates, with what each is used for.
+pub fn group_lnd_methods() -> impl Iterator<Item = (&'static str, &'static str)> {
+    debal_lnd::peers::connect_allow_list().chain(debal_lnd::payments::rebates::allow_list())
+}
+
+/// Both commands for a group's member that also does `tasks`, and swaps if asked. **They can pay
+/// any invoice.**
+#[must_use]
+pub fn with_group(tasks: &[Task], swaps: bool) -> (String, String) {
+    let tasks = [&GROUP_TASKS, tasks].concat();
+    let uris = tasks.iter().flat_map(|task| task.lnd_methods()).chain(group_lnd_methods());
+    let uris = uris.chain(debal_lnd::coins::allow_list().filter(|_| swaps));
+    let names = tasks.iter().flat_map(|task| task.core_lightning_methods());
+    let names = names
+        .chain(debal_cln::peers::connect_allow_list())
+        .chain(debal_cln::payments::rebates::allow_list())
+        .chain(debal_cln::coins::allow_list().filter(|_| swaps));
+    (macaroon(uris.map(|(name, _)| name)), rune(names))
+}
+
 fn rune(names: impl Iterator<Item = &'static str>) -> String {
     let methods = together(names).into_iter().map(|name| format!("\"method={name}\""));
     let methods: Vec<String> = methods.collect();
@@ -163,6 +186,17 @@ mod tests {
         }
         let no = "pay".parse::<Task>().unwrap_err();
         assert_eq!(no.to_string(), "\"pay\" is no task: write observe, fees, settle or join");
+    }
+
+    #[test]
+    fn a_member_can_connect_and_pay_but_neither_set_fees_nor_spend_on_chain() {
+        let (lnd, cln) = with_group(&[], false);
+        for method in ["/ConnectPeer", "/SendPaymentV2", "/SendToRouteV2", "/SignMessage"] {
+            assert_eq!(lnd.matches(method).count(), 1, "{lnd}");
+        }
+        assert!(cln.contains("method=xpay") && cln.contains("method=connect"), "{cln}");
+        assert!(!lnd.contains("/Update") && !lnd.contains("Psbt") && !cln.contains("setchannel"));
+        assert!(with_group(&[Task::Fees], true).0.contains("Psbt"));
     }
 
     #[test]

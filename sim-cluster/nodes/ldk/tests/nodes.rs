@@ -3,8 +3,11 @@
 
 use async_trait::async_trait;
 use debal_htlc::{HtlcNode, conformance};
+use debal_ldk_client::wire::routing::{FailureCause, InvoiceStatus, PaymentStatus, RouteHtlc};
 use debal_ldk_client::wire::{Hop, Paid};
 use debal_ldk_client::{Fee, Hint, LdkNetwork, NewChannel, Program};
+use debal_protocol::htlc::PaymentSecret;
+use debal_protocol::{LockHash, Secret};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
@@ -147,4 +150,81 @@ async fn a_payer_that_is_told_of_an_empty_channel_does_not_try_it() {
         let paid = pay(&network, 0, 3, 100_000_000).await;
         assert_eq!((paid.succeeded, paid.attempts), (true, attempts), "{paid:?}");
     }
+}
+
+/// Polls until there is an answer.
+async fn until<T>(ask: impl AsyncFn() -> Option<T>) -> T {
+    let poll = async {
+        loop {
+            match ask().await {
+                Some(answer) => return answer,
+                None => tokio::time::sleep(Duration::from_millis(20)).await,
+            }
+        }
+    };
+    tokio::time::timeout(LIMIT, poll).await.unwrap()
+}
+
+/// Nodes 0, 1 and 2 in a line. Node 1 has 300,000 sat towards 2, and charges 1 sat.
+async fn line() -> (tempfile::TempDir, LdkNetwork) {
+    let fees = [Fee { base_msat: 1_000, ppm: 0, cltv: 48 }; 2];
+    network(3, &[even(0, 1), NewChannel { first_msat: 300_000_000, fees, ..even(1, 2) }]).await
+}
+
+#[tokio::test]
+async fn an_invoice_is_paid_once_across_restarts_and_never_after_it_is_cancelled() {
+    let (_directory, mut network) = line().await;
+    let [payer, forwarder, payee] = [0, 1, 2].map(|node| network.members[node].node.clone());
+    let create = async |seed| {
+        let preimage = Secret::new([seed; 32]);
+        let hash = preimage.lock_hash();
+        (hash, payee.create_invoice(preimage, 900_000, "rebate".into(), 600).await.unwrap())
+    };
+    let pay = async |(hash, text): &(LockHash, String), max_fee_msat| {
+        payer.pay_invoice(text.clone(), max_fee_msat, 1_008, 5).await.unwrap();
+        let ended = |state: &PaymentStatus| *state != PaymentStatus::Pending;
+        until(async || payer.payment_state(*hash).await.unwrap().filter(ended)).await
+    };
+    let (open, cancelled) = (create(1).await, create(2).await);
+    let terms = payer.decode_invoice(open.1.clone()).await.unwrap();
+    assert_eq!((terms.payee, terms.amount_msat), (network.members[2].key, 900_000));
+    assert_eq!(payee.cancel_invoice(cancelled.0).await, Ok(Some(InvoiceStatus::Cancelled)));
+    assert!(matches!(pay(&cancelled, 1_000).await, PaymentStatus::Failed { .. }));
+    assert!(matches!(pay(&open, 999).await, PaymentStatus::Failed { .. }));
+    let paid = PaymentStatus::Succeeded { fee_msat: 1_000 };
+    assert_eq!(pay(&open, 1_000).await, paid);
+    assert!(network.settle(LIMIT).await.unwrap().is_clean());
+    for node in 0..3 {
+        network.restart(node).await.unwrap();
+    }
+    assert_eq!((create(1).await, pay(&open, 1_000).await), (open.clone(), paid));
+    assert_eq!(payee.cancel_invoice(open.0).await, Ok(Some(InvoiceStatus::Paid)));
+    let forward = forwarder.forwards(0).await.unwrap()[0];
+    assert_eq!((forward.amount_out_msat, forward.fee_msat), (900_000, 1_000));
+    assert_eq!(network.settle(LIMIT).await.unwrap().owned_msat[0], 500_000_000 - 901_000);
+}
+
+#[tokio::test]
+async fn a_failed_route_names_its_hop_and_cause() {
+    let (_directory, network) = line().await;
+    let payer = &network.members[0].node;
+    let edges = payer.graph().await.unwrap().edges;
+    assert!(edges.iter().all(|edge| edge.capacity_sat == 1_000_000), "{edges:?}");
+    let htlc = |from: usize, amount_msat, cltv_delta| {
+        let [from, to] = [from, from + 1].map(|node| network.members[node].key);
+        let edge = edges.iter().find(|edge| edge.ends.contains(&from) && edge.ends.contains(&to));
+        RouteHtlc { channel: edge.unwrap().channel, to, amount_msat, cltv_delta }
+    };
+    let fail = async |seed, amount_msat, fee_msat| {
+        let htlcs = vec![htlc(0, amount_msat + fee_msat, 120), htlc(1, amount_msat, 60)];
+        let hash = LockHash([seed; 32]);
+        payer.send_to_route(hash, PaymentSecret::new([0; 32]), htlcs).await.unwrap();
+        let failure = until(async || payer.route_failure(hash).await.unwrap()).await;
+        (failure.hop, failure.cause)
+    };
+    assert_eq!(fail(1, 600_000_000, 1_000).await, (0, FailureCause::Liquidity));
+    assert_eq!(fail(2, 400_000_000, 1_000).await, (1, FailureCause::Liquidity));
+    let underpaid = fail(3, 100_000_000, 999).await;
+    assert!(matches!(underpaid, (1, FailureCause::Policy(it)) if it.base_msat == 1_000));
+    assert_eq!(fail(4, 100_000_000, 1_000).await, (2, FailureCause::Payee));
 }

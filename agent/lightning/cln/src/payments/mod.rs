@@ -10,6 +10,7 @@ mod channel;
 mod holder;
 mod method;
 mod outgoing;
+pub mod rebates;
 
 pub use channel::{LastHop, OpenChannel, OpenHtlc};
 pub use holder::{Held, HeldState, Holder, Leg};

@@ -5,6 +5,7 @@
 
 mod chain;
 pub mod hex32;
+pub mod routing;
 
 pub use chain::{ChainAudit, ChainRequest, Coin, TreasuryOutput};
 

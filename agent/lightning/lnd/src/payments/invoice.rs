@@ -84,15 +84,20 @@ fn live(raw: &lnrpc::InvoiceRecord) -> impl Iterator<Item = &lnrpc::InvoiceHtlcR
     raw.htlcs.iter().filter(|htlc| htlc.state() != lnrpc::InvoiceHtlcState::Canceled)
 }
 
+impl InvoiceState {
+    pub(super) fn read(raw: &lnrpc::InvoiceRecord) -> Self {
+        match raw.state() {
+            lnrpc::invoice::InvoiceState::Open => Self::Open,
+            lnrpc::invoice::InvoiceState::Accepted => Self::Accepted,
+            lnrpc::invoice::InvoiceState::Settled => Self::Settled,
+            lnrpc::invoice::InvoiceState::Canceled => Self::Cancelled,
+        }
+    }
+}
+
 impl Invoice {
     fn read(raw: &lnrpc::InvoiceRecord) -> Result<Self> {
-        let reading = Reading(LOOKUP_INVOICE);
-        let state = match raw.state() {
-            lnrpc::invoice::InvoiceState::Open => InvoiceState::Open,
-            lnrpc::invoice::InvoiceState::Accepted => InvoiceState::Accepted,
-            lnrpc::invoice::InvoiceState::Settled => InvoiceState::Settled,
-            lnrpc::invoice::InvoiceState::Canceled => InvoiceState::Cancelled,
-        };
+        let (reading, state) = (Reading(LOOKUP_INVOICE), InvoiceState::read(raw));
         let htlcs = live(raw).map(|htlc| {
             let expiry = u32::try_from(htlc.expiry_height);
             let expiry = expiry.map_err(|_| reading.wrong("negative height"))?;
@@ -150,12 +155,18 @@ impl Payments {
         &self,
         hash: PaymentHash,
     ) -> Result<Option<InvoiceDetails>> {
+        let Some(record) = self.invoice_record(hash).await? else { return Ok(None) };
+        let mpp = live(&record).all(|htlc| htlc.mpp_total_amt_msat > 0);
+        Ok(Some(InvoiceDetails { invoice: Invoice::read(&record)?, mpp }))
+    }
+
+    pub(super) async fn invoice_record(
+        &self,
+        hash: PaymentHash,
+    ) -> Result<Option<lnrpc::InvoiceRecord>> {
         let request = lnrpc::PaymentHash { r_hash_str: hash.to_string(), r_hash: Vec::new() };
         match self.lnd.call(LOOKUP_INVOICE, &request).await {
-            Ok(answer) => {
-                let mpp = live(&answer).all(|htlc| htlc.mpp_total_amt_msat > 0);
-                Ok(Some(InvoiceDetails { invoice: Invoice::read(&answer)?, mpp }))
-            }
+            Ok(record) => Ok(Some(record)),
             Err(Error::NotFound { .. }) => Ok(None),
             Err(error) => Err(error),
         }

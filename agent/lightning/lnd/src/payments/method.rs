@@ -22,7 +22,11 @@ pub(crate) const DELETE_INVOICE: &str = "/lnrpc.Lightning/DeleteCanceledInvoice"
 /// SendToRouteV2 answers when the payment has ended; a payee may hold it for two weeks.
 const UNTIL_ENDED: u32 = 100_000;
 
-const fn repeatable(name: &'static str, path: &'static str, purpose: &'static str) -> Method {
+pub(super) const fn repeatable(
+    name: &'static str,
+    path: &'static str,
+    purpose: &'static str,
+) -> Method {
     let method = write(name, path, purpose);
     Method { kind: Kind::Repeatable, permission: Permission::InvoicesWrite, ..method }
 }

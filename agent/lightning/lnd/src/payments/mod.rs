@@ -30,6 +30,7 @@ mod cleanup;
 mod id;
 mod invoice;
 pub(crate) mod method;
+pub mod rebates;
 mod route;
 mod track;
 
@@ -151,7 +152,7 @@ impl Payments {
         M: prost::Message + Default + 'static,
         T: Send + 'static,
     {
-        let method = PAYMENTS.find(name)?;
+        let method = self.lnd.allow_list().find(name)?;
         let opened = self.lnd.open(name, request).await?;
         let step = move |messages: Option<Messages>| async move {
             let mut messages = messages?;

@@ -43,7 +43,7 @@ pub struct Payment {
 }
 
 impl Payment {
-    fn read(raw: &lnrpc::Payment) -> Result<Self> {
+    pub(super) fn read(raw: &lnrpc::Payment) -> Result<Self> {
         let preimage = || read_hex(&raw.payment_preimage).map(Preimage::new);
         let failure = || raw.htlcs.iter().rev().find_map(|attempt| attempt.failure.as_ref());
         let state = match raw.status() {
@@ -52,7 +52,14 @@ impl Payment {
             PaymentStatus::Succeeded => PaymentState::Paid {
                 preimage: preimage().ok_or_else(|| reading().wrong("paid without a preimage"))?,
             },
-            PaymentStatus::Failed => PaymentState::Failed(RouteFailure::read(failure())),
+            PaymentStatus::Failed => {
+                let mut failure = RouteFailure::read(failure());
+                // Pathfinding gave up before it sent an HTLC.
+                if raw.htlcs.is_empty() {
+                    raw.failure_reason().as_str_name().clone_into(&mut failure.code);
+                }
+                PaymentState::Failed(failure)
+            }
             PaymentStatus::Unknown => return Err(reading().wrong("a payment without a status")),
         };
         Ok(Self {

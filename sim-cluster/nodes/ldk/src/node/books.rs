@@ -3,6 +3,7 @@
 //! LDK tells of a payment again after a crash, so each is counted by its hash, once. Of a payment
 //! that it passed on it does not say the hash: such a fee may be counted twice.
 
+use debal_ldk_client::wire::routing::SettledForward;
 use debal_ldk_client::wire::{LedgerFields, hex32};
 use debal_ldk_parts::store::{Log, Store};
 use debal_protocol::LockHash;
@@ -30,11 +31,14 @@ pub(super) enum Entry {
     },
     /// For passing a payment on.
     Earned { msat: u64 },
+    /// The same, where both channels are known.
+    Forwarded(SettledForward),
 }
 
 /// All of them, and their sums.
 pub(super) struct Books {
     pub(super) ledger: LedgerFields,
+    pub(super) forwards: Vec<SettledForward>,
     received: HashSet<LockHash>,
     paid: HashSet<LockHash>,
     log: Log,
@@ -45,7 +49,8 @@ impl Books {
     pub(super) fn read(store: &Store, ledger: LedgerFields) -> io::Result<Self> {
         let entries: Vec<Entry> = store.lines(FILE)?;
         let (received, paid) = (HashSet::new(), HashSet::new());
-        let mut books = Self { ledger, received, paid, log: store.append(FILE)? };
+        let (forwards, log) = (Vec::new(), store.append(FILE)?);
+        let mut books = Self { ledger, forwards, received, paid, log };
         for entry in &entries {
             books.count(entry);
         }
@@ -75,6 +80,10 @@ impl Books {
                 add(&mut ledger.fees_paid_msat, *fee_msat);
             }
             Entry::Earned { msat } => add(&mut ledger.fees_earned_msat, *msat),
+            Entry::Forwarded(forward) => {
+                add(&mut ledger.fees_earned_msat, forward.fee_msat);
+                self.forwards.push(*forward);
+            }
             Entry::Received { .. } | Entry::Paid { .. } => return false,
         }
         true

@@ -5,11 +5,13 @@
 
 use super::books::Entry;
 use super::legs::Outgoing;
-use super::{Node, pay};
+use super::{Node, pay, since_epoch};
 use debal_htlc::LightningKey;
 use debal_ldk_client::wire::Closed;
+use debal_ldk_client::wire::routing::{PaymentStatus, SettledForward};
 use debal_protocol::{LockHash, Secret};
 use lightning::events::{ClosureReason, Event, EventsProvider as _};
+use lightning::ln::types::ChannelId as LdkChannel;
 use std::sync::Arc;
 
 impl Node {
@@ -22,15 +24,39 @@ impl Node {
                 | Event::PaymentFailed { .. }
                 | Event::PaymentPathFailed { .. }
                 | Event::PaymentPathSuccessful { .. } => self.went(event),
-                Event::PaymentForwarded { total_fee_earned_msat, .. } => {
-                    self.count(&Entry::Earned { msat: total_fee_earned_msat.unwrap_or_default() });
-                }
+                Event::PaymentForwarded {
+                    prev_channel_id,
+                    next_channel_id,
+                    outbound_amount_forwarded_msat,
+                    total_fee_earned_msat,
+                    ..
+                } => self.forwarded(
+                    [prev_channel_id, next_channel_id],
+                    outbound_amount_forwarded_msat,
+                    total_fee_earned_msat.unwrap_or_default(),
+                ),
                 other => self.channel_event(other),
             }
             Ok(())
         };
         self.manager.process_pending_events(&take);
         self.monitors.process_pending_events(&take);
+    }
+
+    fn forwarded(&self, channels: [Option<LdkChannel>; 2], out_msat: Option<u64>, fee_msat: u64) {
+        let settled_us = u64::try_from(since_epoch().as_micros()).unwrap_or(u64::MAX);
+        self.count(&match (channels.map(|id| self.short_id(&id?)), out_msat) {
+            ([Some(channel_in), Some(channel_out)], Some(amount_out_msat)) => {
+                Entry::Forwarded(SettledForward {
+                    channel_in,
+                    channel_out,
+                    amount_out_msat,
+                    fee_msat,
+                    settled_us,
+                })
+            }
+            _ => Entry::Earned { msat: fee_msat },
+        });
     }
 
     /// Somebody pays this node.
@@ -49,7 +75,7 @@ impl Node {
                 if self.leg_came(hash, amount_msat, &channels, claim_deadline) {
                     return;
                 }
-                match purpose.preimage() {
+                match purpose.preimage().or_else(|| self.accept_invoice_payment(hash)) {
                     Some(preimage) => self.manager.claim_funds(preimage),
                     None => self.manager.fail_htlc_backwards(&payment_hash),
                 }
@@ -77,12 +103,14 @@ impl Node {
                 let (msat, fee) =
                     (amount_msat.unwrap_or_default(), fee_paid_msat.unwrap_or_default());
                 self.count(&Entry::Paid { hash, msat, fee_msat: fee });
+                self.invoice_payment_ended(hash, PaymentStatus::Succeeded { fee_msat: fee });
                 if !self.leg_ended(hash, Outgoing::Paid { secret }) {
                     self.payment_ended(hash, Ok(fee));
                 }
             }
             Event::PaymentFailed { payment_id, reason, .. } => {
                 let (hash, reason) = (LockHash(payment_id.0), pay::reason(reason));
+                self.invoice_payment_ended(hash, PaymentStatus::Failed { reason: reason.clone() });
                 if !self.leg_ended(hash, Outgoing::Failed { reason: reason.clone() }) {
                     self.payment_ended(hash, Err(reason));
                 }
@@ -100,6 +128,7 @@ impl Node {
                     self.routes.failed(&path, channel);
                 }
                 let hash = LockHash(payment_hash.0);
+                self.route_failed(hash, &path, &failure, payment_failed_permanently);
                 let failure =
                     pay::failure(&path, short_channel_id, &failure, payment_failed_permanently);
                 // A leg is one part and never tried again, so that this is its end.

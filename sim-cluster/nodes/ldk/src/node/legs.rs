@@ -3,6 +3,7 @@
 //! LDK forgets a payment some time after it has ended, and tells of an incoming one only once. So
 //! each step is written here before it is taken, and a restart takes it again.
 
+use debal_ldk_client::wire::routing::RouteFailure;
 use debal_ldk_client::wire::{
     HoldFields, IncomingFields, LegFields, OutgoingFields, StateFields, hex32,
 };
@@ -63,6 +64,9 @@ pub(super) enum Outgoing {
 pub(super) struct Leg {
     pub(super) incoming: Option<Incoming>,
     pub(super) outgoing: Option<Outgoing>,
+    /// Where the outgoing one failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) failure: Option<RouteFailure>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -190,7 +194,7 @@ mod tests {
         drop(legs);
         let path = place.path().join(FILE);
         let whole = std::fs::read(&path).unwrap();
-        let paid = line(hash, &Leg { outgoing: Some(Outgoing::Paid { secret }), incoming: None });
+        let paid = line(hash, &Leg { outgoing: Some(Outgoing::Paid { secret }), ..Leg::default() });
         let cut = [&whole[..], &paid.unwrap()[..20]].concat();
         std::fs::write(&path, cut).unwrap();
         let legs = Legs::read(&store).unwrap();

@@ -7,6 +7,9 @@
 //! | `books` | what it paid, was paid and earned |
 //! | `settle` | the port to Lightning nodes: hold, pay a peer, claim, give back |
 //! | `pay` | payments of many hops |
+//! | `route` | payments over a given route, and where they fail |
+//! | `invoices` | BOLT 11 invoices that it issues and pays |
+//! | `graph` | the public graph and its own policies |
 //! | `open`, `wallet` | channels and coins |
 //! | `events` | what LDK tells |
 //! | `run` | the tasks that keep it going |
@@ -14,9 +17,12 @@
 
 mod books;
 mod events;
+mod graph;
+mod invoices;
 mod legs;
 mod open;
 mod pay;
+mod route;
 mod run;
 mod service;
 mod settle;
@@ -42,6 +48,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::{Notify, broadcast, watch};
 use wallet::Wallet;
 
@@ -100,6 +107,9 @@ pub struct Node {
     openings: Mutex<HashMap<u128, open::Opening>>,
     payments: Mutex<HashMap<LockHash, pay::Payment>>,
     books: Mutex<Books>,
+    invoices: Mutex<invoices::InvoiceStore>,
+    /// Capacities of announced channels, read from the chain once.
+    capacities_sat: Mutex<HashMap<u64, u64>>,
     addresses: Mutex<HashMap<PublicKey, SocketAddr>>,
     changes: broadcast::Sender<LockHash>,
     /// The last of them, for a reader that comes a moment too late.
@@ -161,7 +171,12 @@ impl Node {
 
     /// Changes legs on disk; a disk that refuses ends the node.
     fn record<T>(&self, change: impl FnOnce(&mut Legs) -> io::Result<T>) -> Result<T, Refusal> {
-        change(&mut lock(&self.legs)).map_err(|error| {
+        self.written(change(&mut lock(&self.legs)))
+    }
+
+    /// Ends the node if a write has failed.
+    fn written<T>(&self, result: io::Result<T>) -> Result<T, Refusal> {
+        result.map_err(|error| {
             self.end(format!("the disk refused a write: {error}"));
             Refusal::Refused { message: "the disk refused a write; the node ends".to_owned() }
         })
@@ -184,6 +199,10 @@ impl Node {
 /// Data that a panic in another thread cannot leave half changed.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn since_epoch() -> Duration {
+    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
 fn random() -> io::Result<[u8; 32]> {

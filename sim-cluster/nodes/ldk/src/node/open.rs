@@ -209,7 +209,7 @@ impl Node {
 
 /// A channel as its owner can use it. LDK tells what can be spent, without what each end has to
 /// keep: the exact balance is the sum of both.
-fn fields(details: &ChannelDetails) -> Option<ChannelFields> {
+pub(super) fn fields(details: &ChannelDetails) -> Option<ChannelFields> {
     let channel = ChannelId(details.short_channel_id?);
     let capacity = details.channel_value_satoshis.saturating_mul(1_000);
     let incoming = details.pending_inbound_htlcs.iter().map(|htlc| htlc.amount_msat);

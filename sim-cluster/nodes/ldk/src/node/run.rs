@@ -55,6 +55,7 @@ impl Node {
             if peers_at.elapsed() > PEERS_TICK {
                 self.peers.timer_tick_occurred();
                 self.routes.time_passed();
+                self.announce_alias();
                 peers_at = Instant::now();
             }
             if channels_at.elapsed() > CHANNELS_TICK {

@@ -1,10 +1,11 @@
 //! The node behind its port.
 
-use super::{Node, lock};
+use super::{Node, invoices, lock};
 use crate::serve::{Reply, Service, answer};
 use bitcoin::ScriptBuf;
 use bitcoin::consensus::encode::{deserialize_hex, serialize_hex};
 use debal_htlc::LightningKey;
+use debal_ldk_client::wire::routing::RoutingRequest;
 use debal_ldk_client::wire::{Announced, Network, NodeRequest, Refusal};
 use debal_ldk_client::{Hint, Hints, WalletRequest};
 use debal_protocol::{ChannelId, LockHash};
@@ -27,6 +28,8 @@ impl Service for NodeService {
             Ok(request) => Reply::Once(self.act(request).await),
             Err(error) => Reply::Once(if let Ok(request) = serde_json::from_str(line) {
                 self.wallet(request).await
+            } else if let Ok(request) = serde_json::from_str(line) {
+                self.routing(request).await
             } else if let Ok(Hints { hints }) = serde_json::from_str(line) {
                 self.hint(hints)
             } else {
@@ -77,6 +80,40 @@ impl NodeService {
                 node.end(String::new());
                 answer(&())
             }
+        }
+    }
+
+    async fn routing(&self, request: RoutingRequest) -> Result<Value, Refusal> {
+        let node = &self.0;
+        match request {
+            RoutingRequest::ChannelDetails {} => answer(&node.channel_details()),
+            RoutingRequest::Graph {} => answer(&node.public_graph().await.map_err(refusal)?),
+            RoutingRequest::Forwards { since_ms } => {
+                let forwards = &lock(&node.books).forwards;
+                let first = forwards.partition_point(|it| it.settled_us / 1_000 < since_ms);
+                answer(&forwards.get(first..).unwrap_or_default())
+            }
+            RoutingRequest::SendToRoute { hash, payment_secret, htlcs } => {
+                answer(&node.send_to_route(hash, &payment_secret, &htlcs)?)
+            }
+            RoutingRequest::RouteFailure { hash } => {
+                answer(&lock(&node.legs).get(hash).and_then(|leg| leg.failure))
+            }
+            RoutingRequest::CreateInvoice { preimage, amount_msat, description, expiry_s } => {
+                answer(&node.create_invoice(preimage, amount_msat, description, expiry_s)?)
+            }
+            RoutingRequest::InvoiceState { hash, cancel } => {
+                answer(&node.invoice_state(hash, cancel)?)
+            }
+            RoutingRequest::DecodeInvoice { invoice } => {
+                answer(&invoices::terms(&invoices::parse(&invoice)?))
+            }
+            RoutingRequest::PayInvoice { invoice, max_fee_msat, max_cltv_delta, retry_s } => {
+                let invoice = invoices::parse(&invoice)?;
+                answer(&node.pay_invoice(&invoice, max_fee_msat, max_cltv_delta, retry_s)?)
+            }
+            RoutingRequest::PaymentState { hash } => answer(&node.payment_state(hash)),
+            _ => Err(refusal("this node is older than its client")),
         }
     }
 

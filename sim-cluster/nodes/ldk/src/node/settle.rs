@@ -79,6 +79,27 @@ impl Node {
                 format!("the leg would expire at {}, the chain is at {height}", pay.expiry);
             return Err(Refusal::NotSent { message });
         }
+        let hop = RouteHop {
+            pubkey: channel.counterparty.node_id,
+            node_features: NodeFeatures::empty(),
+            short_channel_id: pay.channel.0,
+            channel_features: ChannelFeatures::empty(),
+            fee_msat: pay.amount_msat.0,
+            cltv_expiry_delta: blocks,
+            maybe_announced_channel: true,
+        };
+        let sent = self.send_once(hash, &pay.payment_secret, vec![hop]);
+        drop(still);
+        sent.map(|()| self.send_out())
+    }
+
+    /// Hands LDK a payment of one part, unless the hash was sent before.
+    pub(super) fn send_once(
+        &self,
+        hash: LockHash,
+        payment_secret: &debal_protocol::htlc::PaymentSecret,
+        hops: Vec<RouteHop>,
+    ) -> Result<(), Refusal> {
         let mut used = false;
         self.record(|legs| {
             used = legs.get(hash).is_some_and(|leg| leg.outgoing.is_some());
@@ -91,32 +112,20 @@ impl Node {
         if used {
             return Err(Refusal::HashUsed { hash });
         }
-        let hop = RouteHop {
-            pubkey: channel.counterparty.node_id,
-            node_features: NodeFeatures::empty(),
-            short_channel_id: pay.channel.0,
-            channel_features: ChannelFeatures::empty(),
-            fee_msat: pay.amount_msat.0,
-            cltv_expiry_delta: blocks,
-            maybe_announced_channel: true,
-        };
-        let route =
-            Route { paths: vec![Path { hops: vec![hop], blinded_tail: None }], route_params: None };
-        let secret = PaymentSecret(*pay.payment_secret.expose());
+        let route = Route { paths: vec![Path { hops, blinded_tail: None }], route_params: None };
+        let secret = PaymentSecret(*payment_secret.expose());
         let sent = self.manager.send_payment_with_route(
             route,
             PaymentHash(hash.0),
             RecipientOnionFields::secret_only(secret),
             PaymentId(hash.0),
         );
-        drop(still);
         if let Err(error) = sent {
             let (message, reason) = (format!("{error:?}"), format!("{error:?}"));
             let failed = Outgoing::Failed { reason };
             self.record(|legs| legs.change(hash, |leg| leg.outgoing = Some(failed)))?;
             return Err(Refusal::NotSent { message });
         }
-        self.send_out();
         Ok(())
     }
 
@@ -254,7 +263,7 @@ impl Node {
         found.ok_or(Refusal::UnknownChannel { channel })
     }
 
-    fn short_id(&self, channel: &LdkChannel) -> Option<ChannelId> {
+    pub(super) fn short_id(&self, channel: &LdkChannel) -> Option<ChannelId> {
         let mut channels = self.manager.list_channels().into_iter();
         let found = channels.find(|details| details.channel_id == *channel)?;
         found.short_channel_id.map(ChannelId)

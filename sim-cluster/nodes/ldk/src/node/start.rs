@@ -5,6 +5,7 @@
 //! be claimed must not go back because the node was away.
 
 use super::books::Books;
+use super::invoices::InvoiceStore;
 use super::legs::{Held, Legs};
 use super::wallet::Wallet;
 use super::{CHANGES_KEPT, Node, NodeError, Options, Store, lock, random};
@@ -29,10 +30,10 @@ use lightning::util::config::{MaxDustHTLCExposure, UserConfig};
 use lightning::util::logger::Level;
 use lightning::util::ser::ReadableArgs as _;
 use serde::de::DeserializeOwned;
+use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
-use std::time::{SystemTime, UNIX_EPOCH};
 use tokio::sync::{Notify, broadcast, mpsc, watch};
 
 /// File of the channels that were closed.
@@ -68,7 +69,7 @@ impl Node {
     ) -> Result<Arc<Self>, NodeError> {
         regtest_only(&chain).await?;
         let (seed, store) = (seed(&store)?, Arc::new(store));
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let now = super::since_epoch();
         let keys = Arc::new(KeysManager::new(&seed, now.as_secs(), now.subsec_nanos(), true));
         let log = Arc::new(Log(log_level()));
         let (transactions, to_broadcast) = mpsc::unbounded_channel();
@@ -99,10 +100,6 @@ impl Node {
         let key = key.map_err(|()| NodeError::Damaged("no node key".to_owned()))?;
         let ledger = LedgerFields { closed: json(&store, CLOSED)?, ..Default::default() };
         let books = Books::read(&store, ledger)?;
-        let addresses: Vec<(LightningKey, SocketAddr)> = json(&store, PEERS)?;
-        let known = |(key, address): (LightningKey, SocketAddr)| {
-            Some((PublicKey::from_slice(&key.0).ok()?, address))
-        };
         let node = Arc::new(Self {
             key,
             options,
@@ -120,7 +117,9 @@ impl Node {
             openings: Mutex::default(),
             payments: Mutex::default(),
             books: Mutex::new(books),
-            addresses: Mutex::new(addresses.into_iter().filter_map(known).collect()),
+            invoices: Mutex::new(InvoiceStore::read(&store)?),
+            capacities_sat: Mutex::default(),
+            addresses: Mutex::new(peer_addresses(&store)?),
             changes: broadcast::Sender::new(CHANGES_KEPT),
             recent: Mutex::default(),
             dial: Notify::new(),
@@ -246,6 +245,7 @@ impl Node {
                 | Recent::Abandoned { payment_id, .. } => payment_id.0,
             })
             .collect();
+        self.resume_invoices(&known);
         let mut legs = lock(&self.legs);
         let (mut never_left, mut refused) = (Vec::new(), Vec::new());
         for (hash, leg) in legs.iter() {
@@ -299,6 +299,14 @@ fn wallet_key(seed: &[u8; 32]) -> Result<SecretKey, NodeError> {
     let bytes = sha256::Hash::hash(&[b"debal-ldk wallet".as_slice(), seed].concat());
     SecretKey::from_slice(bytes.as_byte_array())
         .map_err(|error| NodeError::Damaged(format!("{SEED}: {error}")))
+}
+
+fn peer_addresses(store: &Store) -> Result<HashMap<PublicKey, SocketAddr>, NodeError> {
+    let addresses: Vec<(LightningKey, SocketAddr)> = json(store, PEERS)?;
+    let known = |(key, address): (LightningKey, SocketAddr)| {
+        Some((PublicKey::from_slice(&key.0).ok()?, address))
+    };
+    Ok(addresses.into_iter().filter_map(known).collect())
 }
 
 fn json<T: DeserializeOwned + Default>(store: &Store, name: &str) -> Result<T, NodeError> {

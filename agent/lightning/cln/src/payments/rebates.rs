@@ -1,0 +1,304 @@
+//! Ordinary invoices and their payment over routes of the node's choice, in a client of their own.
+//!
+//! lightningd refuses to send a hash that is pending or paid, whichever plugin asks. Hashes, keys
+//! and preimages are in hex.
+
+use crate::channel::Channel;
+use crate::client::Cln;
+use crate::error::{Error, Result};
+use crate::forward::Forward;
+use crate::method::{AllowList, Kind, LIST_FORWARDS, LIST_PEER_CHANNELS, MIB, Method, read};
+use crate::number::Msat;
+use crate::socket::Limits;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::json;
+use std::path::PathBuf;
+
+const INVOICE: &str = "invoice";
+const LIST_INVOICES: &str = "listinvoices";
+const DELETE_INVOICE: &str = "delinvoice";
+const DECODE: &str = "decode";
+const XPAY: &str = "xpay";
+const PAY: &str = "pay";
+const LIST_PAYS: &str = "listpays";
+
+const WRONG_PARAMETERS: i64 = -32_602;
+/// Most forwards of one reading.
+const MAX_FORWARDS: usize = 10_000_000;
+
+static METHODS: [Method; 9] = [
+    read(LIST_PEER_CHANNELS, 128 * MIB, 4),
+    read(LIST_FORWARDS, 64 * MIB, 4),
+    Method { kind: Kind::Repeatable, ..read(INVOICE, MIB, 1) },
+    read(LIST_INVOICES, MIB, 1),
+    Method { kind: Kind::Write, ..read(DELETE_INVOICE, MIB, 1) },
+    read(DECODE, MIB, 1),
+    Method { kind: Kind::Write, ..read(XPAY, MIB, 2) },
+    Method { kind: Kind::Write, ..read(PAY, MIB, 2) },
+    read(LIST_PAYS, 16 * MIB, 1),
+];
+
+/// Names of the methods a [`Rebates`] may call.
+pub fn allow_list() -> impl Iterator<Item = &'static str> {
+    METHODS.iter().map(|method| method.name)
+}
+
+/// One of our invoices.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[non_exhaustive]
+pub struct Invoice {
+    /// Its unique label.
+    pub label: String,
+    /// Its text, unless it is a BOLT 12 invoice.
+    pub bolt11: Option<String>,
+    /// Its state.
+    pub status: InvoiceStatus,
+}
+
+/// The state of an invoice. Only an unpaid one can change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum InvoiceStatus {
+    /// It can be paid.
+    Unpaid,
+    /// It was paid.
+    Paid,
+    /// It expired unpaid.
+    Expired,
+}
+
+/// The terms of a BOLT 11 invoice.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PaymentRequest {
+    /// The node that signed it.
+    pub payee: String,
+    /// The payment hash.
+    pub hash: String,
+    /// The amount; 0 if it has none.
+    pub amount_msat: u64,
+    /// When it expires, in Unix seconds.
+    pub expires_s: u64,
+}
+
+/// The state of all attempts to pay a hash.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum PayStatus {
+    /// No HTLC was ever sent.
+    Unknown,
+    /// An attempt may still succeed.
+    Pending,
+    /// It is paid.
+    Complete {
+        /// The routing fee.
+        fee_msat: u64,
+    },
+    /// All attempts failed.
+    Failed,
+}
+
+#[derive(Deserialize)]
+struct Created {
+    bolt11: String,
+}
+
+#[derive(Deserialize)]
+struct Invoices {
+    invoices: Vec<Invoice>,
+}
+
+#[derive(Deserialize)]
+struct Decoded {
+    r#type: String,
+    valid: bool,
+    #[serde(default)]
+    payee: String,
+    #[serde(default)]
+    payment_hash: String,
+    #[serde(default)]
+    amount_msat: Msat,
+    #[serde(default)]
+    created_at: u64,
+    #[serde(default)]
+    expiry: u64,
+}
+
+#[derive(Deserialize)]
+struct Pays {
+    pays: Vec<Pay>,
+}
+
+#[derive(Deserialize)]
+struct Pay {
+    status: String,
+    amount_msat: Option<Msat>,
+    amount_sent_msat: Option<Msat>,
+}
+
+impl Pays {
+    /// Each run of a paying plugin has an entry of its own.
+    fn status(&self) -> PayStatus {
+        if let Some(paid) = self.pays.iter().find(|pay| pay.status == "complete") {
+            let amounts = paid.amount_sent_msat.zip(paid.amount_msat);
+            let fee_msat = amounts.map_or(0, |(sent, amount)| sent.0.saturating_sub(amount.0));
+            PayStatus::Complete { fee_msat }
+        } else if self.pays.is_empty() {
+            PayStatus::Unknown
+        } else if self.pays.iter().all(|pay| pay.status == "failed") {
+            PayStatus::Failed
+        } else {
+            PayStatus::Pending
+        }
+    }
+}
+
+/// A client of one node that issues invoices and may pay anybody.
+#[derive(Debug)]
+pub struct Rebates {
+    cln: Cln,
+}
+
+impl Rebates {
+    /// A client of the node behind a socket; nothing is dialled until something is asked.
+    #[must_use]
+    pub fn new(socket: PathBuf, limits: Limits) -> Self {
+        Self { cln: Cln::new(socket, limits).calling(AllowList(&METHODS)) }
+    }
+
+    /// Our open channels.
+    ///
+    /// # Errors
+    /// Those of any read.
+    pub async fn channels(&self) -> Result<Vec<Channel>> {
+        self.cln.list_channels().await
+    }
+
+    /// The forwards that settled at or after a Unix second, oldest first.
+    ///
+    /// # Errors
+    /// [`Error::TooLarge`] over ten million; those of any read.
+    pub async fn forwards(&self, since_s: u64) -> Result<Vec<Forward>> {
+        let (mut after, mut forwards) = (self.cln.settled_before(since_s).await?, Vec::new());
+        while forwards.len() <= MAX_FORWARDS {
+            let page = self.cln.settled_after(after).await?;
+            forwards.extend(page.forwards);
+            if !page.more {
+                return Ok(forwards);
+            }
+            after = page.last;
+        }
+        Err(Error::TooLarge { method: LIST_FORWARDS, limit: MAX_FORWARDS as u64 })
+    }
+
+    /// Creates an invoice and returns its BOLT 11 text.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] if the label or the preimage has an invoice already; those of any read.
+    pub async fn add_invoice(
+        &self,
+        label: &str,
+        preimage: &str,
+        amount_msat: u64,
+        description: &str,
+        expiry_s: u32,
+    ) -> Result<String> {
+        let params = json!({
+            "label": label, "preimage": preimage, "amount_msat": amount_msat,
+            "description": description, "expiry": expiry_s,
+        });
+        Ok(self.cln.call::<Created>(INVOICE, params).await?.bolt11)
+    }
+
+    /// An invoice by its hash.
+    ///
+    /// # Errors
+    /// Those of any read.
+    pub async fn invoice(&self, hash: &str) -> Result<Option<Invoice>> {
+        let listed: Invoices = self.cln.call(LIST_INVOICES, json!({"payment_hash": hash})).await?;
+        Ok(listed.invoices.into_iter().next())
+    }
+
+    /// Deletes an invoice if it is unpaid, which is the only way to cancel it.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] if it is paid, expired or unknown; [`Error::Ambiguous`] if the answer is
+    /// lost.
+    pub async fn delete_unpaid_invoice(&self, label: &str) -> Result<()> {
+        let params = json!({"label": label, "status": "unpaid"});
+        self.cln.call::<IgnoredAny>(DELETE_INVOICE, params).await.map(drop)
+    }
+
+    /// Decodes an invoice.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] or [`Error::Refused`] for any other text; those of any read.
+    pub async fn decode(&self, invoice: &str) -> Result<PaymentRequest> {
+        let raw: Decoded = self.cln.call(DECODE, json!({"string": invoice})).await?;
+        if !raw.valid || raw.r#type != "bolt11 invoice" {
+            return Err(Error::Invalid("not a valid BOLT 11 invoice".into()));
+        }
+        Ok(PaymentRequest {
+            payee: raw.payee,
+            hash: raw.payment_hash,
+            amount_msat: raw.amount_msat.0,
+            expires_s: raw.created_at.saturating_add(raw.expiry),
+        })
+    }
+
+    /// Pays an invoice, trying routes for `retry_s` seconds.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] when the node has stopped trying, perhaps because the hash is pending or
+    /// paid: ask [`Rebates::payment`]. [`Error::Ambiguous`] when it may still be trying.
+    pub async fn pay(
+        &self,
+        invoice: &str,
+        max_fee_msat: u64,
+        max_cltv_delta: u32,
+        retry_s: u32,
+    ) -> Result<()> {
+        let params = |name: &str| {
+            json!({
+                name: invoice, "maxfee": max_fee_msat, "maxdelay": max_cltv_delta,
+                "retry_for": retry_s,
+            })
+        };
+        let paid: Result<IgnoredAny> = match self.cln.call(XPAY, params("invstring")).await {
+            // `pay` is deprecated, but `xpay` came with 24.11 and its `maxdelay` with 25.02.
+            Err(Error::Unimplemented { .. } | Error::Refused { code: WRONG_PARAMETERS, .. }) => {
+                self.cln.call(PAY, params("bolt11")).await
+            }
+            paid => paid,
+        };
+        paid.map(drop)
+    }
+
+    /// The state of a payment.
+    ///
+    /// # Errors
+    /// Those of any read.
+    pub async fn payment(&self, hash: &str) -> Result<PayStatus> {
+        Ok(self.cln.call::<Pays>(LIST_PAYS, json!({"payment_hash": hash})).await?.status())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_payment_has_failed_only_if_every_attempt_has() {
+        let status = |states: &[&str]| {
+            let pay = |state| json!({"status": state, "amount_msat": 900, "amount_sent_msat": 907});
+            let pays: Vec<_> = states.iter().map(pay).collect();
+            Pays::deserialize(json!({ "pays": pays })).unwrap().status()
+        };
+        assert_eq!(status(&[]), PayStatus::Unknown);
+        assert_eq!(status(&["failed", "failed"]), PayStatus::Failed);
+        assert_eq!(status(&["pending", "failed"]), PayStatus::Pending);
+        assert_eq!(status(&["failed", "complete", "failed"]), PayStatus::Complete { fee_msat: 7 });
+    }
+}

@@ -1,0 +1,97 @@
+//! The calls of [`crate::wire::routing`]. Each may be repeated after a lost answer.
+#![allow(clippy::missing_errors_doc)]
+
+use crate::node::{LIMIT, LdkNode};
+use crate::wire::routing::{
+    ChannelDetails, Graph, InvoiceStatus, InvoiceTerms, PaymentStatus, RouteFailure, RouteHtlc,
+    RoutingRequest, SettledForward,
+};
+use debal_protocol::htlc::PaymentSecret;
+use debal_protocol::{LockHash, Secret};
+
+type Result<T> = std::result::Result<T, crate::CallError>;
+
+impl LdkNode {
+    /// Open channels with their policies and pending HTLCs.
+    pub async fn channel_details(&self) -> Result<Vec<ChannelDetails>> {
+        self.0.ask(&RoutingRequest::ChannelDetails {}, LIMIT).await
+    }
+
+    /// The public graph.
+    pub async fn graph(&self) -> Result<Graph> {
+        self.0.ask(&RoutingRequest::Graph {}, LIMIT).await
+    }
+
+    /// The forwards that settled at or after a Unix millisecond, oldest first.
+    pub async fn forwards(&self, since_ms: u64) -> Result<Vec<SettledForward>> {
+        self.0.ask(&RoutingRequest::Forwards { since_ms }, LIMIT).await
+    }
+
+    /// Sends a payment over exactly this route, unless the hash was sent before. Its result is
+    /// the outgoing half of [`debal_htlc::HtlcNode::state`].
+    pub async fn send_to_route(
+        &self,
+        hash: LockHash,
+        payment_secret: PaymentSecret,
+        htlcs: Vec<RouteHtlc>,
+    ) -> Result<()> {
+        self.0.ask(&RoutingRequest::SendToRoute { hash, payment_secret, htlcs }, LIMIT).await
+    }
+
+    /// Where such a payment failed, if it did.
+    pub async fn route_failure(&self, hash: LockHash) -> Result<Option<RouteFailure>> {
+        self.0.ask(&RoutingRequest::RouteFailure { hash }, LIMIT).await
+    }
+
+    /// Creates a BOLT 11 invoice, or returns the one that this preimage has.
+    pub async fn create_invoice(
+        &self,
+        preimage: Secret,
+        amount_msat: u64,
+        description: String,
+        expiry_s: u32,
+    ) -> Result<String> {
+        self.0
+            .ask(
+                &RoutingRequest::CreateInvoice { preimage, amount_msat, description, expiry_s },
+                LIMIT,
+            )
+            .await
+    }
+
+    /// The state of such an invoice.
+    pub async fn invoice_state(&self, hash: LockHash) -> Result<Option<InvoiceStatus>> {
+        self.0.ask(&RoutingRequest::InvoiceState { hash, cancel: false }, LIMIT).await
+    }
+
+    /// Cancels such an invoice unless it is paid, and returns its state.
+    pub async fn cancel_invoice(&self, hash: LockHash) -> Result<Option<InvoiceStatus>> {
+        self.0.ask(&RoutingRequest::InvoiceState { hash, cancel: true }, LIMIT).await
+    }
+
+    /// Decodes a BOLT 11 invoice.
+    pub async fn decode_invoice(&self, invoice: String) -> Result<InvoiceTerms> {
+        self.0.ask(&RoutingRequest::DecodeInvoice { invoice }, LIMIT).await
+    }
+
+    /// Starts to pay a BOLT 11 invoice, unless its hash is pending or paid.
+    pub async fn pay_invoice(
+        &self,
+        invoice: String,
+        max_fee_msat: u64,
+        max_cltv_delta: u32,
+        retry_s: u32,
+    ) -> Result<()> {
+        self.0
+            .ask(
+                &RoutingRequest::PayInvoice { invoice, max_fee_msat, max_cltv_delta, retry_s },
+                LIMIT,
+            )
+            .await
+    }
+
+    /// The state of such a payment.
+    pub async fn payment_state(&self, hash: LockHash) -> Result<Option<PaymentStatus>> {
+        self.0.ask(&RoutingRequest::PaymentState { hash }, LIMIT).await
+    }
+}

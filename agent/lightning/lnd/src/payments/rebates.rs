@@ -1,0 +1,213 @@
+//! Ordinary invoices and their payment over routes of LND's choice, in a client of their own.
+//!
+//! LND refuses to pay a hash that is in flight or paid, and tries a failed one again.
+
+use super::method::{CANCEL_INVOICE, LOOKUP_INVOICE, TRACK_PAYMENT, repeatable};
+use super::{Aliases, InvoiceState, OpenChannel, Payment, PaymentHash, Payments, Preimage};
+use crate::client::Lnd;
+use crate::config::Config;
+use crate::convert::Reading;
+use crate::error::{Error, Result};
+use crate::history::{Forward, HistoryQuery};
+use crate::permission::Permission::{InvoicesRead, OffchainRead};
+use crate::permission::Route::{Get, Post};
+use crate::permission::{
+    AllowList, FORWARDING_HISTORY, LIST_CHANNELS, MIB, Method, large, read, write,
+};
+use crate::proto::{lnrpc, routerrpc};
+use crate::types::NodeKey;
+use futures::stream::BoxStream;
+
+const ADD_INVOICE: &str = "/lnrpc.Lightning/AddInvoice";
+const DECODE_INVOICE: &str = "/lnrpc.Lightning/DecodePayReq";
+const SEND_PAYMENT: &str = "/routerrpc.Router/SendPaymentV2";
+
+/// The feature bits of an AMP invoice, which can be paid any number of times.
+const AMP_BITS: [u32; 2] = [30, 31];
+/// The end of every history query. LND counts nanoseconds in an `i64`, which ends in 2262.
+const FAR_FUTURE_S: u64 = 9_000_000_000;
+
+static METHODS: [Method; 8] = [
+    large(read(LIST_CHANNELS, Get("/v1/channels"), OffchainRead, "public channels"), 64 * MIB, 4),
+    large(
+        read(FORWARDING_HISTORY, Post("/v1/switch"), OffchainRead, "cycles that we forwarded"),
+        64 * MIB,
+        4,
+    ),
+    repeatable(ADD_INVOICE, "/v1/invoices", "bill a rebate"),
+    read(LOOKUP_INVOICE, Get("/v1/invoice/{r_hash_str}"), InvoicesRead, "whether it was paid"),
+    repeatable(CANCEL_INVOICE, "/v2/invoices/cancel", "cancel a rebate invoice"),
+    read(DECODE_INVOICE, Get("/v1/payreq/{pay_req}"), OffchainRead, "check a rebate invoice"),
+    write(SEND_PAYMENT, "/v2/router/send", "pay a rebate"),
+    read(TRACK_PAYMENT, Get("/v2/router/track/{payment_hash}"), OffchainRead, "follow a payment"),
+];
+
+pub(crate) const REBATES: AllowList = AllowList(&METHODS);
+
+/// Full names of the methods a [`Rebates`] may call, with what each is for.
+pub fn allow_list() -> impl Iterator<Item = (&'static str, &'static str)> {
+    METHODS.iter().map(|method| (method.name, method.purpose))
+}
+
+/// The terms of a BOLT 11 invoice.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PaymentRequest {
+    /// The node that signed it.
+    pub payee: NodeKey,
+    /// The payment hash.
+    pub hash: PaymentHash,
+    /// The amount; 0 if it has none.
+    pub amount_msat: u64,
+    /// When it expires, in Unix seconds.
+    pub expires_s: u64,
+}
+
+impl PaymentRequest {
+    fn read(raw: &lnrpc::PayReq) -> Result<Self> {
+        if AMP_BITS.iter().any(|bit| raw.features.contains_key(bit)) {
+            return Err(Error::Invalid("an AMP invoice can be paid more than once".into()));
+        }
+        let reading = Reading(DECODE_INVOICE);
+        let created_s = reading.unsigned(raw.timestamp, "time")?;
+        Ok(Self {
+            payee: reading.parsed(&raw.destination, "node key")?,
+            hash: reading.parsed(&raw.payment_hash, "payment hash")?,
+            amount_msat: reading.unsigned(raw.num_msat, "amount")?,
+            expires_s: created_s.saturating_add(reading.unsigned(raw.expiry, "expiry")?),
+        })
+    }
+}
+
+/// A client of one node that issues invoices and may pay anybody.
+#[derive(Debug)]
+pub struct Rebates {
+    calls: Payments,
+}
+
+fn signed<T: TryFrom<u64>>(value: u64) -> Result<T> {
+    T::try_from(value).map_err(|_| Error::Invalid(format!("{value} is out of range")))
+}
+
+impl Rebates {
+    /// Prepares a client; nothing is dialled yet.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] without a usable address.
+    pub fn new(config: Config) -> Result<Self> {
+        Lnd::calling(config, REBATES).map(|lnd| Self { calls: Payments { lnd } })
+    }
+
+    /// All open channels, with their alias ids.
+    ///
+    /// # Errors
+    /// Those of any read.
+    pub async fn channels(&self) -> Result<Vec<(OpenChannel, Aliases)>> {
+        self.calls.list_channels_with_aliases().await
+    }
+
+    /// The forwards that settled at or after a Unix second, oldest first.
+    ///
+    /// # Errors
+    /// Those of [`crate::ForwardPages::collect`].
+    pub async fn forwards(&self, since_s: u64) -> Result<Vec<Forward>> {
+        let query = HistoryQuery::between(since_s, FAR_FUTURE_S);
+        self.calls.lnd.forwarding_history(query).collect().await
+    }
+
+    /// Adds an invoice and returns its BOLT 11 text.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] if its hash has an invoice already; those of any read.
+    pub async fn add_invoice(
+        &self,
+        preimage: &Preimage,
+        amount_msat: u64,
+        memo: &str,
+        expiry_s: u32,
+    ) -> Result<String> {
+        let request = lnrpc::NewInvoice {
+            memo: memo.to_owned(),
+            r_preimage: preimage.expose().to_vec(),
+            expiry: expiry_s.into(),
+            value_msat: signed(amount_msat)?,
+        };
+        let answer: lnrpc::AddInvoiceResponse = self.calls.lnd.call(ADD_INVOICE, &request).await?;
+        Ok(answer.payment_request)
+    }
+
+    /// The state and the BOLT 11 text of an invoice; `None` if the node has none.
+    ///
+    /// # Errors
+    /// Those of any read.
+    pub async fn invoice(&self, hash: PaymentHash) -> Result<Option<(InvoiceState, String)>> {
+        let record = self.calls.invoice_record(hash).await?;
+        Ok(record.map(|raw| (InvoiceState::read(&raw), raw.payment_request)))
+    }
+
+    /// Cancels an invoice.
+    ///
+    /// # Errors
+    /// Those of [`Payments::cancel_invoice`].
+    pub async fn cancel_invoice(&self, hash: PaymentHash) -> Result<()> {
+        self.calls.cancel_invoice(hash).await
+    }
+
+    /// Decodes an invoice for the node's chain.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] for a text that is none, [`Error::Invalid`] for an AMP invoice; those of
+    /// any read.
+    pub async fn decode(&self, invoice: &str) -> Result<PaymentRequest> {
+        let request = lnrpc::PayReqString { pay_req: invoice.to_owned() };
+        PaymentRequest::read(&self.calls.lnd.call(DECODE_INVOICE, &request).await?)
+    }
+
+    /// Starts a payment that tries routes for `retry_s` seconds, and follows it. It goes on when
+    /// the stream is dropped.
+    ///
+    /// # Errors
+    /// No error, here or in the stream, means that it failed: ask [`Rebates::payment`].
+    pub async fn send(
+        &self,
+        invoice: &str,
+        max_fee_msat: u64,
+        max_cltv_delta: u32,
+        retry_s: u32,
+    ) -> Result<BoxStream<'static, Result<Payment>>> {
+        let request = routerrpc::SendPaymentRequest {
+            payment_request: invoice.to_owned(),
+            timeout_seconds: signed(retry_s.into())?,
+            cltv_limit: signed(max_cltv_delta.into())?,
+            fee_limit_msat: signed(max_fee_msat)?,
+        };
+        self.calls.follow(SEND_PAYMENT, &request, Payment::read).await
+    }
+
+    /// A payment as it stands now.
+    ///
+    /// # Errors
+    /// Those of [`Payments::payment`].
+    pub async fn payment(&self, hash: PaymentHash) -> Result<Option<Payment>> {
+        self.calls.payment(hash).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_amp_invoice_is_refused() {
+        let mut raw = lnrpc::PayReq {
+            destination: "02".repeat(33),
+            payment_hash: "07".repeat(32),
+            timestamp: 1_000,
+            expiry: 60,
+            ..Default::default()
+        };
+        assert_eq!(PaymentRequest::read(&raw).unwrap().expires_s, 1_060);
+        raw.features.insert(30, lnrpc::Feature {});
+        assert!(matches!(PaymentRequest::read(&raw), Err(Error::Invalid(_))));
+    }
+}

@@ -1,0 +1,140 @@
+//! An LDK node's policies and settled forwards, from which needs are valued.
+//!
+//! LDK does not report the amount of a failed forward, so those do not count as demand. The
+//! cluster sets all fees, and fee rules cannot change them.
+
+use async_trait::async_trait;
+use debal_fees::state::{
+    Channel, Constraints, Funds, Lack, Node, NodeState, PendingHtlc, Policy, Switches,
+};
+use debal_fees::{Needs, PolicyUpdate, Status};
+use debal_fees_history::ForwardRow;
+use debal_fees_manager::{FeeNode, NodeError, Target};
+use debal_ldk_client::wire::routing::{ChannelDetails, ChannelPolicy, SettledForward};
+use debal_ldk_client::{CallError, LdkNode};
+use std::collections::BTreeMap;
+
+pub(crate) struct LdkFees(pub(crate) LdkNode);
+
+fn unavailable(error: CallError) -> NodeError {
+    NodeError::Unavailable(error.to_string())
+}
+
+fn read_only() -> NodeError {
+    NodeError::Refused("the cluster sets the fees of its LDK nodes".to_owned())
+}
+
+fn signed(value: u64) -> i64 {
+    i64::try_from(value).unwrap_or(i64::MAX)
+}
+
+fn policy(policy: ChannelPolicy) -> Policy {
+    Policy {
+        base_fee_msat: policy.base_msat.into(),
+        fee_ppm: policy.ppm.into(),
+        time_lock_delta: policy.cltv_delta.into(),
+        min_htlc_msat: signed(policy.min_msat),
+        max_htlc_msat: signed(policy.max_msat),
+        disabled: policy.disabled,
+        ..Policy::default()
+    }
+}
+
+fn channel(details: ChannelDetails) -> Channel {
+    let ChannelDetails { fields, htlcs, .. } = details;
+    let pending = htlcs.iter().map(|htlc| PendingHtlc {
+        incoming: htlc.incoming,
+        amount_sat: signed(htlc.amount_msat / 1_000),
+        expiration_height: htlc.expiry.into(),
+    });
+    let [local_constraints, remote_constraints] = details.reserves_sat.map(|sat| Constraints {
+        chan_reserve_sat: signed(sat),
+        min_htlc_msat: 0,
+        max_pending_amt_msat: signed(fields.capacity_msat.0),
+    });
+    Channel {
+        chan_id: fields.channel.0,
+        channel_point: fields.funding,
+        remote_pubkey: fields.peer.to_string(),
+        active: fields.usable,
+        private: !details.announced,
+        initiator: details.initiator,
+        funds: Funds {
+            capacity: signed(fields.capacity_msat.0 / 1_000),
+            local_balance: signed(fields.local_msat.0 / 1_000),
+            remote_balance: signed(fields.remote_msat.0 / 1_000),
+            commit_fee: 0,
+            pending_htlcs: pending.collect(),
+        },
+        local_constraints,
+        remote_constraints,
+        local_policy: policy(details.policy),
+        remote_policy: details.peer_policy.map(policy),
+        switches: Switches::default(),
+        fee_trials: Vec::new(),
+    }
+}
+
+fn row(forward: SettledForward) -> ForwardRow {
+    ForwardRow {
+        timestamp_ns: signed(forward.settled_us.saturating_mul(1_000)),
+        channel_in: forward.channel_in.0,
+        channel_out: forward.channel_out.0,
+        in_msat: signed(forward.amount_out_msat.saturating_add(forward.fee_msat)),
+        out_msat: signed(forward.amount_out_msat),
+        fee_msat: signed(forward.fee_msat),
+    }
+}
+
+#[async_trait]
+impl FeeNode for LdkFees {
+    async fn state(&self, now_s: i64, _: &Needs) -> Result<NodeState, NodeError> {
+        let info = self.0.about().await.map_err(unavailable)?;
+        let channels = self.0.channel_details().await.map_err(unavailable)?;
+        let node = Node {
+            pubkey: info.key.to_string(),
+            alias: info.alias,
+            version: info.implementation,
+            supports_inbound_fees: false,
+            accept_positive_inbound_fees: false,
+            time_lock_delta_range: (0, u16::MAX.into()),
+            block_height: info.height.0.into(),
+            now: now_s,
+            synced_to_chain: info.synced,
+            fee_estimates_sat_per_kw: BTreeMap::new(),
+            transactions: Vec::new(),
+            peers: BTreeMap::new(),
+            forwards: Vec::new(),
+            failed_forwards: Vec::new(),
+            lacks: [Lack::InboundFees, Lack::Switch].into(),
+        };
+        let channels = channels.into_iter().map(channel).collect();
+        Ok(NodeState { node, channels, circuitbreaker: None })
+    }
+
+    async fn forwards(&self, from_s: i64, to_s: i64) -> Result<Vec<ForwardRow>, NodeError> {
+        let since_ms = from_s.max(0).unsigned_abs().saturating_mul(1_000);
+        let rows = self.0.forwards(since_ms).await.map_err(unavailable)?.into_iter().map(row);
+        Ok(rows.filter(|row| row.timestamp_ns / 1_000_000_000 <= to_s).collect())
+    }
+
+    /// There is no stream of failed forwards to listen to.
+    fn keeps_failures(&self) -> bool {
+        true
+    }
+
+    async fn update(&self, _: Target<'_>, _: &PolicyUpdate) -> Result<(), NodeError> {
+        Err(read_only())
+    }
+
+    async fn switch(&self, _: Target<'_>, _: Status) -> Result<(), NodeError> {
+        Err(read_only())
+    }
+
+    async fn policy(&self, chan_id: u64) -> Result<Option<Policy>, NodeError> {
+        let channels = self.0.channel_details().await.map_err(unavailable)?;
+        let found = channels.iter().find(|channel| channel.fields.channel.0 == chan_id);
+        let found = found.ok_or_else(|| NodeError::Missing(chan_id.to_string()))?;
+        Ok(Some(policy(found.policy)))
+    }
+}

@@ -6,6 +6,7 @@
 use crate::api::{self, Lone};
 use crate::config::{AgentConfig, ConfigError, LiquidityConfig, Sources};
 use crate::driver::feed::{EVENTS_KEPT, Feed};
+use crate::group::{GroupLink, LinkEnd};
 use crate::keeping::{Keeping, Setup};
 use crate::metrics::{self, Metrics};
 use crate::shutdown::{self, PATIENCE, Signals};
@@ -25,6 +26,7 @@ pub struct Alone {
     stop: watch::Receiver<bool>,
     tasks: Vec<JoinHandle<()>>,
     socket: PathBuf,
+    _group: (GroupLink, LinkEnd),
     // Held until the very end: nobody else may use the directory while anything here still runs.
     _lock: DirLock,
 }
@@ -89,6 +91,7 @@ impl Alone {
         if !config.rebalancing {
             keeping.desk.pause(true);
         }
+        let (link, link_end) = GroupLink::new();
         let extensions = api::Extensions { manual: Some(Arc::clone(keeping.manual())), bans: None };
         let (stop_in, stop) = watch::channel(false);
         let service = Arc::new(Lone {
@@ -116,7 +119,7 @@ impl Alone {
             tasks.push(tokio::spawn(serve_metrics(listener, Arc::clone(&service), metrics)));
         }
         tracing::info!(mode, "agent started beside one Lightning node, in no network");
-        Ok(Self { service, stop, tasks, socket, _lock: lock })
+        Ok(Self { service, stop, tasks, socket, _group: (link, link_end), _lock: lock })
     }
 
     /// What can be asked of it.

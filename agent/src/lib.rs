@@ -16,6 +16,7 @@ mod discovery;
 mod doctor;
 pub mod driver;
 pub mod fees;
+mod group;
 mod history;
 pub mod init;
 pub mod keeping;

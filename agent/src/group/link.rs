@@ -1,0 +1,141 @@
+//! What the rest of the agent sees of its group: who is in it, who leads, and messages.
+
+use debal_crypto::{Digest, NodeId, Suite};
+use debal_cycles::NodeKey;
+pub(crate) use debal_net::Topic;
+use serde_json::Value;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::Instant;
+use tokio::sync::{mpsc, watch};
+
+/// Messages that wait in each direction; more are dropped, as a network would drop them.
+const QUEUE: usize = 2_048;
+
+/// The group as this member knows it now.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct GroupView {
+    pub(crate) id: Digest,
+    pub(crate) name: String,
+    /// By the group's clock. It goes back if this machine's clock turns out to be ahead.
+    pub(crate) epoch: u64,
+    pub(crate) epoch_ms: u64,
+    pub(crate) epoch_ends: Instant,
+    pub(crate) me: NodeKey,
+    /// Certified for this epoch; once set, it stays until the epoch ends.
+    pub(crate) leader: Option<NodeKey>,
+    /// Everybody who takes part in cycles, this node included.
+    pub(crate) members: Vec<MemberView>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct MemberView {
+    pub(crate) key: NodeKey,
+    /// The key that its agent signs with.
+    pub(crate) identity: NodeId,
+    pub(crate) alias: String,
+    pub(crate) online: bool,
+}
+
+/// A payload that a current member signed. It may arrive twice.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Inbound {
+    pub(crate) from: NodeKey,
+    pub(crate) payload: Vec<u8>,
+}
+
+pub(super) enum Outbound {
+    Publish(Topic, Vec<u8>),
+    Send(NodeKey, Vec<u8>),
+}
+
+type CyclesStatus = Box<dyn Fn() -> Value + Send + Sync>;
+
+#[derive(Default)]
+struct Shared {
+    inbound: Mutex<Option<mpsc::Receiver<Inbound>>>,
+    signer: OnceLock<Arc<dyn Suite>>,
+    cycles_status: OnceLock<CyclesStatus>,
+}
+
+/// Exists in every lone agent, in a group or not.
+#[derive(Clone)]
+pub(crate) struct GroupLink {
+    view: watch::Receiver<Option<GroupView>>,
+    outbound: mpsc::Sender<Outbound>,
+    shared: Arc<Shared>,
+}
+
+/// The group runtime's side of a [`GroupLink`].
+pub(crate) struct LinkEnd {
+    pub(super) view: watch::Sender<Option<GroupView>>,
+    pub(super) outbound: mpsc::Receiver<Outbound>,
+    pub(super) inbound: mpsc::Sender<Inbound>,
+    shared: Arc<Shared>,
+}
+
+impl GroupLink {
+    pub(crate) fn new() -> (Self, LinkEnd) {
+        let (view_sender, view) = watch::channel(None);
+        let (outbound, outbound_receiver) = mpsc::channel(QUEUE);
+        let (inbound, inbound_receiver) = mpsc::channel(QUEUE);
+        let shared =
+            Arc::new(Shared { inbound: Mutex::new(Some(inbound_receiver)), ..Shared::default() });
+        let end = LinkEnd {
+            view: view_sender,
+            outbound: outbound_receiver,
+            inbound,
+            shared: Arc::clone(&shared),
+        };
+        (Self { view, outbound, shared }, end)
+    }
+
+    /// `None` outside a group.
+    pub(crate) fn view(&self) -> watch::Receiver<Option<GroupView>> {
+        self.view.clone()
+    }
+
+    /// Gossips a payload to all other members, best effort.
+    pub(crate) fn publish(&self, topic: Topic, payload: Vec<u8>) {
+        self.enqueue(Outbound::Publish(topic, payload));
+    }
+
+    /// Sends a payload to one member, best effort. Without a connection the other members relay
+    /// it and can read it.
+    pub(crate) fn send(&self, to: NodeKey, payload: Vec<u8>) {
+        self.enqueue(Outbound::Send(to, payload));
+    }
+
+    fn enqueue(&self, message: Outbound) {
+        if self.outbound.try_send(message).is_err() {
+            tracing::debug!("a message to the group was dropped: the queue is full");
+        }
+    }
+
+    /// The other members' payloads; `None` after the first call.
+    pub(crate) fn take_inbound(&self) -> Option<mpsc::Receiver<Inbound>> {
+        self.shared.inbound.lock().unwrap_or_else(PoisonError::into_inner).take()
+    }
+
+    /// Signs as this member's [`MemberView::identity`]; present once there has been a view.
+    pub(crate) fn signer(&self) -> Option<Arc<dyn Suite>> {
+        self.shared.signer.get().cloned()
+    }
+
+    /// Supplies the `cycles` object of the group's status. `debal group status` prints the
+    /// strings of its `lines` array.
+    pub(crate) fn provide_cycles_status(&self, status: impl Fn() -> Value + Send + Sync + 'static) {
+        // An agent has one cycle service.
+        let _ = self.shared.cycles_status.set(Box::new(status));
+    }
+
+    pub(super) fn cycles_status(&self) -> Value {
+        self.shared.cycles_status.get().map_or(Value::Null, |status| status())
+    }
+}
+
+impl LinkEnd {
+    pub(super) fn set_signer(&self, signer: Arc<dyn Suite>) {
+        // A data directory has one identity, whichever group it is in.
+        let _ = self.shared.signer.set(signer);
+    }
+}

@@ -12,6 +12,7 @@ pub(crate) use traffic::Traffic;
 use traffic::{Flows, Positions};
 
 use crate::state::{Channel, Lack, NodeState, Peer, Policy, Transaction};
+use crate::worth::Activity;
 
 /// A state with its indices.
 pub(crate) struct Facts<'a> {
@@ -132,6 +133,18 @@ impl<'a> Facts<'a> {
         let Some(position) = self.position(chan_id) else { return (0, 0) };
         let (start, end) = self.window(seconds);
         self.flows().failed(position, start, end)
+    }
+
+    /// The single forwards through a channel in the last `seconds`.
+    pub fn activity(&self, chan_id: u64, seconds: i128) -> Activity {
+        let Some(position) = self.position(chan_id) else { return Activity::default() };
+        let (start, end) = self.window(seconds);
+        self.flows().activity(position, start, end)
+    }
+
+    /// One of our channels.
+    pub fn channel(&self, chan_id: u64) -> Option<&'a Channel> {
+        self.state.channels.get(self.position(chan_id)?)
     }
 
     fn position(&self, chan_id: u64) -> Option<usize> {

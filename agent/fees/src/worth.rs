@@ -10,6 +10,7 @@ use crate::evaluate::decide;
 use crate::facts::Facts;
 use crate::rules::Rules;
 use crate::state::{Channel, NodeState};
+use std::cell::RefCell;
 
 /// Steps the time ahead is cut into; the rules are asked once in each.
 const STEPS: i128 = 8;
@@ -109,6 +110,10 @@ pub fn observed_demand(state: &NodeState, chan_id: u64, days: u32) -> Demand {
             out += i128::from(failed.amt_msat);
         }
     }
+    demand(out, into, days)
+}
+
+fn demand(out: i128, into: i128, days: u32) -> Demand {
     let daily = |sum: i128| {
         let each = sum.max(0).checked_div(i128::from(days)).unwrap_or(0);
         u64::try_from(each).unwrap_or(u64::MAX)
@@ -116,31 +121,84 @@ pub fn observed_demand(state: &NodeState, chan_id: u64, days: u32) -> Demand {
     Demand { out_msat_per_day: daily(out), in_msat_per_day: daily(into) }
 }
 
-/// Judges a move.
+/// Judges one move. For many, use one [`Valuation`].
 ///
 /// # Errors
 /// [`WorthError`]: no such channel, an amount it cannot move, rules in error for it.
 pub fn worth(rules: &Rules, state: &NodeState, asked: &Move) -> Result<Worth, WorthError> {
-    let channel = state.channels.iter().find(|channel| channel.chan_id == asked.chan_id);
-    let channel = channel.ok_or(WorthError::NoChannel(asked.chan_id))?;
-    if !(1..=8_760).contains(&asked.horizon_h) {
-        return Err(WorthError::Horizon(asked.horizon_h));
+    Valuation::new(rules, state).worth(asked)
+}
+
+/// The forwards through one channel in some days, oldest first.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Activity {
+    /// Forwards out of our end.
+    pub sent_msat: Vec<u64>,
+    /// Forwards into our end.
+    pub received_msat: Vec<u64>,
+    /// Forwards out that failed for lack of balance: Unix seconds and msat.
+    pub failed: Vec<(i64, u64)>,
+}
+
+/// Values many moves on one node, whose channels and forwards are indexed only once.
+pub struct Valuation<'a> {
+    rules: &'a Rules,
+    /// A valuation shifts balances, and shifts them back before it returns.
+    facts: RefCell<Facts<'a>>,
+}
+
+impl<'a> Valuation<'a> {
+    /// Indexes a node.
+    #[must_use]
+    pub fn new(rules: &'a Rules, state: &'a NodeState) -> Self {
+        Self { rules, facts: RefCell::new(Facts::new(state)) }
     }
-    let ahead = Ahead::new(rules, channel, asked)?;
-    let mut facts = Facts::new(state);
-    let before = ahead.look(&mut facts, 0)?;
-    let after = ahead.look(&mut facts, i128::from(asked.amount_msat))?;
-    let gain = after.earned - before.earned;
-    let moved = i128::from(asked.amount_msat).abs().max(1);
-    Ok(Worth {
-        fee_before_ppm: before.first_fee_ppm,
-        fee_after_ppm: after.first_fee_ppm,
-        served_before_msat: narrow(before.served),
-        served_after_msat: narrow(after.served),
-        gain_msat: narrow(gain),
-        gain_ppm: narrow(gain * MILLION / moved),
-        empty_after_h: after.empty_h,
-    })
+
+    /// The forwards through an open channel in the last `days`.
+    #[must_use]
+    pub fn activity(&self, chan_id: u64, days: u32) -> Activity {
+        self.facts.borrow().activity(chan_id, seconds(days))
+    }
+
+    /// [`observed_demand`] of an open channel.
+    #[must_use]
+    pub fn observed_demand(&self, chan_id: u64, days: u32) -> Demand {
+        let facts = self.facts.borrow();
+        let traffic = facts.traffic(chan_id, seconds(days));
+        let (_, failed_msat) = facts.failed(chan_id, seconds(days));
+        demand(traffic.sats_out * 1_000 + failed_msat, traffic.sats_in * 1_000, days)
+    }
+
+    /// Judges a move.
+    ///
+    /// # Errors
+    /// As [`worth`].
+    pub fn worth(&self, asked: &Move) -> Result<Worth, WorthError> {
+        let mut facts = self.facts.borrow_mut();
+        let channel = facts.channel(asked.chan_id).ok_or(WorthError::NoChannel(asked.chan_id))?;
+        if !(1..=8_760).contains(&asked.horizon_h) {
+            return Err(WorthError::Horizon(asked.horizon_h));
+        }
+        let ahead = Ahead::new(self.rules, channel, asked)?;
+        let before = ahead.look(&mut facts, 0)?;
+        let after = ahead.look(&mut facts, i128::from(asked.amount_msat))?;
+        let gain = after.earned - before.earned;
+        let moved = i128::from(asked.amount_msat).abs().max(1);
+        Ok(Worth {
+            fee_before_ppm: before.first_fee_ppm,
+            fee_after_ppm: after.first_fee_ppm,
+            served_before_msat: narrow(before.served),
+            served_after_msat: narrow(after.served),
+            gain_msat: narrow(gain),
+            gain_ppm: narrow(gain * MILLION / moved),
+            empty_after_h: after.empty_h,
+        })
+    }
+}
+
+fn seconds(days: u32) -> i128 {
+    i128::from(days) * DAY_H * i128::from(HOUR_S)
 }
 
 /// A channel and the time ahead of it.

@@ -3,7 +3,7 @@
 //! Pure: rules, the node and its demand in, one [`Steer`] per channel out. It must never value a
 //! move at the fee of the moment, and never let a move pay that would pay back the other way.
 
-use debal_fees::worth::{Demand, Move, Worth, observed_demand, worth};
+use debal_fees::worth::{Demand, Move, Valuation, Worth};
 use debal_fees::{NodeState, Rules};
 use debal_protocol::ChannelId;
 use debal_protocol::config::{Liquidity, WHOLE_PPM};
@@ -33,14 +33,13 @@ pub(crate) fn judge_some(
     model: &Model,
     wanted: impl Fn(u64) -> bool,
 ) -> Vec<(ChannelId, LiquidityWorth, Option<Steer>)> {
-    let judge = Judge { rules, state, liquidity, model };
+    let judge = Judge { valuation: Valuation::new(rules, state), liquidity, model };
     let channels = state.channels.iter().filter(|channel| wanted(channel.chan_id));
     channels.map(|channel| judge.channel(channel)).collect()
 }
 
 struct Judge<'a> {
-    rules: &'a Rules,
-    state: &'a NodeState,
+    valuation: Valuation<'a>,
     liquidity: &'a Liquidity,
     model: &'a Model,
 }
@@ -51,7 +50,7 @@ impl Judge<'_> {
         channel: &debal_fees::state::Channel,
     ) -> (ChannelId, LiquidityWorth, Option<Steer>) {
         let id = ChannelId(channel.chan_id);
-        let demand = observed_demand(self.state, channel.chan_id, self.model.demand_days);
+        let demand = self.valuation.observed_demand(channel.chan_id, self.model.demand_days);
         let capacity_msat = channel.funds.capacity.saturating_mul(1_000);
         let local_msat = channel.funds.local_balance.saturating_mul(1_000);
         let wanted_msat = share(capacity_msat, self.liquidity.target_ppm) - local_msat;
@@ -105,7 +104,7 @@ impl Judge<'_> {
             return Ok(None);
         }
         let asked = Move { chan_id, amount_msat, demand, horizon_h: self.model.horizon_h };
-        worth(self.rules, self.state, &asked).map(Some).map_err(|error| error.to_string())
+        self.valuation.worth(&asked).map(Some).map_err(|error| error.to_string())
     }
 
     fn steer(&self, judgement: &LiquidityWorth) -> Steer {

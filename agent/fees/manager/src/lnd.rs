@@ -24,6 +24,8 @@ use std::time::Duration;
 
 /// Forwards of one page: as many as LND allows. It walks over all that a page skips.
 const PAGE: u32 = 50_000;
+/// With more public channels than this, one `GetNodeInfo` replaces a `GetChanInfo` for each.
+const FEW_CHANNELS: usize = 4;
 /// Blocks of aliases begin here.
 const ALIAS_BLOCK: i64 = 16_000_000;
 /// Remarks kept until they are taken.
@@ -174,6 +176,16 @@ impl LndNode {
             failed_forwards: Vec::new(),
             lacks: std::collections::BTreeSet::new(),
         })
+    }
+
+    /// Our announced channels by id, in one call. lnd leaves out private, unconfirmed and zombie
+    /// channels; those, and all of them if the call fails, are requested one by one.
+    async fn announced_edges(&self, listed: &[debal_lnd::Channel]) -> BTreeMap<u64, Edge> {
+        if listed.iter().filter(|channel| !channel.private).count() <= FEW_CHANNELS {
+            return BTreeMap::new();
+        }
+        let edges = self.lnd.get_node_info(&self.own, true).await.map(|node| node.edges);
+        edges.unwrap_or_default().into_iter().map(|edge| (edge.channel_id, edge)).collect()
     }
 
     /// The graph's word on a channel, and whether the graph has lost it.
@@ -376,8 +388,12 @@ impl FeeNode for LndNode {
         let mut node = Node { synced_to_chain, ..node };
         let (mut channels, mut known) = (Vec::new(), BTreeMap::new());
         let listed = self.lnd.list_channels().await?;
+        let announced = self.announced_edges(&listed).await;
         for channel in &listed {
-            let (edge, is_lost) = self.edge(channel).await?;
+            let (edge, is_lost) = match announced.get(&graph_id(channel)) {
+                Some(edge) => (Some(*edge), false),
+                None => self.edge(channel).await?,
+            };
             known.insert(channel.channel_id, Listed { graph_id: graph_id(channel), is_lost });
             channels.push(self.channel(channel, edge.as_ref()));
             let key = channel.peer.to_string();

@@ -312,3 +312,34 @@ async fn what_is_sent_is_what_was_approved_while_it_stands() {
     run("3100", approved).await;
     assert_eq!(rates(), [3_000, 42, before[2]]);
 }
+
+#[tokio::test]
+async fn the_policies_of_many_channels_come_from_one_call() {
+    let world = World::new(|node| {
+        for index in 3..10 {
+            let mut open = node.channel(chan_id(0)).clone();
+            open.channel.chan_id = chan_id(index);
+            open.channel.channel_point = debal_lnd_fake::channel_point(index);
+            node.channels.push(open);
+        }
+        node.policy(chan_id(9)).fee_rate_milli_msat = 909;
+        node.channel(chan_id(4)).in_graph = false;
+        let key = node.key.clone();
+        let mut own = node.nodes.values().next().unwrap().clone();
+        own.node.as_mut().unwrap().pub_key.clone_from(&key);
+        node.nodes.insert(key, own);
+    })
+    .await;
+    let (together, single) = ("/lnrpc.Lightning/GetNodeInfo", "/lnrpc.Lightning/GetChanInfo");
+    let read = async || {
+        world.fake.forget_calls();
+        let state = world.node.state(NOW_S, &debal_fees::Needs::default()).await.unwrap();
+        assert_eq!(state.channels[9].local_policy.fee_ppm, 909);
+        assert!(state.channels[4].switches.absent_from_graph);
+        (format!("{:?}", state.channels), world.fake.count(together), world.fake.count(single))
+    };
+    let (channels, node_calls, channel_calls) = read().await;
+    assert!(node_calls == 1 && channel_calls <= 2, "{node_calls} {channel_calls}");
+    world.fake.fail(together, 1, Fault::Internal);
+    assert_eq!(read().await, (channels, 1, 10));
+}

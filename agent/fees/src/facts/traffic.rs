@@ -7,6 +7,7 @@ use std::collections::HashMap;
 use std::hash::{BuildHasherDefault, Hasher};
 
 use crate::state::{FailedForward, Forward, NodeState};
+use crate::worth::Activity;
 
 /// What went through a channel in a window.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -113,11 +114,17 @@ impl Events {
         at(channel)..at(channel + 1)
     }
 
-    /// Count, amount and earnings of a channel's events from `start` to `end`, both included.
-    fn within(&self, channel: usize, start: i128, end: i64) -> (i128, i128, i128) {
+    /// A channel's events from `start` to `end`, both included.
+    fn between(&self, channel: usize, start: i128, end: i64) -> &[Event] {
         let events = self.events.get(self.range(channel)).unwrap_or_default();
         let first = events.partition_point(|event| i128::from(event.timestamp) < start);
-        let events = events.iter().skip(first).take_while(|event| event.timestamp <= end);
+        let after = events.partition_point(|event| event.timestamp <= end);
+        events.get(first..after).unwrap_or_default()
+    }
+
+    /// Count, amount and earnings of those events.
+    fn within(&self, channel: usize, start: i128, end: i64) -> (i128, i128, i128) {
+        let events = self.between(channel, start, end).iter();
         events.fold((0, 0, 0), |(count, amount, earned), event| {
             (count + 1, amount + i128::from(event.amount), earned + i128::from(event.fee_msat))
         })
@@ -174,6 +181,21 @@ impl Flows {
         let (htlcs_in, sats_in, _) = self.incoming.within(channel, start, end);
         let (htlcs_out, sats_out, revenue_msat) = self.outgoing.within(channel, start, end);
         Traffic { htlcs_in, htlcs_out, sats_in, sats_out, revenue_msat }
+    }
+
+    /// The single amounts behind [`Self::traffic`] and [`Self::failed`].
+    pub fn activity(&self, channel: usize, start: i128, end: i64) -> Activity {
+        let amount = |event: &Event| u64::try_from(event.amount).unwrap_or(0);
+        let msat = |events: &Events| {
+            let events = events.between(channel, start, end).iter();
+            events.map(|event| amount(event).saturating_mul(1_000)).collect()
+        };
+        let failed = self.failed.between(channel, start, end).iter();
+        Activity {
+            sent_msat: msat(&self.outgoing),
+            received_msat: msat(&self.incoming),
+            failed: failed.map(|event| (event.timestamp, amount(event))).collect(),
+        }
     }
 
     /// How many forwards out failed from `start` to `end`, and what they wanted to send, msat.

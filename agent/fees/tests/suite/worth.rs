@@ -5,7 +5,7 @@ use crate::rules;
 use crate::states::{NOW, channel, id, state};
 use debal_fees::NodeState;
 use debal_fees::state::{FailedForward, Forward};
-use debal_fees::worth::{Demand, Move, WorthError, observed_demand, worth};
+use debal_fees::worth::{Demand, Move, Valuation, WorthError, observed_demand, worth};
 use proptest::prelude::*;
 
 /// 1,100 ppm when empty, 100 ppm when full.
@@ -108,6 +108,13 @@ fn what_failed_for_want_of_balance_was_asked_for() {
     assert_eq!(observed_demand(&node, ours(), 7), week);
     let ten = Demand { out_msat_per_day: 1_000_000, in_msat_per_day: 500_000 };
     assert_eq!(observed_demand(&node, ours(), 10), ten);
+
+    let rules = rules(PROPORTIONAL);
+    let indexed = Valuation::new(&rules, &node);
+    assert_eq!([7, 10].map(|days| indexed.observed_demand(ours(), days)), [week, ten]);
+    let activity = indexed.activity(ours(), 7);
+    assert_eq!((activity.sent_msat, activity.received_msat), (vec![1_000_000], vec![]));
+    assert_eq!(activity.failed, [(NOW - 60, 9_000_000)]);
 }
 
 proptest! {

@@ -2,33 +2,17 @@
 //!
 //! It must never take one payer's repeated attempts, or one large payment, for a steady flow.
 
-use debal_fees::NodeState;
-use debal_fees::worth::Demand;
+use debal_fees::worth::{Activity, Demand, Valuation};
 
-const DAY_S: i64 = 86_400;
 /// Failures within the same span of this length count as one payment, tried again.
 const RETRY_S: i64 = 60;
 
 /// What was asked of a channel in the last days, less what may have been chance.
-pub(crate) fn dependable(state: &NodeState, id: u64, days: u32) -> Demand {
-    let node = &state.node;
-    let span = node.now.saturating_sub(i64::from(days) * DAY_S)..=node.now;
-    let (mut out, mut into) = (Vec::new(), Vec::new());
-    let msat = |sat: i64| u64::try_from(sat).unwrap_or(0).saturating_mul(1_000);
-    for one in &node.forwards {
-        if one.chan_id_out == id && span.contains(&one.timestamp) {
-            out.push(msat(one.amt_out_sat));
-        }
-        if one.chan_id_in == id && span.contains(&one.timestamp) {
-            into.push(msat(one.amt_in_sat));
-        }
-    }
-    let failed = node.failed_forwards.iter();
-    let mut failed: Vec<_> =
-        failed.filter(|one| one.chan_id_out == id && span.contains(&one.timestamp)).collect();
-    failed.sort_by_key(|one| one.timestamp);
-    for tries in failed.chunk_by(|a, b| a.timestamp / RETRY_S == b.timestamp / RETRY_S) {
-        out.extend(tries.iter().filter_map(|one| u64::try_from(one.amt_msat).ok()).max());
+pub(crate) fn dependable(valuation: &Valuation<'_>, id: u64, days: u32) -> Demand {
+    let Activity { sent_msat: mut out, received_msat: into, failed, .. } =
+        valuation.activity(id, days);
+    for tries in failed.chunk_by(|a, b| a.0 / RETRY_S == b.0 / RETRY_S) {
+        out.extend(tries.iter().map(|(_, msat)| *msat).max());
     }
     // Payments that come at random: the variance of their sum is the sum of their squares.
     let squares = out.iter().chain(&into).map(|msat| u128::from(*msat).pow(2));
@@ -46,15 +30,24 @@ pub(crate) fn dependable(state: &NodeState, id: u64, days: u32) -> Demand {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use debal_fees::{NodeState, Options, Rules};
     use serde_json::json;
 
     /// What a day's failures, as time and msat, count for.
     fn counted(failed: &[(i64, u64)]) -> u64 {
         let one = |(at, msat): &(i64, u64)| json!({ "timestamp": at, "chan_id_out": "7", "amt_msat": msat });
-        let node = json!({ "pubkey": "02", "version": "0.20.1", "block_height": 800, "now": DAY_S,
+        let node = json!({ "pubkey": "02", "version": "0.20.1", "block_height": 800, "now": 86_400,
             "failed_forwards": failed.iter().map(one).collect::<Vec<_>>() });
-        let state = NodeState::from_json(&json!({ "node": node, "channels": [] }).to_string());
-        dependable(&state.unwrap(), 7, 1).out_msat_per_day
+        let limits =
+            json!({ "chan_reserve_sat": 0, "min_htlc_msat": 1, "max_pending_amt_msat": 1 });
+        let channel = json!({ "chan_id": "7", "remote_pubkey": "03", "active": true, "capacity": 1,
+            "local_balance": 0, "remote_balance": 1, "local_constraints": limits,
+            "remote_constraints": limits, "local_policy": debal_fees::state::Policy::default() });
+        let state =
+            NodeState::from_json(&json!({ "node": node, "channels": [channel] }).to_string());
+        let rules =
+            Rules::compile("[default]", "", &mut |_| Err(String::new()), Options::default());
+        dependable(&Valuation::new(&rules.unwrap(), &state.unwrap()), 7, 1).out_msat_per_day
     }
 
     #[test]

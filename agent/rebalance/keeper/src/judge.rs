@@ -6,7 +6,7 @@ use crate::demand::dependable;
 use crate::look::Look;
 use crate::terms::{Mode, Terms};
 use debal_fees::state::{Channel as FeeChannel, NodeState};
-use debal_fees::worth::{Demand, Move, Worth, observed_demand, worth};
+use debal_fees::worth::{Demand, Move, Valuation, Worth};
 use debal_fees::{Rules, state};
 use debal_liquidity::{
     Book, ChannelState, Method, Need, Origin, Policy, Proposal, Quote, Reason, choose, thousands,
@@ -116,8 +116,7 @@ pub(crate) struct Survey<'a> {
     terms: &'a Terms,
     pub(crate) policy: Arc<Policy>,
     pub(crate) look: &'a Look,
-    rules: &'a Rules,
-    state: &'a NodeState,
+    valuation: Valuation<'a>,
     fee_channels: BTreeMap<u64, &'a FeeChannel>,
     pub(crate) book: Book,
     stuck: BTreeSet<u64>,
@@ -133,7 +132,8 @@ impl<'a> Survey<'a> {
         stuck: BTreeSet<u64>,
     ) -> Self {
         let fee_channels = state.channels.iter().map(|it| (it.chan_id, it)).collect();
-        Self { terms, policy, look, rules, state, fee_channels, book, stuck }
+        let valuation = Valuation::new(rules, state);
+        Self { terms, policy, look, valuation, fee_channels, book, stuck }
     }
 
     fn fee_rate_ppm(&self, id: u64) -> Option<i64> {
@@ -150,13 +150,13 @@ impl<'a> Survey<'a> {
     pub(crate) fn worth(&self, chan_id: u64, sat: i64) -> Result<Worth, String> {
         // Doubt counts against a move on both sides: the source is judged by all that was asked.
         let demand = if sat > 0 {
-            dependable(self.state, chan_id, self.terms.demand_days)
+            dependable(&self.valuation, chan_id, self.terms.demand_days)
         } else {
-            observed_demand(self.state, chan_id, self.terms.demand_days)
+            self.valuation.observed_demand(chan_id, self.terms.demand_days)
         };
         let horizon_h = self.terms.horizon_h;
         let asked = Move { chan_id, amount_msat: sat.saturating_mul(1_000), demand, horizon_h };
-        worth(self.rules, self.state, &asked).map_err(|error| error.to_string())
+        self.valuation.worth(&asked).map_err(|error| error.to_string())
     }
 
     /// A channel's need, or a verdict that says why it has none.
@@ -164,7 +164,7 @@ impl<'a> Survey<'a> {
         let state = self.state_of(channel);
         let mut verdict = Verdict {
             spare_sat: self.policy.spare_sat(&state),
-            demand: observed_demand(self.state, channel.id, self.terms.demand_days),
+            demand: self.valuation.observed_demand(channel.id, self.terms.demand_days),
             fee_ppm: [self.fee_rate_ppm(channel.id).unwrap_or(0); 2],
             ..Verdict::default()
         };

@@ -97,7 +97,7 @@ impl Agent {
         let node = node(&config, &founding, identity, settlement)?;
         let mut node = node.showing(proof).planning(Arc::new(planner));
         let swapper = swaps::open(&config, liquidity.swaps, attached.as_ref(), options.clone())?;
-        let below_ppm = liquidity.swap_below_ppm();
+        let (below_ppm, keep_days) = (liquidity.swap_below_ppm(), liquidity.history_days());
         let manager = MemberManager::of(&config, liquidity, &founding, swapper.is_some());
         manager.iter().filter(|_| attached.is_some()).for_each(|it| it.restrict(&mut node));
         let journal = replay(&directory, options, &mut node)?;
@@ -118,7 +118,7 @@ impl Agent {
         let clock_check = crate::clock_check::run(driver.feed().clone(), founding.timetable);
         tasks.extend(reaching.into_iter().chain([tokio::spawn(clock_check)]));
         tasks.extend(smallest_leg.follow(beside.clone(), &driver));
-        write_history(&directory, node_id, &driver);
+        tasks.push(write_history(&directory, node_id, &driver, keep_days));
         let backend = Arc::new(Ledger::new(Arc::new(driver.clone()), node_id));
         let payer = payer(&config, &founding, (&backend, &driver, &metrics), node_id);
         let (board, group) = (Insights::default(), (members.clone(), Swaps::buyer(swaps.as_ref())));
@@ -234,10 +234,16 @@ fn identity(directory: &Path) -> Result<Identity, StartError> {
 }
 
 /// An agent works without a history; whoever asks for it later is told.
-fn write_history(directory: &Path, node: NodeId, driver: &DriverHandle) {
+fn write_history(
+    directory: &Path,
+    node: NodeId,
+    driver: &DriverHandle,
+    keep_days: Option<u64>,
+) -> JoinHandle<()> {
     if let Err(error) = history::start(directory, node, driver.clone()) {
-        tracing::warn!(%error, "no history is written");
+        tracing::warn!(%error, "history is disabled");
     }
+    history::prune_daily(directory, keep_days)
 }
 
 /// Opens the control socket, and starts the tasks of swaps and of the limits on cycles.

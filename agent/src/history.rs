@@ -9,6 +9,8 @@ use crate::driver::DriverHandle;
 use crate::driver::feed::{Entry, Feed, Happening};
 use crate::metrics::outcome_name;
 use crate::names::refusal_name;
+use crate::records::{RecordsError, signed};
+use debal_fees_history::FeeHistory;
 use debal_protocol::event::Event;
 use debal_protocol::message::Outcome;
 use debal_protocol::transfer::{Kind, Stage, Transfer};
@@ -20,6 +22,7 @@ use debal_store::history::{
 };
 use std::path::Path;
 use std::time::Duration;
+use tokio::task::JoinHandle;
 
 /// Name of the database in the data directory.
 pub const FILE_NAME: &str = "history.sqlite";
@@ -28,7 +31,8 @@ const PAGE: usize = 512;
 const SAMPLE_EVERY_MS: u64 = 60_000;
 /// The core has no event for a forward, so it is asked.
 const FORWARDS_EVERY_MS: u64 = 2_000;
-const KEEP_MS: u64 = 90 * 86_400_000;
+const DAY_MS: u64 = 86_400_000;
+const SAMPLES_KEPT_DAYS: u64 = 90;
 
 /// Starts the thread. It ends when the driver's feed is closed.
 ///
@@ -41,8 +45,46 @@ pub fn start(directory: &Path, node: NodeId, driver: DriverHandle) -> Result<(),
 /// Starts the thread for an agent in no network, which works without a history too.
 pub fn start_alone(directory: &Path, feed: &Feed) {
     if let Err(error) = spawn(directory, feed.clone(), None) {
-        tracing::warn!(%error, "no history is written");
+        tracing::warn!(%error, "history is disabled");
     }
+}
+
+/// Starts the task that deletes old rows, now and once a day. The books are deleted only after
+/// `keep_days`, which is `history.keep_days`.
+pub(crate) fn prune_daily(directory: &Path, keep_days: Option<u64>) -> JoinHandle<()> {
+    let directory = directory.to_owned();
+    tokio::spawn(async move {
+        loop {
+            let directory = directory.clone();
+            let work = move || prune(&directory, keep_days, clock::unix_ms());
+            if let Ok(Err(error)) = tokio::task::spawn_blocking(work).await {
+                tracing::warn!(%error, "failed to prune the history");
+            }
+            tokio::time::sleep(Duration::from_millis(DAY_MS)).await;
+        }
+    })
+}
+
+fn prune(directory: &Path, keep_days: Option<u64>, now_ms: u64) -> Result<(), RecordsError> {
+    let before = |days: u64| now_ms.saturating_sub(days.saturating_mul(DAY_MS));
+    let mut history = History::open(&directory.join(FILE_NAME))?;
+    history.prune_table::<ChannelSampleRow>(before(SAMPLES_KEPT_DAYS))?;
+    let Some(before_ms) = keep_days.map(before) else { return Ok(()) };
+    history.prune(before_ms)?;
+    let path = directory.join(crate::fees::FILE_NAME);
+    // Without a schema it is being created, by a thread that must not be raced.
+    if FeeHistory::open_read_only(&path).is_err() {
+        return Ok(());
+    }
+    let forwards = FeeHistory::open(&path)?;
+    let end_s = signed(before_ms / 1_000);
+    // A day at a time, which bounds the transaction on a node with millions of forwards.
+    while let Some(oldest_s) = forwards.oldest_forward_ns()?.map(|ns| ns / 1_000_000_000)
+        && oldest_s < end_s
+    {
+        forwards.forget_forwards(end_s.min(oldest_s + signed(DAY_MS / 1_000)))?;
+    }
+    Ok(())
 }
 
 fn spawn(
@@ -51,18 +93,12 @@ fn spawn(
     core: Option<(NodeId, DriverHandle)>,
 ) -> Result<(), HistoryError> {
     let path = directory.join(FILE_NAME);
-    let mut history = History::open(&path)?;
-    // Beside a lone node the rows are few, and they are its books.
-    if core.is_some()
-        && let Err(error) = history.prune(clock::unix_ms().saturating_sub(KEEP_MS))
-    {
-        tracing::warn!(%error, "old history not removed");
-    }
+    let history = History::open(&path)?;
     let work = move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
         match runtime {
             Ok(runtime) => runtime.block_on(follow(history, feed, core)),
-            Err(error) => tracing::warn!(%error, "no history is written"),
+            Err(error) => tracing::warn!(%error, "history is disabled"),
         }
     };
     let thread = std::thread::Builder::new().name("debal-history".to_owned()).spawn(work);
@@ -120,7 +156,7 @@ async fn passed(history: &mut History, driver: &DriverHandle, since_ms: u64) {
         return;
     };
     if let Err(error) = history.insert_all(&forwards).and_then(|()| history.insert_all(&moves)) {
-        tracing::warn!(%error, "what went through this node was not written to the history");
+        tracing::warn!(%error, "failed to write forwards to the history");
     }
 }
 
@@ -270,4 +306,40 @@ fn other(history: &mut History, entry: &Entry) -> Result<(), HistoryError> {
     };
     let kind = render::kind(&entry.what);
     history.insert(&EventRow { at_ms: entry.at_unix_ms, kind, detail })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use debal_fees_history::ForwardRow;
+
+    #[test]
+    fn the_books_are_pruned_only_if_the_operator_sets_a_limit() {
+        let directory = tempfile::tempdir().unwrap();
+        let history = History::open(&directory.path().join(FILE_NAME)).unwrap();
+        let mut fees = FeeHistory::open(&directory.path().join(crate::fees::FILE_NAME)).unwrap();
+        for day in [1, 3, 400] {
+            let (at_ms, channel) = (day * DAY_MS, "1x1x1".to_owned());
+            let detail = serde_json::Value::Null;
+            history.insert(&EventRow { at_ms, kind: "test".to_owned(), detail }).unwrap();
+            let sample = ChannelSampleRow { channel, at_ms, local_msat: 1, capacity_msat: 2 };
+            history.insert(&sample).unwrap();
+            let forward = ForwardRow {
+                timestamp_ns: signed(at_ms * 1_000_000),
+                channel_in: 1,
+                channel_out: 2,
+                in_msat: 2,
+                out_msat: 1,
+                fee_msat: 1,
+            };
+            fees.add_forwards(&[forward]).unwrap();
+        }
+        let kept = |keep_days| {
+            prune(directory.path(), keep_days, 401 * DAY_MS).unwrap();
+            let (events, samples) =
+                (history.count::<EventRow>(), history.count::<ChannelSampleRow>());
+            (events.unwrap(), fees.forwards_since(0).unwrap().len(), samples.unwrap())
+        };
+        assert_eq!([None, Some(365)].map(kept), [(3, 3, 1), (1, 1, 1)]);
+    }
 }

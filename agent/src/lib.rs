@@ -26,6 +26,7 @@ pub mod manager;
 pub mod metrics;
 mod names;
 pub mod payments;
+mod records;
 pub mod ring;
 mod scrape;
 mod shutdown;

@@ -43,13 +43,13 @@ pub async fn start(
         let web = Web::open(setup, Arc::clone(&source)).await;
         let web = web.map_err(|error| ConfigError::Invalid(format!("web.listen: {error}")))?;
         let door = web.door();
-        tracing::info!(address = %door.address(), "the page is there; `debal web-link` lets you in");
+        tracing::info!(address = %door.address(), "dashboard listening; `debal web-link` prints a login link");
         shown.door = Some(door);
         shown.tasks.push(tokio::spawn(web.run()));
     }
     let telling = config.tell.as_deref().map(telling::read).transpose()?.flatten();
     if let Some(teller) = telling.and_then(Teller::new) {
-        tracing::info!(services = teller.services().join(", "), "messages are sent");
+        tracing::info!(services = teller.services().join(", "), "notifications enabled");
         shown.teller = Some(teller.clone());
         shown.tasks.push(tokio::spawn(teller.run(source)));
     }

@@ -9,7 +9,7 @@ use debal::manager::{ChannelId, Manager, Msat, RebalanceError};
 use debal_lnd_fake::{Fake, chan_id, lopsided};
 use debal_lnd_lab as lab;
 use debal_settle::permission::{Task, bake_macaroon};
-use debal_web::{Ask, Socket, Source};
+use debal_web::{Activity, Ask, Request, Socket, Source};
 use serde_json::Value;
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -281,6 +281,62 @@ async fn manual_rebalances_use_the_agents_node_settings_and_budget() {
     let (done, said) = agent.ask(&line);
     assert!(!done && said.contains("unmanaged"), "{said}");
     assert_eq!(local_sat(&fake, 2), before + 200_000);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_dashboard_rebalances_within_the_budget_and_edits_settings() {
+    let (fake, place) = (Fake::start(lopsided(now_s())).await, tempfile::tempdir().unwrap());
+    let agent = Agent::start(&found(&fake, place.path(), &Task::ALL), "# a comment");
+    let status = agent.until(&["status"], |status| status["channels"][0]["fee_ppm"].is_i64());
+    let ours = fake.with(|node| node.policy(chan_id(0)).fee_rate_milli_msat);
+    assert_eq!(status["channels"][0]["fee_ppm"], ours);
+    assert!(status["channels"][0]["peer_fee_ppm"].is_i64(), "{status}");
+
+    let page = Socket::new(agent.directory.path().join("control.sock"));
+    let (id, before) = (ChannelId(chan_id(2)).to_string(), local_sat(&fake, 2));
+    let order = |dry_run| {
+        let (to, amount_sat) = (id.clone(), 100_000);
+        page.request(Request::RunRebalance { from: None, to, amount_sat, max_ppm: 5_000, dry_run })
+    };
+    let quote = order(true).await.unwrap();
+    assert!(quote["moved_sat"] == 100_000 && local_sat(&fake, 2) == before, "{quote}");
+    let fee_msat = order(false).await.unwrap()["fee_msat"].as_i64().unwrap();
+    assert!(fee_msat > 0 && local_sat(&fake, 2) == before + 100_000);
+    assert_eq!(agent.json(&["status"])["fees_day_msat"], fee_msat);
+    let list = |kind| page.request(Request::Activity { kind, channel: Some(id.clone()), limit: 2 });
+    let rebalances = list(Activity::Rebalances).await.unwrap();
+    assert_eq!(rebalances["rows"].as_array().unwrap().len(), 1, "{rebalances}");
+    assert_eq!(rebalances["rows"][0]["net_msat"], -fee_msat);
+    agent.until(&["forwards", "--channel", "alias-peer2"], |rows| !rows[0].is_null());
+    assert_eq!(list(Activity::Forwards).await.unwrap()["rows"][1]["alias_out"], "alias-peer2");
+
+    let config = agent.directory.path().join("debal.toml");
+    let text = std::fs::read_to_string(&config).unwrap();
+    let text = text.replace("# a comment", "budget_day_sat = 0 # a comment");
+    std::fs::write(&config, &text).unwrap();
+    agent.until(&["status"], |status| status["budget_day_msat"] == 0);
+    let refused = order(false).await.unwrap();
+    assert!(refused["moved_sat"] == 0 && refused["limited_by"] == "rebalancing.budget_day_sat");
+
+    let changes = [("managed".to_owned(), Some("false".to_owned()))].into();
+    let saved = page.request(Request::SetChannelSettings { channel: id.clone(), changes }).await;
+    assert_eq!(saved.unwrap()["own"]["managed"], "false");
+    assert!(std::fs::read_to_string(&config).unwrap().starts_with(&text));
+    agent.until(&["why", "alias-peer2"], |why| why["reason"] == "unmanaged");
+    assert!(order(false).await.unwrap_err().message.contains("unmanaged"));
+    assert_eq!(local_sat(&fake, 2), before + 100_000);
+
+    // The books and their aliases need no agent.
+    let earned = page.ask(Ask::Money { days: 30 }).await.unwrap()["earned_msat"].as_u64();
+    assert!(agent.ask(&["stop"]).0);
+    let profit = agent.json(&["profit"]);
+    let each = profit.as_array().unwrap().iter().map(|row| row["earned_msat"].as_u64());
+    assert!(earned > Some(0) && each.sum::<Option<u64>>() == earned, "{profit}");
+    for command in ["profit", "forwards", "cycles"] {
+        let (_, table) = agent.ask(&[command]);
+        assert!(table.contains("alias-peer2") && table.lines().all(|it| it.len() <= 80), "{table}");
+    }
+    assert!(!agent.ask(&["forwards", "--channel", "nobody"]).0);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

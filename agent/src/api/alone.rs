@@ -10,7 +10,7 @@ use debal_protocol::config::Caps;
 use debal_web::Door;
 use debal_web::tell::Teller;
 use serde_json::{Value, json};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -72,6 +72,10 @@ impl Lone {
 
 #[async_trait]
 impl Answers for Lone {
+    fn directory(&self) -> Option<&Path> {
+        Some(&self.directory)
+    }
+
     async fn answer(&self, op: Op) -> Result<Value, ApiError> {
         let desk = &self.keeping.desk;
         match op {

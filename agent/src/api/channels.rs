@@ -61,7 +61,7 @@ impl Commands {
     }
 
     fn refuse(command: &str) -> ApiError {
-        let text = format!("channels are the Lightning node's own here; use `{command}`");
+        let text = format!("these channels belong to the Lightning node; use `{command}`");
         ApiError::new("unsupported", text)
     }
 }
@@ -117,7 +117,7 @@ impl Service {
                     Refusal::Expired => {
                         "the peer does not answer; its agent may be too old to close channels"
                     }
-                    _ => "payments or cycles are under way in it; try again when they have ended",
+                    _ => "it has payments or cycles in flight; try again when they have resolved",
                 };
                 Err(ApiError::new("refused", format!("channel {channel} stays open: {text}")))
             }

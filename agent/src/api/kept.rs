@@ -8,6 +8,7 @@ use crate::config::NodeAccess;
 use crate::fees::undo::{UndoError, take_back};
 use crate::fees::{FILE_NAME, OwnNode};
 use crate::keeping::Keeping;
+use crate::steering::DepletionForecast;
 use crate::{clock, keeping};
 use debal_fees_manager::FeeNode;
 use debal_keeper::{Desk, Mode, NotOpen};
@@ -29,7 +30,7 @@ pub enum FeesOf {
 
 /// The agent looks after no Lightning node.
 pub fn nobody() -> ApiError {
-    let text = "this agent looks after no Lightning node; lightning.lnddir names one";
+    let text = "this agent has no Lightning node; set lightning.lnddir or lightning.cln_rpc";
     ApiError::new("unsupported", text)
 }
 
@@ -89,8 +90,10 @@ pub(super) fn add_to_status(keeping: &Keeping, status: &mut Value) {
     add(&keeping.desk, status);
     for channel in status["channels"].as_array_mut().into_iter().flatten() {
         keeping.forecast(channel);
+        keeping.add_fee_rates(channel);
     }
     let policy = keeping.desk.policy();
+    status["fee_max_ppm"] = json!(policy.fee_max_ppm);
     if policy.mode == Mode::Suggest {
         let fees = keeping.fees().listed(clock::unix_ms() / 1_000).len() as u64;
         status["waiting"] = json!(status["waiting"].as_u64().unwrap_or(0).saturating_add(fees));
@@ -100,6 +103,13 @@ pub(super) fn add_to_status(keeping: &Keeping, status: &mut Value) {
         status["mode"] = Value::Null;
     }
     status["missing_permissions"] = json!(keeping.missing.warnings().collect::<Vec<_>>());
+}
+
+/// Gives a channel of a status the median times of a forecast. Every view shows these two.
+pub(crate) fn set_forecast(channel: &mut Value, forecast: &DepletionForecast) {
+    let median_ms = |[_, median_s, _]: [Option<u64>; 3]| median_s.map(|s| s.saturating_mul(1_000));
+    channel["depletion_ms"] = json!(median_ms(forecast.depletion_s));
+    channel["saturation_ms"] = json!(median_ms(forecast.saturation_s));
 }
 
 /// The channel that a word names: its id, alias id or channel point, or a peer with one channel.
@@ -163,7 +173,7 @@ impl Common<'_> {
                 Ok(json!(keeping()?.manual().pay(pair, amount_msat, max_fee_ppm).await?))
             }
             _ => {
-                let text = "this agent is not in a group; see docs/agent.md to found or join one";
+                let text = "this agent is not in a group; see docs/agent.md to create or join one";
                 Err(ApiError::new("unsupported", text))
             }
         }
@@ -231,7 +241,7 @@ pub async fn test_message(teller: &OnceLock<Teller>) -> Result<Value, ApiError> 
 /// A link that lets a browser in.
 pub fn web_link(door: &OnceLock<Door>, at: Option<&str>) -> Result<Value, ApiError> {
     let Some(door) = door.get() else {
-        let text = "no page is served; start the agent with --web, or set web.listen";
+        let text = "the dashboard is disabled; start the agent with --web, or set web.listen";
         return Err(ApiError::new("unsupported", text));
     };
     let link = door.link(at).map_err(|error| ApiError::new("failed", error.to_string()))?;

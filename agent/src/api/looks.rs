@@ -4,23 +4,27 @@
 use super::op::ApiError;
 use super::ops::Service;
 use crate::driver::feed::{Entry, Happening};
-use crate::{clock, fees, history, spending};
+use crate::records::{Records, RecordsError};
+use crate::{clock, fees, spending};
 use debal_fees_history::FeeHistory;
 use debal_protocol::election::{VerifiedCertificate, verify_file};
 use debal_protocol::event::Event;
 use debal_protocol::summary::Summary;
 use debal_protocol::{ChannelId, Epoch, NodeId};
 use debal_rebalance::run::usual_state;
-use debal_store::History;
 use debal_store::history::{MoveKind, MoveRow};
 use debal_web::Moved;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 const DAY_MS: u64 = 86_400_000;
 /// Changes of fees in one answer.
 const CHANGES_SHOWN: u32 = 200;
+/// `debal_web::money` shows no more.
+const MONEY_DAYS_MAX: u32 = 366;
+
+pub(super) type Result<T = Value> = std::result::Result<T, ApiError>;
 
 /// A verified certificate, for people to compare with what they trust.
 #[must_use]
@@ -42,7 +46,7 @@ pub fn certificate(verified: &VerifiedCertificate) -> Value {
 
 impl Service {
     /// Checks a certificate that this node keeps, as anybody can.
-    pub(super) async fn verify(&self, epoch: Option<u64>) -> Result<Value, ApiError> {
+    pub(super) async fn verify(&self, epoch: Option<u64>) -> Result {
         let epoch = epoch.map(Epoch);
         let file = self.look(move |node, _| node.certificate_file(epoch)).await?;
         let file =
@@ -76,7 +80,7 @@ impl Service {
     }
 
     /// Members and their channels, as they publish them.
-    pub(super) async fn network(&self) -> Result<Value, ApiError> {
+    pub(super) async fn network(&self) -> Result {
         let summaries = self.look(|node, _| node.summaries()).await?;
         let mut nodes = BTreeSet::new();
         let mut channels = BTreeMap::new();
@@ -114,32 +118,37 @@ fn balances((node, summary): &(NodeId, Summary)) -> impl Iterator<Item = Value> 
     })
 }
 
+/// The books of the agent in `directory`.
+pub(super) fn records(directory: &Path) -> Result<Records> {
+    let records = Records::open(directory)?;
+    if spending::own_nodes(directory).is_empty() {
+        return Ok(records);
+    }
+    Ok(records.with_manual(spending::manual(Some(directory), &usual_state())))
+}
+
 /// What the last days earned and cost, by channel and by day.
-pub(super) async fn money(directory: &Path, days: u32) -> Result<Value, ApiError> {
+pub(super) async fn money(directory: &Path, days: u32) -> Result {
     let directory = directory.to_owned();
-    read(directory.join(history::FILE_NAME), move |path| {
-        let from = clock::unix_ms().saturating_sub(u64::from(days).saturating_mul(DAY_MS));
-        let rows = History::open_read_only(&path)
-            .and_then(|history| history.range::<MoveRow>(from..u64::MAX));
-        let mut rows = rows.map_err(|error| error.to_string())?;
-        if !spending::own_nodes(&directory).is_empty() {
-            rows.extend(spending::manual(Some(&directory), &usual_state()));
-        }
-        Ok(debal_web::money(rows.into_iter().map(moved), days, clock::unix_ms()))
+    blocking(move || {
+        let (now_ms, mut moves) = (clock::unix_ms(), Vec::new());
+        let first_day = (now_ms / DAY_MS).saturating_sub(days.min(MONEY_DAYS_MAX).into());
+        records(&directory)?.daily_totals(first_day, &mut |row| moves.push(moved(row)))?;
+        Ok(debal_web::money(moves, days, now_ms))
     })
     .await
 }
 
 /// Changes of fees, the newest first; refused as unsupported where no fee rules run.
-pub(super) async fn fee_changes(directory: &Path) -> Result<Value, ApiError> {
+pub(super) async fn fee_changes(directory: &Path) -> Result {
     let path = directory.join(fees::FILE_NAME);
     if !path.exists() {
         return Err(ApiError::new("unsupported", "no fee rules are set (fees.rules)"));
     }
-    read(path, |path| {
+    blocking(move || {
         let mut changes = FeeHistory::open_read_only(&path)
             .and_then(|history| history.confirmed_since(0, CHANGES_SHOWN))
-            .map_err(|error| error.to_string())?;
+            .map_err(RecordsError::from)?;
         changes.sort_by_key(|change| std::cmp::Reverse(change.decided_s));
         let mut shown: Vec<Value> = changes.iter().map(|change| json!(change)).collect();
         for (value, change) in shown.iter_mut().zip(&changes) {
@@ -150,14 +159,16 @@ pub(super) async fn fee_changes(directory: &Path) -> Result<Value, ApiError> {
     .await
 }
 
-/// Databases are read on a thread that may wait.
-async fn read(
-    path: PathBuf,
-    work: impl FnOnce(PathBuf) -> Result<Value, String> + Send + 'static,
-) -> Result<Value, ApiError> {
-    let done = tokio::task::spawn_blocking(move || work(path)).await;
-    let failed = |text: String| ApiError::new("failed", text);
-    done.map_err(|error| failed(error.to_string()))?.map_err(failed)
+/// Files and databases are read on a thread that may wait.
+pub(super) async fn blocking(work: impl FnOnce() -> Result + Send + 'static) -> Result {
+    let done = tokio::task::spawn_blocking(work).await;
+    done.map_err(|error| ApiError::new("failed", error.to_string()))?
+}
+
+impl From<RecordsError> for ApiError {
+    fn from(error: RecordsError) -> Self {
+        Self::new("failed", error.to_string())
+    }
 }
 
 fn moved(row: MoveRow) -> Moved {

@@ -6,6 +6,7 @@ mod alone;
 mod bans;
 mod budget;
 mod channels;
+mod dashboard;
 mod extension;
 pub mod kept;
 pub mod looks;

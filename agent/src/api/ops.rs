@@ -183,7 +183,7 @@ impl Service {
     /// A newcomer's channels count only once this node's own list shows them with that key.
     async fn bind(&self, node: &str, lightning: &KeyBinding) -> Result<Value, ApiError> {
         let Some(members) = &self.members else {
-            let text = "this agent moves no money over a Lightning node (lightning.settle)";
+            let text = "this agent does not settle cycles over Lightning (lightning.settle)";
             return Err(ApiError::new("unsupported", text));
         };
         let node: NodeId =
@@ -200,8 +200,8 @@ impl Service {
         Err(ApiError::new(
             "not_found",
             format!(
-                "this node has no open channel with the Lightning node {}: a member vouches only \
-                 for a node it shares a channel with; open one first",
+                "this node has no open channel with the Lightning node {}: a member can only \
+                 sponsor a node it shares a channel with; open one first",
                 lightning.key.short()
             ),
         ))
@@ -267,6 +267,12 @@ impl Service {
         shown["budget_hour_msat"] = json!(self.caps.fees_hour_msat.0);
         shown["budget_day_msat"] = json!(self.caps.fees_day_msat.0);
         shown["messages"] = json!(self.teller.get().map(Teller::services).unwrap_or_default());
+        for channel in shown["channels"].as_array_mut().into_iter().flatten() {
+            let id = channel["channel"].as_str().and_then(|id| id.parse().ok());
+            if let Some(forecast) = id.and_then(|id| self.board.of(id)?.forecast) {
+                kept::set_forecast(channel, &forecast);
+            }
+        }
         if let Some(keeping) = &self.keeping {
             kept::add_to_status(keeping, &mut shown);
         }
@@ -282,7 +288,10 @@ impl Service {
             Some(_) => None,
             None => self.payer.carries(channel).await.map_err(pay_error)?,
         };
-        let mut shown = render::why(&why, self.board.of(channel), carries);
+        let known = self.board.of(channel);
+        let forecast = known.as_ref().and_then(|known| known.forecast);
+        let mut shown = render::why(&why, known, carries);
+        forecast.inspect(|forecast| kept::set_forecast(&mut shown["channel"], forecast));
         // The core knows only that its offer is empty.
         let keeping = self.keeping.as_ref().filter(|_| why.want != "nothing");
         if let Some((code, text)) =
@@ -295,7 +304,9 @@ impl Service {
             // Forwards tell traffic from swaps and rebalances, which the core's balances do not.
             if !managed["forecast"].is_null() {
                 shown["forecast"] = managed["forecast"].clone();
-                shown["channel"]["depletion_ms"] = managed["channel"]["depletion_ms"].clone();
+                for time in ["depletion_ms", "saturation_ms"] {
+                    shown["channel"][time] = managed["channel"][time].clone();
+                }
             }
             shown["manager"] = managed;
         }
@@ -447,6 +458,10 @@ pub(super) fn pay_error(error: PayError) -> ApiError {
 
 #[async_trait]
 impl Answers for Service {
+    fn directory(&self) -> Option<&std::path::Path> {
+        Some(&self.directory)
+    }
+
     async fn answer(&self, op: Op) -> Result<Value, ApiError> {
         self.run(op).await
     }

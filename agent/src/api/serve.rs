@@ -3,6 +3,7 @@
 //! Only the owner can open it. Lines, requests in flight and connections are bounded; a client that
 //! sends too much is answered and cut, never buffered.
 
+use super::dashboard::DashboardRequest;
 use super::extension::{Extension, Extensions};
 use super::op::{self, ApiError, Op};
 use async_trait::async_trait;
@@ -32,6 +33,11 @@ pub trait Answers: Send + Sync + 'static {
     /// # Errors
     /// [`ApiError`] with a stable kind.
     async fn answer(&self, op: Op) -> Result<Value, ApiError>;
+
+    /// The data directory, if the books in it may be listed.
+    fn directory(&self) -> Option<&Path> {
+        None
+    }
 }
 
 /// Opens the socket in `directory`, closed to other users. A socket that was left behind is
@@ -120,7 +126,10 @@ async fn connection(
                 Ok(request) => (request.id, service.answer(request.op).await),
                 Err((id, error)) => match Extension::parse(&line) {
                     Some((id, request)) => (id, more.answer(request).await),
-                    None => (id, Err(error)),
+                    None => match DashboardRequest::parse(&line).zip(service.directory()) {
+                        Some((request, at)) => (id, request.answer(at, more.manual.as_ref()).await),
+                        None => (id, Err(error)),
+                    },
                 },
             };
             // A client that went away does not want the answer.

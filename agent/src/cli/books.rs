@@ -2,183 +2,308 @@
 //!
 //! It reads the database beside the agent, running or not, and writes nothing.
 
-use super::args::Target;
-use super::filter::{Books, Moves, Since};
-use super::{Failure, Shown, client, paid, show};
-use crate::{clock, history};
-use comfy_table::Cell;
-use debal_store::History;
-use debal_store::history::{EventRow, HistoryError, HistoryRow, MoveKind, MoveRow, PaymentRow};
+use super::filter::{Books, Moves, Rows, Since};
+use super::{Failure, Shown, paid, show};
+use crate::clock;
+use crate::records::{ON_CHAIN, Records, Selection, net_msat, signed};
+use comfy_table::{Cell, ContentArrangement};
+use debal_store::history::{ChannelPeerRow, EventRow, MoveKind, MoveRow, PaymentRow};
 use debal_web::words::{self, Names};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// A table that can be shown, printed as JSON or as CSV.
-struct Sheet {
-    heads: Vec<&'static str>,
-    rows: Vec<Vec<Value>>,
-    /// A line below the table.
-    sum: String,
-    /// Columns that a terminal has no room for; CSV and JSON have them.
-    hidden: &'static [&'static str],
+/// Characters of an alias in a table.
+const ALIAS_MAX: usize = 12;
+
+/// A kind of row. Its fields are released, as JSON and CSV; the table is for people.
+trait Listed {
+    const FIELDS: &'static [&'static str];
+    const COLUMNS: &'static [&'static str];
+
+    fn fields(&self) -> Vec<Value>;
+    fn cells(&self, aliases: &Aliases) -> Vec<Cell>;
+}
+
+/// The peers of channels, by channel.
+#[derive(Default)]
+struct Aliases(BTreeMap<String, ChannelPeerRow>);
+
+impl Aliases {
+    fn of(&self, channel: &str) -> Option<String> {
+        let alias = words::plain(&self.0.get(channel)?.alias);
+        Some(alias.chars().take(ALIAS_MAX).collect())
+    }
+
+    fn or_id(&self, channel: &str) -> Cell {
+        let id = if channel == ON_CHAIN { "on-chain" } else { channel };
+        Cell::new(self.of(channel).unwrap_or_else(|| id.to_owned()))
+    }
 }
 
 /// Carries out one of the commands.
 pub fn run(what: Books) -> Result<Shown, Failure> {
     match what {
         Books::Payments { direction, failed, min_sat, rows } => {
-            let found = rows.pick(paid::payments(&rows.since, rows.span())?, |row| {
-                direction.as_ref().is_none_or(|name| json!(row.direction) == *name)
-                    && (!failed || row.outcome != "committed")
-                    && row.amount_msat / 1_000 >= min_sat.unwrap_or(0)
-            });
-            Ok(shown(&rows.since, &rows.span(), &payments(found)))
+            let found = paid::payments(&rows, msat(min_sat), |of, outcome| {
+                direction.as_ref().is_none_or(|name| json!(of) == *name)
+                    && (!failed || outcome != paid::COMMITTED)
+            })?;
+            Ok(shown(&rows.since, &rows.span(), &found, &Aliases::default(), ""))
         }
-        Books::Forwards(asked) => moved(&asked, |kind| kind == MoveKind::Forward),
-        Books::Cycles { kind: name, moves } => moved(&moves, |kind| {
-            kind != MoveKind::Forward && name.as_ref().is_none_or(|name| json!(kind) == *name)
+        Books::Forwards(asked) => {
+            moves(&asked, |records, selection| Ok(records.forwards(selection)?))
+        }
+        Books::Cycles { kind, moves: asked } => moves(&asked, |records, selection| {
+            let wanted = |row: &MoveRow| kind.as_ref().is_none_or(|name| json!(row.kind) == *name);
+            Ok(records.rebalances(selection, wanted)?)
         }),
-        Books::Events { kind, channel, rows } => {
-            let found = rows.pick(read::<EventRow>(&rows.since.target, rows.span())?, |row| {
-                row.kind.starts_with(kind.as_deref().unwrap_or_default())
-                    && channel.is_none_or(|id| mentions(&row.detail, &id.to_string()))
-            });
-            Ok(shown(&rows.since, &rows.span(), &events(found)))
-        }
+        Books::Events { kind, channel, rows } => events(&rows, kind.as_deref(), channel.as_deref()),
         Books::Profit(since) => {
-            let rows = paid::rows(&since, since.span())?;
-            Ok(shown(&since, &since.span(), &profit(rows, since.days)))
+            let (records, mut accounts) = (paid::records(&since)?, BTreeMap::new());
+            records.totals(&since.span(), &mut |row| book(&mut accounts, &row, since.days))?;
+            let accounts: Vec<Account> = accounts.into_values().collect();
+            let footer = profit_footer(&accounts, since.days);
+            Ok(shown(&since, &since.span(), &accounts, &Aliases(records.peers()), &footer))
         }
     }
 }
 
-fn moved(asked: &Moves, wanted: impl Fn(MoveKind) -> bool) -> Result<Shown, Failure> {
+fn msat(sat: Option<u64>) -> u64 {
+    sat.unwrap_or(0).saturating_mul(1_000)
+}
+
+fn moves(
+    asked: &Moves,
+    read: impl FnOnce(&Records, &Selection) -> Result<Vec<MoveRow>, Failure>,
+) -> Result<Shown, Failure> {
     let (since, span) = (&asked.rows.since, asked.rows.span());
-    let all = paid::rows(since, span.clone())?;
-    let found = asked.rows.pick(all, |row| wanted(row.kind) && asked.wants(row));
-    Ok(shown(since, &span, &moves(found)))
-}
-
-/// Whether a word stands in any field or sentence of an event.
-fn mentions(detail: &Value, wanted: &str) -> bool {
-    detail.to_string().split(|c: char| !c.is_alphanumeric()).any(|word| word == wanted)
-}
-
-fn shown(since: &Since, span: &Range<u64>, made: &Sheet) -> Shown {
-    let record = |row: &Vec<Value>| -> Value {
-        made.heads.iter().map(|head| head.replace(' ', "_")).zip(row.iter().cloned()).collect()
+    let records = paid::records(since)?;
+    let named = asked.channel.as_deref().map(|word| paid::channels(&records, &since.target, word));
+    let selection = Selection {
+        time_ms: span.clone(),
+        channels: named.transpose()?.unwrap_or_default(),
+        min_msat: msat(asked.min_sat),
+        limit: asked.rows.limit(),
     };
-    let json = Value::Array(made.rows.iter().map(record).collect());
-    let text = if since.csv { csv(made) } else { table(made, span) };
-    Shown::new(json, text)
-}
-
-/// Rows of a span of time, out of the agent's history.
-pub(super) fn read<R: HistoryRow>(target: &Target, span: Range<u64>) -> Result<Vec<R>, Failure> {
-    let path = client::directory_of(target)?.join(history::FILE_NAME);
-    if !path.exists() {
-        let text = format!("{}: no history yet; `debal agent` writes it", path.display());
-        return Err(Failure::failed(text));
-    }
-    let opened = History::open_read_only(&path);
-    opened.and_then(|history| history.range(span)).map_err(|error| match error {
-        // An older agent's database gains its new tables when this version writes it.
-        HistoryError::Database { source, .. } if source.to_string().contains("no such table") => {
-            Failure::failed(
-                "the history is an older version's; start the agent once, then ask again",
-            )
-        }
-        other => Failure::failed(other.to_string()),
-    })
-}
-
-fn payments(rows: Vec<PaymentRow>) -> Sheet {
-    let heads = vec!["time", "direction", "amount sat", "fee msat", "hops", "outcome", "payment"];
-    let row = |row: PaymentRow| {
-        vec![
-            json!(clock::date_time(row.done_ms.unwrap_or(row.started_ms))),
-            json!(row.direction),
-            json!(row.amount_msat / 1_000),
-            json!(row.fee_msat),
-            // Of a Lightning node's payments the route is not kept.
-            json!(Some(row.hops).filter(|hops| *hops > 0)),
-            json!(row.reason.unwrap_or(row.outcome)),
-            json!(row.payment_id),
-        ]
-    };
-    Sheet {
-        heads,
-        rows: rows.into_iter().map(row).collect(),
-        sum: String::new(),
-        hidden: &["payment"],
-    }
-}
-
-/// Both sides of what moved between two channels; what came in beyond what left was earned.
-fn moves(rows: Vec<MoveRow>) -> Sheet {
-    let heads =
-        vec!["time", "kind", "in over", "in msat", "out over", "out msat", "net msat", "id"];
-    let net: i64 = rows.iter().map(net_msat).fold(0, i64::saturating_add);
-    let moved: u64 = rows.iter().map(|row| row.out_msat).fold(0, u64::saturating_add);
+    let rows = asked.rows.newest(read(&records, &selection)?)?;
+    let net = rows.iter().map(net_msat).fold(0, i64::saturating_add);
+    let moved = rows.iter().map(amount_msat).fold(0, u64::saturating_add);
     let verb = if net < 0 { "paid" } else { "earned" };
-    let sum = format!(
-        "{} sat moved, {} msat {verb}\n",
-        show::thousands(moved / 1_000),
-        show::thousands(net.unsigned_abs())
-    );
-    let row = |row: MoveRow| {
-        vec![
-            json!(clock::date_time(row.done_ms)),
-            json!(row.kind),
-            json!(row.channel_in),
-            json!(row.in_msat),
-            json!(row.channel_out),
-            json!(row.out_msat),
-            json!(net_msat(&row)),
-            json!(row.transfer_id),
-        ]
-    };
-    Sheet { heads, rows: rows.into_iter().map(row).collect(), sum, hidden: &["in msat", "id"] }
+    let footer = format!("{} sat moved, {} sat {verb}\n", show::sat(moved), exact_sat(net.abs()));
+    Ok(shown(since, &span, &rows, &Aliases(records.peers()), &footer))
 }
 
-fn net_msat(row: &MoveRow) -> i64 {
-    let signed = |msat: u64| i64::try_from(msat).unwrap_or(i64::MAX);
-    signed(row.in_msat).saturating_sub(signed(row.out_msat))
+fn events(asked: &Rows, kind: Option<&str>, channel: Option<&str>) -> Result<Shown, Failure> {
+    let target = &asked.since.target;
+    let records = Records::open(&super::client::directory_of(target)?)?;
+    let named = channel.map(|word| paid::channels(&records, target, word)).transpose()?;
+    let ids: Vec<String> = named.iter().flatten().map(ToString::to_string).collect();
+    // Sentences about rebalances name the peer instead of the channel.
+    let peers = records.peers();
+    let aliases = ids.iter().filter_map(|id| Some(peers.get(id)?.alias.as_str()));
+    let words: Vec<&str> = ids.iter().map(String::as_str).chain(aliases).collect();
+    let rows = paid::history_rows(&records, asked, |row: &EventRow| {
+        row.kind.starts_with(kind.unwrap_or_default())
+            && (words.is_empty() || words.iter().any(|word| mentions(&row.detail, word)))
+    })?;
+    Ok(shown(&asked.since, &asked.span(), &asked.newest(rows)?, &Aliases::default(), ""))
 }
 
-fn events(rows: Vec<EventRow>) -> Sheet {
-    let heads = vec!["time", "kind", "detail", "what"];
-    let row = |row: EventRow| {
-        let mut event = row.detail.as_object().cloned().unwrap_or_default();
-        event.insert("kind".to_owned(), json!(row.kind));
-        let what = words::event(&event.into(), &Names::default()).text;
-        vec![json!(clock::date_time(row.at_ms)), json!(row.kind), row.detail, json!(what)]
-    };
-    Sheet {
-        heads,
-        rows: rows.into_iter().map(row).collect(),
-        sum: String::new(),
-        hidden: &["detail"],
+/// Whether a name stands by itself in any field or sentence of an event.
+fn mentions(detail: &Value, name: &str) -> bool {
+    match detail {
+        Value::String(text) => text.match_indices(name).any(|(at, _)| {
+            let (before, after) = (&text[..at], &text[at + name.len()..]);
+            !before.ends_with(char::is_alphanumeric) && !after.starts_with(char::is_alphanumeric)
+        }),
+        Value::Array(items) => items.iter().any(|item| mentions(item, name)),
+        Value::Object(fields) => fields.values().any(|field| mentions(field, name)),
+        _ => false,
     }
 }
 
-/// What one channel earned and cost.
-#[derive(Clone, Copy, Default)]
-struct Account {
-    /// Fees of what left over it.
-    earned: u64,
-    /// Fees paid to bring liquidity back into it.
-    spent: u64,
-    /// What left over it for others.
-    sold: u64,
-    /// What was brought back.
-    refilled: u64,
+/// Builds only the format that was asked for: a list can have a million rows.
+fn shown<R: Listed>(
+    since: &Since,
+    span: &Range<u64>,
+    rows: &[R],
+    aliases: &Aliases,
+    footer: &str,
+) -> Shown {
+    if since.json {
+        let names = R::FIELDS.iter().map(|name| name.replace(' ', "_"));
+        let record = |row: &R| names.clone().zip(row.fields()).collect::<Value>();
+        return Shown::new(rows.iter().map(record).collect(), String::new());
+    }
+    if since.csv {
+        return Shown::new(Value::Null, csv(rows));
+    }
+    if rows.is_empty() {
+        let [from, to] = [span.start, span.end.min(clock::unix_ms())].map(clock::date_time);
+        return Shown::new(Value::Null, format!("nothing found from {from} to {to} UTC\n"));
+    }
+    let mut table = show::table(R::COLUMNS);
+    if R::COLUMNS.len() > EventRow::COLUMNS.len() {
+        // Only sentences are wrapped; a number that is broken in two reads as another.
+        table.set_content_arrangement(ContentArrangement::Disabled);
+    }
+    for row in rows {
+        table.add_row(row.cells(aliases));
+    }
+    Shown::new(Value::Null, format!("{}\n{footer}", table.trim_fmt()))
 }
 
-/// By channel: forwards earn where they leave, refills cost where they arrive.
-fn profit(rows: Vec<MoveRow>, days: u32) -> Sheet {
-    let heads = vec![
+/// A fee in sat, with its msat as decimals.
+fn exact_sat(msat: i64) -> String {
+    let (sign, msat) = (if msat < 0 { "-" } else { "" }, msat.unsigned_abs());
+    format!("{sign}{}.{:03}", show::sat(msat), msat % 1_000)
+}
+
+/// A sum in whole sat, as `status` and the dashboard show it; with decimals below one sat.
+fn whole_sat(msat: i64) -> String {
+    match msat.unsigned_abs() {
+        1..1_000 => exact_sat(msat),
+        whole => format!("{}{}", if msat < 0 { "-" } else { "" }, show::sat(whole)),
+    }
+}
+
+fn name(kind: impl serde::Serialize) -> Cell {
+    Cell::new(json!(kind).as_str().unwrap_or_default())
+}
+
+impl Listed for PaymentRow {
+    const FIELDS: &[&str] =
+        &["time", "direction", "amount sat", "fee msat", "hops", "outcome", "payment"];
+    const COLUMNS: &[&str] = &["time", "direction", "amount sat", "fee sat", "hops", "outcome"];
+
+    fn fields(&self) -> Vec<Value> {
+        vec![
+            json!(clock::date_time(self.done_ms.unwrap_or(self.started_ms))),
+            json!(self.direction),
+            json!(self.amount_msat / 1_000),
+            json!(self.fee_msat),
+            // Of a Lightning node's payments the route is not kept.
+            json!(Some(self.hops).filter(|hops| *hops > 0)),
+            json!(self.reason.as_ref().unwrap_or(&self.outcome)),
+            json!(self.payment_id),
+        ]
+    }
+
+    fn cells(&self, _: &Aliases) -> Vec<Cell> {
+        vec![
+            Cell::new(clock::date_time(self.done_ms.unwrap_or(self.started_ms))),
+            name(self.direction),
+            show::right(show::sat(self.amount_msat)),
+            show::right(exact_sat(signed(self.fee_msat))),
+            show::right(if self.hops > 0 { self.hops.to_string() } else { "-".to_owned() }),
+            Cell::new(self.reason.as_ref().unwrap_or(&self.outcome)),
+        ]
+    }
+}
+
+/// The amount of a move without its fee.
+fn amount_msat(row: &MoveRow) -> u64 {
+    row.in_msat.min(row.out_msat)
+}
+
+impl Listed for MoveRow {
+    const FIELDS: &[&str] =
+        &["time", "kind", "in over", "in msat", "out over", "out msat", "net msat", "id"];
+    const COLUMNS: &[&str] = &["time", "kind", "incoming", "outgoing", "sat", "net sat"];
+
+    fn fields(&self) -> Vec<Value> {
+        vec![
+            json!(clock::date_time(self.done_ms)),
+            json!(self.kind),
+            json!(self.channel_in),
+            json!(self.in_msat),
+            json!(self.channel_out),
+            json!(self.out_msat),
+            json!(net_msat(self)),
+            json!(self.transfer_id),
+        ]
+    }
+
+    fn cells(&self, aliases: &Aliases) -> Vec<Cell> {
+        let time = clock::date_time(self.done_ms);
+        vec![
+            Cell::new(time.rsplit_once(':').map_or("", |(minute, _)| minute)),
+            if self.channel_out == ON_CHAIN { name("swap") } else { name(self.kind) },
+            aliases.or_id(&self.channel_in),
+            aliases.or_id(&self.channel_out),
+            show::right(show::sat(amount_msat(self))),
+            show::right(exact_sat(net_msat(self))),
+        ]
+    }
+}
+
+fn sentence(row: &EventRow) -> String {
+    let mut event = row.detail.as_object().cloned().unwrap_or_default();
+    event.insert("kind".to_owned(), json!(row.kind));
+    words::event(&event.into(), &Names::default()).text
+}
+
+impl Listed for EventRow {
+    const FIELDS: &[&str] = &["time", "kind", "detail", "what"];
+    const COLUMNS: &[&str] = &["time", "kind", "what"];
+
+    fn fields(&self) -> Vec<Value> {
+        let time = clock::date_time(self.at_ms);
+        vec![json!(time), json!(self.kind), self.detail.clone(), json!(sentence(self))]
+    }
+
+    fn cells(&self, _: &Aliases) -> Vec<Cell> {
+        [clock::date_time(self.at_ms), self.kind.clone(), sentence(self)].map(Cell::new).into()
+    }
+}
+
+/// What one channel earned and cost in some days, in msat.
+#[derive(Default)]
+struct Account {
+    channel: String,
+    days: u32,
+    /// Fees of the forwards out of it.
+    earned: u64,
+    /// Fees of the rebalances into it.
+    spent: u64,
+    forwarded: u64,
+    rebalanced: u64,
+}
+
+impl Account {
+    fn net(&self) -> i64 {
+        signed(self.earned).saturating_sub(signed(self.spent))
+    }
+}
+
+/// A forward earns for its outgoing channel; a rebalance costs its target channel.
+fn book(accounts: &mut BTreeMap<String, Account>, row: &MoveRow, days: u32) {
+    let forward = row.kind == MoveKind::Forward;
+    let channel = if forward { &row.channel_out } else { &row.channel_in };
+    let new = || Account { channel: channel.clone(), days, ..Account::default() };
+    let account = accounts.entry(channel.clone()).or_insert_with(new);
+    if forward {
+        account.forwarded = account.forwarded.saturating_add(row.out_msat);
+    } else {
+        account.rebalanced = account.rebalanced.saturating_add(row.in_msat);
+    }
+    account.earned = account.earned.saturating_add(row.in_msat.saturating_sub(row.out_msat));
+    account.spent = account.spent.saturating_add(row.out_msat.saturating_sub(row.in_msat));
+}
+
+fn profit_footer(accounts: &[Account], days: u32) -> String {
+    let total =
+        |of: fn(&Account) -> i64| whole_sat(accounts.iter().map(of).fold(0, i64::saturating_add));
+    let (earned, spent) = (total(|it| signed(it.earned)), total(|it| signed(it.spent)));
+    format!(
+        "In sat, over {days} days: earned {earned}, spent {spent}, net {}\n",
+        total(Account::net)
+    )
+}
+
+impl Listed for Account {
+    const FIELDS: &[&str] = &[
         "channel",
         "sold sat",
         "earned msat",
@@ -187,74 +312,35 @@ fn profit(rows: Vec<MoveRow>, days: u32) -> Sheet {
         "net msat",
         "paid back in days",
     ];
-    let mut accounts: BTreeMap<String, Account> = BTreeMap::new();
-    for row in rows {
-        let net = net_msat(&row);
-        if row.kind == MoveKind::Forward {
-            let account = accounts.entry(row.channel_out).or_default();
-            account.earned = account.earned.saturating_add(net.unsigned_abs());
-            account.sold = account.sold.saturating_add(row.out_msat);
-            continue;
-        }
-        let account = accounts.entry(row.channel_in).or_default();
-        account.refilled = account.refilled.saturating_add(row.in_msat);
-        if net < 0 {
-            account.spent = account.spent.saturating_add(net.unsigned_abs());
-        } else {
-            account.earned = account.earned.saturating_add(net.unsigned_abs());
-        }
-    }
-    let signed = |msat: u64| i64::try_from(msat).unwrap_or(i64::MAX);
-    let total = accounts.values().fold(0_i64, |sum, account| {
-        sum.saturating_add(signed(account.earned)).saturating_sub(signed(account.spent))
-    });
-    let rows = accounts.into_iter().map(|(channel, account)| {
-        // Spent over what a day earned.
-        let days = account.spent.saturating_mul(u64::from(days)).checked_div(account.earned);
+    const COLUMNS: &[&str] =
+        &["channel", "peer", "forwarded", "earned", "rebalanced", "spent", "net"];
+
+    fn fields(&self) -> Vec<Value> {
+        // What was spent, over what one day earned.
+        let payback = self.spent.saturating_mul(self.days.into()).checked_div(self.earned);
         vec![
-            json!(channel),
-            json!(account.sold / 1_000),
-            json!(account.earned),
-            json!(account.refilled / 1_000),
-            json!(account.spent),
-            json!(signed(account.earned).saturating_sub(signed(account.spent))),
-            days.filter(|_| account.spent > 0).map_or(Value::Null, |days| json!(days)),
+            json!(self.channel),
+            json!(self.forwarded / 1_000),
+            json!(self.earned),
+            json!(self.rebalanced / 1_000),
+            json!(self.spent),
+            json!(self.net()),
+            json!(payback.filter(|_| self.spent > 0)),
         ]
-    });
-    let sum = format!("net {total} msat\n");
-    Sheet { heads, rows: rows.collect(), sum, hidden: &[] }
+    }
+
+    fn cells(&self, aliases: &Aliases) -> Vec<Cell> {
+        let peer = aliases.of(&self.channel).unwrap_or_else(|| "-".to_owned());
+        let sums = [self.forwarded, self.earned, self.rebalanced, self.spent].map(signed);
+        let sums = sums.into_iter().chain([self.net()]).map(|msat| show::right(whole_sat(msat)));
+        [Cell::new(&self.channel), Cell::new(peer)].into_iter().chain(sums).collect()
+    }
 }
 
-fn table(sheet: &Sheet, span: &Range<u64>) -> String {
-    if sheet.rows.is_empty() {
-        let [from, to] = [span.start, span.end.min(clock::unix_ms())].map(clock::date_time);
-        return format!("nothing found from {from} to {to} UTC\n");
-    }
-    let kept: Vec<bool> = sheet.heads.iter().map(|head| !sheet.hidden.contains(head)).collect();
-    let heads = sheet.heads.iter().zip(&kept).filter(|(_, kept)| **kept).map(|(head, _)| *head);
-    let mut shown = show::table(&heads.collect::<Vec<_>>());
-    for row in &sheet.rows {
-        let cells = row.iter().zip(&kept).filter(|(_, kept)| **kept);
-        shown.add_row(cells.map(|(value, _)| match value {
-            Value::Number(number) => show::right(match number.as_u64() {
-                Some(number) => show::thousands(number),
-                None => {
-                    format!("-{}", show::thousands(number.as_i64().unwrap_or(0).unsigned_abs()))
-                }
-            }),
-            Value::String(text) => Cell::new(text),
-            Value::Null => Cell::new("-"),
-            other => Cell::new(other.to_string()),
-        }));
-    }
-    format!("{shown}\n{}", sheet.sum)
-}
-
-fn csv(sheet: &Sheet) -> String {
-    let mut out = sheet.heads.join(",") + "\n";
-    for row in &sheet.rows {
-        let fields: Vec<String> = row.iter().map(field).collect();
-        out += &fields.join(",");
+fn csv<R: Listed>(rows: &[R]) -> String {
+    let mut out = R::FIELDS.join(",") + "\n";
+    for row in rows {
+        out += &row.fields().iter().map(field).collect::<Vec<_>>().join(",");
         out.push('\n');
     }
     out
@@ -287,18 +373,31 @@ mod tests {
 
     #[test]
     fn a_refill_costs_where_it_arrives_and_a_forward_earns_where_it_leaves() {
-        let rows = vec![
+        let mut accounts = BTreeMap::new();
+        for row in [
             moved(MoveKind::Forward, ["1x1x1", "2x2x2"], [1_000_300, 1_000_000]),
             moved(MoveKind::Rebalance, ["2x2x2", "1x1x1"], [900_000, 900_060]),
-        ];
-        let sheet = profit(rows, 10);
-        assert_eq!(sheet.rows.len(), 1);
-        let row = &sheet.rows[0];
+        ] {
+            book(&mut accounts, &row, 10);
+        }
+        let accounts: Vec<Account> = accounts.into_values().collect();
         assert_eq!(
-            row[..6],
-            [json!("2x2x2"), json!(1_000), json!(300), json!(900), json!(60), json!(240)]
+            csv(&accounts).lines().skip(1).collect::<Vec<_>>(),
+            ["2x2x2,1000,300,900,60,240,2"]
         );
-        assert_eq!((&row[6], sheet.sum.as_str()), (&json!(2), "net 240 msat\n"));
+        let footer = "In sat, over 10 days: earned 0.300, spent 0.060, net 0.240\n";
+        assert_eq!(profit_footer(&accounts, 10), footer);
+        assert_eq!([-1_298_999, 0].map(whole_sat), ["-1,298", "0"]);
+    }
+
+    #[test]
+    fn a_name_is_found_only_as_a_whole() {
+        let detail = json!({ "text": "Moved 5 sat from Big Hub to ada.", "channel": "1x2x30" });
+        let names = ["Big Hub", "ada", "1x2x30", "1x2x3", "ad", "text"];
+        assert_eq!(
+            names.map(|name| mentions(&detail, name)),
+            [true, true, true, false, false, false]
+        );
     }
 
     #[test]

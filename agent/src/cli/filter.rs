@@ -2,15 +2,18 @@
 //!
 //! A filter must never be taken and ignored: each command has only those that its rows can answer.
 
+use super::Failure;
 use super::args::Target;
+use super::show::thousands;
 use crate::clock;
 use clap::{Args, Subcommand};
-use debal_protocol::ChannelId;
-use debal_store::history::MoveRow;
 use std::ops::Range;
 use std::path::PathBuf;
 
 const DAY_MS: u64 = 86_400_000;
+/// Rows of a table or of JSON, which are built in memory at about 1 kB a row.
+const ROWS_MAX: usize = 200_000;
+const CSV_ROWS_MAX: usize = 5_000_000;
 /// Days from 1970 on that have a date here: to the year 2243.
 const DAYS_MAX: u64 = 100_000;
 
@@ -48,12 +51,12 @@ pub enum Books {
     },
     /// List all other recorded events.
     Events {
-        /// Only kinds that begin like this: fee, channel_opened.
+        /// Only kinds with this prefix: fee, channel_opened.
         #[arg(long)]
         kind: Option<String>,
-        /// Only events that name this channel.
+        /// Only events about this channel, or about the channels of this peer (alias or key).
         #[arg(long)]
-        channel: Option<ChannelId>,
+        channel: Option<String>,
         #[command(flatten)]
         rows: Rows,
     },
@@ -67,10 +70,12 @@ pub struct Since {
     /// How far back.
     #[arg(long, value_name = "N", default_value_t = 30, value_parser = clap::value_parser!(u32).range(1..=3_650))]
     pub days: u32,
-    /// Print CSV with whole ids.
+    /// Print CSV, with full ids and amounts in msat.
     #[arg(long)]
     pub csv: bool,
-    /// Where `debal rebalance` keeps what it paid, if not in its usual place.
+    #[arg(from_global)]
+    pub json: bool,
+    /// State directory of `debal rebalance`, if it is not the default.
     #[arg(long, value_name = "DIR")]
     pub state_dir: Option<PathBuf>,
     #[command(flatten)]
@@ -96,10 +101,10 @@ pub struct Rows {
 /// Which moves between two channels.
 #[derive(Debug, Args)]
 pub struct Moves {
-    /// Only what came in or left over this channel.
+    /// Only this incoming or outgoing channel, or the channels of this peer (alias or key).
     #[arg(long)]
-    pub channel: Option<ChannelId>,
-    /// Only moves of at least this amount.
+    pub channel: Option<String>,
+    /// Only rows of at least this amount.
     #[arg(long, value_name = "SAT", value_parser = parse_min_sat)]
     pub min_sat: Option<u64>,
     #[command(flatten)]
@@ -134,25 +139,35 @@ impl Rows {
         self.first_day_ms.unwrap_or_else(|| self.since.before(end_ms))..end_ms
     }
 
-    /// The newest of the rows that are wanted.
-    pub fn pick<R>(&self, mut rows: Vec<R>, wanted: impl FnMut(&R) -> bool) -> Vec<R> {
-        rows.retain(wanted);
-        rows.split_off(rows.len().saturating_sub(self.last.unwrap_or(usize::MAX)))
+    /// The most rows that the output format allows.
+    fn rows_max(&self) -> usize {
+        if self.since.csv && !self.since.json { CSV_ROWS_MAX } else { ROWS_MAX }
     }
-}
 
-impl Moves {
-    /// Whether a move has the channel and the amount asked for.
-    pub fn wants(&self, row: &MoveRow) -> bool {
-        let over = |id: ChannelId| [&row.channel_in, &row.channel_out].contains(&&id.to_string());
-        self.channel.is_none_or(over) && row.out_msat / 1_000 >= self.min_sat.unwrap_or(0)
+    /// How many of the newest rows to read: enough to notice that there are too many.
+    pub fn limit(&self) -> usize {
+        self.last.unwrap_or(usize::MAX).min(self.rows_max() + 1)
+    }
+
+    /// The newest of `rows`, which come oldest first.
+    pub fn newest<R>(&self, mut rows: Vec<R>) -> Result<Vec<R>, Failure> {
+        rows.drain(..rows.len().saturating_sub(self.limit()));
+        if rows.len() <= self.rows_max() {
+            return Ok(rows);
+        }
+        Err(Failure::invalid(format!(
+            "more than {} rows match; narrow them with --days, --since, --until or --last \
+             (--csv prints up to {})",
+            thousands(self.rows_max() as u64),
+            thousands(CSV_ROWS_MAX as u64)
+        )))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use clap::Parser;
+    use clap::{CommandFactory, FromArgMatches, Parser};
 
     #[derive(Parser)]
     struct Line {
@@ -162,8 +177,11 @@ mod tests {
 
     #[test]
     fn both_days_are_included_and_a_day_that_is_none_is_refused() {
-        let span =
-            |words: &str| Line::try_parse_from(words.split(' ')).map(|line| line.rows.span()).ok();
+        let span = |words: &str| {
+            let json = clap::Arg::new("json").long("json").action(clap::ArgAction::SetTrue);
+            let matches = Line::command().arg(json).try_get_matches_from(words.split(' ')).ok()?;
+            Some(Line::from_arg_matches(&matches).unwrap().rows.span())
+        };
         let leap_day = 1_709_164_800_000..1_709_251_200_000;
         assert_eq!(span("x --since 2024-02-29 --until 2024-02-29"), Some(leap_day.clone()));
         assert_eq!(span("x --days 1 --until 2024-02-29"), Some(leap_day));

@@ -4,7 +4,7 @@ use super::args::Target;
 use super::show::{channel_table, fee, number, percent, sat, text};
 use super::{Failure, Shown, client};
 use crate::api::Op;
-use debal_web::words::{line, plain, span};
+use debal_web::words::{line, plain};
 use serde_json::Value;
 use std::fmt::Write as _;
 
@@ -27,11 +27,11 @@ pub fn approvals(target: &Target) -> Result<Shown, Failure> {
         out += &indented(6, "", &format!("costs {}; {purpose}", line(text(refill, "price"))));
     }
     let next = match (waiting.is_empty(), would.is_empty()) {
-        (false, _) => "`debal approve ID` makes one, `debal decline ID` drops it.\n",
+        (false, _) => "Decide with `debal approve ID` or `debal decline ID`.\n",
         (_, false) => {
-            "This would be done. rebalancing.mode = \"suggest\" asks you each time,\n\"act\" does it.\n"
+            "Observe mode: nothing is executed. Set rebalancing.mode to \"suggest\" to approve\neach action, or to \"act\" to run unattended.\n"
         }
-        _ => "Nothing waits. `debal why CHANNEL` says why a channel is left alone.\n",
+        _ => "No approvals are pending. `debal why CHANNEL` explains a channel's state.\n",
     };
     out.push_str(next);
     Ok(Shown::new(answer, out))
@@ -43,12 +43,12 @@ pub fn decide(target: &Target, id: String, yes: bool) -> Result<Shown, Failure> 
     let answer = client::ask(target, &op)?;
     let what = line(text(&answer, "what"));
     let text = if yes && answer["kind"] == "fee" {
-        indented(7, "agreed:", &format!("{what}. `debal events` shows when it is in force"))
+        indented(9, "approved:", &format!("{what}. `debal events` shows when it is applied"))
     } else if yes {
         let price = line(text(&answer, "price"));
-        indented(7, "agreed:", &format!("{what}, for {price}. `debal events` shows the outcome"))
+        indented(9, "approved:", &format!("{what}, for {price}. `debal events` shows the outcome"))
     } else {
-        format!("dropped: {what}. It is not suggested again for a day\n")
+        indented(9, "declined:", &format!("{what}. It is not suggested again for a day"))
     };
     Ok(Shown::new(answer, text))
 }
@@ -88,20 +88,20 @@ pub fn manager_lines(status: &Value) -> String {
         let _ = writeln!(out, "mode         {mode}{paused}");
     }
     for missing in status["missing_permissions"].as_array().into_iter().flatten() {
-        out += &indented(12, "trouble", &line(missing.as_str().unwrap_or("-")));
+        out += &indented(12, "error", &line(missing.as_str().unwrap_or("-")));
     }
     if let Some(trouble) = status["trouble"].as_str() {
-        let _ = writeln!(out, "trouble      {}", line(trouble));
+        out += &indented(12, "error", &line(trouble));
     }
     let waiting = number(status, "waiting");
     if waiting > 0 {
-        let _ = writeln!(out, "waiting      {waiting} to approve; `debal approvals` lists them");
+        let _ = writeln!(out, "approvals    {waiting} pending; `debal approvals` lists them");
     }
     for one in status["hanging"].as_array().into_iter().flatten() {
         let blocks = number(one, "expiry").saturating_sub(number(status, "height"));
         let _ = writeln!(
             out,
-            "hangs        an HTLC of {} sat in {}; {blocks} blocks until the channel would close",
+            "stuck HTLC   {} sat in {}; force close in {blocks} blocks",
             sat(number(one, "amount_msat")),
             text(one, "channel")
         );
@@ -135,15 +135,12 @@ pub fn why(why: &Value) -> String {
     let _ = writeln!(out, "outbound   {} of {} sat ({share})", sat(local), sat(capacity));
     let day = |field| sat(number(fees, field));
     let (out_day, in_day) = (day("demand_out_msat_per_day"), day("demand_in_msat_per_day"));
-    let _ = writeln!(out, "demand     {out_day} sat out, {in_day} sat in, in a day");
-    super::why::forecast_line(&mut out, &why["forecast"]);
-    if let Some(ms) = channel["depletion_ms"].as_u64().filter(|_| why["forecast"].is_null()) {
-        let _ = writeln!(out, "empty in   about {} at the present flow", span(ms / 1_000));
-    }
+    let _ = writeln!(out, "demand     {out_day} sat out and {in_day} sat in per day, on average");
+    super::why::forecast_lines(&mut out, why);
     if let Some(needs) = why["needs_msat"].as_u64() {
         let _ = writeln!(
             out,
-            "refill     {} sat would earn {} ppm, at {} ppm now and {} ppm then",
+            "rebalance  {} sat would earn {} ppm (fee {} ppm now, {} after)",
             sat(needs),
             fees["worth_ppm"],
             fees["fee_before_ppm"],

@@ -4,16 +4,26 @@
 //! A payment typed by hand must never be missing in the books of the node that paid it, and never
 //! be in those of an agent that has no Lightning node.
 
-use super::filter::Since;
-use super::{Failure, books, client};
+use super::args::Target;
+use super::filter::{Rows, Since};
+use super::{Failure, client};
+use crate::api::Op;
 use crate::config::{AgentConfig, Sources};
 use crate::init::CONFIG_NAME;
+use crate::records::{Records, RecordsError, Selection};
 use crate::spending;
+use debal_htlc::LightningKey;
+use debal_protocol::ChannelId;
+use debal_rebalance::map::Key;
+use debal_rebalance::names::{Named, Names};
 use debal_rebalance::run::usual_state;
-use debal_store::history::{Direction, MoveKind, MoveRow, PaymentRow};
+use debal_store::history::{Direction, HistoryRow, MoveKind, MoveRow, PaymentRow};
 use std::collections::BTreeSet;
-use std::ops::Range;
-use std::path::Path;
+use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
+
+/// The outcome of a payment that succeeded.
+pub const COMMITTED: &str = "committed";
 
 /// Whether an agent stands beside a Lightning node.
 fn beside_node(directory: &Path) -> bool {
@@ -33,35 +43,106 @@ fn typed(since: &Since) -> Vec<MoveRow> {
     spending::manual(directory.as_deref(), &since.state_dir.clone().unwrap_or_else(usual_state))
 }
 
-/// All moves of a span of time, the oldest first.
-pub fn rows(since: &Since, span: Range<u64>) -> Result<Vec<MoveRow>, Failure> {
-    let typed = typed(since).into_iter();
-    let typed: Vec<MoveRow> = typed.filter(|row| span.contains(&row.done_ms)).collect();
-    let mut rows = match books::read::<MoveRow>(&since.target, span) {
-        Ok(rows) => rows,
+/// The books that a command line names.
+pub fn records(since: &Since) -> Result<Records, Failure> {
+    let typed = typed(since);
+    let opened = client::directory_of(&since.target).and_then(|it| Ok(Records::open(&it)?));
+    let has_history = |it: PathBuf| it.join(crate::history::FILE_NAME).exists();
+    match opened {
+        Ok(records) => Ok(records.with_manual(typed)),
         // Without an agent these are the whole books.
-        Err(_) if !typed.is_empty() => Vec::new(),
-        Err(failure) => return Err(failure),
+        Err(_)
+            if !typed.is_empty() && !client::directory_of(&since.target).is_ok_and(has_history) =>
+        {
+            Ok(Records::default().with_manual(typed))
+        }
+        Err(failure) => Err(failure),
+    }
+}
+
+impl From<RecordsError> for Failure {
+    fn from(error: RecordsError) -> Self {
+        Self::failed(error.to_string())
+    }
+}
+
+/// The channels that a word names: one by its id or channel point, or all with one peer.
+pub fn channels(records: &Records, target: &Target, word: &str) -> Result<Vec<ChannelId>, Failure> {
+    let known = records.peers().into_values().filter_map(|row| {
+        Some((
+            row.channel.parse::<ChannelId>().ok()?,
+            row.peer.parse::<LightningKey>().ok()?.0,
+            row.alias,
+        ))
+    });
+    let known: Vec<(ChannelId, Key, String)> = known.collect();
+    let aliases: Vec<_> = known.iter().map(|(_, key, alias)| (*key, alias.clone())).collect();
+    let ids: Vec<u64> = known.iter().map(|(id, ..)| id.0).collect();
+    let keys = known.iter().map(|(_, key, _)| *key).collect();
+    match (Names::new(&aliases, &[]).find(word, &keys, &ids), word.parse()) {
+        (Ok(Named::Channel(id)), _) | (Err(_), Ok(ChannelId(id))) => Ok(vec![ChannelId(id)]),
+        (Ok(Named::Node(key)), _) => {
+            Ok(known.iter().filter(|(_, peer, _)| *peer == key).map(|(id, ..)| *id).collect())
+        }
+        // Only the node knows channel points.
+        (Err(unknown), Err(_)) => {
+            let why = client::ask(target, &Op::Why { channel: word.to_owned() }).ok();
+            let id = why.and_then(|why| why["channel"]["channel"].as_str()?.parse().ok());
+            id.map(|id| vec![id]).ok_or_else(|| {
+                Failure::usage(if known.is_empty() {
+                    format!("no peer is called {word:?}; use a short channel id such as 800000x4x0")
+                } else {
+                    unknown.message
+                })
+            })
+        }
+    }
+}
+
+/// The newest rows of the agent's history that are `wanted`, the oldest first.
+pub fn history_rows<R: HistoryRow>(
+    records: &Records,
+    asked: &Rows,
+    wanted: impl Fn(&R) -> bool,
+) -> Result<Vec<R>, Failure> {
+    let mut rows = Vec::new();
+    let mut visit = |row| {
+        rows.extend(Some(row).filter(&wanted));
+        if rows.len() < asked.limit() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     };
-    rows.extend(typed);
-    rows.sort_by_key(|row| row.done_ms);
+    if let Some(history) = records.history() {
+        history.visit(asked.span(), &mut visit).map_err(RecordsError::from)?;
+    }
+    rows.reverse();
     Ok(rows)
 }
 
-/// All payments of a span of time, the oldest first. The ledger's are kept as such; what a
+/// The payments that are `wanted`, the oldest first. The ledger's are kept as such; what a
 /// Lightning node forwarded and paid to itself is kept as moves alone.
-pub fn payments(since: &Since, span: Range<u64>) -> Result<Vec<PaymentRow>, Failure> {
-    let moves = rows(since, span.clone())?;
-    let history = client::directory_of(&since.target).map(|it| it.join(crate::history::FILE_NAME));
-    let mut rows: Vec<PaymentRow> = match history {
-        Ok(path) if path.exists() => books::read(&since.target, span)?,
-        _ => Vec::new(),
-    };
+pub fn payments(
+    asked: &Rows,
+    min_msat: u64,
+    wanted: impl Fn(Direction, &str) -> bool,
+) -> Result<Vec<PaymentRow>, Failure> {
+    let records = records(&asked.since)?;
+    let fits =
+        |row: &PaymentRow| wanted(row.direction, &row.outcome) && row.amount_msat >= min_msat;
+    let mut rows = history_rows(&records, asked, fits)?;
+    let (time_ms, limit) = (asked.span(), asked.limit());
+    let selection = Selection { time_ms, channels: Vec::new(), min_msat, limit };
+    let mut moves = Vec::new();
+    if wanted(Direction::Forwarded, COMMITTED) {
+        moves = records.forwards(&selection)?;
+    }
+    if wanted(Direction::Sent, COMMITTED) {
+        let sent = |row: &MoveRow| row.kind == MoveKind::Rebalance && row.in_msat >= min_msat;
+        moves.extend(records.rebalances(&selection, sent)?);
+    }
     let known: BTreeSet<String> = rows.iter().map(|row| row.payment_id.clone()).collect();
     let others = moves.into_iter().filter(|row| !known.contains(&row.transfer_id));
     rows.extend(others.filter_map(payment));
     rows.sort_by_key(|row| row.done_ms.unwrap_or(row.started_ms));
-    Ok(rows)
+    asked.newest(rows)
 }
 
 fn payment(row: MoveRow) -> Option<PaymentRow> {
@@ -76,7 +157,7 @@ fn payment(row: MoveRow) -> Option<PaymentRow> {
         amount_msat,
         fee_msat: row.in_msat.abs_diff(row.out_msat),
         hops: 0,
-        outcome: "committed".to_owned(),
+        outcome: COMMITTED.to_owned(),
         reason: None,
         started_ms: row.done_ms,
         done_ms: Some(row.done_ms),
@@ -86,12 +167,11 @@ fn payment(row: MoveRow) -> Option<PaymentRow> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::args::Target;
     use debal_rebalance::moves;
 
     fn since(data: &Path, state: Option<&Path>) -> Since {
         let target = Target { data_dir: Some(data.to_owned()), ..Target::default() };
-        Since { days: 30, csv: true, state_dir: state.map(Path::to_owned), target }
+        Since { days: 30, csv: true, json: false, state_dir: state.map(Path::to_owned), target }
     }
 
     #[test]
@@ -99,13 +179,15 @@ mod tests {
         let (data, state) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         let place = moves::place(state.path(), &[2; 33]);
         moves::write(&place, &moves::paid((1 << 40, 2 << 40), 500, 70)).unwrap();
-        let rows = rows(&since(data.path(), Some(state.path())), 0..u64::MAX).unwrap();
+        let all = Selection { time_ms: 0..u64::MAX, limit: 9, ..Selection::default() };
+        let since = since(data.path(), Some(state.path()));
+        let rows = records(&since).unwrap().rebalances(&all, |_| true).unwrap();
         assert_eq!(
             (rows.len(), rows[0].out_msat, rows[0].channel_in.as_str()),
             (1, 500_070, "2x0x0")
         );
         // The agent's own payments say which node is its own.
         std::fs::create_dir_all(data.path().join("rebalance").join("03".repeat(8))).unwrap();
-        assert!(super::rows(&since(data.path(), Some(state.path())), 0..u64::MAX).is_err());
+        assert!(records(&since).is_err());
     }
 }

@@ -51,6 +51,9 @@ pub(super) fn table(heads: &[&str]) -> Table {
     for column in table.column_iter_mut() {
         column.set_padding((0, 2));
     }
+    if let Some(last) = table.column_iter_mut().last() {
+        last.set_padding((0, 0));
+    }
     table
 }
 
@@ -118,27 +121,34 @@ fn peer_name(channel: &Value) -> String {
 }
 
 pub(super) fn channel_table(of: &Value) -> Table {
-    let heads = ["channel", "peer", "capacity sat", "outbound sat", "out", "state"];
-    let mut rows = table(&heads);
-    for channel in of["channels"].as_array().into_iter().flatten() {
+    let channels = of["channels"].as_array().into_iter().flatten();
+    let with_fees = channels.clone().any(|channel| channel["fee_ppm"].is_i64());
+    let mut rows = if with_fees {
+        table(&["channel", "peer", "capacity sat", "outbound", "our ppm", "peer ppm", "state"])
+    } else {
+        table(&["channel", "peer", "capacity sat", "outbound sat", "out", "state"])
+    };
+    for channel in channels {
         let (capacity, local) = (number(channel, "capacity_msat"), number(channel, "local_msat"));
         let frozen = channel["frozen"].as_bool().unwrap_or(false);
         let up = channel["peer_up"].as_bool().unwrap_or(false);
         let locks = number(channel, "locked_msat") > 0;
         let state = match (frozen, up, locks) {
             (true, _, _) => "frozen",
-            (_, false, _) => "away",
-            (_, _, true) => "up, HTLCs",
-            _ => "up",
+            (_, false, _) => "offline",
+            (_, _, true) => "HTLCs",
+            _ => "active",
         };
-        rows.add_row(vec![
-            Cell::new(text(channel, "channel")),
-            Cell::new(peer_name(channel)),
-            right(sat(capacity)),
-            right(sat(local)),
-            right(percent(local, capacity)),
-            Cell::new(state),
-        ]);
+        let rate = |field: &str| channel[field].as_u64().map_or_else(|| "-".to_owned(), thousands);
+        let (mut peer, mut figures) = (peer_name(channel), vec![sat(capacity)]);
+        if with_fees {
+            peer = peer.chars().take(12).collect();
+            figures.extend([percent(local, capacity), rate("fee_ppm"), rate("peer_fee_ppm")]);
+        } else {
+            figures.extend([sat(local), percent(local, capacity)]);
+        }
+        let names = [Cell::new(text(channel, "channel")), Cell::new(peer)].into_iter();
+        rows.add_row(names.chain(figures.into_iter().map(right)).chain([Cell::new(state)]));
     }
     rows
 }
@@ -193,7 +203,7 @@ fn need(request: &str) -> String {
         "tau" => "a channel will soon be empty",
         other => return format!("needs liquidity: {other}"),
     };
-    format!("needs liquidity: {why} ({request})")
+    format!("needs liquidity: {why}")
 }
 
 /// A number of things: `1 hop`, `3 hops`.
@@ -217,7 +227,7 @@ pub fn legs(status: &Value) -> String {
         let minutes = number(leg, "back_in_s") / 60;
         let _ = writeln!(
             out,
-            "             the agent must run again before block {}, in about {} h {} min",
+            "             the agent must be online before block {}, in about {} h {} min",
             thousands(number(leg, "back_by")),
             minutes / 60,
             minutes % 60
@@ -292,7 +302,7 @@ pub fn paid(paid: &Value, amount_msat: u64) -> String {
     }
     if text(paid, "waits_for") == "summaries" {
         return "failed: this node does not know the others' channels yet; they are published when \
-                the next epoch begins. Nothing moved, try again then\n"
+                the next epoch begins. Nothing moved; try again then\n"
             .to_owned();
     }
     let tried = count(&paid["attempts"], "route");

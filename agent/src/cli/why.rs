@@ -1,6 +1,7 @@
 //! `debal why` of a member's channel: what it needs, what stands in the way, when it runs dry.
 
 use super::show::{number, percent, sat, text};
+use debal_web::words::{forecast_range, outlook};
 use serde_json::Value;
 use std::fmt::Write as _;
 
@@ -23,7 +24,7 @@ pub fn why(why: &Value) -> String {
         percent(local, capacity)
     );
     let urgency = number(why, "urgency") * 100 / 255;
-    let _ = writeln!(out, "wants      {}, urgency {urgency} %", text(why, "want"));
+    let _ = writeln!(out, "direction  {}, urgency {urgency} %", text(why, "want"));
     let _ = writeln!(
         out,
         "offers     send up to {} sat, receive up to {} sat",
@@ -33,11 +34,7 @@ pub fn why(why: &Value) -> String {
     let priced = why["priced"].as_bool().unwrap_or(false);
     let published = if priced { "as agreed in price rounds" } else { "rounded" };
     let _ = writeln!(out, "published  {published}");
-    let rough = channel["depletion_ms"].as_u64().filter(|_| why["forecast"].is_null());
-    if let Some(ms) = rough {
-        let _ = writeln!(out, "empty in   about {} min at the present flow", ms / 60_000);
-    }
-    forecast_line(&mut out, &why["forecast"]);
+    forecast_lines(&mut out, why);
     decision_line(&mut out, &why["decision"]);
     fee_lines(&mut out, &why["fees"]);
     carries_line(&mut out, &why["carries"]);
@@ -49,23 +46,19 @@ pub fn why(why: &Value) -> String {
     out
 }
 
-/// When the channel runs dry or full, at 10, 50 and 90 %.
-pub(super) fn forecast_line(out: &mut String, forecast: &Value) {
-    if forecast.is_null() {
-        return;
-    }
-    let hours = |key: &str, index: usize| match forecast[key][index].as_u64() {
-        Some(seconds) => format!("{}.{} h", seconds / 3_600, seconds % 3_600 / 360),
-        None => "over a week".to_owned(),
+/// The forecast as `debal top` and the dashboard show it, with its range.
+pub(super) fn forecast_lines(out: &mut String, why: &Value) {
+    let (outlook, range) = (outlook(&why["channel"]), forecast_range(&why["forecast"]));
+    let text = match (outlook, why["forecast"].is_null()) {
+        (Some((0, text)), _) => text,
+        (Some((_, text)), _) => format!("{text} if recent traffic continues"),
+        (None, false) => "Lasts over a week if recent traffic continues".to_owned(),
+        (None, true) => return,
     };
-    for (label, key) in [("empty in", "depletion_s"), ("full in", "saturation_s")] {
-        if forecast[key][1].is_null() && forecast[key][0].is_null() {
-            continue;
-        }
-        let [soon, median, late] = [0, 1, 2].map(|index| hours(key, index));
-        let _ = writeln!(out, "{label:<10} {median} (10 %: {soon}, 90 %: {late})");
+    let _ = writeln!(out, "forecast   {text}");
+    if let Some(range) = range {
+        let _ = writeln!(out, "           {range}");
     }
-    let _ = writeln!(out, "forecast   by the {} forecast", text(forecast, "by"));
 }
 
 /// How likely payers take the channel to carry shares of its capacity, by what is published.
@@ -127,7 +120,7 @@ fn fee_lines(out: &mut String, fees: &Value) {
     );
     let _ = writeln!(
         out,
-        "refill     worth {} ppm; highest fee {} ppm, price for others {} ppm",
+        "rebalance  worth {} ppm; highest fee {} ppm, price for others {} ppm",
         fees["worth_ppm"], fees["fee_max_ppm"], fees["price_ppm"]
     );
 }

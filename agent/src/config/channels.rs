@@ -99,7 +99,11 @@ impl std::fmt::Display for Subject {
     }
 }
 
-fn find(subject: Subject, name: &str, place: &Place) -> Result<&'static Knob, ConfigError> {
+pub(super) fn find(
+    subject: Subject,
+    name: &str,
+    place: &Place,
+) -> Result<&'static Knob, ConfigError> {
     KEYS.iter().find(|knob| knob.key == name).ok_or_else(|| {
         let scored = KEYS.iter().map(|knob| (strsim::jaro_winkler(name, knob.key), knob.key));
         let nearest = scored.max_by(|a, b| a.0.total_cmp(&b.0)).filter(|best| best.0 > 0.6);
@@ -108,7 +112,7 @@ fn find(subject: Subject, name: &str, place: &Place) -> Result<&'static Knob, Co
     })
 }
 
-fn from_text(path: &Path, text: &str) -> Result<BTreeMap<Subject, Values>, ConfigError> {
+pub(super) fn from_text(path: &Path, text: &str) -> Result<BTreeMap<Subject, Values>, ConfigError> {
     let reader = raw::Reader { path, text };
     let document: DeTable<'_> = reader.parse()?;
     let mut all = BTreeMap::new();

@@ -152,7 +152,7 @@ pub struct Founding {
 #[derive(Debug, thiserror::Error)]
 pub enum GenesisError {
     /// The file cannot be read.
-    #[error("{path}: {source}; every member needs the same founding file, ask the one who made it")]
+    #[error("{path}: {source}; every member needs the same genesis file, ask the one who made it")]
     Io {
         /// The file.
         path: PathBuf,
@@ -276,7 +276,7 @@ impl Founding {
             let wrong = |message| GenesisError::Member { path: path.to_owned(), index, message };
             let member = verified(&entry.entry(), &network).map_err(wrong)?;
             if members.iter().any(|other| other.node == member.node) {
-                return Err(wrong("the same node stands in the file twice".to_owned()));
+                return Err(wrong("the same node is listed twice".to_owned()));
             }
             if let Some(bound) = &entry.lightning {
                 bound.verify(&member.node, &network).map_err(|error| wrong(error.to_string()))?;

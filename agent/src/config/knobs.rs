@@ -393,6 +393,14 @@ pub const KNOBS: &[Knob] = &[
         "Smallest cycle planned when this node leads.",
     ),
     knob(
+        "history.keep_days",
+        whole(90, 36_500),
+        "d",
+        "",
+        "Delete forwards, rebalances, payments and events older than this, once a day. Not set: \
+        they are never deleted. A member's per-minute balance samples are always kept for 90 days.",
+    ),
+    knob(
         "web.listen",
         Kind::Text,
         "",

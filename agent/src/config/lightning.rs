@@ -79,7 +79,7 @@ pub(super) fn lightning(read: &Reader) -> Result<Option<LightningConfig>, Config
     let mut nodes = [lnd, cln, ldk].into_iter().flatten();
     let (node, settle) = (nodes.next(), read.switch("lightning.settle"));
     if nodes.next().is_some() {
-        let expected = "the only node that is named: an agent runs beside one";
+        let expected = "the only node configured: an agent manages one node";
         return Err(read.wrong("lightning.cln_rpc", expected));
     }
     let Some(node) = node else {

@@ -33,6 +33,11 @@ impl LiquidityConfig {
         self.read.share("swaps.below")
     }
 
+    /// For how many days the history is kept; for ever unless the operator sets it.
+    pub(crate) fn history_days(&self) -> Option<u64> {
+        self.read.is_set("history.keep_days").then(|| self.read.whole("history.keep_days"))
+    }
+
     /// The manager's configuration in a group whose epochs last `epoch`.
     pub(crate) fn of_member(&self, config: &AgentConfig, epoch: Duration) -> KeepingConfig {
         let observing =

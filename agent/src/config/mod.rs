@@ -3,6 +3,7 @@
 //! A key nobody knows must never be ignored: it is a slip, and a slip in a cap costs money.
 
 mod channels;
+mod edit;
 pub mod genesis;
 pub mod keeping;
 mod knobs;
@@ -13,6 +14,7 @@ pub mod resolved;
 pub mod table;
 pub mod telling;
 
+pub(crate) use edit::{Changes, EditError, SettingsFile};
 pub use genesis::{Founding, GenesisError};
 pub use keeping::KeepingConfig;
 pub use lightning::{LightningConfig, NodeAccess};

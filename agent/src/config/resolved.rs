@@ -275,7 +275,7 @@ impl Reader {
         Ok(Self { values, base: base.to_owned() })
     }
 
-    fn value(&self, key: &str) -> Option<&Value> {
+    pub(super) fn value(&self, key: &str) -> Option<&Value> {
         self.values.get(key).map(|(value, _)| value)
     }
 

@@ -146,6 +146,7 @@ fn example(key: &str) -> &'static str {
         "lightning.cln_rpc" => "/var/lib/lightning/bitcoin/lightning-rpc",
         "lightning.ldk_token" => "token",
         "fees.rules" => "rules.conf",
+        "history.keep_days" => "730",
         "loopback" => "true",
         "rebalancing.budget_day_sat" => "5000",
         "rebalancing.fee_ratio" => "0.5",
@@ -208,6 +209,7 @@ A channel's value overrides its peer's, which overrides `[rebalancing]`. As a fl
 A running agent reloads these tables when the file changes, and with them `budget_day_sat`,
 `enforce_target`, `fee_ratio`, `min_payment_sat` and `min_age_blocks` of `[rebalancing]`. If the
 file is invalid, it keeps the old values and warns. Every other key needs a restart.
+The [dashboard](web.md#channel-settings) can edit a channel's table.
 
 | Key | Range | Unit | What for |
 |---|---|---|---|

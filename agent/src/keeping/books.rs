@@ -1,52 +1,56 @@
-//! What the node earned and what refills cost, for `debal profit` and the page.
+//! Records what rebalances cost, for `debal profit` and the dashboard.
 //!
 //! History may be lost: a row that cannot be written is logged, and nothing waits for it.
 
 use crate::clock;
 use crate::history::FILE_NAME;
-use debal_fees_history::ForwardRow;
+use crate::records::ON_CHAIN;
 use debal_keeper::keeper::Done;
 use debal_liquidity::Proposal;
 use debal_protocol::ChannelId;
+use debal_rebalance::names::hex;
+use debal_rebalance::node::Channel;
 use debal_store::History;
-use debal_store::history::{HistoryError, MoveKind, MoveRow};
+use debal_store::history::{ChannelPeerRow, HistoryError, HistoryRow, MoveKind, MoveRow};
 use debal_swap::{Outcome, Role, Row};
+use std::collections::BTreeMap;
 use std::path::Path;
 
 /// The node's moves, in the agent's history.
-pub struct Books(Option<History>);
+pub struct Books {
+    history: Option<History>,
+    /// The aliases that were recorded, by channel.
+    aliases: BTreeMap<u64, String>,
+}
 
 impl Books {
     pub fn open(directory: &Path) -> Self {
         let opened = History::open(&directory.join(FILE_NAME));
-        Self(opened.map_err(|error| tracing::warn!(%error, "no history is written")).ok())
+        let history = opened.map_err(|error| tracing::warn!(%error, "history is disabled")).ok();
+        Self { history, aliases: BTreeMap::new() }
     }
 
-    fn write(&mut self, rows: &[MoveRow]) {
+    fn write<R: HistoryRow>(&mut self, rows: &[R]) {
         let written: Result<(), HistoryError> =
-            self.0.as_mut().map_or(Ok(()), |history| history.insert_all(rows));
+            self.history.as_mut().map_or(Ok(()), |history| history.insert_all(rows));
         if let Err(error) = written {
-            tracing::warn!(%error, "history not written");
+            tracing::warn!(%error, "failed to write the history");
         }
     }
 
-    /// Payments of others. Whoever is told twice of one writes it once.
-    pub fn forwards(&mut self, forwards: Vec<ForwardRow>) {
-        let row = |forward: ForwardRow| {
-            let msat = |amount: i64| u64::try_from(amount).unwrap_or(0);
-            let ForwardRow { timestamp_ns, channel_in, channel_out, in_msat, out_msat, .. } =
-                forward;
-            MoveRow {
-                transfer_id: format!("lnd-{timestamp_ns}-{channel_in}-{channel_out}-{in_msat}"),
-                kind: MoveKind::Forward,
-                channel_in: ChannelId(channel_in).to_string(),
-                in_msat: msat(in_msat),
-                channel_out: ChannelId(channel_out).to_string(),
-                out_msat: msat(out_msat),
-                done_ms: msat(timestamp_ns / 1_000_000),
-            }
+    /// Records the peers of channels that are new or renamed, for reports.
+    pub fn peers<'a>(&mut self, channels: impl Iterator<Item = &'a Channel>) {
+        let known = &mut self.aliases;
+        let changed = channels.filter(|channel| {
+            // A peer that has dropped out of the graph keeps its last alias.
+            !channel.name.is_empty()
+                && known.insert(channel.id, channel.name.clone()).as_ref() != Some(&channel.name)
+        });
+        let row = |channel: &Channel| {
+            let id = ChannelId(channel.id).to_string();
+            ChannelPeerRow::new(id, hex(&channel.peer), channel.name.clone(), clock::unix_ms())
         };
-        let rows: Vec<MoveRow> = forwards.into_iter().map(row).collect();
+        let rows: Vec<ChannelPeerRow> = changed.map(row).collect();
         if !rows.is_empty() {
             self.write(&rows);
         }
@@ -65,7 +69,7 @@ impl Books {
             kind: MoveKind::Rebalance,
             channel_in: swap.channel.clone(),
             in_msat: in_sat.saturating_mul(1_000),
-            channel_out: "chain".to_owned(),
+            channel_out: ON_CHAIN.to_owned(),
             out_msat: out_sat.saturating_add(swap.fee_sat).saturating_mul(1_000),
             done_ms: clock::unix_ms(),
         }]);

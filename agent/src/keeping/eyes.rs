@@ -3,6 +3,7 @@
 //! The fee rules are also applied here: in `act` by themselves, in `suggest` as far as they were
 //! approved. In `observe` no fee changes.
 
+use super::fee_rates::FeeRates;
 use super::{Setup, Shared};
 use crate::fees::{Approvals, FILE_NAME, Report};
 use debal_fees::{NodeState, Options, Rules};
@@ -15,6 +16,8 @@ use std::sync::Arc;
 /// Rules that keep every fee as it is.
 const KEEP: &str = "[default]\nstrategy = ignore\n";
 const DAY_S: i64 = 86_400;
+/// Older forwards have next to no weight in a forecast.
+const FORECAST_S: i64 = 3 * DAY_S;
 
 /// Rules as they were last read.
 struct Known {
@@ -25,7 +28,7 @@ struct Known {
 /// Rules for a node that has none.
 pub(super) fn no_rules() -> Result<Rules, String> {
     let mut none = |name: &str| Err(format!("no file {name}"));
-    let kept = Rules::compile(KEEP, "the usual rules", &mut none, Options::default());
+    let kept = Rules::compile(KEEP, "the default rules", &mut none, Options::default());
     kept.map_err(|fault| fault.to_string())
 }
 
@@ -37,6 +40,7 @@ pub struct FeeRules<'a> {
     known: Option<Known>,
     days: u32,
     approvals: Arc<Approvals>,
+    fee_rates: &'a FeeRates,
     report: Report,
     /// What went wrong in this pass so far.
     faults: Vec<String>,
@@ -46,7 +50,12 @@ pub struct FeeRules<'a> {
 }
 
 impl<'a> FeeRules<'a> {
-    pub fn new(setup: &Setup, node: &'a dyn FeeNode, listener: Listener, shared: &Shared) -> Self {
+    pub fn new(
+        setup: &Setup,
+        node: &'a dyn FeeNode,
+        listener: Listener,
+        shared: &'a Shared,
+    ) -> Self {
         Self {
             node,
             history: setup.directory.join(FILE_NAME),
@@ -54,6 +63,7 @@ impl<'a> FeeRules<'a> {
             known: None,
             days: setup.config.terms.demand_days,
             approvals: Arc::clone(&shared.approvals),
+            fee_rates: &shared.fee_rates,
             report: Report::new(setup.feed.clone(), shared.fee_metrics.clone()),
             faults: Vec::new(),
             listener,
@@ -76,7 +86,7 @@ impl<'a> FeeRules<'a> {
         match fresh.inspect_err(|_| self.report.metrics.bad_rules()) {
             Ok((rules, digest)) => self.known = Some(Known { rules: Arc::new(rules), digest }),
             Err(why) if self.known.is_none() => return Err(format!("fees.rules: {why}")),
-            Err(why) => self.faults.push(format!("the old rules stay in force: {why}")),
+            Err(why) => self.faults.push(format!("keeping the previous rules: {why}")),
         }
         let known = self.known.as_ref().ok_or("there are no fee rules")?;
         Ok((Arc::clone(&known.rules), known.digest.clone()))
@@ -101,7 +111,7 @@ impl<'a> FeeRules<'a> {
             }
             Err(error) => {
                 self.report.metrics.pass_failed(matches!(error, ManagerError::Node(_)));
-                faults.push(format!("no fees are set: {error}"));
+                faults.push(format!("no fees were updated: {error}"));
             }
         }
         faults.extend(self.node.remarks());
@@ -116,7 +126,8 @@ impl<'a> FeeRules<'a> {
         let history = FeeHistory::open(&self.history).map_err(|error| error.to_string())?;
         let mut manager = Manager::new(self.node, history, Pace::DAEMON);
         let said = self.listener.take(&mut manager, now_s, true);
-        let said = said.unwrap_or_else(|error| vec![format!("failed forwards are lost: {error}")]);
+        let said = said
+            .unwrap_or_else(|error| vec![format!("failed forwards were not recorded: {error}")]);
         said.iter().for_each(|line| tracing::debug!("{line}"));
         if self.rules.is_some() {
             self.apply(&mut manager, &rules, &digest, now_s).await;
@@ -126,7 +137,8 @@ impl<'a> FeeRules<'a> {
         needs.forwards_s = needs.forwards_s.max(demand_s);
         needs.failed_s = needs.failed_s.max(demand_s);
         let state = manager.snapshot(now_s, &needs).await.map_err(|error| error.to_string())?;
-        let since_s = self.told_s.max(now_s.saturating_sub(30 * DAY_S));
+        self.fee_rates.update(&state);
+        let since_s = self.told_s.max(now_s.saturating_sub(demand_s.max(FORECAST_S)));
         self.forwards = manager.history().forwards_since(since_s).unwrap_or_default();
         self.told_s = now_s.saturating_sub(60);
         Ok((rules, state))

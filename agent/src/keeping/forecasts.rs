@@ -46,8 +46,12 @@ impl Forecasts {
     /// Forecasts all channels anew.
     pub fn update<'a>(&mut self, channels: impl Iterator<Item = &'a Channel>, now_ms: u64) {
         let forecast = |channel: &Channel| {
-            let balance =
-                [channel.local_sat, channel.capacity_sat].map(|it| it.saturating_mul(1_000));
+            // The reserve cannot be sent. More than 2 % is held back only by HTLC limits, which
+            // apply to one payment at a time.
+            let held_sat = channel.local_sat.saturating_sub(channel.can_send_sat);
+            let reserve_sat = held_sat.min(channel.capacity_sat / 50);
+            let balance = [channel.local_sat, channel.capacity_sat]
+                .map(|sat| sat.saturating_sub(reserve_sat).saturating_mul(1_000));
             Some((channel.id, self.of(channel.id, balance, now_ms)?))
         };
         self.current = channels.filter_map(forecast).collect();
@@ -110,5 +114,19 @@ mod tests {
         assert_eq!(forecasts.of(2, half, now_ms), Some(drained), "no forward counts twice");
         assert_eq!(forecasts.of(2, half, 3 * now_ms).unwrap().depletion_s, [None; 3]);
         assert_eq!(forecasts.of(3, half, now_ms), None);
+
+        let at_reserve = Channel {
+            id: 2,
+            peer: [2; 33],
+            name: String::new(),
+            capacity_sat: 600_000,
+            local_sat: 6_000,
+            can_send_sat: 0,
+            can_receive_sat: 588_000,
+            usable: true,
+            open: Vec::new(),
+        };
+        forecasts.update([&at_reserve].into_iter(), now_ms);
+        assert_eq!(forecasts.current(2).unwrap().depletion_s[1], Some(0));
     }
 }

@@ -7,7 +7,7 @@
 use super::cycles::Cycles;
 use super::{clients, now_s};
 use crate::api::ApiError;
-use crate::config::NodeAccess;
+use crate::config::{LiquidityConfig, NodeAccess, SettingsFile};
 use crate::payments::{Paid, REBALANCE_FEE_MAX_PPM};
 use debal_keeper::Desk;
 use debal_liquidity::{Method, Outcome, Reservation, Settings};
@@ -19,6 +19,7 @@ use debal_rebalance::map::{Key, Map};
 use debal_rebalance::moves;
 use debal_rebalance::names::Names;
 use debal_rebalance::node::{ChannelAliases, Node};
+use debal_rebalance::report::Report;
 use debal_rebalance::run::{self, rebalance_with, usual_state};
 use debal_rebalance::session::{Budget, Try};
 use serde::{Deserialize, Serialize};
@@ -31,6 +32,8 @@ use std::time::Duration;
 const START_WITHIN_S: u64 = 60;
 /// `debal why` must still answer for a peer's name while the node is offline.
 const ALIASES_WITHIN: Duration = Duration::from_secs(3);
+/// As in the configuration; it keeps products with fee rates within 64 bits.
+const AMOUNT_MAX_SAT: u64 = 1_000_000_000_000;
 
 /// What `debal rebalance` needs to run on the agent's node.
 #[derive(Debug, Serialize, Deserialize)]
@@ -47,12 +50,36 @@ pub(crate) struct Grant {
     pub(crate) settings: Settings,
 }
 
+/// A rebalance that the agent pays itself, in as many parts as it takes.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Order {
+    /// The source channel; without one, any that has local balance to spare.
+    from: Option<String>,
+    to: String,
+    amount_sat: u64,
+    max_ppm: u32,
+    dry_run: bool,
+}
+
+/// What became of an [`Order`].
+#[derive(Debug, Serialize)]
+pub(crate) struct OrderReport {
+    #[serde(flatten)]
+    report: Report,
+    /// The most that it was allowed to cost.
+    max_fee_msat: u64,
+    /// The configuration key of the budget, if that was tighter than the order's own limit.
+    limited_by: Option<String>,
+}
+
 /// The method.
 pub(crate) struct Manual {
     desk: Arc<Desk>,
     node: NodeAccess,
     directory: PathBuf,
     cycles: Option<Arc<Cycles>>,
+    settings_file: SettingsFile,
     key: OnceLock<Key>,
     /// The sizes of the two payment logs when they were last read.
     read_bytes: Mutex<[u64; 2]>,
@@ -68,9 +95,23 @@ impl Manual {
         node: NodeAccess,
         directory: &Path,
         cycles: Option<Arc<Cycles>>,
+        config: &LiquidityConfig,
     ) -> Self {
         let directory = std::path::absolute(directory).unwrap_or_else(|_| directory.to_owned());
-        Self { desk, node, directory, cycles, key: OnceLock::new(), read_bytes: Mutex::default() }
+        let settings_file = SettingsFile::new(config.sources.clone());
+        let (key, read_bytes) = Default::default();
+        Self { desk, node, directory, cycles, settings_file, key, read_bytes }
+    }
+
+    pub(crate) const fn settings_file(&self) -> &SettingsFile {
+        &self.settings_file
+    }
+
+    /// The peer of an open channel.
+    pub(crate) fn peer_of(&self, id: ChannelId) -> Option<Key> {
+        self.desk.picture(|picture| {
+            picture.channels.iter().find(|(it, _)| it.id == id.0).map(|(it, _)| it.peer)
+        })?
     }
 
     /// Learns the node's key. Its state directory tells `debal profit` whose payments are ours.
@@ -178,53 +219,83 @@ impl Manual {
         }
         let (sat, max_ppm) = (amount_msat / 1_000, max_fee_ppm.unwrap_or(REBALANCE_FEE_MAX_PPM));
         let grant = self.begin(sat.saturating_mul(max_ppm.into()) / 1_000, false).await?;
+        let (from, to) = (vec![pair.0.to_string()], vec![pair.1.to_string()]);
+        let aim = Aim::Amount(sat);
+        let ask = Ask { from, to, avoid: Vec::new(), aim, max_ppm: max_ppm.into() };
+        self.complete(grant, async move |this, grant| this.send_whole(grant, &ask, sat).await).await
+    }
+
+    /// Moves as much of an order as its fee limit and the budget allow, or only plans it.
+    pub(crate) async fn order(self: &Arc<Self>, order: Order) -> Result<OrderReport, ApiError> {
+        let Order { from, to, amount_sat, max_ppm, dry_run } = order;
+        if !(1..=AMOUNT_MAX_SAT).contains(&amount_sat) || max_ppm > 1_000_000 {
+            let text = "the amount must be 1 sat to 10,000 BTC, and the fee at most 1,000,000 ppm";
+            return Err(ApiError::invalid(text));
+        }
+        let allowed_msat = amount_sat.saturating_mul(max_ppm.into()) / 1_000;
+        let grant = self.begin(allowed_msat, dry_run).await?;
+        let max_fee_msat = grant.max_fee_msat;
+        let limited_by = (max_fee_msat < allowed_msat).then(|| grant.limited_by.clone());
+        let (from, to, aim) = (from.into_iter().collect(), vec![to], Aim::Amount(amount_sat));
+        let ask = Ask { from, to, avoid: Vec::new(), aim, max_ppm: max_ppm.into() };
+        let work = async move |this: &Self, grant: &Grant| {
+            this.run(grant, &ask, grant.settings.min_payment_sat, dry_run).await
+        };
+        Ok(OrderReport { report: self.complete(grant, work).await?, max_fee_msat, limited_by })
+    }
+
+    /// Runs `work` and frees the reservation. The search's future is not `Send`, and must run to
+    /// its end even if the caller goes away, so it gets a thread.
+    async fn complete<T: Send + 'static>(
+        self: &Arc<Self>,
+        grant: Grant,
+        work: impl AsyncFnOnce(&Self, &Grant) -> Result<T, ApiError> + Send + 'static,
+    ) -> Result<T, ApiError> {
         let this = Arc::clone(self);
-        // The search's future is not `Send`, and must run to its end even if the caller goes away.
         let work = move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-            let paid = runtime.map_err(failed);
-            let paid =
-                paid.and_then(|it| it.block_on(this.send(&grant, pair, sat, max_ppm.into())));
-            grant.reservation.map_or(Ok(()), |id| this.finish(id)).and(paid)
+            let done = runtime.map_err(failed).and_then(|it| it.block_on(work(&this, &grant)));
+            grant.reservation.map_or(Ok(()), |id| this.finish(id)).and(done)
         };
         tokio::task::spawn_blocking(work).await.map_err(failed)?
     }
 
-    async fn send(
+    /// One run of the rebalancer within a grant. What it pays is written to the books.
+    async fn run(
         &self,
         grant: &Grant,
-        (from, to): (ChannelId, ChannelId),
-        sat: u64,
-        max_ppm: u64,
-    ) -> Result<Paid, ApiError> {
+        ask: &Ask,
+        min_payment_sat: Option<u64>,
+        dry_run: bool,
+    ) -> Result<Report, ApiError> {
         let node = clients::payer(&self.node).map_err(failed)?;
-        let (from, to) = (vec![from.to_string()], vec![to.to_string()]);
-        let ask = Ask { from, to, avoid: Vec::new(), aim: Aim::Amount(sat), max_ppm };
         let budget = Budget { run_msat: Some(grant.max_fee_msat), day_msat: None };
         let state = Some(self.directory.clone());
-        let mut terms = run::Terms { budget, state, dry_run: true, ..run::Terms::default() };
+        let terms = run::Terms { budget, state, dry_run, ..run::Terms::default() };
         let mut options = Options::default();
         (options.settings, options.stop) = (grant.settings.clone(), Some(self.desk.stop_signal()));
-        options.settings.min_payment_sat = Some(sat);
-        let refused = |failure: debal_rebalance::failure::Failure| match failure.code {
+        options.settings.min_payment_sat = min_payment_sat;
+        let key = self.key.get().filter(|_| !dry_run);
+        let place = key.map(|key| moves::place(&self.directory, key));
+        let mut log = |map: &Map, _: &Names, one: &Try| {
+            let paid = place.as_ref().zip(moves::of(map, one));
+            if let Some(Err(error)) = paid.map(|(place, paid)| moves::write(place, &paid)) {
+                tracing::warn!(%error, "a manual payment is missing from the books");
+            }
+        };
+        let report = rebalance_with(&*node, ask, &terms, &options, now_s(), &mut log).await;
+        report.map_err(|failure| match failure.code {
             1 => failed(failure.message),
             _ => ApiError::invalid(failure.message),
-        };
-        let plan = rebalance_with(&*node, &ask, &terms, &options, now_s(), &mut |_, _, _| {}).await;
-        let mut report = plan.map_err(refused)?;
+        })
+    }
+
+    async fn send_whole(&self, grant: &Grant, ask: &Ask, sat: u64) -> Result<Paid, ApiError> {
+        let mut report = self.run(grant, ask, Some(sat), true).await?;
         // A channel that cannot take the whole amount would otherwise get a part of it.
         let whole = report.payments.first().is_some_and(|payment| payment.sat == sat);
         if whole {
-            terms.dry_run = false;
-            let place = self.key.get().map(|key| moves::place(&self.directory, key));
-            let mut log = |map: &Map, _: &Names, one: &Try| {
-                let paid = place.as_ref().zip(moves::of(map, one));
-                if let Some(Err(error)) = paid.map(|(place, paid)| moves::write(place, &paid)) {
-                    tracing::warn!(%error, "a manual payment is missing from the books");
-                }
-            };
-            let sent = rebalance_with(&*node, &ask, &terms, &options, now_s(), &mut log).await;
-            report = sent.map_err(refused)?;
+            report = self.run(grant, ask, Some(sat), false).await?;
         }
         let (moved, last) =
             (whole && report.moved_sat > 0, report.payments.last().filter(|_| whole));

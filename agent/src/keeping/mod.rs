@@ -8,6 +8,7 @@ pub(crate) mod books;
 pub(crate) mod clients;
 pub(crate) mod cycles;
 mod eyes;
+mod fee_rates;
 mod forecasts;
 mod ldk;
 pub(crate) mod manual;
@@ -97,6 +98,7 @@ pub(crate) struct Membership {
 /// What the thread shares with the control socket and with scrapes, beside the desk.
 struct Shared {
     forecasts: Mutex<Forecasts>,
+    fee_rates: fee_rates::FeeRates,
     approvals: Arc<Approvals>,
     manual: Arc<Manual>,
     cycles: Option<Arc<Cycles>>,
@@ -186,10 +188,17 @@ impl Keeping {
         let cycles =
             membership.as_ref().map(|it| Arc::new(Cycles::new(it.group.clone(), desk.clone())));
         let manual =
-            Arc::new(Manual::new(desk.clone(), node.clone(), &setup.directory, cycles.clone()));
-        let forecasts = Mutex::default();
-        let shared =
-            Arc::new(Shared { forecasts, approvals, manual, cycles, metrics, fee_metrics });
+            Manual::new(desk.clone(), node.clone(), &setup.directory, cycles.clone(), &config);
+        let (manual, forecasts, fee_rates) = (Arc::new(manual), Mutex::default(), <_>::default());
+        let shared = Arc::new(Shared {
+            forecasts,
+            fee_rates,
+            approvals,
+            manual,
+            cycles,
+            metrics,
+            fee_metrics,
+        });
         let ((stop, stopping), (ending, ended)) = (watch::channel(false), watch::channel(false));
         let place = setup.place.clone();
         let worker = Worker {
@@ -231,8 +240,7 @@ impl Keeping {
         let id: ChannelId = channel["channel"].as_str()?.parse().ok()?;
         let forecasts = self.shared.forecasts.lock().unwrap_or_else(PoisonError::into_inner);
         let forecast = forecasts.current(id.0)?;
-        let [_, median_s, _] = forecast.depletion_s;
-        channel["depletion_ms"] = json!(median_s.map(|seconds| seconds.saturating_mul(1_000)));
+        crate::api::kept::set_forecast(channel, &forecast);
         Some(forecast)
     }
 

@@ -46,7 +46,7 @@ pub(super) async fn watch(
                 report(
                     feed,
                     "settings_problem",
-                    format!("The old settings stay in force: {error}"),
+                    format!("Invalid configuration; keeping the previous settings: {error}"),
                 );
             }
         }

@@ -109,7 +109,7 @@ impl<'a> Rounds<'a> {
         if let Some(cycles) = &self.shared.cycles {
             cycles.group.board.earned(&forwards);
         }
-        self.books.forwards(forwards);
+        self.books.peers(channels.iter().map(|(channel, _)| channel));
         self.log_proposals(&chosen);
         self.warn_of_budget();
         self.warn_of_unknown_channels();

@@ -96,6 +96,10 @@ impl Board {
 
 #[async_trait]
 impl Answers for Board {
+    fn directory(&self) -> Option<&std::path::Path> {
+        self.service.directory()
+    }
+
     async fn answer(&self, op: Op) -> Result<Value, ApiError> {
         let (status, audit) = (op == Op::Status, op == Op::Audit);
         let mut answer = self.service.run(op).await?;

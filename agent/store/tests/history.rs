@@ -258,9 +258,10 @@ fn a_database_of_the_first_schema_opens_whole_and_gains_the_new_table() {
     let history = History::open(&place.path).unwrap();
     history.insert(&epoch(1)).unwrap();
     drop(history);
-    // What version 1 had: everything but the table of moves.
+    // What version 1 had: everything but moves and peers.
     let sql = rusqlite::Connection::open(&place.path).unwrap();
-    sql.execute_batch("DROP TABLE moves; PRAGMA user_version = 1;").unwrap();
+    sql.execute_batch("DROP TABLE moves; DROP TABLE channel_peers; PRAGMA user_version = 1;")
+        .unwrap();
     drop(sql);
     let history = History::open(&place.path).unwrap();
     let moved = MoveRow {
@@ -274,6 +275,7 @@ fn a_database_of_the_first_schema_opens_whole_and_gains_the_new_table() {
     };
     history.insert(&moved).unwrap();
     assert_eq!(history.range::<MoveRow>(0..10).unwrap(), [moved]);
+    assert_eq!(history.count::<debal_store::history::ChannelPeerRow>().unwrap(), 0);
     assert_eq!(history.count::<EpochRow>().unwrap(), 1);
 }
 

@@ -1,6 +1,6 @@
 //! The page or the terminal over an agent that is none, to look at; or over a running one.
 //!
-//! `cargo run -p debal-web --example look -- [CHANNELS | first | top | CONTROL.SOCK]`
+//! `cargo run -p debal-web --example look -- [CHANNELS | member | first | top | CONTROL.SOCK]`
 
 #[path = "../tests/fake/mod.rs"]
 mod fake;
@@ -17,6 +17,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     }
     let fake = Arc::new(match what.as_str() {
         "first" => Fake::first_start(),
+        "member" => Fake::member(),
         "top" => Fake::with_channels(40),
         count => Fake::with_channels(count.parse()?),
     });

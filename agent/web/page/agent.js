@@ -21,6 +21,9 @@ function opened(answer) {
 
 export const ask = async question => opened(await post("ask", question));
 
+/** The same for what is only shown: null if it fails. */
+export const tryAsk = question => ask(question).catch(() => null);
+
 /** Many questions at once; what fails is null. */
 export async function askAll(questions) {
   const answers = await post("ask", questions);

@@ -1,11 +1,16 @@
 // Puts the page together: the door, the news, and what they change.
 
-import { ask, door, enter, follow, leave, member } from "./agent.js";
+import * as activity from "./activity.js";
+import { ask, door, enter, follow, leave, member, tryAsk } from "./agent.js";
+import * as approvals from "./approvals.js";
 import * as channels from "./channels.js";
 import * as cluster from "./cluster.js";
+import * as earnings from "./earnings.js";
+import * as forms from "./forms.js";
+import * as group from "./group.js";
 import * as map from "./map.js";
 import * as panels from "./panels.js";
-import { byId, el, number, put, short, span } from "./words.js";
+import { byId, counted, el, keep, number, put, short } from "./words.js";
 
 const EVENTS_MAX = 500;
 const ASIDE_MS = 15_000;
@@ -16,6 +21,8 @@ let all = new Map();
 let events = [];
 let roster = null;
 let network = null;
+let money = null;
+let rebates = null;
 let waiting = 0;
 let shownEpoch = null;
 let stop = () => {};
@@ -24,7 +31,7 @@ const aliases = new Map();
 /** What to call a node, or the peer of a channel. */
 function names(id) {
   if (id === status?.node) return "this node";
-  return aliases.get(id) || short(id);
+  return aliases.get(id) || (/^\d+x/.test(id) ? id : short(id));
 }
 
 function learn(list) {
@@ -35,9 +42,9 @@ function learn(list) {
 }
 
 const MODES = {
-  observe: ["Observing", "DEBAL only watches: it changes nothing and pays nothing"],
-  suggest: ["Suggesting", "DEBAL asks before it spends or changes a fee"],
-  act: ["Acting", "DEBAL acts by itself, within your limits"],
+  observe: ["Observe mode", "The agent changes no fee and pays nothing by itself"],
+  suggest: ["Suggest mode", "The agent asks for approval before it spends or changes a fee"],
+  act: ["Act mode", "The agent rebalances unattended, within your limits"],
 };
 
 /** The first thing to read: whether anything needs the operator. */
@@ -45,38 +52,59 @@ function verdict() {
   const list = [...all.values()];
   const count = test => list.filter(test).length;
   const frozen = count(channel => channel.frozen);
-  const away = count(channel => !channel.frozen && channel.peer_up === false);
+  const offline = count(channel => !channel.frozen && channel.peer_up === false);
   const dry = channels.soonDry();
   const back = panels.legs(status, names);
-  const hanging = status.hanging?.length ?? 0;
+  const stuck = status.hanging?.length ?? 0;
+  const leaderless = panels.leaderless(status);
   const todo = [
-    status.trouble && ["", `The Lightning node cannot be looked after: ${status.trouble}`],
-    hanging && ["events", `${hanging === 1 ? "A payment hangs" : `${hanging} payments hang`} in a channel for over 10 minutes`],
-    waiting && ["approvals", `${waiting === 1 ? "One action waits" : `${waiting} actions wait`} for your approval`],
-    frozen && ["channels", `${frozen === 1 ? "One channel is" : `${frozen} channels are`} frozen: open it below to see why`],
-    back?.near && ["legs", `Keep the agent running: it must be there at block ${back.block}, ${back.left}`],
-    dry && ["channels", `${dry === 1 ? "One channel runs" : `${dry} channels run`} dry or full within 6 h, if traffic stays as in the last hours`],
-    away && ["channels", `${away === 1 ? "One peer is" : `The peers of ${away} channels are`} away`],
-    status.draining && ["", "The agent is stopping: it begins nothing new"],
+    status.trouble && ["", `The Lightning node is unavailable: ${status.trouble}`],
+    ...(status.missing_permissions ?? []).map(text => ["", text]),
+    ...(status.swaps?.open ?? []).filter(swap => swap.alert).map(swap => ["", `Swap with ${names(swap.channel)}: ${swap.alert}`]),
+    stuck && ["events", `${counted(stuck, "HTLC")} stuck for over 10 minutes`],
+    waiting && ["approvals", `${counted(waiting, "proposal")} awaiting approval`],
+    frozen && ["channels", `${counted(frozen, "channel")} frozen`],
+    back?.near && ["legs", `Keep the agent running: it must be online at block ${back.block}, ${back.left}`],
+    leaderless && ["leader", leaderless],
+    ...group.problems(status).map(text => ["group", text]),
+    dry && ["channels", `${counted(dry, "channel")} depleted or full within 6 h`],
+    offline && ["channels", `${counted(offline, "channel")} offline`],
+    status.draining && ["", "The agent is draining and starts nothing new"],
   ].filter(Boolean);
-  const up = `${number(list.length - frozen - away)} of ${number(list.length)} channels up`;
-  const text = todo.length ? `${todo.length === 1 ? "One thing needs" : `${todo.length} things need`} a look` : `All is well: ${up}`;
-  const none = status.trouble ? "The Lightning node needs a look" : "The agent runs and waits for channels";
+  const active = `${number(list.length - frozen - offline)} of ${counted(list.length, "channel")} active`;
+  const text = todo.length ? `${counted(todo.length, "item")} ${todo.length === 1 ? "needs" : "need"} attention` : `No problems: ${active}`;
+  const none = status.trouble ? "The Lightning node is unavailable" : "The agent is running and has no channels yet";
   put(byId("verdict"), list.length ? text : none);
-  byId("todo").replaceChildren(...todo.map(([place, text]) => el("li", {}, place ? el("a", { href: `#${place}` }, text) : text)));
+  const items = todo.map(([place, text]) => el("li", {}, place ? el("a", { href: `#${place}` }, text) : text));
+  keep(byId("todo"), items, JSON.stringify(todo));
+}
+
+/** Only an agent with a Lightning node takes manual rebalances and settings. */
+const takesOrders = () => status.fee_max_ppm != null && !status.read_only;
+const openRebalance = ends => forms.openRebalance([...all.values()], names, status, ends);
+
+/** The buttons of an opened channel. */
+function actions({ channel, peer }) {
+  return [
+    takesOrders() && ["Rebalance in…", () => openRebalance({ to: channel })],
+    takesOrders() && ["Rebalance out…", () => openRebalance({ from: channel })],
+    takesOrders() && ["Settings…", () => forms.openSettings(channel, names(peer))],
+    !byId("activity").hidden && ["History", () => activity.only(channel)],
+  ].filter(Boolean);
 }
 
 function head() {
   put(byId("node"), status.alias || short(status.node));
   document.title = `${status.alias || "DEBAL"}${waiting ? ` (${waiting})` : ""}`;
   const mode = MODES[status.mode];
-  byId("mode").hidden = byId("mode-says").hidden = !mode;
-  if (mode) [["mode", mode[0]], ["mode-says", `${mode[1]}.`]].forEach(([id, text]) => put(byId(id), text));
+  byId("mode").hidden = !mode;
+  if (mode) [byId("mode").textContent, byId("mode").title] = mode;
+  byId("rebalance-open").hidden = !takesOrders() || all.size < 2;
   byId("pause").hidden = status.rebalancing == null || status.mode === "observe" || status.read_only;
   byId("whole").hidden = !member;
   const told = status.messages ?? [];
   byId("messages").hidden = told.length === 0;
-  put(byId("messages").firstChild, `Messages go out by ${told.join(", ")}.`);
+  put(byId("messages").firstChild, `Notifications: ${told.join(", ")}.`);
   put(byId("pause"), status.rebalancing ? "Pause rebalancing" : "Resume rebalancing");
 }
 
@@ -84,7 +112,8 @@ function render() {
   head();
   if (status.cluster) return cluster.show(status.cluster);
   verdict();
-  panels.budgets(status);
+  earnings.show(money, status);
+  group.show(status, rebates);
   panels.leader(status, roster, names);
   map.map(status, [...all.values()], network, names);
   for (const link of document.querySelectorAll("nav a")) link.hidden = byId(link.hash.slice(1)).hidden;
@@ -93,24 +122,22 @@ function render() {
 /** What comes from questions of its own, in its own time. */
 async function aside() {
   if (document.hidden || !status || status.cluster) return;
-  const told = question => ask(question).catch(() => null);
-  const [money, fees, approvals, members, around] = await Promise.all([
-    told({ op: "money", days: 30 }), told({ op: "fee_changes" }), told({ op: "approvals" }),
-    told({ op: "roster" }), told({ op: "network" }),
+  const [books, fees, proposals, members, around, owed] = await Promise.all([
+    tryAsk({ op: "money", days: 30 }), tryAsk({ op: "fee_changes" }), tryAsk({ op: "approvals" }),
+    tryAsk({ op: "roster" }), tryAsk({ op: "network" }), status.cycles ? tryAsk({ op: "rebates" }) : null,
+    activity.refresh(status, names),
   ]);
   if (!status) return;
-  [roster, network] = [members, around];
+  [money, roster, network, rebates] = [books, members, around, owed];
   for (const { node, alias } of around?.nodes ?? []) if (alias) aliases.set(node, alias);
   if (status.leader && status.leader_epoch !== shownEpoch) {
     shownEpoch = status.leader_epoch;
-    for (const op of ["verify", "certificate"]) byId(op).hidden = (await told({ op })) === null;
+    for (const op of ["verify", "certificate"]) byId(op).hidden = (await tryAsk({ op })) === null;
   }
-  panels.money(money);
   channels.earn(money?.channels);
   panels.fees(fees, names, aside);
-  waiting = panels.approvals(approvals, aside);
+  waiting = approvals.show(proposals, aside);
   render();
-  map.list();
   panels.happened(events);
 }
 
@@ -140,14 +167,13 @@ const hear = {
     learn(told.channels);
     // What happened is told anew on every connection.
     events = [];
-    map.forget();
     byId(told.cluster ? "cluster" : "desk").hidden = false;
     document.querySelector(".skip").hidden = Boolean(told.cluster);
     byId("door").hidden = true;
     // Nobody could make a new link to a simulated network.
     byId("leave").hidden = Boolean(told.read_only);
     if (again) channels.change(told.channels, [...before.keys()].filter(id => !all.has(id)));
-    else channels.fill(told.channels, names);
+    else channels.fill(told.channels, names, actions);
     render();
     byId("rows").getBoundingClientRect();
     performance.measure("channels shown", { start: began });
@@ -164,12 +190,12 @@ const hear = {
     render();
     for (const cycle of ended) map.cycle(cycle, moved, status.node);
     ended = [];
+    if ("waiting" in fields) soon();
     live("Live", true);
   },
   events(told) {
     const done = told.filter(event => ["cycle_ended", "cycle_passed"].includes(event.kind) && event.outcome === "committed");
-    if (events.length === 0) map.past(done);
-    else ended.push(...done);
+    if (events.length > 0) ended.push(...done);
     events = [...events, ...told].slice(-EVENTS_MAX);
     panels.happened(events);
     if (told.length) soon();
@@ -178,10 +204,10 @@ const hear = {
     live("Live", true);
   },
   lost({ message }) {
-    live(`No answer from the agent: ${message}`, false);
+    live(`The agent is not responding: ${message}`, false);
   },
   gone(closed) {
-    live(`Connection lost at ${new Date().toLocaleTimeString()}; trying again`, false);
+    live(`Connection lost at ${new Date().toLocaleTimeString()}; reconnecting`, false);
     if (closed) setTimeout(start, 3_000);
   },
 };
@@ -192,10 +218,11 @@ function locked(hasPassword, why) {
   byId("desk").hidden = byId("cluster").hidden = true;
   byId("leave").hidden = byId("pause").hidden = byId("mode").hidden = true;
   byId("door").hidden = false;
+  for (const dialog of document.querySelectorAll("dialog")) dialog.close();
   byId("password").hidden = !hasPassword;
   put(byId("door-why"), why);
   put(byId("node"), "");
-  live("Locked", true);
+  live("Logged out", true);
 }
 
 let why = "";
@@ -237,11 +264,12 @@ byId("leave").addEventListener("click", async () => {
 });
 byId("pause").addEventListener("click", event => {
   const enabled = !status.rebalancing;
-  panels.decide(event.target, { op: "set_rebalancing", enabled }, enabled ? "Rebalancing goes on." : "Rebalancing is paused; payments go on.");
+  panels.decide(event.target, { op: "set_rebalancing", enabled }, enabled ? "Rebalancing resumed." : "Rebalancing paused. Forwarding is not affected.");
 });
-document.addEventListener("outlook", () => status && verdict());
+document.addEventListener("changed", aside);
+byId("rebalance-open").addEventListener("click", () => openRebalance({}));
 byId("test").addEventListener("click", event =>
-  panels.decide(event.target, { op: "test_message" }, "Sent. It should reach you within a minute."));
+  panels.decide(event.target, { op: "test_message" }, "Test notification sent."));
 byId("all").addEventListener("change", () => panels.happened(events));
 byId("verify").addEventListener("click", async () => {
   const place = byId("leader").querySelector(".proof");

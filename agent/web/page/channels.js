@@ -10,19 +10,21 @@ const whys = new Map();
 const seen = new Set();
 const WHY_MS = 20_000;
 const AT_ONCE = 40;
-/** With so many channels or fewer, all are asked about, so that the order by outlook is right. */
-const ALL_MAX = 200;
+/** Rows until the operator asks for all, so that the sections below stay in reach. */
+const FIRST_ROWS = 20;
 const SOON_S = 6 * 3600;
 let money = new Map();
 let names = id => short(id);
 let largest = 1;
-/** Whether the order still waits for what the agent says. */
-let unsorted = false;
+let limit = FIRST_ROWS;
+/** The buttons of an opened row: label and handler. */
+let actions = () => [];
 
 const pattern = el("li", { class: "row" },
   el("button", { type: "button", class: "name", "aria-expanded": "false" }, el("b"), el("small")),
   el("div", { class: "line" },
     el("span"), el("div", { class: "bar", role: "img" }, el("i", { class: "out" }), el("i", { class: "held" })), el("span")),
+  el("span", { class: "rates" }, el("span"), el("small")),
   el("span", { class: "dry" }),
   el("span", { class: "net" }),
   el("span", { class: "plan" }));
@@ -35,44 +37,30 @@ const watcher = new IntersectionObserver(entries => {
   soon();
 }, { rootMargin: "200px" });
 
-/** When a channel runs dry or full: at 10, 50 and 90 %, whichever comes first. */
-function outlook(channel) {
-  const forecast = whys.get(channel.channel)?.value.forecast;
-  const ends = [["Empty", forecast?.depletion_s], ["Full", forecast?.saturation_s]];
-  const known = ends.filter(([, times]) => times?.some(time => time != null));
-  known.sort(([, a], [, b]) => (a[1] ?? a[0] ?? Infinity) - (b[1] ?? b[0] ?? Infinity));
-  if (known.length) {
-    const [end, times] = known[0];
-    const [early, middle, late] = times.map(time => (time == null ? "over a week" : span(time)));
-    const text = times[1] == null ? `${end} in ${early} at the earliest` : `${end} in ${middle}`;
-    return { seconds: times[1] ?? times[0], text, range: `10 %: ${early} · 90 %: ${late}` };
-  }
-  if (forecast) return { seconds: Infinity, text: "Lasts over a week", range: "" };
-  if (channel.depletion_ms == null) return { seconds: Infinity, text: "", range: "" };
-  const seconds = channel.depletion_ms / 1000;
-  return { seconds, text: `Empty in about ${span(seconds)}`, range: "at the present flow" };
+/** When a channel will be depleted or full, as `debal why` and `debal top` say it. */
+function outlook({ depletion_ms, saturation_ms }) {
+  const seconds = Math.min(depletion_ms ?? Infinity, saturation_ms ?? Infinity) / 1000;
+  if (seconds === Infinity) return { seconds, text: "" };
+  const end = (depletion_ms ?? Infinity) <= (saturation_ms ?? Infinity) ? "Depleted" : "Full";
+  return { seconds, text: seconds < 1 ? end : `${end} in ${span(seconds)}` };
 }
 
-/** What the agent would do, in a few words. */
+/** What the agent plans, in a few words; the opened row has the reason. */
 function plan(why) {
-  if (!why) return "";
-  // An agent beside a Lightning node says what stands in the way in a few words.
-  if (why.reason && why.want === "receive" && !why.receive_msat) return `Refill: ${why.explanation}`;
-  if (why.reason && why.want === "nothing") return why.send_msat ? `Leave it; it can lend up to ${sat(why.send_msat)}` : "Leave it as it is";
-  // Without an amount something stands in the way; the open channel says what.
-  if (why.want === "receive") return why.receive_msat ? `Refill with up to ${sat(why.receive_msat)}` : "Needs a refill, but cannot get one now";
-  if (why.want === "send") return why.send_msat ? `Move up to ${sat(why.send_msat)} out` : "Has too much, but cannot move it now";
-  const lent = Math.max(why.send_msat || 0, why.receive_msat || 0);
-  return lent ? `Leave it; others may move up to ${sat(lent)}` : "Leave it as it is";
+  if (why?.want === "receive") return why.receive_msat ? `Rebalance up to ${sat(why.receive_msat)} in` : "Needs local balance";
+  if (why?.want === "send") return why.send_msat ? `Rebalance up to ${sat(why.send_msat)} out` : "Has surplus local balance";
+  if (why?.want !== "nothing") return "";
+  if (why.reason && !["none", "paused"].includes(why.blocked_by)) return why.explanation[0].toUpperCase() + why.explanation.slice(1);
+  return why.send_msat ? `Source for up to ${sat(why.send_msat)}` : "No rebalance needed";
 }
 
 function standing(channel) {
   if (channel.frozen) return "frozen";
-  return channel.peer_up === false ? "peer away" : "";
+  return channel.peer_up === false ? "offline" : "";
 }
 
 function show(row, channel) {
-  const [name, line, dry, net, would] = row.children;
+  const [name, line, rates, dry, net, would] = row.children;
   const [left, bar, right] = line.children;
   const { capacity_msat: all, local_msat: ours, locked_msat: held = 0 } = channel;
   const state = standing(channel);
@@ -85,13 +73,14 @@ function show(row, channel) {
   bar.lastChild.style.width = `${(100 * held) / all}%`;
   put(left, number(ours / 1000));
   put(right, number((channel.remote_msat ?? all - ours - held) / 1000));
-  bar.setAttribute("aria-label", `${share} % outbound: ${sat(ours)} of ${sat(all)}`);
-  const { seconds, text, range } = outlook(channel);
+  bar.setAttribute("aria-label", `${share} % local: ${sat(ours)} of ${sat(all)}`);
+  put(rates.firstChild, channel.fee_ppm == null ? "" : ppm(channel.fee_ppm));
+  put(rates.lastChild, channel.peer_fee_ppm == null ? "" : `peer ${ppm(channel.peer_fee_ppm)}`);
+  const { seconds, text } = outlook(channel);
   put(dry, text);
-  dry.title = range;
   dry.classList.toggle("soon", seconds < SOON_S);
   const earned = money.get(channel.channel);
-  put(net, earned ? `Earned ${number(earned.earned_msat / 1000)}, cost ${sat(earned.spent_msat)}` : "");
+  put(net, earned ? `Earned ${number(earned.earned_msat / 1000)}, spent ${number(earned.spent_msat / 1000)}` : "");
   put(would, plan(whys.get(channel.channel)?.value));
 }
 
@@ -103,8 +92,8 @@ function make(channel) {
   return row;
 }
 
-/** How many channels are expected to be empty or full soon. */
-export const soonDry = () => [...rows.values()].filter(({ channel }) => outlook(channel).seconds < SOON_S).length;
+/** How many channels are expected to become depleted or full soon. */
+export const soonDry = () => [...rows.values()].map(({ channel }) => outlook(channel).seconds).filter(seconds => seconds >= 1 && seconds < SOON_S).length;
 
 const orders = {
   dry: ({ channel }) => {
@@ -116,6 +105,7 @@ const orders = {
   name: ({ channel }) => names(channel.peer).toLowerCase(),
   capacity: ({ channel }) => -channel.capacity_msat,
   out: ({ channel }) => channel.local_msat / channel.capacity_msat,
+  fee: ({ channel }) => -(channel.fee_ppm ?? -1),
   net: ({ channel }) => {
     const earned = money.get(channel.channel);
     return earned ? earned.spent_msat - earned.earned_msat : 0;
@@ -129,28 +119,30 @@ function arrange() {
   const all = document.createDocumentFragment();
   for (const [, row] of keyed) all.append(row);
   list.replaceChildren(all);
+  sift();
 }
 
 function sift() {
   const wanted = byId("find").value.trim().toLowerCase();
-  if (!wanted && !list.querySelector("[hidden]")) return;
-  for (const { row, channel } of rows.values()) {
-    const text = `${names(channel.peer)} ${channel.channel} ${channel.peer}`.toLowerCase();
-    row.hidden = !text.includes(wanted);
+  let matches = 0;
+  for (const row of list.children) {
+    const { channel } = rows.get(row.dataset.channel);
+    const found = `${names(channel.peer)} ${channel.channel} ${channel.peer}`.toLowerCase().includes(wanted);
+    row.hidden = !found || ++matches > limit;
   }
+  byId("rows-all").hidden = matches <= FIRST_ROWS;
+  put(byId("rows-all"), matches > limit ? `Show all ${number(matches)} channels` : `Show the first ${FIRST_ROWS}`);
 }
 
 /** Shows all channels of a new status. */
-export function fill(channels, nameOf) {
-  names = nameOf;
+export function fill(channels, nameOf, actionsOf) {
+  [names, actions] = [nameOf, actionsOf];
   rows.clear();
   watcher.disconnect();
   seen.clear();
   largest = channels.reduce((most, channel) => Math.max(most, channel.capacity_msat), 1);
-  unsorted = true;
   for (const channel of channels) make(channel);
   arrange();
-  sift();
   for (const { row } of rows.values()) watcher.observe(row);
   count();
 }
@@ -163,6 +155,7 @@ function count() {
 
 /** Shows what changed. */
 export function change(changed, gone) {
+  const before = rows.size;
   for (const channel of changed) {
     const known = rows.get(channel.channel);
     if (known) {
@@ -170,15 +163,15 @@ export function change(changed, gone) {
       show(known.row, channel);
       if (known.row.lastChild.className === "more") detail(known);
     } else {
-      const row = make(channel);
-      list.append(row);
-      watcher.observe(row);
+      largest = Math.max(largest, channel.capacity_msat);
+      watcher.observe(make(channel));
     }
   }
   for (const id of gone) {
     rows.get(id)?.row.remove();
     rows.delete(id);
   }
+  if (rows.size !== before || gone.length) arrange();
   count();
 }
 
@@ -187,7 +180,7 @@ export function earn(told) {
   money = new Map((told ?? []).map(entry => [entry.channel, entry]));
   const sort = byId("sort");
   const last = sort.querySelector("[value=net]");
-  if (money.size && !last) sort.append(el("option", { value: "net" }, "earned less cost"));
+  if (money.size && !last) sort.append(el("option", { value: "net" }, "net earnings"));
   byId("earnings").hidden = money.size === 0;
   for (const { row, channel } of rows.values()) show(row, channel);
 }
@@ -200,8 +193,7 @@ function soon() {
 /** Asks what the agent would do with the channels on the screen. */
 async function look() {
   const stale = id => Date.now() - (whys.get(id)?.at ?? 0) > WHY_MS;
-  const unknown = rows.size <= ALL_MAX ? [...rows.keys()].filter(id => !whys.has(id)) : [];
-  const wanted = [...new Set([...seen].filter(stale).concat(unknown))].filter(id => rows.has(id)).slice(0, AT_ONCE);
+  const wanted = [...seen].filter(id => stale(id) && rows.has(id)).slice(0, AT_ONCE);
   if (wanted.length && !document.hidden) {
     const answers = await askAll(wanted.map(channel => ({ op: "why", channel }))).catch(() => []);
     wanted.forEach((id, index) => {
@@ -213,11 +205,7 @@ async function look() {
     });
   }
   timer = 0;
-  if (wanted.length === AT_ONCE) return soon();
-  // Once, and not under somebody's hands.
-  if (unsorted && whys.size && !list.contains(document.activeElement)) arrange();
-  unsorted = false;
-  if (wanted.length) document.dispatchEvent(new Event("outlook"));
+  if (wanted.length === AT_ONCE && !document.hidden) soon();
 }
 setInterval(soon, 5_000);
 
@@ -229,23 +217,25 @@ const share = value => `${Math.round(value / 10_000)} %`;
 function facts(channel, why) {
   const { forecast, decision, fees, carries } = why;
   const pairs = [
-    ["Outbound", `${sat(channel.local_msat)} (${percent(channel.local_msat, channel.capacity_msat)} %)`],
+    ["Local balance", `${sat(channel.local_msat)} (${percent(channel.local_msat, channel.capacity_msat)} %)`],
     ["Capacity", sat(channel.capacity_msat)],
+    channel.fee_ppm != null && ["Our fee", `${ppm(channel.fee_ppm)} + ${number(channel.base_fee_msat)} msat`],
+    channel.peer_fee_ppm != null && ["Peer's fee", `${ppm(channel.peer_fee_ppm)} + ${number(channel.peer_base_fee_msat)} msat`],
     channel.locked_msat > 0 && ["In flight", sat(channel.locked_msat)],
-    forecast?.depletion_s?.[0] != null && ["Empty in (10 / 50 / 90 %)", times(forecast.depletion_s)],
+    forecast?.depletion_s?.[0] != null && ["Depleted in (10 / 50 / 90 %)", times(forecast.depletion_s)],
     forecast?.saturation_s?.[0] != null && ["Full in (10 / 50 / 90 %)", times(forecast.saturation_s)],
-    why.blocked_by && why.blocked_by !== "none" && ["What stands in the way", spaced(why.blocked_by)],
-    why.manager && ["Paid refill", why.manager.explanation],
-    (why.manager ?? why).next && ["What would help", (why.manager ?? why).next],
-    decision && ["Should be at", `${share(decision.target_ppm)} outbound, by the ${decision.by}`],
-    decision?.bid_ppm > 0 && ["Pays for a refill", `at most ${ppm(decision.bid_ppm)}`],
-    fees && !fees.fault && ["Fee", `${ppm(fees.fee_before_ppm)} now, ${ppm(fees.fee_after_ppm)} once balanced`],
-    fees && !fees.fault && (fees.worth_ppm || !why.reason) && ["A refill earns", ppm(fees.worth_ppm)],
+    why.blocked_by && why.blocked_by !== "none" && ["Blocked by", spaced(why.blocked_by)],
+    why.manager && ["Paid rebalance", why.manager.explanation],
+    (why.manager ?? why).next && ["Next step", (why.manager ?? why).next],
+    decision && ["Target", `${share(decision.target_ppm)} local, by the ${decision.by}`],
+    decision?.bid_ppm > 0 && ["Fee limit", `at most ${ppm(decision.bid_ppm)}`],
+    fees && !fees.fault && fees.fee_before_ppm !== fees.fee_after_ppm && ["Our fee rate after a rebalance", ppm(fees.fee_after_ppm)],
+    fees && !fees.fault && (fees.worth_ppm || !why.reason) && ["A rebalance earns", ppm(fees.worth_ppm)],
     fees?.fault && ["Fee rules", fees.fault],
     fees && ["Demand per day", `${sat(fees.demand_out_msat_per_day)} out, ${sat(fees.demand_in_msat_per_day)} in`],
   ];
   for (const [part, out, into] of carries?.chances_ppm ?? []) {
-    pairs.push([`Payers expect ${sat((channel.capacity_msat / 1e6) * part)} to pass`, `${share(out)} out, ${share(into)} in`]);
+    pairs.push([`Success probability of ${sat((channel.capacity_msat / 1e6) * part)}`, `${share(out)} out, ${share(into)} in`]);
   }
   return [...pairs.filter(Boolean), ["Peer", channel.peer], ["Channel", channel.channel]];
 }
@@ -253,10 +243,14 @@ function facts(channel, why) {
 function detail({ row, channel }) {
   const why = whys.get(channel.channel)?.value ?? {};
   const pairs = facts(channel, why).map(([what, value]) => el("div", {}, el("dt", {}, what), el("dd", {}, value)));
-  const more = el("div", { class: "more" },
-    why.explanation ? el("p", {}, `Why: ${why.explanation}`) : null, el("dl", {}, ...pairs));
-  if (row.lastChild.className === "more") row.lastChild.replaceWith(more);
-  else row.append(more);
+  if (row.lastChild.className !== "more") {
+    const buttons = actions(channel).map(([label, onclick]) => el("button", { type: "button", onclick }, label));
+    row.append(el("div", { class: "more" }, el("p", { class: "buttons" }, ...buttons), el("p"), el("dl")));
+  }
+  // The buttons stay, so that they keep the focus while the figures change.
+  const [, reason, figures] = row.lastChild.children;
+  put(reason, why.explanation ? `Reason: ${why.explanation}` : "");
+  figures.replaceChildren(...pairs);
 }
 
 list.addEventListener("click", event => {
@@ -270,3 +264,7 @@ list.addEventListener("click", event => {
 });
 byId("sort").addEventListener("change", arrange);
 byId("find").addEventListener("input", sift);
+byId("rows-all").addEventListener("click", () => {
+  limit = limit === FIRST_ROWS ? Infinity : FIRST_ROWS;
+  sift();
+});

@@ -31,7 +31,7 @@ function build({ nodes, side }) {
     dots.append(draw("a", { href: `?node=${index}`, tabindex: -1 }, draw("circle", { cx: x, cy: y, r: 10 }, draw("title", {}, alias)), ...name));
     part(".nodes").append(el("li", {}, el("a", { href: `?node=${index}` }, alias), " ", el("span", { class: "soft" })));
   });
-  const said = `${nodes.length} nodes and their channels; the list of nodes says the same in words`;
+  const said = `${nodes.length} nodes and their channels; the node list has the same data`;
   part(".drawing").append(draw("svg", { viewBox: `0 24 ${side} ${side - 64}`, role: "img", "aria-label": said }, lines, trails, dots));
 }
 

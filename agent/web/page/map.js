@@ -3,19 +3,17 @@
 // Each line to a peer is filled as far as the channel is: our part from our end. A cycle is shown
 // along its path where the agent tells it, else by the two channels whose balances it changed.
 
-import { byId, draw, el, ago } from "./words.js";
+import { byId, draw, el } from "./words.js";
 
 const SIZE = 340;
 const MIDDLE = SIZE / 2;
 const PEERS_MAX = 36;
 const OTHERS_MAX = 36;
-const CYCLES_MAX = 5;
 const still = matchMedia("(prefers-reduced-motion: reduce)");
 
 let places = new Map();
 let drawn = "";
 let layer = null;
-const cycles = [];
 
 const at = (angle, radius) => [MIDDLE + radius * Math.sin(angle), MIDDLE - radius * Math.cos(angle)];
 
@@ -95,8 +93,8 @@ export function map(status, channels, network, names) {
   }
   // A cycle changes balances, and must go on moving in the new picture.
   layer ??= draw("g");
-  const said = `This node and ${peers.length} peers; the list of channels says the same in words`;
-  const picture = draw("svg", { viewBox: `-50 0 ${SIZE + 100} ${SIZE}`, role: "img", "aria-label": said }, ...parts, layer);
+  const said = `This node and ${peers.length} peers; the channel list has the same data`;
+  const picture = draw("svg", { viewBox: `-60 0 ${SIZE + 120} ${SIZE}`, role: "img", "aria-label": said }, ...parts, layer);
   const hidden = peers.length - shown.length;
   const rest = hidden ? [el("p", { class: "soft" }, `The ${shown.length} largest of ${peers.length} peers`)] : [];
   byId("map").querySelector(".drawing").replaceChildren(picture, ...rest);
@@ -111,7 +109,7 @@ function label([x, y], name) {
   return draw("text", { x: x + dx, y: y + dy, "text-anchor": anchor }, text);
 }
 
-/** Takes in a cycle that ended well; `moved` are channels with what they gained. */
+/** Animates a cycle that settled; `moved` are channels with what they gained. */
 export function cycle(event, moved, own) {
   let paths = event.path?.length > 1 ? [[...event.path, event.path[0]]] : [];
   if (!paths.length) {
@@ -120,39 +118,6 @@ export function cycle(event, moved, own) {
     const gained = moved.find(change => change.by > 0 && near(change));
     if (lost && gained) paths = [[own, lost.peer], [gained.peer, own]];
   }
-  cycles.unshift({ event, paths });
-  cycles.length = Math.min(cycles.length, CYCLES_MAX);
-  list();
-  play(paths);
-}
-
-/** Shows the newest cycles in words; those whose way is known can be seen again. */
-export function list() {
-  const items = cycles.map(({ event, paths }) => {
-    const text = `${event.text}, ${ago(event.at_unix_ms)}`;
-    return el("li", {}, paths.length
-      ? el("button", { type: "button", class: "plain", title: "Show it again", onclick: () => play(paths) }, text)
-      : text);
-  });
-  byId("map").querySelector(".cycles").replaceChildren(...items);
-}
-
-/** Forgets the cycles shown: they are told anew. */
-export function forget() {
-  cycles.length = 0;
-}
-
-/** Cycles from before this window was opened. */
-export function past(events) {
-  for (const event of events) {
-    const path = event.path?.length > 1 ? [[...event.path, event.path[0]]] : [];
-    cycles.unshift({ event, paths: path });
-  }
-  cycles.length = Math.min(cycles.length, CYCLES_MAX);
-  list();
-}
-
-function play(paths) {
   for (const path of paths) {
     const points = path.map(node => places.get(node));
     if (layer && points.every(Boolean)) travel(layer, points);

@@ -10,6 +10,15 @@ export function sat(msat) {
   return `${number(value / 1000)} sat`;
 }
 
+/** One fee in sat, with its msat as decimals. */
+export const exact = msat => `${msat < 0 ? "-" : ""}${number(Math.abs(msat) / 1000)}.${String(Math.abs(msat) % 1000).padStart(3, "0")}`;
+
+/** A price that is not paid yet is rounded up, as the agent does. */
+export const price = msat => `${number(Math.ceil(msat / 1000))} sat`;
+
+/** `1 channel`, `2 channels`. */
+export const counted = (count, what) => `${number(count)} ${what}${count === 1 ? "" : "s"}`;
+
 /** Whole percents of a part. */
 export const percent = (part, whole) => (whole > 0 ? Math.round((100 * part) / whole) : 0);
 
@@ -57,6 +66,13 @@ export function draw(tag, attributes = {}, ...children) {
 /** Changes text only where it differs, so that screen readers are not told twice. */
 export function put(element, text) {
   if (element.textContent !== text) element.textContent = text;
+}
+
+/** Replaces a list only if `mark` has changed, so that no button moves under a finger. */
+export function keep(place, items, mark) {
+  if (place.dataset.mark === mark) return;
+  place.dataset.mark = mark;
+  place.replaceChildren(...items);
 }
 
 export const byId = id => document.getElementById(id);

@@ -2,7 +2,9 @@
 //!
 //! Reads are answered from memory for a moment. Decisions never are, and are never repeated.
 
+use crate::request::Request;
 use crate::source::{Answer, Ask, Refusal, Source};
+use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -18,11 +20,40 @@ const FRESH: Duration = Duration::from_millis(900);
 /// How long the source may take to read something.
 const PATIENCE: Duration = Duration::from_secs(20);
 
+/// Either kind of request.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Query {
+    Ask(Ask),
+    Request(Request),
+}
+
+impl From<Ask> for Query {
+    fn from(ask: Ask) -> Self {
+        Self::Ask(ask)
+    }
+}
+
+impl Query {
+    pub fn parse(json: &Value) -> serde_json::Result<Self> {
+        match Request::deserialize(json) {
+            Ok(request) => Ok(Self::Request(request)),
+            Err(_) => Ask::deserialize(json).map(Self::Ask),
+        }
+    }
+
+    pub const fn changes(&self) -> bool {
+        match self {
+            Self::Ask(ask) => ask.changes(),
+            Self::Request(request) => request.is_order(),
+        }
+    }
+}
+
 /// Asks the source for many.
 pub struct Desk {
     source: Arc<dyn Source>,
     slots: Semaphore,
-    kept: Mutex<BTreeMap<Ask, (Instant, Arc<Value>)>>,
+    kept: Mutex<BTreeMap<Query, (Instant, Arc<Value>)>>,
 }
 
 impl Desk {
@@ -30,19 +61,20 @@ impl Desk {
         Self { source, slots: Semaphore::new(ASKED_MAX), kept: Mutex::default() }
     }
 
-    fn kept(&self) -> MutexGuard<'_, BTreeMap<Ask, (Instant, Arc<Value>)>> {
+    fn kept(&self) -> MutexGuard<'_, BTreeMap<Query, (Instant, Arc<Value>)>> {
         self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Answers a question, perhaps with what somebody else was just told.
-    pub async fn read(&self, ask: Ask) -> Result<Arc<Value>, Refusal> {
+    pub async fn read(&self, ask: impl Into<Query>) -> Result<Arc<Value>, Refusal> {
+        let ask = ask.into();
         if let Some((since, answer)) = self.kept().get(&ask)
             && since.elapsed() < FRESH
         {
             return Ok(Arc::clone(answer));
         }
         let answer = tokio::time::timeout(PATIENCE, self.now(ask.clone())).await;
-        let late = || Refusal::new("busy", "the agent has not answered in time; it may be busy");
+        let late = || Refusal::new("busy", "the agent did not respond in time");
         let answer = Arc::new(answer.map_err(|_| late())??);
         let mut kept = self.kept();
         kept.retain(|_, (since, _)| since.elapsed() < FRESH);
@@ -53,11 +85,15 @@ impl Desk {
     }
 
     /// Asks the source itself.
-    pub async fn now(&self, ask: Ask) -> Answer {
+    pub async fn now(&self, ask: impl Into<Query>) -> Answer {
+        let ask = ask.into();
         let closed = |_| Refusal::new("stopped", "the agent is stopping");
         let slot = self.slots.acquire().await.map_err(closed)?;
         let changes = ask.changes();
-        let mut answer = self.source.ask(ask).await;
+        let mut answer = match ask {
+            Query::Ask(ask) => self.source.ask(ask).await,
+            Query::Request(request) => self.source.request(request).await,
+        };
         drop(slot);
         if changes {
             self.kept().clear();

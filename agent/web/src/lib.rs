@@ -22,6 +22,7 @@
 
 mod desk;
 mod money;
+mod request;
 mod secret;
 mod serve;
 mod socket;
@@ -31,6 +32,7 @@ mod top;
 pub mod words;
 
 pub use money::{Moved, date, money};
+pub use request::{Activity, Request};
 pub use secret::Secret;
 pub use serve::{Door, Setup, Web, WebError};
 pub use socket::Socket;

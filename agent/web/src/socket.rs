@@ -3,6 +3,7 @@
 //! One connection for each request. It must never ask again by itself: what was decided once is
 //! carried out once.
 
+use crate::request::Request;
 use crate::source::{Answer, Ask, Refusal, Source};
 use async_trait::async_trait;
 use serde_json::{Value, json};
@@ -42,7 +43,16 @@ impl Socket {
 #[async_trait]
 impl Source for Socket {
     async fn ask(&self, ask: Ask) -> Answer {
-        let mut request = json!(ask);
+        self.exchange(json!(ask)).await
+    }
+
+    async fn request(&self, request: Request) -> Answer {
+        self.exchange(json!(request)).await
+    }
+}
+
+impl Socket {
+    async fn exchange(&self, mut request: Value) -> Answer {
         // On the socket `id` is the request's own number.
         if let Some(which) = request.as_object_mut().and_then(|fields| fields.remove("id")) {
             request["which"] = which;
@@ -59,7 +69,10 @@ impl Source for Socket {
         };
         let line = exchange.await.map_err(|error| self.lost(&error))?;
         let mut answer: Value = serde_json::from_slice(&line).map_err(|_| {
-            Refusal::new("no_agent", "the agent went away before it answered; see its log")
+            Refusal::new(
+                "no_agent",
+                "the agent closed the connection without a response; see its log",
+            )
         })?;
         match answer.get_mut("error") {
             Some(error) => Err(serde_json::from_value(error.take())

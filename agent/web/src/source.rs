@@ -20,9 +20,13 @@
 //! | `status` | `read_only` | nothing can be decided here |
 //! | `why` | `reason`, `next` | stable code; the smallest change that would help |
 //! | `status.channels` | `alias` | what the peer calls itself |
+//! | `status.channels` | `fee_ppm`, `peer_fee_ppm` | both fee rates; likewise `base_fee_msat` |
+//! | `status.channels` | `depletion_ms`, `saturation_ms` | median time until empty, and full |
+//! | `status` | `fee_max_ppm` | default fee limit; the agent takes manual rebalances |
 //! | an event | `path` | a cycle's nodes in order |
 //! | an event | `weight` | `info`, `notice`, `warning`, `alarm`, for kinds that are new |
 
+use crate::request::Request;
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -136,7 +140,7 @@ impl Refusal {
     /// This source has no such thing.
     #[must_use]
     pub fn absent() -> Self {
-        Self::new("unsupported", "this agent does not offer that")
+        Self::new("unsupported", "this agent does not support that")
     }
 
     /// Whether the source has no such thing. A control socket calls a word it does not know a
@@ -155,6 +159,11 @@ pub type Answer = Result<Value, Refusal>;
 pub trait Source: Send + Sync + 'static {
     /// Answers, or carries out what was decided.
     async fn ask(&self, ask: Ask) -> Answer;
+
+    /// The same for a [`Request`]. The dashboard leaves out what a source does not support.
+    async fn request(&self, _request: Request) -> Answer {
+        Err(Refusal::absent())
+    }
 
     /// The agents of a whole network, if this is one. The page shows each under `?node=NUMBER`.
     fn members(&self) -> Vec<Arc<dyn Source>> {

@@ -141,6 +141,32 @@ pub fn span(seconds: u64) -> String {
     }
 }
 
+/// When a channel of a status will be depleted or full: seconds, and the words for it. `why`,
+/// `top`, notifications and the dashboard all show this forecast.
+#[must_use]
+pub fn outlook(channel: &Value) -> Option<(u64, String)> {
+    let ends = [("depletion_ms", "Depleted"), ("saturation_ms", "Full")].into_iter();
+    let times = ends.filter_map(|(field, end)| Some((channel[field].as_u64()? / 1_000, end)));
+    let (seconds, end) = times.min()?;
+    Some((
+        seconds,
+        if seconds == 0 { end.to_owned() } else { format!("{end} in {}", span(seconds)) },
+    ))
+}
+
+/// The 10th and 90th percentile of a `why`'s forecast, for the end that comes first.
+#[must_use]
+pub fn forecast_range(forecast: &Value) -> Option<String> {
+    let ends = [("depletion_s", "depleted"), ("saturation_s", "full")].into_iter();
+    let known = ends.filter_map(|(field, end)| {
+        let [early, median, late] = [0, 1, 2].map(|index| forecast[field][index].as_u64());
+        Some((median.unwrap_or(u64::MAX), early?, late, end))
+    });
+    let (_, early, late, end) = known.min().filter(|(median, ..)| *median > 0)?;
+    let late = late.map_or_else(|| "over a week".to_owned(), span);
+    Some(format!("80 % likely to be {end} in {} to {late}", span(early)))
+}
+
 /// `no_route` as `no route`.
 fn spaced(name: &str) -> String {
     plain(name).replace('_', " ")
@@ -159,21 +185,21 @@ pub fn event(event: &Value, names: &Names) -> Said {
         }
         "epoch_skipped" => (
             Weight::Notice,
-            format!("Epoch {} found no leader; the next one will", number("epoch")),
+            format!("Epoch {} has no leader; no cycles are planned in it", number("epoch")),
         ),
         "prices_settled" => {
             let (price, epoch) = (event["price_ppm"].as_i64().unwrap_or(0), number("epoch"));
-            (Weight::Info, format!("The price rounds for epoch {epoch} came to {price} ppm"))
+            (Weight::Info, format!("The price rounds for epoch {epoch} settled at {price} ppm"))
         }
         "plan_made" if number("cycles") == 0 => {
-            (Weight::Info, "This node found nothing worth moving".to_owned())
+            (Weight::Info, "This node planned no cycles".to_owned())
         }
         "plan_made" => {
             let (cycles, amount) = (counted(number("cycles"), "cycle"), sat(number("amount_msat")));
-            (Weight::Info, format!("This node planned {cycles} over {amount}"))
+            (Weight::Info, format!("This node planned {cycles} for {amount}"))
         }
         "plan_seen" if number("cycles") == 0 => {
-            (Weight::Info, format!("{} found nothing worth moving", node("leader")))
+            (Weight::Info, format!("{} planned no cycles", node("leader")))
         }
         "plan_seen" => {
             let (cycles, ours) = (counted(number("cycles"), "cycle"), number("ours"));
@@ -189,18 +215,18 @@ pub fn event(event: &Value, names: &Names) -> Said {
         }
         "accused" => (
             Weight::Warning,
-            format!("{} was caught cheating: {}", node("node"), line(text("what"))),
+            format!("{} violated the protocol: {}", node("node"), line(text("what"))),
         ),
         "request_changed" if event["requests"].as_bool() == Some(true) => {
             let why = match text("reason") {
-                "kappa" => "it can hardly send any more",
+                "kappa" => "outbound liquidity is low",
                 "theta" => "a channel is low",
-                "tau" => "a channel runs dry soon",
+                "tau" => "a channel will soon be depleted",
                 other => other,
             };
-            (Weight::Info, format!("This node asks for liquidity: {}", spaced(why)))
+            (Weight::Info, format!("This node requests liquidity: {}", spaced(why)))
         }
-        "request_changed" => (Weight::Info, "This node needs no liquidity any more".to_owned()),
+        "request_changed" => (Weight::Info, "This node no longer needs liquidity".to_owned()),
         "rejected" => {
             let (message, reason) = (spaced(text("message")), spaced(text("reason")));
             (Weight::Info, format!("Refused a {message} from {}: {reason}", node("from")))
@@ -224,11 +250,11 @@ fn cycle(event: &Value) -> (Weight, String) {
     let (amount, hops) = (event["amount_msat"].as_u64(), event["hops"].as_u64().unwrap_or(0));
     let amount = sat(amount.unwrap_or(0));
     if event["outcome"].as_str() != Some("committed") {
-        let text = format!("A cycle over {amount} and {hops} hops was given up; nothing moved");
+        let text = format!("A cycle of {amount} over {hops} hops failed; nothing moved");
         return (Weight::Info, text);
     }
     let fee = match event["fee_msat"].as_u64().unwrap_or(0) {
-        0 => "free of charge".to_owned(),
+        0 => "with no fee".to_owned(),
         fee => format!("for {}", sat(fee)),
     };
     (Weight::Notice, format!("Rebalanced {amount} over {hops} hops, {fee}"))
@@ -247,7 +273,7 @@ fn money(event: &Value, names: &Names) -> (Weight, String) {
             (Weight::Info, format!("A payment of {amount} failed ({reason}); nothing moved"))
         }
         "payment_received" => (Weight::Notice, format!("Received {amount}")),
-        "payment_held" => (Weight::Info, format!("Holds {amount} until it is decided")),
+        "payment_held" => (Weight::Info, format!("Holding an incoming payment of {amount}")),
         "hop_lost" => {
             let channel = plain(text("channel"));
             (
@@ -258,7 +284,7 @@ fn money(event: &Value, names: &Names) -> (Weight, String) {
         "stray_leg" if text("what") == "found" => {
             let channel = plain(text("channel"));
             let said =
-                format!("Channel {channel} holds {amount} of a cycle that the journal lacks");
+                format!("Channel {channel} holds {amount} of a cycle that is not in the journal");
             (Weight::Warning, said)
         }
         "stray_leg" if text("what") == "unverified" => {
@@ -300,6 +326,18 @@ mod tests {
     }
 
     #[test]
+    fn the_outlook_is_the_end_that_comes_first() {
+        let of = |depletion_ms: Value, saturation_ms: Value| {
+            outlook(&json!({ "depletion_ms": depletion_ms, "saturation_ms": saturation_ms }))
+        };
+        assert_eq!(of(json!(9_000_000), json!(600_000)).unwrap().1, "Full in 10 min");
+        assert_eq!(of(json!(0), Value::Null).unwrap().1, "Depleted");
+        assert_eq!(of(Value::Null, Value::Null), None);
+        let range = forecast_range(&json!({ "depletion_s": [600, 10_800, null] }));
+        assert_eq!(range.unwrap(), "80 % likely to be depleted in 10 min to over a week");
+    }
+
+    #[test]
     fn events_name_nodes_by_the_names_a_status_tells() {
         let status = json!({ "node": "aa".repeat(32), "channels": [
             { "peer": "bb".repeat(32), "alias": "ACINQ\u{1b}[2J\u{202e}" },
@@ -317,11 +355,11 @@ mod tests {
         let names = Names::of(&json!({ "node": "ab" }));
         let said = |value: Value| event(&value, &names).text;
         let plan = |cycles: u64| json!({ "kind": "plan_seen", "leader": "ab", "cycles": cycles, "ours": 1 });
-        assert_eq!(said(plan(0)), "This node found nothing worth moving");
+        assert_eq!(said(plan(0)), "This node planned no cycles");
         assert_eq!(said(plan(1)), "This node planned 1 cycle, 1 with this node");
         assert_eq!(said(plan(2)), "This node planned 2 cycles, 1 with this node");
         let asks = json!({ "kind": "request_changed", "requests": true, "reason": "tau" });
-        assert_eq!(said(asks), "This node asks for liquidity: a channel runs dry soon");
+        assert_eq!(said(asks), "This node requests liquidity: a channel will soon be depleted");
     }
 
     #[test]
@@ -334,7 +372,7 @@ mod tests {
         );
         let moved = json!({ "kind": "cycle_ended", "outcome": "committed", "hops": 3,
             "amount_msat": 50_000_000, "fee_msat": 0 });
-        assert_eq!(of(moved).text, "Rebalanced 50,000 sat over 3 hops, free of charge");
+        assert_eq!(of(moved).text, "Rebalanced 50,000 sat over 3 hops, with no fee");
         let newer =
             of(json!({ "kind": "node_away", "text": "lnd does not answer", "weight": "warning" }));
         assert_eq!((newer.weight, newer.text.as_str()), (Weight::Warning, "lnd does not answer"));

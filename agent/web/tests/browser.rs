@@ -8,7 +8,7 @@ mod chrome;
 mod fake;
 
 use chrome::{Browser, Page};
-use debal_web::{Answer, Ask, Door, Refusal, Setup, Source, Web};
+use debal_web::{Answer, Ask, Door, Refusal, Request, Setup, Source, Web};
 use fake::{Fake, HOSTILE};
 use serde_json::json;
 use std::net::SocketAddr;
@@ -76,6 +76,7 @@ fn the_page_works_in_a_real_browser() {
     bare(&mut browser, &runtime);
     observing(&mut browser, &runtime);
     deciding(&mut browser, &runtime);
+    member(&mut browser, &runtime);
     phone(&mut browser, &runtime);
     whole_network(&mut browser, &runtime);
     elsewhere(&mut browser, &runtime);
@@ -106,7 +107,17 @@ fn first_start(browser: &mut Browser, runtime: &Runtime) {
 
 /// What the agent does not offer is not there, and leaves no hole.
 fn only_what_is_told(shown: &str) {
-    for absent in ["approval", "Fee changes", "arned", "in flight by", "undefined", "NaN", "null"] {
+    for absent in [
+        "approval",
+        "Fee changes",
+        "arned",
+        "Rebalance…",
+        "Settings…",
+        "History",
+        "undefined",
+        "NaN",
+        "null",
+    ] {
         assert!(!shown.contains(absent), "{absent}: {shown}");
     }
 }
@@ -118,8 +129,8 @@ fn bare(browser: &mut Browser, runtime: &Runtime) {
     browser.eval(&page, "document.querySelectorAll('.name').forEach(name => name.click())");
     browser.until(&page, "document.querySelectorAll('.more').length === 4");
     let shown = browser.eval(&page, "document.body.innerText").to_string();
-    assert!(shown.contains("What stands in the way"), "{shown}");
-    assert!(shown.contains("One channel runs dry or full within 6 h"), "{shown}");
+    assert!(shown.contains("Blocked by"), "{shown}");
+    assert!(shown.contains("1 channel depleted or full within 6 h"), "{shown}");
     only_what_is_told(&shown);
     browser.shoot(&page, "bare");
     is_clean(browser, &page, &door);
@@ -132,7 +143,7 @@ fn observing(browser: &mut Browser, runtime: &Runtime) {
     let page = enter(browser, &door, WIDE, true);
     browser.until(&page, "document.querySelector('.plan').textContent");
     let shown = browser.eval(&page, "document.querySelector('header').innerText").to_string();
-    assert!(shown.contains("Observing") && !shown.contains("Pause"), "{shown}");
+    assert!(shown.contains("Observe mode") && !shown.contains("Pause"), "{shown}");
     // What would be done is told, and nothing can be agreed to.
     browser.until(&page, "!document.querySelector('#would').hidden");
     let would = browser.eval(&page, "document.querySelector('#would').innerText").to_string();
@@ -147,7 +158,7 @@ fn observing(browser: &mut Browser, runtime: &Runtime) {
     // A channel opens by the keyboard alone.
     browser.eval(&page, "document.querySelector('.name').focus()");
     browser.key(&page, "Enter");
-    browser.until(&page, "document.querySelector('.more')?.innerText.includes('Why:')");
+    browser.until(&page, "document.querySelector('.more')?.innerText.includes('Reason:')");
     // Balances move, and so does the picture.
     fake.move_between(3, 0, 25_000_000);
     browser.until(&page, "document.querySelector('.trail')");
@@ -181,19 +192,139 @@ fn deciding(browser: &mut Browser, runtime: &Runtime) {
     is_clean(browser, &page, &door);
 }
 
+fn click(browser: &mut Browser, page: &Page, selector: &str) {
+    browser.eval(page, &format!("document.querySelector({selector:?}).click()"));
+}
+
+fn enter_text(browser: &mut Browser, page: &Page, name: &str, text: &str) {
+    let field = format!("document.querySelector('dialog[open] [name={name}]')");
+    let typed = "dispatchEvent(new Event('input', { bubbles: true }))";
+    browser.eval(page, &format!("{field}.value = {text:?}; {field}.{typed}"));
+}
+
+fn shows(browser: &mut Browser, page: &Page, selector: &str, text: &str) {
+    let element = format!("document.querySelector({selector:?})");
+    browser.until(
+        page,
+        &format!("{element}.checkVisibility() && {element}.innerText.includes({text:?})"),
+    );
+}
+
+fn member(browser: &mut Browser, runtime: &Runtime) {
+    let fake = Arc::new(Fake::member());
+    let door = serve(runtime, &fake);
+    let page = enter(browser, &door, WIDE, false);
+    for (place, text) in [
+        ("#group", "3 of 4 members online. Leader of epoch 1207: dave."),
+        ("#group", "frank (offline)"),
+        ("#group", "alice owes you 12 sat\n2 sat disputed"),
+        ("#now", "Saved by the group\n340 sat"),
+        ("#rows .rates", "ppm\npeer "),
+        ("#approvals", "Costs about 14 sat (90 ppm), at most 55 sat"),
+    ] {
+        shows(browser, &page, place, text);
+    }
+    let labels =
+        "[...document.querySelectorAll('.days text')].map(text => text.textContent).join()";
+    let labels = browser.eval(&page, labels).to_string();
+    assert!(labels.contains(",0,200,400,600,") && labels.matches(' ').count() == 5, "{labels}");
+    lists(browser, &page);
+
+    click(browser, &page, "#approve-all");
+    shows(browser, &page, "#sure", "Approve 2 rebalances for at most 151 sat, and 1 fee change?");
+    assert_eq!(fake.decided(), []);
+    click(browser, &page, "#sure [value=yes]");
+    browser.until(&page, "document.querySelector('#approvals').hidden");
+    assert_eq!(fake.decided(), ["r1", "r2", "f1"].map(|id| Ask::Approve { id: id.to_owned() }));
+
+    click(browser, &page, "[data-channel='800000x10x0'] .name");
+    manual_rebalance(browser, &page, &fake);
+    channel_settings(browser, &page, &fake);
+    click(browser, &page, ".more button:nth-child(4)");
+    shows(browser, &page, "#activity", "Only channel 800000x10x0 with alice.");
+    is_clean(browser, &page, &door);
+}
+
+fn lists(browser: &mut Browser, page: &Page) {
+    let rows =
+        |count| format!("document.querySelectorAll('#activity tbody tr').length === {count}");
+    browser.until(page, &rows(10));
+    click(browser, page, "#activity .older");
+    browser.until(page, &rows(30));
+    click(browser, page, "[value=swaps]");
+    shows(browser, page, "#activity", "on-chain → alice");
+    click(browser, page, "[value=cycles]");
+    shows(browser, page, "#activity", "example → alice → grace → dave → example");
+    shows(browser, page, "#activity", "Settled · probability 83 % · saved 27 sat");
+    shows(browser, page, "#activity", "Failed: insufficient liquidity from grace to dave");
+    browser.shoot(page, "member");
+}
+
+fn manual_rebalance(browser: &mut Browser, page: &Page, fake: &Fake) {
+    click(browser, page, ".more button:nth-child(1)");
+    enter_text(browser, page, "amount", "200000");
+    enter_text(browser, page, "ppm", "300");
+    shows(browser, page, "#rebalance [value=pay]", "Rebalance for at most 60 sat");
+    // Enter in a field must never pay.
+    browser.eval(page, "document.querySelector('[name=ppm]').focus()");
+    browser.key(page, "Enter");
+    shows(browser, page, "#rebalance .result", "Nothing was sent.");
+    assert_eq!(browser.nameless(page), Vec::<String>::new());
+    browser.shoot(page, "rebalance");
+    click(browser, page, "#rebalance [value=pay]");
+    shows(browser, page, "#rebalance .result", "Moved 200,000 of 200,000 sat for 20.000 sat");
+    let order = |dry_run| {
+        let to = "800000x10x0".to_owned();
+        Request::RunRebalance { from: None, to, amount_sat: 200_000, max_ppm: 300, dry_run }
+    };
+    assert_eq!(fake.ordered(), [true, false].map(order));
+    click(browser, page, "#rebalance [value=close]");
+}
+
+fn channel_settings(browser: &mut Browser, page: &Page, fake: &Fake) {
+    click(browser, page, ".more button:nth-child(3)");
+    shows(browser, page, "#settings", "Saved in debal.toml");
+    enter_text(browser, page, "floor", "10");
+    click(browser, page, "#settings [value=save]");
+    shows(browser, page, "#settings .result", "Not saved: floor is set by a --set flag");
+    browser.shoot(page, "settings");
+    for (name, text) in [("floor", ""), ("target", "57"), ("never_source", "true")] {
+        enter_text(browser, page, name, text);
+    }
+    click(browser, page, "#settings [value=save]");
+    browser.until(page, "!document.querySelector('#settings').open");
+    let changes = json!({ "never_source": "true", "target": "0.57", "target_sat": null });
+    assert_eq!(json!(fake.ordered().last())["changes"], changes);
+}
+
 fn phone(browser: &mut Browser, runtime: &Runtime) {
     let door = serve(runtime, &Arc::new(Fake::with_channels(12)));
     let page = enter(browser, &door, PHONE, false);
     browser.until(&page, "document.querySelector('.plan').textContent");
     browser.until(&page, "!document.querySelector('#fees').hidden");
     browser.eval(&page, "document.querySelector('.name').click()");
+    fits(browser, &page, "phone");
+    is_clean(browser, &page, &door);
+
+    let door = serve(runtime, &Arc::new(Fake::member()));
+    let page = enter(browser, &door, PHONE, false);
+    shows(browser, &page, "#activity", "Show older");
+    click(browser, &page, "[value=cycles]");
+    shows(browser, &page, "#activity", "Settled");
+    fits(browser, &page, "phone-member");
+    click(browser, &page, "#rebalance-open");
+    fits(browser, &page, "phone-rebalance");
+    is_clean(browser, &page, &door);
+}
+
+/// Nothing is wider than a phone.
+fn fits(browser: &mut Browser, page: &Page, name: &str) {
     let wide = "[...document.querySelectorAll('body *')].filter(one => \
         one.getBoundingClientRect().right > innerWidth + 1 && !one.closest('svg')).map(one => \
         one.id + one.className)";
-    assert_eq!(browser.eval(&page, wide), json!([]));
-    assert_eq!(browser.eval(&page, "document.documentElement.scrollWidth"), PHONE);
-    browser.shoot(&page, "phone");
-    is_clean(browser, &page, &door);
+    browser.shoot(page, name);
+    assert_eq!(browser.eval(page, wide), json!([]));
+    assert_eq!(browser.eval(page, "document.documentElement.scrollWidth"), PHONE);
 }
 
 /// Two nodes in the middle of a run.

@@ -156,7 +156,7 @@ async fn other_names_and_too_much_are_refused_by_name() {
     let long = format!(r#"{{"op":"why","channel":"{}"}}"#, "1".repeat(20_000));
     assert!(site.post("/api/ask", &window, &long).await.starts_with("HTTP/1.1 413"));
     let many = format!("[{}]", vec![r#"{"op":"status"}"#; 65].join(","));
-    assert!(site.post("/api/ask", &window, &many).await.contains("at most 64 questions"));
+    assert!(site.post("/api/ask", &window, &many).await.contains("at most 64 requests"));
     let head = format!("X-Long: {}\r\n", "x".repeat(40_000));
     assert!(!site.get("/", &head).await.starts_with("HTTP/1.1 200"));
 }
@@ -181,7 +181,7 @@ async fn news_come_by_themselves() {
     };
     let first = until("event: events").await;
     assert!(first.contains("event: status\ndata: {"), "{first}");
-    assert!(first.contains("Rebalanced 250,000 sat over 3 hops, free of charge"), "{first}");
+    assert!(first.contains("Rebalanced 250,000 sat over 3 hops, with no fee"), "{first}");
     site.fake.move_between(0, 1, 7_000_000);
     let then = until("event: changes").await;
     assert!(then.contains("Rebalanced 7,000 sat"), "{then}");

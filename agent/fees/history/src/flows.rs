@@ -3,15 +3,21 @@
 //! A forward that is told twice must never count twice: pages of a node's history overlap.
 
 use crate::rows::id;
-use crate::{FeeHistory, ForwardRow, HistoryError, SampleRow};
+use crate::{Earning, FeeHistory, ForwardRow, HistoryError, SampleRow};
 use debal_fees_learn::DAY_S;
 use debal_fees_learn::demand::Reign;
 use debal_fees_learn::span::{Forward, Sample, Span};
 use rusqlite::{Row, Transaction, params};
 use std::collections::BTreeMap;
+use std::ops::{ControlFlow, Range};
 
 /// Nanoseconds of a second.
 pub(crate) const SECOND_NS: i64 = 1_000_000_000;
+/// Each channel appends to its own page of two indexes. With SQLite's default of 2 MiB, a large
+/// node's pages are written out and read back for almost every row.
+const INSERT_CACHE_KIB: i64 = 32 * 1_024;
+
+const FORWARD_COLUMNS: &str = "timestamp_ns, channel_in, channel_out, in_msat, out_msat, fee_msat";
 
 /// Steps from channel to channel by the primary key: a year of samples is not read.
 pub(crate) const NEWEST_SAMPLES: &str = "WITH RECURSIVE known (channel) AS ( \
@@ -29,11 +35,9 @@ impl FeeHistory {
     /// [`HistoryError`] names file and reason.
     pub fn add_forwards(&mut self, all: &[ForwardRow]) -> Result<usize, HistoryError> {
         let added = (|| {
+            self.connection.pragma_update(None, "cache_size", -INSERT_CACHE_KIB)?;
             let transaction = self.connection.transaction()?;
-            let mut new = 0;
-            for forward in all {
-                new += add_forward(&transaction, forward)?;
-            }
+            let new = insert_forwards(&transaction, all)?;
             transaction.commit()?;
             Ok(new)
         })();
@@ -55,6 +59,15 @@ impl FeeHistory {
     /// [`HistoryError`] names file and reason.
     pub fn newest_forward_ns(&self) -> Result<Option<i64>, HistoryError> {
         let sql = "SELECT max(timestamp_ns) FROM forwards";
+        self.wrap(self.connection.query_row(sql, [], |row| row.get(0)))
+    }
+
+    /// When the oldest forward settled, unix nanoseconds.
+    ///
+    /// # Errors
+    /// [`HistoryError`] names file and reason.
+    pub fn oldest_forward_ns(&self) -> Result<Option<i64>, HistoryError> {
+        let sql = "SELECT min(timestamp_ns) FROM forwards";
         self.wrap(self.connection.query_row(sql, [], |row| row.get(0)))
     }
 
@@ -86,23 +99,40 @@ impl FeeHistory {
     /// # Errors
     /// [`HistoryError`] names file and reason.
     pub fn forwards_since(&self, since_s: i64) -> Result<Vec<ForwardRow>, HistoryError> {
-        let sql = "SELECT timestamp_ns, channel_in, channel_out, in_msat, out_msat, fee_msat \
-                   FROM forwards WHERE timestamp_ns >= ?1 ORDER BY timestamp_ns";
-        let read = |row: &Row<'_>| {
-            Ok(ForwardRow {
-                timestamp_ns: row.get(0)?,
-                channel_in: row.get::<_, i64>(1)?.cast_unsigned(),
-                channel_out: row.get::<_, i64>(2)?.cast_unsigned(),
-                in_msat: row.get(3)?,
-                out_msat: row.get(4)?,
-                fee_msat: row.get(5)?,
-            })
-        };
+        let sql = format!(
+            "SELECT {FORWARD_COLUMNS} FROM forwards WHERE timestamp_ns >= ?1 ORDER BY timestamp_ns"
+        );
         let all = || {
-            let mut statement = self.connection.prepare_cached(sql)?;
-            statement.query_map([ns(since_s)], read)?.collect()
+            let mut statement = self.connection.prepare_cached(&sql)?;
+            statement.query_map([ns(since_s)], forward_row)?.collect()
         };
         self.wrap(all())
+    }
+
+    /// Passes the forwards of a time to `visit`, newest first, without holding them in memory.
+    ///
+    /// # Errors
+    /// [`HistoryError`] names file and reason.
+    pub fn visit_forwards(
+        &self,
+        time_ns: Range<i64>,
+        visit: &mut dyn FnMut(ForwardRow) -> ControlFlow<()>,
+    ) -> Result<(), HistoryError> {
+        let sql = format!(
+            "SELECT {FORWARD_COLUMNS} FROM forwards WHERE timestamp_ns >= ?1 AND timestamp_ns < ?2 \
+             ORDER BY timestamp_ns DESC"
+        );
+        let mut read = || {
+            let mut statement = self.connection.prepare_cached(&sql)?;
+            let mut rows = statement.query([time_ns.start, time_ns.end])?;
+            while let Some(row) = rows.next()? {
+                if visit(forward_row(row)?).is_break() {
+                    break;
+                }
+            }
+            Ok(())
+        };
+        self.wrap(read())
     }
 
     /// Forwards out through a channel, ascending by time.
@@ -248,29 +278,60 @@ fn forward(row: &Row<'_>, first: usize) -> rusqlite::Result<Forward> {
     })
 }
 
-fn add_forward(transaction: &Transaction<'_>, forward: &ForwardRow) -> rusqlite::Result<usize> {
+fn forward_row(row: &Row<'_>) -> rusqlite::Result<ForwardRow> {
+    Ok(ForwardRow {
+        timestamp_ns: row.get(0)?,
+        channel_in: row.get::<_, i64>(1)?.cast_unsigned(),
+        channel_out: row.get::<_, i64>(2)?.cast_unsigned(),
+        in_msat: row.get(3)?,
+        out_msat: row.get(4)?,
+        fee_msat: row.get(5)?,
+    })
+}
+
+/// Inserts the forwards that are new, and adds them to the daily sums, once per channel and day.
+fn insert_forwards(transaction: &Transaction<'_>, all: &[ForwardRow]) -> rusqlite::Result<usize> {
     let sql = "INSERT OR IGNORE INTO forwards VALUES (?1, ?2, ?3, ?4, ?5, ?6)";
-    let new = transaction.prepare_cached(sql)?.execute(params![
-        forward.timestamp_ns,
-        id(forward.channel_in),
-        id(forward.channel_out),
-        forward.in_msat,
-        forward.out_msat,
-        forward.fee_msat,
-    ])?;
-    if new == 0 {
-        return Ok(0);
-    }
-    let day = forward.timestamp_ns.div_euclid(SECOND_NS).div_euclid(DAY_S);
+    let mut insert = transaction.prepare_cached(sql)?;
     let sql = "INSERT INTO daily VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7) \
                ON CONFLICT (channel, day) DO UPDATE SET out_count = out_count + ?3, \
                out_msat = out_msat + ?4, fee_msat = fee_msat + ?5, in_count = in_count + ?6, \
                in_msat = in_msat + ?7";
-    let mut daily = transaction.prepare_cached(sql)?;
-    let (out, came) = (forward.channel_out, forward.channel_in);
-    daily.execute(params![id(out), day, 1, forward.out_msat, forward.fee_msat, 0, 0])?;
-    daily.execute(params![id(came), day, 0, 0, 0, 1, forward.in_msat])?;
-    Ok(1)
+    let mut add_to_day = transaction.prepare_cached(sql)?;
+    let day_of = |forward: &ForwardRow| forward.timestamp_ns.div_euclid(SECOND_NS * DAY_S);
+    let mut new = 0;
+    for forwards in all.chunk_by(|a, b| day_of(a) == day_of(b)) {
+        let mut sums: BTreeMap<u64, Earning> = BTreeMap::new();
+        for forward in forwards {
+            let ForwardRow { timestamp_ns, channel_in, channel_out, in_msat, out_msat, fee_msat } =
+                *forward;
+            let row = [timestamp_ns, id(channel_in), id(channel_out), in_msat, out_msat, fee_msat];
+            if insert.execute(row)? == 0 {
+                continue;
+            }
+            new += 1;
+            let out = sums.entry(channel_out).or_default();
+            out.out_count += 1;
+            out.out_msat = out.out_msat.saturating_add(out_msat);
+            out.fee_msat = out.fee_msat.saturating_add(fee_msat);
+            let into = sums.entry(channel_in).or_default();
+            into.in_count += 1;
+            into.in_msat = into.in_msat.saturating_add(in_msat);
+        }
+        let day = forwards.first().map_or(0, day_of);
+        for (channel, Earning { out_count, out_msat, fee_msat, in_count, in_msat, .. }) in sums {
+            add_to_day.execute([
+                id(channel),
+                day,
+                out_count,
+                out_msat,
+                fee_msat,
+                in_count,
+                in_msat,
+            ])?;
+        }
+    }
+    Ok(new)
 }
 
 pub(crate) const fn ns(at_s: i64) -> i64 {

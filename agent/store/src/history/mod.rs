@@ -10,14 +10,14 @@ mod rows;
 mod schema;
 
 pub use rows::{
-    ChannelSampleRow, CycleRow, Direction, EpochRow, EventRow, HistoryRow, MoveKind, MoveRow,
-    PaymentRow,
+    ChannelPeerRow, ChannelSampleRow, CycleRow, Direction, EpochRow, EventRow, HistoryRow,
+    MoveKind, MoveRow, PaymentRow,
 };
 pub use schema::SCHEMA_VERSION;
 
 use crate::storage::FILE_MODE;
 use rusqlite::{Connection, ErrorCode, OpenFlags, params};
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -168,6 +168,50 @@ impl History {
         self.query(&sql, params![clamp(time_ms.start), clamp(time_ms.end)])
     }
 
+    /// Passes the rows of a time to `visit`, newest first, however many there are.
+    pub fn visit<R: HistoryRow>(
+        &self,
+        time_ms: Range<u64>,
+        visit: &mut dyn FnMut(R) -> ControlFlow<()>,
+    ) -> Result<(), HistoryError> {
+        self.visit_where("TRUE", time_ms, visit)
+    }
+
+    /// The same for cycles and circular payments, without reading the forwards between them.
+    pub fn visit_rebalances(
+        &self,
+        time_ms: Range<u64>,
+        visit: &mut dyn FnMut(MoveRow) -> ControlFlow<()>,
+    ) -> Result<(), HistoryError> {
+        self.visit_where("kind != 'forward'", time_ms, visit)
+    }
+
+    fn visit_where<R: HistoryRow>(
+        &self,
+        condition: &str,
+        time_ms: Range<u64>,
+        visit: &mut dyn FnMut(R) -> ControlFlow<()>,
+    ) -> Result<(), HistoryError> {
+        let sql = format!(
+            "SELECT {} FROM {} WHERE {condition} AND {time} >= ?1 AND {time} < ?2 \
+             ORDER BY {time} DESC, rowid DESC",
+            R::COLUMNS,
+            R::TABLE,
+            time = R::TIME
+        );
+        let mut read = || {
+            let mut statement = self.connection.prepare_cached(&sql)?;
+            let mut rows = statement.query([clamp(time_ms.start), clamp(time_ms.end)])?;
+            while let Some(row) = rows.next()? {
+                if visit(R::read(row)?).is_break() {
+                    break;
+                }
+            }
+            Ok(())
+        };
+        self.wrap(read())
+    }
+
     /// Samples of one channel in a range of time, oldest first, at most [`MAX_ROWS`].
     pub fn channel_samples(
         &self,
@@ -204,6 +248,12 @@ impl History {
             Ok(deleted)
         })();
         result.map_err(|error| self.error(error))
+    }
+
+    /// The same for one table.
+    pub fn prune_table<R: HistoryRow>(&self, before_ms: u64) -> Result<usize, HistoryError> {
+        let sql = format!("DELETE FROM {} WHERE {} < ?1", R::TABLE, R::TIME);
+        self.wrap(self.connection.execute(&sql, [clamp(before_ms)]))
     }
 
     /// Reads the whole file and checks it; seconds on a large one.

@@ -157,6 +157,28 @@ pub struct MoveRow {
     pub done_ms: u64,
 }
 
+/// The peer of a channel, so that reports can name it without the node, and after it has closed.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ChannelPeerRow {
+    /// The channel, as printed everywhere else.
+    pub channel: String,
+    /// The peer's public key, in hex.
+    pub peer: String,
+    /// The peer's alias; empty if it has none.
+    pub alias: String,
+    /// When this was recorded, in milliseconds since 1970.
+    pub seen_ms: u64,
+}
+
+impl ChannelPeerRow {
+    /// A row.
+    #[must_use]
+    pub const fn new(channel: String, peer: String, alias: String, seen_ms: u64) -> Self {
+        Self { channel, peer, alias, seen_ms }
+    }
+}
+
 /// Anything else worth keeping.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct EventRow {
@@ -360,6 +382,22 @@ impl HistoryRow for ChannelSampleRow {
             local_msat: row.get::<_, Stored>(2)?.0,
             capacity_msat: row.get::<_, Stored>(3)?.0,
         })
+    }
+}
+
+impl sealed::Sealed for ChannelPeerRow {}
+impl HistoryRow for ChannelPeerRow {
+    const TABLE: &'static str = "channel_peers";
+    const COLUMNS: &'static str = "channel, peer, alias, seen_ms";
+    const TIME: &'static str = "seen_ms";
+
+    fn insert(&self, connection: &Connection) -> rusqlite::Result<()> {
+        let seen_ms = Unsigned("seen_ms", self.seen_ms);
+        store::<Self>(connection, params![self.channel, self.peer, self.alias, seen_ms])
+    }
+
+    fn read(row: &Row<'_>) -> rusqlite::Result<Self> {
+        Ok(Self::new(row.get(0)?, row.get(1)?, row.get(2)?, row.get::<_, Stored>(3)?.0))
     }
 }
 

@@ -76,6 +76,15 @@ CREATE TABLE moves (
 );
 CREATE INDEX moves_by_time ON moves (done_ms);
 ",
+    "
+CREATE TABLE channel_peers (
+    channel TEXT PRIMARY KEY,
+    peer    TEXT NOT NULL,
+    alias   TEXT NOT NULL,
+    seen_ms INTEGER NOT NULL
+);
+CREATE INDEX rebalances_by_time ON moves (done_ms) WHERE kind != 'forward';
+",
 ];
 
 /// Runs the missing steps, each with its new version in one transaction.

@@ -64,13 +64,13 @@ impl Default for Setup {
 #[derive(Debug, thiserror::Error)]
 pub enum WebError {
     /// The port.
-    #[error("the page cannot be served at {0}: {1}; `web.listen` names another port")]
+    #[error("the dashboard cannot listen on {0}: {1}; set another port in `web.listen`")]
     Bind(SocketAddr, std::io::Error),
     /// Too easy to guess.
     #[error("`web.password` needs at least {PASSWORD_MIN} characters")]
     Password,
     /// No randomness.
-    #[error("this machine has no randomness to give: {0}")]
+    #[error("the random number generator failed: {0}")]
     Random(#[from] getrandom::Error),
 }
 

@@ -7,8 +7,8 @@ use super::content::Content;
 use super::files;
 use super::gate::Closed;
 use super::{Shop, live, now_s};
-use crate::desk::Desk;
-use crate::source::{Ask, Refusal};
+use crate::desk::{Desk, Query};
+use crate::source::Refusal;
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 use hyper::header::{self, HeaderMap, HeaderName, HeaderValue};
@@ -70,7 +70,7 @@ impl Shop {
     async fn route(self: Arc<Self>, request: Request<Incoming>, trusted: impl Fn()) -> Reply {
         let headers = request.headers();
         if !self.gate.is_meant(headers) {
-            let text = "this server is not known by that name; if the name is yours, add it to \
+            let text = "unknown host name; if it is yours, add it to \
                         `web.hosts` in the agent's configuration\n";
             return plain(StatusCode::MISDIRECTED_REQUEST, text);
         }
@@ -79,11 +79,11 @@ impl Shop {
         if !folders.ends_with("/api") {
             return match *request.method() {
                 Method::GET | Method::HEAD => page(name, headers),
-                _ => plain(StatusCode::METHOD_NOT_ALLOWED, "the page can only be read\n"),
+                _ => plain(StatusCode::METHOD_NOT_ALLOWED, "method not allowed\n"),
             };
         }
         if self.gate.is_foreign(headers) {
-            return refuse(StatusCode::FORBIDDEN, "foreign", "another site may not ask this");
+            return refuse(StatusCode::FORBIDDEN, "foreign", "cross-site requests are not allowed");
         }
         let known = self.gate.known(headers, now_s());
         if known.is_some() {
@@ -97,7 +97,7 @@ impl Shop {
                 json_reply(StatusCode::OK, &json!({ "ok": { "open": open, "password": password } }))
             }
             (_, _, None) => {
-                let text = "this window is locked; `debal web-link` prints a link that opens it";
+                let text = "not logged in; `debal web-link` prints a login link";
                 refuse(StatusCode::UNAUTHORIZED, "locked", text)
             }
             (&Method::GET, "live", Some(_)) => self.live(&request),
@@ -109,7 +109,7 @@ impl Shop {
                 self.gate.end(mark);
                 json_reply(StatusCode::OK, &json!({ "ok": {} }))
             }
-            _ => refuse(StatusCode::NOT_FOUND, "not_found", "there is no such thing here"),
+            _ => refuse(StatusCode::NOT_FOUND, "not_found", "not found"),
         }
     }
 
@@ -132,10 +132,10 @@ impl Shop {
             Ok(()) => {}
             Err(Closed::Link) => {
                 let text =
-                    "this link was used before or is too old; `debal web-link` makes another";
+                    "this link was already used or has expired; `debal web-link` prints a new one";
                 return refuse(status, "link", text);
             }
-            Err(Closed::Password) => return refuse(status, "password", "that is not the password"),
+            Err(Closed::Password) => return refuse(status, "password", "wrong password"),
             Err(Closed::Wait) => {
                 let text = "too many wrong passwords; wait a minute, or use `debal web-link`";
                 return refuse(StatusCode::TOO_MANY_REQUESTS, "wait", text);
@@ -143,7 +143,7 @@ impl Shop {
         }
         let cookie = self.gate.cookie(now_s, https).ok();
         let Some(cookie) = cookie.and_then(|cookie| HeaderValue::from_str(&cookie).ok()) else {
-            let text = "this machine has no randomness to give; try again";
+            let text = "the random number generator failed; try again";
             return refuse(StatusCode::INTERNAL_SERVER_ERROR, "failed", text);
         };
         let mut reply = json_reply(StatusCode::OK, &json!({ "ok": {} }));
@@ -178,7 +178,7 @@ impl Shop {
                 json_reply(StatusCode::OK, &Self::one(Arc::clone(&desk), question).await)
             }
             Ok(Asked::Many(questions)) if questions.len() > QUESTIONS_MAX => {
-                let text = format!("at most {QUESTIONS_MAX} questions at once");
+                let text = format!("at most {QUESTIONS_MAX} requests at once");
                 refuse(StatusCode::PAYLOAD_TOO_LARGE, "too_long", &text)
             }
             Ok(Asked::Many(questions)) => {
@@ -196,10 +196,10 @@ impl Shop {
     }
 
     async fn one(desk: Arc<Desk>, question: Value) -> Value {
-        let answer = match serde_json::from_value::<Ask>(question) {
+        let answer = match Query::parse(&question) {
             Err(error) => Err(Refusal::new("invalid", error.to_string())),
             Ok(ask) if ask.changes() => {
-                tracing::info!(?ask, "an operator decided on the page");
+                tracing::info!(?ask, "dashboard action");
                 desk.now(ask).await
             }
             Ok(ask) => desk.read(ask).await.map(|answer| Value::clone(&answer)),
@@ -221,14 +221,14 @@ async fn body<T: for<'a> Deserialize<'a>>(request: Request<Incoming>) -> Result<
     let bytes = bytes.map_err(too_long)?.to_bytes();
     // What was sent may be a password: the error names the place, never the text.
     serde_json::from_slice(&bytes).map_err(|error| {
-        let text = format!("not understood, column {}", error.column());
+        let text = format!("invalid request, column {}", error.column());
         refuse(StatusCode::BAD_REQUEST, "invalid", &text)
     })
 }
 
 fn page(name: &str, headers: &HeaderMap) -> Reply {
     let Some(file) = files::file(name) else {
-        return plain(StatusCode::NOT_FOUND, "there is no such page\n");
+        return plain(StatusCode::NOT_FOUND, "not found\n");
     };
     let digest = blake3::hash(file.text.as_bytes()).to_hex();
     let tag = format!("\"{}\"", digest.get(..16).unwrap_or_default());
@@ -271,6 +271,6 @@ fn refuse(status: StatusCode, kind: &str, message: &str) -> Reply {
 }
 
 fn not_from_us() -> Reply {
-    let text = "only the page itself may ask this; behind a proxy, add its name to `web.hosts`";
+    let text = "the request is not from the dashboard; behind a proxy, add its name to `web.hosts`";
     refuse(StatusCode::FORBIDDEN, "foreign", text)
 }

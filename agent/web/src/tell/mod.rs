@@ -83,7 +83,7 @@ impl Teller {
         let message = Message {
             weight: Weight::Notice,
             title: "DEBAL: test message".to_owned(),
-            text: "If you can read this, messages from your agent reach you.".to_owned(),
+            text: "This is a test notification from your DEBAL agent.".to_owned(),
         };
         let mut results = Vec::new();
         for service in self.services() {

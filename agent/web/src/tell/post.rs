@@ -83,11 +83,11 @@ async fn post(
     proxy: Proxy<'_>,
 ) -> Result<(), Fault> {
     let uri: Uri = url.reveal().parse().map_err(|_| Fault::new("the address is not a URL"))?;
-    let host = uri.host().ok_or_else(|| Fault::new("the address names no server"))?.to_owned();
+    let host = uri.host().ok_or_else(|| Fault::new("the URL has no host"))?.to_owned();
     let https = match uri.scheme_str() {
         Some("https") => true,
         Some("http") => false,
-        _ => return Err(Fault::new("the address must begin with https:// or http://")),
+        _ => return Err(Fault::new("the URL must begin with https:// or http://")),
     };
     let port = uri.port_u16().unwrap_or(if https { 443 } else { 80 });
     let authority = uri.authority().map_or("", |authority| authority.as_str());
@@ -102,7 +102,7 @@ async fn post(
         request = request.header(header::AUTHORIZATION, authorization);
     }
     let request = request.body(Full::new(Bytes::from(body.to_string())));
-    let request = request.map_err(|_| Fault::new("the address or the token cannot be sent"))?;
+    let request = request.map_err(|_| Fault::new("the URL or the token has invalid characters"))?;
     let stream = connect(proxy, &host, port).await?;
     if https {
         exchange(encrypt(&host, stream).await?, request).await
@@ -131,7 +131,7 @@ pub async fn encrypt(host: &str, stream: TcpStream) -> Result<TlsStream<TcpStrea
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
     if roots.is_empty() {
-        return Err(Fault::new("this machine trusts no certificates: install ca-certificates"));
+        return Err(Fault::new("no root certificates were found: install ca-certificates"));
     }
     let provider = Arc::new(crypto::ring::default_provider());
     let config =
@@ -139,8 +139,9 @@ pub async fn encrypt(host: &str, stream: TcpStream) -> Result<TlsStream<TcpStrea
     let config = config.map_err(|error| Fault::new(error.to_string()))?;
     let config = config.with_root_certificates(roots).with_no_client_auth();
     let bare = host.trim_start_matches('[').trim_end_matches(']').to_owned();
-    let name = ServerName::try_from(bare).map_err(|_| Fault::new("no certificate can name it"))?;
-    let refused = |error| Fault::new(format!("{host}: no secure connection: {error}"));
+    let name =
+        ServerName::try_from(bare).map_err(|_| Fault::new("the host name is not valid for TLS"))?;
+    let refused = |error| Fault::new(format!("{host}: TLS handshake failed: {error}"));
     TlsConnector::from(Arc::new(config)).connect(name, stream).await.map_err(refused)
 }
 
@@ -149,7 +150,7 @@ async fn exchange(
     request: Request<Full<Bytes>>,
 ) -> Result<(), Fault> {
     // Hyper's own errors can quote what was sent.
-    let lost = |_| Fault::new("the connection was lost before an answer came");
+    let lost = |_| Fault::new("the connection was closed without a response");
     let connection = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await;
     let (mut sender, connection) = connection.map_err(lost)?;
     let driven = tokio::spawn(connection);

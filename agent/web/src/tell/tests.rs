@@ -123,8 +123,8 @@ async fn a_mail_is_handed_in_with_login_and_encoded_text() {
     assert!(heard.contains("AUTH PLAIN AG1lAHB3\r\n"), "{heard}");
     assert!(heard.contains("MAIL FROM:<node@example.org>\r\nRCPT TO:<me@example.org>\r\n"));
     assert!(heard.contains("Subject: =?utf-8?B?REVCQUw6IHRlc3Q=?=\r\n =?utf-8?B?"), "{heard}");
-    // "If you can read this"
-    assert!(heard.contains("\r\n\r\nSWYgeW91IGNhbiByZWFkIHRoaX"), "{heard}");
+    // "This is a test"
+    assert!(heard.contains("\r\n\r\nVGhpcyBpcyBhIHRlc3Q"), "{heard}");
     assert!(heard.lines().all(|line| line.len() <= 90));
     let id = heard.lines().find_map(|line| line.strip_prefix("Message-ID: <")).unwrap();
     assert!(id.ends_with("@example.org>"), "{id}");

@@ -39,7 +39,7 @@ impl Watch {
                 self.dry(status, &mut found);
             }
             Err(refusal) => {
-                let text = format!("The agent does not answer: {refusal}");
+                let text = format!("The agent is not responding: {refusal}");
                 found.push(("agent".to_owned(), Said { weight: Weight::Alarm, text }));
             }
         }
@@ -70,7 +70,7 @@ impl Watch {
             let why = change["reason"].as_str().map(|why| format!(": {}", line(why)));
             let why = why.unwrap_or_default();
             let text =
-                format!("The fee of channel {channel} went back from {from} to {to} ppm{why}");
+                format!("The fee of channel {channel} was reverted from {from} to {to} ppm{why}");
             Said { weight: Weight::Warning, text }
         };
         let new = changes.filter(|change| id(change) > known && change["origin"] == "rollback");
@@ -82,13 +82,15 @@ impl Watch {
             let Some(lasts_ms) = channel["depletion_ms"].as_u64() else { continue };
             let id = plain(channel["channel"].as_str().unwrap_or("-"));
             let key = format!("dry {id}");
-            let limit_ms = if self.told.contains(&key) { RECOVERED_MS } else { DRY_MS };
-            if lasts_ms >= limit_ms {
+            let warned = self.told.contains(&key);
+            let limit_ms = if warned { RECOVERED_MS } else { DRY_MS };
+            // A channel that has been empty for long would be reported after every restart.
+            if lasts_ms >= limit_ms || (lasts_ms == 0 && !warned) {
                 continue;
             }
             let with = channel["alias"].as_str().map(|alias| format!(" with {}", plain(alias)));
             let text = format!(
-                "Channel {id}{} runs dry in about {}: {} are left. See `debal why {id}`",
+                "Channel {id}{} will be depleted in about {}: {} left. See `debal why {id}`",
                 with.unwrap_or_default(),
                 span(lasts_ms / 1_000),
                 sat(channel["local_msat"].as_u64().unwrap_or(0))
@@ -151,7 +153,7 @@ mod tests {
             texts(watch.look(&Ok(status), &Value::Null))
         };
         assert!(lasting(7).is_empty());
-        let text = "Channel 1x2x3 with ada runs dry in about 5 h: 9,000 sat are left. \
+        let text = "Channel 1x2x3 with ada will be depleted in about 5 h: 9,000 sat left. \
                     See `debal why 1x2x3`";
         assert_eq!(lasting(5), [text]);
         assert_eq!([7, 5, 30, 5].map(|hours| lasting(hours).len()), [0, 0, 0, 1]);
@@ -181,7 +183,7 @@ mod tests {
         assert_eq!(watch.rollbacks(&json!({ "changes": [change(1, "rollback")] })), []);
         let all = [change(3, "rollback"), change(2, "rules"), change(1, "rollback")];
         let all = json!({ "changes": all });
-        let text = "The fee of channel 1x2x3 went back from 620 to 500 ppm: it earned less";
+        let text = "The fee of channel 1x2x3 was reverted from 620 to 500 ppm: it earned less";
         assert_eq!(texts(watch.rollbacks(&all)), [text]);
         assert_eq!(watch.rollbacks(&all), []);
     }

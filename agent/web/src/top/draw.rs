@@ -11,10 +11,7 @@ use serde_json::Value;
 
 const GAUGE: u64 = 10;
 /// Of the columns of the channels.
-const WIDTHS: [u16; 8] = [8, 14, 17, 11, 11, 9, 9, 14];
-/// Columns of the screen that all of them need, and how many of them fit into fewer.
-const WIDE: u16 = 100;
-const NARROW: usize = 6;
+const WIDTHS: [u16; 10] = [7, 11, 17, 11, 5, 5, 18, 11, 9, 14];
 const HEAD: Style = Style::new().fg(Color::Black).bg(Color::Green).add_modifier(Modifier::BOLD);
 const CHOSEN: Style = Style::new().fg(Color::Black).bg(Color::Cyan);
 const FOOT: Style = Style::new().fg(Color::Black).bg(Color::Cyan);
@@ -30,7 +27,7 @@ const HELP: [(&str, &str); 11] = [
     ("enter", "open a channel, and close it"),
     ("m, F2", "menu"),
     ("y, n", "in Approvals: approve or decline"),
-    ("r", "in Fee changes: set the fee back"),
+    ("r", "in Fee changes: revert the change"),
     ("p", "pause or resume rebalancing"),
     ("q, F10, ctrl-c", "quit"),
 ];
@@ -57,7 +54,7 @@ pub fn draw(frame: &mut Frame<'_>, model: &mut Model) {
 fn header(model: &Model) -> Vec<Line<'static>> {
     let status = model.status();
     if status.is_null() {
-        return vec![Line::from("asking the agent ...")];
+        return vec![Line::from("connecting to the agent ...")];
     }
     let number = |field: &str| status[field].as_u64().unwrap_or(0);
     let node = match status["alias"].as_str() {
@@ -77,7 +74,7 @@ fn header(model: &Model) -> Vec<Line<'static>> {
     let members = format!("  members {}  peers {}", number("members"), number("peers"));
     let second = match (status["trouble"].as_str(), status["members"].is_null()) {
         (Some(trouble), _) => Line::from(line(trouble)),
-        (None, true) => Line::from(format!("in no network  {}", hanging(status))),
+        (None, true) => Line::from(format!("not in a group  {}", hanging(status))),
         _ => {
             Line::from(vec![Span::styled("leader ", NAME), Span::raw(format!("{leader}{members}"))])
         }
@@ -103,7 +100,7 @@ fn header(model: &Model) -> Vec<Line<'static>> {
 fn hanging(status: &Value) -> String {
     match status["hanging"].as_array().map_or(0, Vec::len) {
         0 => String::new(),
-        hanging => format!("{hanging} payments hang"),
+        hanging => format!("stuck HTLCs: {hanging}"),
     }
 }
 
@@ -112,12 +109,13 @@ fn back_by(status: &Value) -> Option<String> {
     let legs = status["legs"].as_array()?;
     let block = legs.iter().filter_map(|leg| leg["back_by"].as_u64()).min()?;
     let left = block.saturating_sub(status["height"].as_u64()?);
-    Some(format!("if stopped, back by {block} ({})", span(left.saturating_mul(600))))
+    Some(format!("be online by block {block} ({})", span(left.saturating_mul(600))))
 }
 
 fn footer(model: &Model) -> String {
     if let Some((question, _)) = &model.question {
-        return format!(" {question} y: yes, any other key: no");
+        // The keys come first, because a narrow terminal cuts the end off.
+        return format!(" [y/N] {question}");
     }
     if !model.said.is_empty() {
         return format!(" {}", line(&model.said));
@@ -125,7 +123,7 @@ fn footer(model: &Model) -> String {
     let more = match model.view {
         View::Channels => "Enter Channel  a d Sort",
         View::Approvals => "y Approve  n Decline",
-        View::Fees => "r Set back",
+        View::Fees => "r Revert",
         _ => "Enter Back",
     };
     format!(" F1 Help  F2 Menu  {more}  p Pause  F10 Quit")
@@ -152,9 +150,11 @@ fn channels(frame: &mut Frame<'_>, area: Rect, model: &mut Model) {
     });
     let header = Row::new(heads.collect::<Vec<_>>()).style(HEAD);
     let rows: Vec<Row<'_>> = model.rows.iter().map(channel).collect();
-    // Earnings and ids need more than 80 columns; an open channel shows them too.
-    let shown = if area.width < WIDE { NARROW } else { WIDTHS.len() };
-    let widths = WIDTHS.into_iter().take(shown).map(Constraint::Length);
+    // As many as fit: capacity, earnings and ids need more than 80 columns.
+    let widths = WIDTHS.into_iter().scan(0, |used, width| {
+        *used += width + 1;
+        (*used <= area.width + 1).then_some(Constraint::Length(width))
+    });
     let table = Table::new(rows, widths).header(header).row_highlight_style(CHOSEN);
     let mut state = TableState::new().with_offset(model.offset).with_selected(model.cursor);
     frame.render_stateful_widget(table.column_spacing(1), area, &mut state);
@@ -165,7 +165,8 @@ fn channel(row: &ChannelRow) -> Row<'static> {
     let full = usize::try_from(row.percent() * GAUGE / 100).unwrap_or(0);
     let gauge = format!("[{:<10}] {:>3}%", "|".repeat(full), row.percent());
     let state = Style::new().fg(if row.state == "active" { Color::Green } else { Color::Red });
-    let amount = |msat: u64| format!("{:>11}", thousands(msat / 1_000));
+    let rate =
+        |ppm: Option<i64>| Cell::from(ppm.map_or_else(String::new, |ppm| format!("{ppm:>5}")));
     let net = row.net_msat.map_or_else(String::new, |net| {
         format!("{}{}", if net < 0 { "-" } else { "" }, thousands(net.unsigned_abs() / 1_000))
     });
@@ -173,9 +174,11 @@ fn channel(row: &ChannelRow) -> Row<'static> {
         Cell::from(row.state).style(state),
         Cell::from(row.alias.clone()),
         Cell::from(gauge).style(NAME),
-        Cell::from(amount(row.local_msat)),
-        Cell::from(amount(row.capacity_msat)),
-        Cell::from(row.dry.as_ref().map_or_else(String::new, |(seconds, _)| span(*seconds))),
+        Cell::from(format!("{:>11}", thousands(row.local_msat / 1_000))),
+        rate(row.fees_ppm[0]),
+        rate(row.fees_ppm[1]),
+        Cell::from(row.dry.as_ref().map_or_else(String::new, |(_, text)| text.clone())),
+        Cell::from(format!("{:>11}", thousands(row.capacity_msat / 1_000))),
         Cell::from(format!("{net:>9}")),
         Cell::from(row.id.clone()),
     ])
@@ -192,8 +195,7 @@ fn pairs(frame: &mut Frame<'_>, area: Rect, pairs: &[(String, String)]) {
 /// Views that are one column of lines.
 fn list(frame: &mut Frame<'_>, area: Rect, model: &mut Model) {
     let (title, lines) = lines_of(model);
-    let rows =
-        if lines.is_empty() { vec![("nothing here".to_owned(), Style::new())] } else { lines };
+    let rows = if lines.is_empty() { vec![("none".to_owned(), Style::new())] } else { lines };
     let rows = rows.into_iter().map(|(text, style)| {
         let height = u16::try_from(text.lines().count()).unwrap_or(1);
         Row::new([Cell::from(text)]).style(style).height(height)
@@ -218,7 +220,7 @@ fn lines_of(model: &Model) -> (&'static str, Vec<(String, Style)>) {
                 plainly(format!("{what}\n  {price}{}", text(&waits["why"])))
             });
             let observes = model.status()["mode"] == "observe";
-            let head = if observes { "What would be done" } else { "Waiting for your approval" };
+            let head = if observes { "Proposals (observe mode)" } else { "Awaiting approval" };
             (head, said.collect())
         }
         View::Fees => {
@@ -230,7 +232,7 @@ fn lines_of(model: &Model) -> (&'static str, Vec<(String, Style)>) {
                     text(&change["reason"])
                 ))
             });
-            ("Fee changes, the newest first", said.collect())
+            ("Fee changes, newest first", said.collect())
         }
         View::Members => {
             let members = all(&model.news.roster["members"]);
@@ -248,7 +250,7 @@ fn lines_of(model: &Model) -> (&'static str, Vec<(String, Style)>) {
                 let bad = said.weight >= Weight::Warning;
                 (said.text.clone(), if bad { BAD } else { Style::new() })
             });
-            ("Events, the newest first", said.collect())
+            ("Events, newest first", said.collect())
         }
     }
 }

@@ -25,6 +25,8 @@ use tokio::sync::watch;
 const WAITING_MAX: usize = 256;
 /// The agent is asked so often.
 const EVERY: Duration = Duration::from_secs(2);
+/// Rounds between two requests for earnings, which read a month of the books.
+const MONEY_EVERY: u32 = 5;
 /// Times on the screen go on without news.
 const REDRAW: Duration = Duration::from_secs(1);
 
@@ -79,7 +81,7 @@ pub fn top(source: Arc<dyn Source>) -> io::Result<()> {
                     let said = match source.ask(ask).await {
                         Ok(_) => "done".to_owned(),
                         Err(refusal) if refusal.is_absent() => {
-                            "this agent cannot do that".to_owned()
+                            "this agent does not support that".to_owned()
                         }
                         Err(refusal) => refusal.message,
                     };
@@ -123,14 +125,17 @@ async fn fetch(
     wants: watch::Receiver<Vec<String>>,
     inputs: SyncSender<Input>,
 ) {
-    let mut cursor = 0;
-    loop {
+    let (mut cursor, mut money) = (0, Value::Null);
+    for round in (0..MONEY_EVERY).cycle() {
         let mut news = News { status: source.ask(Ask::Status).await, ..News::default() };
         let events = source.ask(Ask::Events { after: cursor }).await.unwrap_or_default();
         cursor = events["cursor"].as_u64().unwrap_or(cursor);
         news.events = events["events"].as_array().cloned().unwrap_or_default();
         let given = |answer: crate::Answer| answer.unwrap_or(Value::Null);
-        news.money = given(source.ask(Ask::Money { days: 30 }).await);
+        if round == 0 {
+            money = given(source.ask(Ask::Money { days: 30 }).await);
+        }
+        news.money = money.clone();
         news.changes = given(source.ask(Ask::FeeChanges).await);
         news.approvals = given(source.ask(Ask::Approvals).await);
         news.roster = given(source.ask(Ask::Roster).await);

@@ -1,14 +1,12 @@
 //! What is on the screen, and what keys do to it. It draws nothing and asks nobody.
 
 use crate::source::{Ask, Refusal};
-use crate::words::{self, Names, Said, plain, sat, span};
+use crate::words::{self, Names, Said, plain, sat};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// Events kept.
 const EVENTS_MAX: usize = 500;
-/// Channels whose outlook is asked for at once.
-const ASKED_MAX: usize = 60;
 
 /// A key, by what it does elsewhere.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,8 +81,9 @@ pub const MENU: [(View, &str); 5] = [
 ];
 
 /// Columns of the channels.
-pub const COLUMNS: [&str; 8] =
-    ["Status", "Alias", "Gauge", "Outbound", "Capacity", "Runs dry", "Net 30 d", "ID"];
+pub const COLUMNS: [&str; 10] = [
+    "Status", "Alias", "Gauge", "Outbound", "Fee", "Peer", "Forecast", "Capacity", "Net 30 d", "ID",
+];
 
 /// A channel as a row.
 #[derive(Clone, Debug, Default)]
@@ -94,7 +93,9 @@ pub struct Row {
     pub alias: String,
     pub local_msat: u64,
     pub capacity_msat: u64,
-    /// Seconds until it is empty, and how it is said.
+    /// Our fee rate and the peer's, ppm.
+    pub fees_ppm: [Option<i64>; 2],
+    /// Seconds until it is depleted or full, and how that is said.
     pub dry: Option<(u64, String)>,
     /// Earned less spent, where the agent tells it.
     pub net_msat: Option<i64>,
@@ -149,9 +150,14 @@ impl Model {
         self.news = news;
         let status = self.status();
         let channels = status["channels"].as_array().cloned().unwrap_or_default();
-        let known = |id: &str| channels.iter().any(|channel| channel["channel"] == id);
-        self.whys.retain(|id, _| known(id));
-        self.rows = channels.iter().map(|channel| self.row(channel)).collect();
+        self.whys.retain(|id, _| *id == self.open);
+        let money = self.news.money["channels"].as_array().into_iter().flatten();
+        let nets = money.filter_map(|it| {
+            let net_msat = it["earned_msat"].as_i64()? - it["spent_msat"].as_i64()?;
+            Some((it["channel"].as_str()?, net_msat))
+        });
+        let nets = nets.collect();
+        self.rows = channels.iter().map(|channel| self.row(channel, &nets)).collect();
         self.arrange();
         Then::GoOn
     }
@@ -166,38 +172,23 @@ impl Model {
         self.news.status.as_ref().unwrap_or(&Value::Null)
     }
 
-    fn row(&self, channel: &Value) -> Row {
+    fn row(&self, channel: &Value, nets: &BTreeMap<&str, i64>) -> Row {
         let id = channel["channel"].as_str().unwrap_or("-").to_owned();
         let state = match (channel["frozen"].as_bool(), channel["peer_up"].as_bool()) {
             (Some(true), _) => "frozen",
-            (_, Some(false)) => "inactive",
+            (_, Some(false)) => "offline",
             _ => "active",
         };
-        let money = self.news.money["channels"].as_array().into_iter().flatten();
-        let money = money.into_iter().find(|earned| earned["channel"] == id.as_str());
-        let net =
-            |earned: &Value| Some(earned["earned_msat"].as_i64()? - earned["spent_msat"].as_i64()?);
         Row {
             state,
             alias: self.names.name(channel["peer"].as_str().unwrap_or("-")),
             local_msat: channel["local_msat"].as_u64().unwrap_or(0),
             capacity_msat: channel["capacity_msat"].as_u64().unwrap_or(0),
-            dry: self.dry(&id, channel),
-            net_msat: money.and_then(net),
+            fees_ppm: ["fee_ppm", "peer_fee_ppm"].map(|field| channel[field].as_i64()),
+            dry: words::outlook(channel),
+            net_msat: nets.get(id.as_str()).copied(),
             id,
         }
-    }
-
-    /// When it runs dry: at 50 %, with the ends at 10 and 90 %.
-    fn dry(&self, id: &str, channel: &Value) -> Option<(u64, String)> {
-        let times = self.whys.get(id).map(|why| &why["forecast"]["depletion_s"]);
-        if let Some(times) = times.filter(|times| times.is_array()) {
-            let said = |index: usize| times[index].as_u64().map_or_else(|| ">7 d".to_owned(), span);
-            let middle = times[1].as_u64().or(times[0].as_u64())?;
-            return Some((middle, format!("{} ({}-{})", said(1), said(0), said(2))));
-        }
-        let seconds = channel["depletion_ms"].as_u64()? / 1_000;
-        Some((seconds, format!("about {}", span(seconds))))
     }
 
     fn arrange(&mut self) {
@@ -207,27 +198,25 @@ impl Model {
                 0 => a.state.cmp(b.state),
                 2 => a.percent().cmp(&b.percent()),
                 3 => a.local_msat.cmp(&b.local_msat),
-                4 => a.capacity_msat.cmp(&b.capacity_msat),
-                5 => {
+                4 => a.fees_ppm[0].cmp(&b.fees_ppm[0]),
+                5 => a.fees_ppm[1].cmp(&b.fees_ppm[1]),
+                6 => {
                     let dry =
                         |row: &Row| row.dry.as_ref().map_or(u64::MAX, |(seconds, _)| *seconds);
                     dry(a).cmp(&dry(b))
                 }
-                6 => a.net_msat.cmp(&b.net_msat),
-                7 => a.id.cmp(&b.id),
+                7 => a.capacity_msat.cmp(&b.capacity_msat),
+                8 => a.net_msat.cmp(&b.net_msat),
+                9 => a.id.cmp(&b.id),
                 _ => a.alias.to_lowercase().cmp(&b.alias.to_lowercase()),
             };
             if descends { order.reverse() } else { order }
         });
     }
 
-    /// The channels whose outlook is on the screen.
+    /// The channel whose details are on the screen, if any.
     pub fn on_screen(&self) -> Vec<String> {
-        if self.view == View::Channel {
-            return vec![self.open.clone()];
-        }
-        let shown = self.rows.iter().skip(self.offset).take(self.page.clamp(1, ASKED_MAX));
-        shown.map(|row| row.id.clone()).collect()
+        if self.view == View::Channel { vec![self.open.clone()] } else { Vec::new() }
     }
 
     /// What waits for a word; where the agent only watches, what it would do.
@@ -259,7 +248,7 @@ impl Model {
             return if key == Key::Char('y') {
                 Then::Do(ask)
             } else {
-                self.say("left as it is".to_owned())
+                self.say("cancelled".to_owned())
             };
         }
         let last = self.lines().saturating_sub(1);
@@ -332,7 +321,7 @@ impl Model {
                 let Some(id) = change["id"].as_i64() else { return };
                 let channel = text(&change["channel"]);
                 let fee = &change["old"]["fee_ppm"];
-                let question = format!("Set the fee of {channel} back to {fee} ppm?");
+                let question = format!("Revert the fee of {channel} to {fee} ppm?");
                 Some((question, Ask::RollBackFee { id }))
             }
             (_, 'p') => self.status()["rebalancing"].as_bool().map(|on| {
@@ -361,25 +350,30 @@ impl Model {
             ("Outbound", outbound),
         ];
         if let Some((_, dry)) = &row.dry {
-            lines.push(("Runs dry", dry.clone()));
+            lines.push(("Forecast", dry.clone()));
         }
+        lines.extend(words::forecast_range(&why["forecast"]).map(|range| ("Range", range)));
         let would = match (why["want"].as_str(), amount("receive_msat"), amount("send_msat")) {
             // Something stands in the way.
-            (Some("receive"), 0, _) => Some("needs a refill, but cannot get one now".to_owned()),
-            (Some("send"), _, 0) => Some("has too much, but cannot move it now".to_owned()),
-            (Some("receive"), refill, _) => Some(format!("refill with up to {}", sat(refill))),
-            (Some("send"), _, surplus) => Some(format!("move up to {} out", sat(surplus))),
-            (Some(_), ..) => Some("leave it as it is".to_owned()),
+            (Some("receive"), 0, _) => {
+                Some("needs local balance, but no rebalance is possible now".to_owned())
+            }
+            (Some("send"), _, 0) => {
+                Some("has surplus local balance that cannot be moved now".to_owned())
+            }
+            (Some("receive"), refill, _) => Some(format!("rebalance up to {} in", sat(refill))),
+            (Some("send"), _, surplus) => Some(format!("rebalance up to {} out", sat(surplus))),
+            (Some(_), ..) => Some("no rebalance needed".to_owned()),
             (None, ..) => None,
         };
-        lines.extend(would.map(|would| ("Would", would)));
+        lines.extend(would.map(|would| ("Plan", would)));
         if let Some(explanation) = why["explanation"].as_str() {
-            lines.push(("Why", words::line(explanation)));
+            lines.push(("Reason", words::line(explanation)));
         }
         if let Some(blocked) = why["blocked_by"].as_str().filter(|by| *by != "none") {
             lines.push(("Blocked by", plain(&blocked.replace('_', " "))));
         }
-        lines.extend(why["next"].as_str().map(|next| ("Would help", words::line(next))));
+        lines.extend(why["next"].as_str().map(|next| ("Next step", words::line(next))));
         lines.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
     }
 }

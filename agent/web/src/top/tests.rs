@@ -9,7 +9,8 @@ use serde_json::json;
 fn channel(id: &str, alias: &str, local_sat: u64, capacity_sat: u64) -> Value {
     json!({ "channel": id, "peer": format!("{alias}{}", "0".repeat(60)), "alias": alias,
         "local_msat": local_sat * 1_000, "capacity_msat": capacity_sat * 1_000,
-        "peer_up": true, "frozen": false, "depletion_ms": null })
+        "peer_up": true, "frozen": false, "fee_ppm": 620, "peer_fee_ppm": 75,
+        "depletion_ms": (local_sat == 10).then_some(10_800_000) })
 }
 
 fn model() -> Model {
@@ -23,16 +24,13 @@ fn model() -> Model {
         approvals: json!({ "approvals": [{ "id": "7", "what": "Raise a fee", "why": "it sells out" }] }),
         changes: json!({ "changes": [{ "id": 3, "channel": "1x1x1", "state": "confirmed",
             "old": { "fee_ppm": 500 }, "new": { "fee_ppm": 620 }, "reason": "flow" }] }),
-        whys: vec![("1x1x1".to_owned(), json!({ "want": "receive", "receive_msat": 40_000,
-            "explanation": "It sells out.", "blocked_by": "none",
-            "forecast": { "depletion_s": [3_600, 10_800, null] } }))],
         ..News::default()
     });
     model
 }
 
 fn screen(model: &mut Model) -> String {
-    let mut terminal = Terminal::new(TestBackend::new(80, 12)).unwrap();
+    let mut terminal = Terminal::new(TestBackend::new(80, 16)).unwrap();
     terminal.draw(|frame| draw(frame, model)).unwrap();
     let buffer = terminal.backend().buffer().clone();
     let lines = buffer.content.chunks(80);
@@ -49,16 +47,25 @@ fn channels_show_bars_names_and_when_they_run_dry_in_eighty_columns() {
     let shown = screen(&mut model);
     assert!(shown.contains("DEBAL mine  suggest"), "{shown}");
     assert!(
-        shown.contains("if stopped, back by 936 (6 h)   1 to approve (m)   spent 82 sat"),
+        shown.contains("be online by block 936 (6 h)   1 to approve (m)   spent 82 sat"),
         "{shown}"
     );
-    assert!(shown.contains("active   carol          [|         ]  10%"), "{shown}");
+    assert!(
+        shown.contains(
+            "active  carol       [|         ]  10%          10   620    75 Depleted in 3 h"
+        ),
+        "{shown}"
+    );
     assert!(shown.contains("1,234,567"), "{shown}");
     assert!(!shown.contains('\u{1b}') && shown.contains("bob[31m"), "{shown}");
     model.press(Key::Char('\n'));
+    let why = json!({ "want": "receive", "receive_msat": 40_000,
+        "forecast": { "depletion_s": [3_600, 10_800, null] } });
+    model.hear(News { whys: vec![("1x1x1".to_owned(), why)], ..model.news.clone() });
     let opened = screen(&mut model);
-    assert!(opened.contains("Would  refill with up to 40 sat"), "{opened}");
-    assert!(opened.contains("Runs dry  3 h (60 min->7 d)"), "{opened}");
+    for line in ["Plan  rebalance up to 40 sat in", "Depleted in 3 h", "in 60 min to over a week"] {
+        assert!(opened.contains(line), "{opened}");
+    }
 }
 
 #[test]
@@ -87,7 +94,7 @@ fn nothing_is_decided_without_a_second_key() {
     typed(&mut model, "mj\n");
     assert_eq!(model.view, View::Approvals);
     assert_eq!(typed(&mut model, "y"), Then::GoOn);
-    assert!(screen(&mut model).contains("Approve: Raise a fee? y: yes"));
+    assert!(screen(&mut model).contains("[y/N] Approve: Raise a fee?"));
     assert_eq!(typed(&mut model, "x"), Then::GoOn);
     assert_eq!(typed(&mut model, "yy"), Then::Do(Ask::Approve { id: "7".to_owned() }));
     assert_eq!(typed(&mut model, "ny"), Then::Do(Ask::Decline { id: "7".to_owned() }));

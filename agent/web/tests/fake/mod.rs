@@ -4,7 +4,9 @@
 #![allow(dead_code, reason = "each program that includes this uses a part of it")]
 #![allow(clippy::unwrap_used)]
 
-use debal_web::{Answer, Ask, Refusal, Source};
+mod books;
+
+use debal_web::{Answer, Ask, Refusal, Request, Source};
 use serde_json::{Value, json};
 use std::sync::Mutex;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -38,6 +40,7 @@ struct State {
     approvals: Vec<Value>,
     changes: Vec<Value>,
     decided: Vec<Ask>,
+    ordered: Vec<Request>,
     /// Whether it has money, approvals and changes at all.
     full: bool,
 }
@@ -66,8 +69,10 @@ fn channel(index: usize) -> Value {
         "peer": node(index + 1), "alias": if index == 2 { HOSTILE.to_owned() } else { alias },
         "capacity_msat": capacity, "local_msat": local, "remote_msat": capacity - local,
         "locked_msat": if index == 1 { 50_000_000 } else { 0 }, "reserved_msat": capacity / 100,
+        "fee_ppm": 40 + drawn(index + 11, 900), "base_fee_msat": 0,
+        "peer_fee_ppm": 1 + drawn(index + 17, 600), "peer_base_fee_msat": 1_000,
         "seq": 7, "frozen": false, "peer_up": index != 5,
-        "depletion_ms": if index.is_multiple_of(4) { json!(7_200_000 + index * 600_000) } else { Value::Null },
+        "depletion_ms": if index.is_multiple_of(4) { json!(7_200_000 + index * 6_000_000) } else { Value::Null },
     })
 }
 
@@ -88,9 +93,16 @@ impl Fake {
         let mut state = fake.state.lock().unwrap();
         state.full = false;
         let status = &mut state.status;
-        for field in
-            ["mode", "alias", "legs", "height", "budget_hour_msat", "budget_day_msat", "messages"]
-        {
+        for field in [
+            "mode",
+            "alias",
+            "fee_max_ppm",
+            "legs",
+            "height",
+            "budget_hour_msat",
+            "budget_day_msat",
+            "messages",
+        ] {
             status.as_object_mut().unwrap().remove(field);
         }
         for channel in status["channels"].as_array_mut().unwrap() {
@@ -107,7 +119,7 @@ impl Fake {
             "node": node(0), "alias": "Corner Shop", "mode": "suggest", "epoch": 1_207,
             "leader": node(2), "leader_epoch": 1_207, "members": 9, "peers": 8,
             "addresses": ["/ip4/127.0.0.1/tcp/9800"], "rebalancing": true, "request": "none",
-            "plan_mode": "leader", "fees_hour_msat": 12_000, "fees_day_msat": 82_400,
+            "fee_max_ppm": 1_000, "plan_mode": "leader", "fees_hour_msat": 12_000, "fees_day_msat": 82_400,
             "budget_hour_msat": 100_000, "budget_day_msat": 1_000_000, "messages": ["telegram", "mail"],
             "height": 812_900, "legs": [{
                 "cycle": "ab12", "hop": 1, "side": "incoming", "channel": "800037x11x1",
@@ -142,11 +154,12 @@ impl Fake {
         };
         let approvals = vec![json!({
             "id": "r-17", "what": "Move 400,000 sat from River to ACINQ",
-            "why": "ACINQ runs dry in about 2 h and has earned 1,900 sat this week",
+            "why": "ACINQ will be depleted in about 2 h", "amount_msat": 400_000_000,
             "cost_msat": 96_000, "about_ppm": 130, "gain_msat": 410_000, "expires_unix_ms": now_ms + 3_600_000,
         })];
         let changes = vec![change(3, 0, 500, 620), change(2, 2, 120, 90), change(1, 0, 450, 500)];
-        let state = State { status, events, approvals, changes, decided: Vec::new(), full: true };
+        let (decided, ordered) = Default::default();
+        let state = State { status, events, approvals, changes, decided, ordered, full: true };
         Self { state: Mutex::new(state) }
     }
 
@@ -169,6 +182,11 @@ impl Fake {
         event["seq"] = json!(state.events.len() + 1);
         event["at_unix_ms"] = json!(now_ms());
         state.events.push(event);
+    }
+
+    /// The rebalances and settings that the operator has sent.
+    pub fn ordered(&self) -> Vec<Request> {
+        self.state.lock().unwrap().ordered.clone()
     }
 
     /// What the operator decided so far.
@@ -222,10 +240,12 @@ fn why(state: &State, id: &str) -> Answer {
 }
 
 fn money(state: &State) -> Value {
-    let days: Vec<Value> = (0..30usize).map(|day| {
-        json!({ "day": format!("2026-11-{:02}", day + 1), "earned_msat": 90_000 + drawn(day, 400_000),
+    let days: Vec<Value> = (0..30usize)
+        .map(|day| {
+            json!({ "day": books::day_name(29 - day), "earned_msat": 90_000 + drawn(day, 400_000),
             "spent_msat": drawn(day + 7, 150_000) })
-    }).collect();
+        })
+        .collect();
     let sum = |field: &str| days.iter().filter_map(|day| day[field].as_u64()).sum::<u64>();
     let channels = state.status["channels"].as_array().unwrap().iter().enumerate();
     let channels = channels.map(|(index, channel)| {
@@ -255,6 +275,10 @@ fn members() -> Value {
 
 #[async_trait::async_trait]
 impl Source for Fake {
+    async fn request(&self, request: Request) -> Answer {
+        books::answer(&mut self.state.lock().unwrap(), request)
+    }
+
     async fn ask(&self, ask: Ask) -> Answer {
         let mut state = self.state.lock().unwrap();
         if ask.changes() {

@@ -1,0 +1,110 @@
+//! The dashboard's requests: lists from the books, a channel's settings, a manual rebalance.
+
+use super::looks::{self, Result};
+use super::op::ApiError;
+use super::{kept, ops};
+use crate::config::{Changes, EditError};
+use crate::keeping::manual::{Manual, Order};
+use crate::records::{ON_CHAIN, Selection, net_msat};
+use debal_store::history::{MoveKind, MoveRow};
+use debal_web::Activity;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use std::path::Path;
+use std::sync::Arc;
+
+/// Rows in one answer.
+const ROWS_MAX: usize = 1_000;
+
+/// What the dashboard can request; `debal_web::Request` is the sending side.
+#[derive(Debug, Deserialize)]
+#[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
+pub(super) enum DashboardRequest {
+    Activity { kind: Activity, channel: Option<String>, limit: usize },
+    ChannelSettings { channel: String },
+    SetChannelSettings { channel: String, changes: Changes },
+    RunRebalance(Order),
+}
+
+impl DashboardRequest {
+    /// The request in a line, if it is one of these.
+    pub(super) fn parse(line: &[u8]) -> Option<Self> {
+        let mut object: serde_json::Map<String, Value> = serde_json::from_slice(line).ok()?;
+        object.remove("id")?.as_u64()?;
+        serde_json::from_value(Value::Object(object)).ok()
+    }
+
+    pub(super) async fn answer(self, directory: &Path, manual: Option<&Arc<Manual>>) -> Result {
+        let manual = manual.cloned().ok_or_else(kept::nobody);
+        match self {
+            Self::Activity { kind, channel, limit } => {
+                let channels = channel.as_deref().map(ops::channel_id).transpose()?;
+                let selection = Selection {
+                    time_ms: 0..u64::MAX,
+                    channels: channels.into_iter().collect(),
+                    min_msat: 0,
+                    limit: limit.min(ROWS_MAX),
+                };
+                let directory = directory.to_owned();
+                looks::blocking(move || activity(&directory, kind, &selection)).await
+            }
+            Self::ChannelSettings { channel } => settings(manual?, &channel, None).await,
+            Self::SetChannelSettings { channel, changes } => {
+                settings(manual?, &channel, Some(changes)).await
+            }
+            Self::RunRebalance(order) => Ok(json!(manual?.order(order).await?)),
+        }
+    }
+}
+
+fn activity_of(row: &MoveRow) -> Activity {
+    match row.kind {
+        MoveKind::Forward => Activity::Forwards,
+        MoveKind::Cycle => Activity::Cycles,
+        MoveKind::Rebalance if row.channel_out == ON_CHAIN => Activity::Swaps,
+        MoveKind::Rebalance => Activity::Rebalances,
+    }
+}
+
+fn activity(directory: &Path, kind: Activity, selection: &Selection) -> Result {
+    let records = looks::records(directory)?;
+    let rows = match kind {
+        Activity::Forwards => records.forwards(selection)?,
+        _ => records.rebalances(selection, |row| activity_of(row) == kind)?,
+    };
+    let peers = records.peers();
+    let alias = |channel: &String| peers.get(channel).map(|peer| &peer.alias);
+    let shown = rows.iter().rev().map(|row| {
+        json!({
+            "at_unix_ms": row.done_ms,
+            "channel_in": row.channel_in,
+            "alias_in": alias(&row.channel_in),
+            "channel_out": row.channel_out,
+            "alias_out": alias(&row.channel_out),
+            "amount_msat": if kind == Activity::Forwards { row.out_msat } else { row.in_msat },
+            "net_msat": net_msat(row),
+        })
+    });
+    Ok(json!({ "rows": shown.collect::<Vec<_>>() }))
+}
+
+/// A channel's settings, after `changes` if there are any.
+async fn settings(manual: Arc<Manual>, channel: &str, changes: Option<Changes>) -> Result {
+    let id = ops::channel_id(channel)?;
+    let peer = manual.peer_of(id).ok_or_else(|| ops::no_channel(id))?;
+    looks::blocking(move || {
+        if let Some(changes) = changes {
+            manual.settings_file().write(id, &changes)?;
+            tracing::info!(channel = %id, ?changes, "channel settings saved");
+        }
+        Ok(json!(manual.settings_file().read(id, peer)?))
+    })
+    .await
+}
+
+impl From<EditError> for ApiError {
+    fn from(error: EditError) -> Self {
+        let kind = if matches!(error, EditError::Write { .. }) { "failed" } else { "invalid" };
+        Self::new(kind, error.to_string())
+    }
+}

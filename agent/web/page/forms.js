@@ -1,0 +1,133 @@
+// The two forms: a manual rebalance, and the settings of a channel.
+
+import { ask } from "./agent.js";
+import { say } from "./panels.js";
+import { byId, el, exact, number, percent, price, put } from "./words.js";
+
+const [rebalance, settings] = ["rebalance", "settings"].map(id => byId(id).querySelector("form"));
+for (const form of [rebalance, settings]) {
+  form.querySelector("[value=close]").addEventListener("click", () => form.parentNode.close());
+}
+
+/** Sends a form's request. The form is disabled meanwhile, so nothing is sent twice. */
+async function send(form, request) {
+  const controls = form.querySelectorAll("fieldset, button:not([value=close])");
+  for (const control of controls) control.disabled = true;
+  try {
+    const answer = await ask(request);
+    if (answer === null) throw new Error("This agent does not support that.");
+    return answer;
+  } finally {
+    for (const control of controls) control.disabled = false;
+  }
+}
+
+const result = (...lines) => rebalance.querySelector(".result").replaceChildren(...lines);
+
+function labelPayButton() {
+  const { amount, ppm } = rebalance.elements;
+  const most = amount.value && ppm.value ? ` for at most ${price((amount.value * ppm.value) / 1000)}` : "";
+  put(rebalance.querySelector("[value=pay]"), `Rebalance${most}`);
+}
+
+/** Opens the form; `from` or `to` is the channel that it was opened for. */
+export function openRebalance(channels, names, status, { from, to }) {
+  const fields = rebalance.elements;
+  if (!rebalance.querySelector("fieldset").disabled) {
+    const share = channel => percent(channel.local_msat, channel.capacity_msat);
+    const sorted = channels.toSorted((a, b) => share(a) - share(b));
+    const option = one => el("option", { value: one.channel }, `${names(one.peer)}: ${share(one)} % local (${one.channel})`);
+    fields.to.replaceChildren(...sorted.map(option));
+    fields.from.replaceChildren(el("option", { value: "" }, "Any with surplus"), ...sorted.toReversed().map(option));
+    const target = sorted.find(one => (to ? one.channel === to : one.channel !== from && one.peer_up !== false));
+    const source = sorted.find(one => one.channel === from);
+    const gaps = [target && target.capacity_msat / 2 - target.local_msat, source && source.local_msat - source.capacity_msat / 2];
+    const toHalf = Math.floor(Math.min(...gaps.filter(gap => gap != null)) / 1e6) * 1000;
+    [fields.from.value, fields.to.value] = [from ?? "", target?.channel ?? ""];
+    [fields.amount.value, fields.ppm.value] = [toHalf > 0 && toHalf < Infinity ? toHalf : "", status.fee_max_ppm];
+    labelPayButton();
+    result();
+  }
+  rebalance.parentNode.showModal();
+}
+
+function describe({ dry_run, moved_sat, fee_msat, ppm, payments, channels, limited_by, max_fee_msat }, amountSat) {
+  const moved = `${number(moved_sat)} of ${number(amountSat)} sat for ${exact(fee_msat)} sat (${number(ppm)} ppm)`;
+  const lines = [
+    ...payments.filter(one => one.outcome === "paid").slice(0, 5).map(one => `${number(one.sat)} sat via ${one.via.join(" → ")}`),
+    ...channels.filter(one => one.reason).map(one => `${one.name}: ${one.reason.text}`),
+    limited_by && `The budget allows ${number(max_fee_msat / 1000)} sat (${limited_by}).`,
+  ];
+  const outcomes = dry_run ? [`Routes found for ${moved}. Nothing was sent.`, "No route found."] : [`Moved ${moved}.`, "Nothing was moved."];
+  return [outcomes[moved_sat ? 0 : 1], ...lines.filter(Boolean)];
+}
+
+rebalance.addEventListener("input", () => {
+  labelPayButton();
+  result();
+});
+rebalance.addEventListener("submit", async event => {
+  event.preventDefault();
+  const { from, to, amount, ppm } = rebalance.elements;
+  const dry_run = event.submitter?.value !== "pay";
+  const order = { op: "run_rebalance", from: from.value || null, to: to.value, amount_sat: Number(amount.value), max_ppm: Number(ppm.value), dry_run };
+  result(el("p", {}, dry_run ? "Searching for routes…" : "Paying… This continues if you close the form."));
+  let lines;
+  try {
+    lines = describe(await send(rebalance, order), order.amount_sat);
+  } catch (error) {
+    // A proxy's timeout or a lost connection says nothing about the payment.
+    const lost = !dry_run && (error instanceof TypeError || error instanceof SyntaxError);
+    lines = [lost ? "No response. The rebalance may still be running; check History before you try again." : error.message];
+  }
+  result(...lines.map((line, index) => el("p", { class: index ? "soft" : "" }, line)));
+  if (dry_run) return;
+  if (!rebalance.parentNode.open) say(lines[0]);
+  document.dispatchEvent(new Event("changed"));
+});
+
+const fields = [...settings.querySelectorAll("input, select")];
+/** Scales without binary rounding errors; the configuration has six decimals. */
+const scaled = (text, factor) => String(Number((text * factor).toFixed(6)));
+const SWITCH_DEFAULTS = { managed: "true" };
+
+export async function openSettings(channel, name) {
+  const answer = await ask({ op: "channel_settings", channel }).catch(error => say(error.message));
+  if (!answer) return;
+  const { file, own, inherited } = answer;
+  for (const field of fields) {
+    const shown = text => (text != null && "percent" in field.dataset ? scaled(text, 100) : text);
+    if (field.type === "number") {
+      field.placeholder = shown(inherited[field.name]) ?? "not set";
+    } else {
+      const usual = (inherited[field.name] ?? SWITCH_DEFAULTS[field.name]) === "true" ? "yes" : "no";
+      field.replaceChildren(...[["", `default (${usual})`], ["true", "yes"], ["false", "no"]].map(([value, text]) => el("option", { value }, text)));
+    }
+    field.value = field.dataset.saved = shown(own[field.name]) ?? "";
+  }
+  settings.dataset.channel = channel;
+  settings.querySelector("[value=save]").disabled = !file;
+  put(byId("settings-head"), `${name} (${channel})`);
+  put(settings.querySelector(".file"), file ? `Saved in ${file}. An empty field inherits the peer's or the node's value.` : "The agent was started without a configuration file.");
+  put(settings.querySelector(".result"), "");
+  settings.parentNode.showModal();
+}
+
+settings.addEventListener("input", ({ target }) => {
+  // The two are one setting.
+  const other = { target: "target_sat", target_sat: "target" }[target.name];
+  if (other) settings.elements[other].value = "";
+});
+settings.addEventListener("submit", async event => {
+  event.preventDefault();
+  const value = field => (field.type === "number" ? scaled(field.value, "percent" in field.dataset ? 0.01 : 1) : field.value);
+  const changed = fields.filter(field => field.value !== field.dataset.saved);
+  const changes = Object.fromEntries(changed.map(field => [field.name, field.value === "" ? null : value(field)]));
+  try {
+    if (changed.length) await send(settings, { op: "set_channel_settings", channel: settings.dataset.channel, changes });
+    settings.parentNode.close();
+    if (changed.length) say("Saved. The agent applies it within a few seconds.");
+  } catch (error) {
+    put(settings.querySelector(".result"), `Not saved: ${error.message}`);
+  }
+});

@@ -1,0 +1,77 @@
+//! Requests beyond [`crate::Ask`], which is released and cannot gain variants.
+
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// A list in the books.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Activity {
+    /// Payments of others.
+    Forwards,
+    /// Circular payments, automatic or manual.
+    Rebalances,
+    /// Swaps of on-chain funds for local balance.
+    Swaps,
+    /// Cycles of a group.
+    Cycles,
+}
+
+/// As JSON each is a request of the control socket.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
+#[non_exhaustive]
+pub enum Request {
+    /// The newest rows of a list, the newest first: `{"rows":[{"at_unix_ms","channel_in",
+    /// "alias_in","channel_out","alias_out","amount_msat","net_msat"}]}`.
+    Activity {
+        /// Which list.
+        kind: Activity,
+        /// Only rows with this incoming or outgoing channel.
+        channel: Option<String>,
+        /// At most so many.
+        limit: usize,
+    },
+    /// The newest cycles of a group, the oldest first, with route, probability and outcome.
+    GroupCycles {
+        /// At most so many.
+        last: usize,
+    },
+    /// The rebates that this node and each member owe each other.
+    Rebates {},
+    /// A channel's settings: `{"file","own","inherited"}`, the last two as text by key.
+    ChannelSettings {
+        /// The channel.
+        channel: String,
+    },
+    /// Changes them in the configuration file, all or none, and answers like the above.
+    SetChannelSettings {
+        /// The channel.
+        channel: String,
+        /// New values by key; `None` removes the key.
+        changes: BTreeMap<String, Option<String>>,
+    },
+    /// A manual rebalance within the agent's budget. It is answered when it has ended, like
+    /// `debal rebalance --json`, with `limited_by` if the budget was the tighter limit.
+    RunRebalance {
+        /// The source channel; without one, any that has local balance to spare.
+        from: Option<String>,
+        /// The target channel.
+        to: String,
+        /// The amount.
+        amount_sat: u64,
+        /// The highest fee rate.
+        max_ppm: u32,
+        /// Only find routes and their price.
+        dry_run: bool,
+    },
+}
+
+impl Request {
+    /// Whether it is an order of the operator. Those are never answered from a cache.
+    #[must_use]
+    pub const fn is_order(&self) -> bool {
+        matches!(self, Self::SetChannelSettings { .. } | Self::RunRebalance { .. })
+    }
+}

@@ -1,0 +1,110 @@
+//! Example data: a member of a group, its books, its settings and manual rebalances.
+
+use super::{Fake, State, drawn, node, now_ms};
+use debal_web::{Activity, Answer, Refusal, Request};
+use serde_json::{Value, json};
+
+/// Made-up aliases. The first is the node's own, the next six are its peers.
+const ALIASES: [&str; 8] = ["example", "alice", "bob", "carol", "dave", "erin", "frank", "grace"];
+
+impl Fake {
+    /// A member of a group of four, with three proposals.
+    pub fn member() -> Self {
+        let fake = Self::with_channels(6);
+        let mut state = fake.state.lock().unwrap();
+        let status = state.status.as_object_mut().unwrap();
+        for field in ["members", "leader", "leader_epoch", "epoch", "legs"] {
+            status.remove(field);
+        }
+        let channels = status["channels"].as_array_mut().unwrap();
+        for (channel, alias) in channels.iter_mut().zip(&ALIASES[1..]) {
+            channel["alias"] = json!(alias);
+        }
+        let member =
+            |at: usize| json!({ "node": node(at), "alias": ALIASES[at], "online": at != 6 });
+        let members = [0, 1, 4, 6].map(member);
+        state.status["alias"] = json!("Example data");
+        state.status["group"] =
+            json!({ "name": "friends", "epoch": 1_207, "leader": node(4), "members": members });
+        state.status["cycles"] = json!({ "state": "1 cycle is planned for this epoch", "open": 0,
+            "committed": 22, "rolled_back": 3, "moved_msat": 1_980_000_000, "cost_msat": 61_000,
+            "saved_msat": 340_000, "owed_to_us_msat": 12_000, "owed_by_us_msat": 4_000,
+            "disputed_msat": 2_000 });
+        state.approvals = vec![
+            json!({ "id": "r1", "what": "Move 400,000 sat from bob to alice", "why": "Demand is high",
+                "price": "about 52 sat (130 ppm), at most 96 sat", "cost_msat": 96_000, "gain_msat": 410_000 }),
+            json!({ "id": "r2", "what": "Move 150,000 sat from carol to erin", "why": "Below its target",
+                "price": "about 14 sat (90 ppm), at most 55 sat", "cost_msat": 54_500, "gain_msat": 0 }),
+            json!({ "id": "f1", "kind": "fee", "what": "Set the fee for dave to 250 ppm", "why": "By your rules" }),
+        ];
+        state.events.truncate(1);
+        drop(state);
+        fake
+    }
+}
+
+/// The date of a day before today.
+pub fn day_name(days_ago: usize) -> String {
+    let (year, month, day) = debal_web::date(now_ms() / 86_400_000 - days_ago as u64);
+    format!("{year}-{month:02}-{day:02}")
+}
+
+fn activity(state: &State, kind: Activity, channel: Option<&str>, limit: usize) -> Value {
+    let channels = state.status["channels"].as_array().unwrap();
+    let row = |at: usize| {
+        let [into, out] = [at, at + 1].map(|at| &channels[at % channels.len()]["channel"]);
+        let amount_msat = 20_000_000 + drawn(at, 400_000) as i64 * 1_000;
+        let out = if kind == Activity::Swaps { &json!("chain") } else { out };
+        json!({ "at_unix_ms": now_ms() - 420_000 * (at as u64 + 1), "channel_in": into,
+            "channel_out": out, "amount_msat": amount_msat,
+            "net_msat": amount_msat / if kind == Activity::Forwards { 3_000 } else { -9_000 } })
+    };
+    let ours =
+        |row: &Value| channel.is_none_or(|id| row["channel_in"] == id || row["channel_out"] == id);
+    let count = if kind == Activity::Forwards { 30 } else { 3 };
+    json!({ "rows": (0..count).map(row).filter(ours).take(limit).collect::<Vec<_>>() })
+}
+
+fn cycles() -> Value {
+    let hop = |at: usize| json!({ "node": node(at), "alias": ALIASES[at], "member": at != 7 });
+    let route = [0, 1, 7, 4].map(hop);
+    json!({ "cycles": [
+        { "unix_ms": now_ms() - 900_000, "amount_msat": 250_000_000, "route": route, "hops": 4,
+            "probability_ppm": 410_000, "outcome": "rolled_back", "role": "opener",
+            "reason": "insufficient liquidity from grace to dave", "cost_msat": null },
+        { "unix_ms": now_ms() - 600_000, "amount_msat": 120_000_000, "route": route, "hops": 4,
+            "probability_ppm": 830_000, "outcome": "committed", "role": "opener",
+            "cost_msat": 4_100, "lone_cost_msat": 31_100 },
+    ]})
+}
+
+pub(super) fn answer(state: &mut State, request: Request) -> Answer {
+    if !state.full {
+        return Err(Refusal::absent());
+    }
+    if request.is_order() {
+        state.ordered.push(request.clone());
+    }
+    Ok(match request {
+        Request::Activity { kind, channel, limit } => {
+            activity(state, kind, channel.as_deref(), limit)
+        }
+        Request::GroupCycles { .. } => cycles(),
+        Request::Rebates {} => json!({ "accounts": [
+            { "member": node(1), "alias": "alice", "net_msat": 12_000, "disputed_msat": 2_000 },
+            { "member": node(4), "alias": "dave", "net_msat": -4_000, "settling": true },
+        ]}),
+        Request::SetChannelSettings { changes, .. } if changes.contains_key("floor") => {
+            return Err(Refusal::new("invalid", "floor is set by a --set flag"));
+        }
+        Request::ChannelSettings { .. } | Request::SetChannelSettings { .. } => json!({
+            "file": "debal.toml", "own": { "target_sat": "500000" }, "inherited": { "fee_max_ppm": "1000" },
+        }),
+        Request::RunRebalance { amount_sat, dry_run, .. } => json!({
+            "dry_run": dry_run, "moved_sat": amount_sat, "fee_msat": amount_sat / 10, "ppm": 100,
+            "channels": [], "limited_by": null,
+            "payments": [{ "sat": amount_sat, "via": ["bob", "grace", "alice"], "outcome": "paid" }],
+        }),
+        _ => return Err(Refusal::absent()),
+    })
+}

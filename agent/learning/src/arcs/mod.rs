@@ -6,6 +6,7 @@
 //! agree with its own. It must never see a balance, answer with a curve that rises with the amount,
 //! or fail because of a model: without one the uniform prior answers and says why.
 
+pub mod balances;
 mod curve;
 mod features;
 mod graph;
@@ -88,6 +89,9 @@ fn read(bytes: &[u8]) -> Result<(ModelFile, Network), Refused> {
     if file.kind != Kind::Arcs {
         let (found, wanted) = (file.kind.name(), Kind::Arcs.name());
         return Err(Refused::OtherKind { found, wanted });
+    }
+    if file.name.starts_with(balances::NAME) {
+        return Err(Refused::OtherKind { found: balances::NAME, wanted: Kind::Arcs.name() });
     }
     let network = Network::from_tensors(&file.tensors)?;
     Ok((file, network))

@@ -1,9 +1,10 @@
 //! What arcs carry, learned: a paid-over network records what its payers learn, and a network
 //! learns to say before the payment what came of it.
 //!
-//! Balances must never reach a feature or a label: labels are results of payments and of probes,
-//! balances are for scoring alone.
+//! For that model, labels are results of payments and of probes, and balances are for scoring
+//! alone. The model for Lightning graphs (`balances`) has the same layers and learns from balances.
 
+pub(crate) mod balances;
 pub mod history;
 pub mod module;
 pub mod score;

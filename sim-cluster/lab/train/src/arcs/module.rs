@@ -207,6 +207,10 @@ impl Module {
     /// The loss and its gradient, flat, in the order of the values.
     pub fn gradient(&self, inputs: &Inputs, labels: &Labels) -> Result<(f32, Vec<f32>), Error> {
         let loss = self.loss(inputs, labels)?;
+        Ok((loss.to_scalar::<f32>()?, self.gradient_of(&loss)?))
+    }
+
+    pub(super) fn gradient_of(&self, loss: &Tensor) -> Result<Vec<f32>, Error> {
         let found = loss.backward()?;
         let mut gradient = Vec::new();
         for variable in &self.variables {
@@ -215,7 +219,7 @@ impl Module {
                 None => gradient.extend(std::iter::repeat_n(0.0, variable.elem_count())),
             }
         }
-        Ok((loss.to_scalar::<f32>()?, gradient))
+        Ok(gradient)
     }
 }
 

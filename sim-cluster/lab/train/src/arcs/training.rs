@@ -132,7 +132,10 @@ pub struct State {
 impl State {
     /// A training that has not begun.
     pub fn new(seed: u64, local: bool) -> Self {
-        let values = fresh(LAYERS, seed);
+        Self::with_values(seed, local, fresh(LAYERS, seed))
+    }
+
+    pub(super) fn with_values(seed: u64, local: bool, values: Vec<f32>) -> Self {
         let zeros = vec![0.0; values.len()];
         Self {
             seed,
@@ -327,9 +330,6 @@ fn mean_loss(module: &Module, data: &Data) -> Result<f64, Error> {
 
 /// One step of Adam on one snapshot.
 fn step(module: &Module, state: &mut State, data: &Data, effort: &Effort) -> Result<(), Error> {
-    const KEEP: (f32, f32) = (0.9, 0.98);
-    const LONGEST: f32 = 1.0;
-    const DECAY: f32 = 1e-5;
     let mut draw = Draw::new(state.seed, state.step as u64);
     let snapshot = &data.snapshots[draw.below(data.snapshots.len())];
     let scaled = draw.uniform() < SCALED;
@@ -337,6 +337,15 @@ fn step(module: &Module, state: &mut State, data: &Data, effort: &Effort) -> Res
     let features = snapshot.features.clone().scaled(times);
     let inputs = Inputs::new(&data.graphs[snapshot.graph], &features)?;
     let (_, gradient) = module.gradient(&inputs, &Labels::new(&snapshot.labels)?)?;
+    adam(state, gradient, effort);
+    module.set(&state.values)
+}
+
+/// Moves the weights against a gradient.
+pub(super) fn adam(state: &mut State, gradient: Vec<f32>, effort: &Effort) {
+    const KEEP: (f32, f32) = (0.9, 0.98);
+    const LONGEST: f32 = 1.0;
+    const DECAY: f32 = 1e-5;
     let length = gradient.iter().map(|value| value * value).sum::<f32>().sqrt();
     let cut = if length > LONGEST { LONGEST / length } else { 1.0 };
     let done = state.step as f32 / effort.steps.max(1) as f32;
@@ -352,7 +361,5 @@ fn step(module: &Module, state: &mut State, data: &Data, effort: &Effort) -> Res
         let way = (*first / first_scale) / ((*second / second_scale).sqrt() + 1e-8);
         *value -= rate * (way + DECAY * *value);
     }
-    module.set(&state.values)?;
     state.step += 1;
-    Ok(())
 }

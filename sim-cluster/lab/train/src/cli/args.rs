@@ -45,6 +45,8 @@ pub enum What {
     Forecast,
     /// Success probabilities of arcs.
     Arcs,
+    /// Balances of the channels of a Lightning graph.
+    Balances,
     /// Learned price rounds.
     Rounds,
 }
@@ -70,7 +72,7 @@ pub struct Train {
     /// How long it may take.
     #[arg(long, value_enum, default_value = "full")]
     pub profile: Profile,
-    /// Most generations (for `arcs`, steps), instead of the profile's.
+    /// Most generations (for `arcs` and `balances`, steps), instead of the profile's.
     #[arg(long, value_name = "N")]
     pub generations: Option<usize>,
     /// Rounds of the schedule (`--what rounds`).

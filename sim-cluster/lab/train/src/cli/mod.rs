@@ -5,6 +5,7 @@
 
 mod arcs;
 mod args;
+mod balances;
 mod files;
 mod show;
 
@@ -84,7 +85,7 @@ const fn kind(what: What) -> Kind {
     match what {
         What::Policy => Kind::Policy,
         What::Forecast => Kind::Forecast,
-        What::Arcs => Kind::Arcs,
+        What::Arcs | What::Balances => Kind::Arcs,
         What::Rounds => Kind::Rounds,
     }
 }
@@ -92,6 +93,7 @@ const fn kind(what: What) -> Kind {
 fn train(given: &Train, command: &str, err: &mut dyn Write) -> Result<Shown, Error> {
     let start = match given.what {
         What::Arcs => return arcs::train(given, command, err),
+        What::Balances => return balances::train(given, command, err),
         What::Policy => training::start(given.seed),
         What::Forecast => ttd::training::start(given.seed),
         What::Rounds => rounds::training::start(given.seed, usize::from(given.rounds)),
@@ -236,6 +238,7 @@ fn evaluate(given: &Evaluate, err: &mut dyn Write) -> Result<Shown, Error> {
             ("forecast", rows, metrics, extra)
         }
         What::Rounds => evaluate_rounds(given, &mut watch)?,
+        What::Balances => ("balances", balances::evaluate(given)?, vec!["log_loss"], String::new()),
         What::Arcs => {
             drop(watch);
             let rows = arcs::evaluate(given, err)?;

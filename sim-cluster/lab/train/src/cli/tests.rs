@@ -36,6 +36,19 @@ fn a_stopped_training_resumed_is_the_same_training() {
 }
 
 #[test]
+fn the_balance_model_learns_and_the_shipped_one_beats_any_fixed_histogram() {
+    let directory = tempfile::tempdir().unwrap();
+    let out = directory.path().join("b.model").display().to_string();
+    let json = |words: &str| serde_json::from_str::<Value>(&learn(words).1).unwrap();
+    let said = json(&format!("--json train --what balances --generations 40 --out {out}"));
+    assert_eq!(said["learned"], true, "{said}");
+    assert_eq!(learn(&format!("evaluate --what balances --seeds 1 --model {out}")).0, 0);
+    let shipped = debal_learn::arcs::balances::BalanceModel::shipped().unwrap();
+    let [learned, fixed] = crate::arcs::balances::evaluate(&shipped, 0).unwrap();
+    assert!(learned < fixed - 0.1, "{learned} {fixed}");
+}
+
+#[test]
 fn what_cannot_be_done_is_named() {
     let (code, _, err) = learn("train --what routes --out x");
     assert_eq!((code, err.contains("rounds")), (2, true), "{err}");

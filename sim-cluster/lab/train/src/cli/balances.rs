@@ -1,0 +1,61 @@
+//! `debal learn ... --what balances`: the GNN for Lightning graphs.
+
+use super::args::{Evaluate, Profile, Train};
+use super::files::{self, Made};
+use super::{Shown, teller};
+use crate::Error;
+use crate::arcs::balances::{self, LAYERS, STEPS};
+use crate::arcs::module;
+use crate::arcs::training::{CI, Effort, FULL};
+use crate::stats::Row;
+use debal_learn::arcs::balances::{BalanceModel, MODEL, NAME};
+use debal_learn::model::{Kind, ModelFile};
+use serde_json::json;
+use std::io::Write;
+use std::time::Instant;
+
+pub fn train(given: &Train, command: &str, err: &mut dyn Write) -> Result<Shown, Error> {
+    if given.checkpoint.is_some() || given.local {
+        return Err(Error::Usage(
+            "--what balances takes neither --checkpoint nor --local".to_owned(),
+        ));
+    }
+    let effort = match given.profile {
+        Profile::Full => Effort { steps: STEPS, ..FULL },
+        Profile::Ci => CI,
+    };
+    let (seed, steps) = (given.seed, given.generations.unwrap_or(effort.steps));
+    let begun = Instant::now();
+    let found = balances::train(seed, &Effort { steps, ..effort }, &mut teller(err))?;
+    let seconds = begun.elapsed().as_secs_f64();
+    let tensors = module::tensors(LAYERS, false, &found.best);
+    let file = ModelFile { kind: Kind::Arcs, name: format!("{NAME}-{seed}"), version: 1, tensors };
+    let (first, best) = (found.first_loss.unwrap_or(f64::NAN), found.best_loss.unwrap_or(f64::NAN));
+    let data = "a new generated graph, balance law and set of known bounds in each step";
+    let figures = format!(
+        "steps = {steps}\nloss_first = {first:.5} # cross-entropy of a balance's bin, on networks not trained on\nloss_best = {best:.5}\n"
+    );
+    files::write_made(&given.out, &file, &Made { command, seed, data, seconds }, &figures)?;
+    let out = given.out.display().to_string();
+    let text = format!(
+        "{NAME}: {steps} steps, loss {first:.4} -> {best:.4}, {seconds:.0} s\nwritten to {out}\n"
+    );
+    let json = json!({
+        "kind": NAME, "seed": seed, "steps": steps, "loss_first": first, "loss_best": best,
+        "seconds": seconds, "out": out, "learned": best < first,
+    });
+    Ok(Shown { json, text })
+}
+
+pub fn evaluate(given: &Evaluate) -> Result<Vec<Row>, Error> {
+    let path = given.model.as_deref();
+    let model = BalanceModel::new(&files::read_model(path, MODEL)?)
+        .map_err(|refused| files::content(path, &refused))?;
+    let mut rows = vec![Row::new("learned"), Row::new("best fixed histogram")];
+    for seed in 0..given.seeds as u64 {
+        for (row, loss) in rows.iter_mut().zip(balances::evaluate(&model, seed)?) {
+            row.push("log_loss", loss);
+        }
+    }
+    Ok(rows)
+}

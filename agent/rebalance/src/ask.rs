@@ -3,7 +3,7 @@
 //! Channels that are not named move towards half, and those near it are left alone, so that nothing
 //! goes to and fro. It must never let a channel pay that was not meant to.
 
-use crate::belief::Beliefs;
+use crate::belief::{Beliefs, ModelGraph, Prior, Way};
 use crate::choose::{End, Wish};
 use crate::failure::Failure;
 use crate::journal::Seen;
@@ -132,7 +132,7 @@ impl Read {
     #[must_use]
     pub fn new(
         (info, channels, graph): (Info, Vec<Channel>, &Graph),
-        (beliefs, before): (Beliefs, &[Seen]),
+        (mut beliefs, before): (Beliefs, &[Seen]),
         now_s: u64,
     ) -> Self {
         let open = channels.iter().flat_map(|channel| {
@@ -145,6 +145,14 @@ impl Read {
         });
         let seen = seen.collect();
         let map = Map::new(info.key, &graph.edges);
+        let balance = |it: &Channel| {
+            (
+                Way { id: it.id, capacity_sat: it.capacity_sat, back: it.peer < info.key },
+                it.local_sat,
+            )
+        };
+        let own: Vec<(Way, u64)> = channels.iter().map(balance).collect();
+        beliefs.estimate(&ModelGraph::new(&map), Prior::Model, &own, now_s);
         let names = Names::new(&graph.names, &channels);
         Self { info, channels, map, names, beliefs, seen, now_s }
     }

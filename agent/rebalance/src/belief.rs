@@ -1,21 +1,29 @@
-//! What the node believes other channels to carry: bounds that its own HTLCs found, and between
-//! them what channels are usually like.
+//! The liquidity estimator: bounds on what other channels carry, and a prior between the bounds.
 //!
-//! It must never keep a bound for ever: others pay too, so each fades within [`FADE_S`].
+//! Bounds come from the node's own HTLCs and from the members of its group. The prior is the GNN's,
+//! or a fixed one while that predicts the node's own results better. No bound is kept for ever:
+//! others pay too, so each fades within [`FADE_S`].
 
+mod prior;
+mod scores;
+mod shared;
+mod stored;
+
+pub use prior::{ModelGraph, Prior};
+pub use scores::Calibration;
+pub use shared::{OwnFinding, Witness};
+pub(crate) use stored::Stored;
+
+use prior::{Estimates, Shape};
+use scores::{Losses, Record};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
-use std::sync::LazyLock;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// A bound is gone after this long, seconds.
 pub const FADE_S: u64 = 6 * 3_600;
 /// Bounds kept; the oldest go first.
 pub const MAX_BOUNDS: usize = 20_000;
-/// Half of all channels count as lying anywhere, the others as pushed to one of their ends: the
-/// usual finding, and how lnd's own bimodal estimator thinks.
-const ANYWHERE: f64 = 0.5;
-/// How far from its end such a channel typically is, part of the channel.
-const NEAR: f64 = 0.05;
 /// Each end keeps one part in so many as its reserve.
 const RESERVE: u64 = 100;
 /// Less than this part of all channels counts as none.
@@ -85,9 +93,103 @@ impl Bound {
         }
     }
 
-    /// The part of channels like this one that carry at most so much.
+    fn is_sound(&self) -> bool {
+        self.low_sat <= self.high_sat && self.high_sat <= self.usable_sat
+    }
+
+    fn latest_s(&self) -> u64 {
+        self.low_at_s.max(self.high_at_s)
+    }
+
+    /// The share of the channel that `sat` were before our own payments moved it.
     fn share(&self, sat: f64) -> f64 {
-        share(((sat + self.moved_sat as f64) / self.usable_sat.max(1) as f64).clamp(0.0, 1.0))
+        ((sat + self.moved_sat as f64) / self.usable_sat.max(1) as f64).clamp(0.0, 1.0)
+    }
+
+    /// The probability that `sat` get through.
+    fn chance(&self, shape: &Shape, sat: u64) -> f64 {
+        if sat <= self.low_sat || sat > self.high_sat {
+            return if sat <= self.low_sat { 1.0 } else { 0.0 };
+        }
+        let amounts = [self.low_sat, sat, self.high_sat];
+        let [low, at, high] = amounts.map(|sat| shape.below(self.share(sat as f64)));
+        // Bounds may contradict what channels are like; then every amount between is as likely.
+        let even = || (self.high_sat - sat) as f64 / (self.high_sat - self.low_sat) as f64;
+        if high - low < NONE { even() } else { (high - at) / (high - low) }
+    }
+}
+
+/// A bound, and where it comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Entry {
+    #[serde(flatten)]
+    bound: Bound,
+    /// The members that reported the lower and the upper bound; `None` for our own results.
+    #[serde(default)]
+    by: [Option<Witness>; 2],
+    /// When one of our own HTLCs last showed something.
+    #[serde(default)]
+    own_at_s: u64,
+    /// What our own payments have moved. Unlike [`Bound::moved_sat`] it does not fade.
+    #[serde(default)]
+    own_moved_sat: i64,
+    /// When one of the channel's ends last published its balance.
+    #[serde(default)]
+    stated_at_s: u64,
+}
+
+impl Entry {
+    const fn new(bound: Bound) -> Self {
+        Self { bound, by: [None; 2], own_at_s: 0, own_moved_sat: 0, stated_at_s: 0 }
+    }
+
+    /// The same, seen from the end that sends in `way`.
+    const fn along(self, way: Way) -> Self {
+        if !way.back {
+            return self;
+        }
+        let ([low, high], own_moved_sat) = (self.by, self.own_moved_sat.saturating_neg());
+        Self { bound: self.bound.back(), by: [high, low], own_moved_sat, ..self }
+    }
+
+    /// Raises the lower bound; `now` is what is left of the bounds.
+    fn at_least(&mut self, now: Bound, sat: u64, by: Option<Witness>, at_s: u64) {
+        let (bound, [low_by, high_by]) = (&mut self.bound, &mut self.by);
+        let sat = sat.min(bound.usable_sat);
+        if sat > now.high_sat {
+            (bound.high_sat, bound.high_at_s, *high_by) = (bound.usable_sat, 0, None);
+        }
+        if sat > now.low_sat {
+            (bound.low_sat, bound.low_at_s, *low_by) = (sat, at_s, by);
+        }
+        bound.high_sat = bound.high_sat.max(bound.low_sat);
+    }
+
+    /// Lowers the upper bound.
+    fn at_most(&mut self, now: Bound, sat: u64, by: Option<Witness>, at_s: u64) {
+        let (bound, [low_by, high_by]) = (&mut self.bound, &mut self.by);
+        if sat < now.low_sat {
+            (bound.low_sat, bound.low_at_s, *low_by) = (0, 0, None);
+        }
+        if sat < now.high_sat {
+            (bound.high_sat, bound.high_at_s, *high_by) = (sat, at_s, by);
+        }
+        bound.low_sat = bound.low_sat.min(bound.high_sat);
+    }
+
+    /// Moves `sat` to the other end; `surely` unless a parallel channel may have carried them.
+    fn shift(&mut self, sat: u64, surely: bool, by: Option<Witness>, at_s: u64) {
+        let (bound, [_, high_by]) = (&mut self.bound, &mut self.by);
+        bound.low_sat = bound.low_sat.saturating_sub(sat);
+        if surely {
+            // What came to the other end is there: as good as an upper bound that was found.
+            if bound.high_at_s == 0 {
+                (bound.high_at_s, *high_by) = (at_s, by);
+            }
+            bound.high_sat = bound.high_sat.saturating_sub(sat);
+            let more = i64::try_from(sat).unwrap_or(i64::MAX);
+            (bound.moved_sat, bound.moved_at_s) = (bound.moved_sat.saturating_add(more), at_s);
+        }
     }
 }
 
@@ -105,106 +207,134 @@ pub struct Way {
 /// Everything found out.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Beliefs {
-    bounds: BTreeMap<u64, Bound>,
+    entries: BTreeMap<u64, Entry>,
+    /// How members' reports have fared against our own attempts.
+    records: BTreeMap<Witness, Record>,
+    losses: Losses,
+    estimates: Option<Arc<Estimates>>,
+    /// Our own channels, whose results test neither a prior nor a member.
+    own: BTreeSet<u64>,
 }
 
 impl Beliefs {
     /// Takes over what an earlier run found; what makes no sense is left out.
     #[must_use]
     pub fn new(found: impl IntoIterator<Item = (u64, Bound)>) -> Self {
-        let sound =
-            |bound: &Bound| bound.low_sat <= bound.high_sat && bound.high_sat <= bound.usable_sat;
-        let bounds = found.into_iter().filter(|(_, bound)| sound(bound)).take(MAX_BOUNDS).collect();
-        Self { bounds }
+        let sound = found.into_iter().filter(|(_, bound)| bound.is_sound()).take(MAX_BOUNDS);
+        let entries = sound.map(|(id, bound)| (id, Entry::new(bound))).collect();
+        Self { entries, ..Self::default() }
     }
 
     /// What is worth keeping for the next run.
     #[must_use]
     pub fn kept(&self, now_s: u64) -> Vec<(u64, Bound)> {
-        let fresh = |bound: &Bound| now_s < bound.low_at_s.max(bound.high_at_s) + FADE_S;
-        let mut kept: Vec<(u64, Bound)> =
-            self.bounds.iter().map(|(id, bound)| (*id, *bound)).filter(|(_, b)| fresh(b)).collect();
-        kept.sort_by_key(|(_, bound)| std::cmp::Reverse(bound.low_at_s.max(bound.high_at_s)));
+        let fresh = |bound: &Bound| now_s < bound.latest_s().saturating_add(FADE_S);
+        let all = self.entries.iter().map(|(id, entry)| (*id, entry.bound));
+        let mut kept: Vec<(u64, Bound)> = all.filter(|(_, bound)| fresh(bound)).collect();
+        kept.sort_by_key(|(_, bound)| std::cmp::Reverse(bound.latest_s()));
         kept.truncate(MAX_BOUNDS);
         kept
     }
 
+    /// Runs the prior over a graph, given the bounds and the balances of our own channels. Until
+    /// the first call the fixed prior applies.
+    pub fn estimate(&mut self, graph: &ModelGraph, prior: Prior, own: &[(Way, u64)], now_s: u64) {
+        self.own = own.iter().map(|(way, _)| way.id).collect();
+        let others = self.entries.iter().filter(|(id, _)| !self.own.contains(id));
+        let others = others.map(|(id, entry)| {
+            let bound = self.believed(entry, now_s);
+            (*id, (bound.share(bound.low_sat as f64), bound.share(bound.high_sat as f64)))
+        });
+        let own = own.iter().map(|(way, local_sat)| {
+            let share = *local_sat as f64 / way.capacity_sat.max(1) as f64;
+            (way.id, if way.back { (1.0 - share, 1.0 - share) } else { (share, share) })
+        });
+        let known = others.chain(own).filter(|(_, (low, high))| *low > 0.0 || *high < 1.0);
+        self.estimates = Estimates::new(graph, prior, known).map(Arc::new);
+    }
+
+    /// The number of channels with bounds.
+    #[must_use]
+    pub fn known_channels(&self) -> usize {
+        self.entries.len()
+    }
+
+    fn shape(&self, way: Way) -> Shape {
+        let estimates = self.estimates.as_ref().filter(|_| !self.losses.prefers_bounds());
+        estimates.and_then(|estimates| estimates.shape(way)).unwrap_or(Shape::Fixed)
+    }
+
     /// As it was found, before anything faded.
-    fn found(&self, way: Way) -> Bound {
-        let bound = self.bounds.get(&way.id).copied();
-        let bound = bound.unwrap_or_else(|| Bound::nothing(way.capacity_sat));
-        if way.back { bound.back() } else { bound }
+    fn found(&self, way: Way) -> Entry {
+        let entry = self.entries.get(&way.id).copied();
+        entry.unwrap_or_else(|| Entry::new(Bound::nothing(way.capacity_sat))).along(way)
+    }
+
+    /// What is left of an entry now. The less credible a member, the older its reports count.
+    fn believed(&self, entry: &Entry, now_s: u64) -> Bound {
+        let mut bound = entry.bound;
+        let doubt_s = |by| ((1.0 - self.trust(by, now_s)) * FADE_S as f64) as u64;
+        let [low_s, high_s] = entry.by.map(doubt_s);
+        bound.low_at_s = bound.low_at_s.saturating_sub(low_s);
+        bound.high_at_s = bound.high_at_s.saturating_sub(high_s);
+        bound.now(now_s)
     }
 
     /// What can be sent this way, as far as is known.
     #[must_use]
     pub fn bound(&self, way: Way, now_s: u64) -> Bound {
-        self.found(way).now(now_s)
+        match self.entries.get(&way.id) {
+            Some(entry) => self.believed(&entry.along(way), now_s),
+            // Nearly every channel of a search is one that no HTLC has crossed.
+            None => Bound::nothing(way.capacity_sat),
+        }
     }
 
-    fn keep(&mut self, way: Way, bound: Bound) {
-        self.bounds.insert(way.id, if way.back { bound.back() } else { bound });
+    fn update(&mut self, way: Way, now_s: u64, change: impl FnOnce(&mut Entry, Bound)) {
+        let mut entry = self.found(way);
+        let now = self.believed(&entry, now_s);
+        change(&mut entry, now);
+        self.entries.insert(way.id, entry.along(way));
     }
 
     /// So much got through.
     pub fn passed(&mut self, way: Way, sat: u64, now_s: u64) {
-        let (mut bound, now) = (self.found(way), self.bound(way, now_s));
-        let sat = sat.min(bound.usable_sat);
-        if sat > now.high_sat {
-            (bound.high_sat, bound.high_at_s) = (bound.usable_sat, 0);
-        }
-        if sat > now.low_sat {
-            (bound.low_sat, bound.low_at_s) = (sat, now_s);
-        }
-        bound.high_sat = bound.high_sat.max(bound.low_sat);
-        self.keep(way, bound);
+        self.score(way, sat, true, now_s);
+        self.update(way, now_s, |entry, now| {
+            entry.at_least(now, sat, None, now_s);
+            entry.own_at_s = now_s;
+        });
     }
 
     /// So much did not get through for want of balance.
     pub fn refused(&mut self, way: Way, sat: u64, now_s: u64) {
-        let (mut bound, now) = (self.found(way), self.bound(way, now_s));
-        let most = sat.saturating_sub(1);
-        if most < now.low_sat {
-            (bound.low_sat, bound.low_at_s) = (0, 0);
-        }
-        if most < now.high_sat {
-            (bound.high_sat, bound.high_at_s) = (most, now_s);
-        }
-        bound.low_sat = bound.low_sat.min(bound.high_sat);
-        self.keep(way, bound);
+        self.score(way, sat, false, now_s);
+        self.update(way, now_s, |entry, now| {
+            entry.at_most(now, sat.saturating_sub(1), None, now_s);
+            entry.own_at_s = now_s;
+        });
     }
 
     /// So much was moved this way for good; `surely` unless a parallel channel may have carried it.
     pub fn moved(&mut self, way: Way, sat: u64, surely: bool, now_s: u64) {
-        let mut bound = self.found(way);
-        bound.low_sat = bound.low_sat.saturating_sub(sat);
-        if surely {
-            // What came to the other end is there: as good as an upper bound that was found.
-            bound.high_at_s = if bound.high_at_s == 0 { now_s } else { bound.high_at_s };
-            bound.high_sat = bound.high_sat.saturating_sub(sat);
-            let more = i64::try_from(sat).unwrap_or(i64::MAX);
-            (bound.moved_sat, bound.moved_at_s) = (bound.moved_sat.saturating_add(more), now_s);
-        }
-        self.keep(way, bound);
+        self.update(way, now_s, |entry, _| {
+            entry.shift(sat, surely, None, now_s);
+            let sat = if surely { sat } else { 0 };
+            entry.own_moved_sat = entry.own_moved_sat.saturating_add_unsigned(sat);
+            entry.own_at_s = now_s;
+        });
     }
 
     /// How likely so much gets through, 0 to 1.
     #[must_use]
     pub fn chance(&self, way: Way, sat: u64, now_s: u64) -> f64 {
-        // Nearly every channel of a search is one that no HTLC has crossed.
-        if !self.bounds.contains_key(&way.id) {
-            let bound = Bound::nothing(way.capacity_sat);
-            return if sat >= bound.usable_sat { 0.0 } else { 1.0 - bound.share(sat as f64) };
-        }
-        let bound = self.bound(way, now_s);
-        if sat <= bound.low_sat || sat > bound.high_sat {
-            return if sat <= bound.low_sat { 1.0 } else { 0.0 };
-        }
-        let amounts = [bound.low_sat, sat, bound.high_sat];
-        let [low, at, high] = amounts.map(|sat| bound.share(sat as f64));
-        // Bounds may contradict what channels are like; then every amount between is as likely.
-        let even = || (bound.high_sat - sat) as f64 / (bound.high_sat - bound.low_sat) as f64;
-        if high - low < NONE { even() } else { (high - at) / (high - low) }
+        self.chances(way, now_s).1(sat)
+    }
+
+    /// The bounds of a direction, and [`Self::chance`] for any amount.
+    pub fn chances(&self, way: Way, now_s: u64) -> (Bound, impl Fn(u64) -> f64 + use<>) {
+        let (bound, shape) = (self.bound(way, now_s), self.shape(way));
+        (bound, move |sat| bound.chance(&shape, sat))
     }
 
     /// What this way carries if the channel is the one of `part` (0 to 1) among all that fit what
@@ -216,49 +346,16 @@ impl Beliefs {
 
     /// The same for many parts.
     pub(crate) fn quantiles(&self, way: Way, now_s: u64) -> impl Fn(f64) -> f64 + use<> {
-        let bound = self.bound(way, now_s);
+        let (bound, shape) = (self.bound(way, now_s), self.shape(way));
         let (low, high) = (bound.low_sat as f64, bound.high_sat as f64);
-        let (least, most) = (bound.share(low), bound.share(high));
+        let (least, most) = (shape.below(bound.share(low)), shape.below(bound.share(high)));
         move |part| {
             if most - least < NONE {
                 return low + (high - low) * part;
             }
-            let sat = balance(least + (most - least) * part) * bound.usable_sat as f64;
+            let sat = shape.quantile(least + (most - least) * part) * bound.usable_sat as f64;
             (sat - bound.moved_sat as f64).min(high).max(low)
         }
-    }
-}
-
-/// The part of channels that have at most this part of their balance on one side.
-fn share(balance: f64) -> f64 {
-    let (far, near) = ((-1.0 / NEAR).exp(), (-balance / NEAR).exp());
-    let (empty, full) = (1.0 - near, far / near - far);
-    ANYWHERE * balance + (1.0 - ANYWHERE) * f64::midpoint(empty, full) / (1.0 - far)
-}
-
-/// The inverse of [`share`], from a table.
-fn balance(part: f64) -> f64 {
-    const STEPS: usize = 2_048;
-    static TABLE: LazyLock<Vec<f64>> = LazyLock::new(|| {
-        let bisect = |step: usize| {
-            let (mut low, mut high) = (0.0, 1.0);
-            for _ in 0..30 {
-                let middle = f64::midpoint(low, high);
-                if share(middle) * (STEPS as f64) < step as f64 {
-                    low = middle
-                } else {
-                    high = middle
-                }
-            }
-            low
-        };
-        (0..=STEPS).map(bisect).collect()
-    });
-    let place = part * STEPS as f64;
-    let step = place as usize;
-    match TABLE.get(step..) {
-        Some([low, high, ..]) => low + (high - low) * (place - step as f64),
-        _ => 1.0,
     }
 }
 
@@ -266,10 +363,10 @@ fn balance(part: f64) -> f64 {
 mod tests {
     use super::*;
 
-    const WAY: Way = Way { id: 7, capacity_sat: 1_000_000, back: false };
-    const BACK: Way = Way { back: true, ..WAY };
+    pub(super) const WAY: Way = Way { id: 7, capacity_sat: 1_000_000, back: false };
+    pub(super) const BACK: Way = Way { back: true, ..WAY };
 
-    fn range(beliefs: &Beliefs, way: Way, now_s: u64) -> (u64, u64) {
+    pub(super) fn range(beliefs: &Beliefs, way: Way, now_s: u64) -> (u64, u64) {
         let bound = beliefs.bound(way, now_s);
         (bound.low_sat, bound.high_sat)
     }

@@ -3,7 +3,7 @@
 //! A payment is on disk before its HTLC leaves. It must never forget one that may still be open,
 //! and never hold a preimage: an open payment is always given back at the next start.
 
-use crate::belief::{Beliefs, Bound};
+use crate::belief::{Beliefs, Stored};
 use crate::moves::Move;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -75,13 +75,6 @@ struct Line {
     moves: Option<Move>,
 }
 
-#[derive(Serialize, Deserialize)]
-struct Found {
-    id: u64,
-    #[serde(flatten)]
-    bound: Bound,
-}
-
 /// An HTLC of a channel, and when it was first seen there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seen {
@@ -97,7 +90,8 @@ pub struct Seen {
 
 #[derive(Default, Serialize, Deserialize)]
 struct Learned {
-    bounds: Vec<Found>,
+    #[serde(flatten)]
+    beliefs: Stored,
     seen: Vec<Seen>,
 }
 
@@ -204,12 +198,37 @@ impl Journal {
     /// The disk's.
     pub fn learn(&self, beliefs: &Beliefs, seen: &[Seen], now_s: u64) -> Result<(), JournalError> {
         let Some((directory, ..)) = &self.place else { return Ok(()) };
-        let found = |(id, bound)| Found { id, bound };
-        let bounds = beliefs.kept(now_s).into_iter().map(found).collect();
-        let learned = Learned { bounds, seen: seen.to_vec() };
-        let text = serde_json::to_string(&learned).unwrap_or_default();
-        replace(&directory.join("learned.json"), &text)
+        merge(directory, &mut beliefs.clone(), Some(seen), now_s)
     }
+}
+
+/// Merges `beliefs` with the stored ones in both directions. A running agent does so while
+/// rebalances use the same directory.
+///
+/// # Errors
+/// The disk's.
+pub fn share(directory: &Path, beliefs: &mut Beliefs, now_s: u64) -> Result<(), JournalError> {
+    std::fs::create_dir_all(directory).map_err(failed(directory))?;
+    merge(directory, beliefs, None, now_s)
+}
+
+fn merge(
+    directory: &Path,
+    beliefs: &mut Beliefs,
+    seen: Option<&[Seen]>,
+    now_s: u64,
+) -> Result<(), JournalError> {
+    // Not the journal's lock, which a run holds for minutes.
+    let path = directory.join("learned.lock");
+    let lock = OpenOptions::new().write(true).create(true).truncate(false).open(&path);
+    let lock = lock.map_err(failed(&path))?;
+    fs4::FileExt::lock(&lock).map_err(failed(&path))?;
+    let (stored, seen_before) = learned(directory);
+    beliefs.merge(stored);
+    beliefs.forget(now_s);
+    let seen = seen.map_or(seen_before, <[Seen]>::to_vec);
+    let text = serde_json::to_string(&Learned { beliefs: Stored::from(&*beliefs), seen });
+    replace(&directory.join("learned.json"), &text.unwrap_or_default())
 }
 
 /// What earlier runs found out. A file that cannot be read counts as nothing: it is only advice.
@@ -219,8 +238,8 @@ pub fn learned(directory: &Path) -> (Beliefs, Vec<Seen>) {
     let file = File::open(directory.join("learned.json")).ok();
     let read = file.and_then(|file| file.take(MAX_BYTES).read_to_string(&mut text).ok());
     let learned = read.and_then(|_| serde_json::from_str::<Learned>(&text).ok());
-    let Learned { bounds, seen } = learned.unwrap_or_default();
-    (Beliefs::new(bounds.into_iter().map(|Found { id, bound }| (id, bound))), seen)
+    let Learned { beliefs, seen } = learned.unwrap_or_default();
+    (beliefs.into(), seen)
 }
 
 fn line(entry: &Line) -> String {
@@ -305,6 +324,16 @@ mod tests {
         assert_eq!(learned(directory.path()), (beliefs, seen.to_vec()));
         std::fs::write(directory.path().join("learned.json"), "nonsense").unwrap();
         assert_eq!(learned(directory.path()), (Beliefs::default(), vec![]));
+    }
+
+    #[test]
+    fn the_findings_of_the_first_release_are_read() {
+        let directory = tempfile::tempdir().unwrap();
+        let text = r#"{"bounds":[{"id":7,"usable_sat":980000,"low_sat":5,"high_sat":600000,"low_at_s":9,"high_at_s":9,"moved_sat":-3,"moved_at_s":9}],"seen":[]}"#;
+        std::fs::write(directory.path().join("learned.json"), text).unwrap();
+        let way = Way { id: 7, capacity_sat: 1_000_000, back: false };
+        let bound = learned(directory.path()).0.bound(way, 9);
+        assert_eq!((bound.low_sat, bound.high_sat, bound.moved_sat), (5, 600_000, -3));
     }
 
     #[test]

@@ -234,6 +234,12 @@ impl Map {
         self.keys.get(node as usize).copied().unwrap_or([0; 33])
     }
 
+    /// The node with this key.
+    #[must_use]
+    pub fn node(&self, key: &Key) -> Option<u32> {
+        self.numbers.get(key).copied()
+    }
+
     /// The direction in which a channel leaves a node.
     #[must_use]
     pub fn leaving(&self, id: u64, node: u32) -> Option<u32> {
@@ -265,15 +271,29 @@ impl Map {
     /// channel on it does not take such an amount.
     #[must_use]
     pub fn price(&self, ways: &[u32], msat: u64, last: u32, safe: bool) -> Option<Vec<Hop>> {
+        self.price_with_extras(ways, msat, last, safe, &[])
+    }
+
+    /// The same, where the node that sends hop `i` gets `extras_msat[i]` on top of its fee.
+    #[must_use]
+    pub fn price_with_extras(
+        &self,
+        ways: &[u32],
+        msat: u64,
+        last: u32,
+        safe: bool,
+        extras_msat: &[u64],
+    ) -> Option<Vec<Hop>> {
         let (mut amount_msat, mut delta) = (msat, last);
         let mut hops = Vec::with_capacity(ways.len());
         let mut next: Option<&Arc> = None;
-        for number in ways.iter().rev() {
+        for (hop, number) in ways.iter().enumerate().rev() {
             let arc = self.arc(*number)?;
             if let Some(out) = next {
                 let inbound = if safe { arc.counted } else { arc.inbound };
                 amount_msat =
                     amount_msat.checked_add(Self::toll_msat(inbound, out, amount_msat))?;
+                amount_msat = amount_msat.checked_add(*extras_msat.get(hop + 1).unwrap_or(&0))?;
                 delta = delta.checked_add(out.policy.delta)?;
             }
             let range = arc.policy.min_msat..=arc.policy.max_msat;

@@ -14,6 +14,7 @@ use crate::options::Options;
 use crate::pay::delete_failed;
 use crate::report::{Cut, Ending, Report, describe};
 use crate::session::{Budget, Rules, Session, Start, TRIES, Try};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::time::Instant;
@@ -162,14 +163,54 @@ pub async fn rebalance_with(
     execute(node, (ask, terms, options), now_s, tell, &mut |_| {}).await
 }
 
+/// A dry run, and for each of its payments the probability, in ppm, that its route carries it
+/// besides the payments before it. A real run tries other routes after a failure.
+///
+/// # Errors
+/// As [`rebalance_with`].
+pub async fn quote(
+    node: &dyn Node,
+    ask: &Ask,
+    terms: &Terms,
+    options: &Options,
+    now_s: u64,
+) -> Result<(Report, Vec<u32>), Failure> {
+    let terms = Terms { dry_run: true, ..terms.clone() };
+    let (report, read, tries) =
+        attempt(node, (ask, &terms, options), now_s, &mut |_, _, _| {}, &mut |_| {}).await?;
+    let mut held_sat: BTreeMap<u32, u64> = BTreeMap::new();
+    let probability = |one: &Try| {
+        let between = one.ways.iter().skip(1).take(one.ways.len().saturating_sub(2));
+        let hop = |number: &u32| {
+            let sat = *held_sat.entry(*number).and_modify(|sat| *sat += one.sat).or_insert(one.sat);
+            let ways =
+                read.map.alike(*number).filter_map(|it| Some(read.map.way(it, read.map.arc(it)?)));
+            1.0 - ways.map(|way| 1.0 - read.beliefs.chance(way, sat, now_s)).product::<f64>()
+        };
+        debal_learn::ppm(between.map(hop).product())
+    };
+    Ok((report, tries.iter().map(probability).collect()))
+}
+
 /// One run. `note` hears of words that are skipped, such as closed channels.
 pub(crate) async fn execute(
+    node: &dyn Node,
+    request: (&Ask, &Terms, &Options),
+    now_s: u64,
+    tell: &mut dyn FnMut(&Map, &Names, &Try),
+    note: &mut dyn FnMut(&str),
+) -> Result<Report, Failure> {
+    attempt(node, request, now_s, tell, note).await.map(|(report, ..)| report)
+}
+
+/// The same, with what was known before it and what it tried.
+async fn attempt(
     node: &dyn Node,
     (ask, terms, options): (&Ask, &Terms, &Options),
     now_s: u64,
     tell: &mut dyn FnMut(&Map, &Names, &Try),
     note: &mut dyn FnMut(&str),
-) -> Result<Report, Failure> {
+) -> Result<(Report, Read, Vec<Try>), Failure> {
     let began = Instant::now();
     let stop = options.stop.clone().unwrap_or_default();
     let (mut journal, ended_before, read) = tokio::select! {
@@ -210,7 +251,7 @@ pub(crate) async fn execute(
     let requested_sat = ask.requested_sat(&places, options);
     let ending = Ending { requested_sat, broke, cut, given_up, avoided, fees, lowest_sat };
     let report = describe((&read, ask), &places, (&now, &tries), &ending);
-    Ok(Report { dry_run: terms.dry_run, ended_before, took_ms, ..report })
+    Ok((Report { dry_run: terms.dry_run, ended_before, took_ms, ..report }, read, tries))
 }
 
 /// Pays or plans until the session is done, and tells whether it ended early.

@@ -1,0 +1,65 @@
+//! The estimator's state in `learned.json`, which an agent and its rebalances write in turn.
+
+use super::scores::{Losses, Record};
+use super::{Beliefs, Entry, MAX_BOUNDS, Witness};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+
+#[derive(Serialize, Deserialize)]
+struct Channel {
+    id: u64,
+    #[serde(flatten)]
+    entry: Entry,
+}
+
+/// The stored form of [`Beliefs`]. The first release wrote `bounds` alone, and ignores the rest.
+#[derive(Default, Serialize, Deserialize)]
+pub(crate) struct Stored {
+    bounds: Vec<Channel>,
+    #[serde(default)]
+    members: Vec<(Witness, Record)>,
+    #[serde(default)]
+    losses: Losses,
+}
+
+impl From<&Beliefs> for Stored {
+    fn from(beliefs: &Beliefs) -> Self {
+        let bounds = beliefs.entries.iter().map(|(id, entry)| Channel { id: *id, entry: *entry });
+        let members = beliefs.records.iter().map(|(member, record)| (*member, *record));
+        Self { bounds: bounds.collect(), members: members.collect(), losses: beliefs.losses }
+    }
+}
+
+impl From<Stored> for Beliefs {
+    fn from(Stored { bounds, members, losses }: Stored) -> Self {
+        let sound = bounds.into_iter().filter(|it| it.entry.bound.is_sound()).take(MAX_BOUNDS);
+        let entries = sound.map(|Channel { id, entry }| (id, entry)).collect();
+        Self { entries, records: members.into_iter().collect(), losses, ..Self::default() }
+    }
+}
+
+impl Beliefs {
+    /// Takes from `other` whatever is newer there. Our own results come before reports, which the
+    /// group repeats.
+    pub(crate) fn merge(&mut self, other: Self) {
+        let age = |entry: &Entry| (entry.own_at_s, entry.bound.latest_s(), entry.bound.moved_at_s);
+        for (id, entry) in other.entries {
+            let ours = self.entries.entry(id).or_insert(entry);
+            *ours = if age(&entry) > age(ours) { entry } else { *ours };
+        }
+        for (member, record) in other.records {
+            let ours = self.records.entry(member).or_insert(record);
+            *ours = if record.at_s > ours.at_s { record } else { *ours };
+        }
+        if other.losses.results > self.losses.results {
+            self.losses = other.losses;
+        }
+    }
+
+    /// Drops what has expired, and the oldest bounds beyond [`MAX_BOUNDS`].
+    pub fn forget(&mut self, now_s: u64) {
+        let kept: BTreeSet<u64> = self.kept(now_s).into_iter().map(|(id, _)| id).collect();
+        self.entries.retain(|id, _| kept.contains(id));
+        self.records.retain(|_, record| !record.is_forgotten(now_s));
+    }
+}

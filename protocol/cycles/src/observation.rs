@@ -15,12 +15,21 @@ pub struct Observation {
     pub max_sat: u64,
     /// Seconds between the observation and its publication. An age needs no common clock.
     pub age_s: u32,
+    /// What the member's payments have moved away from that end since its last observation of the
+    /// channel. Bounds that others hold shift by this much.
+    pub moved_sat: i64,
 }
 
 impl Observation {
     /// An observation of `channel`.
     #[must_use]
     pub const fn new(channel: ChannelId, min_sat: u64, max_sat: u64, age_s: u32) -> Self {
-        Self { channel, min_sat, max_sat, age_s }
+        Self { channel, min_sat, max_sat, age_s, moved_sat: 0 }
+    }
+
+    /// The same after payments over the channel.
+    #[must_use]
+    pub const fn with_moved(self, moved_sat: i64) -> Self {
+        Self { moved_sat, ..self }
     }
 }

@@ -1,1 +1,181 @@
 //! Plans a group's cycles over the public graph.
+//!
+//! Every member holds a [`Planner`] and tells it what the group gossips. The leader's plans; an
+//! opener's checks the route that it is to pay. It reads no clock, and only [`Planner::sync`]
+//! touches the disk.
+//!
+//! | module | step |
+//! | --- | --- |
+//! | `learn` | summaries and outcomes into the estimator, and our observations out of it |
+//! | `market` | the offers, and what earlier cycles of the plan have left of them |
+//! | `search` | the part of the graph that cheap and likely routes between offers pass |
+//! | `flow` | a minimum-cost circulation on that part, cut into cycles |
+//! | `terms` | each cycle's opener, amount, fees and cost shares |
+//! | `check` | the opener's check of a route |
+
+#![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
+
+mod check;
+mod flow;
+mod learn;
+mod market;
+mod network;
+mod search;
+mod setbacks;
+mod terms;
+#[cfg(test)]
+mod tests;
+
+pub use check::RouteError;
+pub use debal_rebalance::belief::{Calibration, Prior};
+
+use debal_cycles::limits::PLAN_CYCLES;
+use debal_cycles::{Cycle, NodeKey, Observation, Summary};
+use debal_protocol::ChannelId;
+use debal_rebalance::belief::{Beliefs, Way};
+use debal_rebalance::journal::{self, JournalError};
+use debal_rebalance::moves;
+use debal_rebalance::node::Graph;
+use market::Market;
+use network::Network;
+use setbacks::Setbacks;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+/// The fee, in ppm, that a search pays to make a route e times as likely to succeed. A failure
+/// costs only an HTLC, so bolder searches follow where the cautious one finds little.
+const CAUTION_PPM: [f64; 3] = [100.0, 25.0, 0.002];
+/// The GNN runs again after this long, or once half as many channels again have bounds.
+const ESTIMATE_S: u64 = 1_800;
+
+/// One member's knowledge of the network, and the plans that follow from it.
+#[derive(Clone, Debug)]
+pub struct Planner {
+    me: NodeKey,
+    directory: Option<PathBuf>,
+    network: Arc<Network>,
+    beliefs: Beliefs,
+    prior: Prior,
+    /// When the GNN last ran, and how many channels had bounds then.
+    estimated: (u64, usize),
+    /// Our channels and their balances, by our last summary.
+    own: Vec<(Way, u64)>,
+    /// By member: the epoch and sequence of its last summary, and that summary's observations.
+    heard: BTreeMap<NodeKey, ((u64, u64), Vec<Observation>)>,
+    /// By channel: the time and the moved amount of the last own finding that the group has.
+    published: BTreeMap<u64, (u64, i64)>,
+    synced: bool,
+    setbacks: Setbacks,
+}
+
+impl Planner {
+    /// A planner without a graph. `state` is the state directory of `debal rebalance`.
+    #[must_use]
+    pub fn new(me: NodeKey, state: Option<&Path>) -> Self {
+        Self {
+            me,
+            directory: state.map(|state| moves::place(state, &me.into())),
+            network: Arc::new(Network::new(&Graph::default())),
+            beliefs: Beliefs::default(),
+            prior: Prior::default(),
+            estimated: (0, 0),
+            own: Vec::new(),
+            heard: BTreeMap::new(),
+            published: BTreeMap::new(),
+            synced: false,
+            setbacks: Setbacks::default(),
+        }
+    }
+
+    /// The same with another prior, from the next [`Self::set_graph`] on.
+    #[must_use]
+    pub fn with_prior(self, prior: Prior) -> Self {
+        Self { prior, ..self }
+    }
+
+    /// The planner of another member that has heard the same, without a state directory. It shares
+    /// the graph, so that a simulation can afford one for each member.
+    #[must_use]
+    pub fn fork(&self, member: NodeKey) -> Self {
+        Self { me: member, directory: None, own: Vec::new(), ..self.clone() }
+    }
+
+    /// Replaces the graph. Reports about channels that it lacks are dropped.
+    pub fn set_graph(&mut self, graph: &Graph, now_s: u64) {
+        let mut network = Network::new(graph);
+        self.setbacks.forget(now_s);
+        // Gossip reaches us later than a failure message does.
+        self.setbacks.corrections().for_each(|(side, policy)| network.correct(side, policy));
+        self.network = Arc::new(network);
+        self.beliefs.forget(now_s);
+        self.estimate(now_s);
+    }
+
+    fn estimate(&mut self, now_s: u64) {
+        self.beliefs.estimate(&self.network.model, self.prior, &self.own, now_s);
+        self.estimated = (now_s, self.beliefs.known_channels());
+    }
+
+    fn refresh_estimates(&mut self, now_s: u64) {
+        let (at_s, known) = self.estimated;
+        if now_s.abs_diff(at_s) >= ESTIMATE_S || self.beliefs.known_channels() > known + known / 2 {
+            self.estimate(now_s);
+        }
+    }
+
+    /// Exchanges findings with the node's own rebalances, through the state directory.
+    ///
+    /// # Errors
+    /// The disk's. The planner then goes on with what it has.
+    pub fn sync(&mut self, now_s: u64) -> Result<(), JournalError> {
+        let Some(directory) = &self.directory else { return Ok(()) };
+        journal::share(directory, &mut self.beliefs, now_s)?;
+        if !std::mem::replace(&mut self.synced, true) {
+            // The group may have heard of these moves before a restart; they must not count twice.
+            for found in self.beliefs.own_findings(now_s) {
+                self.published.entry(found.id).or_default().1 = found.moved_sat;
+            }
+        }
+        Ok(())
+    }
+
+    /// How the GNN and plain bounds score on our own attempts, and which is in use.
+    #[must_use]
+    pub fn calibration(&self) -> Calibration {
+        self.beliefs.calibration()
+    }
+
+    /// The cycles of one round. They use the tiers in their order, and can run concurrently.
+    ///
+    /// `offers` are the members' summaries, less what earlier rounds have used. No cycle passes a
+    /// channel in `avoid`. `entropy` varies the last digits of the amounts.
+    pub fn plan(
+        &mut self,
+        offers: &BTreeMap<NodeKey, Summary>,
+        avoid: &BTreeSet<ChannelId>,
+        entropy: u64,
+        now_s: u64,
+    ) -> Vec<Cycle> {
+        self.refresh_estimates(now_s);
+        let mut market = Market::new(self, offers, avoid, entropy, now_s);
+        let enough = (market.members.len() / 4 + 1).min(PLAN_CYCLES / 2);
+        let mut search = search::Search::new(&market);
+        for caution_ppm in CAUTION_PPM {
+            // The circulation ignores base fees, credit and the order of attempts. A cycle that
+            // fails on those bans one of its channels, and a second search finds a route around it.
+            for _ in 0..2 {
+                let bans = market.banned.len();
+                let subgraph = search.subgraph(&market, caution_ppm);
+                flow::Circulation::solve(&market, &subgraph, caution_ppm).plan(&mut market);
+                if market.cycles.len() >= enough {
+                    return market.cycles;
+                }
+                if market.banned.len() == bans {
+                    break;
+                }
+            }
+        }
+        market.cycles
+    }
+}

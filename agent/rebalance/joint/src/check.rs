@@ -1,0 +1,106 @@
+//! The opener's check of a planned route against its own graph. It needs no estimate.
+
+use crate::Planner;
+use debal_cycles::{Cycle, CycleError, NodeKey};
+use debal_protocol::ChannelId;
+use debal_rebalance::map::{Hop, Map};
+use std::collections::BTreeSet;
+
+/// Two graphs can differ by a recent update, so a non-member may get a quarter more than its fee,
+/// and this much besides.
+const TOLERANCE_MSAT: u64 = 2_000;
+
+/// Why a route is not paid.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum RouteError {
+    /// The cycle breaks a rule that needs no graph.
+    #[error(transparent)]
+    Malformed(#[from] CycleError),
+    /// The graph lacks the channel, or it does not start where the hop before it ends.
+    #[error("channel {0} is unknown, or does not continue the route")]
+    Disconnected(ChannelId),
+    /// The route does not end at the opener, or passes a node twice.
+    #[error("the route is not a simple cycle")]
+    NotACycle,
+    /// Another node sends the hop of this party.
+    #[error("member {0:?} is not where the plan says")]
+    Misplaced(NodeKey),
+    /// The channel is disabled, or the amount is outside its HTLC limits.
+    #[error("channel {0} does not accept the amount")]
+    Unusable(ChannelId),
+    /// The fee or the CLTV delta is less than the channel's policy.
+    #[error("the fee or CLTV delta for channel {0} is too low")]
+    Underpaid(ChannelId),
+    /// A non-member gets clearly more than its policy.
+    #[error("the fee for channel {0} is too high")]
+    Overpaid(ChannelId),
+}
+
+impl Planner {
+    /// The arcs of a cycle, from the opener on.
+    pub(crate) fn arcs(&self, cycle: &Cycle) -> Result<Vec<u32>, RouteError> {
+        let opener = cycle.opener().ok_or(CycleError::Parties)?.node;
+        let start = self.network.node(opener).ok_or(RouteError::Misplaced(opener))?;
+        let (mut at, mut visited, mut arcs) = (start, BTreeSet::new(), Vec::new());
+        for hop in &cycle.hops {
+            let arc = self.network.leaving_by(hop.channel, at);
+            let arc = arc.ok_or(RouteError::Disconnected(hop.channel))?;
+            at = self.network.arc(arc).to;
+            visited.insert(at);
+            arcs.push(arc);
+        }
+        if at == start && visited.len() == arcs.len() {
+            Ok(arcs)
+        } else {
+            Err(RouteError::NotACycle)
+        }
+    }
+
+    /// The sender of each hop, the opener first; `None` if the graph has no such cycle.
+    #[must_use]
+    pub fn nodes(&self, cycle: &Cycle) -> Option<Vec<NodeKey>> {
+        let sender = |arc: u32| self.network.map.key(self.network.arc(arc).from).into();
+        Some(self.arcs(cycle).ok()?.into_iter().map(sender).collect())
+    }
+
+    /// The hops to pay, if the cycle agrees with our graph.
+    ///
+    /// # Errors
+    /// The first disagreement.
+    pub fn route(&self, cycle: &Cycle) -> Result<Vec<Hop>, RouteError> {
+        cycle.check()?;
+        let map = &self.network.map;
+        let arcs: Vec<_> = self.arcs(cycle)?.into_iter().map(|it| self.network.arc(it)).collect();
+        for party in &cycle.parties {
+            if map.key(arcs[usize::from(party.hop)].from) != <[u8; 33]>::from(party.node) {
+                return Err(RouteError::Misplaced(party.node));
+            }
+        }
+        for index in 1..arcs.len() {
+            let (into, out, policy) =
+                (cycle.hops[index - 1], cycle.hops[index], arcs[index].policy);
+            if policy.disabled || !(policy.min_msat..=policy.max_msat).contains(&out.amount_msat) {
+                return Err(RouteError::Unusable(out.channel));
+            }
+            let paid_msat = into.amount_msat - out.amount_msat;
+            let due_msat = |inbound| Map::toll_msat(inbound, arcs[index], out.amount_msat);
+            let blocks = into.cltv_delta - out.cltv_delta;
+            if paid_msat < due_msat(arcs[index - 1].inbound) || blocks < policy.delta {
+                return Err(RouteError::Underpaid(out.channel));
+            }
+            let most_msat = due_msat(arcs[index - 1].counted);
+            let is_party = cycle.parties.iter().any(|party| usize::from(party.hop) == index);
+            if !is_party && paid_msat.saturating_sub(most_msat) > most_msat / 4 + TOLERANCE_MSAT {
+                return Err(RouteError::Overpaid(out.channel));
+            }
+        }
+        let hops = cycle.hops.iter().zip(arcs).map(|(hop, arc)| Hop {
+            id: arc.id,
+            to: map.key(arc.to),
+            amount_msat: hop.amount_msat,
+            delta: hop.cltv_delta,
+        });
+        Ok(hops.collect())
+    }
+}

@@ -1,0 +1,225 @@
+//! The members' offers on the graph, less what the cycles planned so far have taken.
+
+use crate::Planner;
+use crate::network::Network;
+use debal_cycles::{Cycle, NodeKey, Scorer, Summary, Tiers};
+use debal_protocol::ChannelId;
+use debal_rebalance::belief::{Beliefs, Witness};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A second cycle does not use a channel whose first is less likely than this to pass it: both
+/// would fail for the same reason.
+const SURE: f64 = 0.9;
+
+pub(crate) struct Member<'a> {
+    pub(crate) key: NodeKey,
+    pub(crate) summary: &'a Summary,
+
+    pub(crate) budget_msat: u64,
+    /// Rebates that this plan's cycles owe it.
+    owed_msat: BTreeMap<NodeKey, u64>,
+    /// The probability that its offers hold.
+    reliability: f64,
+}
+
+impl Member<'_> {
+    /// What `debtor` may still owe it, or all members together.
+    pub(crate) fn credit_msat(&self, debtor: Option<NodeKey>) -> u64 {
+        let Some(credit) = &self.summary.credit else { return 0 };
+        let (limit_sat, owed_msat) = match debtor {
+            Some(key) => {
+                (credit.for_member_sat(key), self.owed_msat.get(&key).copied().unwrap_or(0))
+            }
+            None => (credit.total_sat, self.owed_msat.values().sum()),
+        };
+        limit_sat.saturating_mul(1_000).saturating_sub(owed_msat)
+    }
+}
+
+/// A member's offer for one peer.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Offer {
+    pub(crate) receive: Tiers,
+    pub(crate) send: Tiers,
+    /// The arcs to the peer that the summary lists.
+    arcs: Vec<u32>,
+}
+
+pub(crate) struct Market<'a> {
+    pub(crate) network: &'a Network,
+    pub(crate) beliefs: &'a Beliefs,
+    pub(crate) now_s: u64,
+    pub(crate) scorer: Scorer,
+    /// By node: whether it has an offer. Such a node is a party of every cycle that passes it.
+    pub(crate) is_member: Vec<bool>,
+    pub(crate) members: BTreeMap<u32, Member<'a>>,
+    /// By member and peer.
+    offers: BTreeMap<(u32, u32), Offer>,
+    /// The arcs with a member at either end that cycles use: one per peer and direction.
+    pub(crate) offered: BTreeSet<u32>,
+    /// The smallest amount that any member accepts.
+    pub(crate) least_sat: u64,
+    limits_sat: BTreeMap<u32, u64>,
+    held_sat: BTreeMap<u32, u64>,
+    /// Arcs that no further cycle of this plan uses.
+    pub(crate) banned: BTreeSet<u32>,
+    entropy: u64,
+    pub(crate) cycles: Vec<Cycle>,
+}
+
+impl<'a> Market<'a> {
+    pub(crate) fn new(
+        planner: &'a Planner,
+        summaries: &'a BTreeMap<NodeKey, Summary>,
+        avoid: &BTreeSet<ChannelId>,
+        entropy: u64,
+        now_s: u64,
+    ) -> Self {
+        let Planner { network, beliefs, setbacks, .. } = planner;
+        let avoided = avoid.iter().filter_map(|channel| network.number((channel.0, false)));
+        let limits =
+            setbacks.limits(now_s).filter_map(|(it, sat)| Some((network.number(it)?, sat)));
+        let mut market = Self {
+            network,
+            beliefs,
+            now_s,
+            scorer: if beliefs.calibration().model_in_use { Scorer::Model } else { Scorer::Bounds },
+            is_member: vec![false; network.map.nodes()],
+            members: BTreeMap::new(),
+            offers: BTreeMap::new(),
+            offered: BTreeSet::new(),
+            least_sat: 1,
+            limits_sat: limits.collect(),
+            held_sat: BTreeMap::new(),
+            banned: avoided.flat_map(|arc| [arc, arc ^ 1]).collect(),
+            entropy,
+            cycles: Vec::new(),
+        };
+        for (key, summary) in summaries {
+            let mut tiers = summary.channels.iter().flat_map(|it| [&it.receive, &it.send]);
+            let takes_part = tiers.any(|tiers| tiers.total_sat() > 0);
+            if let Some(node) = network.node(*key).filter(|_| takes_part) {
+                market.admit(node, summary);
+            }
+        }
+        let least = market.members.values().map(|member| member.summary.min_amount_sat).min();
+        market.least_sat = least.unwrap_or(1).clamp(1, u64::from(u32::MAX));
+        market.offered = market.offered_arcs();
+        market
+    }
+
+    fn admit(&mut self, node: u32, summary: &'a Summary) {
+        for channel in &summary.channels {
+            let Some(arc) = self.network.leaving_by(channel.channel, node) else { continue };
+            let offer = self.offers.entry((node, self.network.arc(arc).to)).or_default();
+            offer.arcs.push(arc);
+            if offer.receive.total_sat() == 0 && offer.send.total_sat() == 0 {
+                (offer.receive, offer.send) = (channel.receive.clone(), channel.send.clone());
+            }
+        }
+        let key = self.network.map.key(node);
+        let member = Member {
+            key: key.into(),
+            summary,
+
+            budget_msat: summary.budget_sat.saturating_mul(1_000),
+            owed_msat: BTreeMap::new(),
+            reliability: 0.3 + 0.7 * self.beliefs.credibility(Witness::of(&key), self.now_s),
+        };
+        self.is_member[node as usize] = true;
+        self.members.insert(node, member);
+    }
+
+    /// Of parallel channels, the one with the most room in each direction.
+    fn offered_arcs(&self) -> BTreeSet<u32> {
+        let mut offered = BTreeSet::new();
+        for ((_, peer), offer) in &self.offers {
+            // Between two members, the sender's summary names the channel.
+            let flips = if self.is_member[*peer as usize] { 0..1 } else { 0..2 };
+            for flip in flips {
+                let arcs = offer.arcs.iter().map(|arc| arc ^ flip);
+                offered.extend(arcs.max_by_key(|arc| self.room_sat(*arc)));
+            }
+        }
+        offered.retain(|arc| self.room_sat(*arc) >= self.least_sat);
+        offered
+    }
+
+    /// The offers of an arc's sender and receiver, where they are members that have one.
+    pub(crate) fn offers(&self, number: u32) -> [Option<&Offer>; 2] {
+        let arc = self.network.arc(number);
+        [(arc.from, arc.to), (arc.to, arc.from)]
+            .map(|ends| self.is_member[ends.0 as usize].then(|| self.offers.get(&ends)).flatten())
+    }
+
+    pub(crate) fn held_sat(&self, number: u32) -> u64 {
+        self.held_sat.get(&number).copied().unwrap_or(0)
+    }
+
+    /// The most that further cycles can send over an arc, by HTLC limits, offers and failures.
+    pub(crate) fn room_sat(&self, number: u32) -> u64 {
+        let arc = self.network.arc(number);
+        if arc.policy.disabled || self.banned.contains(&number) {
+            return 0;
+        }
+        // `max_htlc` also stands for the limit on the amount in flight, which no graph shows.
+        let limit_sat = self.limits_sat.get(&number).copied().unwrap_or(u64::MAX);
+        let mut room_sat = (arc.policy.max_msat / 1_000).min(arc.capacity_sat).min(limit_sat);
+        let offers @ [sender, receiver] = self.offers(number);
+        if offers.iter().flatten().any(|offer| offer.arcs.len() > 1) {
+            // The offer covers all parallel channels, but an HTLC takes one.
+            let bound = self.beliefs.bound(self.network.way(number), self.now_s);
+            room_sat =
+                room_sat.min(bound.low_sat + (bound.high_sat.saturating_sub(bound.low_sat)) / 4);
+        }
+        let offered_sat = |node: u32, tiers: Option<&Tiers>| {
+            if self.is_member[node as usize] { tiers.map_or(0, Tiers::total_sat) } else { u64::MAX }
+        };
+        let sent_sat = offered_sat(arc.from, sender.map(|offer| &offer.send));
+        let received_sat = offered_sat(arc.to, receiver.map(|offer| &offer.receive));
+        room_sat.saturating_sub(self.held_sat(number)).min(sent_sat).min(received_sat)
+    }
+
+    /// The probability that an arc carries `sat` besides the cycles planned so far.
+    pub(crate) fn chance(&self, number: u32, sat: u64) -> f64 {
+        let arc = self.network.arc(number);
+        let vouching = [arc.from, arc.to].into_iter().filter_map(|node| self.members.get(&node));
+        vouching.map(|member| member.reliability).reduce(f64::max).unwrap_or_else(|| {
+            self.beliefs.chance(self.network.way(number), sat + self.held_sat(number), self.now_s)
+        })
+    }
+
+    /// A number below 1,000 that differs between the cycles of a plan, and between plans.
+    pub(crate) fn odd_msat(&self) -> u64 {
+        let mixed = (self.entropy ^ self.entropy >> 31).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
+        (mixed + 7 * self.cycles.len() as u64) % 1_000
+    }
+
+    /// Adds a cycle to the plan; `arcs` are its hops.
+    pub(crate) fn add(&mut self, arcs: &[u32], cycle: Cycle) {
+        for (number, hop) in arcs.iter().zip(&cycle.hops) {
+            let (arc, sat) = (self.network.arc(*number), hop.amount_msat.div_ceil(1_000));
+            if self.chance(*number, sat) < SURE {
+                self.banned.insert(*number);
+            }
+            *self.held_sat.entry(*number).or_default() += sat;
+            if let Some(offer) = self.offers.get_mut(&(arc.from, arc.to)) {
+                offer.send.take(hop.amount_msat);
+            }
+            if let Some(offer) = self.offers.get_mut(&(arc.to, arc.from)) {
+                offer.receive.take(hop.amount_msat);
+            }
+        }
+        let sender = |hop: u8| self.network.arc(arcs[usize::from(hop)]).from;
+        for party in &cycle.parties {
+            if let Some(member) = self.members.get_mut(&sender(party.hop)) {
+                let cost_msat = party.share_msat.saturating_sub(party.price_msat);
+                member.budget_msat = member.budget_msat.saturating_sub(cost_msat);
+            }
+            if let Some(opener) = self.members.get_mut(&sender(0)) {
+                *opener.owed_msat.entry(party.node).or_default() += cycle.rebate_msat(party);
+            }
+        }
+        self.cycles.push(cycle);
+    }
+}

@@ -1,0 +1,103 @@
+//! The public graph, indexed for the planner.
+
+use debal_cycles::NodeKey;
+use debal_protocol::ChannelId;
+use debal_rebalance::belief::{ModelGraph, Way};
+use debal_rebalance::map::{Arc, Map, Policy};
+use debal_rebalance::node::Graph;
+use std::collections::HashMap;
+
+/// Searches count a base fee as a rate on this amount. Each cycle is then priced exactly.
+const TYPICAL_SAT: f64 = 500_000.0;
+
+/// One direction of a channel, named so that it outlasts a graph: the id, and [`Way::back`].
+pub(crate) type Side = (u64, bool);
+
+/// An enabled direction, as seen from one of its ends.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Link {
+    pub(crate) arc: u32,
+    pub(crate) other: u32,
+    pub(crate) ppm: f64,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Network {
+    /// Its own node is none of the graph's: any member may open a cycle, so every policy applies.
+    pub(crate) map: Map,
+    pub(crate) model: std::sync::Arc<ModelGraph>,
+    /// By channel: the arc away from its smaller key.
+    arcs: HashMap<u64, u32>,
+    /// By node, cheapest first.
+    pub(crate) leaving: Vec<Vec<Link>>,
+    pub(crate) entering: Vec<Vec<Link>>,
+}
+
+/// What a search counts for an arc: its sender's fee, and its receiver's inbound surcharge.
+pub(crate) fn fee_ppm(arc: &Arc) -> f64 {
+    let base_msat = arc.policy.base_msat as f64 + arc.counted.0.max(0) as f64;
+    arc.policy.ppm as f64 + arc.counted.1.max(0) as f64 + base_msat * 1e3 / TYPICAL_SAT
+}
+
+impl Network {
+    pub(crate) fn new(graph: &Graph) -> Self {
+        let map = Map::new([0; 33], &graph.edges);
+        let arcs =
+            (0u32..).zip(map.arcs()).step_by(2).map(|(number, arc)| (arc.id, number)).collect();
+        let model = ModelGraph::new(&map).into();
+        let mut network = Self { map, model, arcs, leaving: Vec::new(), entering: Vec::new() };
+        network.leaving =
+            (0u32..).take(network.map.nodes()).map(|it| network.links(it, 1)).collect();
+        network.entering =
+            (0u32..).take(network.map.nodes()).map(|it| network.links(it, 0)).collect();
+        network
+    }
+
+    /// The links that enter a node, or with `flip` 1 those that leave it. Dead ends are left out.
+    fn links(&self, node: u32, flip: u32) -> Vec<Link> {
+        let link = |into: &u32| {
+            let (arc, other) = (self.arc(into ^ flip), self.arc(*into).from);
+            let usable = !arc.policy.disabled && self.map.entering(other).len() > 1;
+            usable.then(|| Link { arc: into ^ flip, other, ppm: fee_ppm(arc) })
+        };
+        let mut links: Vec<Link> = self.map.entering(node).iter().filter_map(link).collect();
+        links.sort_by(|a, b| a.ppm.total_cmp(&b.ppm));
+        links
+    }
+
+    /// An arc by a number that came from this network.
+    pub(crate) fn arc(&self, number: u32) -> &Arc {
+        &self.map.arcs()[number as usize]
+    }
+
+    pub(crate) fn way(&self, number: u32) -> Way {
+        self.map.way(number, self.arc(number))
+    }
+
+    pub(crate) fn side(&self, number: u32) -> Side {
+        (self.arc(number).id, number % 2 == 1)
+    }
+
+    pub(crate) fn number(&self, (id, back): Side) -> Option<u32> {
+        self.arcs.get(&id).map(|number| number ^ u32::from(back))
+    }
+
+    pub(crate) fn node(&self, key: NodeKey) -> Option<u32> {
+        self.map.node(&key.into())
+    }
+
+    /// The direction in which a channel leaves a node.
+    pub(crate) fn leaving_by(&self, channel: ChannelId, node: u32) -> Option<u32> {
+        let first = self.number((channel.0, false))?;
+        [first, first ^ 1].into_iter().find(|number| self.arc(*number).from == node)
+    }
+
+    /// Takes over a policy from a failure message.
+    pub(crate) fn correct(&mut self, side: Side, policy: Policy) {
+        let Some(number) = self.number(side) else { return };
+        self.map.correct(number, policy);
+        let Arc { from, to, .. } = *self.arc(number);
+        self.leaving[from as usize] = self.links(from, 1);
+        self.entering[to as usize] = self.links(to, 0);
+    }
+}

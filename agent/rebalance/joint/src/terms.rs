@@ -1,0 +1,262 @@
+//! Turns a route into a cycle that every party's offer admits: opener, amount, fees and shares.
+
+use crate::market::{Market, Member};
+use crate::search::ONLINE;
+use debal_cycles::limits::{FINAL_CLTV_DELTA, HOP_MSAT};
+use debal_cycles::{Cycle, Hop, Party, Tiers};
+use debal_protocol::ChannelId;
+use debal_rebalance::routes::MAX_DELTA;
+
+/// No cycle is tried that is less likely to succeed.
+const UNLIKELY: f64 = 0.08;
+/// A cycle must be expected to move this many minimum amounts for each failed HTLC.
+const WORTH_A_FAILURE: f64 = 1.0;
+/// Each amount that is tried is this part of the one before.
+const SMALLER: f64 = 0.7;
+/// An opener that needs less credit is preferred if its cycle keeps this part of the value.
+const AS_GOOD: f64 = 0.97;
+
+/// Why a route gives no cycle.
+pub(crate) enum Unplanned {
+    /// Earlier cycles of the plan have taken its liquidity.
+    Taken,
+    /// It is too dear, too unlikely or beyond a limit, and this arc is most to blame.
+    Because(u32),
+}
+
+/// A member on a route.
+struct Seat<'a> {
+    hop: usize,
+    member: &'a Member<'a>,
+    receive: &'a Tiers,
+    send: &'a Tiers,
+}
+
+/// A route from one of its members on.
+struct Route<'a> {
+    market: &'a Market<'a>,
+    arcs: Vec<u32>,
+    seats: Vec<Seat<'a>>,
+}
+
+struct Priced {
+    cycle: Cycle,
+    /// The surplus times the probability.
+    value: f64,
+    rebates_msat: u64,
+}
+
+/// The most valuable cycle of at most `most_sat` over `arcs`, with its arcs from the opener on.
+pub(crate) fn best(
+    market: &Market<'_>,
+    arcs: &[u32],
+    most_sat: u64,
+) -> Result<(Vec<u32>, Cycle), Unplanned> {
+    if arcs.iter().any(|arc| market.room_sat(*arc) < market.least_sat) {
+        return Err(Unplanned::Taken);
+    }
+    let routes = (0..arcs.len()).filter_map(|start| Route::new(market, arcs, start));
+    let mut options: Vec<_> =
+        routes.filter_map(|it| Some((it.sized(most_sat)?, it.arcs))).collect();
+    let top = options.iter().map(|(priced, _)| priced.value).fold(0.0, f64::max);
+    options.retain(|(priced, _)| priced.value >= AS_GOOD * top);
+    let chosen = options.into_iter().min_by_key(|(priced, _)| priced.rebates_msat);
+    chosen.map(|(priced, arcs)| (arcs, priced.cycle)).ok_or_else(|| blame(market, arcs, most_sat))
+}
+
+/// Weighs what the circulation does not see: risk, base fees, credit, HTLC and CLTV limits.
+fn blame(market: &Market<'_>, arcs: &[u32], sat: u64) -> Unplanned {
+    let weight = |number: &u32| {
+        let arc = market.network.arc(*number);
+        let (policy, member) = (arc.policy, market.members.get(&arc.from));
+        let fee = match member {
+            Some(_) if market.members.len() == 1 => 0.0,
+            Some(_) => policy.ppm as f64 / 5_000.0,
+            None => policy.base_msat as f64 / sat as f64 * 10.0 + policy.ppm as f64 / 1_000.0,
+        };
+        let least_sat =
+            member.map_or(0, |it| it.summary.min_amount_sat).max(policy.min_msat / 1_000);
+        let limits = f64::from(policy.delta) / 1_000.0 + 10.0 * f64::from(least_sat > sat);
+        fee + limits + 1.0 - market.chance(*number, sat)
+    };
+    let worst = arcs.iter().max_by(|a, b| weight(a).total_cmp(&weight(b)));
+    worst.map_or(Unplanned::Taken, |arc| Unplanned::Because(*arc))
+}
+
+/// Splits the surplus: bids fall and asks rise by the same fraction until the shares equal the
+/// cost. Returns each party's price and share, and the surplus.
+fn split(offers: &[(u64, u64)], external_msat: u64) -> Option<(Vec<(u64, u64)>, u64)> {
+    let scaled = |msat: u64, by: u64, of: u64| {
+        let scaled = (u128::from(msat) * u128::from(by)).checked_div(of.into());
+        u64::try_from(scaled.unwrap_or(0)).unwrap_or(u64::MAX)
+    };
+    let (asks, bids) = offers.iter().fold((0, 0), |sum, it| (sum.0 + it.0, sum.1 + it.1));
+    let surplus = u64::checked_sub(bids, asks + external_msat)?;
+    let price = |ask: u64| ask + scaled(ask, surplus, asks + bids);
+    let cost = external_msat + offers.iter().map(|(ask, _)| price(*ask)).sum::<u64>();
+    let mut terms: Vec<_> =
+        offers.iter().map(|it| (price(it.0), scaled(it.1, cost, bids))).collect();
+    let mut left = cost - terms.iter().map(|(_, share)| share).sum::<u64>();
+    for ((_, share), (_, bid)) in terms.iter_mut().zip(offers) {
+        let more = left.min(bid - *share);
+        (*share, left) = (*share + more, left - more);
+    }
+    Some((terms, surplus))
+}
+
+impl<'a> Route<'a> {
+    /// `None` unless the sender of `arcs[start]` opens cycles.
+    fn new(market: &'a Market<'a>, arcs: &[u32], start: usize) -> Option<Self> {
+        let sender = |arc: u32| market.members.get(&market.network.arc(arc).from);
+        sender(arcs[start])?.summary.credit.as_ref()?;
+        let mut arcs = arcs.to_vec();
+        arcs.rotate_left(start);
+        let mut seats = Vec::new();
+        for (hop, arc) in arcs.iter().enumerate() {
+            let Some(member) = sender(*arc) else { continue };
+            let into = arcs[(hop + arcs.len() - 1) % arcs.len()];
+            let (receive, send) = (&market.offers(into)[1]?.receive, &market.offers(*arc)[0]?.send);
+            seats.push(Seat { hop, member, receive, send });
+        }
+        Some(Self { market, arcs, seats })
+    }
+
+    /// The largest amount that can arrive, given that earlier hops also carry the fees.
+    fn largest_msat(&self, most_sat: u64) -> f64 {
+        let maxima = self.seats.iter().map(|seat| seat.member.summary.max_amount_sat);
+        let cap_sat = maxima.fold(HOP_MSAT / 1_000, u64::min);
+        let (mut largest, mut factor, mut fixed) = (most_sat as f64 * 1e3, 1.0, 0.0);
+        for (hop, number) in self.arcs.iter().enumerate().rev() {
+            let room_msat = self.market.room_sat(*number).min(cap_sat) as f64 * 1e3;
+            largest = largest.min((room_msat - fixed) / factor);
+            let Some(into) = hop.checked_sub(1).map(|hop| self.market.network.arc(self.arcs[hop]))
+            else {
+                break;
+            };
+            let policy = self.market.network.arc(*number).policy;
+            // A member's fee is raised to its price, which is at most twice its ask.
+            let asks =
+                self.seats.iter().filter(|seat| seat.hop == hop).flat_map(|it| it.send.iter());
+            let ask_ppm = asks.map(|tier| 2.1 * f64::from(tier.price_ppm)).fold(0.0, f64::max);
+            let rate = (1.0 + ask_ppm.max(policy.ppm as f64) / 1e6)
+                * (1.0 + into.counted.1.max(0) as f64 / 1e6);
+            let base_msat = policy.base_msat as f64 + into.counted.0.max(0) as f64 + 10.0;
+            (factor, fixed) = (factor * rate, (fixed + base_msat) * rate);
+        }
+        largest
+    }
+
+    /// The amount with the highest expected surplus that the opener's credit allows.
+    fn sized(&self, most_sat: u64) -> Option<Priced> {
+        let minima = self.seats.iter().map(|seat| seat.member.summary.min_amount_sat);
+        let least_msat = minima.fold(1, u64::max).saturating_mul(1_000);
+        let (mut msat, mut best) = (self.largest_msat(most_sat), None::<Priced>);
+        while msat >= least_msat as f64 {
+            let whole_msat = msat as u64 / 1_000 * 1_000;
+            let priced = self.priced((whole_msat - self.market.odd_msat()).max(least_msat));
+            let covered = priced.as_ref().map_or(1.0, |priced| self.covered(&priced.cycle));
+            if covered < 1.0 {
+                msat *= covered * 0.995;
+                continue;
+            }
+            match (priced, &best) {
+                (Some(priced), Some(best)) if priced.value <= best.value => break,
+                (Some(priced), _) => best = Some(priced),
+                (None, Some(_)) => break,
+                (None, None) => {}
+            }
+            msat *= SMALLER;
+        }
+        best
+    }
+
+    /// The part of a cycle's rebates that the opener's credit covers.
+    fn covered(&self, cycle: &Cycle) -> f64 {
+        let opener = self.seats[0].member;
+        let each = || cycle.forwarders().map(|party| (Some(party.node), cycle.rebate_msat(party)));
+        let debts = each().chain([(None, each().map(|(_, msat)| msat).sum())]);
+        let over = debts.filter(|(debtor, msat)| *msat > opener.credit_msat(*debtor));
+        over.map(|(debtor, msat)| opener.credit_msat(debtor) as f64 / msat as f64)
+            .fold(1.0, f64::min)
+    }
+
+    /// The cycle on which `msat` arrive, if the bids pay for it and it is worth an HTLC.
+    fn priced(&self, msat: u64) -> Option<Priced> {
+        let (hops, parties, surplus_msat) = self.shared(msat)?;
+        let market = self.market;
+        let sent =
+            self.arcs.iter().zip(&hops).map(|(arc, hop)| (*arc, hop.amount_msat.div_ceil(1_000)));
+        let outsiders = (self.arcs.len() - self.seats.len()) as i32;
+        let chance = sent.clone().map(|(arc, sat)| market.chance(arc, sat)).product::<f64>()
+            * ONLINE.powi(outsiders);
+        let failure_msat = WORTH_A_FAILURE * market.least_sat as f64 * 1e3;
+        let worth_it = chance >= UNLIKELY && chance * msat as f64 >= (1.0 - chance) * failure_msat;
+        let first = hops.first()?;
+        let within = |seat: &Seat<'_>| {
+            first.amount_msat.div_ceil(1_000) <= seat.member.summary.max_amount_sat
+        };
+        let fits = first.cltv_delta <= MAX_DELTA + FINAL_CLTV_DELTA
+            && self.seats.iter().all(within)
+            && sent.into_iter().all(|(arc, sat)| sat <= market.room_sat(arc));
+        let cycle = Cycle::new(hops, parties, (chance * 1e6) as u32, market.scorer).ok();
+        let cycle = cycle.filter(|cycle| worth_it && fits && self.is_unique(cycle))?;
+        // One ppm stands for the worth of a free move.
+        let value = chance * (surplus_msat as f64 + msat as f64 / 1e6);
+        let rebates_msat = cycle.forwarders().map(|party| cycle.rebate_msat(party)).sum();
+        Some(Priced { cycle, value, rebates_msat })
+    }
+
+    /// A member recognises its forward by the amount, so no two in a plan may be equal.
+    fn is_unique(&self, cycle: &Cycle) -> bool {
+        let sent =
+            |cycle: &Cycle, party: &Party| cycle.hops_of(party).map(|(_, out)| out.amount_msat);
+        self.market.cycles.iter().all(|other| {
+            let same = |party: &Party| {
+                other.party(party.node).is_some_and(|it| sent(other, it) == sent(cycle, party))
+            };
+            !cycle.parties.iter().any(same)
+        })
+    }
+
+    /// The hops, the parties and the surplus. A member whose price exceeds its fee and its share
+    /// gets the difference as an extra fee, which changes the amounts of the hops before it.
+    fn shared(&self, msat: u64) -> Option<(Vec<Hop>, Vec<Party>, u64)> {
+        let (map, count) = (&self.market.network.map, self.arcs.len());
+        let mut extras_msat = vec![0; count];
+        for _ in 0..4 {
+            let hops =
+                map.price_with_extras(&self.arcs, msat, FINAL_CLTV_DELTA, true, &extras_msat)?;
+            let amounts = |seat: &Seat<'_>| {
+                (hops[(seat.hop + count - 1) % count].amount_msat, hops[seat.hop].amount_msat)
+            };
+            let fee_msat = |seat: &Seat<'_>| amounts(seat).0.saturating_sub(amounts(seat).1);
+            let offer = |seat: &Seat<'_>| {
+                let ask = seat.send.price_msat(amounts(seat).1).filter(|ask| *ask <= HOP_MSAT)?;
+                let bid = seat.receive.price_msat(amounts(seat).0)?.min(HOP_MSAT);
+                Some((ask, bid.min(ask.saturating_add(seat.member.budget_msat))))
+            };
+            let offers: Vec<(u64, u64)> = self.seats.iter().map(offer).collect::<Option<_>>()?;
+            let all_fees_msat =
+                hops.first().filter(|hop| hop.amount_msat <= HOP_MSAT)?.amount_msat - msat;
+            let internal_msat: u64 = self.seats.iter().skip(1).map(fee_msat).sum();
+            let (terms, surplus_msat) = split(&offers, all_fees_msat - internal_msat)?;
+            let mut settled = true;
+            for (seat, (price, share)) in self.seats.iter().zip(&terms).skip(1) {
+                let short_msat = price.saturating_sub(fee_msat(seat) + share);
+                if short_msat > 0 {
+                    extras_msat[seat.hop] += short_msat + short_msat / 100 + 2;
+                    settled = false;
+                }
+            }
+            if settled {
+                let hops =
+                    hops.iter().map(|it| Hop::new(ChannelId(it.id), it.amount_msat, it.delta));
+                let parties = self.seats.iter().zip(terms).map(|(seat, (price, share))| {
+                    Party::new(seat.member.key, seat.hop as u8, price, share)
+                });
+                return Some((hops.collect(), parties.collect(), surplus_msat));
+            }
+        }
+        None
+    }
+}

@@ -25,20 +25,8 @@ pub enum Mutant {
     PayTwice,
 }
 
-impl Mutant {
-    /// All of them.
-    pub const ALL: &[Self] = &[
-        Self::AnyShare,
-        Self::DuplicateAmounts,
-        Self::TrustReport,
-        Self::AnyPeers,
-        Self::OpenCyclesFree,
-        Self::DisputesFree,
-        Self::PayUnknownItems,
-        Self::AnyPayee,
-        Self::PayTwice,
-    ];
-}
+/// Whether planted bugs are compiled in.
+pub const COMPILED: bool = cfg!(feature = "mutants");
 
 #[cfg(feature = "mutants")]
 thread_local! {
@@ -60,3 +48,7 @@ pub(crate) fn planted(mutant: Mutant) -> bool {
 pub(crate) const fn planted(_: Mutant) -> bool {
     false
 }
+
+/// Does nothing in this build.
+#[cfg(not(feature = "mutants"))]
+pub const fn plant(_: Option<Mutant>) {}

@@ -10,6 +10,7 @@ pub mod chart;
 pub mod cli;
 pub mod crash_points;
 pub mod figures;
+pub mod forwarded;
 pub mod marks;
 pub mod mutants;
 pub mod parallel;

@@ -79,3 +79,14 @@ fn every_planted_bug_of_swaps_costs_an_honest_member_funds_within_500_seeds() {
         println!("{name:<26} {seed:>5}  {}", loss.detail);
     }
 }
+
+#[test]
+fn every_planted_bug_of_rebates_costs_an_honest_member_funds_within_500_seeds() {
+    let hunt = |(name, mutant)| {
+        let found = debal_simulator::forwarded::hunt(mutant, SEEDS, default_threads());
+        println!("{name:<26} {found:?}");
+        found.is_none().then_some(name)
+    };
+    let missed: Vec<_> = debal_simulator::forwarded::MUTANTS.into_iter().filter_map(hunt).collect();
+    assert!(missed.is_empty(), "not found: {missed:?}");
+}

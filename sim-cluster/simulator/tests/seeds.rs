@@ -61,3 +61,20 @@ fn a_hundred_seeds_of_swaps_cost_no_honest_member_anything_and_reach_every_fault
     }
     assert_eq!(swaps::run(7, None), swaps::run(7, None));
 }
+
+#[test]
+fn forwarded_cycles_cost_no_honest_member_more_than_its_limits() {
+    let mut counts = std::collections::BTreeMap::<String, u64>::new();
+    for seed in 0..150 {
+        let outcome = debal_simulator::forwarded::run(seed, None);
+        assert_eq!(outcome.violations, [], "seed {seed}");
+        outcome
+            .counts
+            .into_iter()
+            .for_each(|(what, count)| *counts.entry(what).or_default() += count);
+    }
+    println!("{counts:#?}");
+    for what in ["cycle committed", "cycle rolled back", "statement paid", "claim disputed"] {
+        assert!(counts[what] > 50, "{what}");
+    }
+}

@@ -14,7 +14,8 @@ simulate: the protocol core under virtual time, faults and an observer
   --story          with --repeat: draw everything that happened, not only its end
   --mutant NAME    plant one bug, or `all`, and hunt it for 500 seeds
   --crash-points   run the exhaustive crash-point suite for rings of 2 to 4
-  --settlement S   how cycles move money: ledger (default) or htlc, over model Lightning nodes
+  --settlement S   how cycles move money: ledger (default); htlc, over model Lightning nodes;
+                   forwarded, as in a group, with dishonest members
   --swaps          run swaps against faults and dishonest peers instead of cycles;
                    --story then lists the events of each seed
   --marks          print every coverage mark

@@ -4,7 +4,7 @@
 //! speed: no result may depend on it.
 
 mod args;
-mod swaps;
+mod suites;
 
 pub use args::{Args, HELP, parse};
 
@@ -28,7 +28,13 @@ const INVALID: u8 = 3;
 
 /// Runs `simulate` with the arguments after its name.
 pub fn main_with(words: impl IntoIterator<Item = String>) -> ExitCode {
-    let (swaps, words): (Vec<_>, Vec<_>) = words.into_iter().partition(|word| word == "--swaps");
+    let (swaps, mut words): (Vec<_>, Vec<_>) =
+        words.into_iter().partition(|word| word == "--swaps");
+    // `Args` is released and cannot gain a field, so these two are taken out here.
+    let forwarded = words.windows(2).position(|pair| pair == ["--settlement", "forwarded"]);
+    if let Some(at) = forwarded {
+        words.drain(at..at + 2);
+    }
     let args = match parse(words) {
         Ok(args) => args,
         Err(what) => {
@@ -41,7 +47,10 @@ pub fn main_with(words: impl IntoIterator<Item = String>) -> ExitCode {
         return ExitCode::SUCCESS;
     }
     if !swaps.is_empty() {
-        return swaps::main_with(&args);
+        return suites::main_with(&suites::SWAPS, &args);
+    }
+    if forwarded.is_some() {
+        return suites::main_with(&suites::FORWARDED, &args);
     }
     if let Some(file) = &args.repeat {
         return repeat(file, &args);

@@ -1,8 +1,9 @@
-//! `simulate --swaps`: batches of seeds, and hunts for planted bugs.
+//! `simulate --swaps` and `--settlement forwarded`: batches of seeds, and hunts for planted bugs.
 
 use super::{Args, FAILED, HUNT_SEEDS, Progress, USAGE};
 use crate::parallel;
-use crate::swaps::{MUTANTS, hunt, run};
+use crate::swaps::{Outcome, Violation};
+use crate::{forwarded, swaps};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -12,18 +13,46 @@ use std::time::Instant;
 /// Failures that are listed; JSON has all.
 const LISTED: usize = 10;
 
-pub(super) fn main_with(args: &Args) -> ExitCode {
+/// A world with its own seeds and planted bugs.
+pub(super) struct Suite<M: 'static> {
+    flag: &'static str,
+    run: fn(u64, Option<M>) -> Outcome,
+    hunt: fn(M, u64, usize) -> Option<(u64, Violation)>,
+    mutants: &'static [(&'static str, M)],
+    planted: bool,
+}
+
+pub(super) const SWAPS: Suite<debal_swap::mutant::Mutant> = Suite {
+    flag: "--swaps",
+    run: swaps::run,
+    hunt: swaps::hunt,
+    mutants: &swaps::MUTANTS,
+    planted: debal_swap::mutant::COMPILED,
+};
+
+pub(super) const FORWARDED: Suite<debal_cycles::mutant::Mutant> = Suite {
+    flag: "--settlement forwarded",
+    run: forwarded::run,
+    hunt: forwarded::hunt,
+    mutants: &forwarded::MUTANTS,
+    planted: debal_cycles::mutant::COMPILED,
+};
+
+pub(super) fn main_with<M: Copy + Sync>(suite: &Suite<M>, args: &Args) -> ExitCode {
     if args.nodes.is_some() || args.repeat.is_some() || args.crash_points || args.lightning {
-        eprintln!("simulate: --swaps takes no --nodes, --repeat, --crash-points or --settlement");
+        let flag = suite.flag;
+        eprintln!(
+            "simulate: {flag} takes no --nodes, --repeat, --crash-points or other settlement"
+        );
         return ExitCode::from(USAGE);
     }
     match &args.mutant {
-        Some(name) => hunt_mutants(name, args),
-        None => batch(args),
+        Some(name) => hunt_mutants(suite, name, args),
+        None => batch(suite, args),
     }
 }
 
-fn batch(args: &Args) -> ExitCode {
+fn batch<M>(&Suite { flag, run, .. }: &Suite<M>, args: &Args) -> ExitCode {
     let (began, mut progress) = (Instant::now(), Progress::new());
     let (mut counts, mut failures) = (BTreeMap::<String, u64>::new(), BTreeMap::new());
     let seeds = args.from..args.from.saturating_add(args.seeds);
@@ -57,27 +86,27 @@ fn batch(args: &Args) -> ExitCode {
             violations.iter().for_each(|it| println!("  seed {seed}: {}: {}", it.rule, it.detail));
         }
         if let Some(seed) = failures.keys().next() {
-            println!("repeat with: sim-cluster simulate --swaps --from {seed} --seeds 1 --story");
+            println!("repeat with: sim-cluster simulate {flag} --from {seed} --seeds 1 --story");
         }
     }
     if failures.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(FAILED) }
 }
 
-fn hunt_mutants(name: &str, args: &Args) -> ExitCode {
-    let chosen: Vec<_> = MUTANTS.iter().filter(|it| name == "all" || it.0 == name).collect();
+fn hunt_mutants<M: Copy>(suite: &Suite<M>, name: &str, args: &Args) -> ExitCode {
+    let chosen: Vec<_> = suite.mutants.iter().filter(|it| name == "all" || it.0 == name).collect();
     if chosen.is_empty() {
-        let known = MUTANTS.map(|(known, _)| known).join(" ");
+        let known = suite.mutants.iter().map(|(known, _)| *known).collect::<Vec<_>>().join(" ");
         eprintln!("simulate: no bug {name:?}; there are: all {known}");
         return ExitCode::from(USAGE);
     }
-    if !debal_swap::mutant::COMPILED {
+    if !suite.planted {
         eprintln!("simulate: {name} needs a build with --features mutants");
         return ExitCode::from(USAGE);
     }
     let mut missed = false;
     println!("{:<20} {:>5}  found by", "planted bug", "seed");
     for (name, mutant) in chosen {
-        match hunt(*mutant, HUNT_SEEDS, args.threads()) {
+        match (suite.hunt)(*mutant, HUNT_SEEDS, args.threads()) {
             Some((seed, violation)) => println!("{name:<20} {seed:>5}  {}", violation.detail),
             None => {
                 missed = true;

@@ -1,0 +1,161 @@
+//! What really happened, and the rules that it must satisfy for every honest member.
+
+use super::Violation;
+use super::planner::{ASK_PPM, BID_PPM, Side, channel};
+use super::world::{BUDGET_MSAT, MEMBERS, World, index, key, limits};
+use debal_cycles::{Attempt, Cycle, CycleId, Forward, PaymentHash, Statement};
+use std::collections::BTreeMap;
+
+#[derive(Default)]
+pub(super) struct Truth {
+    /// By member and amounts: its forwards between the offered peers that no rebate was paid for.
+    unrebated: BTreeMap<(usize, [u64; 2]), u32>,
+    /// What the first has laid out for the second: rebates earned as an opener and statements paid,
+    /// less statements received.
+    lent_msat: [[i64; MEMBERS]; MEMBERS],
+    /// Rebates for the forwards that the first has made in cycles of the second.
+    owed_msat: [[i64; MEMBERS]; MEMBERS],
+    spent_msat: [u64; MEMBERS],
+    /// The sender and the items of the statement with each invoice.
+    statements: BTreeMap<PaymentHash, (usize, Vec<(CycleId, i64)>)>,
+    /// Debtor, creditor and item of each rebate that was cleared.
+    cleared: Vec<(usize, usize, CycleId, i64)>,
+}
+
+fn signed(msat: u64) -> i64 {
+    i64::try_from(msat).unwrap_or(i64::MAX)
+}
+
+impl Truth {
+    pub(super) fn forwarded(&mut self, member: usize, forward: &Forward) {
+        if forward.channels[0] == channel(member, Side::In) {
+            *self.unrebated.entry((member, forward.amounts_msat)).or_default() += 1;
+        }
+    }
+
+    pub(super) fn opened(&mut self, opener: usize, cycle: &Cycle) {
+        self.spent_msat[opener] +=
+            cycle.parties[0].share_msat.saturating_sub(cycle.parties[0].price_msat);
+        for party in cycle.forwarders() {
+            let member = index(party.node).unwrap_or(opener);
+            self.lent_msat[opener][member] += signed(cycle.rebate_msat(party));
+        }
+    }
+
+    pub(super) fn owes(&mut self, member: usize, cycle: &Cycle) {
+        if let Some((party, opener)) = cycle.party(key(member)).zip(index(cycle.parties[0].node)) {
+            self.owed_msat[member][opener] += signed(cycle.rebate_msat(party));
+        }
+    }
+
+    pub(super) fn billed(&mut self, hash: PaymentHash, from: usize, statement: &Statement) {
+        self.statements.insert(hash, (from, statement.items.to_vec()));
+    }
+
+    pub(super) fn paid_items(&self, debtor: usize, creditor: usize) -> Vec<(CycleId, i64)> {
+        let paid = self.cleared.iter().filter(|it| (it.0, it.1) == (debtor, creditor));
+        paid.map(|it| (it.2, it.3)).take(3).collect()
+    }
+}
+
+impl World {
+    fn violate(&mut self, member: usize, rule: &'static str, detail: &str) {
+        if self.agents[member].cheat.is_none() && self.outcome.violations.len() < 5 {
+            self.outcome
+                .violations
+                .push(Violation { rule, detail: format!("member {member} {detail}") });
+        }
+    }
+
+    pub(super) fn audit_terms(&mut self, member: usize, attempt: &Attempt) {
+        let [worth, asked] = [(0, BID_PPM), (1, ASK_PPM)]
+            .map(|(side, ppm)| signed(attempt.amounts_msat[side] * u64::from(ppm) / 1_000_000));
+        let over_msat = attempt.cost_msat() - (worth - asked);
+        if over_msat > 0 {
+            self.violate(member, "funds", &format!("paid {over_msat} msat more than its offer"));
+        }
+    }
+
+    /// An invoice was paid. Each rebate that this clears must be for a forward of its own.
+    pub(super) fn audit_payment(&mut self, payer: usize, hash: PaymentHash, fee_msat: u64) {
+        let Some((creditor, items)) = self.truth.statements.get(&hash).cloned() else { return };
+        let invoice = &self.lightning.invoices[&hash];
+        let (msat, payee) = (signed(invoice.msat), invoice.payee);
+        if payee != key(creditor) || msat != items.iter().map(|it| it.1).sum::<i64>() {
+            self.violate(payer, "funds", &format!("paid {msat} msat to the wrong node or invoice"));
+        }
+        self.truth.spent_msat[payer] += fee_msat;
+        self.truth.lent_msat[payer][creditor] += msat;
+        self.truth.lent_msat[creditor][payer] -= msat;
+        for (id, msat) in items {
+            let (debtor, opener) = if msat > 0 { (payer, creditor) } else { (creditor, payer) };
+            self.truth.cleared.push((debtor, opener, id, msat.abs()));
+            let amounts = self.cycles.get(&id).and_then(|cycle| {
+                let party =
+                    cycle.party(key(debtor)).filter(|_| cycle.parties[0].node == key(opener))?;
+                let (into, out) = cycle.hops_of(party)?;
+                let due = signed(cycle.rebate_msat(party)) == msat.abs();
+                due.then_some([into.amount_msat, out.amount_msat])
+            });
+            match amounts
+                .and_then(|it| self.truth.unrebated.get_mut(&(debtor, it)))
+                .filter(|it| **it > 0)
+            {
+                Some(forwards) => *forwards -= 1,
+                None => self.violate(
+                    debtor,
+                    "funds",
+                    &format!("paid {} msat for no forward, or twice", msat.abs()),
+                ),
+            }
+        }
+    }
+
+    /// What each member would lose if the others stopped paying now, and it withheld its debts.
+    pub(super) fn audit_credit(&mut self) {
+        for member in 0..MEMBERS {
+            let Truth { lent_msat, owed_msat, .. } = &self.truth;
+            let loss = |other: usize| (lent_msat[member][other] - owed_msat[member][other]).max(0);
+            let losses: Vec<i64> = (0..MEMBERS).map(loss).collect();
+            let (most, all) =
+                (losses.iter().max().copied().unwrap_or(0), losses.iter().sum::<i64>());
+            if most > signed(limits().per_member_msat) || all > signed(limits().total_msat) {
+                self.violate(
+                    member,
+                    "funds",
+                    &format!("has lent {most} msat to one member and {all} in all"),
+                );
+            }
+        }
+    }
+
+    pub(super) fn audit_budgets(&mut self) {
+        for member in 0..MEMBERS {
+            let forwarded =
+                self.agents[member].member.committed_since(0).filter(|it| !it.is_opener());
+            let shares = forwarded.map(|it| u64::try_from(it.cost_msat()).unwrap_or(0));
+            let spent_msat = self.truth.spent_msat[member] + shares.sum::<u64>();
+            if spent_msat > BUDGET_MSAT {
+                self.violate(member, "funds", &format!("spent {spent_msat} msat, over its budget"));
+            }
+        }
+    }
+
+    /// Among honest members everything ends, and only a lost forward is ever disputed.
+    pub(super) fn audit_end(&mut self, disputes_possible: bool) {
+        let all_honest = self.agents.iter().all(|agent| agent.cheat.is_none());
+        for member in 0..MEMBERS {
+            let machine = &self.agents[member].member;
+            let (open, balances) =
+                (machine.in_flight().count(), machine.balances(self.clock_ms(member)));
+            if open > 0 {
+                self.violate(member, "stuck", &format!("still has {open} cycles open"));
+            }
+            for balance in balances.iter().filter(|_| all_honest && !disputes_possible) {
+                if balance.disputed_msat > 0 || balance.net_msat.abs() >= 1_000 {
+                    self.violate(member, "stuck", &format!("has an open account: {balance:?}"));
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,132 @@
+//! Dishonest members. Each runs the real member, and departs from what that says.
+
+use super::planner::{Side, channel, peer};
+use super::world::{World, key};
+use crate::streams::happens;
+use debal_cycles::{Cycle, CycleId, Input, Message, Outcome, PaymentHash, Statement};
+use debal_protocol::Bounded;
+use rand::Rng;
+use rand_chacha::ChaCha8Rng;
+
+/// The roles in which a member cheats, and how often, per mille.
+#[derive(Clone, Copy)]
+pub(super) struct Cheat {
+    roles: u8,
+    per_mille: u32,
+}
+
+impl Cheat {
+    pub(super) const LEADER: u8 = 1;
+    const OPENER: u8 = 2;
+    const CREDITOR: u8 = 4;
+    const DEBTOR: u8 = 8;
+
+    pub(super) fn draw(rng: &mut ChaCha8Rng) -> Self {
+        Self {
+            roles: rng.random_range(1..16),
+            per_mille: [300, 700, 1_000][rng.random_range(0..3)],
+        }
+    }
+}
+
+impl World {
+    pub(super) fn cheats(&mut self, member: usize, role: u8) -> bool {
+        let cheat = self.agents[member].cheat.filter(|cheat| cheat.roles & role != 0);
+        cheat.is_some_and(|cheat| happens(&mut self.rng, cheat.per_mille))
+    }
+
+    /// Claims a success that was none, or not the one that was agreed; or hides one.
+    pub(super) fn open_dishonestly(&mut self, opener: usize, id: CycleId, cycle: &Cycle) -> bool {
+        if !self.cheats(opener, Cheat::OPENER) {
+            return false;
+        }
+        let (what, payments, over) = match self.rng.random_range(0..4) {
+            0 => ("lie: opener sends nothing", 0, Side::In),
+            1 => ("lie: opener uses other channels", 1, Side::Other),
+            2 => ("lie: opener pays twice", 2, Side::In),
+            _ => ("lie: opener reports a failure and bills", 1, Side::In),
+        };
+        self.tell(opener, what);
+        if what.ends_with("bills") {
+            let refused = debal_cycles::Refusal::Unavailable;
+            self.send(
+                opener,
+                None,
+                Message::Report(id, Outcome::Refused { node: key(opener), reason: refused }),
+            );
+        }
+        (0..payments).for_each(|_| self.settle(cycle, over));
+        self.give(opener, Input::CycleEnded(id, Outcome::Committed));
+        true
+    }
+
+    /// A dishonest creditor sends a forged statement beside the true one.
+    pub(super) fn tamper(
+        &mut self,
+        from: usize,
+        to: Option<usize>,
+        message: Message,
+    ) -> Vec<Message> {
+        let (Message::Statement(statement), Some(to)) = (&message, to) else {
+            return vec![message];
+        };
+        if !self.cheats(from, Cheat::CREDITOR) {
+            return vec![message];
+        }
+        let (mut items, mut payee, mut extra_msat) = (statement.items.to_vec(), key(from), 0);
+        let what = match self.rng.random_range(0..7) {
+            0 => {
+                items.iter_mut().for_each(|(_, msat)| *msat += 5_000);
+                "lie: creditor raises the rebates"
+            }
+            1 => {
+                let others = self.cycles.keys().filter(|id| items.iter().all(|it| it.0 != **id));
+                let invented: Vec<_> = others.take(2).map(|id| (*id, 300_000)).collect();
+                items.extend(invented);
+                "lie: creditor invents rebates"
+            }
+            2 => {
+                items.extend(self.truth.paid_items(to, from));
+                "lie: creditor bills paid rebates again"
+            }
+            3 => {
+                payee = peer(channel(from, Side::Other));
+                "lie: creditor names another payee"
+            }
+            4 => {
+                items.retain(|(_, msat)| *msat > 0);
+                "lie: creditor omits its own debts"
+            }
+            5 => {
+                extra_msat = 50_000;
+                "lie: creditor inflates the invoice"
+            }
+            _ => "lie: creditor sends a second invoice",
+        };
+        self.tell(from, what);
+        let msat = Statement::new(items.clone(), "").total_msat().unwrap_or(1) + extra_msat;
+        let forged = Statement::new(items, &self.create_invoice(payee, msat).1);
+        vec![Message::Statement(forged), message]
+    }
+
+    /// A dishonest debtor ignores a statement, or disputes all of it.
+    pub(super) fn withholds(
+        &mut self,
+        debtor: usize,
+        creditor: usize,
+        statement: &Statement,
+        hash: PaymentHash,
+    ) -> bool {
+        if !self.cheats(debtor, Cheat::DEBTOR) {
+            return false;
+        }
+        if self.rng.random() {
+            self.tell(debtor, "lie: debtor disputes everything");
+            let all = Bounded::first_of(statement.items.iter().map(|(id, _)| *id));
+            self.send(debtor, Some(creditor), Message::Unpaid(hash, all));
+        } else {
+            self.count("lie: debtor ignores a statement");
+        }
+        true
+    }
+}

@@ -1,0 +1,257 @@
+//! The members' nodes and the payments between them.
+
+use super::planner::{Side, channel, peer};
+use super::world::{World, index, key};
+use crate::streams::happens;
+use debal_cycles::limits::{ARRIVE_WITHIN_MS, INVOICE_EXPIRY_S};
+use debal_cycles::{
+    ChannelState, Cycle, CycleId, Forward, HopFailure, Input, InvoiceTerms, NodeKey, NodeState,
+    Outcome, PaymentHash, Statement, Task,
+};
+use rand::Rng;
+use std::collections::BTreeMap;
+
+/// Customers undo what cycles move, so that every epoch has the same offers.
+pub(super) const LOCAL_SAT: u64 = 5_000_000;
+const FAILED: Outcome = Outcome::RolledBack { hop: 1, failure: HopFailure::Liquidity };
+
+#[derive(Default)]
+pub(super) struct Node {
+    forwards: Vec<Forward>,
+    /// The amount of each HTLC that it has passed on, with the times at which it came and ends.
+    htlcs: Vec<(u64, [u64; 2])>,
+}
+
+/// A cycle's payment on its way.
+struct Payment {
+    opener: usize,
+    /// The opener's run that has the preimage, until its deadline.
+    run: u32,
+    deadline_ms: u64,
+    sent_ms: u64,
+    /// When it fails, or is back at the opener.
+    ends_ms: u64,
+    fails: bool,
+    /// When it reaches each party.
+    reaches_ms: Vec<u64>,
+    outcome: Option<Outcome>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Status {
+    Open,
+    Paid,
+    Cancelled,
+}
+
+pub(super) struct Invoice {
+    pub(super) payee: NodeKey,
+    pub(super) msat: u64,
+    expires_ms: u64,
+    status: Status,
+}
+
+#[derive(Default)]
+pub(super) struct Lightning {
+    payments: BTreeMap<CycleId, Payment>,
+    /// Forwards that settle later, because a node further on withholds the preimage.
+    settling: Vec<(u64, usize, Forward)>,
+    pub(super) invoices: BTreeMap<PaymentHash, Invoice>,
+    /// By payer and hash: when the payment ends, its fee, and then whether it succeeded.
+    rebates: BTreeMap<(usize, PaymentHash), (u64, u64, Option<bool>)>,
+}
+
+/// A model invoice is its hash in hex.
+fn hash_of(invoice: &str) -> Option<PaymentHash> {
+    blake3::Hash::from_hex(invoice).ok().map(Into::into)
+}
+
+impl World {
+    pub(super) fn read_node(&mut self, member: usize) {
+        let (agent, now_ms) = (&self.agents[member], self.now_ms);
+        let state = |side| {
+            let id = channel(member, side);
+            ChannelState::new(id, peer(id), 2 * LOCAL_SAT, LOCAL_SAT)
+        };
+        let mut channels = [Side::In, Side::Out, Side::Other].map(state);
+        let pending = agent.node.htlcs.iter().filter(|it| (it.1[0]..it.1[1]).contains(&now_ms));
+        channels[1].pending_sat = pending.map(|(msat, _)| msat / 1_000).collect();
+        // The node's clock is the world's, so it differs from its agent's.
+        let since_ms = agent.member.forwards_since_ms(self.clock_ms(member));
+        let forwards = agent.node.forwards.iter().filter(|it| it.settled_ms >= since_ms);
+        let node = NodeState::new(800_000, channels.into(), forwards.copied().collect());
+        self.give(member, Input::Node(node));
+    }
+
+    /// The opener sends a cycle. A hop may hold it, on its way out or on its way back.
+    pub(super) fn open(&mut self, opener: usize, id: CycleId, deadline_ms: u64) {
+        let Some(cycle) = self.cycles.get(&id).cloned() else { return };
+        if self.open_dishonestly(opener, id, &cycle) {
+            return;
+        }
+        let stuck = happens(&mut self.rng, 150);
+        let held_ms = self.rng.random_range(1_000..if stuck { 250_000 } else { 4_000 });
+        let (holder, sent_ms) = (self.rng.random_range(0..cycle.parties.len()), self.now_ms);
+        let reaches = |place| if place <= holder { sent_ms } else { sent_ms + held_ms };
+        let payment = Payment {
+            opener,
+            run: self.agents[opener].starts,
+            deadline_ms: deadline_ms - self.agents[opener].skew_ms,
+            sent_ms,
+            ends_ms: sent_ms + held_ms,
+            fails: happens(&mut self.rng, 200),
+            reaches_ms: (0..cycle.parties.len()).map(reaches).collect(),
+            outcome: None,
+        };
+        for (party, from_ms) in cycle.parties.iter().zip(&payment.reaches_ms).skip(1) {
+            let msat = cycle.hops[usize::from(party.hop)].amount_msat;
+            let node = index(party.node).map(|member| &mut self.agents[member].node);
+            node.into_iter()
+                .for_each(|it| it.htlcs.push((msat, [*from_ms, payment.ends_ms + 2_000])));
+        }
+        self.lightning.payments.insert(id, payment);
+    }
+
+    /// Every forwarder's node settles the payment, unless hops collude or its history loses it.
+    pub(super) fn settle(&mut self, cycle: &Cycle, over: Side) {
+        let mut at_ms = self.now_ms;
+        for party in cycle.forwarders().collect::<Vec<_>>().into_iter().rev() {
+            let Some((member, (into, out))) = index(party.node).zip(cycle.hops_of(party)) else {
+                continue;
+            };
+            if happens(&mut self.rng, 80) {
+                at_ms += self.rng.random_range(0..150_000);
+            }
+            self.agents[member].node.htlcs.push((out.amount_msat, [self.now_ms, at_ms + 2_000]));
+            if happens(&mut self.rng, self.faults.forward_lost) {
+                self.tell(member, "forward skipped or lost");
+                continue;
+            }
+            self.truth.owes(member, cycle);
+            let channels = [channel(member, over), out.channel];
+            let forward = Forward::new(channels, [into.amount_msat, out.amount_msat], at_ms);
+            self.lightning.settling.push((at_ms, member, forward));
+        }
+    }
+
+    pub(super) fn move_payments(&mut self) {
+        let now_ms = self.now_ms;
+        let open = self.lightning.payments.iter().filter(|(_, it)| it.outcome.is_none());
+        for id in open.map(|(id, _)| *id).collect::<Vec<_>>() {
+            let (payment, cycle) = (&self.lightning.payments[&id], self.cycles[&id].clone());
+            let (opener, ended) = (payment.opener, payment.ends_ms <= now_ms);
+            let watched = self.agents[opener].starts == payment.run;
+            let in_time = now_ms <= payment.deadline_ms.min(payment.sent_ms + ARRIVE_WITHIN_MS);
+            let outcome = match (ended, watched && in_time && !payment.fails) {
+                (true, true) => Outcome::Committed,
+                (true, false) => FAILED,
+                (false, _) => continue,
+            };
+            self.lightning.payments.entry(id).and_modify(|it| it.outcome = Some(outcome));
+            if outcome == Outcome::Committed {
+                self.truth.opened(opener, &cycle);
+                self.settle(&cycle, Side::In);
+            }
+        }
+        for (at_ms, member, forward) in std::mem::take(&mut self.lightning.settling) {
+            if at_ms > now_ms {
+                self.lightning.settling.push((at_ms, member, forward));
+            } else {
+                self.truth.forwarded(member, &forward);
+                self.agents[member].node.forwards.push(forward);
+            }
+        }
+        self.move_rebates();
+    }
+
+    fn move_rebates(&mut self) {
+        let now_ms = self.now_ms;
+        let due = self.lightning.rebates.iter().filter(|(_, it)| it.2.is_none() && it.0 <= now_ms);
+        for ((payer, hash), fee_msat) in due.map(|(key, it)| (*key, it.1)).collect::<Vec<_>>() {
+            let routed = !happens(&mut self.rng, self.faults.unroutable);
+            let invoice = self.lightning.invoices.get_mut(&hash);
+            let open =
+                invoice.filter(|it| routed && it.status == Status::Open && now_ms < it.expires_ms);
+            let paid = open.map(|invoice| invoice.status = Status::Paid).is_some();
+            self.lightning.rebates.entry((payer, hash)).and_modify(|it| it.2 = Some(paid));
+            if paid {
+                self.audit_payment(payer, hash, fee_msat);
+            }
+        }
+    }
+
+    pub(super) fn create_invoice(&mut self, payee: NodeKey, msat: u64) -> (PaymentHash, String) {
+        let hash: PaymentHash = self.rng.random();
+        let expires_ms = self.now_ms + u64::from(INVOICE_EXPIRY_S) * 1_000;
+        self.lightning
+            .invoices
+            .insert(hash, Invoice { payee, msat, expires_ms, status: Status::Open });
+        (hash, blake3::Hash::from(hash).to_hex().to_string())
+    }
+
+    pub(super) fn statement_arrived(&mut self, from: usize, to: usize, statement: Statement) {
+        let Some(hash) = hash_of(statement.invoice()) else { return };
+        let Some(invoice) = self.lightning.invoices.get(&hash) else { return };
+        let mut terms =
+            InvoiceTerms::new(invoice.payee, hash, invoice.msat, invoice.expires_ms / 1_000);
+        terms.unused =
+            invoice.payee != key(to) && !self.lightning.rebates.contains_key(&(to, hash));
+        if !self.withholds(to, from, &statement, hash) {
+            self.truth.billed(hash, from, &statement);
+            self.give(to, Input::Statement(key(from), statement, terms));
+        }
+    }
+
+    pub(super) fn run_tasks(&mut self, member: usize) {
+        let tasks =
+            if self.is_up(member) { self.agents[member].member.tasks() } else { Vec::new() };
+        for task in tasks {
+            if let Some(input) = self.run_task(member, &task) {
+                self.give(member, input);
+            }
+        }
+    }
+
+    fn run_task(&mut self, member: usize, task: &Task) -> Option<Input> {
+        let now_ms = self.now_ms;
+        match *task {
+            Task::ResolveCycle(id, _) => {
+                let Some(payment) = self.lightning.payments.get(&id) else {
+                    return Some(Input::CycleEnded(id, FAILED));
+                };
+                let stuck = (now_ms > payment.sent_ms + ARRIVE_WITHIN_MS).then_some(Outcome::Stuck);
+                payment.outcome.or(stuck).map(|outcome| Input::CycleEnded(id, outcome))
+            }
+            Task::CreateInvoice(debtor, msat) => {
+                let (hash, invoice) = self.create_invoice(key(member), msat);
+                Some(Input::InvoiceCreated(debtor, hash, invoice))
+            }
+            Task::WatchInvoice(hash) | Task::CancelInvoice(hash) => {
+                let invoice = self.lightning.invoices.get_mut(&hash)?;
+                let ends = matches!(task, Task::CancelInvoice(_)) || invoice.expires_ms <= now_ms;
+                if ends && invoice.status == Status::Open {
+                    invoice.status = Status::Cancelled;
+                }
+                match invoice.status {
+                    Status::Open => None,
+                    Status::Paid => Some(Input::InvoicePaid(hash)),
+                    Status::Cancelled => Some(Input::InvoiceCancelled(hash)),
+                }
+            }
+            Task::PayInvoice { hash, max_fee_msat, .. } => {
+                let rng = &mut self.rng;
+                let begin = || {
+                    (now_ms + rng.random_range(0..12_000), rng.random_range(0..=max_fee_msat), None)
+                };
+                let (_, fee_msat, paid) =
+                    *self.lightning.rebates.entry((member, hash)).or_insert_with(begin);
+                Some(if paid? {
+                    Input::RebatePaid(hash, fee_msat)
+                } else {
+                    Input::RebateFailed(hash)
+                })
+            }
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,54 @@
+//! Forwarded cycles under faults and against dishonest members: the real `Member` and `Leader` on
+//! a model of the Lightning Network.
+//!
+//! The world knows every payment that really happened, and judges by that alone. An honest member
+//! pays a rebate only for a forward that its node made, once, and to the opener; no cycle costs it
+//! more than its offer or its budget allows; and no member gets more from it than its credit limit.
+
+mod audit;
+mod liars;
+mod lightning;
+mod planner;
+mod world;
+
+use crate::parallel;
+pub use crate::swaps::{Outcome, Violation};
+use debal_cycles::mutant::Mutant;
+use std::ops::ControlFlow;
+
+/// The planted bugs, by name.
+pub const MUTANTS: [(&str, Mutant); 9] = [
+    ("any-share", Mutant::AnyShare),
+    ("duplicate-amounts", Mutant::DuplicateAmounts),
+    ("trust-report", Mutant::TrustReport),
+    ("any-peers", Mutant::AnyPeers),
+    ("open-cycles-free", Mutant::OpenCyclesFree),
+    ("disputes-free", Mutant::DisputesFree),
+    ("pay-unknown-items", Mutant::PayUnknownItems),
+    ("any-payee", Mutant::AnyPayee),
+    ("pay-twice", Mutant::PayTwice),
+];
+
+/// Runs one seed. A planted bug has an effect only with the feature `mutants`.
+#[must_use]
+pub fn run(seed: u64, planted: Option<Mutant>) -> Outcome {
+    debal_cycles::mutant::plant(planted);
+    let outcome = world::World::new(seed).run();
+    debal_cycles::mutant::plant(None);
+    outcome
+}
+
+/// The first seed in which an honest member loses funds with the bug, and all holds without it.
+#[must_use]
+pub fn hunt(planted: Mutant, seeds_max: u64, threads: usize) -> Option<(u64, Violation)> {
+    let shows = |seed| {
+        let loss = run(seed, Some(planted)).violations.into_iter().find(|it| it.rule == "funds");
+        loss.filter(|_| run(seed, None).violations.is_empty())
+    };
+    let mut found = None;
+    parallel::in_order(0..seeds_max, threads, shows, |seed, loss| {
+        found = loss.map(|loss| (seed, loss));
+        if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    });
+    found
+}

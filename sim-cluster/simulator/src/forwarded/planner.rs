@@ -1,0 +1,147 @@
+//! Offers, and a leader that draws cycles at random. Route search is not what is tested here.
+//!
+//! Each member has three peers that are no members: one that it wants to receive from, one that it
+//! would send to, and one that it offers nothing for.
+
+use super::liars::Cheat;
+use super::world::{MEMBERS, World, index, key};
+use crate::streams::happens;
+use debal_cycles::{
+    Cycle, Hop, Input, Leader, Message, NodeKey, Offer, Offers, OwnCycle, Party, Plan, Scorer, Tier,
+};
+use debal_protocol::ChannelId;
+use rand::Rng;
+use rand::seq::SliceRandom;
+
+pub(super) const BID_PPM: u32 = 300;
+pub(super) const ASK_PPM: u32 = 40;
+const OFFER_SAT: u64 = 2_000_000;
+
+#[derive(Clone, Copy)]
+pub(super) enum Side {
+    In = 1,
+    Out = 2,
+    Other = 3,
+}
+
+pub(super) const fn channel(member: usize, side: Side) -> ChannelId {
+    ChannelId(10 * member as u64 + side as u64)
+}
+
+/// The peer of a member's channel.
+pub(super) fn peer(channel: ChannelId) -> NodeKey {
+    [100 + u8::try_from(channel.0).unwrap_or(0); 33].into()
+}
+
+impl World {
+    pub(super) fn begin_epoch(&mut self, epoch: u64) {
+        let leader = self.rng.random_range(0..MEMBERS);
+        self.leading = self.is_up(leader).then(|| (epoch, leader, Leader::default()));
+        for member in 0..MEMBERS {
+            if !self.is_up(member) {
+                continue;
+            }
+            let mut offers = Offers::default();
+            offers.made_ms = self.clock_ms(member);
+            for (side, ppm) in [(Side::In, BID_PPM), (Side::Out, ASK_PPM)] {
+                let (mut offer, id) = (Offer::default(), channel(member, side));
+                (offer.channels, offer.local_sat) = (vec![id], super::lightning::LOCAL_SAT);
+                let tiers =
+                    if matches!(side, Side::In) { &mut offer.receive } else { &mut offer.send };
+                *tiers = [Tier::new(OFFER_SAT, ppm, true)].into_iter().collect();
+                offers.peers.insert(peer(id), offer);
+            }
+            self.agents[member].member.set_offers(offers);
+            self.read_node(member);
+            self.set_conditions(member);
+            let summary = Message::Summary(self.agents[member].member.summary(epoch, 0));
+            self.deliver(member, member, summary.clone());
+            self.send(member, None, summary);
+        }
+    }
+
+    pub(super) fn lead(&mut self) {
+        let now_ms = self.now_ms;
+        let Some((epoch, leader, rounds)) = &mut self.leading else { return };
+        let members: Vec<usize> = rounds.offers().keys().filter_map(|it| index(*it)).collect();
+        let Some(round) = rounds.next_round(now_ms).filter(|_| members.len() >= 2) else { return };
+        let (epoch, leader) = (*epoch, *leader);
+        let mut cycles = Vec::new();
+        for _ in 0..self.rng.random_range(1..4) {
+            let unfair = self.cheats(leader, Cheat::LEADER);
+            let cycle = self.draw_cycle(members.clone(), unfair);
+            // The same amounts under another id: one forward must not earn two rebates.
+            let twin =
+                cycle.clone().filter(|_| self.cheats(leader, Cheat::LEADER)).map(|mut twin| {
+                    twin.probability_ppm += 1;
+                    twin
+                });
+            cycles.extend(cycle.into_iter().chain(twin));
+        }
+        let plan = Plan::new(epoch, round, cycles);
+        self.leading.iter_mut().for_each(|(_, _, rounds)| rounds.planned(&plan, now_ms));
+        self.send(leader, None, Message::Plan(plan.clone()));
+        self.consider(leader, plan);
+    }
+
+    /// A cycle through some of `members`. An unfair one overcharges or underpays one of them.
+    fn draw_cycle(&mut self, mut members: Vec<usize>, unfair: bool) -> Option<Cycle> {
+        members.shuffle(&mut self.rng);
+        members.truncate(self.rng.random_range(2..=members.len()));
+        let mut msat: u64 = self.rng.random_range(100_000_000..600_000_000);
+        let (mut hops, mut external_msat) = (Vec::new(), 0);
+        let greed = if unfair && happens(&mut self.rng, 500) { 8 } else { 1 };
+        // From the last hop back: into a member, between two non-members, out of the member before.
+        for (place, member) in members.iter().enumerate().rev() {
+            let next = members[(place + 1) % members.len()];
+            let between = ChannelId(1_000 + place as u64);
+            for id in [channel(next, Side::In), between, channel(*member, Side::Out)] {
+                let cltv_delta = 40 * (u32::try_from(hops.len()).ok()? + 1);
+                hops.push(Hop::new(id, msat, cltv_delta));
+                let of_member = id == channel(*member, Side::Out);
+                let ppm = if of_member {
+                    self.rng.random_range(100..2_500)
+                } else {
+                    greed * self.rng.random_range(0..80)
+                };
+                let fee_msat = msat * ppm / 1_000_000;
+                external_msat += if of_member { 0 } else { fee_msat };
+                msat += fee_msat;
+            }
+        }
+        hops.reverse();
+        let party = |(place, member): (usize, &usize)| {
+            let price_msat = hops[3 * place].amount_msat * u64::from(ASK_PPM) / 1_000_000 + 1;
+            Party::new(key(*member), u8::try_from(3 * place).unwrap_or(0), price_msat, 0)
+        };
+        let mut parties: Vec<Party> = members.iter().enumerate().map(party).collect();
+        let (count, victim) = (parties.len() as u64, self.rng.random_range(0..parties.len()));
+        if unfair && happens(&mut self.rng, 300) {
+            parties[victim].price_msat = 0;
+        }
+        let cost_msat = external_msat + parties.iter().map(|it| it.price_msat).sum::<u64>();
+        let each_msat = if unfair && greed == 1 { 0 } else { cost_msat / count };
+        parties.iter_mut().for_each(|party| party.share_msat = each_msat);
+        parties[victim].share_msat += cost_msat - each_msat * count;
+        let cycle = Cycle::new(hops, parties, 500_000, Scorer::Bounds);
+        self.count(if cycle.is_ok() { "cycle planned" } else { "cycle not drawn" });
+        cycle.ok()
+    }
+
+    /// A plan reaches a member, which reads its node and draws preimages.
+    pub(super) fn consider(&mut self, member: usize, plan: Plan) {
+        let mut own = std::collections::BTreeMap::new();
+        for (id, cycle) in plan.identified().filter(|it| it.1.parties[0].node == key(member)) {
+            let receiver = |(place, hop): (usize, &Hop)| match place % 3 {
+                0 => peer(hop.channel),
+                1 => peer(cycle.hops[place + 1].channel),
+                _ => cycle.parties[(place / 3 + 1) % cycle.parties.len()].node,
+            };
+            let nodes = cycle.hops.iter().enumerate().map(receiver).collect();
+            own.insert(id, OwnCycle::new(nodes, self.rng.random()));
+            self.cycles.insert(id, cycle.clone());
+        }
+        self.read_node(member);
+        self.give(member, Input::Plan(plan, own));
+    }
+}

@@ -260,7 +260,7 @@ fn serve(
     let manual = keeping.map(|keeping| Arc::clone(keeping.manual()));
     let driver = service.driver.clone();
     let bans = service.members.clone().map(|members| api::Bans { driver, members });
-    let extensions = api::Extensions { manual, bans };
+    let extensions = api::Extensions { manual, bans, cycles: None };
     let serving = tokio::spawn(api::serve_with(listener, answers, extensions));
     let tasks = [Some(serving), swapping, keeping.and_then(Keeping::follow_cycles)];
     Ok((socket, tasks.into_iter().flatten().collect()))

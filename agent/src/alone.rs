@@ -7,7 +7,7 @@ use crate::api::{self, Lone};
 use crate::config::{AgentConfig, ConfigError, LiquidityConfig, Sources};
 use crate::driver::feed::{EVENTS_KEPT, Feed};
 use crate::group::{GroupLink, LinkEnd};
-use crate::keeping::{Keeping, Setup};
+use crate::keeping::{Keeping, Partners, Setup};
 use crate::metrics::{self, Metrics};
 use crate::shutdown::{self, PATIENCE, Signals};
 use crate::start_error::StartError;
@@ -86,13 +86,18 @@ impl Alone {
         let mode = setup.config.terms.mode.name();
         crate::history::start_alone(&directory, &feed);
         let metrics = Arc::new(Metrics::default());
+        let (link, link_end) = GroupLink::new();
+        let partners = Partners::Group(link.clone(), liquidity.group(&config));
         let keeping =
-            Keeping::beside(lightning.node, setup, liquidity, None, Arc::clone(&metrics))?;
+            Keeping::beside(lightning.node, setup, liquidity, partners, Arc::clone(&metrics))?;
         if !config.rebalancing {
             keeping.desk.pause(true);
         }
-        let (link, link_end) = GroupLink::new();
-        let extensions = api::Extensions { manual: Some(Arc::clone(keeping.manual())), bans: None };
+        let extensions = api::Extensions {
+            manual: Some(Arc::clone(keeping.manual())),
+            bans: None,
+            cycles: keeping.group_cycles().cloned(),
+        };
         let (stop_in, stop) = watch::channel(false);
         let service = Arc::new(Lone {
             keeping,

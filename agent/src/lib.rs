@@ -12,6 +12,7 @@ pub mod cli;
 pub mod clock;
 mod clock_check;
 pub mod config;
+mod cycles;
 mod discovery;
 mod doctor;
 pub mod driver;

@@ -161,7 +161,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("agent/liquidity", ""),
     ("agent/rebalance", "fees learn liquidity protocol lnd cln text"),
     ("agent/rebalance/joint", "cycles learn planner protocol rebalance"),
-    ("agent/rebalance/keeper", "fees liquidity protocol rebalance"),
+    ("agent/rebalance/keeper", "cycles fees liquidity protocol rebalance"),
     ("agent/lightning", "protocol crypto"),
     ("agent/lightning/htlc", "protocol crypto"),
     ("sim-cluster/nodes/ldk", "crypto htlc ldk-client ldk-parts protocol"),

@@ -27,6 +27,9 @@ pub struct ChannelSettings {
     pub fee_ratio_ppm: Option<u32>,
     /// It is neither a source nor a target before it has this many blocks on top of it.
     pub min_age_blocks: Option<u32>,
+    /// `false`: nothing about it is published to a group, and no cycle uses it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub share: Option<bool>,
 }
 
 /// Why the settings keep a channel out of a rebalance.
@@ -79,6 +82,7 @@ impl ChannelSettings {
             fee_max_ppm: self.fee_max_ppm.or(parent.fee_max_ppm),
             fee_ratio_ppm: self.fee_ratio_ppm.or(parent.fee_ratio_ppm),
             min_age_blocks: self.min_age_blocks.or(parent.min_age_blocks),
+            share: self.share.or(parent.share),
         }
     }
 

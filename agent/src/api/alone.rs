@@ -57,6 +57,7 @@ impl Lone {
             "pid": std::process::id(),
             "rss_bytes": ops::rss_bytes(),
         });
+        status["cycles"] = json!(self.keeping.group_cycles().map(|cycles| cycles.status()));
         kept::add_to_status(&self.keeping, &mut status);
         status
     }
@@ -95,8 +96,15 @@ impl Answers for Lone {
             }
             // `debal drain` waits until nothing is open.
             Op::Audit => {
-                let open: &[&str] = if desk.is_paying() { &["refill"] } else { &[] };
+                let cycle = self.keeping.group_cycles().is_some_and(|it| it.is_busy());
+                let open = [desk.is_paying().then_some("refill"), cycle.then_some("cycle")];
+                let open: Vec<&str> = open.into_iter().flatten().collect();
                 Ok(json!({ "open_transfers": open }))
+            }
+            Op::Privacy => {
+                let privacy = self.keeping.group_cycles().and_then(|cycles| cycles.privacy());
+                let text = "this agent is in no group, and publishes nothing";
+                privacy.ok_or_else(|| ApiError::new("unsupported", text))
             }
             Op::Stop => {
                 self.stop.send_replace(true);

@@ -18,6 +18,14 @@ pub(crate) enum Extension {
     FinishRebalance { reservation: u64 },
     /// List the banned peers, after lifting the ban of one.
     Bans { lift: Option<String> },
+    /// The newest forwarded cycles of the group.
+    GroupCycles { last: Option<usize> },
+    /// The rebate accounts, after settling them or clearing one.
+    Rebates {
+        #[serde(default)]
+        settle: bool,
+        clear: Option<String>,
+    },
 }
 
 impl Extension {
@@ -35,12 +43,20 @@ pub(crate) struct Extensions {
     pub(crate) manual: Option<Arc<Manual>>,
     /// Absent unless cycles settle over Lightning: no other peer is ever banned.
     pub(crate) bans: Option<Bans>,
+    /// Absent in a network of protocol version 1.
+    pub(crate) cycles: Option<Arc<crate::cycles::Handle>>,
 }
 
 impl Extensions {
     pub(super) async fn answer(&self, request: Extension) -> Result<Value, ApiError> {
         let manual = || self.manual.as_ref().ok_or_else(kept::nobody);
+        let no_group = || ApiError::new("unsupported", "only groups have forwarded cycles");
+        let cycles = || self.cycles.as_ref().ok_or_else(no_group);
         match request {
+            Extension::GroupCycles { last } => Ok(cycles()?.cycles(last.unwrap_or(usize::MAX))),
+            Extension::Rebates { settle, clear } => {
+                cycles()?.rebates(settle, clear.as_deref()).await
+            }
             Extension::Bans { lift } => match (&self.bans, lift) {
                 (Some(bans), lift) => bans.answer(lift).await,
                 (None, None) => Ok(json!({ "bans": [], "lifted": null })),

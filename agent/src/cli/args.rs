@@ -193,6 +193,8 @@ pub enum Command {
     Doctor(super::doctor::Args),
     /// List the peers that are banned after a loss, or lift a ban.
     Bans(super::bans::Args),
+    /// Show, settle or clear the rebates between members.
+    Rebates(super::cycles::RebatesArgs),
     /// Print the command that bakes a minimal macaroon or rune.
     Permissions {
         /// What it may do: observe, fees, settle or rebalance (moves money), join (signs once);

@@ -32,6 +32,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
             "sponsor",
             "roster",
             "leave",
+            "rebates",
             "bans",
             "privacy",
             "certificate",

@@ -8,6 +8,7 @@ mod args;
 mod bans;
 mod books;
 mod client;
+mod cycles;
 mod daemon;
 mod doctor;
 mod filter;
@@ -229,13 +230,15 @@ fn look(command: Command) -> Result<Shown, Failure> {
         Command::Approvals { target } => kept::approvals(&target),
         Command::Approve { id, target } => kept::decide(&target, id, true),
         Command::Decline { id, target } => kept::decide(&target, id, false),
+        Command::Rebates(args) => cycles::rebates(args),
         Command::Bans(args) => bans::run(args),
         Command::Roster { target } => members::roster(&target),
         Command::Sponsor { entry, target } => members::sponsor(&entry, &target),
         Command::Leave { target } => members::leave(&target),
         Command::Privacy { target } => {
             let privacy = client::ask(&target, &Op::Privacy)?;
-            let text = show::privacy(&privacy);
+            let of_group = privacy.get("group").is_some();
+            let text = if of_group { cycles::privacy(&privacy) } else { show::privacy(&privacy) };
             Ok(Shown::new(privacy, text))
         }
         Command::Certificate { epoch, target } => {

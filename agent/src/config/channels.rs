@@ -27,6 +27,7 @@ pub(super) const KEYS: &[Knob] = &[
     key("managed", Kind::Switch, "", "`false`: neither a source nor a target."),
     key("never_source", Kind::Switch, "", "No rebalance lowers its local balance."),
     key("never_target", Kind::Switch, "", "No rebalance raises its local balance."),
+    key("share", Kind::Switch, "", "`false`: not published to a group, and not offered to cycles."),
     key(
         "target",
         SHARE,
@@ -195,6 +196,7 @@ fn settings(values: &Values) -> ChannelSettings {
     settings.managed = switch("managed");
     settings.never_source = switch("never_source");
     settings.never_target = switch("never_target");
+    settings.share = switch("share");
     settings.target_ppm = small("target");
     settings.target_sat = number("target_sat");
     settings.floor_ppm = small("floor");

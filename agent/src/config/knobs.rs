@@ -503,6 +503,15 @@ pub const KNOBS: &[Knob] = &[
         it rises with the node's fee estimate.",
     ),
     knob(
+        "group.credit_member_sat",
+        SAT,
+        "sat",
+        "2000",
+        "Most that one member may owe this node in rebates, cycles in flight included. A member \
+         that never pays costs this much.",
+    ),
+    knob("group.credit_total_sat", SAT, "sat", "10000", "The same for all members together."),
+    knob(
         "swaps.enabled",
         Kind::Switch,
         "",

@@ -49,6 +49,11 @@ impl LiquidityConfig {
         keeping
     }
 
+    /// The limits of forwarded cycles.
+    pub(crate) fn group(&self, config: &AgentConfig) -> super::GroupConfig {
+        super::GroupConfig::read(&self.read, config)
+    }
+
     /// The policy in force. Cycles and swaps follow `group_mode`.
     pub(crate) fn policy(&self, keeping: &KeepingConfig, group_mode: Mode) -> Policy {
         let mut policy = Policy::from(&keeping.terms);

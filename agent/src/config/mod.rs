@@ -5,6 +5,7 @@
 mod channels;
 mod edit;
 pub mod genesis;
+mod group;
 pub mod keeping;
 mod knobs;
 pub mod lightning;
@@ -16,6 +17,7 @@ pub mod telling;
 
 pub(crate) use edit::{Changes, EditError, SettingsFile};
 pub use genesis::{Founding, GenesisError};
+pub(crate) use group::GroupConfig;
 pub use keeping::KeepingConfig;
 pub use lightning::{LightningConfig, NodeAccess};
 pub(crate) use liquidity::LiquidityConfig;

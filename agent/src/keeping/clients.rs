@@ -45,14 +45,12 @@ pub fn payer(node: &NodeAccess) -> Result<Box<dyn Node + Send>, ConfigError> {
 
 /// The same for a member of a version 1 network. A cluster's LDK nodes rebalance there by cycles
 /// and swaps only, so no circular payment may be quoted in their place.
-#[allow(dead_code)]
 pub fn member_payer(node: &NodeAccess) -> Result<Box<dyn Node + Send>, ConfigError> {
     let NodeAccess::Ldk { address, token } = node else { return payer(node) };
     Ok(Box::new(LdkPayer::without_graph(LdkNode::at(address, token).map_err(super::invalid)?)))
 }
 
 /// Readies the client for rebates; nothing is dialled.
-#[allow(dead_code)]
 pub fn rebates(node: &NodeAccess) -> Result<Box<dyn RebateNode>, ConfigError> {
     Ok(match node {
         NodeAccess::Lnd(place) => {

@@ -9,10 +9,12 @@ use crate::worth::Model;
 use async_trait::async_trait;
 use debal_fees::{NodeState, Rules};
 use debal_fees_history::ForwardRow;
-use debal_keeper::Eyes;
+use debal_keeper::{Eyes, GroupOffers, GroupTerms};
 use debal_liquidity::{Method, Need, Quote, Reason};
 use debal_protocol::config::Liquidity;
+use debal_rebalance::node::Graph;
 use serde_json::json;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Passes what fee rules make liquidity worth on to the offers for cycles.
@@ -32,6 +34,11 @@ pub(super) struct Methods<'a> {
     pub(super) cycles: Option<CycleQuotes>,
     pub(super) valuation: Option<CycleValuation>,
     pub(super) swaps: Option<Buyer>,
+    pub(super) forwarded: Option<Arc<crate::cycles::Handle>>,
+    /// The channels that the group has left to this round's passes.
+    pub(super) planned: BTreeSet<u64>,
+    /// When the pass began, in Unix milliseconds.
+    pub(super) started_ms: u64,
 }
 
 impl Methods<'_> {
@@ -99,7 +106,22 @@ impl Eyes for Methods<'_> {
         cycle.into_iter().chain(swap).collect()
     }
 
+    async fn group(&mut self) -> Option<GroupTerms> {
+        let mut terms = self.forwarded.as_ref()?.terms().await?;
+        terms.planned.clone_from(&self.planned);
+        Some(terms)
+    }
+
+    fn offer(&mut self, offers: GroupOffers, graph: Option<&Graph>) {
+        if let Some(cycles) = &self.forwarded {
+            cycles.offer(offers, graph, self.started_ms);
+        }
+    }
+
     async fn elsewhere(&mut self) -> [u64; 2] {
+        if let Some(spent) = self.forwarded.as_ref().map(|cycles| cycles.spent()) {
+            return [spent.hour_msat, spent.day_msat];
+        }
         let core = self.cycles.as_ref().and_then(|cycles| cycles.core.as_ref());
         core.map_or([0, 0], |core| [core.fees.hour_msat, core.fees.day_msat])
     }

@@ -21,11 +21,13 @@ pub(crate) use methods::CycleValuation;
 
 use crate::clock;
 use crate::config::{
-    AgentConfig, ConfigError, KeepingConfig, LiquidityConfig, NodeAccess, Sources,
+    AgentConfig, ConfigError, GroupConfig, KeepingConfig, LiquidityConfig, NodeAccess, Sources,
 };
+use crate::cycles::{self as forwarded, CustomerForwards};
 use crate::driver::DriverHandle;
 use crate::driver::feed::{Entry, Feed, Happening};
 use crate::fees::Approvals;
+use crate::group::GroupLink;
 use crate::metrics::Metrics;
 use crate::steering::DepletionForecast;
 use crate::swaps::Buyer;
@@ -95,6 +97,21 @@ pub(crate) struct Membership {
     pub(crate) valuation: Option<CycleValuation>,
 }
 
+/// Whose cycles the manager takes part in.
+pub(crate) enum Partners {
+    None,
+    /// A network of protocol version 1.
+    Network(Membership),
+    /// The group that the agent is in, or may join while it runs.
+    Group(GroupLink, GroupConfig),
+}
+
+impl From<Option<Membership>> for Partners {
+    fn from(membership: Option<Membership>) -> Self {
+        membership.map_or(Self::None, Self::Network)
+    }
+}
+
 /// What the thread shares with the control socket and with scrapes, beside the desk.
 struct Shared {
     forecasts: Mutex<Forecasts>,
@@ -102,6 +119,7 @@ struct Shared {
     approvals: Arc<Approvals>,
     manual: Arc<Manual>,
     cycles: Option<Arc<Cycles>>,
+    forwarded: Option<Arc<forwarded::Handle>>,
     metrics: Arc<Metrics>,
     fee_metrics: FeeMetrics,
 }
@@ -159,7 +177,7 @@ impl Keeping {
             Membership { group, mode: Mode::Act, swaps: None, valuation: None }
         });
         let (node, config) = (NodeAccess::Lnd(setup.place.clone()), &Sources::default());
-        Self::beside(node, setup, LiquidityConfig::load(config)?, membership, Arc::default())
+        Self::beside(node, setup, LiquidityConfig::load(config)?, membership.into(), Arc::default())
     }
 
     /// Starts the thread beside any node, with refills and fee changes counted in `metrics`.
@@ -167,10 +185,16 @@ impl Keeping {
         node: NodeAccess,
         setup: Setup,
         config: LiquidityConfig,
-        membership: Option<Membership>,
+        partners: Partners,
         metrics: Arc<Metrics>,
     ) -> Result<Self, ConfigError> {
-        let (payer, mode) = (clients::payer(&node)?, setup.config.terms.mode);
+        let (membership, group) = match partners {
+            Partners::None => (None, None),
+            Partners::Network(membership) => (Some(membership), None),
+            Partners::Group(link, config) => (None, Some((link, config))),
+        };
+        let payer = if membership.is_some() { clients::member_payer } else { clients::payer };
+        let (payer, mode) = (payer(&node)?, setup.config.terms.mode);
         let book = Book::open(&setup.directory).map_err(invalid)?;
         let desk = Arc::new(Desk::new(setup.config.terms, book));
         desk.set_policy(
@@ -190,12 +214,15 @@ impl Keeping {
         let manual =
             Manual::new(desk.clone(), node.clone(), &setup.directory, cycles.clone(), &config);
         let (manual, forecasts, fee_rates) = (Arc::new(manual), Mutex::default(), <_>::default());
+        let start = |group| forwarded::Handle::start(&setup, &node, group, desk.clone());
+        let forwarded = group.map(start).transpose()?;
         let shared = Arc::new(Shared {
             forecasts,
             fee_rates,
             approvals,
             manual,
             cycles,
+            forwarded,
             metrics,
             fee_metrics,
         });
@@ -223,8 +250,11 @@ impl Keeping {
         self.stop.send_replace(true);
         self.desk.stop_signal().request();
         let mut ended = self.ended.clone();
+        let cycles = futures::future::OptionFuture::from(self.group_cycles().map(|it| it.stop()));
+        let both =
+            async { tokio::join!(async { ended.wait_for(|ended| *ended).await.is_ok() }, cycles) };
         // What is cut off is ended at the next start.
-        let _ = tokio::time::timeout(patience, ended.wait_for(|ended| *ended)).await;
+        let _ = tokio::time::timeout(patience, both).await;
     }
 
     /// What would be done with a channel, what stands in the way, and when it runs dry.
@@ -283,6 +313,11 @@ impl Keeping {
         &self.shared.approvals
     }
 
+    /// The forwarded cycles of a lone agent's group.
+    pub(crate) fn group_cycles(&self) -> Option<&Arc<forwarded::Handle>> {
+        self.shared.forwarded.as_ref()
+    }
+
     pub(crate) fn manual(&self) -> &Arc<Manual> {
         &self.shared.manual
     }
@@ -291,6 +326,13 @@ impl Keeping {
     /// because a route search can occupy this thread for seconds.
     pub(crate) fn follow_cycles(&self) -> Option<tokio::task::JoinHandle<()>> {
         self.shared.cycles.clone().map(|cycles| tokio::spawn(cycles.follow()))
+    }
+}
+
+impl Drop for Keeping {
+    /// The data directory is given up with it.
+    fn drop(&mut self) {
+        self.shared.forwarded.iter().for_each(|cycles| cycles.request_stop());
     }
 }
 
@@ -312,7 +354,7 @@ impl Worker {
     ) {
         let Self { setup, desk, shared, .. } = self;
         let fees = tokio::select! {
-            fees = self.connect_fees() => fees,
+            fees = self.connect_fees(membership.is_some()) => fees,
             _ = stopping.wait_for(|stop| *stop) => return,
         };
         let (heard_in, heard) = mpsc::channel(HEARD_MAX);
@@ -325,6 +367,9 @@ impl Worker {
             cycles: shared.cycles.clone().map(CycleQuotes::new),
             valuation,
             swaps,
+            forwarded: shared.forwarded.clone(),
+            planned: Default::default(),
+            started_ms: 0,
         };
         let keeper = Keeper {
             desk: Arc::clone(desk),
@@ -356,14 +401,17 @@ impl Worker {
         }
     }
 
-    /// Waits until the node answers; `None` for a kind of node whose fees cannot be read.
-    async fn connect_fees(&self) -> Option<Box<dyn FeeNode>> {
-        if matches!(self.node, NodeAccess::Ldk { .. }) {
+    /// Waits until the node answers; `None` for an LDK node in a version 1 network.
+    async fn connect_fees(&self, is_member: bool) -> Option<Box<dyn FeeNode>> {
+        if is_member && matches!(self.node, NodeAccess::Ldk { .. }) {
             return None;
         }
         loop {
             match clients::fees(&self.node).await {
-                Ok(node) => return Some(node),
+                Ok(node) => {
+                    let Some(cycles) = self.shared.forwarded.clone() else { return Some(node) };
+                    return Some(Box::new(CustomerForwards { node, cycles }));
+                }
                 Err(why) if self.desk.failed(&why) => {
                     let News { kind, text } = node_away(&why);
                     report(&self.setup.feed, kind, text);

@@ -21,6 +21,8 @@ pub(super) struct Rounds<'a> {
     books: Books,
     shared: &'a Shared,
     stopping: watch::Receiver<bool>,
+    /// How long a graph serves outside a group, in seconds.
+    graph_s: u64,
     /// The proposals of the last pass.
     logged: Vec<Proposal>,
     /// Whether a budget held a refill up in the last pass.
@@ -38,7 +40,8 @@ impl<'a> Rounds<'a> {
         stopping: watch::Receiver<bool>,
     ) -> Self {
         let (logged, short, unknown) = Default::default();
-        Self { keeper, methods, books, shared, stopping, logged, short, unknown }
+        let graph_s = keeper.graph_s;
+        Self { keeper, methods, books, shared, stopping, graph_s, logged, short, unknown }
     }
 
     pub(super) async fn run(&mut self, every: Duration) {
@@ -74,6 +77,12 @@ impl<'a> Rounds<'a> {
     async fn round(&mut self) -> Result<(), Trouble> {
         self.shared.manual.identify(self.keeper.node).await.map_err(Trouble::Node)?;
         self.shared.manual.refresh();
+        if let Some(cycles) = &self.shared.forwarded {
+            self.methods.planned = cycles.take_planned();
+            // Plans are checked against this graph, so it must not be much older than they are.
+            let fresh_s = cycles.epoch().map_or(u64::MAX, |epoch| 2 * epoch.as_secs());
+            self.keeper.graph_s = self.graph_s.min(fresh_s);
+        }
         let approved: Vec<_> = self.keeper.desk.book(|it| it.read().approved().cloned().collect());
         for proposal in &approved {
             self.execute(proposal).await?;
@@ -99,6 +108,7 @@ impl<'a> Rounds<'a> {
     }
 
     async fn plan(&mut self) -> Result<Vec<Proposal>, Trouble> {
+        self.methods.started_ms = crate::clock::unix_ms();
         let chosen = self.keeper.plan(&mut self.methods, now_s()).await?;
         let forwards = self.methods.forwards();
         let channels = self.keeper.desk.picture(|it| it.channels.clone()).unwrap_or_default();
@@ -122,6 +132,12 @@ impl<'a> Rounds<'a> {
         let served = desk.book(|book| book.read().serving(channel, now_s()).is_some());
         if served || desk.is_paused() || self.is_stopping() {
             return Ok(false);
+        }
+        if let Some(cycles) = &self.shared.forwarded {
+            let held = cycles.hold(channel);
+            let started = if held.is_ok() { self.start(proposal).await } else { Ok(false) };
+            cycles.release();
+            return started;
         }
         let Some(cycles) = &self.shared.cycles else { return self.start(proposal).await };
         let held = cycles.hold(channel).await;

@@ -2,6 +2,7 @@
 
 use crate::book::{BookError, Pending};
 use crate::desk::{Desk, Picture};
+use crate::group::{Bidding, GroupOffers, GroupTerms};
 use crate::judge::{Survey, Verdict, plain, rename};
 use crate::look::{LONG_S, Look};
 use async_trait::async_trait;
@@ -55,6 +56,14 @@ pub trait Eyes {
     async fn elsewhere(&mut self) -> [u64; 2] {
         [0, 0]
     }
+
+    /// The terms of the node's group, if its cycles are forwarded ones.
+    async fn group(&mut self) -> Option<GroupTerms> {
+        None
+    }
+
+    /// Takes the offers for that group, and the graph if this pass has read it anew.
+    fn offer(&mut self, _offers: GroupOffers, _graph: Option<&Graph>) {}
 }
 
 /// Something an operator may want to know.
@@ -100,6 +109,9 @@ pub struct Last {
     graph: Option<(u64, Graph)>,
     /// When a channel was last priced and no refill was found.
     in_vain: BTreeMap<u64, u64>,
+    bidding: Bidding,
+    /// The size and the time of the graph that the group was last given.
+    shared_graph: Option<(usize, u64)>,
 }
 
 /// A channel during a pass.
@@ -145,7 +157,19 @@ impl Keeper<'_> {
             Assessed { channel, verdict, need }
         };
         let mut assessed: Vec<Assessed<'_>> = look.channels.iter().map(assess).collect();
-        let proposals = self.choose_all(&survey, eyes, &mut assessed).await?;
+        let needs: BTreeMap<u64, Need> =
+            assessed.iter().filter_map(|it| Some((it.channel.id, it.need.clone()?))).collect();
+        let group = eyes.group().await;
+        if let Some(terms) = &group {
+            self.last.bidding.begin(terms, &needs.keys().copied().collect(), now_s);
+        }
+        let proposals = self.choose_all(&survey, eyes, group.as_ref(), &mut assessed).await?;
+        let version = group.as_ref().map(|_| (look.graph.edges.len(), read_s));
+        let fresh = std::mem::replace(&mut self.last.shared_graph, version) != version;
+        if let Some(terms) = &group {
+            let offers = self.last.bidding.offers(&survey, terms, &needs);
+            eyes.offer(offers, fresh.then_some(&look.graph));
+        }
         let channels = assessed.into_iter().map(|it| (it.channel.clone(), it.verdict)).collect();
         let picture = Picture { info: look.info.clone(), channels, hanging, at_s: now_s };
         desk.publish(picture, proposals.clone())?;
@@ -157,13 +181,17 @@ impl Keeper<'_> {
         &mut self,
         survey: &Survey<'_>,
         eyes: &mut dyn Eyes,
+        group: Option<&GroupTerms>,
         assessed: &mut [Assessed<'_>],
     ) -> Result<Vec<Proposal>, Trouble> {
         let (now_s, provided) = (survey.look.now_s, eyes.provided().await);
         let needy = assessed.iter_mut().filter_map(|it| Some((it.need.take()?, it)));
         let mut needy: Vec<(Need, &mut Assessed<'_>)> = needy.collect();
         // Those that found nothing queue behind the others, which would else never have a turn.
-        let in_vain = &mut self.last.in_vain;
+        let Last { in_vain, bidding, .. } = &mut self.last;
+        // Those that the group has left unserved, and that have a route, go first.
+        let falls_back = |id: &u64| group.is_some_and(|it| it.planned.contains(id));
+        in_vain.retain(|id, _| !(falls_back(id) && bidding.has_route(*id)));
         in_vain.retain(|id, _| needy.iter().any(|(need, _)| need.channel == *id));
         needy.sort_by_key(|(need, _)| {
             (in_vain.get(&need.channel).copied(), Reverse(need.value_msat))
@@ -186,6 +214,7 @@ impl Keeper<'_> {
             // No route beats a free cycle for the whole amount, and without a graph there is none.
             if !answers.contains(&Ok(free)) && !survey.look.graph.edges.is_empty() {
                 if searches == SEARCHES_MAX {
+                    cycles_expected.extend(group.map(|_| need.channel));
                     verdict.reject(&[Reason::Deferred]);
                     continue;
                 }
@@ -197,9 +226,21 @@ impl Keeper<'_> {
                 let text = "the node has no public graph".to_owned();
                 answers.push(Err(Reason::NoRoute { code: "no_way", text }));
             }
+            if let Some(terms) = group.filter(|terms| terms.offers(survey, channel)) {
+                bidding.searched(need.channel, &answers, now_s);
+                let Some(turn) = bidding.answers((survey, terms), (channel, &need), answers) else {
+                    cycles_expected.insert(need.channel);
+                    in_vain.insert(need.channel, now_s);
+                    verdict.left_to_cycles();
+                    continue;
+                };
+                answers = turn;
+            }
             let chosen = survey.decide(channel, &need, answers, verdict);
+            let offered =
+                group.is_some() && chosen.iter().all(|it| it.quote.method == Method::Cycle);
             in_vain.remove(&need.channel);
-            in_vain.extend(chosen.is_empty().then_some((need.channel, now_s)));
+            in_vain.extend((chosen.is_empty() || offered).then_some((need.channel, now_s)));
             proposals.extend(chosen);
         }
         self.release_cycles(&cycles_expected, now_s)?;

@@ -22,6 +22,7 @@ mod circular;
 mod compat;
 mod demand;
 pub mod desk;
+mod group;
 pub mod judge;
 pub mod keeper;
 pub mod look;
@@ -30,5 +31,6 @@ pub mod terms;
 
 pub use book::{Book, BookError, Refill};
 pub use desk::{Desk, NotOpen};
+pub use group::{GroupOffers, GroupTerms};
 pub use keeper::{Eyes, Keeper, Trouble};
 pub use terms::{Mode, Terms};

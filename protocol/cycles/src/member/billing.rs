@@ -129,7 +129,7 @@ impl Turn<'_> {
         self.event(Event::RebateReceived(member, msat));
     }
 
-    /// A dispute counts only now: the debtor may have paid, and forgotten the items for that reason.
+    /// A dispute counts only now: a debtor that has paid no longer knows the items either.
     pub(super) fn invoice_cancelled(&mut self, hash: PaymentHash) {
         let Some((member, bill)) = self.member.issued(hash) else { return };
         let items = bill.statement.items.clone();

@@ -101,6 +101,11 @@ impl Member {
         Record(Change::Snapshot(self.state.clone()))
     }
 
+    /// Forgets what a restart forgets, and goes on as the node `me`. Debts stay.
+    pub fn restart_as(&mut self, me: NodeKey) {
+        *self = Self::new(me, self.limits, [self.snapshot()]);
+    }
+
     /// Replaces the offers. Cycles that are reserved or open keep their terms.
     pub fn set_offers(&mut self, offers: Offers) {
         self.offers = offers;

@@ -1,0 +1,309 @@
+//! The node's needs and spare liquidity as offers to its group, and whose turn a need is.
+//!
+//! A member never bids more for a need than it expects to pay alone, so the group goes first. What
+//! one epoch's plans leave unserved goes to the node's own circular payments.
+
+use crate::judge::{Survey, signed};
+use debal_cycles::{LoneQuote, NodeKey, Offer, Tier, Tiers};
+use debal_liquidity::{ChannelState, Method, Mode, Need, Quote, Reason};
+use debal_protocol::ChannelId;
+use debal_rebalance::node::Channel;
+use debal_rebalance::report::ppm;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Lone quotes price a bid for this long, where a pass has no time to search again.
+const QUOTES_TTL_S: u64 = 3_600;
+
+/// What a pass must know about the group.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct GroupTerms {
+    /// The node's announced channels. No other is offered.
+    pub public: BTreeSet<u64>,
+    /// Whether another member is online.
+    pub has_partners: bool,
+    /// Channels whose bids were in an epoch that has ended its planning since the last pass.
+    pub planned: BTreeSet<u64>,
+    /// How far from its target cycles may move a channel, in ppm of its capacity.
+    pub lend_band_ppm: u32,
+    /// The least that is charged for lending below the target.
+    pub price_ppm: u32,
+    /// The most that is offered in each direction of one peer.
+    pub exposure_sat: u64,
+    /// The incoming peer, start in Unix seconds and cost of recent cycles.
+    pub costs: Vec<(NodeKey, u64, u64)>,
+}
+
+/// What a pass offers to the group.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct GroupOffers {
+    /// By peer.
+    pub peers: BTreeMap<NodeKey, Offer>,
+    /// The channels that have a bid.
+    pub bidding: BTreeSet<u64>,
+}
+
+/// What passes remember about the needs that are offered.
+#[derive(Debug, Default)]
+pub(crate) struct Bidding {
+    /// The lone quotes of each need, and when they were made.
+    quotes: BTreeMap<u64, (u64, Vec<Quote>)>,
+    /// Needs that have outlived an epoch's plans.
+    unserved: BTreeSet<u64>,
+}
+
+fn rate(ppm: u64) -> u32 {
+    u32::try_from(ppm).unwrap_or(u32::MAX)
+}
+
+fn share(sat: u64, ppm: u32) -> u64 {
+    sat.saturating_mul(ppm.into()) / 1_000_000
+}
+
+impl GroupTerms {
+    pub(crate) fn offers(&self, survey: &Survey<'_>, channel: &Channel) -> bool {
+        let settings = survey.policy.settings.channel(channel.id, &channel.peer);
+        self.public.contains(&channel.id) && settings.share != Some(false)
+    }
+
+    /// The highest rate, and the rest of the price, that the operator has approved for a channel.
+    fn approved(&self, survey: &Survey<'_>, channel: &Channel) -> Option<(u32, u64)> {
+        let held = survey.book.serving(channel.id, survey.look.now_s);
+        let held = held.filter(|it| it.method == Method::Cycle)?;
+        let since = self.costs.iter().filter(|it| it.0 == channel.peer.into() && it.1 >= held.at_s);
+        let left_msat = since.fold(held.max_cost_msat, |left, it| left.saturating_sub(it.2));
+        (left_msat >= 1_000).then_some((rate(held.max_ppm), left_msat))
+    }
+}
+
+impl Bidding {
+    /// Forgets the needs that are gone.
+    pub(crate) fn begin(&mut self, terms: &GroupTerms, needy: &BTreeSet<u64>, now_s: u64) {
+        self.unserved.extend(&terms.planned);
+        self.unserved.retain(|id| needy.contains(id));
+        self.quotes
+            .retain(|id, it| needy.contains(id) && it.0.saturating_add(QUOTES_TTL_S) > now_s);
+    }
+
+    pub(crate) fn has_route(&self, channel: u64) -> bool {
+        self.quotes.get(&channel).is_some_and(|(_, quotes)| !quotes.is_empty())
+    }
+
+    pub(crate) fn searched(&mut self, channel: u64, lone: &[Result<Quote, Reason>], now_s: u64) {
+        self.quotes.insert(channel, (now_s, lone.iter().flatten().cloned().collect()));
+    }
+
+    /// `None` until the cost alone is known: a bid could exceed it.
+    fn bids(&self, survey: &Survey<'_>, need: &Need) -> Option<[Tier; 2]> {
+        let (_, quotes) = self.quotes.get(&need.channel)?;
+        let lone = |quote: &Quote| {
+            let loss_msat = quote.source.as_ref().map_or(0, |source| source.loss_msat);
+            let cost_ppm = ppm(quote.cost_msat.saturating_add(loss_msat), quote.amount_sat);
+            LoneQuote::new(quote.amount_sat, rate(cost_ppm), quote.probability_ppm)
+        };
+        let max_ppm = survey.policy.max_price_ppm(need, Method::Cycle, need.value_ppm());
+        let quotes: Vec<_> = quotes.iter().map(lone).collect();
+        Some(Tier::bids(need.amount_sat, rate(max_ppm), &quotes))
+    }
+
+    /// The answers to choose from: the group's quote while the need is its turn, else `lone`.
+    /// `None` leaves the need to a price that is already approved.
+    pub(crate) fn answers(
+        &self,
+        (survey, terms): (&Survey<'_>, &GroupTerms),
+        (channel, need): (&Channel, &Need),
+        mut lone: Vec<Result<Quote, Reason>>,
+    ) -> Option<Vec<Result<Quote, Reason>>> {
+        let (policy, id) = (&survey.policy, need.channel);
+        let bids = self.bids(survey, need).filter(|_| terms.has_partners);
+        let Some(bids) = bids.filter(|_| policy.group_mode != Mode::Observe) else {
+            return Some(lone);
+        };
+        let routed = policy.mode != Mode::Observe && self.has_route(id);
+        let turn = match (policy.group_mode, self.unserved.contains(&id)) {
+            (_, false) => true,
+            (Mode::Suggest, true) => !routed,
+            // Busy channels always have a need. Each epoch the group goes first again.
+            (_, true) => routed && !terms.planned.contains(&id),
+        };
+        if !turn {
+            let text = "the last plan had none within the price".to_owned();
+            lone.push(Err(Reason::Unavailable { method: Method::Cycle, text }));
+            return Some(lone);
+        }
+        let cost = |tier: &Tier| tier.amount_sat.saturating_mul(tier.price_ppm.into()) / 1_000;
+        let max_msat = bids.iter().map(cost).fold(0, u64::saturating_add);
+        let quote = Quote::new(Method::Cycle, need.amount_sat, max_msat, max_msat);
+        terms.approved(survey, channel).is_none().then(|| vec![Ok(quote)])
+    }
+
+    /// The bids that the mode allows.
+    fn paid_tiers(&self, survey: &Survey<'_>, terms: &GroupTerms, it: &Offered<'_>) -> [Tier; 2] {
+        let nothing = [Tier::new(0, 0, true); 2];
+        let Some(bids) = it.need.and_then(|need| self.bids(survey, need)) else { return nothing };
+        match (survey.policy.group_mode, terms.approved(survey, it.channel)) {
+            (Mode::Act, _) => bids,
+            (Mode::Suggest, Some((max_ppm, mut left_msat))) => bids.map(|tier| {
+                let tier = Tier::new(tier.amount_sat, tier.price_ppm.min(max_ppm), true);
+                let affordable_sat =
+                    left_msat.saturating_mul(1_000) / u64::from(tier.price_ppm.max(1));
+                let amount_sat = tier.amount_sat.min(affordable_sat);
+                let cost_msat = amount_sat.saturating_mul(tier.price_ppm.into()) / 1_000;
+                left_msat = left_msat.saturating_sub(cost_msat);
+                Tier::new(amount_sat, tier.price_ppm, true)
+            }),
+            _ => nothing,
+        }
+    }
+
+    /// The offers for all channels that are shared.
+    pub(crate) fn offers(
+        &self,
+        survey: &Survey<'_>,
+        terms: &GroupTerms,
+        needs: &BTreeMap<u64, Need>,
+    ) -> GroupOffers {
+        let mut by_peer: BTreeMap<NodeKey, Vec<Offered<'_>>> = BTreeMap::new();
+        for channel in &survey.look.channels {
+            let (state, need) = (survey.state_of(channel), needs.get(&channel.id));
+            by_peer.entry(channel.peer.into()).or_default().push(Offered { channel, state, need });
+        }
+        let mut offers = GroupOffers::default();
+        for (peer, all) in by_peer {
+            let shared: Vec<_> = all.iter().filter(|it| terms.offers(survey, it.channel)).collect();
+            if shared.is_empty() {
+                continue;
+            }
+            let mut offer = Offer::default();
+            offer.channels = shared.iter().map(|it| ChannelId(it.channel.id)).collect();
+            offer.local_sat = shared.iter().map(|it| it.channel.local_sat).sum();
+            // A node forwards over any channel to the peer, so one exclusion holds for all.
+            let [mut receives, mut sends] = [survey.policy.group_mode != Mode::Observe; 2];
+            for Offered { state, .. } in &all {
+                let settings = survey.policy.settings.channel(state.id, &state.peer);
+                receives &= settings.check_target(state.id, state.height).is_ok();
+                sends &= settings.check_source(state.id, state.height).is_ok();
+            }
+            let usable: Vec<_> =
+                shared.into_iter().filter(|it| it.state.online && !it.state.stuck).collect();
+            if receives {
+                self.offer_to_receive(survey, terms, &usable, &mut offer, &mut offers.bidding);
+            }
+            if sends {
+                offer.send = send_tiers(survey, terms, &usable).limited(terms.exposure_sat);
+            }
+            offers.peers.insert(peer, offer);
+        }
+        offers
+    }
+
+    fn offer_to_receive(
+        &self,
+        survey: &Survey<'_>,
+        terms: &GroupTerms,
+        channels: &[&Offered<'_>],
+        offer: &mut Offer,
+        bidding: &mut BTreeSet<u64>,
+    ) {
+        let sum = |of: &dyn Fn(&Offered<'_>) -> u64| channels.iter().map(|it| of(it)).sum::<u64>();
+        let (local_sat, target_sat) = (
+            sum(&|it| it.state.local_sat + it.state.pending_sat),
+            sum(&|it| it.target_sat(survey)),
+        );
+        let capacity_sat = sum(&|it| it.state.capacity_sat);
+        let deficit_sat = target_sat.saturating_sub(local_sat);
+        let mut paid = [None; 2];
+        for it in channels {
+            let tiers = self.paid_tiers(survey, terms, it);
+            bidding.extend(tiers.iter().any(|tier| tier.amount_sat > 0).then_some(it.channel.id));
+            paid.iter_mut().zip(tiers).for_each(|(all, tier)| merge(all, tier, u32::min));
+        }
+        let mut paid: Vec<Tier> = paid.into_iter().flatten().collect();
+        paid.sort_by_key(|tier| std::cmp::Reverse(tier.price_ppm));
+        let paid = paid.into_iter().collect::<Tiers>().limited(deficit_sat);
+        let wanted = deficit_sat >= share(capacity_sat, survey.policy.band_ppm);
+        let ceiling_sat = target_sat.saturating_add(share(capacity_sat, terms.lend_band_ppm));
+        let free = [
+            Tier::new(deficit_sat.saturating_sub(paid.total_sat()), 0, wanted),
+            Tier::new(ceiling_sat.saturating_sub(local_sat.max(target_sat)), 0, false),
+        ];
+        let most_sat = sum(&|it| it.state.can_receive_sat).min(terms.exposure_sat);
+        offer.receive = paid.iter().copied().chain(free).collect::<Tiers>().limited(most_sat);
+        let quotes = channels.iter().filter_map(|it| self.quotes.get(&it.channel.id));
+        let lone = |it: &Quote| Tier::new(it.amount_sat, rate(it.cost_ppm()), true);
+        offer.lone = quotes.flat_map(|(_, quotes)| quotes).map(lone).collect();
+    }
+}
+
+/// A channel while its offer is made.
+struct Offered<'a> {
+    channel: &'a Channel,
+    state: ChannelState,
+    need: Option<&'a Need>,
+}
+
+impl Offered<'_> {
+    fn target_sat(&self, survey: &Survey<'_>) -> u64 {
+        let settings = survey.policy.settings.channel(self.state.id, &self.state.peer);
+        let default_sat = || share(self.state.capacity_sat, survey.policy.target_ppm);
+        settings.target_sat(self.state.capacity_sat).unwrap_or_else(default_sat)
+    }
+
+    /// The surplus, and what may be lent beyond it; `None` if their value is not known.
+    fn send_tiers(&self, survey: &Survey<'_>, terms: &GroupTerms) -> Option<[Tier; 2]> {
+        let (policy, state, target_sat) = (&survey.policy, &self.state, self.target_sat(survey));
+        let settings = policy.settings.channel(state.id, &state.peer);
+        let default_sat = share(state.capacity_sat, policy.floor_ppm);
+        let lowest_sat =
+            settings.floor_sat(state.capacity_sat).unwrap_or(if default_sat > target_sat {
+                default_sat
+            } else {
+                default_sat
+                    .min(target_sat.saturating_sub(share(state.capacity_sat, terms.lend_band_ppm)))
+            });
+        let above = |sat: u64| state.local_sat.saturating_sub(sat).min(state.can_send_sat);
+        let (surplus_sat, all_sat) = (above(target_sat.max(lowest_sat)), above(lowest_sat));
+        let loss_msat = |sat: u64| match sat {
+            0 => Some(0),
+            _ => Some(survey.worth(state.id, -signed(sat)).ok()?.gain_msat.min(0).unsigned_abs()),
+        };
+        let (surplus_msat, lent_sat) = (loss_msat(surplus_sat)?, all_sat - surplus_sat);
+        let ask = |msat: u64, sat: u64| rate(msat.saturating_mul(1_000).div_ceil(sat.max(1)));
+        let surplus_ppm = ask(surplus_msat, surplus_sat);
+        let lent_ppm = ask(loss_msat(all_sat)?.saturating_sub(surplus_msat), lent_sat);
+        // An enforced target buys back what was lent, at up to the fee limit.
+        let enforced = policy.enforce_target || settings.target_sat(state.capacity_sat).is_some();
+        let limit_ppm = settings.fee_limit_ppm(policy.fee_max_ppm.into(), state.fee_rate_ppm);
+        let least_ppm = terms.price_ppm.max(if enforced { rate(limit_ppm) } else { 0 });
+        let wanted = surplus_sat >= share(state.capacity_sat, policy.band_ppm);
+        Some([
+            Tier::new(surplus_sat, surplus_ppm, wanted),
+            Tier::new(lent_sat, lent_ppm.max(least_ppm).max(surplus_ppm), false),
+        ])
+    }
+}
+
+/// Adds the tier of a parallel channel, at the price that is safe for both.
+fn merge(all: &mut Option<Tier>, tier: Tier, safer: fn(u32, u32) -> u32) {
+    if tier.amount_sat > 0 {
+        let Tier { amount_sat, price_ppm, wanted, .. } =
+            all.unwrap_or(Tier::new(0, tier.price_ppm, false));
+        let price_ppm = safer(price_ppm, tier.price_ppm);
+        *all = Some(Tier::new(amount_sat + tier.amount_sat, price_ppm, wanted || tier.wanted));
+    }
+}
+
+fn send_tiers(survey: &Survey<'_>, terms: &GroupTerms, channels: &[&Offered<'_>]) -> Tiers {
+    let mut merged = [None; 2];
+    for tiers in channels.iter().filter_map(|it| it.send_tiers(survey, terms)) {
+        merged.iter_mut().zip(tiers).for_each(|(all, tier)| merge(all, tier, u32::max));
+    }
+    // One channel's surplus is none while a parallel one lacks as much.
+    let local_sat: u64 = channels.iter().map(|it| it.state.local_sat).sum();
+    let target_sat: u64 = channels.iter().map(|it| it.target_sat(survey)).sum();
+    let [surplus, lent] = merged;
+    let surplus = surplus.into_iter().collect::<Tiers>();
+    let surplus = surplus.limited(local_sat.saturating_sub(target_sat));
+    surplus.iter().copied().chain(lent).collect()
+}

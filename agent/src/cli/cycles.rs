@@ -1,0 +1,107 @@
+//! `debal rebates`, and what `debal privacy` shows in a group.
+
+use super::args::Target;
+use super::show::{number, right, table, text, thousands};
+use super::{Failure, Shown, client};
+use crate::api::Extension;
+use comfy_table::Cell;
+use debal_web::words;
+use serde_json::Value;
+
+#[derive(Debug, clap::Args)]
+pub struct RebatesArgs {
+    /// Bill and pay all open rebates now, instead of when they fall due.
+    #[arg(long)]
+    settle: bool,
+    /// Write off this member's disputed and overdue rebates, which frees its credit.
+    #[arg(long, value_name = "ALIAS_OR_KEY")]
+    clear: Option<String>,
+    #[command(flatten)]
+    target: Target,
+}
+
+fn list<'a>(value: &'a Value, field: &str) -> &'a [Value] {
+    value[field].as_array().map_or(&[], Vec::as_slice)
+}
+
+fn sat(msat: u64) -> Cell {
+    right(if msat == 0 { "-".to_owned() } else { thousands(msat.div_ceil(1_000)) })
+}
+
+fn alias(value: &Value) -> Cell {
+    Cell::new(words::plain(text(value, "alias")).chars().take(14).collect::<String>())
+}
+
+pub(super) fn rebates(
+    RebatesArgs { settle, clear, target }: RebatesArgs,
+) -> Result<Shown, Failure> {
+    let answer = client::ask(&target, &Extension::Rebates { settle, clear })?;
+    let mut shown = table(&["member", "owes you", "you owe", "disputed", "credit used", "state"]);
+    for account in list(&answer, "accounts") {
+        let net = account["net_msat"].as_i64().unwrap_or(0);
+        let state = [("overdue", "overdue"), ("settling", "billed")];
+        let state = state.into_iter().find(|(field, _)| account[field] == true);
+        shown.add_row([
+            alias(account),
+            sat(net.max(0).unsigned_abs()),
+            sat(net.min(0).unsigned_abs()),
+            sat(number(account, "disputed_msat")),
+            sat(number(account, "credit_used_msat")),
+            Cell::new(state.map_or("open", |(_, word)| word)),
+        ]);
+    }
+    let [member, total] = ["credit_member_msat", "credit_total_msat"]
+        .map(|it| thousands(number(&answer, it) / 1_000));
+    let accounts = match list(&answer, "accounts") {
+        [] => "No rebates are open.\n".to_owned(),
+        _ => format!("{shown}\nAmounts are in sat. "),
+    };
+    let text = format!("{accounts}Credit limits: {member} sat per member, {total} sat in all.\n");
+    Ok(Shown::new(answer, text))
+}
+
+fn tiers(tiers: &[Value]) -> Cell {
+    let tier =
+        |it| format!("{} at {}", thousands(number(it, "amount_sat")), number(it, "price_ppm"));
+    right(tiers.iter().map(tier).collect::<Vec<_>>().join("\n"))
+}
+
+pub(super) fn privacy(privacy: &Value) -> String {
+    let mut shared = table(&["channel", "peer", "local", "bid: sat at ppm", "ask: sat at ppm"]);
+    for channel in list(privacy, "shared") {
+        let percent = &channel["local_percent"];
+        shared.add_row([
+            Cell::new(text(channel, "channel")),
+            alias(channel),
+            right(format!("{}-{} %", percent[0], percent[1])),
+            tiers(list(channel, "receive")),
+            tiers(list(channel, "send")),
+        ]);
+    }
+    let (group, epoch) = (words::plain(text(privacy, "group")), number(privacy, "epoch"));
+    let mut out = format!("Published to the members of {group} in epoch {epoch}:\n{shared}\n");
+    out += &format!("Fee budget left: {} sat\n", thousands(number(privacy, "budget_sat")));
+    let credit = &privacy["credit"];
+    if credit.is_object() {
+        let [member, total] =
+            ["per_member_sat", "total_sat"].map(|it| thousands(number(credit, it)));
+        out += &format!("Credit left: {member} sat per member, {total} sat in all\n");
+        for it in list(credit, "reduced") {
+            let (name, left) = (words::plain(text(it, "alias")), thousands(number(it, "sat")));
+            out += &format!("  for {name}: {left} sat\n");
+        }
+    }
+    let observations = list(privacy, "observations");
+    out += &format!("Observations from your rebalancing HTLCs: {}\n", observations.len());
+    for it in observations {
+        let [min, max] = ["min_sat", "max_sat"].map(|field| thousands(number(it, field)));
+        out += &format!("  {}: {min} to {max} sat on one side\n", text(it, "channel"));
+    }
+    out += "Members also see every planned cycle and its outcome, and may see your rebate\nstatements. Your customers' payments are never published.\n";
+    let kept = list(privacy, "not_shared");
+    out += &format!("\nNot published (private, or share = false): {}\n", kept.len());
+    for it in kept {
+        out += &format!("  {} {}\n", text(it, "channel"), words::plain(text(it, "alias")));
+    }
+    out
+}

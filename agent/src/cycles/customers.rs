@@ -1,0 +1,72 @@
+//! The node without the forwards that were cycles. Fee rules, forecasts and the books read it, so
+//! none of them takes a cycle for customer demand or income.
+
+use super::Handle;
+use async_trait::async_trait;
+use debal_fees::state::{Channel, Policy};
+use debal_fees::{Needs, NodeState, PolicyUpdate, Status};
+use debal_fees_history::ForwardRow;
+use debal_fees_manager::{Failures, FeeNode, NodeError, Page, Place, Target};
+use std::sync::Arc;
+
+pub(crate) struct CustomerForwards {
+    pub(crate) node: Box<dyn FeeNode>,
+    pub(crate) cycles: Arc<Handle>,
+}
+
+impl CustomerForwards {
+    fn filter(&self, forwards: &mut Vec<ForwardRow>) {
+        let cycles = self.cycles.state().member.cycle_forwards();
+        forwards.retain(|it| !cycles.contains(&[it.in_msat, it.out_msat].map(i64::unsigned_abs)));
+    }
+}
+
+#[async_trait]
+impl FeeNode for CustomerForwards {
+    async fn forwards(&self, from_s: i64, to_s: i64) -> Result<Vec<ForwardRow>, NodeError> {
+        let mut forwards = self.node.forwards(from_s, to_s).await?;
+        self.filter(&mut forwards);
+        Ok(forwards)
+    }
+    async fn forwards_page(&self, from: Place, to_s: i64) -> Result<Page, NodeError> {
+        let mut page = self.node.forwards_page(from, to_s).await?;
+        self.filter(&mut page.forwards);
+        Ok(page)
+    }
+    async fn state(&self, now_s: i64, needs: &Needs) -> Result<NodeState, NodeError> {
+        self.node.state(now_s, needs).await
+    }
+    async fn opening_fee(&self, channel: &Channel) -> Result<Option<i64>, NodeError> {
+        self.node.opening_fee(channel).await
+    }
+    async fn look_again(&self) {
+        self.node.look_again().await;
+    }
+    fn key(&self) -> Option<String> {
+        self.node.key()
+    }
+    fn name_of(&self, peer: &str) -> Option<String> {
+        self.node.name_of(peer)
+    }
+    fn renews(&self, chan_id: u64) -> bool {
+        self.node.renews(chan_id)
+    }
+    async fn update(&self, target: Target<'_>, update: &PolicyUpdate) -> Result<(), NodeError> {
+        self.node.update(target, update).await
+    }
+    async fn switch(&self, target: Target<'_>, status: Status) -> Result<(), NodeError> {
+        self.node.switch(target, status).await
+    }
+    async fn policy(&self, chan_id: u64) -> Result<Option<Policy>, NodeError> {
+        self.node.policy(chan_id).await
+    }
+    fn remarks(&self) -> Vec<String> {
+        self.node.remarks()
+    }
+    fn keeps_failures(&self) -> bool {
+        self.node.keeps_failures()
+    }
+    async fn failures(&self) -> Result<Failures, NodeError> {
+        self.node.failures().await
+    }
+}

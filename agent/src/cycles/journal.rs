@@ -1,0 +1,72 @@
+//! The journal of consents, payments and rebates. It outlives membership of any one group.
+
+use debal_cycles::{CreditLimits, Member, NodeKey, Record};
+use debal_protocol::Reject;
+use debal_store::{JournalError, OpenOptions, RealDisk};
+use std::path::{Path, PathBuf};
+
+const DIRECTORY: &str = "cycles";
+/// Salts the checksums. An identity is optional for this agent, so none is used here.
+const ID: [u8; 16] = *b"debal cycles  v1";
+/// A snapshot replaces the journal at this size.
+const SEGMENT_BYTES: u64 = 16 << 20;
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Error {
+    #[error("{}: {source}", path.display())]
+    Io { path: PathBuf, source: std::io::Error },
+    #[error(transparent)]
+    Journal(#[from] JournalError),
+    #[error("the journal has a record of a later release: {0}")]
+    Record(#[from] Reject),
+}
+
+/// Created with its first record, so that an agent which never joins a group has none.
+pub(super) struct Journal {
+    path: PathBuf,
+    open: Option<debal_store::Journal>,
+}
+
+impl Journal {
+    /// The journal and the member that it describes. The member learns its own key on joining.
+    pub(super) fn open(directory: &Path, credit: CreditLimits) -> Result<(Self, Member), Error> {
+        let mut journal = Self { path: directory.join(DIRECTORY), open: None };
+        let records = if journal.path.exists() { journal.create_or_read()? } else { Vec::new() };
+        Ok((journal, Member::new(NodeKey::from([0; 33]), credit, records)))
+    }
+
+    fn create_or_read(&mut self) -> Result<Vec<Record>, Error> {
+        let io = |source| Error::Io { path: self.path.clone(), source };
+        std::fs::create_dir_all(&self.path).map_err(io)?;
+        let options = OpenOptions { segment_bytes: SEGMENT_BYTES, ..OpenOptions::new(ID).create() };
+        let (journal, recovered) =
+            debal_store::Journal::open(RealDisk::new(&self.path).map_err(io)?, options)?;
+        self.open = Some(journal);
+        Ok(recovered.records.iter().map(|bytes| Record::decode(bytes)).collect::<Result<_, _>>()?)
+    }
+
+    /// Returns when the records are on disk. `snapshot` gives the state after them.
+    pub(super) fn write(
+        &mut self,
+        records: &[Record],
+        snapshot: impl FnOnce() -> Record,
+    ) -> Result<(), Error> {
+        if self.open.is_none() && !records.is_empty() {
+            self.create_or_read()?;
+        }
+        let Some(journal) = self.open.as_mut().filter(|_| !records.is_empty()) else {
+            return Ok(());
+        };
+        for record in records {
+            journal.append(&record.encode()?)?;
+        }
+        journal.flush()?;
+        if journal.wants_rotation()
+            && let Err(error) = journal.rotate(&snapshot().encode()?)
+        {
+            // If this has stopped the journal, the next write says so.
+            tracing::warn!(%error, "failed to compact the journal of cycles");
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,324 @@
+//! The record of cycles for people. Nothing here is read to decide anything.
+
+use super::planning::Route;
+use crate::clock;
+use crate::group::link::GroupView;
+use debal_cycles::{Attempt, Cycle, CycleId, Event, HopFailure, NodeKey, Outcome, Plan, Scorer};
+use debal_liquidity::thousands;
+use debal_web::words;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, VecDeque};
+
+const ENTRIES: usize = 2_000;
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Sender {
+    node: String,
+    alias: String,
+    member: bool,
+    channel: String,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Stage {
+    Pending,
+    Committed,
+    RolledBack,
+    Refused,
+    Stuck,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Role {
+    Opener,
+    Forwarder,
+}
+
+/// A planned cycle and what became of it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Entry {
+    id: String,
+    epoch: u64,
+    unix_ms: u64,
+    amount_msat: u64,
+    route: Vec<Sender>,
+    hops: usize,
+    members: usize,
+    through_non_members: bool,
+    probability_ppm: u32,
+    scorer: Scorer,
+    outcome: Stage,
+    reason: Option<String>,
+    role: Option<Role>,
+    external_fee_msat: u64,
+    /// Ours, after rebates; known once it has committed.
+    cost_msat: Option<i64>,
+    lone_cost_msat: Option<u64>,
+    /// From the plan to the outcome.
+    duration_ms: Option<u64>,
+    from: Option<String>,
+    to: Option<String>,
+}
+
+impl Entry {
+    fn new(id: CycleId, epoch: u64, cycle: &Cycle, me: NodeKey) -> Self {
+        let party = cycle.party(me);
+        let hops = party.and_then(|party| cycle.hops_of(party));
+        Self {
+            id: id.to_string(),
+            epoch,
+            unix_ms: clock::unix_ms(),
+            amount_msat: cycle.amount_msat(),
+            route: Vec::new(),
+            hops: cycle.hops.len(),
+            members: cycle.parties.len(),
+            through_non_members: cycle.passes_non_members(),
+            probability_ppm: cycle.probability_ppm.min(1_000_000),
+            scorer: cycle.scorer,
+            outcome: Stage::Pending,
+            reason: None,
+            role: party.map(|it| if it.hop == 0 { Role::Opener } else { Role::Forwarder }),
+            external_fee_msat: cycle.external_fee_msat(),
+            cost_msat: None,
+            lone_cost_msat: None,
+            duration_ms: None,
+            from: hops.map(|(_, out)| out.channel.to_string()),
+            to: hops.map(|(into, _)| into.channel.to_string()),
+        }
+    }
+
+    /// The name of the node that sends a hop.
+    fn sender(&self, hop: usize) -> Option<String> {
+        let sender = self.route.get(hop.checked_rem(self.hops)?)?;
+        Some(name(&sender.alias, &sender.node))
+    }
+
+    fn failure(&self, hop: u8, failure: HopFailure) -> String {
+        let hop = usize::from(hop);
+        let Some((from, to)) = self.sender(hop).zip(self.sender(hop + 1)) else {
+            return "the payment failed".to_owned();
+        };
+        match failure {
+            HopFailure::Liquidity => format!("insufficient liquidity from {from} to {to}"),
+            HopFailure::Policy(_) => format!("{from} has changed its policy towards {to}"),
+            HopFailure::Offline => format!("the channel from {from} to {to} is offline"),
+            _ => "the payment failed".to_owned(),
+        }
+    }
+}
+
+fn name(alias: &str, key: &str) -> String {
+    if alias.trim().is_empty() { key.chars().take(8).collect() } else { words::plain(alias) }
+}
+
+/// A member's alias, or the start of its key.
+pub(super) fn member_name(view: Option<&GroupView>, member: NodeKey) -> String {
+    let found = view.into_iter().flat_map(|view| &view.members).find(|it| it.key == member);
+    name(found.map_or("", |it| &it.alias), &member.to_string())
+}
+
+pub(super) fn sat(msat: u64) -> String {
+    thousands(msat.div_ceil(1_000))
+}
+
+/// Our own cycles that have ended.
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+pub(super) struct Totals {
+    pub(super) committed: u64,
+    pub(super) rolled_back: u64,
+    pub(super) moved_msat: u64,
+    pub(super) cost_msat: i64,
+    /// The lone quotes less the costs, of the cycles that had a lone quote.
+    pub(super) saved_msat: i64,
+}
+
+impl Totals {
+    fn add(&mut self, entry: &Entry) {
+        self.rolled_back += u64::from(entry.outcome == Stage::RolledBack);
+        let Some(cost_msat) = entry.cost_msat else { return };
+        self.committed += 1;
+        self.moved_msat = self.moved_msat.saturating_add(entry.amount_msat);
+        self.cost_msat = self.cost_msat.saturating_add(cost_msat);
+        let saved = |lone| (-cost_msat).saturating_add_unsigned(lone);
+        self.saved_msat = self.saved_msat.saturating_add(entry.lone_cost_msat.map_or(0, saved));
+    }
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Log {
+    pub(super) entries: VecDeque<Entry>,
+    pub(super) totals: Totals,
+}
+
+/// What an event adds to the history and the notifications.
+#[derive(Default)]
+pub(super) struct Noted {
+    pub(super) ended: Option<Entry>,
+    pub(super) news: Option<(&'static str, String)>,
+}
+
+impl Log {
+    /// Takes an entry that had ended before the agent started.
+    pub(super) fn restore(&mut self, entry: Entry) {
+        self.totals.add(&entry);
+        self.push(entry);
+    }
+
+    fn push(&mut self, entry: Entry) {
+        if self.entries.len() >= ENTRIES {
+            self.entries.pop_front();
+        }
+        self.entries.push_back(entry);
+    }
+
+    fn find(&mut self, id: CycleId) -> Option<&mut Entry> {
+        let id = id.to_string();
+        self.entries.iter_mut().rfind(|entry| entry.id == id)
+    }
+
+    pub(super) fn planned(&mut self, plan: &Plan, routes: &BTreeMap<CycleId, Route>, me: NodeKey) {
+        for (id, cycle) in plan.identified().filter(|(_, cycle)| cycle.check().is_ok()) {
+            let senders = routes.get(&id).into_iter().flat_map(|route| &route.senders);
+            let sender = |((key, alias), hop): (&(NodeKey, String), &debal_cycles::Hop)| Sender {
+                node: key.to_string(),
+                alias: alias.clone(),
+                member: cycle.party(*key).is_some(),
+                channel: hop.channel.to_string(),
+            };
+            let route = senders.zip(cycle.hops.iter()).map(sender).collect();
+            if self.find(id).is_none() {
+                self.push(Entry { route, ..Entry::new(id, plan.epoch, cycle, me) });
+            }
+        }
+    }
+
+    /// A cycle of an earlier process has no entry yet.
+    fn of(&mut self, attempt: &Attempt) -> Option<&mut Entry> {
+        if self.find(attempt.id).is_none() {
+            self.push(Entry::new(attempt.id, attempt.epoch, &attempt.cycle, attempt.party.node));
+        }
+        self.find(attempt.id)
+    }
+
+    fn ended(&mut self, entry: Option<Entry>) -> Option<Entry> {
+        entry.inspect(|entry| self.totals.add(entry))
+    }
+
+    fn reported(&mut self, id: CycleId, outcome: Outcome, view: Option<&GroupView>) -> Noted {
+        // What our own node has shown stands.
+        let Some(entry) = self.find(id).filter(|entry| entry.cost_msat.is_none()) else {
+            return Noted::default();
+        };
+        (entry.outcome, entry.reason) = match outcome {
+            Outcome::Committed => (Stage::Committed, None),
+            Outcome::RolledBack { hop, failure } => {
+                (Stage::RolledBack, Some(entry.failure(hop, failure)))
+            }
+            Outcome::Refused { node, reason } => {
+                (Stage::Refused, Some(format!("{}: {reason}", member_name(view, node))))
+            }
+            _ => (Stage::Stuck, None),
+        };
+        entry.duration_ms = Some(clock::unix_ms().saturating_sub(entry.unix_ms));
+        let failed = matches!(entry.outcome, Stage::RolledBack | Stage::Refused);
+        let ended = (failed && entry.role.is_some()).then(|| entry.clone());
+        Noted { ended: self.ended(ended), news: None }
+    }
+
+    fn committed(&mut self, attempt: &Attempt) -> Noted {
+        let Some(entry) = self.of(attempt) else { return Noted::default() };
+        let cost_msat = attempt.cost_msat();
+        (entry.outcome, entry.reason) = (Stage::Committed, None);
+        (entry.cost_msat, entry.lone_cost_msat) = (Some(cost_msat), attempt.lone_cost_msat);
+        entry.duration_ms.get_or_insert(clock::unix_ms().saturating_sub(attempt.started_ms));
+        let hop = usize::from(attempt.party.hop);
+        let peer = |hop, channel: &Option<String>| {
+            entry.sender(hop).or(channel.clone()).unwrap_or_default()
+        };
+        let text = format!(
+            "A group cycle moved {} sat from {} to {}, and {} {} sat",
+            thousands(entry.amount_msat / 1_000),
+            peer(hop + 1, &entry.from),
+            peer(hop + entry.hops - 1, &entry.to),
+            if cost_msat < 0 { "earned" } else { "cost" },
+            sat(cost_msat.unsigned_abs()),
+        );
+        let entry = entry.clone();
+        Noted { ended: self.ended(Some(entry)), news: Some(("cycle_committed", text)) }
+    }
+
+    pub(super) fn note(&mut self, event: &Event, view: Option<&GroupView>) -> Noted {
+        match event {
+            Event::Reported(id, _, outcome) => self.reported(*id, *outcome, view),
+            Event::Committed(attempt) => self.committed(attempt),
+            Event::Released(attempt) => {
+                // The opener's report follows, unless the consent has lapsed.
+                if let Some(entry) = self.of(attempt) {
+                    entry.outcome = Stage::RolledBack;
+                    entry.reason = Some("our node shows no such payment".to_owned());
+                }
+                Noted::default()
+            }
+            _ => Noted { ended: None, news: rebate_news(event, view) },
+        }
+    }
+}
+
+fn rebate_news(event: &Event, view: Option<&GroupView>) -> Option<(&'static str, String)> {
+    let who = |member: &NodeKey| member_name(view, *member);
+    Some(match event {
+        Event::RebateReceived(member, msat) => {
+            ("rebate_received", format!("{} paid {} sat of rebates", who(member), sat(*msat)))
+        }
+        Event::RebatePaid(member, msat, fee_msat) => {
+            let (who, amount, fee) = (who(member), sat(*msat), sat(*fee_msat));
+            (
+                "rebate_paid",
+                format!("Paid {amount} sat of rebates to {who}; routing cost {fee} sat"),
+            )
+        }
+        Event::Unroutable(member, msat) => {
+            let (who, amount) = (who(member), sat(*msat));
+            (
+                "rebate_unroutable",
+                format!(
+                    "No route within the fee limit and budget for {amount} sat of rebates to {who}. The debt stays open and is retried"
+                ),
+            )
+        }
+        Event::Disputed(member, msat) => {
+            let (who, amount) = (who(member), sat(*msat));
+            (
+                "rebate_disputed",
+                format!(
+                    "{who} disputes {amount} sat of rebates. They use up its credit until you clear them: see `debal rebates`"
+                ),
+            )
+        }
+        Event::StatementRejected(member, msat) => {
+            let (who, amount) = (who(member), sat(*msat));
+            (
+                "rebate_disputed",
+                format!(
+                    "{who} bills {amount} sat for forwards that this node does not show. They are not paid"
+                ),
+            )
+        }
+        Event::Overdue(member, msat) => {
+            let (who, amount) = (who(member), sat(*msat));
+            (
+                "rebate_overdue",
+                format!(
+                    "{amount} sat of rebates from {who} are overdue, and use up its credit: see `debal rebates`"
+                ),
+            )
+        }
+        Event::WrittenOff(member, msat) => (
+            "rebate_cleared",
+            format!("Wrote off {} sat of rebates from {}", sat(msat.unsigned_abs()), who(member)),
+        ),
+        _ => return None,
+    })
+}

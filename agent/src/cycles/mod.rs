@@ -1,0 +1,298 @@
+//! Forwarded cycles of a group: [`debal_cycles`] connected to the node, the journal, the planner
+//! and the other members.
+//!
+//! The service has a thread of its own, because consent cannot wait for a route search. The
+//! liquidity manager gives it offers through the [`Handle`], and both spend from one book.
+
+mod books;
+mod customers;
+mod epochs;
+mod journal;
+mod log;
+mod node;
+mod planning;
+mod service;
+mod show;
+
+pub(crate) use customers::CustomerForwards;
+
+use crate::clock;
+use crate::config::{ConfigError, GroupConfig, NodeAccess};
+use crate::group::link::{GroupLink, GroupView};
+use crate::keeping::{Setup, clients};
+use debal_cycles::{Attempt, Conditions, Input, Member, NodeKey, Summary};
+use debal_keeper::{Desk, GroupOffers, GroupTerms};
+use debal_liquidity::{Book, Method, Policy, Reason, Spent};
+use debal_protocol::ChannelId;
+use debal_rebalance::node::Graph;
+use debal_rebalance::rebates::RebateNode;
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::sync::{mpsc, oneshot, watch};
+
+const HOUR_MS: u64 = 3_600_000;
+const DAY_MS: u64 = 24 * HOUR_MS;
+
+/// The result of a pass of the liquidity manager.
+struct Pass {
+    offers: GroupOffers,
+    policy: Arc<Policy>,
+    /// When it read the balances.
+    started_ms: u64,
+}
+
+/// What the service's thread shares with the others. Only that thread gives `member` an input, so
+/// the journal has its records in order. The desk's lock is always taken before this one.
+struct State {
+    member: Member,
+    /// The peer whose channel another method is about to refill.
+    held: Option<NodeKey>,
+    pass: Option<Arc<Pass>>,
+    /// Channels whose bids an epoch's plans have seen, until the manager takes note.
+    planned: BTreeSet<u64>,
+    /// The summary that was last published.
+    published: Option<Summary>,
+    /// Whether the last plan had a cycle for anybody.
+    plan_was_empty: bool,
+    log: log::Log,
+    calibration: Option<debal_joint::Calibration>,
+    /// Why the service has ended, if not on request.
+    failure: Option<String>,
+}
+
+enum Command {
+    /// The manager has made new offers; with the graph, if it has read it anew.
+    Pass(Option<Graph>),
+    Operator(Input, oneshot::Sender<()>),
+}
+
+/// The service as the manager and the control socket see it.
+pub(crate) struct Handle {
+    state: Mutex<State>,
+    desk: Arc<Desk>,
+    link: GroupLink,
+    config: GroupConfig,
+    rebates: Arc<dyn RebateNode>,
+    commands: mpsc::Sender<Command>,
+    stop: watch::Sender<bool>,
+    ended: watch::Receiver<bool>,
+}
+
+fn invalid(error: impl std::fmt::Display) -> ConfigError {
+    ConfigError::Invalid(format!("cycles: {error}"))
+}
+
+impl Handle {
+    /// Reads the journal and starts the thread, which idles outside a group.
+    pub(crate) fn start(
+        Setup { directory, feed, .. }: &Setup,
+        node: &NodeAccess,
+        (link, config): (GroupLink, GroupConfig),
+        desk: Arc<Desk>,
+    ) -> Result<Arc<Self>, ConfigError> {
+        let (payer, rebates) = (clients::payer(node)?, clients::rebates(node)?.into());
+        let (journal, member) =
+            journal::Journal::open(directory, config.credit).map_err(invalid)?;
+        let books = books::Books::open(directory, &member);
+        let state = State {
+            member,
+            held: None,
+            pass: None,
+            planned: BTreeSet::new(),
+            published: None,
+            plan_was_empty: false,
+            log: books.read(),
+            calibration: None,
+            failure: None,
+        };
+        let ((commands, received), (ending, ended)) = (mpsc::channel(8), watch::channel(false));
+        let (state, stop) = (Mutex::new(state), watch::Sender::new(false));
+        let handle = Arc::new(Self { state, desk, link, config, rebates, commands, stop, ended });
+        handle.with_budget(|_| ());
+        let status = Arc::downgrade(&handle);
+        handle.link.provide_cycles_status(move || status.upgrade().map(|it| it.status()).into());
+        let parts = service::Parts {
+            handle: Arc::clone(&handle),
+            payer,
+            directory: directory.to_owned(),
+            journal,
+            books,
+            feed: feed.clone(),
+        };
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.map_err(invalid)?;
+        let work = move || {
+            runtime.block_on(service::run(parts, received));
+            ending.send_replace(true);
+        };
+        std::thread::Builder::new().name("debal-cycles".to_owned()).spawn(work).map_err(invalid)?;
+        Ok(handle)
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        // Every change under this lock is complete in itself.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn view(&self) -> Option<GroupView> {
+        self.link.view().borrow().clone()
+    }
+
+    /// The length of an epoch; `None` outside a group.
+    pub(crate) fn epoch(&self) -> Option<Duration> {
+        self.link.view().borrow().as_ref().map(|view| Duration::from_millis(view.epoch_ms))
+    }
+
+    /// Runs `act` with the member's conditions up to date, and books what it reserves. The desk
+    /// stays locked throughout, so no other method can reserve the same budget.
+    fn with_budget<T>(&self, act: impl FnOnce(&mut State) -> T) -> T {
+        let (policy, now_ms) = (self.desk.policy(), clock::unix_ms());
+        let mut conditions = Conditions::default();
+        conditions.paused = self.desk.is_paused() || *self.stop.borrow();
+        let members = self.view().into_iter().flat_map(|view| view.members);
+        conditions.online = members.filter(|it| it.online).map(|it| it.key).collect();
+        self.desk.book(|book| {
+            let mut state = self.state();
+            let mut mirror = |state: &State| {
+                let spent = spent(&state.member, now_ms);
+                // A book that cannot be written allows nothing.
+                book.update(|book| {
+                    book.mirror_cycle_fees(spent);
+                    allowance(book, &policy, now_ms / 1_000)
+                })
+                .unwrap_or_default()
+            };
+            let refilling;
+            (conditions.budget_msat, refilling) = mirror(&state);
+            if let Some(pass) = &state.pass {
+                let offers = pass.offers.peers.iter();
+                let busy =
+                    offers.filter(|(_, it)| it.channels.iter().any(|id| refilling.contains(&id.0)));
+                conditions.busy = busy.map(|(peer, _)| *peer).chain(state.held).collect();
+            }
+            state.member.set_conditions(conditions);
+            let result = act(&mut state);
+            mirror(&state);
+            result
+        })
+    }
+
+    /// What cycles have cost in the last hour and day, with those in flight.
+    pub(crate) fn spent(&self) -> Spent {
+        spent(&self.state().member, clock::unix_ms())
+    }
+
+    /// The terms for a pass of the manager; `None` outside a group.
+    pub(crate) async fn terms(&self) -> Option<GroupTerms> {
+        let view = self.view()?;
+        let mut terms = GroupTerms::default();
+        // If the node does not say which channels are public, none is offered.
+        terms.public = self.rebates.public_channels().await.unwrap_or_default();
+        terms.has_partners = view.members.iter().any(|it| it.online && it.key != view.me);
+        (terms.lend_band_ppm, terms.price_ppm) = (self.config.lend_band_ppm, self.config.price_ppm);
+        terms.exposure_sat = self.config.exposure_sat;
+        let state = self.state();
+        let recent = state.member.committed_since(0).chain(state.member.in_flight());
+        let cost = |it: &Attempt| {
+            (it.peers[0], it.started_ms / 1_000, u64::try_from(it.cost_msat()).unwrap_or(0))
+        };
+        terms.costs = recent.map(cost).collect();
+        Some(terms)
+    }
+
+    /// The channels that the group has had its turn with since this was last called.
+    pub(crate) fn take_planned(&self) -> BTreeSet<u64> {
+        std::mem::take(&mut self.state().planned)
+    }
+
+    /// Takes the offers of a pass that began at `started_ms`.
+    pub(crate) fn offer(&self, offers: GroupOffers, graph: Option<&Graph>, started_ms: u64) {
+        let pass = Pass { offers, policy: self.desk.policy(), started_ms };
+        self.state().pass = Some(Arc::new(pass));
+        // The service drains this queue at once unless it has ended.
+        let _ = self.commands.try_send(Command::Pass(graph.cloned()));
+    }
+
+    /// Keeps cycles from refilling `channel` and those parallel to it, until [`Self::release`].
+    pub(crate) fn hold(&self, channel: u64) -> Result<(), Reason> {
+        self.with_budget(|state| {
+            let peers = state.pass.iter().flat_map(|pass| &pass.offers.peers);
+            let peer = peers
+                .filter(|it| it.1.channels.contains(&ChannelId(channel)))
+                .map(|it| *it.0)
+                .next();
+            let refills = |it: &Attempt| Some(it.peers[0]) == peer || it.channels[0].0 == channel;
+            if state.member.in_flight().any(refills) {
+                return Err(Reason::InProgress(Method::Cycle));
+            }
+            state.held = peer;
+            Ok(())
+        })
+    }
+
+    pub(crate) fn release(&self) {
+        self.state().held = None;
+    }
+
+    /// Whether a cycle of ours has not ended.
+    pub(crate) fn is_busy(&self) -> bool {
+        self.state().member.in_flight().next().is_some()
+    }
+
+    async fn order(&self, input: Input) {
+        let (done, waited) = oneshot::channel();
+        if self.commands.send(Command::Operator(input, done)).await.is_ok() {
+            // A service that has ended says so in its status.
+            let _ = waited.await;
+        }
+    }
+
+    /// Bills and pays all open rebates, and waits for that for a few seconds.
+    pub(crate) async fn settle(&self) {
+        self.order(Input::SettleAll).await;
+        for _ in 0..60 {
+            let online: BTreeSet<_> = self
+                .view()
+                .into_iter()
+                .flat_map(|it| it.members)
+                .filter(|it| it.online)
+                .map(|it| it.key)
+                .collect();
+            let balances = self.state().member.balances(clock::unix_ms());
+            if !balances.iter().any(|it| online.contains(&it.member) && it.net_msat.abs() >= 1_000)
+            {
+                return;
+            }
+            tokio::time::sleep(Duration::from_millis(250)).await;
+        }
+    }
+
+    /// Begins nothing new, and cancels the payments that are under way.
+    pub(crate) fn request_stop(&self) {
+        self.stop.send_replace(true);
+    }
+
+    /// The same, and waits until the thread has ended.
+    pub(crate) async fn stop(&self) {
+        self.request_stop();
+        // An error means that it has.
+        let _ = self.ended.clone().wait_for(|ended| *ended).await.is_ok();
+    }
+}
+
+fn spent(member: &Member, now_ms: u64) -> Spent {
+    let over = |span_ms| member.spent_msat(now_ms.saturating_sub(span_ms));
+    Spent::new(over(HOUR_MS), over(DAY_MS))
+}
+
+/// What cycles may spend, and the channels that other methods are refilling.
+fn allowance(book: &Book, policy: &Policy, now_s: u64) -> (u64, BTreeSet<u64>) {
+    // An approved price is set aside for cycles, so it does not count against them.
+    let mut others = book.clone();
+    let (approved, refilling): (Vec<_>, Vec<_>) =
+        book.reservations().partition(|it| it.method == Method::Cycle);
+    approved.iter().for_each(|it| others.finish(it.id, debal_liquidity::Outcome::Released, now_s));
+    let left = others.remaining(&policy.limits, Method::Cycle, "", now_s);
+    (left.msat, refilling.iter().map(|it| it.channel).collect())
+}

@@ -1,0 +1,198 @@
+//! What cycles ask of the Lightning node. Each function turns the node's answers into an input of
+//! the member, or into none if nothing is certain yet.
+
+use crate::clock;
+use debal_cycles::limits::{INVOICE_BYTES, INVOICE_EXPIRY_S};
+use debal_cycles::{
+    ChannelState, CycleId, FeePolicy, Forward, HopFailure, Input, InvoiceTerms, NodeKey, NodeState,
+    Outcome, PaymentHash, Refusal, Statement, Task,
+};
+use debal_protocol::ChannelId;
+use debal_rebalance::Stop;
+use debal_rebalance::node::{Error, Node, Result, Standing, Why};
+use debal_rebalance::pay::{self, Order};
+use debal_rebalance::rebates::{InvoiceState, PaymentState, RebateNode};
+use sha2::{Digest, Sha256};
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+
+/// A read that takes longer has failed.
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
+/// A payment is stopped this long before the consents lapse; stopping takes a few seconds.
+const STOP_MARGIN_MS: u64 = 5_000;
+/// After an invoice's expiry, a request to pay it can be on its way to the node for this long.
+const REQUEST_LIFETIME_S: u64 = 120;
+/// A failure whose place is not known. It tells the estimator nothing about other channels.
+const UNKNOWN_FAILURE: Outcome = Outcome::RolledBack { hop: 0, failure: HopFailure::Other };
+
+#[derive(Clone, Copy)]
+pub(super) struct Lightning<'a> {
+    pub(super) payer: &'a dyn Node,
+    pub(super) rebates: &'a dyn RebateNode,
+}
+
+async fn in_time<T>(read: impl Future<Output = Result<T>>) -> Result<T> {
+    let late = |_| Err(Error::Refused("the node did not answer in time".to_owned()));
+    timeout(READ_TIMEOUT, read).await.unwrap_or_else(late)
+}
+
+impl Lightning<'_> {
+    pub(super) async fn read(self, since_ms: u64) -> Result<NodeState> {
+        in_time(async {
+            let height = self.payer.info().await?.height;
+            let channels = self.payer.channels().await?.into_iter().map(|it| {
+                let (id, peer) = (ChannelId(it.id), it.peer.into());
+                let mut channel = ChannelState::new(id, peer, it.capacity_sat, it.local_sat);
+                channel.online = it.usable;
+                channel.pending_sat = it.open.iter().map(|htlc| htlc.sat).collect();
+                channel
+            });
+            let forwards = self.rebates.forwards(since_ms / 1_000).await?.into_iter().map(|it| {
+                let channels = [it.channel_in, it.channel_out].map(ChannelId);
+                Forward::new(channels, [it.amount_in_msat, it.amount_out_msat], it.settled_ms)
+            });
+            Ok(NodeState::new(height, channels.collect(), forwards.collect()))
+        })
+        .await
+    }
+
+    /// Sends a cycle. It is failed back unless it returns by `deadline_ms` and before `shutdown`.
+    pub(super) async fn pay(
+        self,
+        (id, me): (CycleId, NodeKey),
+        order: Order,
+        deadline_ms: u64,
+        shutdown: impl Future<Output = ()>,
+    ) -> Input {
+        let left_ms = deadline_ms.saturating_sub(clock::unix_ms()).saturating_sub(STOP_MARGIN_MS);
+        let stop = Stop::new();
+        let watch = async {
+            let _ = timeout(Duration::from_millis(left_ms), shutdown).await;
+            stop.request();
+            std::future::pending().await
+        };
+        let ended = tokio::select! {
+            ended = pay::pay_with(self.payer, &order, &stop) => ended,
+            never = watch => never,
+        };
+        let place = |hop: usize| u8::try_from(hop).unwrap_or(u8::MAX);
+        let outcome = match ended {
+            pay::Outcome::Paid(_) => Outcome::Committed,
+            pay::Outcome::Hangs => Outcome::Stuck,
+            pay::Outcome::Failed { at, why } => {
+                Outcome::RolledBack { hop: place(at), failure: failure(&why) }
+            }
+            pay::Outcome::Refused(refusal) => {
+                tracing::warn!(%refusal, "a cycle came back altered and was failed back");
+                UNKNOWN_FAILURE
+            }
+            pay::Outcome::NotSent(why) => {
+                tracing::warn!(why, "the node did not send a cycle");
+                Outcome::Refused { node: me, reason: Refusal::Unavailable }
+            }
+        };
+        Input::CycleEnded(id, outcome)
+    }
+
+    pub(super) async fn check(self, from: NodeKey, statement: Statement) -> Result<Input> {
+        in_time(async {
+            let read = self.rebates.decode_invoice(statement.invoice()).await?;
+            let mut terms =
+                InvoiceTerms::new(read.payee.into(), read.hash, read.amount_msat, read.expires_s);
+            terms.unused = self.rebates.is_unused(read.hash).await?;
+            Ok(Input::Statement(from, statement, terms))
+        })
+        .await
+    }
+
+    /// `first` says that no process has run this task before.
+    pub(super) async fn run(self, task: &Task, first: bool) -> Result<Option<Input>> {
+        match *task {
+            Task::ResolveCycle(id, hash) => in_time(self.resolve(id, hash)).await.map(Some),
+            Task::CreateInvoice(member, msat) => {
+                in_time(self.invoice(member, msat)).await.map(Some)
+            }
+            Task::WatchInvoice(hash) => {
+                Ok(ended(hash, in_time(self.rebates.invoice_state(hash)).await?))
+            }
+            Task::CancelInvoice(hash) => {
+                Ok(ended(hash, in_time(self.rebates.cancel_invoice(hash)).await?))
+            }
+            Task::PayInvoice { hash, ref invoice, max_fee_msat, expires_s } => {
+                let expired =
+                    clock::unix_ms() / 1_000 > expires_s.saturating_add(REQUEST_LIFETIME_S);
+                let state = match self.rebates.payment_state(hash).await? {
+                    // A node never pays one invoice twice, so repeating the request is safe.
+                    PaymentState::Unknown | PaymentState::Failed { .. } if !expired => {
+                        self.rebates.pay_invoice(invoice, max_fee_msat).await?
+                    }
+                    state => state,
+                };
+                Ok(match state {
+                    PaymentState::Succeeded { fee_msat } => Some(Input::RebatePaid(hash, fee_msat)),
+                    // After a lost answer an earlier request may still succeed, until the invoice
+                    // expires. Accepting another invoice before that could pay twice.
+                    PaymentState::Failed { reason } if first || expired => {
+                        tracing::info!(reason, "a rebate payment failed");
+                        Some(Input::RebateFailed(hash))
+                    }
+                    PaymentState::Unknown if expired => Some(Input::RebateFailed(hash)),
+                    _ => None,
+                })
+            }
+            _ => Ok(None),
+        }
+    }
+
+    async fn resolve(self, id: CycleId, hash: PaymentHash) -> Result<Input> {
+        let mut standing = self.payer.standing(hash).await?;
+        if standing == Standing::Open {
+            // Without its invoice the payment can only fail. A settled one is not affected.
+            let _ = self.payer.cancel(hash).await;
+            sleep(Duration::from_millis(500)).await;
+            standing = self.payer.standing(hash).await?;
+        }
+        let outcome = match standing {
+            Standing::Paid => Outcome::Committed,
+            Standing::Over => UNKNOWN_FAILURE,
+            Standing::Open => Outcome::Stuck,
+        };
+        Ok(Input::CycleEnded(id, outcome))
+    }
+
+    async fn invoice(self, member: NodeKey, msat: u64) -> Result<Input> {
+        let mut preimage = [0; 32];
+        getrandom::fill(&mut preimage).map_err(|error| Error::Refused(error.to_string()))?;
+        let invoice =
+            self.rebates.create_invoice(preimage, msat, "DEBAL rebates", INVOICE_EXPIRY_S).await?;
+        if invoice.len() > INVOICE_BYTES {
+            return Err(Error::Refused(format!("its invoice has over {INVOICE_BYTES} characters")));
+        }
+        Ok(Input::InvoiceCreated(member, Sha256::digest(preimage).into(), invoice))
+    }
+}
+
+/// Nodes delete cancelled invoices. If one deleted a paid invoice, the debtor disputes the next
+/// statement and does not pay again.
+fn ended(hash: PaymentHash, state: InvoiceState) -> Option<Input> {
+    match state {
+        InvoiceState::Paid => Some(Input::InvoicePaid(hash)),
+        InvoiceState::Cancelled | InvoiceState::Unknown => Some(Input::InvoiceCancelled(hash)),
+        _ => None,
+    }
+}
+
+fn failure(why: &Why) -> HopFailure {
+    match why {
+        Why::Balance => HopFailure::Liquidity,
+        Why::Away => HopFailure::Offline,
+        Why::Policy(policy) => HopFailure::Policy(policy.map(|it| {
+            let mut policy = FeePolicy::default();
+            (policy.base_msat, policy.ppm, policy.cltv_delta) = (it.base_msat, it.ppm, it.delta);
+            (policy.min_msat, policy.max_msat, policy.disabled) =
+                (it.min_msat, it.max_msat, it.disabled);
+            policy
+        })),
+        Why::Ours | Why::Other(_) => HopFailure::Other,
+    }
+}

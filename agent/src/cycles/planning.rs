@@ -1,0 +1,129 @@
+//! The thread of the planner and the estimator. A plan can take seconds.
+
+use crate::clock;
+use debal_cycles::{Cycle, CycleId, NodeKey, Observation, Outcome, Plan, Summary};
+use debal_joint::{Calibration, Planner};
+use debal_protocol::ChannelId;
+use debal_rebalance::map::Hop;
+use debal_rebalance::node::Graph;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::mpsc::{SyncSender, sync_channel};
+use tokio::sync::oneshot;
+
+/// Jobs that wait. The summaries and reports of a full group's round fit.
+const QUEUE: usize = 2_048;
+
+struct Worker {
+    planner: Planner,
+    aliases: BTreeMap<NodeKey, String>,
+}
+
+type Job = Box<dyn FnOnce(&mut Worker, u64) + Send>;
+
+/// A planned cycle in our own graph.
+pub(super) struct Route {
+    /// The sender of each hop with its alias; empty if the graph lacks a channel.
+    pub(super) senders: Vec<(NodeKey, String)>,
+    /// What to send, if we open it and the route passes our checks.
+    pub(super) hops: Option<Vec<Hop>>,
+}
+
+pub(super) struct Planning(SyncSender<Job>);
+
+impl Planning {
+    /// The thread ends when this is dropped.
+    pub(super) fn start(me: NodeKey, directory: PathBuf) -> std::io::Result<Self> {
+        let (jobs, queue) = sync_channel::<Job>(QUEUE);
+        std::thread::Builder::new().name("debal-planner".to_owned()).spawn(move || {
+            let planner = Planner::new(me, Some(&directory));
+            let mut worker = Worker { planner, aliases: BTreeMap::new() };
+            queue.into_iter().for_each(|job| job(&mut worker, clock::unix_ms() / 1_000));
+        })?;
+        Ok(Self(jobs))
+    }
+
+    fn tell(&self, job: impl FnOnce(&mut Worker, u64) + Send + 'static) {
+        if self.0.try_send(Box::new(job)).is_err() {
+            tracing::debug!("the planner is behind, and skips a job");
+        }
+    }
+
+    fn ask<T: Send + 'static, F: FnOnce(&mut Worker, u64) -> T + Send + 'static>(
+        &self,
+        job: F,
+    ) -> oneshot::Receiver<T> {
+        let (answer, answered) = oneshot::channel();
+        self.tell(move |worker, now_s| _ = answer.send(job(worker, now_s)));
+        answered
+    }
+
+    pub(super) fn set_graph(&self, graph: Graph) {
+        self.tell(move |worker, now_s| {
+            worker.planner.set_graph(&graph, now_s);
+            worker.aliases =
+                graph.names.into_iter().map(|(key, name)| (key.into(), name)).collect();
+        });
+    }
+
+    pub(super) fn learn_summary(&self, member: NodeKey, summary: Summary) {
+        self.tell(move |worker, now_s| worker.planner.learn_summary(member, &summary, now_s));
+    }
+
+    pub(super) fn learn_outcome(&self, cycle: Cycle, outcome: Outcome) {
+        self.tell(move |worker, now_s| worker.planner.learn_outcome(&cycle, &outcome, now_s));
+    }
+
+    /// Exchanges knowledge with the node's own circular payments.
+    pub(super) fn sync(&self) -> oneshot::Receiver<Calibration> {
+        self.ask(Worker::sync)
+    }
+
+    /// What our own HTLCs have shown since the last call.
+    pub(super) fn observations(&self) -> oneshot::Receiver<Vec<Observation>> {
+        self.ask(|worker, now_s| {
+            worker.sync(now_s);
+            worker.planner.observations(now_s)
+        })
+    }
+
+    pub(super) fn plan(
+        &self,
+        offers: BTreeMap<NodeKey, Summary>,
+        avoid: BTreeSet<ChannelId>,
+    ) -> oneshot::Receiver<Vec<Cycle>> {
+        self.ask(move |worker, now_s| {
+            // Without randomness amounts may repeat, which members refuse.
+            let entropy = getrandom::u64().unwrap_or(now_s);
+            worker.planner.plan(&offers, &avoid, entropy, now_s)
+        })
+    }
+
+    pub(super) fn routes(
+        &self,
+        plan: Plan,
+        me: NodeKey,
+    ) -> oneshot::Receiver<BTreeMap<CycleId, Route>> {
+        self.ask(move |worker, _| {
+            plan.identified().map(|(id, it)| (id, worker.route(it, me))).collect()
+        })
+    }
+}
+
+impl Worker {
+    fn sync(&mut self, now_s: u64) -> Calibration {
+        if let Err(error) = self.planner.sync(now_s) {
+            tracing::debug!(%error, "the estimator's state was not saved");
+        }
+        self.planner.calibration()
+    }
+
+    fn route(&self, cycle: &Cycle, me: NodeKey) -> Route {
+        let named = |key| (key, self.aliases.get(&key).cloned().unwrap_or_default());
+        let senders = self.planner.nodes(cycle).into_iter().flatten().map(named).collect();
+        let opened = cycle.opener().filter(|opener| opener.node == me);
+        let checked = opened.map(|_| self.planner.route(cycle));
+        let refuse = |error| tracing::info!(%error, "a planned route does not match our graph");
+        Route { senders, hops: checked.and_then(|it| it.map_err(refuse).ok()) }
+    }
+}

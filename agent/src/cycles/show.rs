@@ -1,0 +1,187 @@
+//! The service's answers on the control socket.
+
+use super::log::{member_name, sat};
+use super::{Handle, State};
+use crate::api::ApiError;
+use crate::clock;
+use crate::group::link::GroupView;
+use debal_cycles::limits::BUCKETS;
+use debal_cycles::{Balance, ChannelSummary, Input, Tiers};
+use debal_liquidity::{Mode, thousands};
+use serde_json::{Value, json};
+
+fn sum(balances: &[Balance], of: fn(&Balance) -> u64) -> u64 {
+    balances.iter().map(of).fold(0, u64::saturating_add)
+}
+
+/// What cycles are doing, or why there are none.
+fn situation(state: &State, view: Option<&GroupView>, mode: Mode, paused: bool) -> String {
+    let open = state.member.in_flight().count();
+    let offers = |of: fn(&ChannelSummary) -> &Tiers| {
+        let channels = state.published.iter().flat_map(|summary| summary.channels.iter());
+        channels.flat_map(|channel| of(channel).iter()).copied().collect::<Vec<_>>()
+    };
+    let (bids, asks) = (offers(|it| &it.receive), offers(|it| &it.send));
+    let text = match (view, &state.failure) {
+        (_, Some(failure)) => return failure.clone(),
+        _ if open > 0 => return format!("{open} in progress"),
+        (None, _) => "not in a group",
+        _ if paused => "rebalancing is paused",
+        _ if mode == Mode::Observe => "nothing is offered in observe mode",
+        (Some(view), _) if view.members.len() < 2 => {
+            "no other member yet; see `debal group invite`"
+        }
+        (Some(view), _) if view.members.iter().all(|it| !it.online || it.key == view.me) => {
+            "all other members are offline"
+        }
+        _ if state.published.is_none() => "waiting for the first reading of the node",
+        _ if asks.is_empty() => "no public channel has local balance to spare",
+        _ if !bids.iter().any(|tier| tier.wanted) => "no public channel needs a refill",
+        (Some(view), _) if view.leader.is_none() => "waiting for a leader",
+        _ if bids.iter().any(|tier| tier.price_ppm > 0) && state.plan_was_empty => {
+            "the leader found no cycle within the members' prices"
+        }
+        _ if state.plan_was_empty && mode == Mode::Suggest => {
+            "the leader found no free cycle; paid ones need `debal approvals`"
+        }
+        _ if state.plan_was_empty => {
+            "the leader found no free cycle, and no demand or target pays for one; see `debal why`"
+        }
+        _ => "waiting for the next epoch",
+    };
+    text.to_owned()
+}
+
+impl Handle {
+    /// `null` for an agent that has never had a cycle and is in no group.
+    pub(crate) fn status(&self) -> Value {
+        let (view, mode, paused) =
+            (self.view(), self.desk.policy().group_mode, self.desk.is_paused());
+        let state = self.state();
+        let (balances, totals) = (state.member.balances(clock::unix_ms()), state.log.totals);
+        if view.is_none() && balances.is_empty() && state.log.entries.is_empty() {
+            return Value::Null;
+        }
+        let to_us = sum(&balances, |it| it.net_msat.max(0).unsigned_abs());
+        let by_us = sum(&balances, |it| it.net_msat.min(0).unsigned_abs());
+        let disputed = sum(&balances, |it| it.disputed_msat);
+        let situation = situation(&state, view.as_ref(), mode, paused);
+        let mut lines = vec![format!("Cycles: {situation}")];
+        if totals.committed > 0 {
+            let (moved, cost) = (thousands(totals.moved_msat / 1_000), totals.cost_msat / 1_000);
+            let (count, saved) = (totals.committed, totals.saved_msat / 1_000);
+            lines.push(format!(
+                "{count} committed: moved {moved} sat, cost {cost} sat, saved {saved} sat"
+            ));
+        }
+        if !balances.is_empty() {
+            let (to_us, by_us, disputed) = (sat(to_us), sat(by_us), sat(disputed));
+            lines.push(format!(
+                "Rebates: {to_us} sat owed to you, {by_us} sat owed by you, {disputed} sat disputed"
+            ));
+        }
+        let mut status = json!(totals);
+        status["state"] = json!(situation);
+        status["lines"] = json!(lines);
+        status["open"] = json!(state.member.in_flight().count());
+        status["owed_to_us_msat"] = json!(to_us);
+        status["owed_by_us_msat"] = json!(by_us);
+        status["disputed_msat"] = json!(disputed);
+        status["estimator"] = json!(state.calibration);
+        status
+    }
+
+    /// The newest cycles of the group, oldest first.
+    pub(crate) fn cycles(&self, last: usize) -> Value {
+        let state = self.state();
+        let entries = &state.log.entries;
+        json!({ "cycles": entries.iter().skip(entries.len().saturating_sub(last)).collect::<Vec<_>>() })
+    }
+
+    /// The accounts, after settling them or clearing one.
+    pub(crate) async fn rebates(
+        &self,
+        settle: bool,
+        clear: Option<&str>,
+    ) -> Result<Value, ApiError> {
+        if let Some(name) = clear {
+            self.order(Input::WriteOff(self.account_to_clear(name)?.member)).await;
+        }
+        if settle {
+            self.settle().await;
+        }
+        let (view, balances) = (self.view(), self.state().member.balances(clock::unix_ms()));
+        let account = |it: &Balance| {
+            json!({
+                "member": it.member.to_string(),
+                "alias": member_name(view.as_ref(), it.member),
+                "net_msat": it.net_msat,
+                "disputed_msat": it.disputed_msat,
+                "credit_used_msat": it.credit_used_msat,
+                "cycles": it.cycles,
+                "oldest_unix_ms": it.oldest_ms,
+                "overdue": it.overdue,
+                "settling": it.settling,
+            })
+        };
+        Ok(json!({
+            "accounts": balances.iter().map(account).collect::<Vec<_>>(),
+            "credit_member_msat": self.config.credit.per_member_msat,
+            "credit_total_msat": self.config.credit.total_msat,
+        }))
+    }
+
+    /// A member chooses its own alias, so a name that fits two accounts selects neither.
+    fn account_to_clear(&self, name: &str) -> Result<Balance, ApiError> {
+        let (view, wanted) = (self.view(), name.trim().to_lowercase());
+        let mut found = self.state().member.balances(clock::unix_ms());
+        found.retain(|it| {
+            member_name(view.as_ref(), it.member).to_lowercase() == wanted
+                || (wanted.len() >= 8 && it.member.to_string().starts_with(&wanted))
+        });
+        let refuse = |code, text: &str| Err(ApiError::new(code, format!("{name:?}: {text}")));
+        match found[..] {
+            [] => refuse("not_found", "no member of that alias or key has open rebates"),
+            [one] if one.overdue || one.disputed_msat > 0 => Ok(one),
+            [_] => refuse("not_found", "none of its rebates is disputed or overdue"),
+            _ => refuse("invalid", "several members have that name; give the node key"),
+        }
+    }
+
+    /// Everything that the last summary told the group; `None` outside a group.
+    pub(crate) fn privacy(&self) -> Option<Value> {
+        let view = self.view()?;
+        let channels = self.desk.picture(|it| it.channels.iter().map(|it| it.0.clone()).collect());
+        let channels: Vec<debal_rebalance::node::Channel> = channels.unwrap_or_default();
+        let summary = self.state().published.clone().unwrap_or_default();
+        let step = 100 / u64::from(BUCKETS);
+        let shared = |it: &ChannelSummary| {
+            let alias = channels.iter().find(|own| own.id == it.channel.0).map(|own| &own.name);
+            let percent = [0, 1].map(|end| (u64::from(it.bucket) + end) * step);
+            json!({ "channel": it.channel.to_string(), "alias": alias, "local_percent": percent,
+                "receive": it.receive, "send": it.send })
+        };
+        let kept =
+            channels.iter().filter(|own| summary.channels.iter().all(|it| it.channel.0 != own.id));
+        let kept = kept.map(|own| json!({ "channel": debal_protocol::ChannelId(own.id).to_string(), "alias": own.name }));
+        let observed = |it: &debal_cycles::Observation| {
+            let mut shown = json!(it);
+            shown["channel"] = json!(it.channel.to_string());
+            shown
+        };
+        let credit = summary.credit.as_ref().map(|credit| {
+            let reduced = credit.reduced.iter().map(|(key, sat)| json!({ "alias": member_name(Some(&view), *key), "sat": sat }));
+            json!({ "total_sat": credit.total_sat, "per_member_sat": credit.per_member_sat, "reduced": reduced.collect::<Vec<_>>() })
+        });
+        Some(json!({
+            "group": view.name,
+            "epoch": summary.epoch,
+            "shared": summary.channels.iter().map(shared).collect::<Vec<_>>(),
+            "not_shared": kept.collect::<Vec<_>>(),
+            "observations": summary.observations.iter().map(observed).collect::<Vec<_>>(),
+            "budget_sat": summary.budget_sat,
+            "cycle_sat": [summary.min_amount_sat, summary.max_amount_sat],
+            "credit": credit,
+        }))
+    }
+}

@@ -220,6 +220,7 @@ pub fn entry(seq: u64, entry: &Entry) -> Value {
 /// The agent's own words, with how much they matter where that is not the usual.
 fn agents(kind: &str, text: &str) -> Value {
     let weight = match kind {
+        "rebate_unroutable" | "rebate_disputed" | "rebate_overdue" | "cycles_stopped" => "warning",
         crate::driver::feed::FUNDS_AT_RISK => "alarm",
         "htlc_hangs" | "node_away" | "permission_missing" | "settings_problem" => "warning",
         // Warnings are sent by default, and no on-chain spend may go unnoticed.

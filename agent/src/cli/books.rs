@@ -3,6 +3,7 @@
 //! It reads the database beside the agent, running or not, and writes nothing.
 
 use super::filter::{Books, Moves, Rows, Since};
+use super::routes::{self, GroupCycles};
 use super::{Failure, Shown, paid, show};
 use crate::clock;
 use crate::records::{ON_CHAIN, Records, Selection, net_msat, signed};
@@ -52,12 +53,21 @@ pub fn run(what: Books) -> Result<Shown, Failure> {
             Ok(shown(&rows.since, &rows.span(), &found, &Aliases::default(), ""))
         }
         Books::Forwards(asked) => {
-            moves(&asked, |records, selection| Ok(records.forwards(selection)?))
+            let (records, selection) = select(&asked)?;
+            moves(&asked.rows, &records, records.forwards(&selection)?)
         }
-        Books::Cycles { kind, moves: asked } => moves(&asked, |records, selection| {
-            let wanted = |row: &MoveRow| kind.as_ref().is_none_or(|name| json!(row.kind) == *name);
-            Ok(records.rebalances(selection, wanted)?)
-        }),
+        Books::Cycles { kind, moves: asked } => {
+            let (records, selection) = select(&asked)?;
+            let wanted = |of: MoveKind| kind.as_ref().is_none_or(|name| json!(of) == *name);
+            let rows = records.rebalances(&selection, |row| wanted(row.kind))?;
+            let mut shown = moves(&asked.rows, &records, rows)?;
+            if wanted(MoveKind::Cycle) {
+                let cycles = GroupCycles::read(&records, &asked.rows, &selection)?;
+                cycles.add_details(&mut shown.json);
+                shown.text.extend((!asked.rows.since.csv).then(|| cycles.text()));
+            }
+            Ok(shown)
+        }
         Books::Events { kind, channel, rows } => events(&rows, kind.as_deref(), channel.as_deref()),
         Books::Profit(since) => {
             let (records, mut accounts) = (paid::records(&since)?, BTreeMap::new());
@@ -73,25 +83,26 @@ fn msat(sat: Option<u64>) -> u64 {
     sat.unwrap_or(0).saturating_mul(1_000)
 }
 
-fn moves(
-    asked: &Moves,
-    read: impl FnOnce(&Records, &Selection) -> Result<Vec<MoveRow>, Failure>,
-) -> Result<Shown, Failure> {
-    let (since, span) = (&asked.rows.since, asked.rows.span());
+fn select(asked: &Moves) -> Result<(Records, Selection), Failure> {
+    let since = &asked.rows.since;
     let records = paid::records(since)?;
     let named = asked.channel.as_deref().map(|word| paid::channels(&records, &since.target, word));
     let selection = Selection {
-        time_ms: span.clone(),
+        time_ms: asked.rows.span(),
         channels: named.transpose()?.unwrap_or_default(),
         min_msat: msat(asked.min_sat),
         limit: asked.rows.limit(),
     };
-    let rows = asked.rows.newest(read(&records, &selection)?)?;
+    Ok((records, selection))
+}
+
+fn moves(asked: &Rows, records: &Records, rows: Vec<MoveRow>) -> Result<Shown, Failure> {
+    let rows = asked.newest(rows)?;
     let net = rows.iter().map(net_msat).fold(0, i64::saturating_add);
     let moved = rows.iter().map(amount_msat).fold(0, u64::saturating_add);
     let verb = if net < 0 { "paid" } else { "earned" };
     let footer = format!("{} sat moved, {} sat {verb}\n", show::sat(moved), exact_sat(net.abs()));
-    Ok(shown(since, &span, &rows, &Aliases(records.peers()), &footer))
+    Ok(shown(&asked.since, &asked.span(), &rows, &Aliases(records.peers()), &footer))
 }
 
 fn events(asked: &Rows, kind: Option<&str>, channel: Option<&str>) -> Result<Shown, Failure> {
@@ -105,6 +116,7 @@ fn events(asked: &Rows, kind: Option<&str>, channel: Option<&str>) -> Result<Sho
     let words: Vec<&str> = ids.iter().map(String::as_str).chain(aliases).collect();
     let rows = paid::history_rows(&records, asked, |row: &EventRow| {
         row.kind.starts_with(kind.unwrap_or_default())
+            && row.kind != routes::EVENT_KIND
             && (words.is_empty() || words.iter().any(|word| mentions(&row.detail, word)))
     })?;
     Ok(shown(&asked.since, &asked.span(), &asked.newest(rows)?, &Aliases::default(), ""))
@@ -155,7 +167,7 @@ fn shown<R: Listed>(
 }
 
 /// A fee in sat, with its msat as decimals.
-fn exact_sat(msat: i64) -> String {
+pub(super) fn exact_sat(msat: i64) -> String {
     let (sign, msat) = (if msat < 0 { "-" } else { "" }, msat.unsigned_abs());
     format!("{sign}{}.{:03}", show::sat(msat), msat % 1_000)
 }

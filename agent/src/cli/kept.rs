@@ -4,7 +4,7 @@ use super::args::Target;
 use super::show::{channel_table, fee, number, percent, sat, text};
 use super::{Failure, Shown, client};
 use crate::api::Op;
-use debal_web::words::{line, plain};
+use debal_web::words::{group_summary, line, plain};
 use serde_json::Value;
 use std::fmt::Write as _;
 
@@ -68,6 +68,9 @@ pub fn status(status: &Value) -> String {
         status["alias"].as_str().map_or_else(String::new, |alias| format!("  {}", plain(alias)));
     let _ = writeln!(out, "node         {}{name}", text(status, "node"));
     out += &manager_lines(status);
+    for (label, text) in group_summary(status) {
+        out += &indented(12, label, &text);
+    }
     match status["channels"].as_array().map_or(0, Vec::len) {
         0 => out + "\nNo channels seen yet.\n",
         _ => format!("{out}{}\n", channel_table(status)),

@@ -21,6 +21,7 @@ mod manual;
 mod members;
 mod paid;
 mod rebalance;
+mod routes;
 mod show;
 mod swaps;
 mod why;

@@ -1,7 +1,7 @@
 // Forwards, rebalances, cycles and swaps, read from the agent's books.
 
 import { ask } from "./agent.js";
-import { byId, el, exact, keep, number, put, sat, short, spaced } from "./words.js";
+import { byId, decimal, el, keep, number, put, sat, short, spaced } from "./words.js";
 
 const FIRST_ROWS = 10;
 /** The agent lists no more; `debal forwards` and `debal cycles` have the rest. */
@@ -25,7 +25,7 @@ function move(row) {
   const [from, to] = kind === "forwards" ? ["in", "out"] : ["out", "in"];
   const ends = el("td", { title: `${row[`channel_${from}`]} → ${row[`channel_${to}`]}` }, `${end(from)} → ${end(to)}`);
   const amount = row.amount_msat ? number(row.amount_msat / 1000) : "–";
-  return el("tr", {}, time(row.at_unix_ms), ends, figure(amount), figure(exact(kind === "forwards" ? row.net_msat : -row.net_msat)));
+  return el("tr", {}, time(row.at_unix_ms), ends, figure(amount), figure(decimal(kind === "forwards" ? row.net_msat : -row.net_msat)));
 }
 
 const OUTCOMES = { committed: "Settled", rolled_back: "Failed", refused: "Refused", stuck: "Stuck", pending: "Pending" };
@@ -42,7 +42,7 @@ function groupCycle({ unix_ms, route, hops, amount_msat, probability_ppm, outcom
   ];
   return el("tr", {}, time(unix_ms),
     el("td", {}, ...path, el("p", { class: outcome === "stuck" ? "soft alarm" : "soft" }, facts.filter(Boolean).join(" · "))),
-    figure(number(amount_msat / 1000)), figure(settled && cost_msat != null ? exact(cost_msat) : "–"));
+    figure(number(amount_msat / 1000)), figure(settled && cost_msat != null ? decimal(cost_msat) : "–"));
 }
 
 /** The rows of the chosen list, newest first; null if the agent has no books. */

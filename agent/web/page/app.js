@@ -124,7 +124,8 @@ async function aside() {
   if (document.hidden || !status || status.cluster) return;
   const [books, fees, proposals, members, around, owed] = await Promise.all([
     tryAsk({ op: "money", days: 30 }), tryAsk({ op: "fee_changes" }), tryAsk({ op: "approvals" }),
-    tryAsk({ op: "roster" }), tryAsk({ op: "network" }), status.cycles ? tryAsk({ op: "rebates" }) : null,
+    ...["roster", "network"].map(op => (status.members == null ? null : tryAsk({ op }))),
+    status.cycles ? tryAsk({ op: "rebates" }) : null,
     activity.refresh(status, names),
   ]);
   if (!status) return;
@@ -280,14 +281,15 @@ byId("verify").addEventListener("click", async () => {
     place.replaceChildren(el("p", { class: "alarm" }, `Not valid: ${error.message}`));
   }
 });
-byId("certificate").addEventListener("click", async () => {
+async function saveCertificate() {
   const told = await ask({ op: "certificate" }).catch(error => panels.say(error.message));
   if (!told) return;
-  const link = el("a", { href: URL.createObjectURL(new Blob([told.file])), download: `leader-${status.leader_epoch}.txt` });
+  const link = el("a", { href: URL.createObjectURL(new Blob([told.file])), download: `leader-${told.epoch ?? status.leader_epoch}.txt` });
   link.click();
   setTimeout(() => URL.revokeObjectURL(link.href), 10_000);
   panels.say("Saved. `debal verify FILE` checks it on any machine.");
-});
+}
+for (const id of ["certificate", "group-certificate"]) byId(id).addEventListener("click", saveCertificate);
 document.addEventListener("keydown", event => {
   const typing = event.target.matches("input, select, textarea");
   if (event.key === "/" && !typing && !byId("desk").hidden) {

@@ -2,7 +2,7 @@
 
 import { ask } from "./agent.js";
 import { say } from "./panels.js";
-import { byId, el, exact, number, percent, price, put } from "./words.js";
+import { byId, decimal, el, number, percent, price, put } from "./words.js";
 
 const [rebalance, settings] = ["rebalance", "settings"].map(id => byId(id).querySelector("form"));
 for (const form of [rebalance, settings]) {
@@ -52,7 +52,7 @@ export function openRebalance(channels, names, status, { from, to }) {
 }
 
 function describe({ dry_run, moved_sat, fee_msat, ppm, payments, channels, limited_by, max_fee_msat }, amountSat) {
-  const moved = `${number(moved_sat)} of ${number(amountSat)} sat for ${exact(fee_msat)} sat (${number(ppm)} ppm)`;
+  const moved = `${number(moved_sat)} of ${number(amountSat)} sat for ${decimal(fee_msat)} sat (${number(ppm)} ppm)`;
   const lines = [
     ...payments.filter(one => one.outcome === "paid").slice(0, 5).map(one => `${number(one.sat)} sat via ${one.via.join(" → ")}`),
     ...channels.filter(one => one.reason).map(one => `${one.name}: ${one.reason.text}`),
@@ -89,7 +89,7 @@ rebalance.addEventListener("submit", async event => {
 const fields = [...settings.querySelectorAll("input, select")];
 /** Scales without binary rounding errors; the configuration has six decimals. */
 const scaled = (text, factor) => String(Number((text * factor).toFixed(6)));
-const SWITCH_DEFAULTS = { managed: "true" };
+const SWITCH_DEFAULTS = { managed: "true", share: "true" };
 
 export async function openSettings(channel, name) {
   const answer = await ask({ op: "channel_settings", channel }).catch(error => say(error.message));

@@ -3,13 +3,19 @@
 import { ago, byId, counted, el, put, sat, short } from "./words.js";
 
 const part = name => byId("group").querySelector(name);
-const nameOf = ({ alias, node, member }) => alias || short(node ?? member);
+const nameOf = ({ alias, key, member }) => alias || short(key ?? member);
+
+/** Who leads the epoch, or why nobody does. */
+function leadership({ epoch, leader, leader_alias, no_leader }) {
+  if (leader) return `Leader of epoch ${epoch}: ${leader_alias || short(leader)}.`;
+  return no_leader ?? `Electing the leader of epoch ${epoch}.`;
+}
 
 /** What needs the operator's attention, as sentences. */
 export function problems({ group, cycles }) {
-  const offline = (group?.members ?? []).filter(member => !member.online);
   return [
-    group?.no_leader && offline.length && `The group has no leader: ${group.no_leader}`,
+    ...(group?.problems ?? []),
+    group?.no_leader,
     cycles?.disputed_msat && `Rebates of ${sat(cycles.disputed_msat)} are disputed`,
   ].filter(Boolean);
 }
@@ -33,14 +39,14 @@ export function show({ group, cycles }, rebates) {
   const accounts = (rebates?.accounts ?? []).filter(one => one.net_msat || one.disputed_msat);
   byId("group").hidden = !group && accounts.length === 0;
   const members = group?.members ?? [];
-  const leader = members.find(member => member.node === group.leader);
   const online = `${members.filter(member => member.online).length} of ${counted(members.length, "member")} online.`;
-  const leads = group?.leader ? `Leader of epoch ${group.epoch}: ${leader ? nameOf(leader) : short(group.leader)}.` : `No leader: ${group?.no_leader ?? "election in progress"}.`;
-  put(byId("group-head"), group ? `Group ${group.name}` : "Rebates");
-  put(part(".who"), group ? `${online} ${leads}` : "");
+  const states = { member: () => `${online} ${leadership(group)}`, joining: () => "Joining: waiting for the inviter." };
+  put(byId("group-head"), group ? `Group${group.name ? `: ${group.name}` : ""}` : "Rebates");
+  put(part(".who"), states[group?.state]?.() ?? group?.problems?.join(" ") ?? "");
+  byId("group-certificate").hidden = !group?.leader;
   put(part(".state"), group && cycles?.state ? cycles.state[0].toUpperCase() + cycles.state.slice(1) : "");
   part(".chips").replaceChildren(...members.map(member =>
-    el("li", { class: member.online ? "" : "offline", title: member.node }, nameOf(member), member.online ? null : " (offline)")));
+    el("li", { class: member.online ? "" : "offline", title: `${member.role} ${member.key}` }, nameOf(member), member.online ? null : " (offline)")));
   put(part(".sums"), sums(cycles ?? {}));
   part(".rebates").replaceChildren(...accounts.map(account));
 }

@@ -10,8 +10,8 @@ export function sat(msat) {
   return `${number(value / 1000)} sat`;
 }
 
-/** One fee in sat, with its msat as decimals. */
-export const exact = msat => `${msat < 0 ? "-" : ""}${number(Math.abs(msat) / 1000)}.${String(Math.abs(msat) % 1000).padStart(3, "0")}`;
+/** One fee in sat. Above 1 sat, three decimals would read like thousands. */
+export const decimal = msat => (msat / 1000 || 0).toLocaleString("en", { maximumFractionDigits: Math.abs(msat) < 1000 ? 3 : 1 });
 
 /** A price that is not paid yet is rounded up, as the agent does. */
 export const price = msat => `${number(Math.ceil(msat / 1000))} sat`;

@@ -23,6 +23,7 @@
 //! | `status.channels` | `fee_ppm`, `peer_fee_ppm` | both fee rates; likewise `base_fee_msat` |
 //! | `status.channels` | `depletion_ms`, `saturation_ms` | median time until empty, and full |
 //! | `status` | `fee_max_ppm` | default fee limit; the agent takes manual rebalances |
+//! | `status` | `group`, `cycles` | members and leader of a group; what its cycles saved |
 //! | an event | `path` | a cycle's nodes in order |
 //! | an event | `weight` | `info`, `notice`, `warning`, `alarm`, for kinds that are new |
 

@@ -2,6 +2,10 @@
 //!
 //! Names come from other nodes: here they are text and nothing else.
 
+mod group;
+
+pub use group::group_summary;
+
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;

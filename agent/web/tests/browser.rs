@@ -240,6 +240,12 @@ fn member(browser: &mut Browser, runtime: &Runtime) {
     click(browser, &page, "[data-channel='800000x10x0'] .name");
     manual_rebalance(browser, &page, &fake);
     channel_settings(browser, &page, &fake);
+    let members = json!([{ "alias": "bob", "role": "voter", "online": false }]);
+    fake.set(
+        "group",
+        json!({ "state": "member", "no_leader": "Too few voters", "members": members }),
+    );
+    shows(browser, &page, "#todo", "Too few voters");
     click(browser, &page, ".more button:nth-child(4)");
     shows(browser, &page, "#activity", "Only channel 800000x10x0 with alice.");
     is_clean(browser, &page, &door);
@@ -272,7 +278,7 @@ fn manual_rebalance(browser: &mut Browser, page: &Page, fake: &Fake) {
     assert_eq!(browser.nameless(page), Vec::<String>::new());
     browser.shoot(page, "rebalance");
     click(browser, page, "#rebalance [value=pay]");
-    shows(browser, page, "#rebalance .result", "Moved 200,000 of 200,000 sat for 20.000 sat");
+    shows(browser, page, "#rebalance .result", "Moved 200,000 of 200,000 sat for 20 sat");
     let order = |dry_run| {
         let to = "800000x10x0".to_owned();
         Request::RunRebalance { from: None, to, amount_sat: 200_000, max_ppm: 300, dry_run }

@@ -114,6 +114,6 @@ async fn secrets_go_only_to_servers_whose_certificate_this_machine_trusts() {
         assert_eq!(heard.starts_with("POST /hook HTTP/1.1"), is_trusted, "{said}");
         assert_eq!(mailed.contains("AUTH PLAIN AG1lAHB3"), is_trusted, "{said}");
         assert_eq!(said.matches("Ok(())").count(), if is_trusted { 2 } else { 0 }, "{said}");
-        assert!(is_trusted || said.contains("no secure connection"), "{said}");
+        assert!(is_trusted || said.contains("TLS handshake failed"), "{said}");
     }
 }

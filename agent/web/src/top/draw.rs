@@ -1,7 +1,7 @@
 //! The screen: a header, one view, and the keys. It must fit into 80 columns.
 
 use super::model::{COLUMNS, MENU, Model, Row as ChannelRow, View};
-use crate::words::{Weight, line, plain, sat, span, thousands};
+use crate::words::{Weight, group_summary, line, plain, sat, span, thousands};
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::{Color, Modifier, Style};
@@ -42,6 +42,14 @@ pub fn draw(frame: &mut Frame<'_>, model: &mut Model) {
     match model.view {
         View::Channels => channels(frame, body, model),
         View::Channel => pairs(frame, body, &model.channel()),
+        View::Members if model.status()["group"].is_object() => {
+            let lines = group_summary(model.status()).into_iter();
+            pairs(
+                frame,
+                body,
+                &lines.map(|(label, text)| (label.to_owned(), text)).collect::<Vec<_>>(),
+            );
+        }
         View::Help => {
             let help = HELP.map(|(key, does)| (key.to_owned(), does.to_owned()));
             pairs(frame, body, &help);
@@ -74,7 +82,12 @@ fn header(model: &Model) -> Vec<Line<'static>> {
     let members = format!("  members {}  peers {}", number("members"), number("peers"));
     let second = match (status["trouble"].as_str(), status["members"].is_null()) {
         (Some(trouble), _) => Line::from(line(trouble)),
-        (None, true) => Line::from(format!("not in a group  {}", hanging(status))),
+        (None, true) => {
+            let group = group_summary(status).into_iter().take(2).rev();
+            let group: String = group.map(|(label, text)| format!("{label} {text}  ")).collect();
+            let group = if group.is_empty() { "not in a group  " } else { &group };
+            Line::from(format!("{}{group}", hanging(status)))
+        }
         _ => {
             Line::from(vec![Span::styled("leader ", NAME), Span::raw(format!("{leader}{members}"))])
         }
@@ -89,6 +102,8 @@ fn header(model: &Model) -> Vec<Line<'static>> {
         (Some(earned), Some(spent)) => format!("30 days: +{} -{}", sat(earned), sat(spent)),
         _ => format!("spent {} in a day", sat(number("fees_day_msat"))),
     });
+    let saved_msat = status["cycles"]["saved_msat"].as_u64().filter(|msat| *msat > 0);
+    third.extend(saved_msat.map(|msat| format!("group saved {}", sat(msat))));
     vec![
         Line::from(vec![Span::styled("DEBAL ", NAME), Span::raw(format!("{node}{mode}{moves}"))]),
         second,
@@ -100,7 +115,7 @@ fn header(model: &Model) -> Vec<Line<'static>> {
 fn hanging(status: &Value) -> String {
     match status["hanging"].as_array().map_or(0, Vec::len) {
         0 => String::new(),
-        hanging => format!("stuck HTLCs: {hanging}"),
+        hanging => format!("stuck HTLCs: {hanging}  "),
     }
 }
 

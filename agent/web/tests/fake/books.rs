@@ -17,22 +17,29 @@ impl Fake {
             status.remove(field);
         }
         let channels = status["channels"].as_array_mut().unwrap();
-        for (channel, alias) in channels.iter_mut().zip(&ALIASES[1..]) {
+        let shares = [(9, Some(2)), (86, None), (74, None), (52, None), (14, Some(31)), (45, None)];
+        for ((channel, alias), (percent, hours)) in
+            channels.iter_mut().zip(&ALIASES[1..]).zip(shares)
+        {
+            let capacity_msat = channel["capacity_msat"].as_u64().unwrap();
             channel["alias"] = json!(alias);
+            channel["local_msat"] = json!(capacity_msat / 100 * percent);
+            channel["remote_msat"] = json!(capacity_msat / 100 * (100 - percent));
+            channel["locked_msat"] = json!(0);
+            channel["depletion_ms"] = json!(hours.map(|hours: u64| hours * 3_600_000));
         }
-        let member =
-            |at: usize| json!({ "node": node(at), "alias": ALIASES[at], "online": at != 6 });
+        let member = |at: usize| json!({ "key": node(at), "alias": ALIASES[at], "role": "voter", "online": at != 6 });
         let members = [0, 1, 4, 6].map(member);
         state.status["alias"] = json!("Example data");
-        state.status["group"] =
-            json!({ "name": "friends", "epoch": 1_207, "leader": node(4), "members": members });
+        state.status["group"] = json!({ "state": "member", "name": "friends", "epoch": 1_207,
+            "leader": node(4), "leader_alias": "dave", "members": members, "problems": [] });
         state.status["cycles"] = json!({ "state": "1 cycle is planned for this epoch", "open": 0,
             "committed": 22, "rolled_back": 3, "moved_msat": 1_980_000_000, "cost_msat": 61_000,
             "saved_msat": 340_000, "owed_to_us_msat": 12_000, "owed_by_us_msat": 4_000,
             "disputed_msat": 2_000 });
         state.approvals = vec![
-            json!({ "id": "r1", "what": "Move 400,000 sat from bob to alice", "why": "Demand is high",
-                "price": "about 52 sat (130 ppm), at most 96 sat", "cost_msat": 96_000, "gain_msat": 410_000 }),
+            json!({ "id": "r1", "what": "Move 250,000 sat from bob to alice", "why": "Demand is high",
+                "price": "about 33 sat (130 ppm), at most 96 sat", "cost_msat": 96_000, "gain_msat": 210_000 }),
             json!({ "id": "r2", "what": "Move 150,000 sat from carol to erin", "why": "Below its target",
                 "price": "about 14 sat (90 ppm), at most 55 sat", "cost_msat": 54_500, "gain_msat": 0 }),
             json!({ "id": "f1", "kind": "fee", "what": "Set the fee for dave to 250 ppm", "why": "By your rules" }),

@@ -1,0 +1,102 @@
+//! A status's `group` and `cycles` in words, for `debal status` and `debal top`.
+
+use super::{counted, line, plain, sat};
+use serde_json::Value;
+
+fn each(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+fn members(group: &Value) -> String {
+    let offline = each(&group["members"]).filter(|member| member["online"] != true);
+    let offline: Vec<String> =
+        offline.map(|it| plain(it["alias"].as_str().unwrap_or("-"))).collect();
+    let all = each(&group["members"]).count();
+    let online = format!("{} of {all} online", all - offline.len());
+    if offline.is_empty() { online } else { format!("{online}; offline: {}", offline.join(", ")) }
+}
+
+fn leader(group: &Value) -> String {
+    if let Some(alias) = group["leader_alias"].as_str() {
+        return format!("{} (epoch {})", plain(alias), group["epoch"]);
+    }
+    line(group["no_leader"].as_str().unwrap_or("being elected"))
+}
+
+fn savings(cycles: &Value) -> Option<String> {
+    let settled = counted(cycles["committed"].as_u64().filter(|count| *count > 0)?, "cycle");
+    let signed = |field: &str| {
+        let msat = cycles[field].as_i64().unwrap_or(0);
+        format!("{}{}", if msat < 0 { "-" } else { "" }, sat(msat.unsigned_abs()))
+    };
+    let [saved, moved, cost] = ["saved_msat", "moved_msat", "cost_msat"].map(signed);
+    Some(format!("{saved}; {settled} moved {moved} for {cost}"))
+}
+
+fn rebates(cycles: &Value) -> Option<String> {
+    let sums = [
+        ("owed_to_us_msat", "due to you"),
+        ("owed_by_us_msat", "to pay"),
+        ("disputed_msat", "disputed"),
+    ];
+    let open = sums.into_iter().filter_map(|(field, what)| {
+        cycles[field].as_u64().filter(|msat| *msat > 0).map(|msat| format!("{} {what}", sat(msat)))
+    });
+    Some(open.collect::<Vec<_>>().join(", ")).filter(|text| !text.is_empty())
+}
+
+/// The essentials of the node's group, each with a label; nothing for a node that was never in one.
+#[must_use]
+pub fn group_summary(status: &Value) -> Vec<(&'static str, String)> {
+    let (group, cycles) = (&status["group"], &status["cycles"]);
+    let name = plain(group["name"].as_str().unwrap_or("-"));
+    let mut lines = match group["state"].as_str() {
+        Some("member") => {
+            let lines =
+                [("group", format!("{name}, {}", members(group))), ("leader", leader(group))];
+            lines
+                .into_iter()
+                .chain(cycles["state"].as_str().map(|it| ("cycles", line(it))))
+                .collect()
+        }
+        Some("joining") => vec![("group", format!("{name}, waiting for the inviter"))],
+        _ => Vec::new(),
+    };
+    lines
+        .extend(each(&group["problems"]).filter_map(Value::as_str).map(|it| ("problem", line(it))));
+    lines.extend(savings(cycles).map(|text| ("saved", text)));
+    lines.extend(rebates(cycles).map(|text| ("rebates", text)));
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn the_summary_names_offline_members_and_sums_up_the_cycles() {
+        let member =
+            |alias, role, online| json!({ "alias": alias, "role": role, "online": online });
+        let members = [
+            member("ada", "voter", true),
+            member("bob", "voter", false),
+            member("eve", "guest", false),
+        ];
+        let status = json!({
+            "group": { "state": "member", "name": "ring", "no_leader": "No quorum", "members": members },
+            "cycles": { "committed": 22, "moved_msat": 1_980_000_000, "cost_msat": -2_000,
+                "saved_msat": 340_000, "disputed_msat": 5_000 },
+        });
+        let lines =
+            group_summary(&status).into_iter().map(|(label, text)| format!("{label} {text}"));
+        let expected = [
+            "group ring, 1 of 3 online; offline: bob, eve",
+            "leader No quorum",
+            "saved 340 sat; 22 cycles moved 1,980,000 sat for -2 sat",
+            "rebates 5 sat disputed",
+        ];
+        assert_eq!(lines.collect::<Vec<_>>(), expected);
+        assert_eq!(group_summary(&json!({ "group": null, "cycles": null })), []);
+    }
+}

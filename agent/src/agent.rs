@@ -39,7 +39,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
 /// Name of the file that remembers which network this directory belongs to.
-const NETWORK_FILE: &str = "network";
+pub(crate) const NETWORK_FILE: &str = "network";
 /// Members from which elections survive one that lies.
 const LIARS_FROM: usize = 4;
 
@@ -260,7 +260,7 @@ fn serve(
     let manual = keeping.map(|keeping| Arc::clone(keeping.manual()));
     let driver = service.driver.clone();
     let bans = service.members.clone().map(|members| api::Bans { driver, members });
-    let extensions = api::Extensions { manual, bans, cycles: None };
+    let extensions = api::Extensions { manual, bans, cycles: None, group: None };
     let serving = tokio::spawn(api::serve_with(listener, answers, extensions));
     let tasks = [Some(serving), swapping, keeping.and_then(Keeping::follow_cycles)];
     Ok((socket, tasks.into_iter().flatten().collect()))

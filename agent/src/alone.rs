@@ -1,12 +1,14 @@
-//! An agent without a network: one Lightning node, the control socket, the page and messages.
+//! An agent outside a version 1 network: one Lightning node, the control socket, the dashboard,
+//! notifications, and a group if it has joined one.
 //!
-//! It needs neither a founding file nor an identity. It must never run beside an agent that uses
-//! the same data directory.
+//! It needs no genesis file, and an identity only for a group. It must never run beside an
+//! agent that uses the same data directory.
 
+use crate::agent::NETWORK_FILE;
 use crate::api::{self, Lone};
 use crate::config::{AgentConfig, ConfigError, LiquidityConfig, Sources};
 use crate::driver::feed::{EVENTS_KEPT, Feed};
-use crate::group::{GroupLink, LinkEnd};
+use crate::group::{self, GroupLink, Membership};
 use crate::keeping::{Keeping, Partners, Setup};
 use crate::metrics::{self, Metrics};
 use crate::shutdown::{self, PATIENCE, Signals};
@@ -16,6 +18,7 @@ use debal_crypto::SeedFile;
 use debal_store::DirLock;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -26,15 +29,20 @@ pub struct Alone {
     stop: watch::Receiver<bool>,
     tasks: Vec<JoinHandle<()>>,
     socket: PathBuf,
-    _group: (GroupLink, LinkEnd),
+    group: Arc<Membership>,
     // Held until the very end: nobody else may use the directory while anything here still runs.
     _lock: DirLock,
 }
 
-/// Whether an agent with this configuration is alone: it has a Lightning node and no founding file.
+/// Whether this configuration is for such an agent: it has a Lightning node, and either no genesis
+/// file or a network that it has left.
 #[must_use]
 pub fn is_meant(config: &AgentConfig) -> bool {
-    config.keeping.is_some() && !config.genesis.exists()
+    let directory = &config.data_dir;
+    // A member whose genesis file is merely missing may have legs to claim.
+    let never_settled = config.keeping.is_some() || !directory.join(NETWORK_FILE).exists();
+    config.lightning.is_some()
+        && (group::has_left_network(directory) || (never_settled && !config.genesis.exists()))
 }
 
 /// What looks after the configured node, if anything does.
@@ -61,6 +69,19 @@ fn cookie_key(config: &AgentConfig) -> Result<[u8; 32], StartError> {
     Ok(key)
 }
 
+fn settle_before_leaving(link: &GroupLink, keeping: &Keeping) {
+    if let Some(cycles) = keeping.group_cycles().map(Arc::downgrade) {
+        link.provide_settlement(move || {
+            let cycles = cycles.upgrade();
+            Box::pin(async move {
+                if let Some(cycles) = cycles {
+                    cycles.settle().await;
+                }
+            })
+        });
+    }
+}
+
 impl Alone {
     /// Starts an agent in the current tokio runtime.
     ///
@@ -79,24 +100,30 @@ impl Alone {
         std::fs::create_dir_all(&directory).map_err(io)?;
         let lock = DirLock::acquire(&directory)?;
         let feed = Feed::new(EVENTS_KEPT);
-        let Some((setup, lightning)) = setup(&config, &feed).zip(config.lightning.clone()) else {
+        let Some(lightning) = config.lightning.clone() else {
             let text = "neither lightning.lnddir nor lightning.cln_rpc names a node";
             return Err(ConfigError::Invalid(text.to_owned()).into());
         };
+        let setup = Setup::of(&config, liquidity.of_member(&config, Duration::MAX), &feed);
         let mode = setup.config.terms.mode.name();
         crate::history::start_alone(&directory, &feed);
         let metrics = Arc::new(Metrics::default());
         let (link, link_end) = GroupLink::new();
         let partners = Partners::Group(link.clone(), liquidity.group(&config));
+        let keep_days = liquidity.history_days();
+        let settings = group::Settings::of(&config, &liquidity.sources, lightning.node.clone())?;
+        let group = Membership::new(settings, link.clone(), link_end, feed.clone());
         let keeping =
             Keeping::beside(lightning.node, setup, liquidity, partners, Arc::clone(&metrics))?;
         if !config.rebalancing {
             keeping.desk.pause(true);
         }
+        settle_before_leaving(&link, &keeping);
         let extensions = api::Extensions {
             manual: Some(Arc::clone(keeping.manual())),
             bans: None,
             cycles: keeping.group_cycles().cloned(),
+            group: Some(Arc::clone(&group)),
         };
         let (stop_in, stop) = watch::channel(false);
         let service = Arc::new(Lone {
@@ -109,8 +136,9 @@ impl Alone {
             stop: stop_in,
         });
         let (listener, socket) = api::bind(&directory).map_err(io)?;
-        let answers: Arc<dyn api::Answers> = Arc::clone(&service) as _;
+        let answers = group.beside(Arc::clone(&service) as _);
         let mut tasks = vec![tokio::spawn(api::serve_with(listener, answers, extensions))];
+        tasks.extend([group.resume(), crate::history::prune_daily(&directory, keep_days)]);
         let shown = web::start(&config, cookie_key(&config)?, &socket).await?;
         // Nobody else sets them.
         let _ = shown.door.map(|door| service.door.set(door));
@@ -119,12 +147,11 @@ impl Alone {
         tasks.extend(discovery::start(&config, None, &service.feed));
         if let Some(address) = config.metrics_listen {
             let doing = format!("metrics_listen: listen on {address}");
-            let listener = TcpListener::bind(address).await;
-            let listener = listener.map_err(|source| StartError::Io { doing, source })?;
+            let listener = TcpListener::bind(address).await.map_err(StartError::io(doing))?;
             tasks.push(tokio::spawn(serve_metrics(listener, Arc::clone(&service), metrics)));
         }
-        tracing::info!(mode, "agent started beside one Lightning node, in no network");
-        Ok(Self { service, stop, tasks, socket, _group: (link, link_end), _lock: lock })
+        tracing::info!(mode, "agent started beside one Lightning node");
+        Ok(Self { service, stop, tasks, socket, group, _lock: lock })
     }
 
     /// What can be asked of it.
@@ -154,8 +181,9 @@ impl Alone {
     /// Begins nothing new, and gives a payment that is under way a bounded time to end.
     pub async fn stop(self) {
         self.service.keeping.stop(PATIENCE).await;
-        self.service.feed.close();
         self.tasks.iter().for_each(JoinHandle::abort);
+        self.group.stop().await;
+        self.service.feed.close();
         // A socket that stays behind is replaced at the next start.
         let _ = std::fs::remove_file(&self.socket);
     }

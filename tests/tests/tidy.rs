@@ -143,7 +143,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("crypto", ""),
     ("protocol", "crypto"),
     ("protocol/cycles", "protocol crypto"),
-    ("protocol/group", "protocol crypto"),
+    ("protocol/group", "cycles protocol crypto"),
     ("agent/planner", "protocol crypto"),
     ("agent/plan", "planner topology text"),
     ("agent/text", ""),

@@ -13,7 +13,8 @@ use crate::{
     gate::Gate,
     gossip::{self, Gossip},
     limits::{
-        IDENTIFY_INTERVAL, NetLimits, PING_INTERVAL, STREAM_DEADLINE, STREAMS_PER_CONNECTION,
+        CLOSED_PING_INTERVAL, IDENTIFY_INTERVAL, NetLimits, PING_INTERVAL, STREAM_DEADLINE,
+        STREAMS_PER_CONNECTION,
     },
     topic::Names,
 };
@@ -49,6 +50,7 @@ impl NetBehaviour {
         key: &Keypair,
         names: &Names,
         config: &NetConfig,
+        closed: bool,
         #[cfg(feature = "nat")] relay: libp2p::relay::client::Behaviour,
     ) -> Result<Self, NetError> {
         let me = key.public().to_peer_id();
@@ -64,7 +66,7 @@ impl NetBehaviour {
             ),
             blocked: allow_block_list::Behaviour::default(),
             gate: Gate::new(limits.inbound_per_prefix),
-            gossip: gossip::build(key, names, limits)?,
+            gossip: gossip::build(key, names, limits, closed)?,
             direct: request_response::Behaviour::new(
                 [(protocol(names.direct())?, request_response::ProtocolSupport::Full)],
                 request_response::Config::default()
@@ -81,7 +83,11 @@ impl NetBehaviour {
                     .with_push_listen_addr_updates(true),
             ),
             routing: routing(me, protocol(names.routing())?),
-            ping: ping::Behaviour::new(ping::Config::new().with_interval(PING_INTERVAL)),
+            ping: ping::Behaviour::new(ping::Config::new().with_interval(if closed {
+                CLOSED_PING_INTERVAL
+            } else {
+                PING_INTERVAL
+            })),
             #[cfg(feature = "mdns")]
             mdns: local_discovery(me, config.loopback)?,
             #[cfg(feature = "nat")]

@@ -70,6 +70,11 @@ impl Book {
         self.entry(peer, now).anchor = true;
     }
 
+    /// Drops all that is known of `peer`.
+    pub(crate) fn forget(&mut self, peer: &PeerId) {
+        self.entries.remove(peer);
+    }
+
     /// Whether `peer` is an anchor.
     pub(crate) fn is_anchor(&self, peer: &PeerId) -> bool {
         self.entries.get(peer).is_some_and(|entry| entry.anchor)

@@ -47,11 +47,15 @@ pub struct NetOptions {
     pub lightning: Option<LightningTransport>,
     /// Whether peers are dialled over IP, which shows them this machine's address. Default: yes.
     pub dial_ip: bool,
+    /// For a consumer that knows all peers and chooses whom to dial. Only peers given a score of 0
+    /// or more by [`crate::NetHandle::set_app_score`] take part in gossip, nobody is looked up or
+    /// dialled unasked, and a message travels in fewer copies. Default: no.
+    pub closed: bool,
 }
 
 impl Default for NetOptions {
     fn default() -> Self {
-        Self { lightning: None, dial_ip: true }
+        Self { lightning: None, dial_ip: true, closed: false }
     }
 }
 

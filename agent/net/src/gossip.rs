@@ -34,9 +34,18 @@ pub(crate) const APP_SCORE_MIN: f64 = -1000.0;
 pub(crate) const APP_SCORE_MAX: f64 = 50.0;
 
 /// Builds gossipsub, subscribed to the four topics and to relayed messages.
-pub(crate) fn build(key: &Keypair, names: &Names, limits: &NetLimits) -> Result<Gossip, NetError> {
+pub(crate) fn build(
+    key: &Keypair,
+    names: &Names,
+    limits: &NetLimits,
+    closed: bool,
+) -> Result<Gossip, NetError> {
     let refuse = |error: &dyn std::fmt::Display| NetError::Gossip(error.to_string());
-    let config = settings(names, limits).build().map_err(|error| refuse(&error))?;
+    let mut settings = settings(names, limits);
+    if closed {
+        thin_out(&mut settings);
+    }
+    let config = settings.build().map_err(|error| refuse(&error))?;
     let ours: Vec<_> =
         Topic::ALL.map(|topic| names.gossip(topic)).into_iter().chain([names.relay()]).collect();
     let filter = MaxCountSubscriptionFilter {
@@ -94,6 +103,25 @@ fn settings(names: &Names, limits: &NetLimits) -> ConfigBuilder {
         settings.max_transmit_size_for_topic(cap, names.gossip(topic).hash());
     }
     settings
+}
+
+/// A closed network: a mesh of 4 (3 to 6), and few announcements. The signer is part of a message's
+/// id, so nobody can take over another's message, and the consumer can rely on its `source`.
+fn thin_out(settings: &mut ConfigBuilder) {
+    settings
+        .message_id_fn(|message| {
+            let signer = message.source.map(|signer| signer.to_base58()).unwrap_or_default();
+            content_id(&(signer + message.topic.as_str()), &message.data)
+        })
+        .mesh_n(4)
+        .mesh_n_low(3)
+        .mesh_n_high(6)
+        .mesh_outbound_min(1)
+        .retain_scores(2)
+        .flood_publish(false)
+        .gossip_lazy(2)
+        .gossip_factor(0.0)
+        .history_gossip(2);
 }
 
 /// The id of a message is its content: the same bytes on the same topic travel once, whoever
@@ -186,8 +214,9 @@ mod tests {
     #[test]
     fn the_settings_and_scores_pass_the_upstream_checks() {
         let key = Keypair::ed25519_from_bytes([1; 32]).unwrap();
-        let built = build(&key, &Names::new(&[3; 32]), &NetLimits::default());
+        let built = build(&key, &Names::new(&[3; 32]), &NetLimits::default(), false);
         assert_eq!(built.map(|gossip| gossip.topics().count()).ok(), Some(5));
+        assert!(build(&key, &Names::new(&[3; 32]), &NetLimits::default(), true).is_ok());
         assert!(thresholds().validate().is_ok());
         let scores = scores(&Names::new(&[3; 32]));
         assert!(scores.validate().is_ok());

@@ -47,6 +47,12 @@ pub(crate) enum Control {
         peer: PeerKey,
         address: Multiaddr,
     },
+    /// Dial these addresses, in place of those known.
+    DialOnly {
+        peer: PeerKey,
+        addresses: Vec<Multiaddr>,
+    },
+    Disconnect(PeerKey),
     /// Add an address as if the peer had stated it.
     Remember {
         peer: PeerKey,
@@ -163,6 +169,16 @@ impl NetHandle {
     /// Remembers an address of a peer and connects to it.
     pub fn dial(&self, peer: PeerKey, addr: Multiaddr) {
         self.order(Control::Dial { peer, address: addr });
+    }
+
+    /// Replaces the addresses of a peer and connects to it.
+    pub fn dial_only(&self, peer: PeerKey, addresses: Vec<Multiaddr>) {
+        self.order(Control::DialOnly { peer, addresses });
+    }
+
+    /// Closes the connections to a peer, which may connect again.
+    pub fn disconnect(&self, peer: PeerKey) {
+        self.order(Control::Disconnect(peer));
     }
 
     /// Disconnects a peer and refuses it from now on.

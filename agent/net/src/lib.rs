@@ -85,6 +85,7 @@ pub async fn start_with(
     let key = identity(&config)?;
     let names = Names::new(&config.network);
     let counters = Arc::<Counters>::default();
+    let closed = options.closed;
     let mut swarm = build_swarm(&key, &names, &config, &counters, options)?;
     config.listen.iter().try_for_each(|address| listen(&mut swarm, address))?;
     let now = Instant::now();
@@ -96,8 +97,7 @@ pub async fn start_with(
     let (stopped_in, stopped) = watch::channel(false);
     let (listening, addresses) = watch::channel(Vec::new());
     let (reachable, peer_addresses) = watch::channel(Default::default());
-    let direct =
-        Rate { per_second: config.limits.direct_per_second, burst: config.limits.direct_burst };
+    let NetLimits { direct_per_second, direct_burst, .. } = config.limits;
     let (per_second, burst) = limits::RELAY_RATE;
     let mut shell = Shell {
         swarm,
@@ -111,12 +111,16 @@ pub async fn start_with(
         counters: Arc::clone(&counters),
         names,
         loopback: config.loopback,
+        closed,
         book: book::Book::default(),
         outbox: outbox::Outbox::default(),
         judge: judge::Judge::new(&config.limits, now),
-        direct_rates: RateTable::new(direct, now),
+        direct_rates: RateTable::new(
+            Rate { per_second: direct_per_second, burst: direct_burst },
+            now,
+        ),
         relay_rates: RateTable::new(Rate { per_second, burst }, now),
-        peers: Peers::default(),
+        peers: Peers::new(closed),
         listening,
         reachable,
         ticks: 0,
@@ -176,7 +180,7 @@ fn build_swarm(
     counters: &Arc<Counters>,
     options: NetOptions,
 ) -> Result<Swarm<NetBehaviour>, NetError> {
-    let transport = transport::build(key, counters)?;
+    let (transport, closed) = (transport::build(key, counters)?, options.closed);
     #[cfg(feature = "nat")]
     let (transport, relay) = transport::with_relay(transport, key)?;
     let transport = transport::with_options(transport, key, counters, options)?;
@@ -184,11 +188,16 @@ fn build_swarm(
         key,
         names,
         config,
+        closed,
         #[cfg(feature = "nat")]
         relay,
     )?;
     let settings = swarm::Config::with_tokio_executor()
-        .with_idle_connection_timeout(limits::IDLE_DEADLINE)
+        .with_idle_connection_timeout(if closed {
+            limits::CLOSED_IDLE_DEADLINE
+        } else {
+            limits::IDLE_DEADLINE
+        })
         .with_max_negotiating_inbound_streams(limits::STREAMS_PER_CONNECTION)
         // One protocol per stream is certain before it is confirmed: the first message leaves
         // with the proposal, which halves the latency of a direct message.

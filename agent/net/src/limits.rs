@@ -69,6 +69,10 @@ pub const SHUTDOWN_FLUSH: Duration = Duration::from_millis(30);
 /// Pause between two pings of a peer. They find dead connections, and are most of an idle node's
 /// traffic.
 pub(crate) const PING_INTERVAL: Duration = Duration::from_secs(120);
+/// The same in a closed network, whose regular gossip finds most dead connections.
+pub(crate) const CLOSED_PING_INTERVAL: Duration = Duration::from_secs(600);
+/// [`IDLE_DEADLINE`] in a closed network: a handshake costs more than hours of pings.
+pub(crate) const CLOSED_IDLE_DEADLINE: Duration = Duration::from_secs(6 * 3_600);
 /// Pause between two identify requests; a peer pushes a change of its addresses at once.
 pub(crate) const IDENTIFY_INTERVAL: Duration = Duration::from_secs(6 * 3_600);
 
@@ -87,6 +91,8 @@ pub(crate) const LIGHTNING_OPENS: (u32, u32) = (1, 8);
 
 /// Largest relayed message; a `Go` of eight parties has about 1.3 KiB.
 pub(crate) const RELAY_MAX_BYTES: usize = 2 << 10;
+/// The same in a closed network: 8 KiB and an envelope.
+pub(crate) const CLOSED_RELAY_MAX_BYTES: usize = 9 << 10;
 /// Messages relayed for one signer: per second, and at once. A full plan has 288 `Go`s.
 pub(crate) const RELAY_RATE: (u32, u32) = (1, 320);
 

@@ -69,6 +69,8 @@ pub(crate) struct Shell {
     pub(crate) counters: Arc<Counters>,
     pub(crate) names: Names,
     pub(crate) loopback: bool,
+    /// See [`crate::NetOptions::closed`].
+    pub(crate) closed: bool,
     pub(crate) book: Book,
     pub(crate) outbox: Outbox,
     pub(crate) judge: Judge,
@@ -92,6 +94,15 @@ pub(crate) struct Peers {
     lookups: HashMap<kad::QueryId, PeerId>,
     /// Anchors dialled at least once, to count redials.
     dialled: HashSet<PeerId>,
+}
+
+impl Peers {
+    pub(crate) fn new(closed: bool) -> Self {
+        Self {
+            scores: if closed { Scores::closed() } else { Scores::default() },
+            ..Self::default()
+        }
+    }
 }
 
 impl Shell {

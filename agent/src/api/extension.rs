@@ -3,6 +3,7 @@
 use super::bans::Bans;
 use super::kept;
 use super::op::ApiError;
+use crate::group::{self, Membership};
 use crate::keeping::manual::Manual;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
@@ -26,6 +27,9 @@ pub(crate) enum Extension {
         settle: bool,
         clear: Option<String>,
     },
+    /// `debal group`.
+    #[serde(untagged)]
+    Group(group::Request),
 }
 
 impl Extension {
@@ -45,6 +49,8 @@ pub(crate) struct Extensions {
     pub(crate) bans: Option<Bans>,
     /// Absent in a network of protocol version 1.
     pub(crate) cycles: Option<Arc<crate::cycles::Handle>>,
+    /// Absent in a version 1 network.
+    pub(crate) group: Option<Arc<Membership>>,
 }
 
 impl Extensions {
@@ -57,6 +63,14 @@ impl Extensions {
             Extension::Rebates { settle, clear } => {
                 cycles()?.rebates(settle, clear.as_deref()).await
             }
+            Extension::Group(request) => match &self.group {
+                Some(group) => group.answer(request).await,
+                None => Err(ApiError::new(
+                    group::IN_NETWORK,
+                    "this agent is in a version 1 network; `debal group create` or `debal group \
+                     join` with --leave-network moves it to a group",
+                )),
+            },
             Extension::Bans { lift } => match (&self.bans, lift) {
                 (Some(bans), lift) => bans.answer(lift).await,
                 (None, None) => Ok(json!({ "bans": [], "lifted": null })),

@@ -225,7 +225,7 @@ fn agents(kind: &str, text: &str) -> Value {
         "htlc_hangs" | "node_away" | "permission_missing" | "settings_problem" => "warning",
         // Warnings are sent by default, and no on-chain spend may go unnoticed.
         "swap_onchain" => "warning",
-        crate::clock_check::KIND => "warning",
+        crate::clock_check::KIND | crate::group::NO_LEADER | crate::group::PROBLEM => "warning",
         "refill_failed" | "listening" | "warning" => "info",
         _ => return json!({ "kind": kind, "text": text }),
     };

@@ -4,7 +4,7 @@
 
 use super::filter::Books;
 use clap::{Args, Parser, Subcommand};
-use debal_settle::permission::{NoTask, Task};
+use debal_settle::permission::{GROUP_TASKS, NoTask, Task};
 use std::path::PathBuf;
 
 /// Keeps the channels of Lightning nodes liquid.
@@ -39,10 +39,10 @@ pub struct Target {
 pub struct Tasks(pub Vec<Task>);
 
 fn parse_task(word: &str) -> Result<Tasks, NoTask> {
-    Ok(Tasks(if word == "rebalance" {
-        vec![Task::Observe, Task::Settle]
-    } else {
-        vec![word.parse()?]
+    Ok(Tasks(match word {
+        "rebalance" => vec![Task::Observe, Task::Settle],
+        "group" => GROUP_TASKS.to_vec(),
+        _ => vec![word.parse()?],
     }))
 }
 
@@ -150,7 +150,7 @@ pub enum Command {
         #[arg(long)]
         full: bool,
     },
-    /// Print this node's signed line for a group's genesis file.
+    /// Print this node's signed line for a network's genesis file.
     Member {
         /// The data directory with the identity.
         #[arg(long, value_name = "DIR", default_value = super::DATA_DIR, env = "DEBAL_DATA_DIR")]
@@ -162,7 +162,7 @@ pub enum Command {
         #[command(flatten)]
         founder: Founder,
     },
-    /// Create a group's genesis file from its members' lines.
+    /// Create a network's genesis file from its members' lines.
     Genesis {
         /// Files with the lines that `debal member` printed, one a line; `-` for standard input.
         #[arg(required = true, value_name = "FILE")]
@@ -191,14 +191,16 @@ pub enum Command {
     },
     /// Check the node's version, sync state, permissions and settings.
     Doctor(super::doctor::Args),
+    /// Create, join or show a group that rebalances together.
+    Group(super::group::Args),
     /// List the peers that are banned after a loss, or lift a ban.
     Bans(super::bans::Args),
     /// Show, settle or clear the rebates between members.
     Rebates(super::cycles::RebatesArgs),
     /// Print the command that bakes a minimal macaroon or rune.
     Permissions {
-        /// What it may do: observe, fees, settle or rebalance (moves money), join (signs once);
-        /// several are one credential.
+        /// What it may do: observe, fees, settle or rebalance (moves money), group (all that a
+        /// member needs; can pay invoices), join (version 1 networks); several are one credential.
         #[arg(required = true, value_name = "TASK", value_parser = parse_task)]
         tasks: Vec<Tasks>,
         /// Add what swaps need: a key to the on-chain wallet.
@@ -332,7 +334,7 @@ pub enum Command {
         #[command(flatten)]
         target: Target,
     },
-    /// Leave the group; channels and payments are unaffected.
+    /// Leave the network; channels and payments are unaffected.
     Leave {
         #[command(flatten)]
         target: Target,

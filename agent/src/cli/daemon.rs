@@ -40,9 +40,10 @@ pub(super) fn run(
     }
     let config = AgentConfig::load(sources.clone()).map_err(|e| Failure::invalid(e.to_string()))?;
     let liquidity = LiquidityConfig::load(&sources).map_err(|e| Failure::invalid(e.to_string()))?;
-    if liquidity.swaps.enabled && alone::is_meant(&config) {
+    let has_moved = crate::group::has_left_network(&config.data_dir);
+    if liquidity.swaps.enabled && alone::is_meant(&config) && !has_moved {
         return Err(Failure::invalid(
-            "swaps.enabled: members swap, and this agent is in no network",
+            "swaps.enabled: members of a version 1 network swap, and this agent is in no network",
         ));
     }
     if check {
@@ -60,15 +61,19 @@ pub(super) fn run(
         runtime.spawn(doctor.log_findings());
     }
     let outcome = runtime.block_on(async {
-        if alone::is_meant(&config) {
-            let agent = Alone::start_with(config, liquidity).await.map_err(start_failure)?;
-            return agent.run().await.map_err(|error| Failure::failed(error.to_string()));
+        if !alone::is_meant(&config) {
+            let agent = Agent::start_with(config.clone(), liquidity.clone());
+            agent.await.map_err(start_failure)?.run().await.map_err(|fatal| {
+                tracing::error!(%fatal, "stopped");
+                Failure::failed(format!("stopped: {fatal}"))
+            })?;
+            // It goes on in this process if it was stopped to move to a group.
+            if !alone::is_meant(&config) {
+                return Ok(());
+            }
         }
-        let agent = Agent::start_with(config, liquidity).await.map_err(start_failure)?;
-        agent.run().await.map_err(|fatal| {
-            tracing::error!(%fatal, "stopped");
-            Failure::failed(format!("stopped: {fatal}"))
-        })
+        let agent = Alone::start_with(config, liquidity).await.map_err(start_failure)?;
+        agent.run().await.map_err(|error| Failure::failed(error.to_string()))
     });
     // Whatever still hangs must not keep a stopped agent alive.
     runtime.shutdown_timeout(Duration::from_secs(1));
@@ -99,12 +104,12 @@ fn start_failure(error: StartError) -> Failure {
 }
 
 fn checked(config: &AgentConfig, changes: &str) -> Result<Shown, Failure> {
-    if let Some(keeping) = config.keeping.filter(|_| alone::is_meant(config)) {
+    if alone::is_meant(config) {
         let lightning = config.lightning.as_ref().map(|lightning| &lightning.node);
         if let Some(NodeAccess::Lnd(place)) = lightning {
             keeping::access(place).map_err(|error| Failure::invalid(error.to_string()))?;
         }
-        let mode = keeping.terms.mode.name();
+        let mode = config.keeping.map_or(debal_keeper::Mode::Observe, |it| it.terms.mode).name();
         let json = json!({ "network": null, "mode": mode, "data_dir": config.data_dir });
         let text = format!("{changes}in no network, one Lightning node, {mode}: good\n");
         return Ok(Shown::new(json, text));

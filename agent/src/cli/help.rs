@@ -4,7 +4,7 @@ use super::args::Cli;
 use clap::{Command, CommandFactory};
 use std::fmt::Write as _;
 
-const GROUPS: [(&str, &[&str]); 7] = [
+const GROUPS: [(&str, &[&str]); 8] = [
     ("Set up", &["init", "doctor", "permissions", "import", "completions", "manual"]),
     ("Rebalance and set fees", &["rebalance", "ring", "fees", "charge-lnd"]),
     (
@@ -24,21 +24,8 @@ const GROUPS: [(&str, &[&str]); 7] = [
         ],
     ),
     ("History", &["profit", "forwards", "cycles", "swaps", "payments", "events"]),
-    (
-        "Groups",
-        &[
-            "member",
-            "genesis",
-            "sponsor",
-            "roster",
-            "leave",
-            "rebates",
-            "bans",
-            "privacy",
-            "certificate",
-            "verify",
-        ],
-    ),
+    ("Groups", &["group", "rebates", "privacy", "certificate", "verify"]),
+    ("Version 1 networks", &["member", "genesis", "sponsor", "roster", "leave", "bans"]),
     ("Embedded ledger only", &["channel", "invoice", "pay"]),
     ("Research", &["plan", "learn"]),
 ];

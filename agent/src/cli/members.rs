@@ -63,7 +63,9 @@ fn fields_of(new: NewChannel) -> (OpenFields, Target) {
 /// `debal roster`.
 pub fn roster(target: &Target) -> Result<Shown, Failure> {
     let roster = client::ask(target, &Op::Roster)?;
-    let text = show::roster(&roster);
+    let in_group = roster["group"].is_object();
+    let text =
+        if in_group { super::group_status::text(&roster["group"]) } else { show::roster(&roster) };
     Ok(Shown::new(roster, text))
 }
 

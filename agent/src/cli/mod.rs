@@ -13,6 +13,8 @@ mod daemon;
 mod doctor;
 mod filter;
 mod found;
+mod group;
+mod group_status;
 mod help;
 mod kept;
 pub mod lab;
@@ -33,7 +35,7 @@ use crate::payments::Invoice;
 use args::{Cli, Command, Target};
 use clap::FromArgMatches;
 use debal_protocol::election::verify_file;
-use debal_settle::permission::{bake_macaroon, create_rune, with_swaps};
+use debal_settle::permission::{GROUP_TASKS, bake_macaroon, create_rune, with_group, with_swaps};
 use serde_json::{Value, json};
 use std::ffi::OsString;
 use std::io::{Read, Write};
@@ -46,7 +48,7 @@ const DATA_DIR: &str = "debal-data";
 /// Where the agent of a package lives. Only root and its own user can look there.
 const SYSTEM_DIR: &str = "/var/lib/debal";
 /// A certificate file is smaller; a larger file is refused after this much.
-const CERTIFICATE_MAX_BYTES: u64 = 1 << 20;
+const CERTIFICATE_MAX_BYTES: u64 = debal_group::certificate::FILE_MAX_BYTES as u64;
 
 /// Why a command did not do it.
 #[derive(Debug)]
@@ -232,6 +234,7 @@ fn look(command: Command) -> Result<Shown, Failure> {
         Command::Approve { id, target } => kept::decide(&target, id, true),
         Command::Decline { id, target } => kept::decide(&target, id, false),
         Command::Rebates(args) => cycles::rebates(args),
+        Command::Group(args) => group::run(args),
         Command::Bans(args) => bans::run(args),
         Command::Roster { target } => members::roster(&target),
         Command::Sponsor { entry, target } => members::sponsor(&entry, &target),
@@ -247,18 +250,7 @@ fn look(command: Command) -> Result<Shown, Failure> {
             let text = answer["file"].as_str().unwrap_or_default().to_owned();
             Ok(Shown::new(answer, text))
         }
-        Command::Permissions { tasks, swaps } => {
-            let tasks: Vec<_> = tasks.into_iter().flat_map(|word| word.0).collect();
-            let (lnd, cln) = if swaps {
-                with_swaps(&tasks)
-            } else {
-                (bake_macaroon(&tasks), create_rune(&tasks))
-            };
-            let text = format!(
-                "lnd:\n  {lnd}\n\nCore Lightning (whoever may open its socket needs no rune):\n  {cln}\n"
-            );
-            Ok(Shown::new(json!({ "bake_macaroon": lnd, "create_rune": cln }), text))
-        }
+        Command::Permissions { tasks, swaps } => Ok(permissions(tasks, swaps)),
         Command::WebLink { at, target } => {
             let answer = client::ask(&target, &Op::WebLink { at })?;
             let text = format!("{}\n", answer["link"].as_str().unwrap_or_default());
@@ -278,6 +270,20 @@ fn look(command: Command) -> Result<Shown, Failure> {
         Command::Manual { out } => manual::pages(&out),
         _ => Err(Failure::failed("these commands have their own command lines")),
     }
+}
+
+fn permissions(words: Vec<args::Tasks>, swaps: bool) -> Shown {
+    let group = words.iter().any(|word| word.0 == GROUP_TASKS);
+    let tasks: Vec<_> = words.into_iter().flat_map(|word| word.0).collect();
+    let (lnd, cln) = match (group, swaps) {
+        (true, _) => with_group(&tasks, swaps),
+        (false, true) => with_swaps(&tasks),
+        (false, false) => (bake_macaroon(&tasks), create_rune(&tasks)),
+    };
+    let text = format!(
+        "lnd:\n  {lnd}\n\nCore Lightning (whoever may open its socket needs no rune):\n  {cln}\n"
+    );
+    Shown::new(json!({ "bake_macaroon": lnd, "create_rune": cln }), text)
 }
 
 /// Amounts are typed in sat and were bounded when they were parsed.
@@ -314,7 +320,7 @@ fn make(directory: &Path, full: bool) -> Result<Shown, Failure> {
          Next, name your node in the configuration (lnddir or cln_rpc), then run:\n\n  \
          debal doctor --config {0}\n  \
          debal agent --web --config {0}\n\n\
-         To found a group, see `debal member --help` and `debal genesis --help`.\n",
+         To rebalance together with other nodes, see `debal group --help`.\n",
         config.display(),
     );
     Ok(Shown::new(json, text))
@@ -328,6 +334,10 @@ fn verify(file: &Path) -> Result<Shown, Failure> {
     };
     let named = |error: &dyn std::fmt::Display| format!("{}: {error}", file.display());
     let bytes = read(file).map_err(|error| Failure::invalid(named(&error)))?;
+    if bytes.starts_with(debal_group::certificate::HEADER.as_bytes()) {
+        let verified = crate::group::verify_certificate(&bytes);
+        return verified.map(group_status::certificate).map_err(|it| Failure::invalid(named(&it)));
+    }
     let certificate = verify_file(&bytes).map_err(|error| Failure::invalid(named(&error)))?;
     let json = looks::certificate(&certificate);
     let mut text = format!(

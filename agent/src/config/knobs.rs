@@ -44,8 +44,16 @@ pub const KNOBS: &[Knob] = &[
         Kind::List,
         "",
         "[\"/ip4/127.0.0.1/tcp/0\"]",
-        "Addresses to listen on. Loopback until you decide to be reachable; port 0 takes a free \
-        one.",
+        "Addresses to listen on; port 0 takes a free one. In a group, TCP is used only if this is \
+        set.",
+    ),
+    knob(
+        "announce",
+        Kind::List,
+        "",
+        "[]",
+        "Addresses at which a group's members reach this one, if not those of the node and of \
+        `listen`: `host:port` of the node, or a multiaddr of the agent behind a forwarded port.",
     ),
     knob(
         "loopback",

@@ -204,6 +204,14 @@ impl Sources {
         })
     }
 
+    /// The addresses that a group's members are told, if the operator has set them.
+    pub(crate) fn announced(&self) -> Result<Vec<String>, ConfigError> {
+        Ok(match self.written()?.remove("announce") {
+            Some((Value::List(addresses), _)) => addresses,
+            _ => Vec::new(),
+        })
+    }
+
     /// What differs from the defaults, a line each with its place. No secret is shown.
     pub(crate) fn changes(&self) -> Result<String, ConfigError> {
         let (defaults, mut written) = (defaults()?, self.written()?);

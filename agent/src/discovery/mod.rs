@@ -91,7 +91,7 @@ pub fn start(
     }))
 }
 
-fn link(access: &NodeAccess) -> Result<Arc<dyn PeerLink>, Error> {
+pub(crate) fn link(access: &NodeAccess) -> Result<Arc<dyn PeerLink>, Error> {
     let refused = |error: &dyn std::fmt::Display| Error::Refused(error.to_string());
     match access {
         NodeAccess::Lnd(place) => {

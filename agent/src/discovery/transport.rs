@@ -7,7 +7,7 @@ use crate::config::AgentConfig;
 use crate::legs::Members;
 use crate::lightning::Attached;
 use debal_htlc::{Error, HtlcNode, LightningKey};
-use debal_net::{LightningLink, LightningPeer, NetHandle, NetOptions, PeerKey};
+use debal_net::{LightningLink, LightningPeer, LightningTransport, NetHandle, NetOptions, PeerKey};
 use debal_settle::peers::PeerLink;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,13 +16,13 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 /// Lets the subscription begin before an answer can come.
-const SUBSCRIBE_PAUSE: Duration = Duration::from_millis(500);
+pub(crate) const SUBSCRIBE_PAUSE: Duration = Duration::from_millis(500);
 /// New members and channel peers are looked for this often.
 const POLL_EVERY: Duration = Duration::from_secs(30);
 /// The network forgets the address of a member that stays unreachable; it is given again then.
 const DIAL_EVERY: Duration = Duration::from_secs(600);
 /// Pause before a node that is offline is subscribed to again.
-const RETRY_AFTER: Duration = Duration::from_secs(2);
+pub(crate) const RETRY_AFTER: Duration = Duration::from_secs(2);
 
 /// Between the node and the transport.
 pub(crate) struct Bridge {
@@ -43,19 +43,23 @@ pub(crate) fn prepare(
     };
     // The node was attached with the same settings, so only a node without messages fails here.
     let Ok(peers) = super::link(&lightning.node) else { return (options, None) };
-    let sender = Arc::clone(&peers);
-    let (link, transport) = LightningLink::new(move |to, frame| {
-        let peers = Arc::clone(&sender);
-        Box::pin(async move {
-            peers.send_frame(LightningKey(to.key()), &frame).await.map_err(std::io::Error::other)
-        })
-    });
+    let (link, transport) = over(Arc::clone(&peers));
     options.lightning = Some(transport);
     // A dial shows this machine's IP address, which a node behind Tor must not do unasked.
     let listens = config.listen.iter().any(|address| super::port_of_text(address, false).is_some());
     options.dial_ip = listens || lightning.find_peers || !config.bootstrap.is_empty();
     let (node, members) = attached.shared();
     (options, Some(Bridge { node, peers, members, link }))
+}
+
+/// A transport whose frames leave through the node.
+pub(crate) fn over(peers: Arc<dyn PeerLink>) -> (LightningLink, LightningTransport) {
+    LightningLink::new(move |to, frame| {
+        let peers = Arc::clone(&peers);
+        Box::pin(async move {
+            peers.send_frame(LightningKey(to.key()), &frame).await.map_err(std::io::Error::other)
+        })
+    })
 }
 
 impl Bridge {

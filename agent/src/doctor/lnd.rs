@@ -102,11 +102,22 @@ fn member_limitations(grants: &[Grant]) -> Option<String> {
 fn missing_methods(tasks: &[Task], swaps: bool, grants: &[Grant]) -> Vec<&'static str> {
     let wallet = debal_lnd::coins::allow_list().filter(|_| swaps);
     let needed = tasks.iter().flat_map(|task| task.lnd_methods()).chain(wallet);
+    // Only joining needs the node's signature.
+    missing_lnd_methods(needed, grants, &["SignMessage"])
+}
+
+/// The short names of the `needed` methods that a macaroon does not allow.
+pub(crate) fn missing_lnd_methods(
+    needed: impl Iterator<Item = (&'static str, &'static str)>,
+    grants: &[Grant],
+    unneeded: &[&str],
+) -> Vec<&'static str> {
     let missing = needed.filter(|(name, _)| !debal_lnd::covers(grants, name));
     let short = missing.filter_map(|(name, _)| name.rsplit('/').next());
-    // Cleaning up is optional; only `debal member` signs and `debal swaps recover` lists invoices.
-    let optional =
-        |name: &str| name.starts_with("Delete") || ["SignMessage", "ListInvoices"].contains(&name);
+    // Cleaning up is optional, and only `debal swaps recover` lists invoices.
+    let optional = |name: &str| {
+        name.starts_with("Delete") || name == "ListInvoices" || unneeded.contains(&name)
+    };
     let mut missing: Vec<_> = short.filter(|name| !optional(name)).collect();
     missing.sort_unstable();
     missing.dedup();

@@ -6,6 +6,8 @@
 mod cln;
 mod lnd;
 
+pub(crate) use lnd::missing_lnd_methods;
+
 use crate::config::{AgentConfig, NodeAccess};
 use debal_settle::permission::Task;
 use serde::Serialize;

@@ -1,8 +1,9 @@
 //! What the rest of the agent sees of its group: who is in it, who leads, and messages.
 
-use debal_crypto::{Digest, NodeId, Suite};
+use debal_crypto::Digest;
 use debal_cycles::NodeKey;
 pub(crate) use debal_net::Topic;
+use futures::future::BoxFuture;
 use serde_json::Value;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Instant;
@@ -30,8 +31,6 @@ pub(crate) struct GroupView {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct MemberView {
     pub(crate) key: NodeKey,
-    /// The key that its agent signs with.
-    pub(crate) identity: NodeId,
     pub(crate) alias: String,
     pub(crate) online: bool,
 }
@@ -49,12 +48,13 @@ pub(super) enum Outbound {
 }
 
 type CyclesStatus = Box<dyn Fn() -> Value + Send + Sync>;
+type Settlement = Box<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
 
 #[derive(Default)]
 struct Shared {
     inbound: Mutex<Option<mpsc::Receiver<Inbound>>>,
-    signer: OnceLock<Arc<dyn Suite>>,
     cycles_status: OnceLock<CyclesStatus>,
+    settlement: OnceLock<Settlement>,
 }
 
 /// Exists in every lone agent, in a group or not.
@@ -70,7 +70,6 @@ pub(crate) struct LinkEnd {
     pub(super) view: watch::Sender<Option<GroupView>>,
     pub(super) outbound: mpsc::Receiver<Outbound>,
     pub(super) inbound: mpsc::Sender<Inbound>,
-    shared: Arc<Shared>,
 }
 
 impl GroupLink {
@@ -80,12 +79,7 @@ impl GroupLink {
         let (inbound, inbound_receiver) = mpsc::channel(QUEUE);
         let shared =
             Arc::new(Shared { inbound: Mutex::new(Some(inbound_receiver)), ..Shared::default() });
-        let end = LinkEnd {
-            view: view_sender,
-            outbound: outbound_receiver,
-            inbound,
-            shared: Arc::clone(&shared),
-        };
+        let end = LinkEnd { view: view_sender, outbound: outbound_receiver, inbound };
         (Self { view, outbound, shared }, end)
     }
 
@@ -116,11 +110,6 @@ impl GroupLink {
         self.shared.inbound.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 
-    /// Signs as this member's [`MemberView::identity`]; present once there has been a view.
-    pub(crate) fn signer(&self) -> Option<Arc<dyn Suite>> {
-        self.shared.signer.get().cloned()
-    }
-
     /// Supplies the `cycles` object of the group's status. `debal group status` prints the
     /// strings of its `lines` array.
     pub(crate) fn provide_cycles_status(&self, status: impl Fn() -> Value + Send + Sync + 'static) {
@@ -128,14 +117,21 @@ impl GroupLink {
         let _ = self.shared.cycles_status.set(Box::new(status));
     }
 
+    /// Supplies what settles this member's debts before it leaves.
+    pub(crate) fn provide_settlement(
+        &self,
+        settle: impl Fn() -> BoxFuture<'static, ()> + Send + Sync + 'static,
+    ) {
+        let _ = self.shared.settlement.set(Box::new(settle));
+    }
+
+    pub(super) async fn settle(&self) {
+        if let Some(settle) = self.shared.settlement.get() {
+            settle().await;
+        }
+    }
+
     pub(super) fn cycles_status(&self) -> Value {
         self.shared.cycles_status.get().map_or(Value::Null, |status| status())
-    }
-}
-
-impl LinkEnd {
-    pub(super) fn set_signer(&self, signer: Arc<dyn Suite>) {
-        // A data directory has one identity, whichever group it is in.
-        let _ = self.shared.signer.set(signer);
     }
 }

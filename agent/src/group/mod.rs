@@ -1,6 +1,26 @@
 //! Membership in a group of protocol version 2, inside the lone agent.
+//!
+//! [`Membership`] answers the operator. While this node is in a group, a `Session` runs the
+//! protocol's state machine on libp2p, and the rest of the agent sees it through a [`GroupLink`].
 
-#[allow(dead_code)]
+mod alerts;
+mod connections;
+mod frames;
 pub(crate) mod link;
+mod membership;
+mod node;
+mod requests;
+mod session;
+mod settings;
+mod status;
+mod store;
+#[cfg(test)]
+mod tests;
 
-pub(crate) use link::{GroupLink, LinkEnd};
+pub(crate) use alerts::{NO_LEADER, PROBLEM};
+pub(crate) use link::GroupLink;
+pub(crate) use membership::Membership;
+pub(crate) use node::verify_certificate;
+pub(crate) use requests::{DEFAULT_EPOCH_MS, DEFAULT_INVITATION_S, IN_NETWORK, Request};
+pub(crate) use settings::Settings;
+pub(crate) use store::{has_left_network, mark_network_left};

@@ -1,1 +1,39 @@
-//! Membership, invitations and leader election of a group; no IO.
+//! Membership, invitations and leader election of a group. `SPEC.md` is normative.
+//!
+//! [`Group`] is one member's state machine. Its user passes in the time and what arrives, stores
+//! [`Group::snapshot`] when asked to, and carries out the [`Effect`]s. Like `debal-protocol`, it
+//! reads no clock, draws no randomness and does no IO.
+#![deny(clippy::indexing_slicing, clippy::arithmetic_side_effects)]
+#![cfg_attr(
+    test,
+    allow(
+        clippy::unwrap_used,
+        clippy::expect_used,
+        clippy::panic,
+        clippy::indexing_slicing,
+        clippy::arithmetic_side_effects
+    )
+)]
+
+pub mod certificate;
+mod clock;
+mod council;
+mod crypto;
+mod election;
+mod error;
+mod invitation;
+pub mod limits;
+mod machine;
+mod message;
+mod motions;
+mod records;
+mod roster;
+#[cfg(test)]
+mod tests;
+
+pub use crypto::{Crypto, VerifyBinding};
+pub use debal_cycles::NodeKey;
+pub use error::{GroupError, JoinRefusal};
+pub use invitation::{Invitation, InvitationError};
+pub use machine::{Effect, Group, MemberStatus, Standing, Verdict};
+pub use records::{Charter, Profile};

@@ -58,6 +58,24 @@ pub trait PeerLink: Send + Sync {
         let _ = received;
         Err(Error::Refused("it carries no custom messages".into()))
     }
+
+    /// What a node announces as its addresses, each `host:port`.
+    ///
+    /// # Errors
+    /// As above.
+    async fn addresses_of(&self, node: LightningKey) -> Result<Vec<String>> {
+        let _ = node;
+        Ok(Vec::new())
+    }
+
+    /// Connects this node to another at `host:port`, unless they are connected.
+    ///
+    /// # Errors
+    /// As above, or the other node is not there.
+    async fn connect_to(&self, node: LightningKey, address: &str) -> Result<()> {
+        let _ = (node, address);
+        Err(Error::Refused("it connects to no peers".into()))
+    }
 }
 
 #[async_trait]
@@ -83,6 +101,14 @@ impl PeerLink for debal_lnd::peers::Peers {
     async fn receive_frames(&self, received: OnGreeting<'_>) -> Result<()> {
         let ended = self.listen(FRAME, |peer, data| received(LightningKey(peer.0), data));
         ended.await.map_err(lnd::port_error)
+    }
+
+    async fn addresses_of(&self, node: LightningKey) -> Result<Vec<String>> {
+        self.addresses(NodeKey(node.0)).await.map_err(lnd::port_error)
+    }
+
+    async fn connect_to(&self, node: LightningKey, address: &str) -> Result<()> {
+        self.connect(NodeKey(node.0), address).await.map_err(lnd::port_error)
     }
 }
 
@@ -120,6 +146,14 @@ impl PeerLink for debal_cln::peers::Peers {
                 Err(error) => return Err(plugin_error(error)),
             }
         }
+    }
+
+    async fn addresses_of(&self, node: LightningKey) -> Result<Vec<String>> {
+        self.addresses(&node.to_string()).await.map_err(cln::port_error)
+    }
+
+    async fn connect_to(&self, node: LightningKey, address: &str) -> Result<()> {
+        self.connect(&node.to_string(), address).await.map_err(cln::port_error)
     }
 }
 

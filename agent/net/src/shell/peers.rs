@@ -69,6 +69,8 @@ impl Shell {
         let now = Instant::now();
         let key = match &control {
             Control::Dial { peer, .. }
+            | Control::DialOnly { peer, .. }
+            | Control::Disconnect(peer)
             | Control::Remember { peer, .. }
             | Control::Block(peer)
             | Control::Unblock(peer)
@@ -84,6 +86,12 @@ impl Shell {
                 self.book.configure(peer, address, now);
                 self.dial(peer);
             }
+            Control::DialOnly { addresses, .. } => {
+                self.book.forget(&peer);
+                addresses.into_iter().for_each(|address| self.book.configure(peer, address, now));
+                self.dial(peer);
+            }
+            Control::Disconnect(_) => drop(self.swarm.disconnect_peer_id(peer)),
             Control::Remember { address, .. } => self.learn(peer, address, now),
             Control::Block(_) => {
                 self.give_up(peer, SendFailure::Unreachable);
@@ -153,7 +161,7 @@ impl Shell {
 
     /// Dials known strangers while fewer than [`TARGET_PEERS`] are connected.
     pub(super) fn fill_up(&mut self) {
-        if self.peers.links.len() >= TARGET_PEERS {
+        if self.closed || self.peers.links.len() >= TARGET_PEERS {
             return;
         }
         let mut due = self.book.due_strangers(Instant::now());
@@ -245,7 +253,10 @@ impl Shell {
     /// Asks the routing table's neighbours where a peer is; the answer fills the book.
     fn look_up(&mut self, peer: PeerId) {
         let running = &self.peers.lookups;
-        if running.len() < LOOKUPS && !running.values().any(|sought| *sought == peer) {
+        if !self.closed
+            && running.len() < LOOKUPS
+            && !running.values().any(|sought| *sought == peer)
+        {
             let query = self.swarm.behaviour_mut().routing.get_closest_peers(peer);
             self.peers.lookups.insert(query, peer);
         }
@@ -280,7 +291,7 @@ impl Shell {
             return self.expel(peer, key, &info.protocol_version);
         }
         let now = Instant::now();
-        let addresses = info.listen_addrs.iter().take(BOOK_ADDRESSES);
+        let addresses = info.listen_addrs.iter().take(if self.closed { 0 } else { BOOK_ADDRESSES });
         for address in addresses.filter(|address| believable(address, self.loopback)) {
             self.book.learn(peer, without_peer(address), now);
             let routing = &mut self.swarm.behaviour_mut().routing;

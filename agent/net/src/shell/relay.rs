@@ -8,7 +8,13 @@ use std::time::Instant;
 use libp2p::gossipsub::{Message, MessageAcceptance};
 
 use super::Shell;
-use crate::{counters, event::NetEvent, key::PeerKey, limits::RELAY_MAX_BYTES, outbox::Parcel};
+use crate::{
+    counters,
+    event::NetEvent,
+    key::PeerKey,
+    limits::{CLOSED_RELAY_MAX_BYTES, RELAY_MAX_BYTES},
+    outbox::Parcel,
+};
 
 impl Shell {
     /// Sends directly, and as gossip too while there is no connection: the dial may well fail.
@@ -28,7 +34,7 @@ impl Shell {
         else {
             return MessageAcceptance::Reject;
         };
-        if message.data.len() > RELAY_MAX_BYTES
+        if message.data.len() > if self.closed { CLOSED_RELAY_MAX_BYTES } else { RELAY_MAX_BYTES }
             || !self.judge.knows(&signer)
             || !self.relay_rates.take(signer, Instant::now())
         {

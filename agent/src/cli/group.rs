@@ -1,0 +1,258 @@
+//! `debal group`: each command is a request to the running agent.
+
+use super::args::Target;
+use super::show::{number, sat, text};
+use super::{Failure, Shown, client, group_status, swaps};
+use crate::api::Op;
+use crate::group::{self, DEFAULT_EPOCH_MS, DEFAULT_INVITATION_S, IN_NETWORK, Request};
+use debal_group::Invitation;
+use debal_text::wrapped;
+use serde_json::Value;
+use std::io::{IsTerminal as _, Write as _};
+use std::time::{Duration, Instant};
+
+const HOUR_S: u64 = 3_600;
+/// How long an agent may take to stop as a network's member and start again.
+const RESTART_DEADLINE: Duration = Duration::from_secs(60);
+const RESTART_POLL: Duration = Duration::from_millis(200);
+
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Action {
+    /// Create a group with this node as its first member.
+    Create {
+        /// The group's name.
+        name: String,
+        /// Time between two plans.
+        #[arg(long, value_name = "MS", default_value_t = DEFAULT_EPOCH_MS)]
+        #[arg(value_parser = clap::value_parser!(u64).range(debal_group::limits::EPOCH_MS))]
+        epoch_ms: u64,
+        #[command(flatten)]
+        entry: Entry,
+    },
+    /// Print an invitation that admits one node.
+    Invite {
+        /// How long it is valid.
+        #[arg(long, value_name = "HOURS", default_value_t = DEFAULT_INVITATION_S / HOUR_S)]
+        hours: u64,
+        /// Where the newcomer reaches this node, if not at its announced addresses.
+        #[arg(long, value_name = "HOST:PORT")]
+        address: Vec<String>,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Join a group with an invitation.
+    Join {
+        /// What `debal group invite` printed.
+        #[arg(required = true)]
+        invitation: Vec<String>,
+        /// Do not ask for confirmation; without a terminal there is none.
+        #[arg(long, short)]
+        yes: bool,
+        #[command(flatten)]
+        entry: Entry,
+    },
+    /// Show the members, the leader and the state of cycles.
+    Status {
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Vote to make a guest a voter.
+    Promote(Subject),
+    /// Vote to remove a member.
+    Remove(Subject),
+    /// Settle open rebates and leave the group.
+    Leave {
+        #[command(flatten)]
+        target: Target,
+    },
+}
+
+#[derive(Debug, clap::Args)]
+struct Entry {
+    /// First leave the version 1 network that this agent is in; its history is kept.
+    #[arg(long)]
+    leave_network: bool,
+    #[command(flatten)]
+    target: Target,
+}
+
+#[derive(Debug, clap::Args)]
+struct Subject {
+    /// Its alias, or the beginning of its node's key.
+    member: String,
+    #[command(flatten)]
+    target: Target,
+}
+
+pub(super) fn run(args: Args) -> Result<Shown, Failure> {
+    match args.action {
+        Action::Create { name, epoch_ms, entry } => {
+            let terms = check(&entry, None)?;
+            let request = Request::Create { name, epoch_ms: Some(epoch_ms) };
+            let status = client::ask(&entry.target, &request)?;
+            let text = format!(
+                "Created group {}.\n\n{}\nNext, run `debal group invite` once for each member.\n",
+                text(&status, "name"),
+                notice(&terms)
+            );
+            Ok(Shown::new(status, text))
+        }
+        Action::Invite { hours, address, target } => invite(&target, hours, address),
+        Action::Join { invitation, yes, entry } => join(invitation.concat(), yes, &entry),
+        Action::Status { target } => {
+            let status = client::ask(&target, &Request::Status {})?;
+            let text = group_status::text(&status);
+            Ok(Shown::new(status, text))
+        }
+        Action::Promote(Subject { member, target }) => {
+            let answer = client::ask(&target, &Request::Promote { member })?;
+            let text = match text(&answer, "role") {
+                "voter" => format!("{} is a voter now.\n", text(&answer, "alias")),
+                _ => pending(&answer, "promote", "promotion_votes"),
+            };
+            Ok(Shown::new(answer, text))
+        }
+        Action::Remove(Subject { member, target }) => {
+            let answer = client::ask(&target, &Request::Remove { member })?;
+            let text = match answer["role"] {
+                Value::Null => format!("{} has been removed.\n", text(&answer, "alias")),
+                _ => pending(&answer, "remove", "removal_votes"),
+            };
+            Ok(Shown::new(answer, text))
+        }
+        Action::Leave { target } => {
+            let answer = client::ask(&target, &Request::Leave {})?;
+            let mut text = "Left the group. The agent goes on alone.\n".to_owned();
+            if number(&answer, "members_told") == 0 {
+                text += "No member was connected. Any others will see this node as offline.\n";
+            }
+            let owed =
+                ["owed_to_us_msat", "owed_by_us_msat"].map(|it| number(&answer["cycles"], it));
+            if owed.iter().any(|msat| *msat >= 1_000) {
+                let [to_us, by_us] = owed.map(sat);
+                text +=
+                    &format!("Rebates stay open: {to_us} sat owed to you, {by_us} sat by you.\n");
+            }
+            Ok(Shown::new(answer, text))
+        }
+    }
+}
+
+fn pending(answer: &Value, verb: &str, votes: &str) -> String {
+    let key: String = text(answer, "key").chars().take(12).collect();
+    let (alias, votes, needed) =
+        (text(answer, "alias"), number(answer, votes), number(answer, "majority"));
+    format!(
+        "Voted to {verb} {alias}: {votes} of the {needed} votes needed.\n\
+         Other voters agree with: debal group {verb} {key}\n"
+    )
+}
+
+fn invite(target: &Target, hours: u64, addresses: Vec<String>) -> Result<Shown, Failure> {
+    let request = Request::Invite { expires_in_s: Some(hours.saturating_mul(HOUR_S)), addresses };
+    let answer = client::ask(target, &request)?;
+    let mut advice = format!(
+        "Send this privately to one operator, who runs `debal group join INVITATION`. It works \
+         once, within {hours} h, while this agent is running."
+    );
+    if answer["addresses"].as_array().is_none_or(Vec::is_empty) {
+        advice += " This node announces no address, so the two nodes must be peers already; \
+                   otherwise pass --address HOST:PORT.";
+    }
+    tell(&wrapped(&advice, 0));
+    let text = format!("{}\n", text(&answer, "invitation"));
+    Ok(Shown::new(answer, text))
+}
+
+/// For people, beside what a script reads from standard output.
+fn tell(text: &str) {
+    let _ = std::io::stderr().write_all(text.as_bytes());
+}
+
+fn join(invitation: String, yes: bool, entry: &Entry) -> Result<Shown, Failure> {
+    let parsed: Invitation = invitation.parse().map_err(|it| Failure::invalid(format!("{it}")))?;
+    let terms = check(entry, Some(invitation.clone()))?;
+    let name = debal_text::visible(&parsed.charter.name);
+    tell(&format!(
+        "Group {name}, by invitation of node\n{}\n\n{}\n",
+        parsed.inviter_node,
+        notice(&terms)
+    ));
+    if !yes && std::io::stdin().is_terminal() {
+        tell("Join? [y/N] ");
+        let mut answer = String::new();
+        let _ = std::io::stdin().read_line(&mut answer);
+        if !matches!(answer.trim().to_lowercase().as_str(), "y" | "yes") {
+            return Err(Failure::failed("not joined; the invitation is still valid"));
+        }
+    }
+    let status = client::ask(&entry.target, &Request::Join { invitation })?;
+    let members = status["members"].as_array().map_or(0, Vec::len);
+    let text = format!("Joined group {name} of {members} members; see `debal group status`.\n");
+    Ok(Shown::new(status, text))
+}
+
+/// What membership means for this node.
+fn notice(terms: &Value) -> String {
+    let cycles = match text(terms, "mode") {
+        "observe" => "rebalancing.mode is observe, so this node takes part in no cycle.".to_owned(),
+        "suggest" => "rebalancing.mode is suggest, so cycles need your approval.".to_owned(),
+        _ => format!(
+            "Cycles run without asking, within the fee budget of {} sat a day. Set \
+             rebalancing.mode to observe or suggest to change that.",
+            sat(number(terms, "budget_day_msat"))
+        ),
+    };
+    let shared = "Members will see this node's alias and addresses, the bucketed balances and \
+                  offers of its public channels, what its rebalancing HTLCs reveal about other \
+                  channels, and the outcomes of cycles. `debal privacy` shows what is published.";
+    wrapped(&format!("{shared}\n\n{cycles}"), 0)
+}
+
+/// Has the agent check its node and its permissions, after moving it out of a network if asked to.
+fn check(entry: &Entry, invitation: Option<String>) -> Result<Value, Failure> {
+    let (request, target) = (Request::Check { invitation }, &entry.target);
+    match client::ask(target, &request) {
+        Err(failure) if failure.kind == IN_NETWORK && entry.leave_network => {}
+        answer => return answer,
+    }
+    leave_network(target)?;
+    let deadline = Instant::now() + RESTART_DEADLINE;
+    while client::ask(target, &Request::Status {}).is_err() && Instant::now() < deadline {
+        std::thread::sleep(RESTART_POLL);
+    }
+    client::ask(target, &request)
+}
+
+/// Stops the network's driver, which is safe only while nothing depends on it. The agent then
+/// goes on in the same process.
+fn leave_network(target: &Target) -> Result<(), Failure> {
+    let status = client::ask(target, &Op::Status)?;
+    if status["legs"].is_null() && status["mode"].is_null() {
+        return Err(Failure::invalid("this agent has no Lightning node, which a group needs"));
+    }
+    client::ask(target, &Op::Drain { on: true })?;
+    let audit = client::ask(target, &Op::Audit)?;
+    let (legs, swaps) =
+        (audit["open_transfers"].as_array().map_or(0, Vec::len), swaps::unfinished(&audit));
+    if legs + swaps > 0 {
+        client::ask(target, &Op::Drain { on: status["draining"] == true })?;
+        return Err(Failure::failed(format!(
+            "{legs} transfers and {swaps} swaps are open; `debal drain` waits until they have ended"
+        )));
+    }
+    // A stalled network cannot take note of it.
+    let _ = client::ask(target, &Op::Leave);
+    let socket = client::socket_of(target)?;
+    let directory = socket.parent().unwrap_or(std::path::Path::new(""));
+    group::mark_network_left(directory)
+        .map_err(|error| Failure::failed(format!("{}: {error}", directory.display())))?;
+    tell("Left the version 1 network.\n");
+    client::ask(target, &Op::Stop).map(drop)
+}

@@ -1,0 +1,123 @@
+//! A group's status and its certificates, for people.
+
+use super::Shown;
+use super::show::{number, table, text as field};
+use debal_cycles::NodeKey;
+use debal_group::certificate::VerifiedCertificate;
+use debal_text::wrapped;
+use serde_json::{Value, json};
+
+/// Width of the column of labels.
+const INDENT: usize = 9;
+/// Longer aliases are cut, to stay within 80 columns.
+const ALIAS_CHARS: usize = 24;
+
+fn line(label: &str, text: &str) -> String {
+    wrapped(&format!("{label:INDENT$}{text}"), INDENT)
+}
+
+fn duration(ms: u64) -> String {
+    match ms.div_ceil(1_000) {
+        seconds @ ..120 => format!("{seconds} s"),
+        seconds => format!("{} min", seconds / 60),
+    }
+}
+
+fn each(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+pub(super) fn text(status: &Value) -> String {
+    let problems: String =
+        each(&status["problems"]).filter_map(Value::as_str).map(|it| line("problem", it)).collect();
+    match field(status, "state") {
+        "none" => {
+            return "Not in a group; see `debal group create` and `debal group join`.\n".into();
+        }
+        "joining" => {
+            return format!("Joining {}: waiting for the inviter.\n", field(status, "name"));
+        }
+        "waiting" => return problems,
+        _ => {}
+    }
+    let id: String = field(status, "id").chars().take(16).collect();
+    let mut text = line("group", &format!("{} ({id})", field(status, "name")));
+    let [length, remaining] =
+        ["epoch_ms", "epoch_remaining_ms"].map(|it| duration(number(status, it)));
+    text +=
+        &line("epoch", &format!("{}, ends in {remaining} of {length}", number(status, "epoch")));
+    let leader = status["leader_alias"].as_str().or(status["no_leader"].as_str());
+    text += &line("leader", leader.unwrap_or("being elected"));
+    if let unused @ 1.. = number(status, "open_invitations") {
+        text += &line("invited", &format!("{unused} not yet joined"));
+    }
+    let cycles = each(&status["cycles"]["lines"]).filter_map(Value::as_str);
+    let cycles: String = cycles.map(|line| wrapped(line, 2)).collect();
+    [text + &problems, members(status), cycles]
+        .into_iter()
+        .filter(|it| !it.is_empty())
+        .collect::<Vec<_>>()
+        .join("\n")
+}
+
+fn members(status: &Value) -> String {
+    let (mut rows, majority) =
+        (table(&["member", "node", "role", "state", ""]), number(status, "majority"));
+    for member in each(&status["members"]) {
+        let states = [("me", "this node"), ("online", "online"), ("lapsed", "absent")];
+        let state = states.into_iter().find(|(flag, _)| member[*flag] == true);
+        let votes = [("removal_votes", "removal"), ("promotion_votes", "promotion")];
+        let note = votes.into_iter().find(|(votes, _)| number(member, votes) > 0);
+        let note =
+            note.map(|(votes, what)| format!("{what}: {}/{majority}", number(member, votes)));
+        rows.add_row([
+            field(member, "alias").chars().take(ALIAS_CHARS).collect(),
+            field(member, "key").chars().take(12).collect(),
+            field(member, "role").to_owned(),
+            state.map_or("offline", |(_, state)| state).to_owned(),
+            note.unwrap_or_default(),
+        ]);
+    }
+    let mut text = format!("{}\n", rows.trim_fmt());
+    if each(&status["members"]).any(|member| member["role"] == "guest") {
+        text += &format!(
+            "\nGuests take part in cycles. One gets a vote when {majority} voter(s) have run\n\
+             `debal group promote MEMBER`.\n"
+        );
+    }
+    text
+}
+
+pub(super) fn certificate(verified: VerifiedCertificate) -> Shown {
+    let VerifiedCertificate { group, roster, epoch, round, leader, issuer, .. } = verified;
+    let keys = |keys: &[NodeKey]| keys.iter().map(ToString::to_string).collect::<Vec<_>>();
+    let name = debal_text::visible(&verified.name);
+    let mut text = format!("valid: the leader of epoch {epoch} (round {round}) is\n  {leader}\n");
+    text += &format!("group    {name}\nid       {group}\nissuer   {issuer}\n");
+    text += &format!("votes    {} of {} counted\n", verified.votes.len(), verified.counted.len());
+    for node in &verified.counted {
+        text += &format!(
+            "{:INDENT$}{node}\n",
+            if verified.votes.contains(node) { "voted" } else { "counted" }
+        );
+    }
+    text.extend(verified.not_counted.iter().map(|node| format!("{:INDENT$}{node}\n", "left out")));
+    if !verified.not_counted.is_empty() {
+        text += "That those left out were absent or new is the issuer's word.\n";
+    }
+    text += "Check that the id is your group's: `debal group status` prints it.\n";
+    let json = json!({
+        "version": 2,
+        "group": group.to_string(),
+        "name": name,
+        "roster": roster.to_string(),
+        "epoch": epoch,
+        "round": round,
+        "leader": leader.to_string(),
+        "issuer": issuer.to_string(),
+        "voted": keys(&verified.votes),
+        "counted": keys(&verified.counted),
+        "not_counted": keys(&verified.not_counted),
+    });
+    Shown::new(json, text)
+}

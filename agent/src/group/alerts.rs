@@ -1,0 +1,118 @@
+//! Turns changes of the group's state into events, each reported once.
+
+use super::status::{list, name_of};
+use crate::driver::feed::{Entry, Feed, FeedEvent};
+use crate::keeping::report;
+use debal_cycles::NodeKey;
+use debal_group::{Group, MemberStatus};
+use debal_protocol::event::Event;
+use debal_protocol::{Epoch, Now};
+use std::collections::BTreeMap;
+
+/// The kind of the warning that elections fail.
+pub(crate) const NO_LEADER: &str = "group_no_leader";
+/// The kind of the warning that this node cannot take part.
+pub(crate) const PROBLEM: &str = "group_problem";
+/// The kind of news about members.
+pub(super) const NEWS: &str = "group";
+/// One epoch without a leader is a restart or a lost message.
+const LEADERLESS_EPOCHS: u32 = 2;
+
+pub(super) struct Alerts {
+    feed: Feed,
+    /// The epoch last seen, and whether it had a leader.
+    epoch: Option<(u64, bool)>,
+    /// Whole epochs in a row without a leader.
+    pub(super) leaderless: u32,
+    /// Members by name; without a name until it is known.
+    members: Option<BTreeMap<NodeKey, Option<String>>>,
+    isolated: bool,
+    clock_is_off: bool,
+}
+
+impl Alerts {
+    pub(super) const fn new(feed: Feed) -> Self {
+        Self {
+            feed,
+            epoch: None,
+            leaderless: 0,
+            members: None,
+            isolated: false,
+            clock_is_off: false,
+        }
+    }
+
+    pub(super) fn observe(&mut self, group: &Group, members: &[MemberStatus], now: Now) {
+        self.observe_election(group, members, now);
+        self.observe_members(members);
+        let lapsed = members.iter().filter(|member| member.lapsed).count();
+        let isolated = lapsed > 0 && lapsed + 1 == members.len();
+        if isolated && !self.isolated {
+            let text = "No other member of the group can be reached; see `debal group status`";
+            report(&self.feed, PROBLEM, text.to_owned());
+        }
+        let clock = clock_warning(group.clock_correction_ms());
+        if let Some(text) = clock.clone().filter(|_| !self.clock_is_off) {
+            report(&self.feed, crate::clock_check::KIND, text);
+        }
+        (self.isolated, self.clock_is_off) = (isolated, clock.is_some());
+    }
+
+    fn observe_election(&mut self, group: &Group, members: &[MemberStatus], now: Now) {
+        let (epoch, leader) = (group.epoch(), group.leader());
+        let before = self.epoch.replace((epoch, leader.is_some()));
+        if let Some((ended, false)) = before.filter(|(before, _)| *before != epoch) {
+            self.feed
+                .push(Entry::now(FeedEvent::Core(Event::EpochSkipped { epoch: Epoch(ended) })));
+            self.leaderless = self.leaderless.saturating_add(1);
+            if self.leaderless == LEADERLESS_EPOCHS {
+                let offline = list(members.iter().filter(|it| it.voter && !it.online).map(name_of));
+                let text = format!(
+                    "The group has had no leader for {LEADERLESS_EPOCHS} epochs, so no cycles are \
+                     planned. Voters offline: {offline}"
+                );
+                report(&self.feed, NO_LEADER, text);
+            }
+        }
+        let leader = members.iter().find(|member| Some(member.node) == leader);
+        if let Some(leader) = leader.filter(|_| before != Some((epoch, true))) {
+            let elapsed_ms = group.charter().epoch_ms.saturating_sub(group.epoch_remaining_ms(now));
+            let (epoch, round) = (Epoch(epoch), group.leader_round().unwrap_or(0));
+            let event = Event::EpochCertified { epoch, leader: leader.identity, round, elapsed_ms };
+            self.feed.push(Entry::now(FeedEvent::Core(event)));
+            if std::mem::take(&mut self.leaderless) >= LEADERLESS_EPOCHS {
+                report(&self.feed, NEWS, "The group has a leader again".to_owned());
+            }
+        }
+    }
+
+    fn observe_members(&mut self, members: &[MemberStatus]) {
+        let first_look = self.members.is_none();
+        let mut before = self.members.take().unwrap_or_default();
+        let mut current = BTreeMap::new();
+        for member in members {
+            let was_reported = first_look || before.remove(&member.node).flatten().is_some();
+            // The alias arrives just after the admission.
+            let name = (was_reported || member.has_contact).then(|| name_of(member));
+            if let Some(name) = name.as_ref().filter(|_| !was_reported) {
+                report(&self.feed, NEWS, format!("{name} has joined the group"));
+            }
+            current.insert(member.node, name);
+        }
+        for name in before.into_values().flatten() {
+            report(&self.feed, NEWS, format!("{name} is no longer a member of the group"));
+        }
+        self.members = Some(current);
+    }
+}
+
+pub(super) fn clock_warning(correction_ms: i64) -> Option<String> {
+    let direction = if correction_ms > 0 { "behind" } else { "ahead of" };
+    (correction_ms != 0).then(|| {
+        format!(
+            "This machine's clock is about {} s {direction} the other members'. The agent follows \
+             theirs; synchronise the clock (NTP)",
+            correction_ms.unsigned_abs() / 1_000
+        )
+    })
+}

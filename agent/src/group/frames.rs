@@ -1,0 +1,104 @@
+//! Passes the node's custom messages to the transport, from the nodes that may send them.
+//!
+//! Other nodes get no answer, so they neither learn that this one runs DEBAL nor cost it memory.
+
+use crate::discovery::transport::RETRY_AFTER;
+use debal_cycles::NodeKey;
+use debal_htlc::LightningKey;
+use debal_net::{LightningLink, LightningPeer};
+use debal_settle::peers::PeerLink;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+/// Unknown nodes that are heard at a time while an invitation is valid.
+const STRANGERS: usize = 16;
+/// How long one of them has to join.
+pub(super) const STRANGER_STAY: Duration = Duration::from_secs(60);
+/// What one may send in that time; a handshake and a request take about 3 kB.
+const STRANGER_BYTES: usize = 64 << 10;
+
+#[derive(Default)]
+struct Senders {
+    known: BTreeSet<NodeKey>,
+    invitation_open: bool,
+    /// Since when, and how many bytes.
+    strangers: BTreeMap<NodeKey, (Instant, usize)>,
+    problem: Option<String>,
+}
+
+/// Who is heard. Clones share their content.
+#[derive(Clone, Default)]
+pub(super) struct FrameFilter(Arc<Mutex<Senders>>);
+
+impl FrameFilter {
+    fn senders(&self) -> MutexGuard<'_, Senders> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn set(&self, known: BTreeSet<NodeKey>, invitation_open: bool) {
+        let mut senders = self.senders();
+        (senders.known, senders.invitation_open) = (known, invitation_open);
+    }
+
+    /// Why no message can be received, if that is so.
+    pub(super) fn problem(&self) -> Option<String> {
+        self.senders().problem.clone()
+    }
+
+    fn admits(&self, node: NodeKey, bytes: usize, now: Instant) -> bool {
+        let mut senders = self.senders();
+        if senders.known.contains(&node) {
+            return true;
+        }
+        let Senders { known, invitation_open, strangers, .. } = &mut *senders;
+        strangers.retain(|node, (since, _)| now - *since < STRANGER_STAY && !known.contains(node));
+        if !*invitation_open || (strangers.len() >= STRANGERS && !strangers.contains_key(&node)) {
+            return false;
+        }
+        let (_, sent) = strangers.entry(node).or_insert((now, 0));
+        *sent = sent.saturating_add(bytes);
+        *sent <= STRANGER_BYTES
+    }
+
+    /// Runs until the task is dropped.
+    pub(super) async fn forward(self, peers: Arc<dyn PeerLink>, link: LightningLink) {
+        let received = |from: LightningKey, frame: &[u8]| {
+            if self.admits(from.0.into(), frame.len(), Instant::now()) {
+                link.receive(LightningPeer::new(from.0), frame);
+            }
+        };
+        loop {
+            let mut receiving = peers.receive_frames(&received);
+            // A subscription that fails does so at once.
+            let ended = match tokio::time::timeout(RETRY_AFTER, &mut receiving).await {
+                Ok(ended) => ended,
+                Err(_) => {
+                    self.senders().problem = None;
+                    receiving.await
+                }
+            };
+            link.reset();
+            self.senders().problem = ended.err().map(|error| error.to_string());
+            tokio::time::sleep(RETRY_AFTER).await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn strangers_are_heard_only_during_an_invitation_and_within_limits() {
+        let (filter, now) = (FrameFilter::default(), Instant::now());
+        let node = |number: u8| NodeKey::from([number; 33]);
+        filter.set([node(0)].into(), false);
+        assert!(filter.admits(node(0), 1 << 20, now) && !filter.admits(node(1), 1, now));
+        filter.set([node(0)].into(), true);
+        assert_eq!((1..=255).filter(|it| filter.admits(node(*it), 1, now)).count(), STRANGERS);
+        assert_eq!((0..100).filter(|_| filter.admits(node(1), 1_024, now)).count(), 63);
+        assert!(filter.admits(node(0), 1, now));
+        assert!(filter.admits(node(255), 1, now + STRANGER_STAY));
+    }
+}

@@ -1,0 +1,343 @@
+//! The life of a membership: created or joined, resumed after a restart, and left.
+
+use super::alerts::{NEWS, PROBLEM};
+use super::link::{GroupLink, LinkEnd};
+use super::node::{self, Keys, Node, NodeError};
+use super::session::{Parts, Session, SessionHandle};
+use super::settings::Settings;
+use super::store::StateFile;
+use crate::api::ApiError;
+use crate::clock::{self, Clock};
+use crate::driver::feed::Feed;
+use crate::keeping::report;
+use crate::lightning;
+use debal_group::{Charter, Group, GroupError, Invitation, Standing};
+use serde_json::{Value, json};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep, timeout};
+
+/// A connection over Tor, a handshake and the roster take less.
+const JOIN_DEADLINE: Duration = Duration::from_secs(90);
+const JOIN_POLL: Duration = Duration::from_millis(100);
+/// Pause before a node that is offline is asked again.
+const RETRY_OFFLINE: Duration = Duration::from_secs(2);
+/// The same after any other failure.
+const RETRY_FAILED: Duration = Duration::from_secs(30);
+/// How long `leave` waits for rebates to be paid.
+const SETTLE_DEADLINE: Duration = Duration::from_secs(60);
+/// The inviter judges an invitation; our clock, which may be wrong, only one that is long past.
+const EXPIRY_SLACK_MS: u64 = 3_600_000;
+
+#[derive(Default)]
+struct State {
+    session: Option<SessionHandle>,
+    /// Ends after the session, once the node is free for another agent.
+    occupation: Option<JoinHandle<()>>,
+    /// Why a member has no session.
+    problem: Option<String>,
+}
+
+/// This agent's place in a group, or outside one.
+pub(crate) struct Membership {
+    pub(super) settings: Settings,
+    link: GroupLink,
+    link_end: Arc<tokio::sync::Mutex<LinkEnd>>,
+    feed: Feed,
+    file: StateFile,
+    state: Mutex<State>,
+    /// Held while a session is being started or ended.
+    changing: tokio::sync::Mutex<()>,
+}
+
+impl From<NodeError> for ApiError {
+    fn from(error: NodeError) -> Self {
+        let kind = match &error {
+            NodeError::Permissions(_) | NodeError::Taken(_) => "refused",
+            NodeError::Node(error) if error.is_passing() => "unavailable",
+            _ => "failed",
+        };
+        Self::new(kind, error.to_string())
+    }
+}
+
+pub(super) fn group_error(error: GroupError) -> ApiError {
+    let is_input = matches!(error, GroupError::Name | GroupError::EpochLength);
+    ApiError::new(if is_input { "invalid" } else { "refused" }, error.to_string())
+}
+
+fn failed(error: impl std::fmt::Display) -> ApiError {
+    ApiError::new("failed", error.to_string())
+}
+
+impl Membership {
+    pub(crate) fn new(settings: Settings, link: GroupLink, end: LinkEnd, feed: Feed) -> Arc<Self> {
+        let (file, link_end) = (StateFile::in_directory(&settings.directory), Arc::new(end.into()));
+        let (state, changing) = Default::default();
+        Arc::new(Self { settings, link, link_end, feed, file, state, changing })
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn session(&self) -> Option<SessionHandle> {
+        self.state().session.clone().filter(|session| !session.has_ended())
+    }
+
+    /// Runs `call` in the session, and fails if its result could not be saved.
+    pub(super) async fn call<T: Send + 'static>(
+        &self,
+        call: impl FnOnce(&mut Session) -> Result<T, ApiError> + Send + 'static,
+    ) -> Result<T, ApiError> {
+        let session = self.session().ok_or_else(|| self.no_session())?;
+        let result = session.call(call).await.ok_or_else(|| self.no_session())??;
+        match session.call(|session| session.save_error.clone()).await.flatten() {
+            Some(error) => Err(failed(error)),
+            None => Ok(result),
+        }
+    }
+
+    fn no_session(&self) -> ApiError {
+        if self.file.exists() {
+            return ApiError::new("unavailable", self.problem());
+        }
+        let text = "this agent is not in a group; see `debal group create` and `debal group join`";
+        ApiError::new("unsupported", text)
+    }
+
+    fn problem(&self) -> String {
+        self.state()
+            .problem
+            .clone()
+            .unwrap_or_else(|| "Connecting to the Lightning node".to_owned())
+    }
+
+    /// Null outside a group.
+    pub(super) async fn status(&self) -> Value {
+        let running = match self.session() {
+            Some(session) => session.call(|session| session.status()).await,
+            None => None,
+        };
+        let mut status = match running {
+            Some(status) => status,
+            None if !self.file.exists() => return Value::Null,
+            None => json!({ "state": "waiting", "problems": [self.problem()], "members": [] }),
+        };
+        status["cycles"] = self.link.cycles_status();
+        status
+    }
+
+    /// Keeps a session running whenever the data directory belongs to a member.
+    pub(crate) fn resume(self: &Arc<Self>) -> JoinHandle<()> {
+        let this = Arc::clone(self);
+        tokio::spawn(async move {
+            loop {
+                let pause = match this.resume_once().await {
+                    Ok(()) => RETRY_OFFLINE,
+                    Err(ApiError { kind, message }) => {
+                        let text = format!("This node cannot take part in its group: {message}");
+                        let is_new =
+                            this.state().problem.replace(text.clone()) != Some(text.clone());
+                        // The liquidity manager reports a node that is offline.
+                        let is_offline = kind == "unavailable";
+                        if is_new && !is_offline {
+                            report(&this.feed, PROBLEM, text);
+                        }
+                        if is_offline { RETRY_OFFLINE } else { RETRY_FAILED }
+                    }
+                };
+                sleep(pause).await;
+            }
+        })
+    }
+
+    async fn resume_once(&self) -> Result<(), ApiError> {
+        let _changing = self.changing.lock().await;
+        if self.session().is_some() || !self.file.exists() {
+            return Ok(());
+        }
+        let keys = Keys::open(&self.settings.directory)?;
+        let in_file = |error: &dyn std::fmt::Display| {
+            let path = self.file.path().display();
+            failed(format!(
+                "{path}: {error}; restore it, or run `debal group leave` and join again"
+            ))
+        };
+        let snapshot = self.file.load().map_err(|error| in_file(&error))?;
+        let group = Group::restore(keys.crypto(), &snapshot).map_err(|error| in_file(&error))?;
+        let node = Node::reach(&self.settings.node).await?;
+        let (member, key) = (group.profile().node, node.info.key);
+        if member != key.0.into() {
+            return Err(failed(format!("the member is node {member}, but {key} is configured")));
+        }
+        self.start(node, keys, group, None).await.map(drop)
+    }
+
+    async fn start(
+        &self,
+        node: Node,
+        keys: Keys,
+        group: Group,
+        invitation: Option<Invitation>,
+    ) -> Result<SessionHandle, ApiError> {
+        self.stop().await;
+        let replaced = node.occupy(keys.identity()).await?;
+        let node_addresses = match &node.peers {
+            Some(peers) => peers.addresses_of(node.info.key).await.unwrap_or_default(),
+            None => Vec::new(),
+        };
+        let started = Session::start(Parts {
+            group,
+            keys,
+            invitation,
+            peers: node.peers,
+            alias: node.info.alias,
+            node_addresses,
+            transport: self.settings.transport.clone(),
+            file: self.file.clone(),
+            feed: self.feed.clone(),
+            link: Arc::clone(&self.link_end).lock_owned().await,
+            clock: Clock::start(),
+        });
+        let session = match started.await {
+            Ok(session) => session,
+            Err(error) => {
+                lightning::leave(&*node.client).await;
+                return Err(failed(error));
+            }
+        };
+        let watched = session.clone();
+        let occupation = tokio::spawn(async move {
+            tokio::select! {
+                () = watched.ended() => lightning::leave(&*node.client).await,
+                _ = replaced => watched.stop().await,
+            }
+        });
+        *self.state() =
+            State { session: Some(session.clone()), occupation: Some(occupation), problem: None };
+        Ok(session)
+    }
+
+    /// Ends the session, if there is one; the membership stays.
+    pub(crate) async fn stop(&self) {
+        let (session, occupation) = (self.session(), self.state().occupation.take());
+        if let Some(session) = session {
+            session.stop().await;
+        }
+        if let Some(occupation) = occupation {
+            // It does not panic, and is never aborted.
+            let _ = occupation.await;
+        }
+    }
+
+    /// What must hold before a group is created or joined.
+    pub(super) async fn check(&self) -> Result<Node, ApiError> {
+        if self.file.exists() || self.session().is_some() {
+            let name = self.link.view().borrow().as_ref().map(|view| format!(" ({})", view.name));
+            let text = format!(
+                "this node is in a group already{}. It can be in one only, because two would both \
+                 count on the same liquidity; run `debal group leave` first",
+                name.unwrap_or_default()
+            );
+            return Err(ApiError::new("refused", text));
+        }
+        node::check_permissions(&self.settings)?;
+        Ok(Node::reach(&self.settings.node).await?)
+    }
+
+    pub(super) async fn create(&self, name: &str, epoch_ms: u64) -> Result<(), ApiError> {
+        self.check().await?;
+        let _changing = self.changing.lock().await;
+        let (node, keys) = (self.check().await?, Keys::open_or_create(&self.settings.directory)?);
+        let charter = Charter::new(name, epoch_ms, clock::unix_ms(), keys.identity());
+        let charter = charter.map_err(group_error)?;
+        let profile = node.profile(&keys, &charter.id()).await?;
+        let group = Group::found(keys.crypto(), charter, profile).map_err(group_error)?;
+        self.start(node, keys, group, None).await?;
+        let saved = self.call(|_| Ok(())).await;
+        match &saved {
+            Ok(()) => {
+                report(&self.feed, NEWS, format!("Created group {}", debal_text::visible(name)))
+            }
+            Err(_) => self.stop().await,
+        }
+        saved
+    }
+
+    pub(super) fn check_invitation(invitation: &Invitation, node: &Node) -> Result<(), ApiError> {
+        if invitation.inviter_node == node.info.key.0.into() {
+            return Err(ApiError::invalid("this invitation was issued by this very node"));
+        }
+        if invitation.expires_ms.saturating_add(EXPIRY_SLACK_MS) < clock::unix_ms() {
+            return Err(ApiError::new("refused", "the invitation has expired; ask for a new one"));
+        }
+        Ok(())
+    }
+
+    pub(super) async fn join(&self, invitation: Invitation) -> Result<(), ApiError> {
+        self.check().await?;
+        let _changing = self.changing.lock().await;
+        let (node, keys) = (self.check().await?, Keys::open_or_create(&self.settings.directory)?);
+        Self::check_invitation(&invitation, &node)?;
+        let profile = node.profile(&keys, &invitation.charter.id()).await?;
+        let group = Group::join(keys.crypto(), &invitation, profile).map_err(group_error)?;
+        let session = self.start(node, keys, group, Some(invitation.clone())).await?;
+        let deadline = Instant::now() + JOIN_DEADLINE;
+        let error = loop {
+            let look = session.call(|it| (it.group.standing(), it.filter.problem())).await;
+            match look {
+                Some((Standing::Member, _)) => {
+                    let name = debal_text::visible(&invitation.charter.name);
+                    report(&self.feed, NEWS, format!("Joined group {name}"));
+                    return self.call(|_| Ok(())).await;
+                }
+                Some((Standing::Refused(why), _)) => {
+                    break ApiError::new("refused", why.to_string());
+                }
+                Some((_, Some(problem))) if self.settings.transport.listen.is_empty() => {
+                    break failed(format!("no custom messages arrive: {problem}"));
+                }
+                Some(_) if Instant::now() < deadline => sleep(JOIN_POLL).await,
+                _ => break unanswered(&invitation),
+            }
+        };
+        self.stop().await;
+        Err(error)
+    }
+
+    /// Returns how many members were told directly, and the rebates that stay open.
+    pub(super) async fn leave(&self) -> Result<Value, ApiError> {
+        if !self.file.exists() {
+            return Err(self.no_session());
+        }
+        let _changing = self.changing.lock().await;
+        let mut told = 0;
+        if let Some(session) = self.session() {
+            // Debts that stay open stay in the books.
+            let _ = timeout(SETTLE_DEADLINE, self.link.settle()).await;
+            let leave = |session: &mut Session| {
+                session.group.leave(session.clock.now());
+                let members = session.group.members();
+                members.iter().filter(|it| session.connected.contains_key(&it.identity)).count()
+            };
+            told = session.call(leave).await.unwrap_or(0);
+            self.stop().await;
+        }
+        self.file.remove().map_err(failed)?;
+        report(&self.feed, NEWS, "This node has left its group".to_owned());
+        Ok(json!({ "members_told": told, "cycles": self.link.cycles_status() }))
+    }
+}
+
+fn unanswered(invitation: &Invitation) -> ApiError {
+    let node = invitation.inviter_node;
+    let text = format!(
+        "the inviter did not answer within {} s. Its agent must be running and the invitation \
+         unexpired. If its node has no address that yours can reach, connect the two nodes by \
+         hand (`lncli connect {node}@HOST:PORT`, or the other way round) and try again",
+        JOIN_DEADLINE.as_secs()
+    );
+    ApiError::new("unavailable", text)
+}

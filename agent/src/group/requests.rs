@@ -1,0 +1,172 @@
+//! The control socket's requests about groups.
+
+use super::membership::{Membership, group_error};
+use super::settings::check_addresses;
+use super::status::{find, list, name_of};
+use crate::api::{Answers, ApiError, Op};
+use async_trait::async_trait;
+use debal_cycles::NodeKey;
+use debal_group::{Group, GroupError, Invitation};
+use debal_protocol::Now;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::sync::Arc;
+
+pub(crate) const DEFAULT_EPOCH_MS: u64 = 600_000;
+pub(crate) const DEFAULT_INVITATION_S: u64 = 86_400;
+const MAX_INVITATION_S: u64 = 30 * 86_400;
+/// The kind of the error with which a member of a version 1 network answers these requests.
+pub(crate) const IN_NETWORK: &str = "in_network";
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(tag = "op", deny_unknown_fields)]
+pub(crate) enum Request {
+    #[serde(rename = "group_create")]
+    Create { name: String, epoch_ms: Option<u64> },
+    /// `addresses` replace those that the agent knows of.
+    #[serde(rename = "group_invite")]
+    Invite {
+        expires_in_s: Option<u64>,
+        #[serde(default)]
+        addresses: Vec<String>,
+    },
+    /// Whether a group could be joined, and on which terms; it changes nothing.
+    #[serde(rename = "group_check")]
+    Check { invitation: Option<String> },
+    #[serde(rename = "group_join")]
+    Join { invitation: String },
+    #[serde(rename = "group_status")]
+    Status {},
+    #[serde(rename = "group_promote")]
+    Promote { member: String },
+    #[serde(rename = "group_remove")]
+    Remove { member: String },
+    #[serde(rename = "group_leave")]
+    Leave {},
+}
+
+fn parse(invitation: &str) -> Result<Invitation, ApiError> {
+    invitation.parse().map_err(|error| ApiError::invalid(format!("{error}")))
+}
+
+impl Membership {
+    pub(crate) async fn answer(&self, request: Request) -> Result<Value, ApiError> {
+        match request {
+            Request::Create { name, epoch_ms } => {
+                self.create(&name, epoch_ms.unwrap_or(DEFAULT_EPOCH_MS)).await?;
+            }
+            Request::Join { invitation } => self.join(parse(&invitation)?).await?,
+            Request::Status {} => {}
+            Request::Check { invitation } => {
+                let invitation = invitation.as_deref().map(parse).transpose()?;
+                let node = self.check().await?;
+                invitation.iter().try_for_each(|it| Self::check_invitation(it, &node))?;
+                let mode = self.settings.mode.map(|mode| mode.name());
+                return Ok(
+                    json!({ "mode": mode, "budget_day_msat": self.settings.budget_day_msat }),
+                );
+            }
+            Request::Invite { expires_in_s, addresses } => {
+                return self.invite(expires_in_s.unwrap_or(DEFAULT_INVITATION_S), addresses).await;
+            }
+            Request::Promote { member } => return self.vote(member, Group::promote).await,
+            Request::Remove { member } => return self.vote(member, Group::remove).await,
+            Request::Leave {} => return self.leave().await,
+        }
+        let status = self.status().await;
+        Ok(if status.is_null() { json!({ "state": "none" }) } else { status })
+    }
+
+    async fn invite(&self, valid_s: u64, addresses: Vec<String>) -> Result<Value, ApiError> {
+        if !(1..=MAX_INVITATION_S).contains(&valid_s) {
+            return Err(ApiError::invalid("an invitation is valid for 1 second to 30 days"));
+        }
+        check_addresses(&addresses).map_err(ApiError::invalid)?;
+        let mut secret = [0; 16];
+        getrandom::fill(&mut secret).map_err(|it| ApiError::new("failed", it.to_string()))?;
+        self.call(move |session| {
+            let addresses = if addresses.is_empty() { session.addresses() } else { addresses };
+            let (group, now) = (&mut session.group, session.clock.now());
+            let invitation = group.invite(secret, valid_s * 1_000, &addresses, now);
+            let invitation = invitation.map_err(|error| explain(group, error))?;
+            Ok(json!({
+                "invitation": invitation.encode(),
+                "expires_in_s": valid_s,
+                "node": invitation.inviter_node.to_string(),
+                "addresses": invitation.addresses(),
+            }))
+        })
+        .await
+    }
+
+    /// Casts this node's vote, and says how the count stands.
+    async fn vote(
+        &self,
+        word: String,
+        cast: fn(&mut Group, NodeKey, Now) -> Result<(), GroupError>,
+    ) -> Result<Value, ApiError> {
+        self.call(move |session| {
+            let (group, now) = (&mut session.group, session.clock.now());
+            let (before, needed) = (group.members(), group.majority());
+            let node = find(&before, &word).map_err(|it| ApiError::new("not_found", it))?;
+            if node == group.profile().node && before.iter().any(|it| it.node == node && it.voter) {
+                return Err(ApiError::invalid("that is this node; see `debal group leave`"));
+            }
+            cast(group, node, now).map_err(|error| explain(group, error))?;
+            let after = group.members().into_iter().find(|member| member.node == node);
+            Ok(json!({
+                "key": node.to_string(),
+                "alias": before.iter().find(|member| member.node == node).map(name_of),
+                "role": after.as_ref().map(|it| if it.voter { "voter" } else { "guest" }),
+                "promotion_votes": after.as_ref().map(|member| member.promotion_votes),
+                "removal_votes": after.as_ref().map(|member| member.removal_votes),
+                "majority": needed,
+            }))
+        })
+        .await
+    }
+
+    /// The lone agent's answers, with what a group adds to them.
+    pub(crate) fn beside(self: &Arc<Self>, lone: Arc<dyn Answers>) -> Arc<dyn Answers> {
+        Arc::new(WithGroup { lone, group: Arc::clone(self) })
+    }
+}
+
+fn explain(group: &Group, error: GroupError) -> ApiError {
+    let mut explained = group_error(error);
+    if error == GroupError::NotAVoter {
+        let voters = list(group.members().iter().filter(|it| it.voter).map(name_of));
+        explained.message += &format!(". Ask one of them: {voters}");
+    }
+    explained
+}
+
+struct WithGroup {
+    lone: Arc<dyn Answers>,
+    group: Arc<Membership>,
+}
+
+#[async_trait]
+impl Answers for WithGroup {
+    fn directory(&self) -> Option<&std::path::Path> {
+        self.lone.directory()
+    }
+
+    async fn answer(&self, op: Op) -> Result<Value, ApiError> {
+        match op {
+            Op::Status => {
+                let mut status = self.lone.answer(op).await?;
+                status["group"] = self.group.status().await;
+                Ok(status)
+            }
+            Op::Roster => Ok(json!({ "group": self.group.call(|it| Ok(it.status())).await? })),
+            Op::Certificate { epoch } => {
+                let found = self.group.call(move |it| Ok(it.group.certificate(epoch))).await?;
+                let text = "there is no such certificate; the last 16 since the start are kept";
+                let (epoch, file) = found.ok_or_else(|| ApiError::new("not_found", text))?;
+                Ok(json!({ "epoch": epoch, "file": file }))
+            }
+            other => self.lone.answer(other).await,
+        }
+    }
+}

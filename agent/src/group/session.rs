@@ -1,0 +1,421 @@
+//! One membership at work: the task that runs the protocol's state machine on the network.
+
+use super::alerts::{Alerts, PROBLEM};
+use super::connections::{Dialer, Peer};
+use super::frames::{FrameFilter, STRANGER_STAY};
+use super::link::{GroupView, Inbound, LinkEnd, MemberView, Outbound};
+use super::node::Keys;
+use super::settings::TransportSettings;
+use super::status::name_of;
+use super::store::StateFile;
+use crate::clock::Clock;
+use crate::discovery::transport;
+use crate::driver::feed::Feed;
+use crate::keeping::report;
+use debal_crypto::NodeId;
+use debal_cycles::NodeKey;
+use debal_group::{Effect, Group, Invitation, MemberStatus, Standing, Verdict};
+use debal_net::{
+    NetConfig, NetError, NetEvent, NetHandle, NetLimits, NetOptions, PeerKey, Topic, TopicLimits,
+};
+use debal_settle::peers::PeerLink;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::sync::{OwnedMutexGuard, mpsc, oneshot, watch};
+use tokio::task::JoinSet;
+
+/// Longest sleep; the wall clock may jump.
+const TICK: Duration = Duration::from_secs(1);
+/// What peers have sent is saved at most this often. It can be fetched again.
+const SAVE_EVERY: Duration = Duration::from_secs(1);
+/// Network events handled before their results are looked at.
+const BATCH: usize = 64;
+/// Excludes a peer from gossip.
+const EXCLUDED: f64 = -1_000.0;
+
+type Call = Box<dyn FnOnce(&mut Session) + Send>;
+
+/// What a session is made of.
+pub(super) struct Parts {
+    pub(super) group: Group,
+    pub(super) keys: Keys,
+    /// The invitation that is being used.
+    pub(super) invitation: Option<Invitation>,
+    pub(super) peers: Option<Arc<dyn PeerLink>>,
+    pub(super) alias: String,
+    /// What the node announces.
+    pub(super) node_addresses: Vec<String>,
+    pub(super) transport: TransportSettings,
+    pub(super) file: StateFile,
+    pub(super) feed: Feed,
+    pub(super) link: OwnedMutexGuard<LinkEnd>,
+    pub(super) clock: Clock,
+}
+
+/// Reaches a running session.
+#[derive(Clone)]
+pub(super) struct SessionHandle {
+    calls: mpsc::Sender<Call>,
+}
+
+impl SessionHandle {
+    /// Runs `call` in the session, and returns once its results are saved and sent. `None` if the
+    /// session has ended.
+    pub(super) async fn call<T: Send + 'static>(
+        &self,
+        call: impl FnOnce(&mut Session) -> T + Send + 'static,
+    ) -> Option<T> {
+        let (reply, answer) = oneshot::channel();
+        let call = move |session: &mut Session| {
+            let result = call(session);
+            session.flush(true);
+            // The caller may have stopped waiting.
+            let _ = reply.send(result);
+        };
+        self.calls.send(Box::new(call)).await.ok()?;
+        answer.await.ok()
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        self.calls.is_closed()
+    }
+
+    pub(super) async fn ended(&self) {
+        self.calls.closed().await;
+    }
+
+    /// Ends the session; the membership stays.
+    pub(super) async fn stop(&self) {
+        self.call(|session| session.stopping = true).await;
+        self.ended().await;
+    }
+}
+
+pub(super) struct Session {
+    pub(super) group: Group,
+    pub(super) net: NetHandle,
+    pub(super) clock: Clock,
+    pub(super) filter: FrameFilter,
+    pub(super) alerts: Alerts,
+    /// Peers, members or not, and since when.
+    pub(super) connected: BTreeMap<NodeId, Instant>,
+    invitation: Option<Invitation>,
+    alias: String,
+    node_addresses: Vec<String>,
+    transport: TransportSettings,
+    file: StateFile,
+    feed: Feed,
+    link: OwnedMutexGuard<LinkEnd>,
+    /// Who takes part in gossip.
+    members: BTreeMap<NodeKey, NodeId>,
+    peers: watch::Sender<Vec<Peer>>,
+    recipients: mpsc::Sender<NodeId>,
+    unsaved: bool,
+    saved_at: Instant,
+    /// Why the last save failed.
+    pub(super) save_error: Option<String>,
+    stopping: bool,
+}
+
+fn net_limits() -> NetLimits {
+    let topic = |max_bytes, per_second, burst| TopicLimits { max_bytes, per_second, burst };
+    NetLimits {
+        summaries: topic(60 << 10, 4, 16),
+        plans: topic(60 << 10, 4, 16),
+        receipts: topic(17 << 10, 10, 100),
+        // A voter approves each of a burst of newcomers.
+        election: topic(2 << 10, 20, 300),
+        direct_per_second: 100,
+        direct_burst: 1_000,
+        ..NetLimits::default()
+    }
+}
+
+impl Session {
+    /// Starts the network and the session's task.
+    pub(super) async fn start(parts: Parts) -> Result<SessionHandle, NetError> {
+        let Parts { group, keys, invitation, peers: node, transport, feed, link, .. } = parts;
+        let (mut options, tcp) = (NetOptions::default(), !transport.listen.is_empty());
+        let (frames, lightning) = node.clone().map(transport::over).unzip();
+        (options.lightning, options.dial_ip, options.closed) = (lightning, tcp, true);
+        let config = NetConfig {
+            secret: keys.suite.identity().transport_seed(),
+            network: group.group_id().0,
+            listen: transport.listen.clone(),
+            bootstrap: Vec::new(),
+            limits: net_limits(),
+            loopback: transport.loopback,
+            explicit_peers: Vec::new(),
+        };
+        let (net, events) = debal_net::start_with(config, options).await?;
+        let (filter, mut tasks) = (FrameFilter::default(), JoinSet::new());
+        if let Some((node, frames)) = node.clone().zip(frames) {
+            tasks.spawn(filter.clone().forward(node, frames));
+        }
+        let (peers, peers_receiver) = watch::channel(Vec::new());
+        let (recipients, recipients_receiver) = mpsc::channel(debal_group::limits::MEMBERS);
+        let epoch = Duration::from_millis(group.charter().epoch_ms);
+        let dialer = Dialer { net: net.clone(), node, tcp };
+        tasks.spawn(dialer.run(epoch, peers_receiver, recipients_receiver));
+        let session = Self {
+            group,
+            net,
+            clock: parts.clock,
+            filter,
+            alerts: Alerts::new(feed.clone()),
+            connected: BTreeMap::new(),
+            invitation,
+            alias: parts.alias,
+            node_addresses: parts.node_addresses,
+            transport,
+            file: parts.file,
+            feed,
+            link,
+            members: BTreeMap::new(),
+            peers,
+            recipients,
+            unsaved: false,
+            saved_at: Instant::now(),
+            save_error: None,
+            stopping: false,
+        };
+        let (calls, calls_receiver) = mpsc::channel(BATCH);
+        tokio::spawn(session.run(events, calls_receiver, tasks));
+        Ok(SessionHandle { calls })
+    }
+
+    async fn run(
+        mut self,
+        mut events: mpsc::Receiver<NetEvent>,
+        mut calls: mpsc::Receiver<Call>,
+        _tasks: JoinSet<()>,
+    ) {
+        let (mut batch, mut tick_at) = (Vec::new(), Instant::now() + TICK);
+        self.tick();
+        while !self.stopping && self.group.standing() != Standing::Ended {
+            let now = self.clock.now();
+            let due = Duration::from_millis(self.group.next_tick_ms(now).saturating_add(1));
+            tick_at = tick_at.min(Instant::now() + due.min(TICK));
+            tokio::select! {
+                count = events.recv_many(&mut batch, BATCH) => {
+                    self.stopping |= count == 0;
+                    let mut must_save = false;
+                    batch.drain(..).for_each(|event| must_save |= self.on_event(event));
+                    self.flush(must_save);
+                }
+                Some(message) = self.link.outbound.recv() => self.send(message),
+                call = calls.recv() => match call {
+                    Some(call) => call(&mut self),
+                    None => break,
+                },
+                () = tokio::time::sleep_until(tick_at.into()) => {
+                    self.tick();
+                    tick_at = Instant::now() + TICK;
+                }
+            }
+        }
+        self.finish().await;
+        // Whoever waits for the end may start the next session at once.
+        drop(self);
+        drop(calls);
+    }
+
+    async fn finish(&mut self) {
+        self.link.view.send_replace(None);
+        if self.group.standing() == Standing::Ended {
+            if !self.group.has_left() {
+                let name = debal_text::visible(&self.group.charter().name);
+                let text = format!("The voters of group {name} have removed this node");
+                report(&self.feed, PROBLEM, text);
+            }
+            if let Err(error) = self.file.remove() {
+                tracing::warn!(%error, "the state of the former group was not deleted");
+            }
+        } else {
+            // Who has lapsed changes without asking to be saved.
+            self.unsaved = true;
+            self.save();
+        }
+        self.net.shutdown().await;
+    }
+
+    fn tick(&mut self) {
+        self.group.tick(self.clock.now());
+        let overstays = |(peer, since): &(&NodeId, &Instant)| {
+            since.elapsed() > STRANGER_STAY
+                && self.group.standing() != Standing::Joining
+                && !self.members.values().any(|member| member == *peer)
+        };
+        self.connected
+            .iter()
+            .filter(overstays)
+            .for_each(|(peer, _)| self.net.disconnect(PeerKey(peer.0)));
+        self.flush(false);
+    }
+
+    /// Returns whether the state must be saved before anything is sent.
+    fn on_event(&mut self, event: NetEvent) -> bool {
+        let now = self.clock.now();
+        match event {
+            NetEvent::PeerUp(peer) => {
+                self.connected.insert(NodeId(peer.0), Instant::now());
+                self.group.connected(NodeId(peer.0), now);
+            }
+            NetEvent::PeerDown(peer) => {
+                self.connected.remove(&NodeId(peer.0));
+                self.group.disconnected(&NodeId(peer.0));
+            }
+            NetEvent::Direct { from, bytes } => {
+                let unused = self.group.invitations(now).0;
+                self.group.receive_direct(NodeId(from.0), &bytes, now);
+                return self.group.invitations(now).0 < unused;
+            }
+            NetEvent::Gossip { source, bytes, token, .. } => {
+                let verdict = match self.group.receive_gossip(NodeId(source.0), &bytes, now) {
+                    Verdict::Accept => debal_net::Verdict::Accept,
+                    Verdict::Ignore => debal_net::Verdict::Ignore,
+                    Verdict::Reject => debal_net::Verdict::Reject,
+                };
+                self.net.verdict(token, verdict);
+            }
+            NetEvent::Listening(address) => tracing::info!(%address, "listening for members"),
+            NetEvent::SendFailed { .. } | NetEvent::Warning(_) => tracing::debug!(?event),
+        }
+        false
+    }
+
+    fn send(&mut self, message: Outbound) {
+        let now = self.clock.now();
+        let sent = match message {
+            Outbound::Publish(topic, payload) => {
+                self.net.publish(topic, self.group.wrap(payload, now))
+            }
+            Outbound::Send(node, payload) => {
+                let Some(member) = self.members.get(&node) else { return };
+                if !self.connected.contains_key(member) {
+                    // This message is relayed; the next may find a connection.
+                    let _ = self.recipients.try_send(*member);
+                }
+                self.net.send_public(PeerKey(member.0), self.group.wrap(payload, now))
+            }
+        };
+        if let Err(error) = sent {
+            tracing::warn!(%error, "a message to the group was not sent");
+        }
+    }
+
+    /// Where the others can reach this member.
+    pub(super) fn addresses(&self) -> Vec<String> {
+        if !self.transport.announce.is_empty() {
+            return self.transport.announce.clone();
+        }
+        let is_local =
+            |text: &String| text.starts_with("/ip4/127.") || text.starts_with("/ip6/::1/");
+        let listening = self.net.addresses().into_iter().map(|address| address.to_string());
+        let listening = listening.filter(|text| self.transport.loopback || !is_local(text));
+        let room = debal_group::limits::ADDRESSES.saturating_sub(self.node_addresses.len()).max(2);
+        listening.take(room).chain(self.node_addresses.iter().cloned()).collect()
+    }
+
+    /// Saves, updates everything that follows from the state, and sends.
+    fn flush(&mut self, must_save: bool) {
+        let (now, addresses) = (self.clock.now(), self.addresses());
+        self.group.set_contact(&self.alias, &addresses, now);
+        self.unsaved |= self.group.take_unsaved();
+        let has_joined =
+            self.group.standing() == Standing::Member && self.invitation.take().is_some();
+        if must_save || has_joined || self.saved_at.elapsed() >= SAVE_EVERY {
+            self.save();
+        }
+        let members = self.group.members();
+        self.update_network(&members);
+        let is_member = self.group.standing() == Standing::Member;
+        if is_member {
+            self.alerts.observe(&self.group, &members, now);
+        }
+        let view = is_member.then(|| self.view(&members));
+        self.link.view.send_if_modified(|shown| std::mem::replace(shown, view) != *shown);
+        self.carry_out();
+    }
+
+    fn save(&mut self) {
+        if !self.unsaved || self.invitation.is_some() {
+            return;
+        }
+        let path = self.file.path().display();
+        let error = self.file.save(&self.group.snapshot()).err().map(|it| format!("{path}: {it}"));
+        if let Some(error) = error.as_ref().filter(|_| self.save_error.is_none()) {
+            report(&self.feed, PROBLEM, format!("The group's state cannot be saved: {error}"));
+        }
+        (self.unsaved, self.save_error, self.saved_at) = (error.is_some(), error, Instant::now());
+    }
+
+    fn carry_out(&mut self) {
+        for effect in self.group.take_effects() {
+            let sent = match effect {
+                Effect::Publish(bytes) => self.net.publish(Topic::Election, bytes),
+                Effect::Send(peer, bytes) => self.net.send(PeerKey(peer.0), bytes),
+                Effect::Deliver(from, payload) => {
+                    // Dropped if the reader is slow, as the network would drop it.
+                    let _ = self.link.inbound.try_send(Inbound { from, payload });
+                    continue;
+                }
+                _ => continue,
+            };
+            if let Err(error) = sent {
+                tracing::debug!(%error, "a message to the group was not sent");
+            }
+        }
+    }
+
+    /// Tells the network, the frame filter and the dialer who the members are.
+    fn update_network(&mut self, members: &[MemberStatus]) {
+        let current: BTreeMap<_, _> = members.iter().map(|it| (it.node, it.identity)).collect();
+        for (from, to, score) in
+            [(&self.members, &current, EXCLUDED), (&current, &self.members, 0.0)]
+        {
+            let differing = from.iter().filter(|(node, identity)| to.get(node) != Some(identity));
+            differing.for_each(|(_, identity)| self.net.set_app_score(PeerKey(identity.0), score));
+        }
+        self.members = current;
+        let peer = |identity, node, addresses: &[String], online| Peer {
+            identity,
+            node,
+            addresses: addresses.to_vec(),
+            online,
+            connected: self.connected.contains_key(&identity),
+        };
+        let others = members.iter().filter(|it| it.node != self.group.profile().node);
+        let peers: Vec<_> = match &self.invitation {
+            Some(it) => vec![peer(it.inviter, it.inviter_node, it.addresses(), true)],
+            None => others.map(|it| peer(it.identity, it.node, &it.addresses, it.online)).collect(),
+        };
+        let known = peers.iter().map(|peer| peer.node).chain(self.group.former_nodes());
+        // A used invitation counts too, so that a second user is told why it is refused.
+        self.filter.set(known.collect(), self.group.invitations(self.clock.now()).1 > 0);
+        self.peers.send_if_modified(|known| std::mem::replace(known, peers) != *known);
+    }
+
+    fn view(&self, members: &[MemberStatus]) -> GroupView {
+        let (group, epoch) = (&self.group, self.group.epoch());
+        let ends =
+            Instant::now() + Duration::from_millis(group.epoch_remaining_ms(self.clock.now()));
+        // Rounding must not make every view differ from the last.
+        let shown =
+            self.link.view.borrow().as_ref().filter(|it| it.epoch == epoch).map(|it| it.epoch_ends);
+        let shown = shown.filter(|shown| ends.max(*shown) - ends.min(*shown) < TICK);
+        let member =
+            |it: &MemberStatus| MemberView { key: it.node, alias: name_of(it), online: it.online };
+        GroupView {
+            id: group.group_id(),
+            name: debal_text::visible(&group.charter().name).into_owned(),
+            epoch,
+            epoch_ms: group.charter().epoch_ms,
+            epoch_ends: shown.unwrap_or(ends),
+            me: group.profile().node,
+            leader: group.leader(),
+            members: members.iter().map(member).collect(),
+        }
+    }
+}

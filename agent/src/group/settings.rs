@@ -1,0 +1,84 @@
+//! What the configuration says about membership in a group.
+
+use crate::config::{AgentConfig, ConfigError, NodeAccess, Sources};
+use debal_keeper::Mode;
+use debal_net::Multiaddr;
+use std::path::PathBuf;
+
+/// The default of `listen`, which no other machine can reach.
+const UNREACHABLE_LISTEN: &str = "/ip4/127.0.0.1/tcp/0";
+
+#[derive(Clone)]
+pub(crate) struct Settings {
+    pub(super) directory: PathBuf,
+    pub(super) node: NodeAccess,
+    pub(super) transport: TransportSettings,
+    /// `rebalancing.mode`, if the operator has set it.
+    pub(super) mode: Option<Mode>,
+    pub(super) budget_day_msat: u64,
+}
+
+#[derive(Clone, Default)]
+pub(super) struct TransportSettings {
+    /// Empty unless TCP is configured. Nobody is then dialled over TCP either: that would show
+    /// the address of a node behind Tor.
+    pub(super) listen: Vec<Multiaddr>,
+    pub(super) loopback: bool,
+    /// Told to members in place of the addresses that the agent and the node know of.
+    pub(super) announce: Vec<String>,
+}
+
+impl Settings {
+    pub(crate) fn of(
+        config: &AgentConfig,
+        sources: &Sources,
+        node: NodeAccess,
+    ) -> Result<Self, ConfigError> {
+        let written = sources.written()?;
+        let tcp = config.listen != [UNREACHABLE_LISTEN]
+            || written.contains_key("listen")
+            || matches!(node, NodeAccess::Ldk { .. });
+        let listen = config.listen.iter().filter(|_| tcp).map(|text| {
+            text.parse().map_err(|error| {
+                ConfigError::Invalid(format!(
+                    "listen: {text:?} is not an address ({error}); write it as \
+                     /ip4/203.0.113.5/tcp/9740"
+                ))
+            })
+        });
+        let listen = listen.collect::<Result<_, _>>()?;
+        let announce = sources.announced()?;
+        let invalid = |problem| ConfigError::Invalid(format!("announce: {problem}"));
+        check_addresses(&announce).map_err(invalid)?;
+        let keeping = config.keeping.filter(|_| written.contains_key("rebalancing.mode"));
+        Ok(Self {
+            directory: config.data_dir.clone(),
+            node,
+            transport: TransportSettings { listen, loopback: config.loopback, announce },
+            mode: keeping.map(|keeping| keeping.terms.mode),
+            budget_day_msat: config.caps.fees_day_msat.0,
+        })
+    }
+}
+
+/// Each must be `host:port` of the node or a multiaddr of the agent.
+pub(super) fn check_addresses(addresses: &[String]) -> Result<(), String> {
+    use debal_group::limits::{ADDRESS_BYTES, ADDRESSES};
+    let is_usable = |text: &String| {
+        let is_host = |(host, port): (&str, &str)| {
+            !host.is_empty() && !host.contains(['@', '/']) && port.parse::<u16>().is_ok()
+        };
+        text.len() <= ADDRESS_BYTES
+            && text.bytes().all(|byte| byte.is_ascii_graphic())
+            && (text.rsplit_once(':').is_some_and(is_host)
+                || (text.starts_with('/') && text.parse::<Multiaddr>().is_ok()))
+    };
+    match addresses.iter().find(|text| !is_usable(text)) {
+        Some(text) => Err(format!(
+            "{text:?} is not an address; write HOST:PORT for the Lightning node, or \
+             /ip4/203.0.113.5/tcp/9740 for the agent"
+        )),
+        None if addresses.len() > ADDRESSES => Err(format!("give at most {ADDRESSES} addresses")),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,118 @@
+//! The `group` object of the control socket's status, and members' names.
+
+use super::alerts::clock_warning;
+use super::session::Session;
+use debal_cycles::NodeKey;
+use debal_group::{MemberStatus, Standing};
+use serde_json::{Value, json};
+
+/// Names in one sentence; the rest is counted.
+const LISTED: usize = 8;
+/// Shortest beginning of a key that names a member.
+const KEY_PREFIX: usize = 6;
+
+/// The alias as it may be shown, or the beginning of the node's key.
+pub(super) fn name_of(member: &MemberStatus) -> String {
+    match member.alias.trim() {
+        "" => member.node.to_string().chars().take(8).collect(),
+        alias => debal_text::visible(alias).into_owned(),
+    }
+}
+
+pub(super) fn list(names: impl Iterator<Item = String>) -> String {
+    let names: Vec<_> = names.collect();
+    match names.split_at_checked(LISTED) {
+        _ if names.is_empty() => "none".to_owned(),
+        Some((first, rest @ [_, ..])) => format!("{} and {} more", first.join(", "), rest.len()),
+        _ => names.join(", "),
+    }
+}
+
+/// The member that an operator means. Members choose their aliases, so one that imitates another's
+/// alias or key makes the word ambiguous, and is never taken in its place.
+pub(super) fn find(members: &[MemberStatus], word: &str) -> Result<NodeKey, String> {
+    let lower = word.trim().to_lowercase();
+    let is_meant = |member: &&MemberStatus| {
+        name_of(member).to_lowercase() == lower
+            || (lower.len() >= KEY_PREFIX && member.node.to_string().starts_with(&lower))
+    };
+    let found: Vec<_> = members.iter().filter(is_meant).collect();
+    match found.as_slice() {
+        [member] => Ok(member.node),
+        [] => Err(format!("no member is called {word:?}; `debal group status` lists them")),
+        several => {
+            let keys = list(several.iter().map(|member| member.node.to_string()));
+            Err(format!("{word:?} names several members; give one of their keys: {keys}"))
+        }
+    }
+}
+
+/// Why there is no leader, once a whole epoch has had none.
+fn no_leader(members: &[MemberStatus], epochs: u32) -> Option<String> {
+    let awaited: Vec<_> =
+        members.iter().filter(|it| it.voter && !it.online && !it.lapsed).collect();
+    (epochs > 0).then(|| match awaited.as_slice() {
+        [] => "None in the last epoch: the votes were split or lost".to_owned(),
+        awaited => format!(
+            "None: waiting for {}. Elections go on without voters who have missed two epochs",
+            list(awaited.iter().copied().map(name_of))
+        ),
+    })
+}
+
+impl Session {
+    fn problems(&self) -> Vec<String> {
+        let unlisted = (self.group.standing() == Standing::Unlisted).then(|| {
+            "This node is not on the roster: it was the guest of a voter who is gone. Run `debal \
+             group leave`, then join with a new invitation"
+                .to_owned()
+        });
+        let deaf = self.filter.problem().map(|why| format!("No custom messages arrive: {why}"));
+        let clock = clock_warning(self.group.clock_correction_ms());
+        [unlisted, deaf, clock].into_iter().flatten().collect()
+    }
+
+    pub(super) fn status(&self) -> Value {
+        let (group, now) = (&self.group, self.clock.now());
+        let (members, me, leader) = (group.members(), group.profile().node, group.leader());
+        let row = |member: &MemberStatus| {
+            let inviter = members.iter().find(|it| it.identity == member.inviter);
+            json!({
+                "key": member.node.to_string(),
+                "identity": member.identity.to_string(),
+                "alias": name_of(member),
+                "role": if member.voter { "voter" } else { "guest" },
+                "me": member.node == me,
+                "online": member.online,
+                "lapsed": member.lapsed,
+                "connected": self.connected.contains_key(&member.identity),
+                "invited_by": inviter.filter(|it| it.node != member.node).map(name_of),
+                "promotion_votes": member.promotion_votes,
+                "removal_votes": member.removal_votes,
+            })
+        };
+        let counters = self.net.counters();
+        json!({
+            "state": if group.standing() == Standing::Joining { "joining" } else { "member" },
+            "name": debal_text::visible(&group.charter().name),
+            "id": group.group_id().to_string(),
+            "roster": group.roster_digest().to_string(),
+            "me": me.to_string(),
+            "epoch": group.epoch(),
+            "epoch_ms": group.charter().epoch_ms,
+            "epoch_remaining_ms": group.epoch_remaining_ms(now),
+            "leader": leader.map(|leader| leader.to_string()),
+            "leader_alias": members.iter().find(|it| Some(it.node) == leader).map(name_of),
+            "no_leader": no_leader(&members, self.alerts.leaderless).filter(|_| leader.is_none()),
+            "epochs_without_leader": self.alerts.leaderless,
+            "majority": group.majority(),
+            "open_invitations": group.invitations(now).0,
+            "clock_correction_ms": group.clock_correction_ms(),
+            "listening": self.net.addresses().iter().map(ToString::to_string).collect::<Vec<_>>(),
+            "bytes_sent": counters.bytes_out,
+            "bytes_received": counters.bytes_in,
+            "problems": self.problems(),
+            "members": members.iter().map(row).collect::<Vec<_>>(),
+        })
+    }
+}

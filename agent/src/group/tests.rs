@@ -1,0 +1,287 @@
+//! Sessions on real libp2p in one process, over TCP or over a model of the nodes' connections.
+
+use super::link::{GroupLink, GroupView, Inbound, Topic};
+use super::node::Keys;
+use super::session::{Parts, Session, SessionHandle};
+use super::settings::TransportSettings;
+use super::store::StateFile;
+use crate::clock::{self, Clock};
+use crate::driver::feed::Feed;
+use async_trait::async_trait;
+use debal_crypto::{Identity, Signature};
+use debal_cycles::NodeKey;
+use debal_group::{Charter, Crypto, Group, Invitation, Profile};
+use debal_htlc::{Error, LightningKey, Result};
+use debal_settle::peers::{OnGreeting, PeerLink};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+
+/// Longest wait for one condition, on a busy machine.
+const LIMIT: Duration = Duration::from_secs(240);
+/// What Lightning's own encryption and the message type add to a frame.
+const MESSAGE_OVERHEAD_BYTES: usize = 36;
+
+type Frame = (Instant, u8, Vec<u8>);
+
+/// Lightning nodes, numbered, and the connections between them.
+#[derive(Default)]
+struct Wires {
+    connected: BTreeSet<[u8; 2]>,
+    /// Whether nodes have addresses.
+    can_connect: bool,
+    delay: Duration,
+    subscribers: BTreeMap<u8, mpsc::UnboundedSender<Frame>>,
+    bytes_to: BTreeMap<u8, usize>,
+}
+
+struct WiredNode(u8, Arc<Mutex<Wires>>);
+
+fn pair(one: u8, other: u8) -> [u8; 2] {
+    [one.min(other), one.max(other)]
+}
+
+#[async_trait]
+impl PeerLink for WiredNode {
+    async fn peers(&self) -> Result<BTreeMap<LightningKey, Option<SocketAddr>>> {
+        let wires = self.1.lock().unwrap();
+        let peers = (0..=u8::MAX).filter(|other| wires.connected.contains(&pair(self.0, *other)));
+        Ok(peers.map(|other| (LightningKey([other; 33]), None)).collect())
+    }
+
+    async fn greet(&self, _: LightningKey, _: &[u8]) -> Result<()> {
+        Ok(())
+    }
+
+    async fn hear(&self, _: OnGreeting<'_>) -> Result<()> {
+        Ok(())
+    }
+
+    async fn send_frame(&self, peer: LightningKey, frame: &[u8]) -> Result<()> {
+        let (mut wires, to) = (self.1.lock().unwrap(), peer.0[0]);
+        if !wires.connected.contains(&pair(self.0, to)) {
+            return Err(Error::Refused("peer is not connected".into()));
+        }
+        *wires.bytes_to.entry(to).or_default() += frame.len() + MESSAGE_OVERHEAD_BYTES;
+        let frame = (Instant::now() + wires.delay, self.0, frame.to_vec());
+        wires.subscribers.get(&to).map(|subscriber| subscriber.send(frame));
+        Ok(())
+    }
+
+    async fn receive_frames(&self, received: OnGreeting<'_>) -> Result<()> {
+        let (sender, mut frames) = mpsc::unbounded_channel();
+        self.1.lock().unwrap().subscribers.insert(self.0, sender);
+        while let Some((due, from, frame)) = frames.recv().await {
+            sleep_until(due).await;
+            received(LightningKey([from; 33]), &frame);
+        }
+        Ok(())
+    }
+
+    async fn addresses_of(&self, _: LightningKey) -> Result<Vec<String>> {
+        Ok(self.1.lock().unwrap().can_connect.then(|| "node:9735".to_owned()).into_iter().collect())
+    }
+
+    async fn connect_to(&self, node: LightningKey, _: &str) -> Result<()> {
+        self.1.lock().unwrap().connected.insert(pair(self.0, node.0[0]));
+        Ok(())
+    }
+}
+
+struct Member {
+    session: SessionHandle,
+    link: GroupLink,
+    inbound: mpsc::Receiver<Inbound>,
+    _directory: tempfile::TempDir,
+}
+
+fn node(number: u8) -> NodeKey {
+    [number; 33].into()
+}
+
+fn keys(number: u8) -> Keys {
+    Keys::of(Identity::from_seed(&[number; 32]).unwrap())
+}
+
+fn charter(epoch_ms: u64) -> Charter {
+    Charter::new("test", epoch_ms, clock::unix_ms(), keys(0).identity()).unwrap()
+}
+
+fn candidate(number: u8, charter: &Charter) -> (Crypto, Profile) {
+    let crypto = Crypto::new(keys(number).suite, |_, _| true);
+    let signatures = (String::new(), Signature::from_bytes(&[0; 64]));
+    let profile = Profile::new(&crypto, &charter.id(), node(number), signatures, 0);
+    (crypto, profile)
+}
+
+impl Member {
+    /// Over TCP if there are no `wires`.
+    async fn start(
+        number: u8,
+        (group, invitation): (Group, Option<Invitation>),
+        wires: Option<&Arc<Mutex<Wires>>>,
+    ) -> Self {
+        let (directory, (link, end)) = (tempfile::tempdir().unwrap(), GroupLink::new());
+        let listen = wires.is_none().then(|| "/ip4/127.0.0.1/tcp/0".parse().unwrap());
+        let listen = listen.into_iter().collect();
+        let parts = Parts {
+            group,
+            keys: keys(number),
+            invitation,
+            peers: wires.map(|wires| Arc::new(WiredNode(number, Arc::clone(wires))) as _),
+            alias: format!("node {number}"),
+            node_addresses: Vec::new(),
+            transport: TransportSettings { listen, loopback: true, announce: Vec::new() },
+            file: StateFile::in_directory(directory.path()),
+            feed: Feed::new(64),
+            link: Arc::new(tokio::sync::Mutex::new(end)).lock_owned().await,
+            clock: Clock::start(),
+        };
+        let session = Session::start(parts).await.unwrap();
+        Self { session, inbound: link.take_inbound().unwrap(), link, _directory: directory }
+    }
+
+    async fn founders(count: u8, epoch_ms: u64, wires: &Arc<Mutex<Wires>>) -> Vec<Self> {
+        let (charter, mut members) = (charter(epoch_ms), Vec::new());
+        let founders = (0..count).map(|number| candidate(number, &charter)).collect();
+        for (number, group) in (0..).zip(Group::found_together(&charter, founders).unwrap()) {
+            members.push(Self::start(number, (group, None), Some(wires)).await);
+        }
+        members
+    }
+
+    async fn view_when(&self, holds: impl Fn(&GroupView) -> bool) -> GroupView {
+        let mut view = self.link.view();
+        let found = timeout(LIMIT, view.wait_for(|view| view.as_ref().is_some_and(&holds))).await;
+        found.unwrap().unwrap().clone().unwrap()
+    }
+
+    async fn sees_online(&self, count: usize) -> GroupView {
+        let online = |view: &GroupView| view.members.iter().filter(|it| it.online).count();
+        self.view_when(|view| view.leader.is_some() && online(view) == count).await
+    }
+
+    /// Repeats `send`, as the layer above does, until its payload has arrived here.
+    async fn receives(&mut self, expected: Inbound, send: impl Fn()) {
+        let deadline = Instant::now() + LIMIT;
+        loop {
+            send();
+            while let Ok(inbound) = timeout(Duration::from_millis(500), self.inbound.recv()).await {
+                if inbound.as_ref() == Some(&expected) {
+                    return;
+                }
+            }
+            assert!(Instant::now() < deadline, "nothing came from {:?}", expected.from);
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn members_join_over_tcp_and_a_node_with_a_used_invitation_hears_no_gossip() {
+    let charter = charter(2_000);
+    let (crypto, profile) = candidate(0, &charter);
+    let group = Group::found(crypto, charter.clone(), profile).unwrap();
+    let mut members = vec![Member::start(0, (group, None), None).await];
+    let founder = members[0].session.clone();
+    while founder.call(|session| session.addresses()).await.unwrap().is_empty() {
+        sleep(Duration::from_millis(10)).await;
+    }
+    let invite = |secret| {
+        founder.call(move |it| {
+            let addresses = it.addresses();
+            it.group.invite([secret; 16], 600_000, &addresses, it.clock.now()).unwrap()
+        })
+    };
+    let (first, second) = (invite(1).await.unwrap(), invite(2).await.unwrap());
+    for (number, invitation) in [(1, first.clone()), (2, second), (3, first)] {
+        let (crypto, profile) = candidate(number, &charter);
+        let group = Group::join(crypto, &invitation, profile).unwrap();
+        members.push(Member::start(number, (group, Some(invitation)), None).await);
+        members[1].sees_online(members.len().min(3)).await;
+    }
+    let outsider = members.pop().unwrap();
+    while outsider.session.call(|it| it.connected.is_empty()).await.unwrap() {
+        sleep(Duration::from_millis(10)).await;
+    }
+    let (link, payload) = (members[0].link.clone(), vec![7; 40_000]);
+    let expected = Inbound { from: node(0), payload: payload.clone() };
+    members[2].receives(expected, || link.publish(Topic::Plans, payload.clone())).await;
+    let epoch = members[2].sees_online(3).await.epoch;
+    members[2].view_when(|view| view.epoch > epoch && view.members[1].alias == "node 1").await;
+    assert_eq!(outsider.session.call(|it| it.net.counters().gossip_in).await, Some(0));
+    assert!(outsider.link.view().borrow().is_none());
+}
+
+/// `DEBAL_GROUP_DELAY_MS=1500` runs it with round trips of 3 s.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_line_of_nodes_elects_and_relays_while_a_stranger_floods_it() {
+    let delay_ms = std::env::var("DEBAL_GROUP_DELAY_MS").map_or(0, |it| it.parse().unwrap());
+    let (connected, delay) =
+        ([[0, 1], [1, 2], [2, 3], [1, 9]].into(), Duration::from_millis(delay_ms));
+    let wires = Arc::new(Mutex::new(Wires { connected, delay, ..Wires::default() }));
+    let mut members = Member::founders(4, 2_000 + 20 * delay_ms, &wires).await;
+    members[0].sees_online(4).await;
+    let stranger = WiredNode(9, Arc::clone(&wires));
+    for number in 0..5_000_u32 {
+        let size = if number % 100 == 0 { 65_533 } else { number as usize % 40 };
+        let frame: Vec<u8> =
+            [0x81].into_iter().chain(number.to_be_bytes()).cycle().take(size).collect();
+        stranger.send_frame(LightningKey([1; 33]), &frame).await.unwrap();
+    }
+    let (link, payload) = (members[0].link.clone(), vec![7; 8 << 10]);
+    let expected = Inbound { from: node(0), payload: payload.clone() };
+    members[3].receives(expected, || link.send(node(3), payload.clone())).await;
+    let mut epoch = 0;
+    loop {
+        let first = members[0].view_when(|view| view.epoch > epoch && view.leader.is_some()).await;
+        epoch = first.epoch;
+        let last = members[3].view_when(|view| view.epoch >= epoch && view.leader.is_some()).await;
+        if (last.epoch, last.leader) == (epoch, first.leader) {
+            break;
+        }
+        assert!(epoch < 60, "the two ends never agree");
+    }
+    assert_eq!(wires.lock().unwrap().bytes_to.get(&9), None, "the stranger gets no answer");
+}
+
+/// Each epoch: a summary of 600 bytes from everybody, a plan and outcomes of 200 bytes a member,
+/// and two direct messages of 600 bytes from everybody. Lightning's own framing is counted.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_sends_at_most_20_mb_a_day_among_12_and_60_among_50() {
+    let Ok(count) = std::env::var("DEBAL_GROUP_TRAFFIC").map(|it| it.parse::<u8>().unwrap()) else {
+        return println!("skipped: DEBAL_GROUP_TRAFFIC=12 or 50 measures it, in about a minute");
+    };
+    let connected = (0..count).map(|number| pair(number, (number + 1) % count)).collect();
+    let wires = Arc::new(Mutex::new(Wires { connected, can_connect: true, ..Wires::default() }));
+    let members = Member::founders(count, 3_000 + 150 * u64::from(count), &wires).await;
+    let (warm_up, measured) = (3, 3);
+    let mut view = members[0].sees_online(count.into()).await;
+    for passed in 0..warm_up + measured {
+        if passed == warm_up {
+            wires.lock().unwrap().bytes_to.clear();
+        }
+        for (number, member) in (0..).zip(&members) {
+            member.link.publish(Topic::Summaries, vec![0; 600]);
+            if view.leader == Some(node(number)) {
+                member.link.publish(Topic::Plans, vec![0; 200 * members.len()]);
+            }
+            [5, 7]
+                .iter()
+                .for_each(|it| member.link.send(node((number + it) % count), vec![0; 600]));
+        }
+        let epoch = view.epoch;
+        view = members[0].view_when(|view| view.epoch > epoch && view.leader.is_some()).await;
+    }
+    let sent: usize = wires.lock().unwrap().bytes_to.values().sum();
+    let (per_day, expected) =
+        (sent / members.len() / measured * 144, (warm_up + measured) * (members.len() + 1));
+    let received = members.iter().map(|member| member.inbound.len()).min().unwrap();
+    println!(
+        "{count} members: {per_day} bytes a day; at least {received} of {expected} payloads came"
+    );
+    assert!(received * 100 >= expected * 95);
+    assert!(per_day <= if count <= 12 { 20_000_000 } else { 60_000_000 });
+}

@@ -1,0 +1,100 @@
+//! Four nodes form a group without a port, lose half of it, and change its roster.
+
+use crate::harness::{Harness, debal, ring};
+use serde_json::Value;
+
+const ALL: [usize; 4] = [0, 1, 2, 3];
+
+fn refusal(harness: &Harness, node: usize, words: &[&str]) -> String {
+    let output = harness.run(node, words);
+    assert!(!output.status.success(), "{words:?} succeeded");
+    String::from_utf8(output.stderr).unwrap()
+}
+
+fn count(status: &Value, field: &str, value: impl Into<Value>) -> usize {
+    let value = value.into();
+    status["members"].as_array().into_iter().flatten().filter(|it| it[field] == value).count()
+}
+
+/// Waits until `nodes` have one roster of so many voters, see each other and follow one of them.
+fn agreed(harness: &Harness, nodes: &[usize], voters: usize) -> Value {
+    let mut first = Value::Null;
+    harness.until("one roster and one leader", || {
+        let all: Vec<_> = nodes.iter().map(|node| harness.group_status(*node)).collect();
+        first = all[0].clone();
+        nodes.iter().any(|node| first["leader"] == harness.key(*node))
+            && all.iter().all(|status| {
+                ["roster", "epoch", "leader"].iter().all(|field| status[field] == first[field])
+                    && count(status, "role", "voter") == voters
+                    && count(status, "online", true) == nodes.len()
+            })
+    });
+    first
+}
+
+#[test]
+fn four_nodes_form_a_group_with_one_command_each_and_outlive_its_founder() {
+    let Some(mut harness) = Harness::new(4, &ring(4, 100)) else { return };
+    for node in ALL {
+        harness.configure(node, if node == 3 { "observe" } else { "group" }, "");
+        harness.start(node);
+    }
+    assert_eq!(harness.group_status(0)["state"], "none");
+    // Node 2 has no channel to the founder, and is not its peer.
+    harness.form_group(&[0, 1, 2], 3_000);
+    assert!(refusal(&harness, 1, &["group", "create", "second"]).contains("in a group already"));
+
+    let invitation = harness.invite(0);
+    let join = ["group", "join", &invitation];
+    assert!(refusal(&harness, 3, &join).contains("SendCustomMessage"));
+    harness.kill(3);
+    harness.configure(3, "group", "");
+    harness.start(3);
+    assert!(String::from_utf8(harness.run(3, &join).stderr).unwrap().contains("bucketed balances"));
+    let status = agreed(&harness, &ALL, 4);
+    assert_eq!(status["listening"], serde_json::json!([]));
+    let shown = harness.text(1, &["group", "status"]);
+    println!("{shown}");
+    assert!(shown.lines().all(|line| line.len() <= 80) && shown.contains("this node"));
+
+    // The founder and one more are gone.
+    [0, 1].into_iter().for_each(|node| harness.kill(node));
+    let epoch = |status: Value| status["epoch"].as_u64().unwrap();
+    let gone_in = epoch(harness.group_status(2));
+    harness.until("the two to lapse", || count(&harness.group_status(2), "lapsed", true) == 2);
+    assert!(epoch(agreed(&harness, &[2, 3], 4)) <= gone_in + 6);
+    assert!(harness.log(2).contains("has had no leader"));
+    the_certificate_names_who_was_counted(&harness, &status);
+
+    // Two of four cannot remove anybody; the vote of a third, which is back, completes it.
+    let founder = harness.key(0).to_owned();
+    let remove = ["group", "remove", &founder];
+    assert!(harness.text(2, &remove).contains("1 of the 3 votes"));
+    harness.text(3, &remove);
+    harness.start(1);
+    agreed(&harness, &[1, 2, 3], 4);
+    harness.text(1, &remove);
+    agreed(&harness, &[1, 2, 3], 3);
+    harness.start(0);
+    harness.until("the founder to learn of it", || harness.group_status(0)["state"] == "none");
+
+    let invitation = harness.invite(1);
+    harness.text(0, &["group", "join", &invitation]);
+    harness.text(2, &["group", "leave"]);
+    assert!(refusal(&harness, 2, &["group", "join", &invitation]).contains("has been used"));
+    assert_eq!(count(&agreed(&harness, &[0, 1, 3], 2), "role", "guest"), 1);
+}
+
+fn the_certificate_names_who_was_counted(harness: &Harness, status: &Value) {
+    let file = harness.data_dir(2).join("leader.txt");
+    std::fs::write(&file, harness.text(2, &["certificate"])).unwrap();
+    let printed = debal().args(["verify", "--json"]).arg(&file).output().unwrap().stdout;
+    let verified: Value = serde_json::from_slice(&printed).unwrap();
+    assert_eq!(verified["group"], status["id"], "{verified}");
+    for (field, nodes) in [("counted", [2, 3]), ("not_counted", [0, 1])] {
+        let named = verified[field].as_array().unwrap();
+        assert!(
+            named.len() == 2 && nodes.iter().all(|it| named.contains(&harness.key(*it).into()))
+        );
+    }
+}

@@ -1,0 +1,47 @@
+//! The bounds of everything that a peer can send, and the protocol's durations.
+
+use std::ops::RangeInclusive;
+
+/// Members of a group, guests included.
+pub const MEMBERS: usize = 256;
+/// Guests of one voter.
+pub const GUESTS_PER_VOTER: u8 = 16;
+/// Promotions and removals in the life of a group.
+pub const DECISIONS: usize = 1_024;
+/// Pending motions that are kept of one voter.
+pub const MOTIONS_PER_VOTER: usize = 32;
+/// Unexpired invitations of one member.
+pub const INVITATIONS: usize = 256;
+/// Bytes of a group's name or a node's alias.
+pub const NAME_BYTES: usize = 64;
+/// Addresses of one member.
+pub const ADDRESSES: usize = 4;
+/// Bytes of an address.
+pub const ADDRESS_BYTES: usize = 128;
+/// Bytes of a Lightning node's signature, which has 104 characters.
+pub const NODE_SIGNATURE_BYTES: usize = 104;
+/// Bytes of a message.
+pub const MESSAGE_BYTES: usize = 64 << 10;
+/// Bytes of records in one answer to an inventory.
+pub const PAGE_BYTES: usize = 48 << 10;
+/// Records named in an inventory; those left out are merely sent again.
+pub const INVENTORY: usize = 6_000;
+/// Gossip that is accepted from one member in an epoch.
+pub const GOSSIP_BYTES_PER_EPOCH: usize = 512 << 10;
+/// Direct messages from one member in an epoch, and the answers to them.
+pub const DIRECT_BYTES_PER_EPOCH: usize = 4 << 20;
+
+/// Lengths of an epoch.
+pub const EPOCH_MS: RangeInclusive<u64> = 1_000..=86_400_000;
+/// Voting rounds of an election.
+pub const ROUNDS: u8 = 4;
+/// Longest round. Gossip crosses a group in a few hops of up to 1.5 s each.
+pub const ROUND_MS: u64 = 30_000;
+/// A member that was last heard this many epochs ago is not counted in elections.
+pub const LAPSE_EPOCHS: u8 = 3;
+/// Most epochs for which a leader yields to the other candidates.
+pub const REST_EPOCHS: usize = 3;
+/// For this long the founder's invitees become voters without a limit: seven days.
+pub const FOUNDING_MS: u64 = 7 * 86_400_000;
+/// A clock is corrected when it is further off than this, which is more than gossip takes.
+pub const CLOCK_TOLERANCE_MS: u64 = 15_000;

@@ -1,0 +1,308 @@
+//! Founding, inviting, joining, promoting, removing and leaving.
+
+use super::Group;
+use crate::council::Admitted;
+use crate::crypto::{Crypto, Purpose, digest};
+use crate::error::{GroupError, JoinRefusal};
+use crate::invitation::Invitation;
+use crate::limits::{GUESTS_PER_VOTER, INVITATIONS, MEMBERS, MOTIONS_PER_VOTER, NAME_BYTES};
+use crate::message::Message;
+use crate::records::{
+    self, Admission, Change, Charter, Contact, Decision, Departure, Motion, Profile, Record,
+};
+use crate::roster::{Member, Roster};
+use debal_crypto::Digest;
+use debal_cycles::NodeKey;
+use debal_protocol::{Bounded, Now};
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+/// An invitation as its issuer remembers it.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Issued {
+    secret: Digest,
+    expires_ms: u64,
+    used: bool,
+}
+
+impl Group {
+    /// A new group whose only member is this node.
+    ///
+    /// # Errors
+    /// [`GroupError::Binding`] if the profile is not the founder's for this group.
+    pub fn found(crypto: Crypto, charter: Charter, profile: Profile) -> Result<Self, GroupError> {
+        let base = charter.id();
+        let admission = Admission::new(&crypto, &base, profile.clone(), 0, charter.created_ms);
+        let change = Change::Promote(admission.digest());
+        let first =
+            Decision { base, change, admission: Some(admission), approvals: Bounded::new() };
+        let mut roster = Roster::new(charter);
+        if !roster.merge_decisions(&crypto, vec![first]) {
+            return Err(GroupError::Binding);
+        }
+        Ok(Self { unsaved: true, ..Self::new(crypto, profile, roster) })
+    }
+
+    /// For simulations and measurements, which hold all keys: a group that the first of `members`
+    /// has founded and in which all have a seat, as each of them holds it.
+    ///
+    /// # Errors
+    /// As [`Group::found`]; also if there is no member.
+    pub fn found_together(
+        charter: &Charter,
+        members: Vec<(Crypto, Profile)>,
+    ) -> Result<Vec<Self>, GroupError> {
+        let (founder, profile) = members.first().ok_or(GroupError::UnknownMember)?;
+        let mut roster = Self::found(founder.clone(), charter.clone(), profile.clone())?.roster;
+        for (seats, (_, profile)) in members.iter().enumerate().take(MEMBERS).skip(1) {
+            let (group, base) = (roster.council.group, roster.council.head());
+            let admission = Admission::new(founder, &group, profile.clone(), 0, charter.created_ms);
+            let change = Change::Promote(admission.digest());
+            let majority = (0..=u8::MAX).zip(&members).take((seats / 2).saturating_add(1));
+            let approvals =
+                majority.map(|(seat, it)| (seat, Motion::new(&it.0, base, change).signature));
+            let (admission, approvals) = (Some(admission), Bounded::first_of(approvals));
+            Arc::make_mut(&mut roster).decide(Decision { base, change, admission, approvals });
+        }
+        let member = |(crypto, profile)| Self {
+            unsaved: true,
+            ..Self::new(crypto, profile, Arc::clone(&roster))
+        };
+        Ok(members.into_iter().map(member).collect())
+    }
+
+    /// A node that asks the inviter to admit it as soon as the two are connected.
+    ///
+    /// # Errors
+    /// [`GroupError::Binding`] if the profile is not for this group.
+    pub fn join(
+        crypto: Crypto,
+        invitation: &Invitation,
+        profile: Profile,
+    ) -> Result<Self, GroupError> {
+        let roster = Roster::new(invitation.charter.clone());
+        if !profile.verify(&crypto, &roster.council.group) {
+            return Err(GroupError::Binding);
+        }
+        let joining = Some((invitation.inviter, invitation.secret));
+        Ok(Self { joining, ..Self::new(crypto, profile, roster) })
+    }
+
+    fn is_voter(&self) -> bool {
+        self.roster.member(&self.profile.identity).is_some_and(|me| me.voter)
+    }
+
+    /// Issues an invitation that admits one node within `valid_ms` (G10). `secret` must be random.
+    ///
+    /// # Errors
+    /// This node could not admit anybody now.
+    pub fn invite(
+        &mut self,
+        secret: [u8; 16],
+        valid_ms: u64,
+        addresses: &[String],
+        now: Now,
+    ) -> Result<Invitation, GroupError> {
+        if !self.is_voter() {
+            return Err(GroupError::NotAVoter);
+        }
+        self.free_slot()?;
+        let time_ms = self.clock.time_ms(now);
+        self.invitations.retain(|issued| issued.expires_ms > time_ms);
+        if self.invitations.len() >= INVITATIONS {
+            return Err(GroupError::TooManyInvitations);
+        }
+        let expires_ms = time_ms.saturating_add(valid_ms);
+        let issued = Issued { secret: digest(Purpose::Checksum, &secret), expires_ms, used: false };
+        self.invitations.push(issued);
+        self.unsaved = true;
+        Ok(Invitation {
+            charter: self.charter().clone(),
+            inviter: self.profile.identity,
+            inviter_node: self.profile.node,
+            expires_ms,
+            addresses: records::addresses(addresses),
+            secret,
+        })
+    }
+
+    /// Invitations that have not expired: those still unused, and all.
+    #[must_use]
+    pub fn invitations(&self, now: Now) -> (usize, usize) {
+        let valid = self.invitations.iter().filter(|it| it.expires_ms > self.clock.time_ms(now));
+        (valid.clone().filter(|it| !it.used).count(), valid.count())
+    }
+
+    /// The slot that has been free the longest, so that a promotion that is rolled back still
+    /// finds its admission, and the time of its last use.
+    fn free_slot(&self) -> Result<(u64, u8), JoinRefusal> {
+        if self.roster.members().len() >= MEMBERS {
+            return Err(JoinRefusal::Full);
+        }
+        let last_used = |slot| match self.roster.slot(slot, self.profile.identity) {
+            None => Some((0, slot)),
+            Some(held) => {
+                let holder = self.roster.member(&held.identity());
+                let occupied = holder.is_some_and(|it| !it.voter && it.admitted.id == held.id);
+                (!occupied).then_some((held.admission.admitted_ms, slot))
+            }
+        };
+        (0..GUESTS_PER_VOTER).filter_map(last_used).min().ok_or(JoinRefusal::TooManyGuests)
+    }
+
+    pub(super) fn admit(
+        &mut self,
+        secret: [u8; 16],
+        profile: Profile,
+        now: Now,
+    ) -> Result<(), JoinRefusal> {
+        let (secret, time_ms) = (digest(Purpose::Checksum, &secret), self.clock.time_ms(now));
+        let is_it = |issued: &Issued| issued.secret == secret && issued.expires_ms > time_ms;
+        let issued = self.invitations.iter().find(|it| is_it(it)).ok_or(JoinRefusal::Expired)?;
+        // A member may ask again: it can have missed the answer.
+        if self.roster.member(&profile.identity).is_some_and(|it| it.node() == profile.node) {
+            return Ok(());
+        }
+        if issued.used {
+            return Err(JoinRefusal::Used);
+        }
+        if !profile.verify(&self.crypto, &self.group_id()) {
+            return Err(JoinRefusal::Binding);
+        }
+        if self.roster.members().iter().any(|it| it.admitted.admission.profile.overlaps(&profile)) {
+            return Err(JoinRefusal::AlreadyMember);
+        }
+        if !self.is_voter() {
+            return Err(JoinRefusal::NotAVoter);
+        }
+        let (last_used_ms, slot) = self.free_slot()?;
+        self.invitations.iter_mut().filter(|it| is_it(it)).for_each(|it| it.used = true);
+        let admitted_ms = time_ms.max(last_used_ms.saturating_add(1));
+        let admission = Admission::new(&self.crypto, &self.group_id(), profile, slot, admitted_ms);
+        self.announce(Record::Admission(admission), now);
+        Ok(())
+    }
+
+    /// Ends the joining once the inviter's roster shows this identity. An earlier attempt may have
+    /// been admitted without learning of it, so the profile there is the one that counts.
+    pub(super) fn finish_joining(&mut self) {
+        let me =
+            self.roster.member(&self.profile.identity).filter(|it| it.node() == self.profile.node);
+        if let Some(me) = me.filter(|_| self.joining.is_some()) {
+            (self.id, self.profile) = (me.admitted.id, me.admitted.admission.profile.clone());
+            (self.joining, self.unsaved) = (None, true);
+        }
+    }
+
+    fn announce(&mut self, record: Record, now: Now) {
+        self.publish(&Message::Record(record.clone()));
+        self.merge(record, now);
+    }
+
+    /// Tells the others this node's alias and addresses, if they have changed.
+    pub fn set_contact(&mut self, alias: &str, addresses: &[String], now: Now) {
+        let alias = (0..=NAME_BYTES).rev().find_map(|end| alias.get(..end)).unwrap_or_default();
+        let (addresses, old) = (records::addresses(addresses), self.roster.contact(&self.id));
+        let unchanged = old.is_some_and(|old| old.alias == alias && old.addresses == addresses);
+        if unchanged || self.standing() != super::Standing::Member {
+            return;
+        }
+        let version =
+            (self.id, old.map_or(0, |old| old.version.saturating_add(1)).max(now.wall_ms));
+        let contact =
+            Contact::new(&self.crypto, &self.group_id(), version, alias.into(), addresses);
+        self.announce(Record::Contact(contact), now);
+    }
+
+    /// Votes to give a guest a seat.
+    ///
+    /// # Errors
+    /// This node has no vote, or `node` is no guest.
+    pub fn promote(&mut self, node: NodeKey, now: Now) -> Result<(), GroupError> {
+        let member = self.subject(node)?;
+        if member.voter {
+            return Err(GroupError::AlreadyVoter);
+        }
+        self.wish(Change::Promote(member.admitted.digest), now);
+        Ok(())
+    }
+
+    /// Votes to remove a member. A voter's guests go with it.
+    ///
+    /// # Errors
+    /// This node has no vote, or `node` is no member.
+    pub fn remove(&mut self, node: NodeKey, now: Now) -> Result<(), GroupError> {
+        self.wish(Change::Remove(self.subject(node)?.admitted.id), now);
+        Ok(())
+    }
+
+    fn subject(&self, node: NodeKey) -> Result<&Member, GroupError> {
+        if !self.is_voter() {
+            return Err(GroupError::NotAVoter);
+        }
+        self.roster.members().iter().find(|it| it.node() == node).ok_or(GroupError::UnknownMember)
+    }
+
+    fn wish(&mut self, change: Change, now: Now) {
+        self.wishes.retain(|wish| *wish != change);
+        self.wishes.insert(0, change);
+        self.wishes.truncate(MEMBERS);
+        (self.unsaved, self.motions_changed) = (true, true);
+        self.advance(now);
+    }
+
+    /// Leaves the group (G8). The departure also goes to each neighbour directly, because this
+    /// node will not be there to repeat it.
+    pub fn leave(&mut self, now: Now) {
+        let record = Record::Departure(Departure::new(&self.crypto, &self.group_id(), self.id));
+        self.publish(&Message::Record(record.clone()));
+        let records = Bounded::first_of([record.clone()]);
+        let page = Message::Page { decisions: Bounded::new(), records, more: false };
+        self.neighbours.clone().into_iter().for_each(|peer| self.send(peer, &page));
+        self.merge(record, now);
+    }
+
+    /// Approves what this voter wants, and applies what has a majority.
+    pub(super) fn advance_motions(&mut self, now: Now) {
+        while std::mem::take(&mut self.motions_changed) {
+            if let Some(decision) = self.motions.decision(&self.roster) {
+                Arc::make_mut(&mut self.roster).decide(decision);
+                self.roster_changed(now);
+                continue;
+            }
+            let (me, head) = (self.profile.identity, self.roster.council.head());
+            let room = MOTIONS_PER_VOTER.saturating_sub(self.motions.of(&me, head).count());
+            let mut wanted = if self.is_voter() { self.wanted_changes(now) } else { Vec::new() };
+            wanted.retain(|change| !self.motions.has(&me, head, *change));
+            for change in wanted.into_iter().take(room) {
+                self.announce(Record::Motion(Motion::new(&self.crypto, head, change)), now);
+            }
+        }
+    }
+
+    /// The operator's wishes, and one change by default: the same at all voters, as far as they
+    /// know the same, so that decisions seldom compete.
+    fn wanted_changes(&self, now: Now) -> Vec<Change> {
+        let (council, time_ms) = (&self.roster.council, self.clock.time_ms(now));
+        let members = || self.roster.members().iter();
+        let guests = || members().filter(|it| !it.voter && council.may_promote(&it.admitted));
+        let is_open = |wish: &&Change| match wish {
+            Change::Promote(digest) => guests().any(|it| it.admitted.digest == *digest),
+            Change::Remove(id) => members().any(|it| it.admitted.id == *id),
+        };
+        let mut wanted: Vec<_> = self.wishes.iter().filter(is_open).copied().collect();
+        let deserves_seat = |guest: &&Admitted| {
+            self.is_online(&guest.identity())
+                && !self.wishes.contains(&Change::Remove(guest.id))
+                && council.promotes_by_default(&guest.admission, time_ms)
+        };
+        let guests = guests().map(|guest| &guest.admitted).filter(deserves_seat);
+        let promotion = guests.min_by_key(|it| (it.admission.admitted_ms, it.id));
+        let vacated =
+            || council.seats.iter().find(|seat| self.roster.departure(&seat.id).is_some());
+        let default = promotion.map(|guest| Change::Promote(guest.digest));
+        let default = default.or_else(|| vacated().map(|seat| Change::Remove(seat.id)));
+        wanted.extend(default.filter(|change| !self.wishes.contains(change)));
+        wanted
+    }
+}

@@ -1,0 +1,389 @@
+//! One member's state machine: its state, its timers and what it reports.
+
+mod membership;
+mod receive;
+mod storage;
+mod sync;
+
+use crate::certificate;
+use crate::clock::Clock;
+use crate::crypto::Crypto;
+use crate::election::{Election, Ticket, Vote};
+use crate::error::JoinRefusal;
+use crate::limits::{LAPSE_EPOCHS, ROUNDS};
+use crate::message::Message;
+use crate::motions::Motions;
+use crate::records::{Change, Charter, Profile};
+use crate::roster::{Member, Roster};
+use debal_crypto::{Digest, NodeId};
+use debal_cycles::NodeKey;
+use debal_protocol::Now;
+use membership::Issued;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// Longest wait before neighbours are told of a change, and before a first ticket is repeated for
+/// a neighbour that had not yet subscribed.
+const SETTLE_MS: u64 = 2_000;
+
+/// What the user of a [`Group`] must do, after storing the snapshot if that was asked for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Effect {
+    /// Gossip these bytes.
+    Publish(Vec<u8>),
+    /// Send these bytes to a connected peer.
+    Send(NodeId, Vec<u8>),
+    /// Hand this member's payload to the layer above.
+    Deliver(NodeKey, Vec<u8>),
+}
+
+/// Whether a gossip message travels on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    /// Forward it.
+    Accept,
+    /// Drop it.
+    Ignore,
+    /// Drop it; no honest member would have forwarded it.
+    Reject,
+}
+
+/// Where this node stands with the group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Standing {
+    /// It waits for the inviter.
+    Joining,
+    /// The inviter did not admit it.
+    Refused(JoinRefusal),
+    /// It is on the roster.
+    Member,
+    /// It was a guest, and its inviter has lost its seat or has withdrawn the admission.
+    Unlisted,
+    /// It has left or was removed.
+    Ended,
+}
+
+/// One member as this one sees it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MemberStatus {
+    /// Its Lightning node.
+    pub node: NodeKey,
+    /// Its agent.
+    pub identity: NodeId,
+    /// What it calls itself: untrusted text, and empty until it has said.
+    pub alias: String,
+    /// Whether it has said its alias and addresses.
+    pub has_contact: bool,
+    /// Where it says that it is reached.
+    pub addresses: Vec<String>,
+    /// Who admitted it.
+    pub inviter: NodeId,
+    /// Whether it has a seat; otherwise it is a guest.
+    pub voter: bool,
+    /// Whether it has been heard in this epoch, or still has time for that.
+    pub online: bool,
+    /// Whether elections no longer wait for it.
+    pub lapsed: bool,
+    /// Voters who approve its promotion.
+    pub promotion_votes: usize,
+    /// Voters who approve its removal.
+    pub removal_votes: usize,
+}
+
+/// One node's part in one group.
+pub struct Group {
+    crypto: Crypto,
+    profile: Profile,
+    /// The id of `profile`.
+    id: Digest,
+    /// Shared with the results of past elections.
+    roster: Arc<Roster>,
+    motions: Motions,
+    election: Election,
+    clock: Clock,
+    /// What the operator has voted for. Kept after it is decided, in case that is rolled back.
+    wishes: Vec<Change>,
+    invitations: Vec<Issued>,
+    /// The inviter and the secret, until this node is admitted.
+    joining: Option<(NodeId, [u8; 16])>,
+    refusal: Option<JoinRefusal>,
+    neighbours: BTreeSet<NodeId>,
+    /// Bytes of gossip and of direct messages charged to each peer in this epoch.
+    spent: BTreeMap<NodeId, [usize; 2]>,
+    /// Cached; see `sync`.
+    inventory: Option<Arc<[Digest]>>,
+    former: Option<Arc<BTreeMap<NodeId, (NodeKey, usize)>>>,
+    /// Whether the motions need another look.
+    motions_changed: bool,
+    /// Whether the first epoch has begun.
+    started: bool,
+    /// Whole round lengths since the epoch began.
+    rounds_passed: u8,
+    hello_at: Option<u64>,
+    ticket_at: Option<u64>,
+    nonce: u64,
+    unsaved: bool,
+    effects: Vec<Effect>,
+}
+
+impl Group {
+    fn new(crypto: Crypto, profile: Profile, roster: impl Into<Arc<Roster>>) -> Self {
+        Self {
+            crypto,
+            id: profile.id(),
+            profile,
+            roster: roster.into(),
+            motions: Motions::default(),
+            election: Election::default(),
+            clock: Clock::default(),
+            wishes: Vec::new(),
+            invitations: Vec::new(),
+            joining: None,
+            refusal: None,
+            neighbours: BTreeSet::new(),
+            spent: BTreeMap::new(),
+            inventory: None,
+            former: None,
+            motions_changed: true,
+            started: false,
+            rounds_passed: 0,
+            hello_at: None,
+            ticket_at: None,
+            nonce: 0,
+            unsaved: false,
+            effects: Vec::new(),
+        }
+    }
+
+    /// Does what is due. Call it once at the start, and again after [`Group::next_tick_ms`].
+    pub fn tick(&mut self, now: Now) {
+        self.correct_clock(now);
+        self.advance(now);
+        if self.ticket_at.take_if(|at| *at <= now.tick_ms).is_some() {
+            self.publish_ticket(now);
+        }
+        if self.hello_at.take_if(|at| *at <= now.tick_ms).is_some() {
+            self.neighbours.clone().into_iter().for_each(|peer| self.greet(peer, now));
+        }
+    }
+
+    /// How long until something is due.
+    #[must_use]
+    pub fn next_tick_ms(&self, now: Now) -> u64 {
+        let next_round = u64::from(self.rounds_passed).saturating_add(1);
+        let round = next_round.saturating_mul(self.charter().round_ms());
+        let round =
+            (self.rounds_passed < ROUNDS).then(|| round.saturating_sub(self.elapsed_ms(now)));
+        let timers = [self.hello_at, self.ticket_at].into_iter().flatten();
+        let timers = timers.map(|at| at.saturating_sub(now.tick_ms));
+        timers.chain(round).fold(self.epoch_remaining_ms(now), u64::min)
+    }
+
+    fn correct_clock(&mut self, now: Now) {
+        let voters = || self.roster.members().iter().filter(|it| it.voter).map(Member::identity);
+        let present = voters().filter(|voter| !self.election.has_lapsed(voter)).count();
+        let max_age_ms = self.charter().epoch_ms.saturating_mul(LAPSE_EPOCHS.into());
+        self.clock.update(self.profile.identity, (voters(), present), max_age_ms, now);
+    }
+
+    fn elapsed_ms(&self, now: Now) -> u64 {
+        self.clock.time_ms(now).saturating_sub(self.charter().start_ms(self.epoch()))
+    }
+
+    fn soon(&self, now: Now) -> u64 {
+        now.tick_ms.saturating_add((self.charter().round_ms() / 2).min(SETTLE_MS))
+    }
+
+    /// Follows the clock into the current epoch and round.
+    fn follow_clock(&mut self, now: Now) {
+        let epoch = self.charter().epoch_at(self.clock.time_ms(now));
+        if !self.started || epoch != self.epoch() {
+            self.election.begin(epoch, &self.roster);
+            self.spent.clear();
+            (self.started, self.rounds_passed, self.motions_changed) = (true, 0, true);
+        }
+        let passed = self.elapsed_ms(now).checked_div(self.charter().round_ms()).unwrap_or(0);
+        let passed = u8::try_from(passed).unwrap_or(ROUNDS).min(ROUNDS);
+        if passed > self.rounds_passed {
+            self.rounds_passed = passed;
+            // Gossip may have been lost; the neighbours have what is missing.
+            if self.election.leader().is_none() {
+                self.hello_at = Some(now.tick_ms);
+            }
+        }
+    }
+
+    /// Draws every conclusion from the present state.
+    fn advance(&mut self, now: Now) {
+        self.follow_clock(now);
+        if self.standing() != Standing::Member {
+            return;
+        }
+        let me = self.profile.identity;
+        if !self.election.has_ticket(self.epoch(), &me) {
+            self.publish_ticket(now);
+        }
+        self.advance_motions(now);
+        self.election.heard(me);
+        let electorate = self.election.electorate(&self.roster);
+        self.election.count(&self.roster, &electorate);
+        if let Some((round, leader)) = self.election.due_vote(me, &electorate, self.rounds_passed) {
+            let (group, epoch) = (self.group_id(), self.epoch());
+            let vote = Vote::new(&self.crypto, (&group, epoch), round, leader);
+            self.election.add_vote(&self.crypto, (&group, epoch), me, vote);
+            self.publish(&Message::Vote { epoch, vote });
+            self.election.count(&self.roster, &electorate);
+        }
+    }
+
+    fn publish_ticket(&mut self, now: Now) {
+        let Some(me) = self.roster.member(&self.profile.identity) else { return };
+        let (group, epoch) = (self.group_id(), self.epoch());
+        let ticket = Ticket::draw(&self.crypto, &group, epoch);
+        self.election.add_ticket(&self.crypto, (&group, epoch), me, ticket);
+        let state = self.state();
+        self.publish(&Message::Ticket { epoch, ticket, clock_ms: now.wall_ms, state });
+    }
+
+    fn publish(&mut self, message: &Message) {
+        self.effects.push(Effect::Publish(message.encode()));
+    }
+
+    /// What has to be done since this was last asked.
+    pub fn take_effects(&mut self) -> Vec<Effect> {
+        std::mem::take(&mut self.effects)
+    }
+
+    /// The bytes to gossip or send for a payload of the layer above.
+    pub fn wrap(&mut self, bytes: Vec<u8>, now: Now) -> Vec<u8> {
+        self.nonce = self.nonce.saturating_add(1).max(now.wall_ms);
+        Message::Payload { epoch: self.epoch(), nonce: self.nonce, bytes }.encode()
+    }
+
+    /// The group's fixed parameters.
+    #[must_use]
+    pub fn charter(&self) -> &Charter {
+        &self.roster.council.charter
+    }
+
+    /// The group's id.
+    #[must_use]
+    pub fn group_id(&self) -> Digest {
+        self.roster.council.group
+    }
+
+    /// This node's own profile.
+    #[must_use]
+    pub const fn profile(&self) -> &Profile {
+        &self.profile
+    }
+
+    /// Equal at two members if they have the same voters and guests.
+    #[must_use]
+    pub fn roster_digest(&self) -> Digest {
+        self.roster.digest()
+    }
+
+    /// Where this node stands.
+    #[must_use]
+    pub fn standing(&self) -> Standing {
+        let roster = &self.roster;
+        if self.joining.is_some() {
+            self.refusal.map_or(Standing::Joining, Standing::Refused)
+        } else if roster.member(&self.profile.identity).is_some_and(|me| me.admitted.id == self.id)
+        {
+            Standing::Member
+        } else if roster.council.ended.contains_key(&self.id) || self.has_left() {
+            Standing::Ended
+        } else {
+            Standing::Unlisted
+        }
+    }
+
+    /// The current epoch.
+    #[must_use]
+    pub const fn epoch(&self) -> u64 {
+        self.election.epoch
+    }
+
+    /// How long the current epoch still lasts.
+    #[must_use]
+    pub fn epoch_remaining_ms(&self, now: Now) -> u64 {
+        let end_ms = self.charter().start_ms(self.epoch().saturating_add(1));
+        end_ms.saturating_sub(self.clock.time_ms(now))
+    }
+
+    /// What is added to this machine's clock to get the group's time; 0 if it is right.
+    #[must_use]
+    pub const fn clock_correction_ms(&self) -> i64 {
+        self.clock.correction_ms()
+    }
+
+    /// The leader of the current epoch.
+    #[must_use]
+    pub fn leader(&self) -> Option<NodeKey> {
+        let (tally, roster) = self.election.result(Some(self.epoch()))?;
+        roster.member(&tally.leader).map(Member::node)
+    }
+
+    /// The round that elected the leader of the current epoch.
+    #[must_use]
+    pub fn leader_round(&self) -> Option<u8> {
+        self.election.result(Some(self.epoch())).map(|(tally, _)| tally.round)
+    }
+
+    /// Whether this node has left of its own accord.
+    #[must_use]
+    pub fn has_left(&self) -> bool {
+        self.roster.departure(&self.id).is_some()
+    }
+
+    /// The certificate of a recent epoch, or of the last one that had a leader, with that epoch.
+    #[must_use]
+    pub fn certificate(&self, epoch: Option<u64>) -> Option<(u64, String)> {
+        let (tally, roster) = self.election.result(epoch)?;
+        Some((tally.epoch, certificate::write(&self.crypto, roster, tally)))
+    }
+
+    /// Approvals that a promotion or a removal needs.
+    #[must_use]
+    pub fn majority(&self) -> usize {
+        (self.roster.council.seats.len() / 2).saturating_add(1)
+    }
+
+    fn is_online(&self, member: &NodeId) -> bool {
+        let previous = self.epoch().saturating_sub(u64::from(self.rounds_passed == 0));
+        self.election.silence.get(member) == Some(&0)
+            || (previous..=self.epoch()).any(|epoch| self.election.has_ticket(epoch, member))
+    }
+
+    /// Voters by seniority, then guests.
+    #[must_use]
+    pub fn members(&self) -> Vec<MemberStatus> {
+        let pending = self.motions.on(self.roster.council.head());
+        let pending: BTreeSet<Change> = pending.map(|motion| motion.change).collect();
+        let votes = |change| {
+            pending.get(&change).map_or(0, |_| self.motions.approvals(&self.roster, change).len())
+        };
+        let status = |member: &Member| {
+            let contact = self.roster.contact(&member.admitted.id);
+            MemberStatus {
+                node: member.node(),
+                identity: member.identity(),
+                alias: contact.map(|it| it.alias.clone()).unwrap_or_default(),
+                has_contact: contact.is_some(),
+                addresses: contact.map(|it| it.addresses.to_vec()).unwrap_or_default(),
+                inviter: member.admitted.admission.inviter,
+                voter: member.voter,
+                online: self.is_online(&member.identity()),
+                lapsed: self.election.has_lapsed(&member.identity()),
+                promotion_votes: votes(Change::Promote(member.admitted.digest)),
+                removal_votes: votes(Change::Remove(member.admitted.id)),
+            }
+        };
+        self.roster.members().iter().map(status).collect()
+    }
+}

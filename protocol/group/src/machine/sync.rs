@@ -1,0 +1,206 @@
+//! Neighbours compare what they hold and send each other the rest (G9). This is how a newcomer
+//! learns the roster, how lost gossip is repaired, and how a partition reunites.
+
+use super::{Effect, Group};
+use crate::crypto::{Purpose, digest};
+use crate::limits::{PAGE_BYTES, ROUNDS};
+use crate::message::Message;
+use crate::records::{Change, Decision, Motion, Record};
+use crate::roster::Merged;
+use debal_crypto::{Digest, NodeId};
+use debal_cycles::NodeKey;
+use debal_protocol::{Bounded, Now, wire};
+use serde::Serialize;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// One quarter of an id. The quarter changes with the epoch, so no collision lasts.
+fn short(id: &Digest, word: u8) -> u64 {
+    let (words, _) = id.0.as_chunks::<8>();
+    words.get(usize::from(word % 4)).map_or(0, |bytes| u64::from_be_bytes(*bytes))
+}
+
+/// The first of `items` that fit into `room`; `more` is set if any does not.
+fn page<T: Serialize, const MAX: usize>(
+    items: impl Iterator<Item = T>,
+    (room, more): (&mut usize, &mut bool),
+) -> Bounded<T, MAX> {
+    Bounded::first_of(items.take_while(|item| {
+        let size = wire::encode(item).map_or(usize::MAX, |bytes| bytes.len());
+        *more |= size > *room;
+        *room = room.saturating_sub(size);
+        !*more
+    }))
+}
+
+impl Group {
+    pub(super) fn send(&mut self, to: NodeId, message: &Message) {
+        let bytes = message.encode();
+        if self.charge(to, 0, bytes.len()) {
+            self.effects.push(Effect::Send(to, bytes));
+        }
+    }
+
+    fn records(&self) -> impl Iterator<Item = Record> {
+        let motions = self.motions.on(self.roster.council.head()).copied().map(Record::Motion);
+        self.roster.records().chain(motions)
+    }
+
+    /// The sorted ids of all decisions and records.
+    fn inventory(&mut self) -> Arc<[Digest]> {
+        let ids = self.inventory.take().unwrap_or_else(|| {
+            let records = self.records().map(|record| record.id());
+            let ids: BTreeSet<_> = self.roster.council.ids.iter().copied().chain(records).collect();
+            ids.into_iter().collect()
+        });
+        Arc::clone(self.inventory.insert(ids))
+    }
+
+    /// Equal at two members that have nothing to send each other.
+    pub(super) fn state(&mut self) -> u64 {
+        short(&digest(Purpose::Roster, &&*self.inventory()), 0)
+    }
+
+    pub(super) fn greet_soon(&mut self, now: Now) {
+        self.hello_at = self.hello_at.or(Some(self.soon(now)));
+    }
+
+    pub(super) fn greet(&mut self, peer: NodeId, now: Now) {
+        let message = match self.joining {
+            Some((inviter, secret)) if inviter == peer => {
+                Message::Join { secret, profile: self.profile.clone() }
+            }
+            None if self.roster.member(&peer).is_some() => Message::Hello {
+                clock_ms: now.wall_ms,
+                state: self.state(),
+                decisions: u32::try_from(self.roster.council.ids.len()).unwrap_or(u32::MAX),
+                undecided: self.election.leader().is_none().then_some(self.epoch()),
+            },
+            _ => return,
+        };
+        self.send(peer, &message);
+    }
+
+    pub(super) fn answer_hello(&mut self, peer: NodeId, state: u64, undecided: Option<u64>) {
+        if state != self.state() {
+            self.send_inventory(peer, true);
+        }
+        let Some((epoch, ballots)) =
+            undecided.and_then(|it| Some((it, self.election.ballots(it)?)))
+        else {
+            return;
+        };
+        let tickets = ballots.tickets.iter().map(|(member, (ticket, _))| (*member, *ticket));
+        let mut messages = vec![Message::Tickets { epoch, tickets: Bounded::first_of(tickets) }];
+        for round in 0..ROUNDS {
+            let votes = ballots.votes.iter().filter(|(_, vote)| vote.round == round);
+            let votes = Bounded::first_of(votes.map(|((_, member), vote)| (*member, *vote)));
+            messages.extend((!votes.is_empty()).then_some(Message::Votes { epoch, votes }));
+        }
+        messages.iter().for_each(|message| self.send(peer, message));
+    }
+
+    fn send_inventory(&mut self, peer: NodeId, wants_inventory: bool) {
+        let [word, ..] = self.epoch().to_le_bytes();
+        let ids = Bounded::first_of(self.inventory().iter().map(|id| short(id, word)));
+        self.send(peer, &Message::Inventory { word, ids, wants_inventory });
+    }
+
+    pub(super) fn answer_inventory(&mut self, peer: NodeId, word: u8, ids: &[u64], reply: bool) {
+        let theirs: BTreeSet<u64> = ids.iter().copied().collect();
+        let lacks = |id: &Digest| !theirs.contains(&short(id, word));
+        let council = &self.roster.council;
+        let decisions = council.ids.iter().zip(&council.decisions).skip_while(|(id, _)| !lacks(id));
+        let (mut room, mut more) = (PAGE_BYTES, false);
+        let decisions = page(decisions.map(|(_, it)| it.clone()), (&mut room, &mut more));
+        let records = page(self.records().filter(|it| lacks(&it.id())), (&mut room, &mut more));
+        if !decisions.is_empty() || !records.is_empty() {
+            self.send(peer, &Message::Page { decisions, records, more });
+        }
+        let ours: BTreeSet<u64> = self.inventory().iter().map(|id| short(id, word)).collect();
+        if reply && !theirs.is_subset(&ours) {
+            self.send_inventory(peer, false);
+        }
+    }
+
+    pub(super) fn take_page(
+        &mut self,
+        peer: NodeId,
+        (decisions, records): (Vec<Decision>, Vec<Record>),
+        more: bool,
+        now: Now,
+    ) {
+        let mut progress = !decisions.is_empty()
+            && Arc::make_mut(&mut self.roster).merge_decisions(&self.crypto, decisions);
+        if progress {
+            self.roster_changed(now);
+        }
+        for record in records {
+            progress |= self.merge(record, now) == Merged::New;
+        }
+        if !more {
+            self.finish_joining();
+            self.correct_clock(now);
+        } else if progress {
+            self.send_inventory(peer, false);
+        }
+    }
+
+    /// Verifies and keeps one record.
+    pub(super) fn merge(&mut self, record: Record, now: Now) -> Merged {
+        if let Record::Motion(motion) = record {
+            return self.merge_motion(motion, now);
+        }
+        let merged = self.roster.judge(&self.crypto, &record);
+        if merged == Merged::New {
+            Arc::make_mut(&mut self.roster).add(record);
+            self.roster_changed(now);
+        }
+        merged
+    }
+
+    fn merge_motion(&mut self, motion: Motion, now: Now) -> Merged {
+        let Motion { base, change, voter, .. } = motion;
+        let council = &self.roster.council;
+        let is_past = base != council.head() && council.height_of(&base).is_some();
+        if is_past || self.roster.member(&voter).is_none() || self.motions.has(&voter, base, change)
+        {
+            return Merged::Unused;
+        }
+        if !motion.verify(&self.crypto) {
+            return Merged::Forged;
+        }
+        self.motions.insert(motion);
+        // Nobody would cast it again if its voter is offline when all the others restart.
+        self.unsaved |= matches!(change, Change::Remove(_));
+        (self.inventory, self.motions_changed) = (None, true);
+        self.greet_soon(now);
+        Merged::New
+    }
+
+    pub(super) fn roster_changed(&mut self, now: Now) {
+        self.motions.prune(&self.roster);
+        (self.inventory, self.former) = (None, None);
+        (self.unsaved, self.motions_changed) = (true, true);
+        self.greet_soon(now);
+    }
+
+    fn former(&mut self) -> Arc<BTreeMap<NodeId, (NodeKey, usize)>> {
+        Arc::clone(self.former.get_or_insert_with(|| Arc::new(self.roster.former())))
+    }
+
+    /// The nodes of removed members, which may connect to learn that they are removed.
+    pub fn former_nodes(&mut self) -> Vec<NodeKey> {
+        self.former().values().map(|(node, _)| *node).collect()
+    }
+
+    /// Shows a removed member the decisions up to its removal, and none after it.
+    pub(super) fn notify_former(&mut self, peer: NodeId, known: u32) {
+        let Some(&(_, height)) = self.former().get(&peer) else { return };
+        // Its last decision may be one that was rolled back.
+        let known = usize::try_from(known.saturating_sub(1)).unwrap_or(usize::MAX);
+        let missing = self.roster.council.decisions.iter().take(height).skip(known).cloned();
+        let decisions = page(missing, (&mut { PAGE_BYTES }, &mut false));
+        self.send(peer, &Message::Page { decisions, records: Bounded::new(), more: false });
+    }
+}

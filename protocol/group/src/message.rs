@@ -1,0 +1,76 @@
+//! What members send each other. The transport authenticates the sender of each message (G1).
+
+use crate::election::{Ticket, Vote};
+use crate::error::JoinRefusal;
+use crate::limits::{DECISIONS, INVENTORY, MEMBERS, MESSAGE_BYTES};
+use crate::records::{Decision, Profile, Record};
+use debal_crypto::NodeId;
+use debal_protocol::{Bounded, wire};
+use serde::{Deserialize, Serialize};
+
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Message {
+    /// For the layer above; gossiped or direct. The nonce keeps a repetition from being dropped as
+    /// a duplicate.
+    Payload {
+        epoch: u64,
+        nonce: u64,
+        bytes: Vec<u8>,
+    },
+
+    // Gossip.
+    Ticket {
+        epoch: u64,
+        ticket: Ticket,
+        clock_ms: u64,
+        state: u64,
+    },
+    Vote {
+        epoch: u64,
+        vote: Vote,
+    },
+    Record(Record),
+
+    // Direct.
+    Join {
+        secret: [u8; 16],
+        profile: Profile,
+    },
+    Refused(JoinRefusal),
+    /// `undecided` is the sender's epoch if it knows no leader for it.
+    Hello {
+        clock_ms: u64,
+        state: u64,
+        decisions: u32,
+        undecided: Option<u64>,
+    },
+    /// Eight bytes of the id of everything that the sender holds; `word` says which eight.
+    Inventory {
+        word: u8,
+        ids: Bounded<u64, INVENTORY>,
+        wants_inventory: bool,
+    },
+    Page {
+        decisions: Bounded<Decision, DECISIONS>,
+        records: Bounded<Record, INVENTORY>,
+        more: bool,
+    },
+    Tickets {
+        epoch: u64,
+        tickets: Bounded<(NodeId, Ticket), MEMBERS>,
+    },
+    Votes {
+        epoch: u64,
+        votes: Bounded<(NodeId, Vote), MEMBERS>,
+    },
+}
+
+impl Message {
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        wire::encode(self).unwrap_or_default()
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
+        wire::decode(bytes, MESSAGE_BYTES).ok()
+    }
+}

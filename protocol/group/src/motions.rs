@@ -1,0 +1,89 @@
+//! Approvals that have not yet become a decision.
+
+use crate::council::{Admitted, is_majority};
+use crate::limits::{DECISIONS, MOTIONS_PER_VOTER};
+use crate::records::{Change, Decision, Motion};
+use crate::roster::Roster;
+use debal_crypto::{Digest, NodeId, Signature};
+use debal_protocol::Bounded;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+/// The newest motions of each member. Those on a base that we do not know yet are kept too, because
+/// gossip can overtake the last approval of that base.
+#[derive(Default)]
+pub(crate) struct Motions(BTreeMap<NodeId, VecDeque<Motion>>);
+
+impl Motions {
+    pub(crate) fn of(&self, voter: &NodeId, base: Digest) -> impl Iterator<Item = &Motion> {
+        self.0.get(voter).into_iter().flatten().filter(move |motion| motion.base == base)
+    }
+
+    pub(crate) fn on(&self, base: Digest) -> impl Iterator<Item = &Motion> {
+        self.0.values().flatten().filter(move |motion| motion.base == base)
+    }
+
+    pub(crate) fn has(&self, voter: &NodeId, base: Digest, change: Change) -> bool {
+        self.of(voter, base).any(|motion| motion.change == change)
+    }
+
+    pub(crate) fn insert(&mut self, motion: Motion) {
+        let kept = self.0.entry(motion.voter).or_default();
+        if kept.len() >= MOTIONS_PER_VOTER {
+            kept.pop_front();
+        }
+        kept.push_back(motion);
+    }
+
+    /// Drops what a decision or a change of members has made void.
+    pub(crate) fn prune(&mut self, roster: &Roster) {
+        let council = &roster.council;
+        let past: BTreeSet<_> = council.decisions.iter().map(|decision| decision.base).collect();
+        self.0.retain(|voter, motions| {
+            motions.retain(|motion| !past.contains(&motion.base));
+            roster.member(voter).is_some() && !motions.is_empty()
+        });
+    }
+
+    /// The seats that approve `change` now, with their signatures.
+    pub(crate) fn approvals(&self, roster: &Roster, change: Change) -> Vec<(u8, Signature)> {
+        let head = roster.council.head();
+        let approval = |(number, seat): (u8, &Admitted)| {
+            let departure =
+                roster.departure(&seat.id).filter(|_| change == Change::Remove(seat.id));
+            let motion = self.of(&seat.identity(), head).find(|it| it.change == change).copied();
+            Some((number, motion.map(|it| it.signature).or(departure.map(|it| it.signature))?))
+        };
+        (0..=u8::MAX).zip(&roster.council.seats).filter_map(approval).collect()
+    }
+
+    /// A change that has a majority.
+    pub(crate) fn decision(&self, roster: &Roster) -> Option<Decision> {
+        let council = &roster.council;
+        let base = Some(council.head()).filter(|_| council.decisions.len() < DECISIONS)?;
+        let mut tally = BTreeMap::<Change, usize>::new();
+        for motion in self.on(base) {
+            let count = tally.entry(motion.change).or_default();
+            *count = count.saturating_add(1);
+        }
+        // A departure may supply the last approval.
+        tally.retain(|_, count| is_majority(count.saturating_add(1), council.seats.len()));
+        tally.into_keys().find_map(|change| {
+            let admission = match change {
+                Change::Promote(digest) => {
+                    let mut members = roster.members().iter().map(|member| &member.admitted);
+                    let guest =
+                        members.find(|it| it.digest == digest && council.may_promote(it))?;
+                    Some(guest.admission.clone())
+                }
+                Change::Remove(member) => council.may_remove(&member).then_some(None)?,
+            };
+            let approvals = Bounded::first_of(self.approvals(roster, change));
+            is_majority(approvals.len(), council.seats.len()).then_some(Decision {
+                base,
+                change,
+                admission,
+                approvals,
+            })
+        })
+    }
+}

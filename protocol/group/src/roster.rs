@@ -1,0 +1,237 @@
+//! Who is a member: the council's voters and their guests, less those who have left.
+
+use crate::council::{Admitted, Council};
+use crate::crypto::{Crypto, Purpose, digest};
+use crate::limits::{GUESTS_PER_VOTER, MEMBERS};
+use crate::records::{Admission, Charter, Contact, Decision, Departure, Record};
+use debal_crypto::{Digest, NodeId};
+use debal_cycles::NodeKey;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+#[derive(Clone, Debug)]
+pub(crate) struct Member {
+    pub(crate) admitted: Admitted,
+    pub(crate) voter: bool,
+}
+
+impl Member {
+    pub(crate) const fn identity(&self) -> NodeId {
+        self.admitted.identity()
+    }
+
+    pub(crate) const fn node(&self) -> NodeKey {
+        self.admitted.admission.profile.node
+    }
+}
+
+/// What became of a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Merged {
+    New,
+    /// Known, outdated, or about somebody unknown.
+    Unused,
+    Forged,
+}
+
+/// A roster as it is stored.
+#[derive(Clone, Serialize, Deserialize)]
+pub(crate) struct StoredRoster {
+    pub(crate) charter: Charter,
+    pub(crate) decisions: Vec<Decision>,
+    pub(crate) records: Vec<Record>,
+}
+
+#[derive(Clone)]
+pub(crate) struct Roster {
+    pub(crate) council: Council,
+    /// The newest admission in each slot of each inviter.
+    slots: BTreeMap<(u8, NodeId), Admitted>,
+    departures: BTreeMap<Digest, Departure>,
+    contacts: BTreeMap<Digest, Contact>,
+    /// Voters by seniority, then guests.
+    members: Vec<Member>,
+    positions: BTreeMap<NodeId, usize>,
+}
+
+impl Roster {
+    pub(crate) fn new(charter: Charter) -> Self {
+        let (slots, departures, contacts, members, positions) = Default::default();
+        Self { council: Council::new(charter), slots, departures, contacts, members, positions }
+    }
+
+    /// From our own storage, so without verifying.
+    pub(crate) fn restore(stored: StoredRoster) -> Self {
+        let mut roster = Self::new(stored.charter);
+        stored.decisions.into_iter().for_each(|decision| roster.council.apply(decision));
+        stored.records.into_iter().for_each(|record| roster.insert(record));
+        roster.refresh();
+        roster
+    }
+
+    pub(crate) fn store(&self) -> StoredRoster {
+        let admissions = self.slots.values().map(|it| Record::Admission(it.admission.clone()));
+        let departures = self.departures.values().copied().map(Record::Departure);
+        let contacts = self.contacts.values().cloned().map(Record::Contact);
+        StoredRoster {
+            charter: self.council.charter.clone(),
+            decisions: self.council.decisions.clone(),
+            records: admissions.chain(departures).chain(contacts).collect(),
+        }
+    }
+
+    pub(crate) fn members(&self) -> &[Member] {
+        &self.members
+    }
+
+    pub(crate) fn member(&self, identity: &NodeId) -> Option<&Member> {
+        self.members.get(*self.positions.get(identity)?)
+    }
+
+    pub(crate) fn contact(&self, member: &Digest) -> Option<&Contact> {
+        self.contacts.get(member)
+    }
+
+    pub(crate) fn departure(&self, member: &Digest) -> Option<&Departure> {
+        self.departures.get(member)
+    }
+
+    pub(crate) fn slot(&self, slot: u8, inviter: NodeId) -> Option<&Admitted> {
+        self.slots.get(&(slot, inviter))
+    }
+
+    /// Admissions whose inviter has a seat, lowest slots first.
+    fn admissions(&self) -> impl Iterator<Item = &Admitted> {
+        let seated: BTreeSet<_> = self.council.seats.iter().map(Admitted::identity).collect();
+        self.slots.values().filter(move |it| seated.contains(&it.admission.inviter))
+    }
+
+    /// Seats and admissions that no decision has ended.
+    fn standing(&self) -> impl Iterator<Item = &Admitted> {
+        let all = self.council.seats.iter().chain(self.admissions());
+        all.filter(|it| !self.council.ended.contains_key(&it.id))
+    }
+
+    /// The records that every member should hold.
+    pub(crate) fn records(&self) -> impl Iterator<Item = Record> {
+        let admissions = self.admissions().map(|it| Record::Admission(it.admission.clone()));
+        let standing: BTreeSet<_> = self.standing().map(|it| it.id).collect();
+        let departures = standing.into_iter().filter_map(|id| self.departure(&id).copied());
+        let contacts = self.members.iter().filter_map(|it| self.contact(&it.admitted.id).cloned());
+        admissions.chain(departures.map(Record::Departure)).chain(contacts.map(Record::Contact))
+    }
+
+    /// Equal at two members if and only if they have the same voters and guests.
+    pub(crate) fn digest(&self) -> Digest {
+        let members: Vec<_> = self.members.iter().map(|it| (it.admitted.id, it.voter)).collect();
+        digest(Purpose::Roster, &(self.council.head(), members))
+    }
+
+    pub(crate) fn merge_decisions(&mut self, crypto: &Crypto, decisions: Vec<Decision>) -> bool {
+        let changed = self.council.merge(crypto, decisions);
+        if changed {
+            self.refresh();
+        }
+        changed
+    }
+
+    /// Appends a decision that we have put together from verified motions.
+    pub(crate) fn decide(&mut self, decision: Decision) {
+        self.council.apply(decision);
+        self.refresh();
+    }
+
+    /// G4: each record replaces only a lesser one, so the order of arrival does not matter.
+    pub(crate) fn judge(&self, crypto: &Crypto, record: &Record) -> Merged {
+        let group = &self.council.group;
+        let valid = match record {
+            Record::Admission(new) => self
+                .is_wanted(new)
+                .then(|| new.slot < GUESTS_PER_VOTER && new.verify(crypto, group)),
+            Record::Departure(new) => self
+                .standing()
+                .find(|it| it.id == new.member)
+                .filter(|_| {
+                    self.departure(&new.member).is_none_or(|old| old.signature < new.signature)
+                })
+                .map(|it| new.verify(crypto, group, &it.identity())),
+            Record::Contact(new) => {
+                let order = |it: &Contact| (it.version, digest(Purpose::Contact, it));
+                let newer = self.contact(&new.member).is_none_or(|old| order(old) < order(new));
+                let member = self.members.iter().find(|it| newer && it.admitted.id == new.member);
+                member.map(|it| new.verify(crypto, group, &it.identity()))
+            }
+            Record::Motion(_) => None,
+        };
+        valid.map_or(Merged::Unused, |valid| if valid { Merged::New } else { Merged::Forged })
+    }
+
+    fn is_wanted(&self, new: &Admission) -> bool {
+        let older = |old: &Admitted| {
+            (old.admission.admitted_ms, old.digest) < (new.admitted_ms, new.digest())
+        };
+        self.council.seat(&new.inviter).is_some()
+            && self.slot(new.slot, new.inviter).is_none_or(older)
+    }
+
+    /// Adds a record that was judged new.
+    pub(crate) fn add(&mut self, record: Record) {
+        let changes_members = !matches!(record, Record::Contact(_));
+        self.insert(record);
+        if changes_members {
+            self.refresh();
+        }
+    }
+
+    fn insert(&mut self, record: Record) {
+        match record {
+            Record::Admission(it) => {
+                drop(self.slots.insert((it.slot, it.inviter), Admitted::new(it)))
+            }
+            Record::Departure(it) => drop(self.departures.insert(it.member, it)),
+            Record::Contact(it) => drop(self.contacts.insert(it.member, it)),
+            Record::Motion(_) => {}
+        }
+    }
+
+    /// Derives the members: one per Lightning node and identity (G3), and when the group is full,
+    /// every inviter's first guests before anybody's later ones.
+    fn refresh(&mut self) {
+        let (mut members, mut positions, mut nodes) =
+            (Vec::new(), BTreeMap::new(), BTreeSet::new());
+        let seats: BTreeSet<_> = self.council.seats.iter().map(|seat| seat.id).collect();
+        for admitted in self.standing().filter(|it| !self.departures.contains_key(&it.id)) {
+            let profile = &admitted.admission.profile;
+            if members.len() < MEMBERS
+                && !positions.contains_key(&profile.identity)
+                && nodes.insert(profile.node)
+            {
+                positions.insert(profile.identity, members.len());
+                members.push(Member {
+                    admitted: admitted.clone(),
+                    voter: seats.contains(&admitted.id),
+                });
+            }
+        }
+        let known: BTreeSet<_> = self.slots.values().map(|it| it.id).chain(seats).collect();
+        self.departures.retain(|member, _| known.contains(member));
+        self.contacts.retain(|member, _| known.contains(member));
+        (self.members, self.positions) = (members, positions);
+    }
+
+    /// Former members, each with the number of decisions that show it that it is none (G9).
+    pub(crate) fn former(&self) -> BTreeMap<NodeId, (NodeKey, usize)> {
+        let promoted = self.council.decisions.iter().filter_map(|it| it.admission.as_ref());
+        let mut former = BTreeMap::<NodeId, (NodeKey, usize)>::new();
+        for Admission { profile, inviter, .. } in
+            promoted.chain(self.slots.values().map(|it| &it.admission))
+        {
+            let with_inviter = former.get(inviter).map(|(_, height)| *height);
+            let height = self.council.ended.get(&profile.id()).copied().or(with_inviter);
+            if let Some(height) = height.filter(|_| self.member(&profile.identity).is_none()) {
+                former.insert(profile.identity, (profile.node, height));
+            }
+        }
+        former
+    }
+}

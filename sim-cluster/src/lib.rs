@@ -9,6 +9,7 @@ pub mod cli;
 pub mod control;
 pub mod demand;
 pub mod error;
+mod group;
 pub mod launch;
 mod layout;
 pub mod measure;

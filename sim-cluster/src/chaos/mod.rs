@@ -3,6 +3,7 @@
 //!
 //! Chaos must never make an outcome look better: whatever is not clean at the end is a failure.
 
+mod group;
 mod legs;
 mod outcomes;
 mod proxy;
@@ -10,6 +11,7 @@ mod runner;
 mod schedule;
 mod swaps;
 
+pub(crate) use group::{GroupChaos, chaos as chaos_of_group};
 pub use legs::LegChaos;
 pub(crate) use legs::chaos as chaos_over_ldk;
 pub use outcomes::Outcomes;

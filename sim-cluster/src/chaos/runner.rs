@@ -213,7 +213,7 @@ pub(super) fn report(
 #[derive(Default)]
 pub(super) struct Struck {
     pub(super) counts: FaultCounts,
-    fewest_peers: Vec<u64>,
+    pub(super) fewest_peers: Vec<u64>,
 }
 
 /// One moment of the schedule: a fault begins or ends.

@@ -2,9 +2,13 @@
 //!
 //! Not clean is exit code 1; the agents' directories then stay for reading.
 
+use super::added::{Network, members_of};
 use super::options::ChaosOptions;
 use super::run::{agents_directory, kept, network};
-use crate::chaos::{ChaosPlan, ChaosReport, LegChaos, Outcomes, SwapChaos, chaos, chaos_over_ldk};
+use crate::chaos::{
+    ChaosPlan, ChaosReport, GroupChaos, LegChaos, Outcomes, SwapChaos, chaos, chaos_of_group,
+    chaos_over_ldk,
+};
 use crate::demand::{Amounts, DemandOptions, Pattern, schedule};
 use crate::error::ClusterError;
 use crate::launch::{Backend, ProcessStarter, Starter};
@@ -26,6 +30,8 @@ struct Written<'a> {
     report: &'a ChaosReport,
     #[serde(skip_serializing_if = "Option::is_none")]
     swaps: Option<&'a SwapChaos>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    group: Option<&'a GroupChaos>,
 }
 
 /// Makes the plan.
@@ -81,25 +87,30 @@ pub fn plan(options: &ChaosOptions) -> Result<ChaosPlan, ClusterError> {
 ///
 /// # Errors
 /// Anything that fails, and a cluster that is not clean afterwards.
-pub async fn run(options: &ChaosOptions) -> Result<(), ClusterError> {
+pub(super) async fn run(options: &ChaosOptions, network: Network) -> Result<(), ClusterError> {
     let plan = plan(options)?;
     let starter: Arc<dyn Starter> = Arc::new(ProcessStarter::this_executable()?);
     let progress = Progress::standard();
-    let report = if plan.backend == Backend::Ldk {
-        chaos_over_ldk(&plan, &starter, &progress).await.map(|(it, swaps)| (it, Some(swaps)))
+    let report = if let Network::Group { members } = network {
+        let members = members_of(&plan.graph, members, plan.seed)?;
+        let report = chaos_of_group(&plan, &members, &starter, &progress).await;
+        report.map(|(it, group)| (it, None, Some(group)))
+    } else if plan.backend == Backend::Ldk {
+        chaos_over_ldk(&plan, &starter, &progress).await.map(|(it, swaps)| (it, Some(swaps), None))
     } else {
-        chaos(&plan, &starter, &progress).await.map(|report| (report, None))
+        chaos(&plan, &starter, &progress).await.map(|report| (report, None, None))
     };
     progress.finish();
-    let (report, swaps) = report.map_err(|error| kept(error, &plan.directory))?;
-    let text = serde_json::to_string_pretty(&Written { report: &report, swaps: swaps.as_ref() })
+    let (report, swaps, group) = report.map_err(|error| kept(error, &plan.directory))?;
+    let written = Written { report: &report, swaps: swaps.as_ref(), group: group.as_ref() };
+    let text = serde_json::to_string_pretty(&written)
         .map_err(|e| ClusterError::Failed(format!("writing the report: {e}")))?;
     let path = options.out.join(JSON_NAME);
     std::fs::write(&path, format!("{text}\n")).map_err(|e| ClusterError::io("write", &path, &e))?;
     if options.json {
         println!("{text}");
     } else {
-        print!("{}", summary(&report));
+        print!("{}{}", summary(&report), group.as_ref().map(group_lines).unwrap_or_default());
         if let Some(SwapChaos { figures, kills_on_open_swaps: kills }) = swaps {
             let SwapFigures { done, rolled_back, .. } = figures;
             println!("swaps       {done} done, {rolled_back} rolled back; {kills} kills hit one");
@@ -129,7 +140,7 @@ pub fn summary(report: &ChaosReport) -> String {
         format!(" (worst agent {peers:.1} peers, normally {:.1})", report.peers_whole)
     });
     format!(
-        "{nodes} agents, {channels} channels, {minutes} minutes, seed {seed}\n\
+        "{nodes} nodes, {channels} channels, {minutes} minutes, seed {seed}\n\
          faults      {kills} kills, {pauses} pauses, {partitions} partitions{peers}\n\
          payments    {succeeded} of {payments} delivered meanwhile\n\
          afterwards  {settled}; open locks {locks}\n\
@@ -169,5 +180,23 @@ fn legs(chaos: &LegChaos) -> String {
         blocks = chaos.blocks,
         lost = chaos.channels_lost,
         unexplained = chaos.unexplained_msat,
+    )
+}
+
+/// The lines that only chaos on a group has.
+fn group_lines(chaos: &GroupChaos) -> String {
+    format!(
+        "group       {members} members; {in_flight} faults hit a circular payment in flight\n\
+         cycles      {committed} committed, {rolled_back} rolled back\n\
+         rebates     {paid} sat paid, {unpaid} sat unpaid\n\
+         costs       at most {cost} sat for a member, of a budget of {budget} sat\n",
+        members = chaos.members,
+        in_flight = chaos.faults_in_flight,
+        committed = chaos.cycles_committed,
+        rolled_back = chaos.cycles_rolled_back,
+        paid = chaos.rebalancing.rebates_paid_msat / 1_000,
+        unpaid = chaos.rebalancing.rebates_unpaid_msat / 1_000,
+        cost = chaos.highest_cost_msat / 1_000,
+        budget = chaos.budget_msat / 1_000,
     )
 }

@@ -3,6 +3,7 @@
 //! Results go to standard output, everything else to standard error. Exit codes: 0 done, 1 failed,
 //! 2 usage, 3 invalid input.
 
+mod added;
 mod alone;
 mod browser;
 mod chaos;
@@ -40,21 +41,21 @@ pub struct Arguments {
 /// Parses the command line and does what it says.
 #[must_use]
 pub fn main() -> ExitCode {
-    let arguments = match Arguments::try_parse() {
-        Ok(arguments) => arguments,
+    let (command, network) = match added::parse(std::env::args_os()) {
+        Ok(parsed) => parsed,
         Err(error) => {
             // Help and version are no errors; clap prints both kinds where they belong.
             drop(error.print());
             return ExitCode::from(u8::from(error.use_stderr()) * 2);
         }
     };
-    let done = match arguments.command {
+    let done = match command {
         Command::Simulate { arguments } => {
             let texts = arguments.into_iter().map(|text| text.to_string_lossy().into_owned());
             return debal_simulator::cli::main_with(texts);
         }
-        Command::Run(options) => until_interrupted(run::run(&options)),
-        Command::Chaos(options) => until_interrupted(chaos::run(&options)),
+        Command::Run(options) => until_interrupted(run::run(&options, network)),
+        Command::Chaos(options) => until_interrupted(chaos::run(&options, network)),
         Command::Rings(options) => until_interrupted(rings::run(&options)),
         Command::Models(options) => until_interrupted(models::run(&options)),
         // The words were checked here, so that a slip needs no second program.

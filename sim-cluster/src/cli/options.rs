@@ -22,7 +22,7 @@ const DURATION_EPOCHS: u64 = 10;
 /// What `sim-cluster` can do.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Run the same network and payments with rebalancing off, then on, and report the difference
+    /// Send the same payments with no rebalancing, with members alone, and with them in a group
     #[command(mut_arg("backend", |backend| backend.default_value("ldk")))]
     // docs/cluster.md gives the rule behind this share. The ledger has no chain to serve it with.
     #[command(mut_arg("dag_share", |share| {
@@ -131,10 +131,10 @@ pub struct RunOptions {
     /// ever; on the ledger 0.05 unless given
     #[arg(long, value_name = "SHARE", default_value_t = 0.05, value_parser = fraction)]
     pub dag_share: f64,
-    /// Rebalance by cycles alone, without swaps on the chain
+    /// Rebalance without on-chain swaps, which is the default of `run`
     #[arg(long)]
     pub no_swaps: bool,
-    /// Measure what knowing gains, in a third arm whose payers hear summaries and nobody rebalances
+    /// Version 1: add an arm in which payers get the summaries as hints and nobody rebalances
     #[arg(long)]
     pub knowing_arm: bool,
     /// Routes a payment may try

@@ -12,11 +12,13 @@ use crate::report;
 /// A directory without a readable report, or a page that cannot be written.
 pub fn report(options: &ReportOptions) -> Result<(), ClusterError> {
     let report = report::read(&options.directory)?;
-    let html = report::write_page(&report, &options.directory)?;
+    let group = report::read_group(&options.directory)?;
+    let shown = report::Shown { report: &report, group: group.as_ref() };
+    let html = shown.write_page(&options.directory)?;
     if options.json {
-        print!("{}", report::to_json(&report)?);
+        print!("{}", shown.json()?);
     } else {
-        println!("{}", report::table(&report));
+        println!("{}", shown.table());
         println!("\n{}", html.display());
     }
     Ok(())

@@ -2,11 +2,13 @@
 //!
 //! Whatever can be refused is refused before the first agent starts.
 
+use super::added::{Network, members_of};
 use super::options::{NetworkOptions, RunOptions};
 use crate::demand::{Amounts, DemandOptions, load_trace, schedule};
 use crate::error::ClusterError;
 use crate::launch::{Backend, ProcessStarter, Starter};
-use crate::report::{self, SettingsReport};
+use crate::report::{self, SettingsReport, Shown};
+use crate::run::group::ARM_NAMES;
 use crate::run::{Page, Progress, RunPlan};
 use crate::topology::{self, Graph};
 use std::collections::BTreeSet;
@@ -143,11 +145,17 @@ pub fn agents_directory(out: &std::path::Path) -> PathBuf {
 ///
 /// # Errors
 /// Whatever fails; the agents' directories then stay.
-pub async fn run(options: &RunOptions) -> Result<(), ClusterError> {
+pub(super) async fn run(options: &RunOptions, network: Network) -> Result<(), ClusterError> {
     let started = Instant::now();
-    let (plan, settings) = plan(options)?;
+    let (mut plan, settings) = plan(options)?;
+    plan.swaps = network == Network::Version1 { swaps: true };
+    let members = match network {
+        Network::Group { members } => Some(members_of(&plan.graph, members, plan.seed)?),
+        Network::Version1 { .. } => None,
+    };
     let starter: Arc<dyn Starter> = Arc::new(ProcessStarter::this_executable()?);
-    let page = Page::new(&plan);
+    let page =
+        if members.is_some() { Page::with_arms(&plan, &ARM_NAMES) } else { Page::new(&plan) };
     match super::browser::serve(&page).await {
         Ok(link) => eprintln!("watch it live: {link}"),
         Err(error) => eprintln!("warning: this run has no page: {error}"),
@@ -160,24 +168,43 @@ pub async fn run(options: &RunOptions) -> Result<(), ClusterError> {
         plan.payments.len(),
         plan.seed
     ));
-    let outcome = crate::run::run(&plan, &starter, &progress).await;
+    let wall_s = || started.elapsed().as_secs_f64();
+    let reports = async {
+        if let Some(members) = members {
+            let arms = crate::run::group::run(&plan, &members, &starter, &progress).await?;
+            let (report, group) = report::group::of_arms(&plan, members, arms, settings, wall_s());
+            return Ok((report, Some(group)));
+        }
+        let outcome = crate::run::run(&plan, &starter, &progress).await?;
+        let mut knowing = None;
+        if options.knowing_arm {
+            progress.finish();
+            // The page has room for two arms.
+            let progress = Progress::standard();
+            let outcome = crate::run::run_knowing(&plan, &starter, &progress).await;
+            progress.finish();
+            knowing = Some(outcome?);
+        }
+        Ok((report::build_with(&plan, &outcome, knowing.as_ref(), settings, wall_s()), None))
+    };
+    let reports = reports.await;
     progress.finish();
-    let outcome = outcome.map_err(|error| kept(error, &plan.directory))?;
-    let mut knowing = None;
-    if options.knowing_arm {
-        // The page has room for two arms.
-        let progress = Progress::standard();
-        let outcome = crate::run::run_knowing(&plan, &starter, &progress).await;
-        progress.finish();
-        knowing = Some(outcome.map_err(|error| kept(error, &plan.directory))?);
-    }
-    let wall_s = started.elapsed().as_secs_f64();
-    let report = report::build_with(&plan, &outcome, knowing.as_ref(), settings, wall_s);
-    let [json, html] = report::write(&report, &options.out)?;
+    let (report, group) = reports.map_err(|error| kept(error, &plan.directory))?;
+    conclude(options, &plan, &page, Shown { report: &report, group: group.as_ref() }).await
+}
+
+/// Prints and writes the report, and fails if its audit did.
+async fn conclude(
+    options: &RunOptions,
+    plan: &RunPlan,
+    page: &Page,
+    shown: Shown<'_>,
+) -> Result<(), ClusterError> {
+    let ([json, html], report) = (shown.write(&options.out)?, shown.report);
     if options.json {
-        print!("{}", report::to_json(&report)?);
+        print!("{}", shown.json()?);
     } else {
-        println!("{}", report::table(&report));
+        println!("{}", shown.table());
         println!("\n{} (for people), {} (for programs)", html.display(), json.display());
     }
     let lost_msat = report.audit.lost_msat;

@@ -16,7 +16,7 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 
 /// Limit of calls that only read.
-const READ_LIMIT: Duration = Duration::from_secs(30);
+pub(crate) const READ_LIMIT: Duration = Duration::from_secs(30);
 /// Limit of an events call, which itself waits up to a second.
 const EVENTS_LIMIT: Duration = Duration::from_secs(30);
 /// Limit of opening a channel, two round trips and two flushes.
@@ -72,7 +72,7 @@ impl Agent {
         &self.socket
     }
 
-    async fn call<T: DeserializeOwned>(
+    pub(crate) async fn call<T: DeserializeOwned>(
         &self,
         op: &str,
         parameters: impl Serialize,

@@ -205,7 +205,7 @@ pub fn prepare(
     layout: &Layout,
     directory: &Path,
 ) -> Result<Vec<NodeSpec>, ClusterError> {
-    let (specs, identities) = identify(graph, settings, directory)?;
+    let (specs, identities) = identify(0..graph.nodes.len(), settings.seed, directory)?;
     let (_, members) = members(graph, settings, &identities, None);
     write_genesis(&specs, settings, None, members)?;
     for spec in &specs {
@@ -225,7 +225,7 @@ pub async fn prepare_beside(
     layout: &Layout,
     directory: &Path,
 ) -> Result<Vec<NodeSpec>, ClusterError> {
-    let (specs, identities) = identify(graph, settings, directory)?;
+    let (specs, identities) = identify(0..graph.nodes.len(), settings.seed, directory)?;
     let settlement = SettlementEntry::usual();
     let (id, mut members) = members(graph, settings, &identities, settlement.timelocks());
     let bindings = bind_keys(lightning, &identities, &id).await?;
@@ -239,10 +239,10 @@ pub async fn prepare_beside(
     Ok(specs)
 }
 
-/// Directories and identities.
-fn identify(
-    graph: &Graph,
-    settings: &Settings,
+/// Directories and identities for the agents of these nodes.
+pub(crate) fn identify(
+    nodes: impl IntoIterator<Item = usize>,
+    seed: u64,
     directory: &Path,
 ) -> Result<(Vec<NodeSpec>, Vec<Identity>), ClusterError> {
     std::fs::create_dir_all(directory).map_err(|e| ClusterError::io("create", directory, &e))?;
@@ -250,7 +250,7 @@ fn identify(
         directory.canonicalize().map_err(|e| ClusterError::io("resolve", directory, &e))?;
     let mut specs = Vec::new();
     let mut identities = Vec::new();
-    for index in 0..graph.nodes.len() {
+    for index in nodes {
         let data = directory.join(format!("{index:02}"));
         let socket = data.join("control.sock");
         if socket.as_os_str().len() > MAX_SOCKET_PATH {
@@ -260,7 +260,7 @@ fn identify(
             );
             return Err(ClusterError::Usage(text));
         }
-        let identity = identity(settings.seed, index, &data)?;
+        let identity = identity(seed, index, &data)?;
         let (config, log) = (data.join(CONFIG_NAME), data.join("agent.log"));
         let node = identity.node().to_string();
         identities.push(identity);

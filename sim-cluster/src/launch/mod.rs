@@ -13,14 +13,17 @@ pub(crate) mod lnd;
 mod process;
 
 pub use agent::Agent;
+pub(crate) use agent::READ_LIMIT;
 pub use channels::open_channels;
 pub use files::{Layout, Settings, links, prepare, prepare_beside};
+pub(crate) use files::{free_ports, identify};
 pub use learning::{Decides, Learning, Scores};
 pub use lightning::{Backend, Beside, LightningTable, bind_keys, lightning_table, start_lightning};
 pub use lnd::{LndNodes, start_lnd};
 pub use process::{ProcessStarter, Running, Signal, Starter};
 
 use crate::error::ClusterError;
+use serde::de::IgnoredAny;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -128,7 +131,8 @@ impl Cluster {
         let deadline = Instant::now() + READY_LIMIT;
         loop {
             let member = self.member(index)?;
-            let Err(error) = member.agent.status().await else { return Ok(()) };
+            let status = member.agent.call::<IgnoredAny>("status", (), READ_LIMIT).await;
+            let Err(error) = status else { return Ok(()) };
             let exited = member.running.as_mut().and_then(|running| running.exited());
             let problem = match exited {
                 Some(how) => format!("ended before it was ready ({how})"),

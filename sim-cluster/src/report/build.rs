@@ -62,7 +62,7 @@ pub(crate) fn build_with(
         cycles: cycles(seen),
         gain: Some(gain(plan, outcome, knowing, &arms)),
         arms,
-        audit: audit(outcome, knowing),
+        audit: audit(outcome, knowing.map(|arm| ("off, knowing", arm))),
         memory_mib_per_agent: mean_mib(&outcome.on.rss_bytes),
         wall_s: rounded(wall_s),
         lightning: lightning(outcome),
@@ -186,7 +186,7 @@ fn cycles(seen: &Observations) -> CycleReport {
     }
 }
 
-fn arm(plan: &RunPlan, outcome: &ArmOutcome) -> ArmReport {
+pub(super) fn arm(plan: &RunPlan, outcome: &ArmOutcome) -> ArmReport {
     let succeeded = outcome.payments.iter().filter(|result| result.succeeded);
     let (payments, delivered) = (count(outcome.payments.len()), count(succeeded.clone().count()));
     let at_once = count(succeeded.clone().filter(|result| result.in_vain == 0).count());
@@ -233,9 +233,9 @@ fn seconds(ms: u64) -> f64 {
     ratio(ms, 1_000)
 }
 
-fn audit(outcome: &RunOutcome, knowing: Option<&ArmOutcome>) -> AuditReport {
+pub(super) fn audit(outcome: &RunOutcome, third: Option<(&str, &ArmOutcome)>) -> AuditReport {
     let mut arms = vec![("off", &outcome.off.audit), ("on", &outcome.on.audit)];
-    arms.extend(knowing.map(|arm| ("off, knowing", &arm.audit)));
+    arms.extend(third.map(|(name, arm)| (name, &arm.audit)));
     let sum = |get: fn(&crate::run::ClusterAudit) -> u64| {
         arms.iter().fold(0u64, |sum, (_, audit)| sum.saturating_add(get(audit)))
     };

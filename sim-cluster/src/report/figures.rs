@@ -2,8 +2,8 @@
 //!
 //! Figures take their numbers from the report as they are; they never smooth or fill gaps.
 
-use super::data::Report;
-use super::svg::{INK, OFF, ON, inline};
+use super::data::{ArmReport, Report};
+use super::svg::{ALONE, INK, OFF, ON, inline};
 use plotters::chart::ChartBuilder;
 use plotters::element::{PathElement, Rectangle, Text};
 use plotters::prelude::{IntoDrawingArea, SVGBackend};
@@ -32,6 +32,8 @@ struct Curves<'a> {
     top: f64,
     percent: bool,
     off: &'a [(f64, f64)],
+    /// Empty unless the run has such an arm.
+    alone: &'a [(f64, f64)],
     on: &'a [(f64, f64)],
 }
 
@@ -39,13 +41,14 @@ struct Curves<'a> {
 ///
 /// # Errors
 /// The plotting library's.
-pub fn success(report: &Report) -> Result<String, DrawingError> {
+pub fn success(report: &Report, alone: Option<&ArmReport>) -> Result<String, DrawingError> {
     curves(&Curves {
         label: "Share of payments delivered over time, rebalancing off and on",
         axis: "payments delivered",
         top: 1.0,
         percent: true,
         off: &report.arms.off.success_over_time,
+        alone: alone.map_or(&[], |arm| &arm.success_over_time),
         on: &report.arms.on.success_over_time,
     })
 }
@@ -54,15 +57,17 @@ pub fn success(report: &Report) -> Result<String, DrawingError> {
 ///
 /// # Errors
 /// The plotting library's.
-pub fn imbalance(report: &Report) -> Result<String, DrawingError> {
+pub fn imbalance(report: &Report, alone: Option<&ArmReport>) -> Result<String, DrawingError> {
     let (off, on) = (&report.arms.off.imbalance_over_time, &report.arms.on.imbalance_over_time);
-    let highest = off.iter().chain(on).map(|(_, value)| *value).fold(0.1, f64::max);
+    let alone: &[_] = alone.map_or(&[], |arm| &arm.imbalance_over_time);
+    let highest = off.iter().chain(on).chain(alone).map(|(_, value)| *value).fold(0.1, f64::max);
     curves(&Curves {
         label: "Imbalance over time, rebalancing off and on",
         axis: "imbalance (Gini)",
         top: (highest * 1.15).min(1.0),
         percent: false,
         off,
+        alone,
         on,
     })
 }
@@ -95,7 +100,10 @@ fn curves(chart: &Curves<'_>) -> Result<String, DrawingError> {
                 if percent { format!("{:.0} %", value * 100.0) } else { format!("{value:.2}") }
             })
             .draw()?;
-        for (points, colour) in [(chart.off, OFF), (chart.on, ON)] {
+        for (points, colour) in [(chart.off, OFF), (chart.alone, ALONE), (chart.on, ON)] {
+            if points.is_empty() {
+                continue;
+            }
             drawn.draw_series(LineSeries::new(points.iter().copied(), colour.stroke_width(3)))?;
         }
         area.present()?;

@@ -5,8 +5,9 @@
 
 use super::data::{ArmReport, GainReport, Report};
 use super::figures::{DrawingError, imbalance, leadership, success};
+use super::group::GroupReport;
 use super::network::network;
-use super::svg::{BALANCED, OFF, ON, ONE_SIDED, css, escape};
+use super::svg::{ALONE, BALANCED, OFF, ON, ONE_SIDED, css, escape};
 use super::table::{dash, gini, number, percent, ppm, rounded, sat, share};
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -19,20 +20,36 @@ const MAX_REASONS: usize = 6;
 /// # Errors
 /// A drawing that failed.
 pub fn page(report: &Report) -> Result<String, DrawingError> {
+    page_with(report, None)
+}
+
+/// The same, for a group's run too.
+pub(super) fn page_with(
+    report: &Report,
+    group: Option<&GroupReport>,
+) -> Result<String, DrawingError> {
     let mut page = String::new();
     head(&mut page, report)?;
-    numbers(&mut page, report)?;
-    curves(&mut page, report)?;
+    if let Some(group) = group {
+        group_numbers(&mut page, report, group)?;
+    } else {
+        verdict(&mut page, report)?;
+        numbers(&mut page, report)?;
+    }
+    findings(&mut page, report)?;
+    curves(&mut page, report, group.map(|group| &group.arms.alone))?;
     networks(&mut page, report)?;
-    leaders(&mut page, report)?;
+    if group.is_none() {
+        leaders(&mut page, report)?;
+    }
     settings(&mut page, report)?;
     page.push_str("</main></body></html>\n");
     Ok(page)
 }
 
 fn head(page: &mut String, report: &Report) -> Result<(), DrawingError> {
-    let (off, on) = (&report.arms.off, &report.arms.on);
     let style = include_str!("page.css")
+        .replace("ALONE_COLOUR", &css(ALONE))
         .replace("OFF_COLOUR", &css(OFF))
         .replace("ON_COLOUR", &css(ON))
         .replace("ONE_SIDED_COLOUR", &css(ONE_SIDED))
@@ -43,11 +60,57 @@ fn head(page: &mut String, report: &Report) -> Result<(), DrawingError> {
          <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\
          <meta name=\"color-scheme\" content=\"light dark\">\
          <title>DEBAL cluster report, seed {seed}</title><style>{style}</style></head><body><main>\
-         <h1>What rebalancing changed</h1>\
-         <p>{nodes} agents, one process each, ran on a piece of a real Lightning graph with \
+         <h1>What rebalancing changed</h1>",
+        seed = report.seed,
+    )?;
+    Ok(())
+}
+
+fn group_numbers(
+    page: &mut String,
+    report: &Report,
+    group: &GroupReport,
+) -> Result<(), DrawingError> {
+    let members = group.group.members.iter().filter_map(|node| report.detail.nodes.get(*node));
+    let members: Vec<String> = members.map(|node| escape(&node.alias)).collect();
+    write!(
+        page,
+        "<p>{nodes} LDK nodes ran a piece of a real Lightning graph with {channels} channels, \
+         {count} of them with an agent: {members}. The same {payments} payments were sent three \
+         times from the same balances: with rebalancing off, with each member rebalancing alone, \
+         and with the members together in a group.</p>\
+         <table><thead><tr><th></th><th class=\"off\">off</th><th class=\"alone\">alone</th>\
+         <th class=\"on\">together</th><th class=\"wide\">what it is</th></tr></thead><tbody>",
+        nodes = report.topology.nodes,
+        channels = report.topology.channels,
+        count = members.len(),
+        members = members.join(", "),
+        payments = number(report.arms.on.payments),
+    )?;
+    for (name, [off, alone, together], meaning) in group.rows(report) {
+        write!(
+            page,
+            "<tr><th>{name}</th><td>{off}</td><td>{alone}</td><td>{together}</td>\
+             <td class=\"wide\">{meaning}</td></tr>"
+        )?;
+    }
+    write!(
+        page,
+        "</tbody></table><p>{} of {} epochs had a leader. Cycles that a member refused: {}.</p>",
+        report.elections.certified,
+        report.epochs,
+        escape(&reasons(&report.cycles.refusals)),
+    )?;
+    Ok(())
+}
+
+fn verdict(page: &mut String, report: &Report) -> Result<(), DrawingError> {
+    let (off, on) = (&report.arms.off, &report.arms.on);
+    write!(
+        page,
+        "<p>{nodes} agents, one process each, ran on a piece of a real Lightning graph with \
          {channels} channels. The same {payments} payments were sent twice over the same starting \
          balances: first with rebalancing off, then with it on.</p>",
-        seed = report.seed,
         nodes = report.topology.nodes,
         channels = report.topology.channels,
         payments = number(on.payments),
@@ -165,6 +228,10 @@ fn numbers(page: &mut String, report: &Report) -> Result<(), DrawingError> {
         write!(page, "<tr><th>{name}</th><td>{value}</td><td class=\"wide\">{meaning}</td></tr>")?;
     }
     page.push_str("</tbody></table>");
+    Ok(())
+}
+
+fn findings(page: &mut String, report: &Report) -> Result<(), DrawingError> {
     if !report.audit.findings.is_empty() {
         page.push_str("<p><strong>Checks that failed:</strong></p><ul>");
         for finding in &report.audit.findings {
@@ -247,22 +314,31 @@ fn working(report: &Report) -> Vec<(&'static str, String, &'static str)> {
 const LEGEND: &str = "<p class=\"legend\"><span class=\"swatch off-fill\"></span> rebalancing off \
                       <span class=\"swatch on-fill\"></span> rebalancing on</p>";
 
-fn curves(page: &mut String, report: &Report) -> Result<(), DrawingError> {
+const GROUP_LEGEND: &str = "<p class=\"legend\"><span class=\"swatch off-fill\"></span> off \
+                            <span class=\"swatch alone-fill\"></span> alone \
+                            <span class=\"swatch on-fill\"></span> together</p>";
+
+fn curves(
+    page: &mut String,
+    report: &Report,
+    alone: Option<&ArmReport>,
+) -> Result<(), DrawingError> {
+    let legend = if alone.is_some() { GROUP_LEGEND } else { LEGEND };
     write!(
         page,
-        "<h2>Payments over time</h2>{LEGEND}<figure>{}<figcaption>Each point is the share of \
+        "<h2>Payments over time</h2>{legend}<figure>{}<figcaption>Each point is the share of \
          payments delivered among those sent around that moment (a fifth of the run). Payments \
          drain channels; without rebalancing the line tends to fall, because money piles up on one \
          side of channels.</figcaption></figure>",
-        success(report)?
+        success(report, alone)?
     )?;
     write!(
         page,
-        "<h2>Imbalance over time</h2>{LEGEND}<figure>{}<figcaption>How unequally filled each \
+        "<h2>Imbalance over time</h2>{legend}<figure>{}<figcaption>How unequally filled each \
          node's channels are: the Gini coefficient of its outbound shares, averaged over nodes. \
          Lower is better. Steps down in the line with rebalancing are epochs whose cycles \
          settled.</figcaption></figure>",
-        imbalance(report)?
+        imbalance(report, alone)?
     )?;
     Ok(())
 }

@@ -11,6 +11,8 @@ pub const INK: RGBColor = RGBColor(1, 2, 3);
 pub const OFF: RGBColor = RGBColor(0xd9, 0x7a, 0x2b);
 /// Rebalancing on.
 pub const ON: RGBColor = RGBColor(0x2a, 0x8f, 0xc4);
+/// Each member rebalancing alone.
+pub const ALONE: RGBColor = RGBColor(0x9a, 0x6f, 0xd0);
 /// A channel whose two ends own the same.
 pub const BALANCED: RGBColor = RGBColor(0x1f, 0xa0, 0x8a);
 /// A channel that one end owns alone.

@@ -1,9 +1,11 @@
-//! One comparison: the same network, balances and payments twice, rebalancing off and then on.
+//! One comparison: the same network, balances and payments with rebalancing off and on. A version
+//! 1 network has these two arms; `group` has a third.
 //!
-//! The two arms must never differ in anything but whether DEBAL is used.
+//! The arms must never differ in anything but whether DEBAL is used.
 
 mod arm;
 mod audit;
+pub(crate) mod group;
 mod knowing;
 mod observe;
 mod page;

@@ -28,15 +28,16 @@ struct State {
     graph: Graph,
     /// As `page/cluster.js` of `debal-web` describes it.
     cluster: Value,
-    /// The arm that runs, and its agents.
+    /// The arm that runs, what it calls each node, and its agents.
     arm: usize,
+    names: Vec<String>,
     agents: Vec<Arc<Agent>>,
     asked: Option<Instant>,
 }
 
 impl State {
     fn number(&self, node: &str) -> Option<usize> {
-        self.agents.iter().position(|agent| agent.node() == node)
+        self.names.iter().position(|name| name == node)
     }
 
     /// Agents know each other by keys; the topology has the names.
@@ -52,6 +53,10 @@ impl Page {
     /// The network before anything has started.
     #[must_use]
     pub fn new(plan: &RunPlan) -> Self {
+        Self::with_arms(plan, &["off", "on"])
+    }
+
+    pub(crate) fn with_arms(plan: &RunPlan, arms: &[&str]) -> Self {
         let graph = plan.graph.clone();
         let ends: Vec<[usize; 2]> = graph.channels.iter().map(|channel| channel.ends).collect();
         let nodes = graph.nodes.iter().zip(layout(graph.nodes.len(), &ends));
@@ -65,10 +70,11 @@ impl Page {
         });
         let arm = |name| json!({ "name": name, "elapsed_ms": 0, "total_ms": plan.duration_ms });
         let cluster = json!({
-            "stage": "starting", "side": SIDE, "cycles": [], "arms": [arm("off"), arm("on")],
+            "stage": "starting", "side": SIDE, "cycles": [], "arms": arms.iter().map(arm).collect::<Value>(),
             "nodes": nodes.collect::<Value>(), "channels": channels.collect::<Value>(),
         });
-        let state = State { graph, cluster, arm: 0, agents: Vec::new(), asked: None };
+        let (names, agents) = Default::default();
+        let state = State { graph, cluster, arm: 0, names, agents, asked: None };
         Self(Arc::new(Mutex::new(state)))
     }
 
@@ -81,8 +87,13 @@ impl Page {
     }
 
     pub(super) fn begin(&self, rebalancing: bool, agents: &[Arc<Agent>]) {
+        let names = agents.iter().map(|agent| agent.node().to_owned()).collect();
+        self.begin_arm(usize::from(rebalancing), names, agents);
+    }
+
+    pub(super) fn begin_arm(&self, arm: usize, names: Vec<String>, agents: &[Arc<Agent>]) {
         let mut state = self.state();
-        (state.arm, state.agents) = (usize::from(rebalancing), agents.to_vec());
+        (state.arm, state.names, state.agents) = (arm, names, agents.to_vec());
     }
 
     /// `first_msat` is what end 0 of every channel owns now.
@@ -159,7 +170,12 @@ impl Source for Member {
             return Err(Refusal::new("refused", "a run can only be watched"));
         }
         let away = || Refusal::new("no_agent", "it is being started");
-        let agent = self.page.state().agents.get(self.number).cloned().ok_or_else(away)?;
+        let agents = self.page.state().agents.clone();
+        let agent = match agents.iter().find(|agent| agent.index() == self.number) {
+            Some(agent) => agent,
+            None if agents.is_empty() => return Err(away()),
+            None => return Err(Refusal::new("no_agent", "this node is not a member")),
+        };
         let answer = Socket::new(agent.socket()).ask(ask.clone()).await;
         let mut answer = answer.map_err(|no| if no.kind == "no_agent" { away() } else { no })?;
         let state = self.page.state();

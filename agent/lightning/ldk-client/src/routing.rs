@@ -2,10 +2,12 @@
 #![allow(clippy::missing_errors_doc)]
 
 use crate::node::{LIMIT, LdkNode};
+use crate::wire::Ready;
 use crate::wire::routing::{
-    ChannelDetails, Graph, InvoiceStatus, InvoiceTerms, PaymentStatus, RouteFailure, RouteHtlc,
-    RoutingRequest, SettledForward,
+    ChannelDetails, Graph, History, InvoiceStatus, InvoiceTerms, PaymentStatus, RouteFailure,
+    RouteHtlc, RoutingRequest, SettledForward,
 };
+use debal_htlc::Hold;
 use debal_protocol::htlc::PaymentSecret;
 use debal_protocol::{LockHash, Secret};
 
@@ -25,6 +27,13 @@ impl LdkNode {
     /// The forwards that settled at or after a Unix millisecond, oldest first.
     pub async fn forwards(&self, since_ms: u64) -> Result<Vec<SettledForward>> {
         self.0.ask(&RoutingRequest::Forwards { since_ms }, LIMIT).await
+    }
+
+    /// As [`debal_htlc::HtlcNode::hold`], but any channel with the same peer may deliver the HTLC:
+    /// a forwarding node chooses among parallel channels.
+    pub async fn hold_from_peer(&self, hold: Hold) -> Result<PaymentSecret> {
+        let ready: Ready = self.0.ask(&RoutingRequest::HoldFromPeer(hold.into()), LIMIT).await?;
+        Ok(ready.payment_secret)
     }
 
     /// Sends a payment over exactly this route, unless the hash was sent before. Its result is
@@ -93,5 +102,20 @@ impl LdkNode {
     /// The state of such a payment.
     pub async fn payment_state(&self, hash: LockHash) -> Result<Option<PaymentStatus>> {
         self.0.ask(&RoutingRequest::PaymentState { hash }, LIMIT).await
+    }
+
+    /// What the node has paid and received for rebalancing.
+    pub async fn history(&self) -> Result<History> {
+        self.0.ask(&RoutingRequest::History {}, LIMIT).await
+    }
+
+    /// A fault: drops all peer connections, and makes none for this long.
+    pub async fn disconnect(&self, duration_ms: u64) -> Result<()> {
+        self.0.ask(&RoutingRequest::Disconnect { duration_ms }, LIMIT).await
+    }
+
+    /// A fault: the node never pays a BOLT 11 invoice again.
+    pub async fn refuse_to_pay(&self) -> Result<()> {
+        self.0.ask(&RoutingRequest::RefuseToPay {}, LIMIT).await
     }
 }

@@ -2,7 +2,7 @@
 
 use debal_rebalance::rebates::{InvoiceState, PaymentState, RebateNode};
 use sha2::{Digest, Sha256};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 const AMOUNT_MSAT: u64 = 900_000;
 
@@ -50,7 +50,12 @@ pub async fn is_paid_once<const N: usize>(
     assert_eq!(payee.cancel_invoice(hash).await, Ok(InvoiceState::Unknown));
     let invoice = payee.create_invoice(preimage, amount_msat, "rebate", 600).await.unwrap();
     assert_eq!(payee.cancel_invoice(hash).await, Ok(InvoiceState::Cancelled));
-    let refused = payer.pay_invoice(&invoice, 5_000).await;
+    let mut refused = payer.pay_invoice(&invoice, 5_000).await;
+    // Core Lightning lists a failed payment as pending for a moment after it has answered.
+    while refused == Ok(PaymentState::Pending) {
+        tokio::time::sleep(Duration::from_millis(50)).await;
+        refused = payer.payment_state(hash).await;
+    }
     assert!(matches!(refused, Ok(PaymentState::Failed { .. })), "{refused:?}");
     assert!(matches!(payer.payment_state(hash).await, Ok(PaymentState::Failed { .. })));
 }

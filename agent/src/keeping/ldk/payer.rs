@@ -1,4 +1,5 @@
-//! Circular payments on an LDK node. It holds only an HTLC with the expected channel and amount.
+//! Circular payments on an LDK node. It holds only an HTLC from the expected peer, with the
+//! expected amount.
 
 use super::{Backoff, call_error};
 use async_trait::async_trait;
@@ -153,7 +154,7 @@ impl Node for LdkPayer {
             amount_msat: Msat(due.msat),
             expiry: Height(due.expiry).plus(EXTRA_BLOCKS),
         };
-        let secret = *self.node.hold(hold).await.map_err(port_error)?.expose();
+        let secret = *self.node.hold_from_peer(hold).await.map_err(call_error)?.expose();
         self.secrets().insert(due.hash, secret);
         Ok(secret)
     }

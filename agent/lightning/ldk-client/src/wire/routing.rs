@@ -1,6 +1,6 @@
 //! What an agent asks of a routing node: its graph, forwards, circular payments and invoices.
 
-use super::{ChannelFields, hex32};
+use super::{ChannelFields, HoldFields, hex32};
 use debal_htlc::LightningKey;
 use debal_protocol::htlc::PaymentSecret;
 use debal_protocol::{ChannelId, LockHash, Secret};
@@ -17,6 +17,7 @@ pub enum RoutingRequest {
     Forwards {
         since_ms: u64,
     },
+    HoldFromPeer(HoldFields),
     SendToRoute {
         #[serde(with = "hex32")]
         hash: LockHash,
@@ -54,6 +55,28 @@ pub enum RoutingRequest {
         #[serde(with = "hex32")]
         hash: LockHash,
     },
+    History {},
+    Disconnect {
+        duration_ms: u64,
+    },
+    RefuseToPay {},
+}
+
+/// What the node has paid and received for rebalancing.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct History {
+    /// The routes of successful payments over a given route.
+    pub succeeded: Vec<Vec<RouteHtlc>>,
+    /// The routes of those in flight.
+    pub pending: Vec<Vec<RouteHtlc>>,
+    /// The number of failed ones.
+    pub failed: u64,
+    /// The amounts of the BOLT 11 invoices that it paid.
+    pub invoices_paid_msat: u64,
+    /// Their routing fees.
+    pub invoice_fees_msat: u64,
+    /// The amounts of its own BOLT 11 invoices that were paid.
+    pub invoices_received_msat: u64,
 }
 
 /// One of the node's channels.

@@ -4,7 +4,7 @@
 use super::{Node, lock, refused, since_epoch};
 use bitcoin::hashes::Hash as _;
 use debal_htlc::LightningKey;
-use debal_ldk_client::wire::routing::{InvoiceStatus, InvoiceTerms, PaymentStatus};
+use debal_ldk_client::wire::routing::{History, InvoiceStatus, InvoiceTerms, PaymentStatus};
 use debal_ldk_client::wire::{Refusal, hex32};
 use debal_ldk_parts::store::{Log, Store};
 use debal_protocol::{LockHash, Secret};
@@ -26,6 +26,7 @@ struct Issued {
     #[serde(with = "hex32")]
     preimage: Secret,
     text: String,
+    amount_msat: u64,
     expires_s: u64,
     status: InvoiceStatus,
 }
@@ -46,20 +47,26 @@ impl Issued {
 #[serde(rename_all = "snake_case")]
 enum Change {
     Issued(Issued),
+    /// A payment of this many msat begins.
+    Paying(#[serde(with = "hex32")] LockHash, u64),
     Payment(#[serde(with = "hex32")] LockHash, PaymentStatus),
+    RefuseToPay,
 }
 
 pub(super) struct InvoiceStore {
     issued: HashMap<LockHash, Issued>,
     payments: HashMap<LockHash, PaymentStatus>,
+    amounts_msat: HashMap<LockHash, u64>,
+    refuses_to_pay: bool,
     log: Log,
 }
 
 impl InvoiceStore {
     pub(super) fn read(store: &Store) -> io::Result<Self> {
         let changes: Vec<Change> = store.lines(FILE)?;
-        let (issued, payments) = Default::default();
-        let mut invoices = Self { issued, payments, log: store.append(FILE)? };
+        let (issued, payments, amounts_msat, refuses_to_pay) = Default::default();
+        let log = store.append(FILE)?;
+        let mut invoices = Self { issued, payments, amounts_msat, refuses_to_pay, log };
         changes.into_iter().for_each(|change| invoices.apply(change));
         Ok(invoices)
     }
@@ -75,8 +82,31 @@ impl InvoiceStore {
     fn apply(&mut self, change: Change) {
         match change {
             Change::Issued(issued) => drop(self.issued.insert(issued.preimage.lock_hash(), issued)),
+            Change::Paying(hash, amount_msat) => {
+                self.amounts_msat.insert(hash, amount_msat);
+                self.payments.insert(hash, PaymentStatus::Pending);
+            }
             Change::Payment(hash, status) => drop(self.payments.insert(hash, status)),
+            Change::RefuseToPay => self.refuses_to_pay = true,
         }
+    }
+
+    pub(super) fn refuse_to_pay(&mut self) -> io::Result<()> {
+        self.write(Change::RefuseToPay)
+    }
+
+    /// What was paid and received.
+    pub(super) fn totals(&self) -> History {
+        let paid = self.issued.values().filter(|issued| issued.status == InvoiceStatus::Paid);
+        let invoices_received_msat = paid.map(|issued| issued.amount_msat).sum();
+        let mut totals = History { invoices_received_msat, ..History::default() };
+        for (hash, amount_msat) in &self.amounts_msat {
+            if let Some(PaymentStatus::Succeeded { fee_msat }) = self.payments.get(hash) {
+                totals.invoices_paid_msat += amount_msat;
+                totals.invoice_fees_msat += fee_msat;
+            }
+        }
+        totals
     }
 
     /// Gives an open invoice its final state; returns the invoice as it is afterwards.
@@ -124,8 +154,8 @@ impl Node {
         });
         let invoice = invoice.or_else(|error| refused(error.to_string()))?;
         let (text, expires_s) = (invoice.to_string(), terms(&invoice).expires_s);
-        let issued =
-            Issued { preimage, text: text.clone(), expires_s, status: InvoiceStatus::Open };
+        let status = InvoiceStatus::Open;
+        let issued = Issued { preimage, text: text.clone(), amount_msat, expires_s, status };
         self.written(store.write(Change::Issued(issued))).map(|()| text)
     }
 
@@ -157,13 +187,16 @@ impl Node {
         max_cltv_delta: u32,
         retry_s: u32,
     ) -> Result<(), Refusal> {
-        let hash = terms(invoice).hash;
+        let InvoiceTerms { hash, amount_msat, .. } = terms(invoice);
         {
             let mut store = lock(&self.invoices);
             if !matches!(store.payments.get(&hash), None | Some(PaymentStatus::Failed { .. })) {
                 return Ok(());
             }
-            self.written(store.write(Change::Payment(hash, PaymentStatus::Pending)))?;
+            if store.refuses_to_pay {
+                return refused("this node was told to pay no invoices");
+            }
+            self.written(store.write(Change::Paying(hash, amount_msat)))?;
         }
         let limits = RouteParametersConfig {
             max_total_routing_fee_msat: Some(max_fee_msat),

@@ -3,7 +3,7 @@
 //! LDK forgets a payment some time after it has ended, and tells of an incoming one only once. So
 //! each step is written here before it is taken, and a restart takes it again.
 
-use debal_ldk_client::wire::routing::RouteFailure;
+use debal_ldk_client::wire::routing::{RouteFailure, RouteHtlc};
 use debal_ldk_client::wire::{
     HoldFields, IncomingFields, LegFields, OutgoingFields, StateFields, hex32,
 };
@@ -23,6 +23,9 @@ pub(super) struct Incoming {
     #[serde(with = "hex32")]
     pub(super) payment_secret: PaymentSecret,
     pub(super) state: Held,
+    /// A parallel channel may deliver it, and then becomes that of `hold`.
+    #[serde(default)]
+    pub(super) any_channel: bool,
 }
 
 /// Where it stands.
@@ -64,7 +67,10 @@ pub(super) enum Outgoing {
 pub(super) struct Leg {
     pub(super) incoming: Option<Incoming>,
     pub(super) outgoing: Option<Outgoing>,
-    /// Where the outgoing one failed.
+    /// The route of the outgoing one, unless it pays a direct peer.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) route: Vec<RouteHtlc>,
+    /// Where it failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) failure: Option<RouteFailure>,
 }

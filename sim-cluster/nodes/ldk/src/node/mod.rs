@@ -115,6 +115,8 @@ pub struct Node {
     /// The last of them, for a reader that comes a moment too late.
     recent: Mutex<VecDeque<LockHash>>,
     dial: Notify,
+    /// Until this time since the Unix epoch, no peer is connected.
+    offline_until: Mutex<Duration>,
     /// Whether the chain answered last time.
     follows: AtomicBool,
     /// Why the node has to end, once it has to.

@@ -5,7 +5,9 @@ use super::legs::Outgoing;
 use super::pay::public_key;
 use super::{Node, lock, refused};
 use debal_ldk_client::wire::Refusal;
-use debal_ldk_client::wire::routing::{ChannelPolicy, FailureCause, RouteFailure, RouteHtlc};
+use debal_ldk_client::wire::routing::{
+    ChannelPolicy, FailureCause, History, RouteFailure, RouteHtlc,
+};
 use debal_protocol::LockHash;
 use debal_protocol::htlc::PaymentSecret;
 use lightning::events::PathFailure;
@@ -43,11 +45,24 @@ impl Node {
         if hops.is_empty() {
             return refused("a route has at least one hop");
         }
-        match self.send_once(hash, payment_secret, hops) {
+        match self.send_once(hash, payment_secret, hops, htlcs) {
             Ok(()) | Err(Refusal::HashUsed { .. }) => self.send_out(),
             Err(refusal) => return Err(refusal),
         }
         Ok(())
+    }
+
+    /// These payments, and those of BOLT 11 invoices.
+    pub(super) fn history(&self) -> History {
+        let mut history = lock(&self.invoices).totals();
+        for (_, leg) in lock(&self.legs).iter().filter(|(_, leg)| !leg.route.is_empty()) {
+            match leg.outgoing {
+                Some(Outgoing::Paid { .. }) => history.succeeded.push(leg.route.clone()),
+                Some(Outgoing::Failed { .. }) => history.failed += 1,
+                Some(Outgoing::Asked) | None => history.pending.push(leg.route.clone()),
+            }
+        }
+        history
     }
 
     /// Records where such a payment failed, before the failure itself is recorded.

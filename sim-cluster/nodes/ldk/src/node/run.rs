@@ -2,7 +2,7 @@
 
 use super::legs::Held;
 use super::start::block;
-use super::{Node, NodeError, lock};
+use super::{Node, NodeError, lock, since_epoch};
 use bitcoin::Transaction;
 use bitcoin::consensus::encode::serialize_hex;
 use debal_protocol::LockHash;
@@ -55,7 +55,6 @@ impl Node {
             if peers_at.elapsed() > PEERS_TICK {
                 self.peers.timer_tick_occurred();
                 self.routes.time_passed();
-                self.announce_alias();
                 peers_at = Instant::now();
             }
             if channels_at.elapsed() > CHANNELS_TICK {
@@ -115,6 +114,7 @@ impl Node {
                 tokio::time::sleep(ASK_AGAIN).await;
             }
             self.forget_late();
+            self.announce_alias();
             self.persister.wake.notify_one();
         }
     }
@@ -147,13 +147,23 @@ impl Node {
         }
     }
 
+    /// Drops all peer connections, and makes none for a while.
+    pub(super) fn disconnect(&self, duration: Duration) {
+        *lock(&self.offline_until) = since_epoch().saturating_add(duration);
+        self.peers.disconnect_all_peers();
+    }
+
+    fn is_online(&self) -> bool {
+        since_epoch() >= *lock(&self.offline_until)
+    }
+
     async fn accept(self: Arc<Self>, listener: TcpListener) {
         loop {
             let Ok((stream, _)) = listener.accept().await else {
                 tokio::time::sleep(DIAL_AGAIN).await;
                 continue;
             };
-            if let Some(stream) = ready(stream) {
+            if let Some(stream) = ready(stream).filter(|_| self.is_online()) {
                 tokio::spawn(lightning_net_tokio::setup_inbound(Arc::clone(&self.peers), stream));
             }
         }
@@ -165,7 +175,8 @@ impl Node {
             let wanted: Vec<_> =
                 lock(&self.addresses).iter().map(|(key, address)| (*key, *address)).collect();
             for (key, address) in wanted {
-                if self.peers.peer_by_node_id(&key).is_none()
+                if self.is_online()
+                    && self.peers.peer_by_node_id(&key).is_none()
                     && let Ok(stream) = TcpStream::connect(address).await
                     && let Some(stream) = ready(stream)
                 {

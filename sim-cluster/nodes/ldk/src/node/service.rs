@@ -49,7 +49,7 @@ impl NodeService {
         match request {
             NodeRequest::Info {} => answer(&node.about()),
             NodeRequest::Channels {} => answer(&node.channels()),
-            NodeRequest::Hold(hold) => answer(&node.hold(hold)?),
+            NodeRequest::Hold(hold) => answer(&node.hold(hold, false)?),
             NodeRequest::PayPeer(pay) => answer(&node.pay_peer(&pay)?),
             NodeRequest::Claim { secret } => answer(&node.claim(&secret)?),
             NodeRequest::GiveBack { hash } => answer(&node.give_back(hash)?),
@@ -93,6 +93,7 @@ impl NodeService {
                 let first = forwards.partition_point(|it| it.settled_us / 1_000 < since_ms);
                 answer(&forwards.get(first..).unwrap_or_default())
             }
+            RoutingRequest::HoldFromPeer(hold) => answer(&node.hold(hold, true)?),
             RoutingRequest::SendToRoute { hash, payment_secret, htlcs } => {
                 answer(&node.send_to_route(hash, &payment_secret, &htlcs)?)
             }
@@ -113,6 +114,13 @@ impl NodeService {
                 answer(&node.pay_invoice(&invoice, max_fee_msat, max_cltv_delta, retry_s)?)
             }
             RoutingRequest::PaymentState { hash } => answer(&node.payment_state(hash)),
+            RoutingRequest::History {} => answer(&node.history()),
+            RoutingRequest::Disconnect { duration_ms } => {
+                answer(&node.disconnect(Duration::from_millis(duration_ms)))
+            }
+            RoutingRequest::RefuseToPay {} => {
+                answer(&node.written(lock(&node.invoices).refuse_to_pay())?)
+            }
             _ => Err(refusal("this node is older than its client")),
         }
     }

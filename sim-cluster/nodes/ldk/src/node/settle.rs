@@ -5,6 +5,7 @@
 
 use super::legs::{Held, Incoming, Leg, Outgoing};
 use super::{Node, lock, refused};
+use debal_ldk_client::wire::routing::RouteHtlc;
 use debal_ldk_client::wire::{HoldFields, PayFields, Ready, Refusal, StateFields};
 use debal_protocol::htlc::Height;
 use debal_protocol::{ChannelId, LockHash, Secret};
@@ -37,7 +38,7 @@ pub(super) fn too_late(expiry: Height, height: u32) -> bool {
 
 impl Node {
     /// Gets ready to hold a leg; the same leg gets the same secret as long as it has not ended.
-    pub(super) fn hold(&self, hold: HoldFields) -> Result<Ready, Refusal> {
+    pub(super) fn hold(&self, hold: HoldFields, any_channel: bool) -> Result<Ready, Refusal> {
         self.channel(hold.channel)?;
         let (hash, amount) = (hold.hash, Some(hold.amount_msat.0));
         let secret = self.manager.create_inbound_payment_for_hash(
@@ -50,9 +51,9 @@ impl Node {
             return refused(format!("LDK cannot be paid {}", hold.amount_msat));
         };
         let payment_secret = debal_protocol::htlc::PaymentSecret::new(secret);
-        let new = Incoming { hold, payment_secret, state: Held::Waiting };
+        let new = Incoming { hold, payment_secret, state: Held::Waiting, any_channel };
         self.record(|legs| {
-            if let Some(Incoming { hold: known, payment_secret, state }) = legs.incoming(hash) {
+            if let Some(Incoming { hold: known, payment_secret, state, .. }) = legs.incoming(hash) {
                 let open = matches!(state, Held::Waiting | Held::Held { .. });
                 let same = open && *known == hold;
                 let ready = Ready { payment_secret: payment_secret.clone() };
@@ -88,7 +89,7 @@ impl Node {
             cltv_expiry_delta: blocks,
             maybe_announced_channel: true,
         };
-        let sent = self.send_once(hash, &pay.payment_secret, vec![hop]);
+        let sent = self.send_once(hash, &pay.payment_secret, vec![hop], &[]);
         drop(still);
         sent.map(|()| self.send_out())
     }
@@ -99,6 +100,7 @@ impl Node {
         hash: LockHash,
         payment_secret: &debal_protocol::htlc::PaymentSecret,
         hops: Vec<RouteHop>,
+        htlcs: &[RouteHtlc],
     ) -> Result<(), Refusal> {
         let mut used = false;
         self.record(|legs| {
@@ -106,7 +108,9 @@ impl Node {
             if used {
                 Ok(())
             } else {
-                legs.change(hash, |leg| leg.outgoing = Some(Outgoing::Asked))
+                legs.change(hash, |leg| {
+                    (leg.outgoing, leg.route) = (Some(Outgoing::Asked), htlcs.to_vec());
+                })
             }
         })?;
         if used {
@@ -197,8 +201,9 @@ impl Node {
             _ => None,
         };
         let expiry = Height(deadline.unwrap_or_default()).plus(GIVES_BACK_BEFORE);
+        let peer = |channel| self.channel(channel).ok().map(|it| it.counterparty.node_id);
         let came = self.record(|legs| {
-            let Some(Incoming { hold, state, .. }) = legs.incoming(hash) else {
+            let Some(Incoming { hold, state, any_channel, .. }) = legs.incoming(hash) else {
                 return Ok(Came::NoLeg);
             };
             match state {
@@ -208,13 +213,17 @@ impl Node {
                 Held::Claiming { secret, .. } => return Ok(Came::Claim(secret.clone())),
                 Held::Claimed | Held::GivenBack => return Ok(Came::Unfit),
             }
-            let fits = by == Some(hold.channel)
-                && amount_msat == hold.amount_msat.0
-                && expiry >= hold.expiry;
-            if !fits {
-                return Ok(Came::Unfit);
-            }
-            legs.set(hash, Held::Held { expiry })?;
+            let fits = |by: &ChannelId| {
+                (*by == hold.channel || (*any_channel && peer(*by) == peer(hold.channel)))
+                    && amount_msat == hold.amount_msat.0
+                    && expiry >= hold.expiry
+            };
+            let Some(by) = by.filter(fits) else { return Ok(Came::Unfit) };
+            legs.change(hash, |leg| {
+                if let Some(incoming) = &mut leg.incoming {
+                    (incoming.hold.channel, incoming.state) = (by, Held::Held { expiry });
+                }
+            })?;
             Ok(Came::Fits)
         });
         match came {

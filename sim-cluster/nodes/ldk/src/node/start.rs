@@ -123,6 +123,7 @@ impl Node {
             changes: broadcast::Sender::new(CHANGES_KEPT),
             recent: Mutex::default(),
             dial: Notify::new(),
+            offline_until: Mutex::default(),
             follows: AtomicBool::new(true),
             ended: watch::Sender::new(None),
         });

@@ -1,0 +1,333 @@
+//! Chaos on forwarded cycles: members' agents and any LDK nodes are killed, paused and cut off,
+//! while one member never pays its rebates.
+//!
+//! Members rebalance to their target, so that there are cycles from the first epoch on. Faults wait
+//! for a circular payment to be in flight, and then strike its opener or a node on its route.
+
+use super::proxy::{Link, Proxies};
+use super::runner::{ChaosPlan, ChaosReport, Measured, Struck, mean, report};
+use crate::error::ClusterError;
+use crate::group::{self, Accounts, RebalancingFigures, Setup};
+use crate::launch::lightning::failed;
+use crate::launch::{Agent, Cluster, Signal, Starter, free_ports, start_lightning};
+use crate::random;
+use crate::run::{ClusterAudit, Progress, Tally, audit_of_ldk, drive_by, pay_over_ldk};
+use debal_ldk_client::{LdkNetwork, LdkNode, NetworkError};
+use futures::future::join_all;
+use rand::Rng;
+use rand::seq::IndexedRandom as _;
+use rand_chacha::ChaCha8Rng;
+use rustix::process::{self, Pid};
+use serde::Serialize;
+use std::net::SocketAddrV4;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep, timeout};
+
+/// Pause between two searches for a payment in flight.
+const POLL: Duration = Duration::from_millis(15);
+/// A node that does not answer by then is left out of the search.
+const POLL_LIMIT: Duration = Duration::from_millis(200);
+/// Shortest and longest fault.
+const FAULT_MS: (u64, u64) = (100, 4_000);
+/// Shortest and longest time between two faults.
+const REST_MS: (u64, u64) = (500, 3_000);
+/// Time after healing for cycles to end and rebates to be paid.
+const HEAL_LIMIT: Duration = Duration::from_secs(120);
+const HOUR_MS: u64 = 3_600_000;
+
+/// What chaos on a group reports beyond [`ChaosReport`].
+#[derive(Clone, Debug, Default, Serialize)]
+pub(crate) struct GroupChaos {
+    pub(crate) members: usize,
+    /// Faults that began while a circular payment was in flight through their target.
+    pub(crate) faults_in_flight: u64,
+    pub(crate) cycles_committed: usize,
+    pub(crate) cycles_rolled_back: usize,
+    /// The highest cost of rebalancing for a member, beyond the rebates that it is owed.
+    pub(crate) highest_cost_msat: i128,
+    /// Each member's fee budget for the run.
+    pub(crate) budget_msat: u64,
+    #[serde(flatten)]
+    pub(crate) rebalancing: RebalancingFigures,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Fault {
+    KillAgent,
+    KillNode,
+    KillBoth,
+    PauseAgent,
+    PauseNode,
+    /// The node loses its peer connections.
+    Disconnect,
+    /// All connections between agents are cut.
+    CutAgents,
+}
+
+impl Fault {
+    const OF_NODES: [Self; 3] = [Self::KillNode, Self::PauseNode, Self::Disconnect];
+    const OF_MEMBERS: [Self; 8] = [
+        Self::KillAgent,
+        Self::KillAgent,
+        Self::KillNode,
+        Self::KillBoth,
+        Self::PauseAgent,
+        Self::PauseNode,
+        Self::Disconnect,
+        Self::CutAgents,
+    ];
+
+    const fn name(self) -> &'static str {
+        match self {
+            Self::KillAgent => "kill agent",
+            Self::KillNode => "kill node",
+            Self::KillBoth => "kill agent and node",
+            Self::PauseAgent => "pause agent",
+            Self::PauseNode => "pause node",
+            Self::Disconnect => "disconnect node",
+            Self::CutAgents => "cut all links between agents, at",
+        }
+    }
+}
+
+/// Runs chaos on a group of these members. The last of them never pays.
+pub(crate) async fn chaos(
+    plan: &ChaosPlan,
+    members: &[usize],
+    starter: &Arc<dyn Starter>,
+    progress: &Progress,
+) -> Result<(ChaosReport, GroupChaos), ClusterError> {
+    progress.stage("starting Lightning nodes and opening channels");
+    let directory = plan.directory.join("lightning");
+    let (network, graph) = start_lightning(&plan.graph, &plan.first_msat, &directory).await?;
+    let ChaosPlan { seed, epoch_ms, .. } = *plan;
+    let (proxies, listeners) = behind_proxies(members.len()).await?;
+    let listeners = &listeners;
+    let setup = Setup { members, seed, epoch_ms, mode: "act", enforce_target: true, listeners };
+    let cluster = setup.start(&network, &plan.directory.join("agents"), starter).await?;
+    let (agents, defaulter) = (cluster.agents(), members.last().copied());
+    progress.stage(&format!("{} agents form a group", agents.len()));
+    group::form(&agents, epoch_ms).await?;
+    let nodes: Vec<LdkNode> = network.members.iter().map(|member| member.node.clone()).collect();
+    if let Some(node) = defaulter {
+        nodes[node].refuse_to_pay().await.map_err(|it| failed(NetworkError::Node(node, it)))?;
+        progress.stage(&format!("member {node} never pays a rebate"));
+    }
+    group::set_rebalancing(&agents, true).await?;
+    let peers_whole = mean(&connections(&cluster).await).unwrap_or(0.0);
+    let (rng, active, struck, in_flight) =
+        (random::stream(seed, "group faults", 0), Vec::new(), Struck::default(), 0);
+    let mut faults = Faults { members, cluster, network, proxies, rng, active, struck, in_flight };
+    let pay = |payment: crate::demand::Payment| {
+        let node = |number: usize| nodes.get(number).cloned();
+        Some(pay_over_ldk(node(payment.from)?, node(payment.to)?, payment))
+    };
+    let tally = Arc::new(Tally::default());
+    let paying = async { Ok(drive_by(&plan.payments, &tally, pay).await) };
+    let (payments, ()) = tokio::try_join!(paying, faults.run(plan, progress))?;
+    progress.stage("healed; waiting for cycles and rebates, then auditing");
+    let healed = Instant::now();
+    let Faults { mut cluster, network, struck, in_flight, proxies: _open, .. } = faults;
+    let accounts = Accounts::settle(&network, &agents, defaulter, HEAL_LIMIT).await?;
+    let mut audit = audit_of_ldk(&network.settle(HEAL_LIMIT).await.map_err(failed)?, &graph);
+    let summary = audit_members(plan, &agents, &accounts, &mut audit).await?;
+    let settled_s = audit.is_clean().then(|| healed.elapsed().as_secs_f64());
+    cluster.check_alive()?;
+    if let Err(late) = cluster.stop().await {
+        progress.stage(&format!("warning: {late}"));
+    }
+    let succeeded = payments.iter().filter(|payment| payment.succeeded).count();
+    let measured = Measured { peers_whole, settled_s, succeeded, payments: payments.len() };
+    let summary = GroupChaos { faults_in_flight: in_flight, ..summary };
+    Ok((report(plan, &struck, &measured, audit), summary))
+}
+
+/// Puts a proxy before each member. All its connections come from one outside "node", whose number
+/// follows the members'.
+async fn behind_proxies(
+    members: usize,
+) -> Result<(Proxies, Vec<(u16, SocketAddrV4)>), ClusterError> {
+    let ports = free_ports(members)?;
+    let proxies = Proxies::open((0..members).map(|to| (members, to)), &ports).await?;
+    let addresses = (0..members).filter_map(|to| proxies.address(members, to));
+    let listeners = ports.into_iter().zip(addresses).collect();
+    Ok((proxies, listeners))
+}
+
+/// Checks the members' books, and that rebalancing cost none more than its budget.
+async fn audit_members(
+    plan: &ChaosPlan,
+    agents: &[Arc<Agent>],
+    accounts: &Accounts,
+    audit: &mut ClusterAudit,
+) -> Result<GroupChaos, ClusterError> {
+    accounts.audit(audit);
+    let count = |outcome| accounts.cycles.values().filter(|it| it.outcome == outcome).count();
+    let mut summary = GroupChaos {
+        members: agents.len(),
+        cycles_committed: count("committed"),
+        cycles_rolled_back: count("rolled_back"),
+        rebalancing: accounts.figures(),
+        ..GroupChaos::default()
+    };
+    for (agent, cost_msat) in agents.iter().zip(accounts.costs_msat()) {
+        let status = agent.lone_status().await.map_err(group::failed(agent))?;
+        summary.budget_msat = status.budget_hour_msat * plan.duration_ms.div_ceil(HOUR_MS);
+        summary.highest_cost_msat = summary.highest_cost_msat.max(cost_msat);
+        audit.invariants_checked += 1;
+        if cost_msat > summary.budget_msat.into() {
+            let index = agent.index();
+            audit.violations.push(format!("agent {index}: {cost_msat} msat exceed its fee budget"));
+        }
+    }
+    Ok(summary)
+}
+
+/// The number of connections of each agent that answers.
+async fn connections(cluster: &Cluster) -> Vec<u64> {
+    let agents = cluster.agents();
+    let asked = join_all(agents.iter().map(|agent| timeout(POLL_LIMIT, agent.group_status())));
+    asked.await.into_iter().flatten().flatten().map(|status| status.connected() as u64).collect()
+}
+
+struct Faults<'a> {
+    members: &'a [usize],
+    cluster: Cluster,
+    network: LdkNetwork,
+    proxies: Proxies,
+    rng: ChaCha8Rng,
+    /// Each fault in force, with its node and its end.
+    active: Vec<(Fault, usize, Instant)>,
+    struck: Struck,
+    in_flight: u64,
+}
+
+impl Faults<'_> {
+    fn between(&mut self, (least_ms, most_ms): (u64, u64)) -> Duration {
+        Duration::from_millis(self.rng.random_range(least_ms..=most_ms))
+    }
+
+    /// Makes faults until the time is over; then everything runs again, and rebalancing is paused.
+    async fn run(&mut self, plan: &ChaosPlan, progress: &Progress) -> Result<(), ClusterError> {
+        let (start, epoch) = (Instant::now(), Duration::from_millis(plan.epoch_ms));
+        let (mut due, mut block_due) = (start, start + epoch);
+        let most_active = (self.members.len() / 3).max(1);
+        while start.elapsed() < Duration::from_millis(plan.duration_ms) {
+            let now = Instant::now();
+            self.heal(now).await?;
+            self.cluster.check_alive()?;
+            self.network.check_alive().map_err(failed)?;
+            if now >= due && self.active.len() < most_active {
+                let mut targets = self.in_circular_payments().await;
+                let in_flight = !targets.is_empty();
+                // Elections, consents and rebates need their share of faults too.
+                if !in_flight && now >= due + epoch {
+                    targets = self.members.to_vec();
+                }
+                targets.retain(|node| self.active.iter().all(|(_, busy, _)| busy != node));
+                if let Some(&node) = targets.choose(&mut self.rng) {
+                    self.in_flight += u64::from(in_flight);
+                    let text = self.strike(node).await?;
+                    progress.stage(&format!(
+                        "{text}{}",
+                        if in_flight { ", HTLC in flight" } else { "" }
+                    ));
+                    due = Instant::now() + self.between(REST_MS);
+                }
+            }
+            if now >= block_due {
+                self.network.chain.mine(1).await.map_err(|error| failed(error.into()))?;
+                block_due += epoch;
+            }
+            sleep(POLL).await;
+        }
+        self.heal(Instant::now() + Duration::from_millis(FAULT_MS.1)).await?;
+        for node in 0..self.network.members.len() {
+            self.network.ready(node).await.map_err(failed)?;
+        }
+        group::set_rebalancing(&self.cluster.agents(), false).await
+    }
+
+    /// The nodes on the routes of all circular payments in flight, their senders included.
+    async fn in_circular_payments(&self) -> Vec<usize> {
+        let nodes = &self.network.members;
+        let up =
+            self.members.iter().filter(|it| self.active.iter().all(|(_, busy, _)| busy != *it));
+        let asked = up.map(|node| timeout(POLL_LIMIT, nodes[*node].node.history()));
+        let histories = join_all(asked).await.into_iter().flatten().flatten();
+        let keys = histories.flat_map(|history| history.pending).flatten().map(|htlc| htlc.to);
+        keys.filter_map(|key| nodes.iter().position(|node| node.key == key)).collect()
+    }
+
+    /// Begins a fault, and describes it.
+    async fn strike(&mut self, node: usize) -> Result<String, ClusterError> {
+        let agent = self.members.iter().position(|member| *member == node);
+        let faults: &[Fault] = if agent.is_some() { &Fault::OF_MEMBERS } else { &Fault::OF_NODES };
+        let (fault, duration) =
+            (faults[self.rng.random_range(0..faults.len())], self.between(FAULT_MS));
+        let duration_ms = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
+        match (fault, agent) {
+            (Fault::KillAgent | Fault::KillBoth, Some(it)) => {
+                self.cluster.signal(it, Signal::Kill)?
+            }
+            (Fault::PauseAgent, Some(it)) => self.cluster.signal(it, Signal::Pause)?,
+            _ => {}
+        }
+        match fault {
+            Fault::KillNode | Fault::KillBoth => self.network.kill(node).map_err(failed)?,
+            Fault::PauseNode => self.signal_node(node, process::Signal::STOP)?,
+            // A node that has just restarted may not listen yet, and has no peers then.
+            Fault::Disconnect => {
+                drop(self.network.members[node].node.disconnect(duration_ms).await)
+            }
+            Fault::CutAgents => self.proxies.split(&[self.members.len()], Link::Cut),
+            Fault::KillAgent | Fault::PauseAgent => {}
+        }
+        let counts = &mut self.struck.counts;
+        *match fault {
+            Fault::KillAgent | Fault::KillNode | Fault::KillBoth => &mut counts.kills,
+            Fault::PauseAgent | Fault::PauseNode => &mut counts.pauses,
+            Fault::Disconnect | Fault::CutAgents => &mut counts.partitions,
+        } += 1;
+        self.active.push((fault, node, Instant::now() + duration));
+        Ok(format!("{} {node} for {duration_ms} ms", fault.name()))
+    }
+
+    /// Ends the faults that are over at `now`.
+    async fn heal(&mut self, now: Instant) -> Result<(), ClusterError> {
+        let over: Vec<_> = self.active.extract_if(.., |(_, _, until)| *until <= now).collect();
+        for (fault, node, _) in over {
+            match fault {
+                Fault::KillNode | Fault::KillBoth => {
+                    self.network.begin_again(node).map_err(failed)?
+                }
+                Fault::PauseNode => self.signal_node(node, process::Signal::CONT)?,
+                Fault::CutAgents => {
+                    self.struck
+                        .fewest_peers
+                        .extend(connections(&self.cluster).await.into_iter().min());
+                    self.proxies.heal();
+                }
+                Fault::KillAgent | Fault::PauseAgent | Fault::Disconnect => {}
+            }
+            match (fault, self.members.iter().position(|member| *member == node)) {
+                (Fault::KillAgent | Fault::KillBoth, Some(agent)) => {
+                    self.cluster.start_member(agent)?;
+                    self.cluster.wait_ready(agent).await?;
+                    group::set_rebalancing(&self.cluster.agents()[agent..=agent], true).await?;
+                }
+                (Fault::PauseAgent, Some(agent)) => self.cluster.signal(agent, Signal::Resume)?,
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn signal_node(&self, node: usize, signal: process::Signal) -> Result<(), ClusterError> {
+        let pid = self.network.pids().nth(node).and_then(|pid| Pid::from_raw(pid.cast_signed()));
+        let sent = pid.map(|pid| process::kill_process(pid, signal));
+        sent.and_then(Result::ok)
+            .ok_or_else(|| ClusterError::Failed(format!("node {node} is gone")))
+    }
+}

@@ -1,0 +1,127 @@
+//! Options of `run` and `chaos` that their released types cannot hold.
+
+use super::options::Command;
+use crate::error::ClusterError;
+use crate::group::{default_count, draw_members};
+use crate::topology::Graph;
+use clap::builder::RangedU64ValueParser;
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Args, CommandFactory as _, FromArgMatches as _};
+
+/// Options of `run` that only a version 1 network has.
+const VERSION_1: [&str; 8] = [
+    "swaps",
+    "knowing_arm",
+    "plan_mode",
+    "plan_rounds",
+    "policy",
+    "watch_epochs",
+    "scores",
+    "attempts",
+];
+
+#[derive(Debug, Args)]
+struct AddedToRun {
+    /// Run a version 1 network, whose members also swap on-chain
+    #[arg(long, conflicts_with = "no_swaps")]
+    swaps: bool,
+    /// Nodes that run an agent [default: two thirds]
+    #[arg(long, value_name = "N", value_parser = members(), conflicts_with_all = VERSION_1)]
+    members: Option<usize>,
+}
+
+#[derive(Debug, Args)]
+struct AddedToChaos {
+    /// Disturb a group and its LDK nodes, instead of a version 1 network
+    #[arg(long, conflicts_with_all = ["backend", "plan_mode", "plan_rounds"])]
+    group: bool,
+    /// Nodes that run an agent [default: two thirds]
+    #[arg(long, value_name = "N", value_parser = members(), requires = "group")]
+    members: Option<usize>,
+}
+
+fn members() -> RangedU64ValueParser<usize> {
+    RangedU64ValueParser::new().range(2..=100)
+}
+
+/// What kind of network a command starts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Network {
+    /// Every node is a member, and cycles settle on the ledger or as legs.
+    Version1 { swaps: bool },
+    /// Some nodes form a group that forwards its cycles.
+    Group { members: Option<usize> },
+}
+
+/// Parses a command line.
+pub(super) fn parse(
+    words: impl IntoIterator<Item = std::ffi::OsString>,
+) -> Result<(Command, Network), clap::Error> {
+    let mut parser = super::Arguments::command()
+        .mut_subcommand("run", AddedToRun::augment_args)
+        .mut_subcommand("chaos", AddedToChaos::augment_args);
+    let matches = parser.try_get_matches_from_mut(words)?;
+    let command = super::Arguments::from_arg_matches(&matches)?.command;
+    let network = match (&command, matches.subcommand()) {
+        (Command::Run(run), Some((_, given))) => {
+            let AddedToRun { swaps, members } = AddedToRun::from_arg_matches(given)?;
+            if run.network.backend == "ldk" && !VERSION_1.iter().any(|id| is_given(given, id)) {
+                Network::Group { members }
+            } else if members.is_some() {
+                let text = "--members needs --backend ldk: other backends run version 1";
+                return Err(parser.error(clap::error::ErrorKind::ArgumentConflict, text));
+            } else {
+                Network::Version1 { swaps }
+            }
+        }
+        (Command::Chaos(_), Some((_, given))) => match AddedToChaos::from_arg_matches(given)? {
+            AddedToChaos { group: true, members } => Network::Group { members },
+            AddedToChaos { group: false, .. } => Network::Version1 { swaps: true },
+        },
+        _ => Network::Version1 { swaps: false },
+    };
+    Ok((command, network))
+}
+
+fn is_given(matches: &ArgMatches, id: &str) -> bool {
+    matches.value_source(id) == Some(ValueSource::CommandLine)
+}
+
+/// The members of a group on this graph.
+pub(super) fn members_of(
+    graph: &Graph,
+    count: Option<usize>,
+    seed: u64,
+) -> Result<Vec<usize>, ClusterError> {
+    let nodes = graph.nodes.len();
+    match count.unwrap_or_else(|| default_count(nodes)) {
+        count if count <= nodes => Ok(draw_members(graph, count, seed)),
+        count => Err(ClusterError::Usage(format!("--members {count}: there are {nodes} nodes"))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_run_is_of_a_group_unless_an_option_needs_version_1() {
+        let network = |line: &str| {
+            let words = ["sim-cluster"].into_iter().chain(line.split(' '));
+            parse(words.map(Into::into)).ok().map(|(_, network)| network)
+        };
+        let group = |members| Some(Network::Group { members });
+        assert_eq!(network("run"), group(None));
+        assert_eq!(network("run --no-swaps --members 5"), group(Some(5)));
+        assert_eq!(network("chaos --group"), group(None));
+        assert_eq!(network("run --swaps"), Some(Network::Version1 { swaps: true }));
+        for line in ["run --backend ledger", "run --knowing-arm", "run --plan-mode leader"] {
+            assert_eq!(network(line), Some(Network::Version1 { swaps: false }), "{line}");
+        }
+        for line in
+            ["run --swaps --members 5", "run --backend lnd --members 3", "chaos --members 3"]
+        {
+            assert_eq!(network(line), None, "{line}");
+        }
+    }
+}

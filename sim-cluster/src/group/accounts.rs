@@ -1,0 +1,282 @@
+//! What rebalancing moved and cost, by the Lightning nodes' own records, and the audit of the
+//! members' books against them.
+
+use super::control::{CycleRow, Rebates};
+use super::{POLL, failed, merge};
+use crate::error::ClusterError;
+use crate::launch::Agent;
+use crate::run::ClusterAudit;
+use debal_htlc::LightningKey;
+use debal_ldk_client::wire::routing::{History, RouteHtlc};
+use debal_ldk_client::{LdkNetwork, NetworkError};
+use futures::future::try_join_all;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// Less than this is never billed.
+const MIN_INVOICE_MSAT: i64 = 1_000;
+
+/// The members' rebalancing, whether by cycles or alone.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RebalancingFigures {
+    /// Successful circular payments, cycles included.
+    pub(crate) circular_payments: u64,
+    /// The sum of their amounts.
+    pub(crate) rebalanced_msat: u64,
+    /// Circular payments that failed.
+    pub(crate) failed_htlcs: u64,
+    /// What circular payments paid to non-members, and all routing fees of rebates.
+    pub(crate) external_fees_msat: u64,
+    pub(crate) rebates_paid_msat: u64,
+    /// What members are still owed at the end, disputed rebates included.
+    pub(crate) rebates_unpaid_msat: u64,
+}
+
+/// One member's records.
+struct Member {
+    index: usize,
+    key: LightningKey,
+    history: History,
+    /// Its own and others'; empty outside a group.
+    cycles: Vec<CycleRow>,
+    open_cycles: u64,
+    rebates: Rebates,
+}
+
+/// The records of all members and their nodes.
+pub(crate) struct Accounts {
+    members: Vec<Member>,
+    pub(crate) cycles: BTreeMap<String, CycleRow>,
+}
+
+/// The fee of each forwarding node of a route.
+fn fees(route: &[RouteHtlc]) -> impl Iterator<Item = (LightningKey, u64)> {
+    let hops = route.iter().zip(route.iter().skip(1));
+    hops.map(|(into, out)| (into.to, into.amount_msat.saturating_sub(out.amount_msat)))
+}
+
+fn amount_msat(route: &[RouteHtlc]) -> u64 {
+    route.last().map_or(0, |htlc| htlc.amount_msat)
+}
+
+impl Member {
+    /// What other members owe it.
+    fn claims_msat(&self) -> u64 {
+        let accounts = self.rebates.accounts.iter();
+        accounts.map(|it| it.net_msat.max(0).unsigned_abs() + it.disputed_msat).sum()
+    }
+
+    fn own_cycles(&self) -> impl Iterator<Item = &CycleRow> {
+        self.cycles.iter().filter(|cycle| cycle.cost_msat.is_some())
+    }
+
+    /// The route by which its node paid a cycle that it opened. A cycle's amount is unique.
+    fn route_of(&self, cycle: &CycleRow) -> Option<&[RouteHtlc]> {
+        let same = |route: &&[RouteHtlc]| {
+            amount_msat(route) == cycle.amount_msat && route.len() as u64 == cycle.hops
+        };
+        self.history.succeeded.iter().map(Vec::as_slice).find(same)
+    }
+}
+
+impl Accounts {
+    pub(crate) async fn read(
+        network: &LdkNetwork,
+        agents: &[Arc<Agent>],
+        in_group: bool,
+    ) -> Result<Self, ClusterError> {
+        let (mut members, mut all_cycles) = (Vec::new(), BTreeMap::new());
+        for agent in agents {
+            let (index, node) = (agent.index(), &network.members[agent.index()]);
+            let history = node.node.history().await.map_err(|it| NetworkError::Node(index, it));
+            let history = history.map_err(crate::launch::lightning::failed)?;
+            let (mut cycles, mut open_cycles, mut rebates) = Default::default();
+            if in_group {
+                open_cycles = agent.lone_status().await.map_err(failed(agent))?.open_cycles();
+                cycles = agent.group_cycles().await.map_err(failed(agent))?;
+                rebates = agent.rebates(false).await.map_err(failed(agent))?;
+                merge(&mut all_cycles, &cycles);
+            }
+            members.push(Member { index, key: node.key, history, cycles, open_cycles, rebates });
+        }
+        Ok(Self { members, cycles: all_cycles })
+    }
+
+    /// Waits for open cycles, has all rebates fall due, and reads the accounts once they are paid
+    /// or `limit` has passed. No payment is expected from the `defaulter`.
+    pub(crate) async fn settle(
+        network: &LdkNetwork,
+        agents: &[Arc<Agent>],
+        defaulter: Option<usize>,
+        limit: Duration,
+    ) -> Result<Self, ClusterError> {
+        let deadline = Instant::now() + limit;
+        let defaulter = defaulter.map(|index| network.members[index].key.to_string());
+        loop {
+            let accounts = Self::read(network, agents, true).await?;
+            let unpaid = accounts.members.iter().any(|member| {
+                let mut others = member.rebates.accounts.iter();
+                others.any(|it| {
+                    it.net_msat >= MIN_INVOICE_MSAT && Some(&it.member) != defaulter.as_ref()
+                })
+            });
+            let mut audit = ClusterAudit::default();
+            accounts.audit(&mut audit);
+            if (!unpaid && audit.is_clean()) || Instant::now() > deadline {
+                return Ok(accounts);
+            }
+            let bill = async |agent: &Arc<Agent>| agent.rebates(true).await.map_err(failed(agent));
+            try_join_all(agents.iter().filter(|_| unpaid).map(bill)).await?;
+            sleep(POLL * 4).await;
+        }
+    }
+
+    pub(crate) fn figures(&self) -> RebalancingFigures {
+        let mut figures = RebalancingFigures::default();
+        let is_member = |key| self.members.iter().any(|member| member.key == key);
+        for member in &self.members {
+            for route in &member.history.succeeded {
+                figures.circular_payments += 1;
+                figures.rebalanced_msat += amount_msat(route);
+                let external = fees(route).filter(|(node, _)| !is_member(*node));
+                figures.external_fees_msat += external.map(|(_, msat)| msat).sum::<u64>();
+            }
+            figures.failed_htlcs += member.history.failed;
+            figures.external_fees_msat += member.history.invoice_fees_msat;
+            figures.rebates_paid_msat += member.history.invoices_paid_msat;
+            figures.rebates_unpaid_msat += member.claims_msat();
+        }
+        figures
+    }
+
+    /// What committed cycles and their rebates have taken from a member's node so far, without the
+    /// routing fees of rebates.
+    fn cycles_outflow_msat(&self, member: &Member) -> i128 {
+        let History { invoices_paid_msat, invoices_received_msat, .. } = member.history;
+        let mut msat = i128::from(invoices_paid_msat) - i128::from(invoices_received_msat);
+        for opener in &self.members {
+            for cycle in opener.own_cycles().filter(|cycle| cycle.is_opener()) {
+                let is_party = member.own_cycles().any(|own| own.id == cycle.id);
+                for (node, fee_msat) in fees(opener.route_of(cycle).unwrap_or_default()) {
+                    let (pays, earns) = (opener.key == member.key, is_party && node == member.key);
+                    msat += i128::from(fee_msat) * (i128::from(pays) - i128::from(earns));
+                }
+            }
+        }
+        msat
+    }
+
+    /// Checks each member's books against the nodes. A rebate that was paid twice, or booked as
+    /// paid without a payment, shows as a difference.
+    pub(crate) fn audit(&self, audit: &mut ClusterAudit) {
+        for member in &self.members {
+            let mut check = |holds: bool, text: String| {
+                audit.invariants_checked += 1;
+                audit
+                    .violations
+                    .extend((!holds).then(|| format!("agent {}: {text}", member.index)));
+            };
+            check(member.open_cycles == 0, format!("{} cycles have not ended", member.open_cycles));
+            for cycle in member.own_cycles().filter(|cycle| cycle.is_opener()) {
+                let text = format!("its node has no payment for the committed cycle {}", cycle.id);
+                check(member.route_of(cycle).is_some(), text);
+            }
+            let Rebates { accounts, credit_member_msat, credit_total_msat } = &member.rebates;
+            let costs = member.own_cycles().filter_map(|cycle| cycle.cost_msat);
+            let booked: i128 =
+                costs.chain(accounts.iter().map(|it| it.net_msat)).map(i128::from).sum();
+            let disputed: u64 = accounts.iter().map(|it| it.disputed_msat).sum();
+            let outflow = self.cycles_outflow_msat(member);
+            let text = format!("cycles took {outflow} msat from its node, its books say {booked}");
+            check(outflow.abs_diff(booked) <= disputed.into(), text);
+            let within = accounts.iter().all(|it| it.net_msat <= credit_member_msat.cast_signed());
+            let text =
+                format!("it is owed {} msat, beyond its credit limits", member.claims_msat());
+            check(within && member.claims_msat() <= *credit_total_msat, text);
+        }
+    }
+
+    /// What all rebalancing has cost each member beyond the rebates that it is still owed.
+    pub(crate) fn costs_msat(&self) -> impl Iterator<Item = i128> {
+        self.members.iter().map(|member| {
+            let opened = member.own_cycles().filter(|cycle| cycle.is_opener());
+            let fee_msat = |route| fees(route).map(|(_, msat)| i128::from(msat)).sum::<i128>();
+            let in_cycles: i128 = opened.filter_map(|it| member.route_of(it)).map(fee_msat).sum();
+            let in_all: i128 = member.history.succeeded.iter().map(|it| fee_msat(it)).sum();
+            in_all - in_cycles
+                + self.cycles_outflow_msat(member)
+                + i128::from(member.history.invoice_fees_msat)
+                - i128::from(member.claims_msat())
+        })
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+    use debal_protocol::ChannelId;
+    use serde_json::json;
+
+    /// Member 0 opens a cycle through member 1 (fee 500) and a non-member (fee 100). Each bears 50
+    /// msat, so the rebate is 550.
+    fn accounts(paid_msat: u64, owed_msat: i64) -> Accounts {
+        let key = |node: u8| LightningKey([node; 33]);
+        let htlc = |to, amount_msat| RouteHtlc {
+            channel: ChannelId(0),
+            to: key(to),
+            amount_msat,
+            cltv_delta: 0,
+        };
+        let member = |index: u8, role, net_msat, history| {
+            let cycle = json!({
+                "id": "c", "amount_msat": 9_000, "route": [], "hops": 3,
+                "members": 2, "through_non_members": true, "scorer": "model",
+                "outcome": "committed", "role": role, "cost_msat": 50,
+            });
+            let rebates = json!({
+                "accounts": [{ "member": "", "net_msat": net_msat, "disputed_msat": 0 }],
+                "credit_member_msat": 2_000, "credit_total_msat": 10_000,
+            });
+            let (cycles, rebates) = serde_json::from_value(json!([[cycle], rebates])).unwrap();
+            Member {
+                index: index.into(),
+                key: key(index),
+                history,
+                cycles,
+                open_cycles: 0,
+                rebates,
+            }
+        };
+        let succeeded = vec![vec![htlc(1, 9_600), htlc(2, 9_100), htlc(0, 9_000)]];
+        let opener = History { succeeded, invoices_received_msat: paid_msat, ..History::default() };
+        let debtor = History { invoices_paid_msat: paid_msat, ..History::default() };
+        let members = vec![
+            member(0, "opener", owed_msat, opener),
+            member(1, "forwarder", -owed_msat, debtor),
+        ];
+        Accounts { members, cycles: BTreeMap::new() }
+    }
+
+    fn violations(accounts: &Accounts) -> usize {
+        let mut audit = ClusterAudit::default();
+        accounts.audit(&mut audit);
+        audit.violations.len()
+    }
+
+    #[test]
+    fn a_rebate_is_either_owed_or_paid_once() {
+        let (owed, paid) = (accounts(0, 550), accounts(550, 0));
+        assert_eq!((violations(&owed), violations(&paid)), (0, 0));
+        assert_eq!(
+            (owed.figures().rebates_unpaid_msat, paid.figures().external_fees_msat),
+            (550, 100)
+        );
+        assert_eq!(paid.costs_msat().collect::<Vec<_>>(), [50, 50]);
+        assert_eq!(violations(&accounts(1_100, 0)), 2, "paid twice");
+        assert_eq!(violations(&accounts(0, 0)), 2, "forgotten");
+    }
+}

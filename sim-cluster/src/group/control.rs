@@ -1,0 +1,153 @@
+//! The control requests of a group's member, with the fields that a cluster reads.
+
+use crate::control::ControlError;
+use crate::launch::{Agent, READ_LIMIT};
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::json;
+use std::time::Duration;
+
+/// Joining waits for the founder's answer.
+const JOIN_LIMIT: Duration = Duration::from_secs(120);
+/// More cycles than an agent keeps.
+const ALL_CYCLES: u32 = 100_000;
+
+type Result<T> = std::result::Result<T, ControlError>;
+
+#[derive(Deserialize)]
+pub(crate) struct GroupStatus {
+    pub(crate) bytes_sent: u64,
+    members: Vec<Member>,
+}
+
+#[derive(Deserialize)]
+struct Member {
+    online: bool,
+    connected: bool,
+}
+
+impl GroupStatus {
+    /// Members to which the agent has a connection.
+    pub(crate) fn connected(&self) -> usize {
+        self.members.iter().filter(|member| member.connected).count()
+    }
+
+    /// Members that are online, this one included.
+    pub(crate) fn online(&self) -> usize {
+        self.members.iter().filter(|member| member.online).count()
+    }
+}
+
+/// A cycle as one member knows it.
+#[derive(Clone, Debug, Deserialize)]
+pub(crate) struct CycleRow {
+    pub(crate) id: String,
+    pub(crate) amount_msat: u64,
+    /// The sender of each hop, the opener first. Empty if the agent restarted meanwhile.
+    pub(crate) route: Vec<RouteNode>,
+    pub(crate) hops: u64,
+    pub(crate) members: u64,
+    pub(crate) through_non_members: bool,
+    pub(crate) scorer: String,
+    pub(crate) outcome: String,
+    pub(crate) reason: Option<String>,
+    pub(crate) duration_ms: Option<u64>,
+    /// `None` if the member has no part in it.
+    pub(crate) role: Option<String>,
+    /// The member's own cost, after rebates.
+    pub(crate) cost_msat: Option<i64>,
+}
+
+#[derive(Clone, Debug, Deserialize)]
+pub(crate) struct RouteNode {
+    pub(crate) node: String,
+}
+
+impl CycleRow {
+    pub(crate) fn is_opener(&self) -> bool {
+        self.role.as_deref() == Some("opener")
+    }
+
+    pub(crate) fn is_committed(&self) -> bool {
+        self.outcome == "committed"
+    }
+}
+
+/// A member's account with another.
+#[derive(Clone, Debug, Deserialize)]
+pub(crate) struct Account {
+    /// The other's Lightning key.
+    pub(crate) member: String,
+    /// Positive if the other owes.
+    pub(crate) net_msat: i64,
+    pub(crate) disputed_msat: u64,
+}
+
+#[derive(Clone, Debug, Default, Deserialize)]
+pub(crate) struct Rebates {
+    pub(crate) accounts: Vec<Account>,
+    pub(crate) credit_member_msat: u64,
+    pub(crate) credit_total_msat: u64,
+}
+
+/// The part of a lone agent's status that a cluster reads.
+#[derive(Deserialize)]
+pub(crate) struct LoneStatus {
+    pub(crate) rss_bytes: u64,
+    pub(crate) budget_hour_msat: u64,
+    cycles: Option<CycleCounts>,
+}
+
+#[derive(Deserialize)]
+struct CycleCounts {
+    open: u64,
+}
+
+impl LoneStatus {
+    /// The cycles whose end the member still waits for.
+    pub(crate) fn open_cycles(&self) -> u64 {
+        self.cycles.as_ref().map_or(0, |cycles| cycles.open)
+    }
+}
+
+impl Agent {
+    pub(crate) async fn create_group(&self, epoch_ms: u64) -> Result<()> {
+        let group = json!({ "name": "cluster", "epoch_ms": epoch_ms });
+        self.call::<IgnoredAny>("group_create", group, READ_LIMIT).await.map(drop)
+    }
+
+    pub(crate) async fn invite(&self) -> Result<String> {
+        #[derive(Deserialize)]
+        struct Invited {
+            invitation: String,
+        }
+        Ok(self.call::<Invited>("group_invite", (), READ_LIMIT).await?.invitation)
+    }
+
+    pub(crate) async fn join(&self, invitation: &str) -> Result<()> {
+        let request = json!({ "invitation": invitation });
+        self.call::<IgnoredAny>("group_join", request, JOIN_LIMIT).await.map(drop)
+    }
+
+    pub(crate) async fn group_status(&self) -> Result<GroupStatus> {
+        self.call("group_status", (), READ_LIMIT).await
+    }
+
+    pub(crate) async fn lone_status(&self) -> Result<LoneStatus> {
+        self.call("status", (), READ_LIMIT).await
+    }
+
+    pub(crate) async fn group_cycles(&self) -> Result<Vec<CycleRow>> {
+        #[derive(Deserialize)]
+        struct Listed {
+            cycles: Vec<CycleRow>,
+        }
+        let request = json!({ "last": ALL_CYCLES });
+        Ok(self.call::<Listed>("group_cycles", request, READ_LIMIT).await?.cycles)
+    }
+
+    /// The member's accounts. With `settle`, all its debts and claims fall due now.
+    pub(crate) async fn rebates(&self, settle: bool) -> Result<Rebates> {
+        self.call("rebates", json!({ "settle": settle }), READ_LIMIT).await
+    }
+}

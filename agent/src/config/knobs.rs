@@ -136,8 +136,8 @@ pub const KNOBS: &[Knob] = &[
         whole(1, 8),
         "bit",
         "4",
-        "Precision of published balances: 4 bits are 16 steps. Fewer bits: more privacy, worse \
-        plans.",
+        "Version 1 networks: precision of published balances; 4 bits are 16 steps. Fewer bits: \
+        more privacy, worse plans. A group publishes 20 steps.",
     ),
     knob("caps.cycle_min_sat", SAT, "sat", "1000", "Smallest amount accepted in a cycle."),
     knob("caps.cycle_max_sat", SAT, "sat", "10000000", "Largest amount accepted in a cycle."),
@@ -175,8 +175,8 @@ pub const KNOBS: &[Knob] = &[
         whole(0, 3_600),
         "s",
         "600",
-        "For this long after a cycle, no other may move liquidity back between the same two \
-        channels; prevents paying fees to move it back and forth. 0: no such rule.",
+        "Version 1 networks: for this long after a cycle, no other may move liquidity back between \
+        the same two channels; prevents paying fees to move it back and forth. 0: no such rule.",
     ),
     knob(
         "deadlines.gap_ms",

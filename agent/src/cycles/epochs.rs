@@ -66,7 +66,9 @@ impl Epochs {
 
     /// Whether the operator has changed a setting since the offers were made.
     pub(super) fn has_outdated_offers(&self, handle: &Handle) -> bool {
-        self.offered.as_ref().is_some_and(|pass| !Arc::ptr_eq(&pass.policy, &handle.desk.policy()))
+        self.offered
+            .as_ref()
+            .is_some_and(|pass| !Arc::ptr_eq(&pass.offers.policy, &handle.desk.policy()))
     }
 }
 
@@ -147,7 +149,7 @@ impl Service<'_> {
         let max_age_ms = u64::try_from(2 * length.as_millis()).unwrap_or(u64::MAX).max(120_000);
         let policy = self.handle.desk.policy();
         let pass = self.handle.state().pass.clone().filter(|pass| {
-            Arc::ptr_eq(&pass.policy, &policy)
+            Arc::ptr_eq(&pass.offers.policy, &policy)
                 && clock::unix_ms().saturating_sub(pass.started_ms) <= max_age_ms
         });
         if pass.is_none() {
@@ -167,11 +169,12 @@ impl Service<'_> {
         let Some(pass) = self.handle.state().pass.clone() else { return };
         let mut offers = Offers::default();
         (offers.made_ms, offers.peers) = (pass.started_ms, pass.offers.peers.clone());
-        offers.min_amount_sat = config.min_cycle_sat.max(pass.policy.min_payment_sat());
+        offers.min_amount_sat = config.min_cycle_sat.max(pass.offers.policy.min_payment_sat());
         offers.max_amount_sat = config.max_cycle_sat;
         offers.max_cycles = config.cycles_per_plan;
-        offers.opens = pass.policy.group_mode != Mode::Observe;
+        offers.opens = pass.offers.policy.group_mode != Mode::Observe;
         let mut summary = self.handle.with_budget(|state| {
+            state.log.expire(view.epoch, &state.member);
             state.member.set_offers(offers);
             state.member.summary(view.epoch, clock::unix_ms() / 1_000)
         });
@@ -209,7 +212,8 @@ impl Service<'_> {
             let heard: BTreeSet<NodeKey> = current().map(|(key, _)| *key).collect();
             let complete = view.members.iter().all(|it| !it.online || heard.contains(&it.key));
             let waited = now.began.is_some_and(|it| it.elapsed() >= (length / 4).min(SUMMARY_WAIT));
-            if !(complete || waited) || !heard.contains(&view.me) {
+            // With one summary there is nothing that its member could not do alone.
+            if !(complete || waited) || !heard.contains(&view.me) || heard.len() < 2 {
                 return;
             }
             let leader = now.leader.insert(Leader::default());

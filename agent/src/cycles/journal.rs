@@ -3,6 +3,8 @@
 use debal_cycles::{CreditLimits, Member, NodeKey, Record};
 use debal_protocol::Reject;
 use debal_store::{JournalError, OpenOptions, RealDisk};
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 const DIRECTORY: &str = "cycles";
@@ -37,7 +39,7 @@ impl Journal {
 
     fn create_or_read(&mut self) -> Result<Vec<Record>, Error> {
         let io = |source| Error::Io { path: self.path.clone(), source };
-        std::fs::create_dir_all(&self.path).map_err(io)?;
+        DirBuilder::new().recursive(true).mode(0o700).create(&self.path).map_err(io)?;
         let options = OpenOptions { segment_bytes: SEGMENT_BYTES, ..OpenOptions::new(ID).create() };
         let (journal, recovered) =
             debal_store::Journal::open(RealDisk::new(&self.path).map_err(io)?, options)?;

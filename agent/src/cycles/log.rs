@@ -3,7 +3,9 @@
 use super::planning::Route;
 use crate::clock;
 use crate::group::link::GroupView;
-use debal_cycles::{Attempt, Cycle, CycleId, Event, HopFailure, NodeKey, Outcome, Plan, Scorer};
+use debal_cycles::{
+    Attempt, Cycle, CycleId, Event, HopFailure, Member, NodeKey, Outcome, Plan, Scorer,
+};
 use debal_liquidity::thousands;
 use debal_web::words;
 use serde::{Deserialize, Serialize};
@@ -200,6 +202,16 @@ impl Log {
             self.push(Entry::new(attempt.id, attempt.epoch, &attempt.cycle, attempt.party.node));
         }
         self.find(attempt.id)
+    }
+
+    /// A cycle of an earlier epoch that has no report and holds nothing of ours was never sent.
+    pub(super) fn expire(&mut self, epoch: u64, member: &Member) {
+        let open: Vec<String> = member.in_flight().map(|it| it.id.to_string()).collect();
+        let old = |it: &Entry| it.epoch.saturating_add(1) < epoch && !open.contains(&it.id);
+        for entry in self.entries.iter_mut().filter(|it| it.outcome == Stage::Pending && old(it)) {
+            entry.outcome = Stage::Refused;
+            entry.reason = Some("its opener has not reported".to_owned());
+        }
     }
 
     fn ended(&mut self, entry: Option<Entry>) -> Option<Entry> {

@@ -22,7 +22,7 @@ use crate::group::link::{GroupLink, GroupView};
 use crate::keeping::{Setup, clients};
 use debal_cycles::{Attempt, Conditions, Input, Member, NodeKey, Summary};
 use debal_keeper::{Desk, GroupOffers, GroupTerms};
-use debal_liquidity::{Book, Method, Policy, Reason, Spent};
+use debal_liquidity::{Book, Method, Mode, Policy, Reason, Spent};
 use debal_protocol::ChannelId;
 use debal_rebalance::node::Graph;
 use debal_rebalance::rebates::RebateNode;
@@ -37,7 +37,6 @@ const DAY_MS: u64 = 24 * HOUR_MS;
 /// The result of a pass of the liquidity manager.
 struct Pass {
     offers: GroupOffers,
-    policy: Arc<Policy>,
     /// When it read the balances.
     started_ms: u64,
 }
@@ -150,6 +149,7 @@ impl Handle {
         let (policy, now_ms) = (self.desk.policy(), clock::unix_ms());
         let mut conditions = Conditions::default();
         conditions.paused = self.desk.is_paused() || *self.stop.borrow();
+        conditions.read_only = policy.group_mode == Mode::Observe;
         let members = self.view().into_iter().flat_map(|view| view.members);
         conditions.online = members.filter(|it| it.online).map(|it| it.key).collect();
         self.desk.book(|book| {
@@ -208,7 +208,7 @@ impl Handle {
 
     /// Takes the offers of a pass that began at `started_ms`.
     pub(crate) fn offer(&self, offers: GroupOffers, graph: Option<&Graph>, started_ms: u64) {
-        let pass = Pass { offers, policy: self.desk.policy(), started_ms };
+        let pass = Pass { offers, started_ms };
         self.state().pass = Some(Arc::new(pass));
         // The service drains this queue at once unless it has ended.
         let _ = self.commands.try_send(Command::Pass(graph.cloned()));

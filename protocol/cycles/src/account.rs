@@ -33,6 +33,9 @@ pub(crate) struct Bill {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Payment {
     pub(crate) bill: Bill,
+    /// The items that it clears: those that were booked when we accepted it. A statement can also
+    /// name cycles that commit later, and must not erase those.
+    pub(crate) clears: Vec<CycleId>,
     pub(crate) max_fee_msat: u64,
     pub(crate) expires_s: u64,
 }
@@ -88,17 +91,21 @@ impl Account {
     }
 
     /// What we lose if the member never pays and we withhold our debts, once `paid` is cleared.
-    pub(crate) fn at_risk_without(&self, paid: Option<&Statement>) -> i64 {
+    pub(crate) fn at_risk_without(&self, paid: &[CycleId]) -> i64 {
         let counts = |(id, item): &(&CycleId, &Item)| {
-            let free = item.disputed && planted(Mutant::DisputesFree);
-            !(free || paid.is_some_and(|statement| statement.lists(**id)))
+            !(paid.contains(id) || (item.disputed && planted(Mutant::DisputesFree)))
         };
         sum(self.items.iter().filter(counts).map(|(_, item)| item))
     }
 
+    /// The items of the statement that we are paying.
+    pub(crate) fn being_paid(&self) -> &[CycleId] {
+        self.paying.as_ref().map_or(&[], |payment| &payment.clears)
+    }
+
     /// The same as things stand. A debt that is on its way can no longer be withheld.
     pub(crate) fn at_risk_msat(&self) -> i64 {
-        self.at_risk_without(self.paying.as_ref().map(|payment| &payment.bill.statement))
+        self.at_risk_without(self.being_paid())
     }
 
     /// A member that is offline gets no statement, so age alone makes a claim overdue too.
@@ -110,8 +117,8 @@ impl Account {
             && since_ms.is_some_and(|ms| now_ms.saturating_sub(ms) >= OVERDUE_AFTER_MS)
     }
 
-    pub(crate) fn clear(&mut self, statement: &Statement) {
-        self.items.retain(|id, _| !statement.lists(*id));
+    pub(crate) fn clear(&mut self, cycles: &[CycleId]) {
+        self.items.retain(|id, _| !cycles.contains(id));
         self.billed_ms = None;
     }
 

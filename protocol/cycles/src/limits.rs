@@ -26,6 +26,8 @@ pub const HOP_MSAT: u64 = 1_000_000_000_000;
 pub const BATCH: usize = 2 * PLAN_CYCLES;
 /// Unpaid rebates between two members. At this number they begin no further cycle together.
 pub const ACCOUNT_ITEMS: usize = 128;
+/// A member owes one opener at most this, or its own credit limit for one member if that is more.
+pub const DEBT_MSAT: u64 = 2_000_000;
 /// Bytes of a BOLT 11 invoice.
 pub const INVOICE_BYTES: usize = 2_048;
 

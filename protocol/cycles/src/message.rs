@@ -61,8 +61,8 @@ impl Statement {
         u64::try_from(sum).ok().filter(|msat| *msat > 0)
     }
 
-    pub(crate) fn lists(&self, cycle: CycleId) -> bool {
-        self.items.iter().any(|(id, _)| *id == cycle)
+    pub(crate) fn cycles(&self) -> Vec<CycleId> {
+        self.items.iter().map(|(id, _)| *id).collect()
     }
 }
 

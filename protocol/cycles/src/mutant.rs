@@ -21,6 +21,8 @@ pub enum Mutant {
     PayUnknownItems,
     /// D4: a debtor pays any payee.
     AnyPayee,
+    /// D5: a payment clears cycles that its statement named before they committed.
+    ClearsLaterItems,
     /// D5: a debtor takes a new statement while it pays another.
     PayTwice,
 }

@@ -170,21 +170,17 @@ impl State {
             }
             Change::Received { member } => {
                 let account = self.account(member);
-                account.issued.take().inspect(|bill| account.clear(&bill.statement));
+                account.issued.take().inspect(|bill| account.clear(&bill.statement.cycles()));
             }
             Change::Paying { member, payment } => self.account(member).paying = Some(payment),
             Change::Paid { member, fee_msat, at_ms } => {
                 let account = self.account(member);
-                account.paying.take().inspect(|it| account.clear(&it.bill.statement));
+                account.paying.take().inspect(|it| account.clear(&it.clears));
                 expire(&mut self.rebate_fees, DUE_AFTER_MS, at_ms);
                 self.rebate_fees.push_back((at_ms, fee_msat));
             }
             Change::PaymentFailed { member } => self.account(member).paying = None,
-            Change::WrittenOff { member, cycles } => {
-                let account = self.account(member);
-                account.items.retain(|id, _| !cycles.contains(id));
-                account.billed_ms = None;
-            }
+            Change::WrittenOff { member, cycles } => self.account(member).clear(&cycles),
         }
         self.accounts.retain(|_, account| !account.is_empty());
     }

@@ -16,7 +16,12 @@ fn key(number: u8) -> NodeKey {
 }
 
 /// It sends to `to` over channel `out`, and wants 1,000,000 sat from `from` over `into`.
-fn member(me: u8, (into, from): (u64, u8), (out, to): (u64, u8)) -> (Member, NodeState) {
+fn member(
+    me: u8,
+    (into, from): (u64, u8),
+    (out, to): (u64, u8),
+    limits: CreditLimits,
+) -> (Member, NodeState) {
     let offer = |id, local_sat, receive: &[Tier], send: &[Tier]| Offer {
         channels: vec![ChannelId(id)],
         local_sat,
@@ -28,7 +33,7 @@ fn member(me: u8, (into, from): (u64, u8), (out, to): (u64, u8)) -> (Member, Nod
         (key(from), offer(into, 0, &[Tier::new(1_000_000, 200, true)], &[])),
         (key(to), offer(out, 2_000_000, &[], &[Tier::new(1_000_000, 10, true)])),
     ]);
-    let mut member = Member::new(key(me), CreditLimits::default(), []);
+    let mut member = Member::new(key(me), limits, []);
     member.set_offers(Offers { peers, made_ms: NOW, ..Offers::default() });
     let online = [key(A), key(B)].into();
     member.set_conditions(Conditions { budget_msat: 1_000_000, online, ..Conditions::default() });
@@ -63,7 +68,9 @@ struct Pair {
 
 impl Pair {
     fn new() -> Self {
-        let ((a, _), (b, node_b)) = (member(A, (4, Y), (1, X)), member(B, (2, X), (3, Y)));
+        let limits = CreditLimits::default();
+        let ((a, _), (b, node_b)) =
+            (member(A, (4, Y), (1, X), limits), member(B, (2, X), (3, Y), limits));
         let (events, paid, statements, journal_b) = Default::default();
         Self { a, b, node_b, events, paid, statements, journal_b, now_ms: NOW }
     }
@@ -258,4 +265,63 @@ fn the_leader_replans_on_what_is_left() {
     let left = &leader.offers()[&key(A)];
     assert_eq!(left.channels[0].receive.total_sat(), 500_000);
     assert_eq!(left.credit.as_ref().unwrap().for_member_sat(key(B)), 1_550);
+}
+
+#[test]
+fn a_statement_does_not_clear_a_cycle_that_commits_after_it_was_accepted() {
+    let mut pair = Pair::committed(950);
+    let later = cycle(400_000, 400, 60);
+    let later_id = Plan::new(1, 0, [later.clone()]).identified().next().unwrap().0;
+    let statement = Statement::new([(pair.paid[0], 1_000_000), (later_id, -1)], "lnbc");
+    let mut terms = InvoiceTerms::new(key(A), [5; 32], 999_999, NOW / 1_000);
+    terms.unused = true;
+    pair.give(B, Input::Statement(key(A), statement, terms));
+    pair.plan(std::slice::from_ref(&later));
+    pair.read_b(Some(&later));
+    pair.give(B, Input::RebatePaid([5; 32], 0));
+    assert_eq!(pair.b.balances(NOW)[0].net_msat, -450_000);
+}
+
+#[test]
+fn a_forwarder_refuses_to_owe_more_than_the_limit() {
+    let mut pair = Pair::new();
+    let generous = CreditLimits { per_member_msat: u64::MAX, total_msat: u64::MAX };
+    pair.a = member(A, (4, Y), (1, X), generous).0;
+    pair.plan(&[cycle(500_000, 100_000, 60)]);
+    assert_eq!(pair.refusals(), [(key(B), Refusal::Credit)]);
+}
+
+#[test]
+fn a_write_off_beyond_the_credit_limit_takes_our_own_debt_with_it() {
+    use crate::account::{Account, Item};
+    use crate::state::{Change, State};
+    let plan = Plan::new(1, 0, [1, 2, 3].map(|number| cycle(100_000 * number, 0, 60)));
+    let item = |msat| Item { msat, at_ms: NOW, disputed: msat > 0 };
+    let items = plan.identified().map(|it| it.0).zip([3_500_000, -1_900_000, -50_000].map(item));
+    let accounts = [(key(B), Account { items: items.collect(), ..Account::default() })].into();
+    let journal = [Record(Change::Snapshot(State { accounts, ..State::default() }))];
+    let mut member = Member::new(key(A), CreditLimits::default(), journal);
+    let step = member.handle(Input::WriteOff(key(B)), NOW);
+    assert_eq!(step.effects, [Effect::Event(Event::WrittenOff(key(B), 1_600_000))]);
+    assert_eq!(member.balances(NOW)[0].net_msat, -50_000);
+}
+
+#[test]
+fn an_observer_pays_no_statement() {
+    let mut pair = Pair::committed(950);
+    pair.b.set_conditions(Conditions { read_only: true, ..Conditions::default() });
+    pair.bill(|_| {});
+    assert_eq!(pair.b.tasks(), []);
+}
+
+#[test]
+fn a_consent_is_released_early_if_its_opener_has_forgotten_the_cycle() {
+    let mut pair = Pair::new();
+    pair.plan(&[cycle(500_000, 400, 60)]);
+    pair.now_ms += 5_000;
+    pair.read_b(None);
+    assert!(pair.b.awaits_forward());
+    pair.a = Member::new(key(A), CreditLimits::default(), []);
+    pair.read_b(None);
+    assert!(!pair.b.awaits_forward());
 }

@@ -5,11 +5,12 @@
 
 use crate::judge::{Survey, signed};
 use debal_cycles::{LoneQuote, NodeKey, Offer, Tier, Tiers};
-use debal_liquidity::{ChannelState, Method, Mode, Need, Quote, Reason};
+use debal_liquidity::{ChannelState, Method, Mode, Need, Policy, Quote, Reason};
 use debal_protocol::ChannelId;
 use debal_rebalance::node::Channel;
 use debal_rebalance::report::ppm;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// Lone quotes price a bid for this long, where a pass has no time to search again.
 const QUOTES_TTL_S: u64 = 3_600;
@@ -42,6 +43,8 @@ pub struct GroupOffers {
     pub peers: BTreeMap<NodeKey, Offer>,
     /// The channels that have a bid.
     pub bidding: BTreeSet<u64>,
+    /// The policy that they follow. A reload during the pass makes them outdated.
+    pub policy: Arc<Policy>,
 }
 
 /// What passes remember about the needs that are offered.
@@ -169,7 +172,8 @@ impl Bidding {
             let (state, need) = (survey.state_of(channel), needs.get(&channel.id));
             by_peer.entry(channel.peer.into()).or_default().push(Offered { channel, state, need });
         }
-        let mut offers = GroupOffers::default();
+        let mut offers =
+            GroupOffers { policy: Arc::clone(&survey.policy), ..GroupOffers::default() };
         for (peer, all) in by_peer {
             let shared: Vec<_> = all.iter().filter(|it| terms.offers(survey, it.channel)).collect();
             if shared.is_empty() {

@@ -1,6 +1,6 @@
 //! One attempt, from the opener's request to the end of the payment.
 
-use super::{Effect, Event, Turn};
+use super::{Effect, Event, Member, Turn};
 use crate::key::NodeKey;
 use crate::limits::{ARRIVE_WITHIN_MS, CONSENT_WAIT_MS, NODE_CLOCK_MS, QUIET_MS, START_WITHIN_MS};
 use crate::message::{Consent, Message};
@@ -98,6 +98,9 @@ impl Turn<'_> {
     /// Checks a consent against the route that we are going to send (F5).
     pub(super) fn consented(&mut self, from: NodeKey, consent: &Consent) {
         let (id, me, height) = (consent.cycle, self.member.me, self.member.node.height);
+        if !self.member.reserved.contains_key(&id) {
+            return self.answer_reminder(from, id);
+        }
         let reserved = self.member.reserved.get_mut(&id).filter(|it| it.attempt.is_opener());
         let Some(reserved) = reserved.filter(|it| it.missing.contains(&from)) else { return };
         let cycle = &reserved.attempt.cycle;
@@ -123,6 +126,19 @@ impl Turn<'_> {
                     self.pay(id);
                 }
             }
+        }
+    }
+
+    /// The forwarder has missed our report, or we restarted before we paid. Either way it need not
+    /// wait for its consent to lapse.
+    fn answer_reminder(&mut self, from: NodeKey, id: CycleId) {
+        let Member { state, planned, me, .. } = &*self.member;
+        let billed = state.accounts.get(&from).is_some_and(|it| it.items.contains_key(&id));
+        let committed = billed || self.member.committed_since(0).any(|it| it.id == id);
+        if !committed && !state.open.contains_key(&id) {
+            let forgotten = Outcome::Refused { node: *me, reason: Refusal::Unavailable };
+            let outcome = planned.get(&id).and_then(|it| it.outcome).unwrap_or(forgotten);
+            self.send(from, Message::Report(id, outcome));
         }
     }
 
@@ -209,11 +225,16 @@ impl Turn<'_> {
         let (mut forwarded, mut lapsed) = (Vec::new(), Vec::new());
         for (id, attempt) in &self.member.state.open {
             let Role::Forwarder { max_expiry } = attempt.role else { continue };
-            let waiting = self.now_ms < attempt.deadline_ms() || attempt.is_pending(&node);
+            let (pending, early) = (attempt.is_pending(&node), self.now_ms < attempt.deadline_ms());
+            let waiting = early || pending;
             if node.forwards.iter().any(|forward| attempt.is_forward(forward, &node)) {
                 forwarded.push(*id);
             } else if waiting && node.height <= max_expiry {
                 self.member.quiet_ms.remove(id);
+                if !pending && self.now_ms.saturating_sub(attempt.started_ms) >= ASK_EVERY_MS {
+                    let reminder = attempt.opener().zip(attempt.consent().map(Message::Consent));
+                    self.step.effects.extend(reminder.map(|(to, it)| Effect::Send(to, it)));
+                }
             } else {
                 let since_ms = *self.member.quiet_ms.entry(*id).or_insert(self.now_ms);
                 lapsed.extend((self.now_ms.saturating_sub(since_ms) >= QUIET_MS).then_some(*id));

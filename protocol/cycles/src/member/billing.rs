@@ -80,7 +80,7 @@ impl Turn<'_> {
             let was_overdue = std::mem::replace(&mut billing.overdue, account.is_overdue(now_ms));
             overdue.extend((billing.overdue && !was_overdue).then(|| (*key, account.net_msat())));
             let Some(bill) = &account.issued else {
-                if due && ready && billing.draft.is_none() {
+                if due && ready && billing.draft.is_none() && !member.conditions.read_only {
                     billing.draft = Some(Statement::new(account.undisputed(), ""));
                 }
                 continue;
@@ -174,9 +174,19 @@ impl Turn<'_> {
     pub(super) fn write_off(&mut self, member: NodeKey) {
         let Some(account) = self.member.state.accounts.get(&member) else { return };
         let overdue = account.is_overdue(self.now_ms) && account.paying.is_none();
-        let items = account.items.iter().filter(|(_, item)| item.disputed || overdue);
-        let (cycles, msat): (Vec<_>, _) =
-            (items.clone().map(|(id, _)| *id).collect(), sum(items.map(|(_, item)| item)));
+        let (given_up, mut debts): (Vec<_>, Vec<_>) =
+            account.items.iter().partition(|(_, item)| item.disputed || overdue);
+        let mut cycles: Vec<CycleId> = given_up.iter().map(|(id, _)| **id).collect();
+        let mut msat = sum(given_up.into_iter().map(|(_, item)| item));
+        // Claims beyond the credit limit were secured by our own debts, which go with them.
+        debts.retain(|(id, item)| item.msat < 0 && !account.being_paid().contains(id));
+        debts.sort_by_key(|(_, item)| item.msat);
+        for (id, debt) in debts {
+            if used(msat) > self.member.limits.per_member_msat {
+                cycles.push(*id);
+                msat = msat.saturating_add(debt.msat);
+            }
+        }
         if !cycles.is_empty() {
             self.record(Change::WrittenOff { member, cycles });
             self.event(Event::WrittenOff(member, msat));

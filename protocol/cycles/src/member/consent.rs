@@ -1,9 +1,11 @@
 //! A member's check of a plan against its own offers, budget and credit.
 
 use super::{Member, OwnCycle, Planned, Reserved, Turn};
-use crate::limits::{ACCOUNT_ITEMS, EXPIRY_MARGIN, PLAN_CYCLES, ROUNDS};
+use crate::account::Account;
+use crate::key::NodeKey;
+use crate::limits::{ACCOUNT_ITEMS, DEBT_MSAT, EXPIRY_MARGIN, PLAN_CYCLES, ROUNDS};
 use crate::mutant::{Mutant, planted};
-use crate::plan::{Cycle, CycleId, Plan};
+use crate::plan::{Cycle, CycleId, Hop, Plan};
 use crate::report::{Outcome, Refusal};
 use crate::state::{Attempt, Role};
 use std::collections::BTreeMap;
@@ -75,6 +77,9 @@ impl Member {
         require(!self.conditions.paused, Refusal::Unavailable)?;
         let party = *cycle.party(self.me).ok_or(Refusal::Malformed)?;
         let (into, out) = cycle.hops_of(&party).ok_or(Refusal::Malformed)?;
+        // Before the route, so that a refusal does not tell a private channel from an unknown one.
+        let peer = |channel| self.offers.peer_of(channel).ok_or(Refusal::Amount);
+        let peers @ [from, to] = [peer(into.channel)?, peer(out.channel)?];
         let role = match party.hop {
             0 => Role::Opener { hash: route.ok_or(Refusal::Route)?.hash },
             _ => {
@@ -82,11 +87,10 @@ impl Member {
                 Role::Forwarder { max_expiry: self.node.height.saturating_add(blocks) }
             }
         };
-        let peer = |channel| self.offers.peer_of(channel).ok_or(Refusal::Amount);
-        let peers @ [from, to] = [peer(into.channel)?, peer(out.channel)?];
         require(from != to, Refusal::Malformed)?;
         let sizes = self.offers.min_amount_sat..=self.offers.max_amount_sat;
-        require(sizes.contains(&(cycle.amount_msat() / 1_000)), Refusal::Amount)?;
+        let sized = |hop: &Hop| sizes.contains(&(hop.amount_msat / 1_000));
+        require(sized(into) && sized(out), Refusal::Amount)?;
         let target = self.available(from);
         let bid_msat = target.receive.price_msat(into.amount_msat).ok_or(Refusal::Amount)?;
         let ask_msat =
@@ -121,13 +125,25 @@ impl Member {
         amounts.all(|[_, msat]| msat != outgoing_msat) || planted(Mutant::DuplicateAmounts)
     }
 
+    /// A plan could overpay our hop by any amount. We would then have to pay that sum out over
+    /// channels and routes that we have not chosen (D2).
+    fn may_owe(&self, opener: NodeKey, rebate_msat: i64) -> bool {
+        let booked_msat = self.state.accounts.get(&opener).map_or(0, Account::at_risk_msat);
+        let open = self.in_flight().flat_map(Attempt::rebates).filter(|it| it.0 == opener);
+        let debts = open.map(|(_, msat)| msat.min(0)).chain([rebate_msat]);
+        let limit_msat = self.limits.per_member_msat.max(DEBT_MSAT);
+        debts.fold(booked_msat, i64::saturating_add).min(0).unsigned_abs() <= limit_msat
+    }
+
     fn check_credit(&self, attempt: &Attempt) -> Result<(), Refusal> {
         let mut at_risk = self.at_risk();
         for (member, msat) in attempt.rebates() {
             let booked = self.state.accounts.get(&member).map_or(0, |it| it.items.len());
             let open = self.in_flight().flat_map(Attempt::rebates).filter(|it| it.0 == member);
             require(booked.saturating_add(open.count()) < ACCOUNT_ITEMS, Refusal::Credit)?;
-            if msat > 0 {
+            if msat < 0 {
+                require(self.may_owe(member, msat), Refusal::Credit)?;
+            } else {
                 require(self.has_credit(&at_risk, member, msat), Refusal::Credit)?;
                 let sum = at_risk.entry(member).or_default();
                 *sum = sum.saturating_add(msat);

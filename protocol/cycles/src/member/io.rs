@@ -36,6 +36,8 @@ pub struct Conditions {
     pub busy: BTreeSet<NodeKey>,
     /// Whether no new cycle may begin.
     pub paused: bool,
+    /// Whether no invoice may be created or paid either.
+    pub read_only: bool,
     /// The members that are online.
     pub online: BTreeSet<NodeKey>,
 }

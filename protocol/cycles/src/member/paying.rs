@@ -35,9 +35,8 @@ impl Member {
     }
 
     /// Paying a statement that leaves out our own claims must not lend beyond the limit (D4).
-    fn can_part_with(&self, member: NodeKey, account: &Account, statement: &Statement) -> bool {
-        let more_msat =
-            account.at_risk_without(Some(statement)).saturating_sub(account.at_risk_msat());
+    fn can_part_with(&self, member: NodeKey, account: &Account, clears: &[CycleId]) -> bool {
+        let more_msat = account.at_risk_without(clears).saturating_sub(account.at_risk_msat());
         self.has_credit(&self.at_risk(), member, more_msat)
     }
 }
@@ -75,12 +74,14 @@ impl Turn<'_> {
         if !self.member.accepts_invoice(from, total_msat, terms, self.now_ms) {
             return self.send(from, Message::Unpaid(terms.hash, Bounded::new()));
         }
-        if self.member.can_part_with(from, &account, &statement) {
+        let mut clears = statement.cycles();
+        clears.retain(|id| account.items.contains_key(id) || planted(Mutant::ClearsLaterItems));
+        if !self.member.conditions.read_only && self.member.can_part_with(from, &account, &clears) {
             let budget_msat = &mut self.member.conditions.budget_msat;
             let max_fee_msat = BASE_FEE_CAP_MSAT.saturating_add(total_msat / 100).min(*budget_msat);
             *budget_msat = budget_msat.saturating_sub(max_fee_msat);
             let bill = Bill { statement, hash: terms.hash, at_ms: self.now_ms };
-            let payment = Payment { bill, max_fee_msat, expires_s: terms.expires_s };
+            let payment = Payment { bill, clears, max_fee_msat, expires_s: terms.expires_s };
             // On disk before the node hears of it, so a restart follows this payment (D5).
             self.record(Change::Paying { member: from, payment });
         }

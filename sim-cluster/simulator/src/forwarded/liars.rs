@@ -74,7 +74,7 @@ impl World {
             return vec![message];
         }
         let (mut items, mut payee, mut extra_msat) = (statement.items.to_vec(), key(from), 0);
-        let what = match self.rng.random_range(0..7) {
+        let what = match self.rng.random_range(0..9) {
             0 => {
                 items.iter_mut().for_each(|(_, msat)| *msat += 5_000);
                 "lie: creditor raises the rebates"
@@ -100,6 +100,12 @@ impl World {
             5 => {
                 extra_msat = 50_000;
                 "lie: creditor inflates the invoice"
+            }
+            6 | 7 => {
+                let opened = self.cycles.iter().filter(|(_, it)| it.parties[0].node == key(to));
+                let coming = opened.filter(|(id, _)| !self.lightning.was_sent(**id));
+                items.extend(coming.map(|(id, _)| (*id, -1)).take(40));
+                "lie: creditor names cycles that have not begun"
             }
             _ => "lie: creditor sends a second invoice",
         };

@@ -61,6 +61,12 @@ pub(super) struct Lightning {
     rebates: BTreeMap<(usize, PaymentHash), (u64, u64, Option<bool>)>,
 }
 
+impl Lightning {
+    pub(super) fn was_sent(&self, id: CycleId) -> bool {
+        self.payments.contains_key(&id)
+    }
+}
+
 /// A model invoice is its hash in hex.
 fn hash_of(invoice: &str) -> Option<PaymentHash> {
     blake3::Hash::from_hex(invoice).ok().map(Into::into)
@@ -239,9 +245,16 @@ impl World {
                 }
             }
             Task::PayInvoice { hash, max_fee_msat, .. } => {
-                let rng = &mut self.rng;
+                // A dishonest creditor holds the payment.
+                let payee = index(self.lightning.invoices.get(&hash)?.payee);
+                let held = payee.is_some_and(|it| self.agents[it].cheat.is_some());
+                let (rng, most_ms) = (&mut self.rng, if held { 90_000 } else { 12_000 });
                 let begin = || {
-                    (now_ms + rng.random_range(0..12_000), rng.random_range(0..=max_fee_msat), None)
+                    (
+                        now_ms + rng.random_range(0..most_ms),
+                        rng.random_range(0..=max_fee_msat),
+                        None,
+                    )
                 };
                 let (_, fee_msat, paid) =
                     *self.lightning.rebates.entry((member, hash)).or_insert_with(begin);

@@ -17,7 +17,7 @@ use debal_cycles::mutant::Mutant;
 use std::ops::ControlFlow;
 
 /// The planted bugs, by name.
-pub const MUTANTS: [(&str, Mutant); 9] = [
+pub const MUTANTS: [(&str, Mutant); 10] = [
     ("any-share", Mutant::AnyShare),
     ("duplicate-amounts", Mutant::DuplicateAmounts),
     ("trust-report", Mutant::TrustReport),
@@ -26,6 +26,7 @@ pub const MUTANTS: [(&str, Mutant); 9] = [
     ("disputes-free", Mutant::DisputesFree),
     ("pay-unknown-items", Mutant::PayUnknownItems),
     ("any-payee", Mutant::AnyPayee),
+    ("clears-later-items", Mutant::ClearsLaterItems),
     ("pay-twice", Mutant::PayTwice),
 ];
 

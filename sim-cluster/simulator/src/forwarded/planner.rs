@@ -80,6 +80,8 @@ impl World {
         }
         let plan = Plan::new(epoch, round, cycles);
         self.leading.iter_mut().for_each(|(_, _, rounds)| rounds.planned(&plan, now_ms));
+        // Dishonest members know a cycle before its opener does.
+        self.cycles.extend(plan.identified().map(|(id, cycle)| (id, cycle.clone())));
         self.send(leader, None, Message::Plan(plan.clone()));
         self.consider(leader, plan);
     }
@@ -139,7 +141,6 @@ impl World {
             };
             let nodes = cycle.hops.iter().enumerate().map(receiver).collect();
             own.insert(id, OwnCycle::new(nodes, self.rng.random()));
-            self.cycles.insert(id, cycle.clone());
         }
         self.read_node(member);
         self.give(member, Input::Plan(plan, own));

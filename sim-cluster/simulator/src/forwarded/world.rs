@@ -72,7 +72,7 @@ pub(super) struct World {
     pub(super) outcome: Outcome,
     /// The epoch, its leader, and that leader's rounds.
     pub(super) leading: Option<(u64, usize, Leader)>,
-    /// The payments that openers have drawn a preimage for.
+    /// Every cycle that was planned.
     pub(super) cycles: BTreeMap<CycleId, debal_cycles::Cycle>,
     /// By time of arrival and order of sending: sender, receiver and payload.
     in_transit: BTreeMap<(u64, u64), (usize, usize, Vec<u8>)>,

@@ -1,0 +1,183 @@
+//! Forwarded cycles and their rebates on real lnd nodes.
+
+use crate::harness::{Harness, channel};
+use debal_lnd_network::{NewChannel, Policy};
+use debal_protocol::ChannelId;
+use rustix::process::{Pid, Signal, kill_process};
+use serde_json::{Value, json};
+use std::io::{BufRead, BufReader, Write};
+use std::os::unix::net::UnixStream;
+use std::time::Duration;
+
+const EPOCH_MS: u64 = 4_000;
+/// The members; they share no channel.
+const PAIR: [usize; 2] = [0, 3];
+
+fn cycles(harness: &Harness, node: usize) -> Vec<Value> {
+    let mut socket = UnixStream::connect(harness.data_dir(node).join("control.sock")).unwrap();
+    writeln!(socket, "{}", json!({ "id": 1, "op": "group_cycles" })).unwrap();
+    let line = BufReader::new(socket).lines().next().unwrap().unwrap();
+    let answer: Value = serde_json::from_str(&line).unwrap();
+    answer["ok"]["cycles"].as_array().expect(&line).clone()
+}
+
+fn total(harness: &Harness, node: usize, field: &str) -> u64 {
+    harness.json(node, &["status"])["cycles"][field].as_u64().unwrap_or(0)
+}
+
+fn number(value: &Value) -> i64 {
+    value.as_i64().or_else(|| value.as_str()?.parse().ok()).unwrap()
+}
+
+fn channels(harness: &Harness, node: usize) -> Vec<Value> {
+    harness.lncli(node, &["listchannels"])["channels"].as_array().unwrap().clone()
+}
+
+fn owned_msat(harness: &Harness, node: usize) -> i64 {
+    number(&harness.lncli(node, &["channelbalance"])["local_balance"]["msat"])
+}
+
+fn has_htlcs(harness: &Harness, node: usize) -> bool {
+    channels(harness, node).iter().any(|it| it["pending_htlcs"] != json!([]))
+}
+
+/// Sets the target of both members' empty channels.
+fn set_targets(harness: &Harness, target: f64) {
+    for (member, peer) in [(0, 4), (3, 2)] {
+        let path = harness.data_dir(member).join("debal.toml");
+        let text = std::fs::read_to_string(&path).unwrap();
+        let text = text.split("[peers.").next().unwrap();
+        let table = format!("[peers.\"{}\"]\ntarget = {target}\n", harness.key(peer));
+        std::fs::write(path, format!("{text}{table}")).unwrap();
+    }
+}
+
+fn signal(harness: &Harness, node: usize, signal: Signal) {
+    let pid = harness.network.ground(|ground| ground.pids().nth(node)).unwrap();
+    kill_process(Pid::from_raw(pid.try_into().unwrap()).unwrap(), signal).unwrap();
+}
+
+fn until_committed(harness: &Harness, more_than: u64) -> u64 {
+    let mut count = 0;
+    harness.until("both members to book a cycle", || {
+        count = total(harness, PAIR[0], "committed");
+        let booked = |it: &usize| total(harness, *it, "committed") == count;
+        count > more_than && PAIR.iter().all(|it| booked(it) && total(harness, *it, "open") == 0)
+    });
+    count
+}
+
+/// Holds the next cycle at a non-member, kills the agent that has `role` in it, and lets it go on.
+fn kill_during_a_cycle(harness: &mut Harness, target: f64, role: &str) {
+    signal(harness, 2, Signal::STOP);
+    set_targets(harness, target);
+    harness.until("an HTLC to leave", || has_htlcs(harness, 0));
+    let has_role = |node: &usize| {
+        cycles(harness, *node).iter().any(|it| it["outcome"] == "pending" && it["role"] == role)
+    };
+    let victim = PAIR.into_iter().find(has_role).expect("a cycle of both members");
+    harness.kill(victim);
+    signal(harness, 2, Signal::CONT);
+    if role == "forwarder" {
+        // The nodes settle it without that agent.
+        harness.until("the HTLC to settle", || PAIR.iter().all(|it| !has_htlcs(harness, *it)));
+    }
+    harness.start(victim);
+}
+
+#[test]
+fn two_members_rebalance_through_non_members_whichever_agent_is_killed() {
+    // 0 > 1 > 2 > 3 > 4 > 0. The cheap one of the two channels from 1 to 2 is empty.
+    let mut network =
+        [(0, 1), (2, 3), (3, 4), (4, 0)].map(|(a, b)| channel(a, b, 900_000, 100)).to_vec();
+    network.extend([channel(2, 1, 970_000, 1), channel(1, 2, 900_000, 60)]);
+    [0, 2].into_iter().for_each(|of_member| network[of_member].policies[0].ppm = 600);
+    let Some(mut harness) = Harness::new(5, &network) else { return };
+    let before_msat = PAIR.map(|member| owned_msat(&harness, member));
+    PAIR.iter()
+        .for_each(|it| harness.configure(*it, "group", "[group]\ncredit_member_sat = 200\n"));
+    set_targets(&harness, 0.3);
+    PAIR.into_iter().for_each(|member| harness.start(member));
+    harness.form_group(&PAIR, EPOCH_MS);
+
+    let mut committed = until_committed(&harness, 0);
+    let all = cycles(&harness, 0);
+    println!("{}{}", harness.text(0, &["cycles"]), harness.text(0, &["privacy"]));
+    let first = |outcome: &str| all.iter().position(|it| it["outcome"] == outcome).expect(outcome);
+    let (failed, done) = (&all[first("rolled_back")], &all[first("committed")]);
+    assert!(failed["reason"].as_str().unwrap().starts_with("insufficient liquidity"));
+    assert_eq!(failed["epoch"], done["epoch"]);
+    let facts = ["members", "hops", "through_non_members", "scorer"].map(|field| &done[field]);
+    assert_eq!(facts, [&json!(2), &json!(5), &json!(true), &json!("model")]);
+    // The rebate is over half the credit, so it is due at once.
+    let paid = |it: &usize| harness.json(*it, &["events", "--kind", "rebate_paid"]) != json!([]);
+    harness.until("the rebate", || PAIR.iter().any(paid));
+
+    for (target, role) in [(0.42, "forwarder"), (0.54, "opener")] {
+        kill_during_a_cycle(&mut harness, target, role);
+        committed = until_committed(&harness, committed);
+    }
+
+    PAIR.iter().for_each(|it| _ = harness.text(*it, &["drain"]));
+    println!("{}", harness.text(0, &["rebates"]));
+    harness.until("empty accounts", || {
+        PAIR.iter().all(|it| harness.json(*it, &["rebates", "--settle"])["accounts"] == json!([]))
+    });
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let audit = runtime.block_on(harness.network.settle(Duration::from_secs(30))).unwrap();
+    assert!(audit.is_clean(), "{audit:?}");
+    for (member, before_msat) in PAIR.into_iter().zip(before_msat) {
+        // The books explain every msat, and count no cycle as a customer's payment.
+        let profit = harness.json(member, &["profit"]);
+        let net_msat: i64 =
+            profit.as_array().unwrap().iter().map(|it| number(&it["net_msat"])).sum();
+        assert_eq!(owned_msat(&harness, member) - before_msat, net_msat);
+        assert_eq!(harness.json(member, &["forwards"]), json!([]));
+        assert!(harness.json(member, &["status"])["cycles"]["saved_msat"].as_i64() > Some(0));
+    }
+    println!("{}{}", harness.text(0, &["cycles"]), harness.text(0, &["group", "status"]));
+}
+
+#[test]
+fn four_members_with_default_limits_are_balanced_after_two_epochs() {
+    // Opener, peer, capacity, the peer's part and the fee rate. Node 4 is no member.
+    let network = [
+        (0, 1, 5_000_000, 250_000, 60),
+        (1, 2, 4_000_000, 200_000, 800),
+        (2, 3, 6_000_000, 300_000, 250),
+        (3, 0, 5_000_000, 250_000, 400),
+        (0, 4, 10_000_000, 1_000_000, 150),
+        (4, 2, 3_000_000, 300_000, 500),
+        (2, 0, 2_000_000, 200_000, 100),
+    ];
+    let new = |(from, to, capacity_sat, pushed_sat, ppm)| NewChannel {
+        ends: [from, to],
+        capacity_sat,
+        first_sat: capacity_sat - pushed_sat,
+        policies: [Policy { base_msat: 1_000, ppm, cltv: 80 }; 2],
+    };
+    let Some(mut harness) = Harness::new(5, &network.map(new)) else { return };
+    let members = [0, 1, 2, 3];
+    for member in members {
+        harness.configure(member, "group", "");
+        harness.start(member);
+    }
+    harness.form_group(&members, 2 * EPOCH_MS);
+    let mut shares = Vec::new();
+    harness.until("balanced channels between the members", || {
+        let all = members.into_iter().flat_map(|member| channels(&harness, member));
+        let share = |it: Value| {
+            let id = ChannelId(number(&it["scid"]).unsigned_abs());
+            (id, 100 * number(&it["local_balance"]) / number(&it["capacity"]))
+        };
+        shares = all.filter(|it| it["remote_pubkey"] != harness.key(4)).map(share).collect();
+        let idle = members.iter().all(|it| total(&harness, *it, "open") == 0);
+        idle && shares.iter().all(|(_, percent)| (20..=80).contains(percent))
+    });
+    let all = cycles(&harness, 0);
+    let committed = all.iter().filter(|it| it["outcome"] == "committed");
+    let epochs: std::collections::BTreeSet<_> = committed.map(|it| it["epoch"].as_u64()).collect();
+    println!("{shares:?} in epochs {epochs:?}\n{}", harness.text(0, &["cycles"]));
+    assert!(epochs.len() <= 2, "{all:#?}");
+    assert_eq!(members.map(|it| total(&harness, it, "cost_msat")), [0; 4]);
+}

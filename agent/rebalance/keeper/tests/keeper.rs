@@ -3,6 +3,9 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+#[path = "keeper/group.rs"]
+mod group;
+
 use async_trait::async_trait;
 use debal_fees::{NodeState, Options, Rules};
 use debal_keeper::{

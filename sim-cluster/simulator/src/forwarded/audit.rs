@@ -111,6 +111,21 @@ impl World {
         }
     }
 
+    /// All claims less all debts, by the member's own books.
+    pub(super) fn booked_msat(&self, member: usize) -> i64 {
+        let balances = self.agents[member].member.balances(self.now_ms);
+        balances.iter().map(|it| it.net_msat + signed(it.disputed_msat)).sum()
+    }
+
+    /// A payment must improve the books by at least its amount, or it has erased a claim.
+    pub(super) fn audit_clearing(&mut self, payer: usize, hash: PaymentHash, before_msat: i64) {
+        let expected_msat = before_msat + signed(self.lightning.invoices[&hash].msat);
+        let erased_msat = expected_msat - self.booked_msat(payer);
+        if erased_msat > 0 {
+            self.violate(payer, "funds", &format!("lost claims of {erased_msat} msat by paying"));
+        }
+    }
+
     /// What each member would lose if the others stopped paying now, and it withheld its debts.
     pub(super) fn audit_credit(&mut self) {
         for member in 0..MEMBERS {

@@ -212,8 +212,14 @@ impl World {
         let tasks =
             if self.is_up(member) { self.agents[member].member.tasks() } else { Vec::new() };
         for task in tasks {
-            if let Some(input) = self.run_task(member, &task) {
-                self.give(member, input);
+            match self.run_task(member, &task) {
+                Some(input @ Input::RebatePaid(hash, _)) if self.is_up(member) => {
+                    let before_msat = self.booked_msat(member);
+                    self.give(member, input);
+                    self.audit_clearing(member, hash, before_msat);
+                }
+                Some(input) => self.give(member, input),
+                None => {}
             }
         }
     }

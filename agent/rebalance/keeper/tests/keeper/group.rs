@@ -1,0 +1,137 @@
+//! A member's offers to its group, and whose turn a need is.
+
+use super::{Eyes, Keeper, Mode, NOW, Past, World, keeper, terms};
+use async_trait::async_trait;
+use debal_cycles::{Offer, Tiers};
+use debal_fees::{NodeState, Rules};
+use debal_keeper::{GroupOffers, GroupTerms};
+use debal_liquidity::{ChannelSettings, Method, Policy, Proposal};
+use debal_rebalance::node::{Channel, Graph};
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+struct Member<'a> {
+    past: Past<'a>,
+    terms: GroupTerms,
+    offers: GroupOffers,
+}
+
+#[async_trait(?Send)]
+impl Eyes for Member<'_> {
+    async fn state(&mut self, now_s: u64) -> Result<(Arc<Rules>, NodeState), String> {
+        self.past.state(now_s).await
+    }
+    async fn group(&mut self) -> Option<GroupTerms> {
+        Some(self.terms.clone())
+    }
+    fn offer(&mut self, offers: GroupOffers, _: Option<&Graph>) {
+        self.offers = offers;
+    }
+}
+
+impl<'a> Member<'a> {
+    async fn new(world: &'a World) -> Self {
+        let mut terms = GroupTerms::default();
+        terms.public = world.locals().await.into_keys().collect();
+        (terms.has_partners, terms.lend_band_ppm, terms.exposure_sat) = (true, 200_000, u64::MAX);
+        let past = Past { world, provided: BTreeSet::new() };
+        Self { past, terms, offers: GroupOffers::default() }
+    }
+
+    /// One pass; after an epoch's plans if `planned`.
+    async fn pass(&mut self, keeper: &mut Keeper<'_>, planned: bool) -> Vec<Proposal> {
+        self.terms.planned = if planned { self.offers.bidding.clone() } else { BTreeSet::new() };
+        keeper.plan(self, NOW).await.unwrap()
+    }
+
+    fn offer_for(&self, channel: &Channel) -> Option<&Offer> {
+        self.offers.peers.get(&channel.peer.into())
+    }
+}
+
+fn whole_msat(tiers: &Tiers) -> u64 {
+    tiers.price_msat(tiers.total_sat() * 1_000).unwrap()
+}
+
+fn methods(proposals: &[Proposal]) -> BTreeSet<Method> {
+    proposals.iter().map(|it| it.quote.method).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_group_goes_first_at_no_more_than_the_cost_alone_and_for_one_epoch() {
+    let (world, directory) = (World::new(&[("cyd", 100_000)]), tempfile::tempdir().unwrap());
+    let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
+    let (mut member, cyd) = (Member::new(&world).await, world.with("cyd").await);
+    assert_eq!(methods(&member.pass(&mut keeper, false).await), [Method::Cycle].into());
+    let bids = member.offer_for(&cyd).unwrap().receive.clone();
+
+    let alone = member.pass(&mut keeper, true).await;
+    assert_eq!(methods(&alone), [Method::Circular].into());
+    let sum = |of: fn(&Proposal) -> u64| alone.iter().map(of).sum::<u64>();
+    let unrouted_sat = alone[0].need.amount_sat - sum(|it| it.quote.amount_sat);
+    // What has no route is bid at the fee limit of 1,000 ppm. Rates are rounded up.
+    let most_msat = sum(|it| it.quote.cost_msat + it.quote.amount_sat / 1_000) + unrouted_sat;
+    assert!((1..=most_msat).contains(&whole_msat(&bids)), "{bids:?} {alone:?}");
+
+    assert_eq!(methods(&member.pass(&mut keeper, false).await), [Method::Cycle].into());
+    member.terms.has_partners = false;
+    assert_eq!(methods(&member.pass(&mut keeper, false).await), [Method::Circular].into());
+}
+
+#[tokio::test(start_paused = true)]
+async fn nothing_is_bid_before_it_is_approved_and_nothing_is_offered_by_an_observer() {
+    let (world, directory) = (World::new(&[("cyd", 100_000)]), tempfile::tempdir().unwrap());
+    let (mut keeper, _) = keeper(&world, terms(Mode::Suggest), directory.path());
+    let (mut member, cyd) = (Member::new(&world).await, world.with("cyd").await);
+    member.pass(&mut keeper, false).await;
+    let free = &member.offer_for(&cyd).unwrap().receive;
+    assert!(free.total_sat() > 0 && whole_msat(free) == 0, "{free:?}");
+
+    let (desk, policy) = (Arc::clone(&keeper.desk), keeper.desk.policy());
+    let id = desk.approvals()["approvals"][0]["id"].as_str().unwrap().to_owned();
+    let approved = desk.resolve(&id, true, NOW).unwrap();
+    desk.update(|book| book.reserve(&approved, &policy, NOW)).unwrap().unwrap();
+    let price_msat = approved.quote.max_cost_msat;
+    member.terms.costs = vec![(cyd.peer.into(), NOW, price_msat / 2)];
+    assert_eq!(member.pass(&mut keeper, false).await, []);
+    let bid_msat = whole_msat(&member.offer_for(&cyd).unwrap().receive);
+    assert!((1..=price_msat - price_msat / 2).contains(&bid_msat), "{bid_msat} of {price_msat}");
+
+    // The epoch did not serve it, so the node's own route is proposed instead.
+    assert_eq!(methods(&member.pass(&mut keeper, true).await), [Method::Circular].into());
+    member.pass(&mut keeper, false).await;
+    assert_eq!(whole_msat(&member.offer_for(&cyd).unwrap().receive), 0);
+
+    desk.set_policy(Policy::from(&terms(Mode::Observe)));
+    member.pass(&mut keeper, false).await;
+    let mut offers = member.offers.peers.values();
+    assert!(offers.all(|it| it.receive.total_sat() + it.send.total_sat() == 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn private_and_excluded_channels_are_not_offered_and_lending_costs_a_target_its_fee_limit() {
+    let (world, directory) = (World::new(&[("cyd", 100_000)]), tempfile::tempdir().unwrap());
+    let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
+    let (mut member, cyd) = (Member::new(&world).await, world.with("cyd").await);
+    let mut policy = Policy::clone(&keeper.desk.policy());
+    policy.enforce_target = true;
+    keeper.desk.set_policy(policy.clone());
+    member.pass(&mut keeper, false).await;
+    let (source, offer) = member.offers.peers.iter().find(|it| it.1.send.total_sat() > 0).unwrap();
+    assert_eq!(offer.send.iter().map(|tier| tier.price_ppm).collect::<Vec<_>>(), [0, 1_000]);
+
+    let (source, mut settings) = (*source, ChannelSettings::default());
+    settings.never_source = Some(true);
+    policy.settings.insert_peer(&source.into(), settings);
+    keeper.desk.set_policy(policy.clone());
+    member.terms.public.remove(&cyd.id);
+    member.pass(&mut keeper, false).await;
+    assert_eq!(member.offers.peers[&source].send, Tiers::default());
+    assert_eq!(member.offer_for(&cyd), None);
+
+    settings.share = Some(false);
+    policy.settings.insert_peer(&source.into(), settings);
+    keeper.desk.set_policy(policy);
+    member.pass(&mut keeper, false).await;
+    assert!(!member.offers.peers.contains_key(&source));
+}

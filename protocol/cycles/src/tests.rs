@@ -325,3 +325,17 @@ fn a_consent_is_released_early_if_its_opener_has_forgotten_the_cycle() {
     pair.read_b(None);
     assert!(!pair.b.awaits_forward());
 }
+
+#[test]
+fn an_account_that_we_have_written_off_is_not_disputed_when_its_member_returns() {
+    let mut pair = Pair::committed(950);
+    let old = Plan::new(0, 0, [1, 2].map(|number| cycle(100_000 * number, 0, 60)));
+    let old = old.identified().map(|it| it.0).zip([-250_000, 150_000]);
+    let statement = Statement::new(old.chain([(pair.paid[0], 1_000_000)]), "lnbc");
+    let mut terms = InvoiceTerms::new(key(A), [5; 32], 900_000, NOW / 1_000);
+    terms.unused = true;
+    // Of 1,000 sat, the cycle's share is given and 13 sat are kept for routing its rebate.
+    assert_eq!(pair.b.summary(2, 0).budget_sat, 930);
+    pair.give(B, Input::Statement(key(A), statement, terms));
+    assert!(matches!(pair.b.tasks()[..], [Task::PayInvoice { .. }]));
+}

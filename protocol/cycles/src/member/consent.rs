@@ -109,7 +109,7 @@ impl Member {
             started_ms: now_ms,
             role,
         };
-        require(attempt.budget_msat() <= self.conditions.budget_msat, Refusal::Budget)?;
+        require(attempt.budget_msat() <= self.cycle_budget_msat(), Refusal::Budget)?;
         if attempt.is_opener() {
             require(self.offers.opens, Refusal::Credit)?;
         } else {

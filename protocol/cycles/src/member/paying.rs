@@ -17,7 +17,19 @@ use std::collections::BTreeSet;
 /// without a cap it would choose the fee.
 const BASE_FEE_CAP_MSAT: u64 = 3_000;
 
+const fn fee_cap_msat(msat: u64) -> u64 {
+    BASE_FEE_CAP_MSAT.saturating_add(msat / 100)
+}
+
 impl Member {
+    /// The budget for new cycles. Routing our debts comes first, or they would fall overdue.
+    pub(super) fn cycle_budget_msat(&self) -> u64 {
+        let unpaid = self.state.accounts.values().filter(|it| it.paying.is_none());
+        let debts = unpaid.map(Account::net_msat).filter(|msat| *msat < 0);
+        let fees = debts.map(|msat| fee_cap_msat(msat.unsigned_abs()));
+        fees.fold(self.conditions.budget_msat, u64::saturating_sub)
+    }
+
     fn paying(&self, hash: PaymentHash) -> Option<(NodeKey, u64)> {
         self.state.accounts.iter().find_map(|(member, account)| {
             let payment = account.paying.as_ref().filter(|it| it.bill.hash == hash)?;
@@ -50,10 +62,13 @@ impl Turn<'_> {
         let undecided = ids.iter().any(|id| self.member.state.open.contains_key(id));
         let busy = account.paying.is_some() && !planted(Mutant::PayTwice);
         let Some(total_msat) = total_msat.filter(|_| !undecided && !busy) else { return };
+        // What we do not know may be an account that we have written off. That is no reason for a
+        // dispute as long as its sum is in our favour.
+        let unknown = statement.items.iter().filter(|(id, _)| !account.items.contains_key(id));
+        let unknown_msat: i128 = unknown.map(|(_, msat)| i128::from(*msat)).sum();
         let wrong = statement.items.iter().filter(|(id, msat)| match account.items.get(id) {
             Some(item) => item.msat.checked_neg() != Some(*msat),
-            // An unknown item in our favour is a claim that we have written off.
-            None => *msat > 0 && !planted(Mutant::PayUnknownItems),
+            None => *msat > 0 && unknown_msat > 0 && !planted(Mutant::PayUnknownItems),
         });
         if wrong.clone().next().is_some() {
             let msat = wrong.clone().map(|(_, msat)| used(*msat)).fold(0, u64::saturating_add);
@@ -78,7 +93,7 @@ impl Turn<'_> {
         clears.retain(|id| account.items.contains_key(id) || planted(Mutant::ClearsLaterItems));
         if !self.member.conditions.read_only && self.member.can_part_with(from, &account, &clears) {
             let budget_msat = &mut self.member.conditions.budget_msat;
-            let max_fee_msat = BASE_FEE_CAP_MSAT.saturating_add(total_msat / 100).min(*budget_msat);
+            let max_fee_msat = fee_cap_msat(total_msat).min(*budget_msat);
             *budget_msat = budget_msat.saturating_sub(max_fee_msat);
             let bill = Bill { statement, hash: terms.hash, at_ms: self.now_ms };
             let payment = Payment { bill, clears, max_fee_msat, expires_s: terms.expires_s };

@@ -181,7 +181,7 @@ impl Member {
             epoch,
             sequence,
             channels: Bounded::first_of(peers.into_iter().flatten()),
-            budget_sat: published_sat(self.conditions.budget_msat),
+            budget_sat: published_sat(self.cycle_budget_msat()),
             min_amount_sat: self.offers.min_amount_sat,
             max_amount_sat: self.offers.max_amount_sat,
             credit: (self.offers.opens && !self.conditions.paused).then(|| self.credit()),

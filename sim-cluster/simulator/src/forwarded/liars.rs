@@ -20,10 +20,11 @@ impl Cheat {
     const OPENER: u8 = 2;
     const CREDITOR: u8 = 4;
     const DEBTOR: u8 = 8;
+    const AMBUSH: u8 = 16;
 
     pub(super) fn draw(rng: &mut ChaCha8Rng) -> Self {
         Self {
-            roles: rng.random_range(1..16),
+            roles: rng.random_range(1..32),
             per_mille: [300, 700, 1_000][rng.random_range(0..3)],
         }
     }
@@ -67,6 +68,10 @@ impl World {
         to: Option<usize>,
         message: Message,
     ) -> Vec<Message> {
+        if to.is_some_and(|to| self.cheats(from, Cheat::AMBUSH) && self.ambush(from, to, &message))
+        {
+            return Vec::new();
+        }
         let (Message::Statement(statement), Some(to)) = (&message, to) else {
             return vec![message];
         };
@@ -74,7 +79,7 @@ impl World {
             return vec![message];
         }
         let (mut items, mut payee, mut extra_msat) = (statement.items.to_vec(), key(from), 0);
-        let what = match self.rng.random_range(0..9) {
+        let what = match self.rng.random_range(0..7) {
             0 => {
                 items.iter_mut().for_each(|(_, msat)| *msat += 5_000);
                 "lie: creditor raises the rebates"
@@ -101,18 +106,32 @@ impl World {
                 extra_msat = 50_000;
                 "lie: creditor inflates the invoice"
             }
-            6 | 7 => {
-                let opened = self.cycles.iter().filter(|(_, it)| it.parties[0].node == key(to));
-                let coming = opened.filter(|(id, _)| !self.lightning.was_sent(**id));
-                items.extend(coming.map(|(id, _)| (*id, -1)).take(40));
-                "lie: creditor names cycles that have not begun"
-            }
             _ => "lie: creditor sends a second invoice",
         };
         self.tell(from, what);
         let msat = Statement::new(items.clone(), "").total_msat().unwrap_or(1) + extra_msat;
         let forged = Statement::new(items, &self.create_invoice(payee, msat).1);
         vec![Message::Statement(forged), message]
+    }
+
+    /// A creditor holds its statement back until the debtor asks for its consent, and then adds
+    /// that cycle to it. Returns whether the message is held back.
+    fn ambush(&mut self, from: usize, to: usize, message: &Message) -> bool {
+        match message {
+            Message::Statement(statement) => {
+                _ = self.held_back.insert((from, to), statement.clone())
+            }
+            Message::Consent(consent) => {
+                let Some(held) = self.held_back.remove(&(from, to)) else { return false };
+                self.tell(from, "lie: creditor names a cycle that has not begun");
+                let items = held.items.iter().copied().chain([(consent.cycle, -1)]);
+                let msat = held.total_msat().unwrap_or(1) - 1;
+                let forged = Statement::new(items, &self.create_invoice(key(from), msat).1);
+                self.deliver(from, to, Message::Statement(forged));
+            }
+            _ => {}
+        }
+        matches!(message, Message::Statement(_))
     }
 
     /// A dishonest debtor ignores a statement, or disputes all of it.

@@ -61,12 +61,6 @@ pub(super) struct Lightning {
     rebates: BTreeMap<(usize, PaymentHash), (u64, u64, Option<bool>)>,
 }
 
-impl Lightning {
-    pub(super) fn was_sent(&self, id: CycleId) -> bool {
-        self.payments.contains_key(&id)
-    }
-}
-
 /// A model invoice is its hash in hex.
 fn hash_of(invoice: &str) -> Option<PaymentHash> {
     blake3::Hash::from_hex(invoice).ok().map(Into::into)

@@ -80,7 +80,6 @@ impl World {
         }
         let plan = Plan::new(epoch, round, cycles);
         self.leading.iter_mut().for_each(|(_, _, rounds)| rounds.planned(&plan, now_ms));
-        // Dishonest members know a cycle before its opener does.
         self.cycles.extend(plan.identified().map(|(id, cycle)| (id, cycle.clone())));
         self.send(leader, None, Message::Plan(plan.clone()));
         self.consider(leader, plan);

@@ -74,6 +74,8 @@ pub(super) struct World {
     pub(super) leading: Option<(u64, usize, Leader)>,
     /// Every cycle that was planned.
     pub(super) cycles: BTreeMap<CycleId, debal_cycles::Cycle>,
+    /// By creditor and debtor.
+    pub(super) held_back: BTreeMap<(usize, usize), debal_cycles::Statement>,
     /// By time of arrival and order of sending: sender, receiver and payload.
     in_transit: BTreeMap<(u64, u64), (usize, usize, Vec<u8>)>,
     sent: u64,
@@ -101,7 +103,7 @@ impl World {
             node: Node::default(),
         };
         let agents = (0..MEMBERS).map(agent).collect();
-        let (lightning, truth, outcome, cycles, in_transit) = Default::default();
+        let (lightning, truth, outcome, cycles, held_back, in_transit) = Default::default();
         let (now_ms, leading, sent) = (START_MS, None, 0);
         Self {
             rng,
@@ -113,6 +115,7 @@ impl World {
             outcome,
             leading,
             cycles,
+            held_back,
             in_transit,
             sent,
         }

@@ -14,6 +14,8 @@ use tokio::sync::watch;
 
 /// Circular payments between two pauses.
 const AT_ONCE: usize = 5;
+/// The budget is reported again once it has held nothing up for this long.
+const SHORTAGE_GAP_S: u64 = 3_600;
 
 pub(super) struct Rounds<'a> {
     keeper: Keeper<'a>,
@@ -25,8 +27,8 @@ pub(super) struct Rounds<'a> {
     graph_s: u64,
     /// The proposals of the last pass.
     logged: Vec<Proposal>,
-    /// Whether a budget held a refill up in the last pass.
-    short: bool,
+    /// When a budget last held a refill up, in Unix seconds.
+    short_s: Option<u64>,
     /// Channels in the settings that the node does not have.
     unknown: BTreeSet<u64>,
 }
@@ -39,9 +41,9 @@ impl<'a> Rounds<'a> {
         shared: &'a Shared,
         stopping: watch::Receiver<bool>,
     ) -> Self {
-        let (logged, short, unknown) = Default::default();
+        let (logged, short_s, unknown) = Default::default();
         let graph_s = keeper.graph_s;
-        Self { keeper, methods, books, shared, stopping, graph_s, logged, short, unknown }
+        Self { keeper, methods, books, shared, stopping, graph_s, logged, short_s, unknown }
     }
 
     pub(super) async fn run(&mut self, every: Duration) {
@@ -189,9 +191,9 @@ impl<'a> Rounds<'a> {
             let mut verdicts = picture.channels.iter().map(|(_, verdict)| verdict);
             verdicts.find(|it| it.code.starts_with("budget")).map(|it| it.text.clone())
         });
-        let short = short.flatten();
-        let warned = std::mem::replace(&mut self.short, short.is_some());
-        if let Some(text) = short.filter(|_| !warned) {
+        let Some(text) = short.flatten() else { return };
+        // In a group the verdict alternates with the group's turn, which is not a new shortage.
+        if self.short_s.replace(now_s()).is_none_or(|at_s| now_s() > at_s + SHORTAGE_GAP_S) {
             self.report("budget_spent", format!("A refill waits: {text}"));
         }
     }

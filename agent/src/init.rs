@@ -14,6 +14,16 @@ pub const CONFIG_NAME: &str = "debal.toml";
 /// The configuration that a new agent starts with: the keys that most operators set.
 pub(crate) const STARTER_CONFIG: &str = include_str!("config/starter.toml");
 
+/// The configuration that `debal init` writes. The learned policy earns more than the rule but also
+/// spends more, so it is set in new files instead of being the key's default.
+pub(crate) fn new_config(full: bool) -> String {
+    if full {
+        crate::config::table::example_file().replace("# policy = \"rule\"", "policy = \"learned\"")
+    } else {
+        STARTER_CONFIG.replace("# policy = \"learned\"", "policy = \"learned\"  ")
+    }
+}
+
 /// Why a data directory was not made.
 #[derive(Debug, thiserror::Error)]
 pub enum InitError {

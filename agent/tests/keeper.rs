@@ -150,11 +150,11 @@ async fn an_agent_that_nobody_configured_only_reads_and_says_what_it_would_do() 
     let status = agent.json(&["status"]);
     assert_eq!((&status["alias"], &status["mode"]), (&"home".into(), &"observe".into()));
     let (done, said) = agent.ask(&["approve", "r1"]);
-    assert!(!done && said.contains("waits for a decision"), "{said}");
+    assert!(!done && said.contains("not awaiting approval"), "{said}");
     let (_, why) = agent.ask(&["why", &chan_id(2).to_string()]);
     assert!(why.contains("reason     observe: Move ") && why.contains("next       "), "{why}");
     let (_, why) = agent.ask(&["why", &debal_lnd_fake::channel_point(0)]);
-    assert!(why.contains("can lend"), "{why}");
+    assert!(why.contains("no rebalance needed, and "), "{why}");
     std::thread::sleep(Duration::from_secs(2));
     only_read(&fake);
     assert!(agent.ask(&["stop"]).0);
@@ -241,6 +241,23 @@ async fn a_budget_that_holds_a_refill_up_is_an_event() {
     let agent = Agent::with(&lightning, "mode = \"act\"", &["caps.fees_hour_sat=0"]);
     let events = agent.until(&["events", "--kind", "budget"], |events| !events[0].is_null());
     assert!(events[0]["what"].as_str().unwrap().contains("this hour's budget"), "{events}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_model_that_cannot_be_used_leaves_the_decision_to_the_rule() {
+    let (fake, place) = (Fake::start(lopsided(now_s())).await, tempfile::tempdir().unwrap());
+    let lightning = found(&fake, place.path(), &Task::ALL);
+    let (damaged, channel) = (place.path().join("tls.cert"), chan_id(2).to_string());
+    for (file, cause) in
+        [(damaged, "not a model file"), (place.path().join("none"), "No such file")]
+    {
+        let settings = format!("policy = \"learned\"\nmodel = {file:?}");
+        let agent = Agent::start(&lightning, &settings);
+        let told = agent.until(&["why", &channel], |why| why["reason"] == "observe");
+        assert!(told["advice"].is_null(), "{told}");
+        let log = std::fs::read_to_string(agent.directory.path().join("log")).unwrap();
+        assert!(log.contains("so the rule decides") && log.contains(cause), "{log}");
+    }
 }
 
 fn local_sat(fake: &Fake, channel: u64) -> i64 {
@@ -463,4 +480,54 @@ fn beside_a_real_node_it_observes_with_a_read_only_macaroon_and_acts_when_told()
     assert!(asking.ask(&["approve", waiting[0]["id"].as_str().unwrap()]).0);
     asking.until(&["events", "--kind", "fee_changed"], |events| !events[0].is_null());
     assert_eq!(changed(), 1);
+}
+
+#[test]
+fn beside_a_real_node_the_learned_policy_advises_and_then_decides() {
+    let Some(programs) = lab::programs() else {
+        println!("skipped: no lnd here; tests/lnd/build.sh makes one, if there is Go");
+        return;
+    };
+    let (lab, place) = (lab::Lab::ring(&programs, 3), tempfile::tempdir().unwrap());
+    let fees = ["updatechanpolicy", "--base_fee_msat=0", "--fee_rate_ppm=2000"];
+    lab.try_cli(0, &[&fees[..], &["--time_lock_delta=80"]].concat()).unwrap();
+    (0..4).for_each(|_| forward(&lab, 175_000));
+    lab.pay_next(1, 400_000);
+
+    let lightning = real(&lab, place.path(), &[Task::Observe, Task::Settle]);
+    let advised = Agent::start(&lightning, "");
+    let told = advised.until(&["approvals"], |told| !told["would"][0].is_null());
+    let why = ["why", told["would"][0]["to"].as_str().unwrap()];
+    let advice = advised.json(&why)["advice"].clone();
+    assert_eq!(advice["decided_by"], "rule");
+    assert_ne!(advice["learned"], advice["rule"]);
+    assert!((1..=2_000).contains(&advice["learned"]["value_ppm"].as_u64().unwrap()), "{advice}");
+    let (_, text) = advised.ask(&why);
+    println!("{text}");
+    assert!(text.contains("\nlearned    asks for ") && text.contains("(advice only)"), "{text}");
+    drop(advised);
+
+    let acting = Agent::start(&lightning, "mode = \"act\"\npolicy = \"learned\"");
+    let paid = acting.until(&["payments", "--direction", "sent"], |paid| !paid[0].is_null());
+    println!("{paid}\n{}", acting.ask(&why).1);
+    let asked_sat = advice["learned"]["amount_msat"].as_u64().unwrap() / 1_000;
+    let mut amounts = paid.as_array().unwrap().iter().map(|it| it["amount_sat"].as_u64());
+    assert!(
+        amounts.any(|sat| sat.unwrap().abs_diff(asked_sat) <= asked_sat / 100),
+        "{advice} {paid}"
+    );
+    assert!(acting.ask(&["stop"]).0);
+
+    // Without an agent, variables name the node; beside an option they are ignored.
+    let (directory, port) = lab.place(0);
+    let rebalance = |grpc: &str, options: &[&str]| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_debal"));
+        command.args(["rebalance", "--dry-run", "--to-half", "--max-ppm=1", "--network=regtest"]);
+        command.args(options).arg("--state-dir=.").current_dir(place.path());
+        let done = command.env("LND_DIR", &directory).env("LND_GRPC_HOST", grpc).output().unwrap();
+        assert!(matches!(done.status.code(), Some(0 | 4 | 5)), "{done:?}");
+    };
+    let (grpc, lnddir) = (format!("127.0.0.1:{port}"), directory.to_str().unwrap());
+    rebalance(&grpc, &[]);
+    rebalance("not an address", &["--grpc", &grpc, "--lnddir", lnddir]);
 }

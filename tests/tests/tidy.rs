@@ -153,15 +153,18 @@ const LAYERS: &[(&str, &str)] = &[
     ("agent/fees/learn", ""),
     ("agent/fees/history", "fees fees-learn"),
     ("agent/fees/manager", "fees fees-history fees-learn lnd cln breaker"),
-    ("agent/fees/cli", "fees fees-manager fees-history fees-learn lnd cln breaker metrics text"),
+    (
+        "agent/fees/cli",
+        "access fees fees-manager fees-history fees-learn lnd cln breaker metrics text",
+    ),
     ("agent/metrics", ""),
     ("agent/net", ""),
     ("agent/store", ""),
     ("agent/web", ""),
     ("agent/liquidity", ""),
-    ("agent/rebalance", "fees learn liquidity protocol lnd cln text"),
+    ("agent/rebalance", "access fees learn liquidity protocol lnd cln text"),
     ("agent/rebalance/joint", "cycles learn planner protocol rebalance"),
-    ("agent/rebalance/keeper", "cycles fees liquidity protocol rebalance"),
+    ("agent/rebalance/keeper", "cycles fees learn liquidity protocol rebalance"),
     ("agent/lightning", "protocol crypto"),
     ("agent/lightning/htlc", "protocol crypto"),
     ("sim-cluster/nodes/ldk", "crypto htlc ldk-client ldk-parts protocol"),
@@ -169,6 +172,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("agent/lightning/ldk-client", "crypto htlc protocol swap"),
     ("agent/lightning/settle", "protocol htlc lnd cln swap"),
     ("agent/lightning/swap", "protocol htlc store"),
+    ("agent/lightning/access", "lnd text"),
     ("agent/lightning/hold", ""),
     ("agent/lightning/lnd", ""),
     ("sim-cluster/nodes/lnd-fake", ""),
@@ -183,14 +187,14 @@ const LAYERS: &[(&str, &str)] = &[
         "agent",
         "crypto protocol planner plan fees fees-cli fees-history fees-manager learn metrics \
          net store backends htlc text import rebalance keeper web settle lnd cln ldk-client swap \
-         liquidity cycles group joint",
+         liquidity cycles group joint access",
     ),
     ("sim-cluster/simulator", "crypto protocol cycles group planner store htlc swap"),
     ("sim-cluster/lab/bench", "crypto protocol planner topology learn train simulator sim-cluster"),
     (
         "sim-cluster/lab",
         "sim-cluster bench train learn planner protocol simulator topology fees-cli \
-         fees-history fees-learn lnd-fake rebalance keeper fees",
+         fees-history fees-learn lnd-fake rebalance keeper liquidity fees",
     ),
     (
         "sim-cluster",

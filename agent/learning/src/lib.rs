@@ -8,6 +8,7 @@
 //! | [`arcs`] | which arcs of the network carry an amount? |
 //! | [`forecast`] | when will this end run dry, or full, and how sure is that? |
 //! | [`policy`] | which balance does this end want, how urgently, what may it lend? |
+//! | [`needs`] | when does a channel ask the liquidity manager for liquidity, and for how much? |
 //! | [`model`] | which network decides, or why does the rule? |
 //! | [`rounds`] | which rules do few price rounds follow? |
 //! | [`net`] | what does a small network answer? |
@@ -17,6 +18,7 @@
 pub mod arcs;
 pub mod forecast;
 pub mod model;
+pub mod needs;
 pub mod net;
 pub mod policy;
 pub mod rounds;

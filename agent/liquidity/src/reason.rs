@@ -25,7 +25,7 @@ pub enum Reason {
     #[error("{0}")]
     BadRules(String),
     /// It is near or above its target.
-    #[error("local balance is {local_percent} %; no refill needed{}", spare(*.spare_sat))]
+    #[error("local balance is {local_percent} %; no rebalance needed{}", spare(*.spare_sat))]
     Balanced {
         /// Its balance.
         local_percent: u64,
@@ -54,8 +54,14 @@ pub enum Reason {
         /// The planning horizon.
         days: u32,
     },
+    /// The learned policy asks for nothing, although the rule would.
+    #[error("local balance is {local_percent} %, but the learned policy asks for nothing yet")]
+    NotRequested {
+        /// Its balance.
+        local_percent: u64,
+    },
     /// More balance would earn no more fees.
-    #[error("a refill would earn nothing at the fees that your rules set")]
+    #[error("a rebalance would earn nothing at the fees that your rules set")]
     NoGain,
     /// Another rebalance serves this need.
     #[error("a {0} is in progress")]
@@ -101,7 +107,7 @@ pub enum Reason {
         own_limit: bool,
     },
     /// The price is above the value.
-    #[error("{}needs {cost_ppm} ppm, the refill would earn {value_ppm} ppm", subject(*.method))]
+    #[error("{}needs {cost_ppm} ppm, the rebalance would earn {value_ppm} ppm", subject(*.method))]
     NotWorth {
         /// The method.
         method: Method,
@@ -121,7 +127,9 @@ pub enum Reason {
 }
 
 fn spare(sat: Option<u64>) -> String {
-    sat.map_or_else(String::new, |sat| format!(", and it can lend {} sat", thousands(sat)))
+    sat.map_or_else(String::new, |sat| {
+        format!(", and {} sat is available as a source", thousands(sat))
+    })
 }
 
 fn subject(method: Method) -> String {
@@ -139,9 +147,10 @@ impl Reason {
             Self::PolicyUnknown => "unlisted",
             Self::BadRules(_) => "rules",
             Self::Balanced { .. } => "balanced",
-            Self::NoForwards { .. } | Self::IrregularDemand { .. } | Self::Sufficient { .. } => {
-                "no_demand"
-            }
+            Self::NoForwards { .. }
+            | Self::IrregularDemand { .. }
+            | Self::Sufficient { .. }
+            | Self::NotRequested { .. } => "no_demand",
             Self::NoGain | Self::NotWorth { .. } => "not_worth",
             Self::InProgress(_) => "in_progress",
             Self::Deferred => "later",
@@ -164,7 +173,7 @@ impl Reason {
             Self::PolicyUnknown => "wait until the peer has announced its policy".to_owned(),
             Self::BadRules(_) => "`debal fees lint` shows what is wrong with the rules".to_owned(),
             Self::NoForwards { .. } | Self::IrregularDemand { .. } => {
-                "a target for this channel under [channels] refills it anyway".to_owned()
+                "set a target under [channels] to rebalance it anyway".to_owned()
             }
             Self::NoGain => "a higher fee on this channel".to_owned(),
             Self::NoSource { lower_floor: Some((percent, alias)) } => {

@@ -3,7 +3,7 @@
 //! Exit codes: 0 full amount moved, 1 failed, 2 wrong usage, 3 invalid input, 4 part of it moved,
 //! 5 nothing moved.
 
-use crate::access::{Access, NAMING, node};
+use crate::access::{Access, node};
 use crate::ask::{Aim, Ask};
 use crate::failure::Failure;
 use crate::map::Map;
@@ -184,8 +184,8 @@ fn ratio(text: &str) -> Result<u64, String> {
 
 /// Whether a command line names a Lightning node; `debal rebalance` asks the agent otherwise.
 #[must_use]
-pub fn names_node<'a>(mut words: impl Iterator<Item = &'a str>) -> bool {
-    words.any(|word| NAMING.contains(&word.split('=').next().unwrap_or(word)))
+pub fn names_node<'a>(words: impl Iterator<Item = &'a str>) -> bool {
+    debal_access::names_node(words)
 }
 
 /// Runs one command line (without the program's name and the word `rebalance`), prints to `out`
@@ -201,10 +201,11 @@ pub fn run_with(
     out: &mut dyn Write,
     err: &mut dyn Write,
 ) -> u8 {
-    let line = match debal_text::command::<CommandLine>("debal rebalance", words, out, err) {
+    let mut line = match debal_text::command::<CommandLine>("debal rebalance", words, out, err) {
         Ok(line) => line,
         Err(code) => return code,
     };
+    line.args.access.ignore_environment_if_named(words);
     let args = &line.args;
     match work(args, line.options(settings), err) {
         Ok(report) => {

@@ -153,10 +153,24 @@ pub fn why(why: &Value) -> String {
     out + &verdict(why)
 }
 
+/// What the rule and the learned policy ask for, and which of them decides.
+fn advice(advice: &Value) -> String {
+    let one = |policy: &str| {
+        let request = &advice[policy];
+        let asks = match request["amount_msat"].as_u64() {
+            Some(msat) => format!("asks for {} sat, worth {} ppm", sat(msat), request["value_ppm"]),
+            None => "asks for nothing".to_owned(),
+        };
+        let role = if advice["decided_by"] == policy { "in use" } else { "advice only" };
+        wrapped(policy, &format!("{asks} ({role})"))
+    };
+    if advice.is_null() { String::new() } else { one("rule") + &one("learned") }
+}
+
 /// The liquidity manager's reason, and the change that would help.
 pub fn verdict(why: &Value) -> String {
     let reason = format!("{}: {}", text(why, "reason"), line(text(why, "explanation")));
-    let mut out = wrapped("reason", &reason);
+    let mut out = advice(&why["advice"]) + &wrapped("reason", &reason);
     if let Some(next) = why["next"].as_str() {
         out += &wrapped("next", &line(next));
     }

@@ -304,8 +304,7 @@ fn paid(target: &Target, op: &Op, amount_msat: u64) -> Result<Shown, Failure> {
 }
 
 fn make(directory: &Path, full: bool) -> Result<Shown, Failure> {
-    let text = if full { &table::example_file() } else { init::STARTER_CONFIG };
-    let identity = init::create_with(directory, None, text);
+    let identity = init::create_with(directory, None, &init::new_config(full));
     let identity = identity.map_err(|error| Failure::failed(error.to_string()))?;
     let node = identity.node().to_string();
     let config = directory.join(init::CONFIG_NAME);

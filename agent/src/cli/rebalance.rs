@@ -62,6 +62,11 @@ pub(super) fn run(mut words: Vec<String>) -> Option<Result<ExitCode, Failure>> {
     let data_dir = data_dir.or_else(|| std::env::var_os("DEBAL_DATA_DIR").map(PathBuf::from));
     let target = Target { data_dir, socket, config };
     if !client::runs(&target).unwrap_or(false) {
+        // An agent that is only down keeps its settings and budget, so there must be none at all.
+        let no_agent = target.config.is_none() && client::socket_of(&target).is_err();
+        if no_agent && debal_access::environment_names_node() {
+            return Some(Ok(pay(&words, &Settings::default()).into()));
+        }
         let line = std::iter::once("debal rebalance").chain(words.iter().map(String::as_str));
         if let Err(error) = command().try_get_matches_from(line) {
             let _ = error.print();

@@ -285,6 +285,22 @@ pub const KNOBS: &[Knob] = &[
         "Younger channels are neither a source nor a target.",
     ),
     knob(
+        "rebalancing.policy",
+        Kind::Text,
+        "",
+        "\"rule\"",
+        "What decides when and how much a channel asks for: `rule` or `learned`. All limits apply \
+        to both, and `debal why` shows both. `debal init` writes `learned`.",
+    ),
+    knob(
+        "rebalancing.model",
+        Kind::Path,
+        "",
+        "",
+        "A policy from `debal learn train --what needs`, instead of the built-in one. If the file \
+        cannot be used, the agent warns and the rule decides.",
+    ),
+    knob(
         "rebalancing.floor",
         SHARE,
         "share",
@@ -464,6 +480,13 @@ pub const KNOBS: &[Knob] = &[
     ),
     knob("lightning.cert_path", Kind::Path, "", "", "lnd's certificate, if it lies elsewhere."),
     knob(
+        "lightning.public_certificate",
+        Kind::Switch,
+        "",
+        "false",
+        "Verify lnd's certificate with the system's CAs, as for `letsencryptdomain` or a proxy.",
+    ),
+    knob(
         "lightning.macaroon_path",
         Kind::Path,
         "",
@@ -471,6 +494,13 @@ pub const KNOBS: &[Knob] = &[
         "The macaroon to use; `debal permissions` prints the command that bakes a minimal one.",
     ),
     knob("lightning.cln_rpc", Kind::Path, "", "", "Core Lightning's RPC socket, lightning-rpc."),
+    knob(
+        "lightning.lightning_dir",
+        Kind::Path,
+        "",
+        "",
+        "Core Lightning's directory, instead of `cln_rpc`; `network` selects the subdirectory.",
+    ),
     knob(
         "lightning.ldk",
         Kind::Text,

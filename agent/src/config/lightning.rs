@@ -4,6 +4,7 @@
 
 use super::raw::ConfigError;
 use super::resolved::Reader;
+use debal_access::Access;
 use debal_lnd::Place;
 use debal_protocol::Msat;
 use debal_protocol::htlc::HtlcCaps;
@@ -59,28 +60,31 @@ impl NodeAccess {
 pub(super) fn lightning(read: &Reader) -> Result<Option<LightningConfig>, ConfigError> {
     let text = |key| Some(read.text(key)).filter(|text| !text.is_empty());
     let path = |key| text(key).map(|_| read.path(key));
-    let lnd = Place {
-        grpc: text("lightning.grpc"),
-        rest: text("lightning.rest"),
-        directory: path("lightning.lnddir"),
-        network: read.text("lightning.network"),
-        certificate: path("lightning.cert_path"),
-        public_certificate: false,
-        macaroon: path("lightning.macaroon_path"),
-    };
-    let cln = path("lightning.cln_rpc").map(|socket| NodeAccess::Cln { socket });
+    let mut access = Access::default();
+    (access.lnddir, access.network) = (path("lightning.lnddir"), read.text("lightning.network"));
+    (access.grpc, access.rest) = (text("lightning.grpc"), text("lightning.rest"));
+    access.cert_path = path("lightning.cert_path");
+    access.public_certificate = read.switch("lightning.public_certificate");
+    access.macaroon_path = path("lightning.macaroon_path");
+    access.cln_rpc = path("lightning.cln_rpc");
+    access.lightning_dir = path("lightning.lightning_dir");
+    if access.cln_rpc.is_some() && access.lightning_dir.is_some() {
+        return Err(read.wrong("lightning.lightning_dir", "unset if lightning.cln_rpc is set"));
+    }
+    let lnd = access.names_lnd().then(|| NodeAccess::Lnd(access.lnd()));
+    let cln = access.cln_socket().map(|socket| NodeAccess::Cln { socket });
     let ldk = match (text("lightning.ldk"), path("lightning.ldk_token")) {
         (Some(address), Some(token)) => Some(NodeAccess::Ldk { address, token }),
         (None, None) => None,
         _ => return Err(read.wrong("lightning.ldk", "set together with lightning.ldk_token")),
     };
-    let named = [lnd.grpc.is_some() || lnd.rest.is_some() || lnd.directory.is_some()];
-    let lnd = named.contains(&true).then_some(NodeAccess::Lnd(lnd));
     let mut nodes = [lnd, cln, ldk].into_iter().flatten();
     let (node, settle) = (nodes.next(), read.switch("lightning.settle"));
     if nodes.next().is_some() {
         let expected = "the only node configured: an agent manages one node";
-        return Err(read.wrong("lightning.cln_rpc", expected));
+        let by_directory = access.lightning_dir.is_some();
+        let key = if by_directory { "lightning.lightning_dir" } else { "lightning.cln_rpc" };
+        return Err(read.wrong(key, expected));
     }
     let Some(node) = node else {
         let expected = "false without a node; name one by lightning.grpc or lightning.cln_rpc";

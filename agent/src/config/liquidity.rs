@@ -4,6 +4,7 @@ use super::keeping::{self, KeepingConfig};
 use super::raw::ConfigError;
 use super::resolved::{AgentConfig, Reader, Sources};
 use debal_liquidity::{Mode, Policy, Settings};
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// Settings per channel, the total budget and swaps.
@@ -11,6 +12,8 @@ use std::time::Duration;
 pub(crate) struct LiquidityConfig {
     pub(crate) settings: Settings,
     pub(crate) swaps: debal_swap::Policy,
+    /// Whether the learned policy sets needs, instead of the rule.
+    pub(crate) learned: bool,
     /// Where it came from, for reloading.
     pub(crate) sources: Sources,
     read: Reader,
@@ -25,7 +28,18 @@ impl LiquidityConfig {
         settings.defaults.fee_ratio_ppm = set("rebalancing.fee_ratio").map(|key| read.share(key));
         settings.defaults.min_age_blocks =
             set("rebalancing.min_age_blocks").map(|key| read.whole32(key));
-        Ok(Self { settings, swaps: sources.swaps()?, sources: sources.clone(), read })
+        let learned = match read.text("rebalancing.policy").to_ascii_lowercase().as_str() {
+            "rule" => false,
+            "learned" => true,
+            _ => return Err(read.wrong("rebalancing.policy", "rule or learned")),
+        };
+        Ok(Self { settings, swaps: sources.swaps()?, learned, sources: sources.clone(), read })
+    }
+
+    /// The operator's own model of the learned policy.
+    pub(crate) fn model_file(&self) -> Option<PathBuf> {
+        let key = "rebalancing.model";
+        (!self.read.text(key).is_empty()).then(|| self.read.path(key))
     }
 
     /// A swap is quoted only for a channel whose local balance is below this, in ppm.

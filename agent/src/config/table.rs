@@ -144,6 +144,7 @@ fn example(key: &str) -> &'static str {
         "lightning.cert_path" => "tls.cert",
         "lightning.macaroon_path" => "debal.macaroon",
         "lightning.cln_rpc" => "/var/lib/lightning/bitcoin/lightning-rpc",
+        "lightning.lightning_dir" => "/var/lib/lightning",
         "lightning.ldk_token" => "token",
         "fees.rules" => "rules.conf",
         "history.keep_days" => "730",
@@ -151,6 +152,7 @@ fn example(key: &str) -> &'static str {
         "rebalancing.budget_day_sat" => "5000",
         "rebalancing.fee_ratio" => "0.5",
         "rebalancing.mode" => "suggest",
+        "rebalancing.model" => "needs.model",
         "web.listen" => "127.0.0.1:8088",
         "web.password" => "",
         // Neither Lightning's port nor one that its usual programs take.

@@ -163,7 +163,17 @@ fn the_starter_file_fits_one_screen_and_names_only_real_keys() {
     assert!(text.lines().count() <= 24 && text.lines().all(|line| line.len() <= 80));
     assert!(from_text(path, text).unwrap().is_empty());
     let keys = text.find('[').unwrap();
-    assert_eq!(from_text(path, &text[keys..].replace("\n# ", "\n")).unwrap().len(), 9);
+    assert_eq!(from_text(path, &text[keys..].replace("\n# ", "\n")).unwrap().len(), 10);
+}
+
+#[test]
+fn a_new_configuration_sets_the_learned_policy_and_nothing_else() {
+    for full in [false, true] {
+        let values = from_text(Path::new("debal.toml"), &crate::init::new_config(full)).unwrap();
+        assert_eq!(values.len(), 1);
+        assert_eq!(values["rebalancing.policy"].0, Value::Text("learned".to_owned()));
+    }
+    assert!(!LiquidityConfig::load(&Sources::default()).unwrap().learned);
 }
 
 #[test]

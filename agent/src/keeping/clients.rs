@@ -2,6 +2,7 @@
 
 use super::ldk::{LdkFees, LdkPayer, LdkRebates};
 use crate::config::{ConfigError, NodeAccess};
+use debal_access::Access;
 use debal_cln::{Cln, Limits};
 use debal_fees_manager::{ClnNode, FeeNode};
 use debal_ldk_client::LdkNode;
@@ -12,7 +13,6 @@ use debal_rebalance::cln::ClnPayer;
 use debal_rebalance::lnd::LndPayer;
 use debal_rebalance::node::Node;
 use debal_rebalance::rebates::{ClnRebates, LndRebates, RebateNode};
-use std::path::PathBuf;
 
 /// Asks the node who it is, ready to read and set fees.
 pub async fn fees(node: &NodeAccess) -> Result<Box<dyn FeeNode>, String> {
@@ -65,27 +65,17 @@ pub fn rebates(node: &NodeAccess) -> Result<Box<dyn RebateNode>, ConfigError> {
 
 /// The options by which `debal rebalance` reaches the same node from any directory.
 pub(super) fn options(node: &NodeAccess) -> Option<Vec<String>> {
-    let path = |path: Option<&PathBuf>| {
-        path.map(|it| std::path::absolute(it).unwrap_or_else(|_| it.clone()).display().to_string())
-    };
-    let options = match node {
-        NodeAccess::Lnd(place) => vec![
-            ("--lnddir", path(place.directory.as_ref())),
-            ("--network", Some(place.network.clone())),
-            ("--grpc", place.grpc.clone()),
-            ("--rest", place.rest.clone()),
-            ("--cert-path", path(place.certificate.as_ref())),
-            ("--macaroon-path", path(place.macaroon.as_ref())),
-        ],
-        NodeAccess::Cln { socket } => vec![("--cln-rpc", path(Some(socket)))],
+    let mut access = Access::default();
+    match node {
+        NodeAccess::Lnd(place) => access = place.into(),
+        NodeAccess::Cln { socket } => access.cln_rpc = Some(socket.clone()),
         NodeAccess::Ldk { .. } => return None,
+    }
+    let flags = access.flags(&|path| std::path::absolute(path).unwrap_or_else(|_| path.to_owned()));
+    let word = |(flag, value): (&str, Option<String>)| {
+        value.map_or_else(|| flag.to_owned(), |value| format!("{flag}={value}"))
     };
-    Some(
-        options
-            .into_iter()
-            .filter_map(|(name, value)| Some(format!("{name}={}", value?)))
-            .collect(),
-    )
+    Some(flags.into_iter().map(word).collect())
 }
 
 /// What the mode calls for and lnd's macaroon does not grant, each with its remedy.

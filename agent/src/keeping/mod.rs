@@ -14,6 +14,7 @@ mod ldk;
 pub(crate) mod manual;
 pub(crate) mod member;
 mod methods;
+mod policy;
 mod reload;
 mod rounds;
 
@@ -200,6 +201,7 @@ impl Keeping {
         desk.set_policy(
             config.policy(&setup.config, membership.as_ref().map_or(mode, |it| it.mode)),
         );
+        desk.set_advisor(policy::advisor(&config, &setup.feed));
         let has_rules = setup.rules.is_some();
         let missing = MissingPermissions::of(&node, mode, has_rules);
         missing.warnings().for_each(|text| report(&setup.feed, "permission_missing", text));

@@ -9,6 +9,7 @@ use debal_bench::experiment::Watch;
 use debal_bench::graphs::{Generator, GraphSource};
 use debal_bench::report::{Column, Report, csv, json, jsons, page, plots, table};
 use debal_bench::{BenchError, b1, b2, b3, b4, b5};
+use debal_learn::needs::{self, NeedModel};
 use indicatif::{ProgressBar, ProgressStyle};
 use sim_cluster::cli::{AloneCommand, BenchCommand, BenchOptions, Family, OutputOptions};
 use sim_cluster::error::ClusterError;
@@ -20,7 +21,7 @@ use std::path::Path;
 ///
 /// # Errors
 /// A graph that is none, a method that fails, a file that cannot be written.
-pub fn run(command: &BenchCommand) -> Result<(), ClusterError> {
+pub fn run(command: &BenchCommand, needs_model: Option<&Path>) -> Result<(), ClusterError> {
     match command {
         BenchCommand::B1(options) => {
             let chosen = b1::Options {
@@ -70,7 +71,7 @@ pub fn run(command: &BenchCommand) -> Result<(), ClusterError> {
             let report = watched(|watch| payers::run(options, watch))?;
             write(&options.output, &[(report, &payers::COLUMNS, &payers::PLOTS)])
         }
-        BenchCommand::Alone(command) => alone(command),
+        BenchCommand::Alone(command) => alone(command, needs_model),
         BenchCommand::B4 { options, paths } => {
             let read = |path| std::fs::read(path).map_err(|e| ClusterError::io("read", path, &e));
             let chosen = b4::Options {
@@ -89,7 +90,7 @@ pub fn run(command: &BenchCommand) -> Result<(), ClusterError> {
     }
 }
 
-fn alone(command: &AloneCommand) -> Result<(), ClusterError> {
+fn alone(command: &AloneCommand, needs_model: Option<&Path>) -> Result<(), ClusterError> {
     match command {
         AloneCommand::B7 { seeds, output } => {
             let mut parts: Vec<Part<'_>> = Vec::new();
@@ -108,7 +109,11 @@ fn alone(command: &AloneCommand) -> Result<(), ClusterError> {
         }
         AloneCommand::B9 { seeds, days, every, drawn, output } => {
             let span = month::Span { days: *days, every_h: *every, drawn: *drawn };
-            let report = watched(|watch| month::run(1..=*seeds, span, watch))?;
+            let read = |path| std::fs::read(path).map_err(|e| ClusterError::io("read", path, &e));
+            let file = needs_model.map(read).transpose()?;
+            let model = NeedModel::read(file.as_deref().unwrap_or(needs::MODEL))
+                .map_err(|refused| BenchError::Usage(format!("--needs-model: {refused}")))?;
+            let report = watched(|watch| month::run(1..=*seeds, span, &model, watch))?;
             write(output, &[(report, &month::COLUMNS, &month::PLOTS)])
         }
     }

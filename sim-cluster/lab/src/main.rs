@@ -11,6 +11,7 @@ mod tools;
 
 use clap::{Parser, Subcommand};
 use sim_cluster::cli::BenchCommand;
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 /// Tensors come and go by megabytes: the system's allocator would map and unmap each.
@@ -29,6 +30,9 @@ struct Line {
 enum Command {
     /// Measure methods of rebalancing (b1 to b4, b6), the election (b5), one node alone (b7 to b9)
     Bench {
+        /// For b9: a model of `debal learn train --what needs`, instead of the built-in one
+        #[arg(long, value_name = "FILE")]
+        needs_model: Option<PathBuf>,
         /// Which experiment.
         #[command(subcommand)]
         command: BenchCommand,
@@ -54,12 +58,14 @@ fn main() -> ExitCode {
         Command::Learn { words } => {
             debal_train::cli::run(&words, &mut std::io::stdout(), &mut std::io::stderr()).into()
         }
-        Command::Bench { command } => match bench::run(&command) {
-            Ok(()) => ExitCode::SUCCESS,
-            Err(error) => {
-                eprintln!("error: {error}");
-                ExitCode::from(error.exit_code())
+        Command::Bench { command, needs_model } => {
+            match bench::run(&command, needs_model.as_deref()) {
+                Ok(()) => ExitCode::SUCCESS,
+                Err(error) => {
+                    eprintln!("error: {error}");
+                    ExitCode::from(error.exit_code())
+                }
             }
-        },
+        }
     }
 }

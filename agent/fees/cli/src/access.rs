@@ -9,40 +9,19 @@ use debal_breaker::Breaker;
 use debal_cln::Cln;
 use debal_fees_history::{FeeHistory, HistoryError};
 use debal_fees_manager::{ClnNode, FeeNode, LndNode, NodeError};
-use debal_lnd::{Lnd, Place, Prefer};
+use debal_lnd::{Lnd, Prefer};
 use fs4::FileExt;
 use serde_json::json;
 use std::fs::File;
-use std::path::PathBuf;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// Makes a client; nothing is dialled yet.
 fn client(access: &Access) -> Result<Lnd, Failure> {
     let invalid = |text: String| Failure::invalid("invalid", text);
-    let place = Place {
-        directory: access.lnddir.clone(),
-        network: access.network.clone(),
-        grpc: access.grpc.clone(),
-        rest: access.rest.clone(),
-        certificate: access.cert_path.clone(),
-        public_certificate: access.public_certificate,
-        macaroon: access.macaroon_path.clone(),
-    };
     let prefer = if access.prefer_rest { Prefer::Rest } else { Prefer::Grpc };
-    let config = place.config(prefer);
+    let config = access.node().lnd().config(prefer);
     let config = config.map_err(|error| invalid(error.see("--cert-path", "--macaroon-path")))?;
     Lnd::new(config).map_err(|error| invalid(error.to_string()))
-}
-
-/// Core Lightning's socket, if that is what is meant.
-fn cln_socket(access: &Access) -> Option<PathBuf> {
-    let network = if access.network == "mainnet" { "bitcoin" } else { &access.network };
-    let usual = |directory: &PathBuf| {
-        // `getinfo` names the network's own directory.
-        let own = directory.join("lightning-rpc");
-        if own.exists() { own } else { directory.join(network).join("lightning-rpc") }
-    };
-    access.cln_rpc.clone().or_else(|| access.lightning_dir.as_ref().map(usual))
 }
 
 /// How long a single pass asks a node that says it does not follow the chain: it says so for a
@@ -59,7 +38,7 @@ pub async fn connect_for(
     access: &Access,
     asked_again: Option<Duration>,
 ) -> Result<(Box<dyn FeeNode>, String), Failure> {
-    if let Some(socket) = cln_socket(access) {
+    if let Some(socket) = access.node().cln_socket() {
         let node = ClnNode::connect(Cln::new(socket, debal_cln::Limits::default())).await;
         return Ok((Box::new(node.map_err(|error| failed(&error))?), String::new()));
     }

@@ -2,6 +2,7 @@
 //!
 //! Only words: what they do is in the neighbouring modules.
 
+pub use crate::compat::Access;
 use std::path::PathBuf;
 
 use clap::{ArgAction, Args as Group, Parser, Subcommand, ValueEnum};
@@ -215,37 +216,11 @@ pub struct Memory {
     pub history: PathBuf,
 }
 
-/// How a node is reached; names as charge-lnd and lnflow have them.
+/// The node, and what only fee commands need to know about it.
 #[derive(Debug, Clone, Group)]
-pub struct Access {
-    /// Core Lightning's socket (`lightning-rpc`); LND options are then ignored.
-    #[arg(long, value_name = "SOCKET")]
-    pub cln_rpc: Option<PathBuf>,
-    /// Core Lightning's directory, with or without the network's: the socket is looked for there.
-    #[arg(long, value_name = "DIR", conflicts_with = "cln_rpc")]
-    pub lightning_dir: Option<PathBuf>,
-    /// LND's directory: certificate and macaroon are looked for there.
-    #[arg(long, alias = "lnd-dir", value_name = "DIR", env = "LND_DIR")]
-    pub lnddir: Option<PathBuf>,
-    /// The bitcoin network, for the macaroon's usual place.
-    #[arg(long, default_value = "mainnet")]
-    pub network: String,
-    /// Where gRPC is served.
-    #[arg(long, alias = "lnd-grpc-host", value_name = "HOST:PORT", env = "LND_GRPC_HOST")]
-    pub grpc: Option<String>,
-    /// Where REST is served; the fallback, or the only way if --grpc is not given.
-    #[arg(long, alias = "lnd-rest-url", value_name = "HOST:PORT", env = "LND_REST_URL")]
-    pub rest: Option<String>,
-    /// The node's TLS certificate.
-    #[arg(long, visible_alias = "tlscert", value_name = "FILE", env = "LND_CERT_PATH")]
-    pub cert_path: Option<PathBuf>,
-    /// The macaroon: `debal fees permissions` prints how to bake a small one.
-    #[arg(long, visible_alias = "macaroon", value_name = "FILE", env = "LND_MACAROON_PATH")]
-    pub macaroon_path: Option<PathBuf>,
-    /// The node shows a certificate of a public authority, as with `letsencryptdomain` or behind a
-    /// proxy: this system's list of authorities decides, not a file.
-    #[arg(long)]
-    pub public_certificate: bool,
+pub(crate) struct NodeOptions {
+    #[command(flatten)]
+    pub node: debal_access::Access,
     /// Try REST before gRPC.
     #[arg(long)]
     pub prefer_rest: bool,

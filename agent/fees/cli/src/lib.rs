@@ -5,6 +5,7 @@
 
 mod access;
 mod args;
+mod compat;
 mod daemon;
 mod evaluate;
 mod failure;

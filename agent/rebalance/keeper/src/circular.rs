@@ -165,7 +165,8 @@ impl Keeper<'_> {
         let to = ChannelId(to).to_string();
         let row = report.channels.iter().find(|row| row.channel == to);
         let reason = row.and_then(|row| row.reason.as_ref()).map(|reason| reason.text.clone());
-        let why = || unsent.or(reason).unwrap_or_else(|| "no route carries it now".to_owned());
+        let why =
+            || unsent.or(reason).unwrap_or_else(|| "no route has enough liquidity".to_owned());
         Ok(Done {
             moved_msat: report.moved_sat.saturating_mul(1_000),
             fee_msat: report.fee_msat,
@@ -185,7 +186,7 @@ impl Keeper<'_> {
         let ended = run::end_open(self.node, &state).await;
         let ended = ended.map_err(|failure| Trouble::Node(failure.message))?;
         if ended > 0 {
-            self.report("refill_ended", format!("{ended} payments of an earlier run were ended"));
+            self.report("refill_ended", format!("Resolved {ended} payments of an earlier run"));
         }
         Ok(())
     }

@@ -206,7 +206,7 @@ impl Desk {
     /// # Errors
     /// The disk's.
     pub fn seen(&self, picture: Picture, found: Vec<Refill>) -> Result<(), BookError> {
-        self.publish(picture, found.iter().map(Proposal::from).collect())
+        self.publish(picture, found.iter().map(Proposal::from).collect(), <_>::default())
     }
 
     /// [`Self::resolve`], for a circular payment.
@@ -281,7 +281,7 @@ impl Sight<'_> {
     /// Judges a channel by itself; what a refill costs is asked afterwards.
     #[must_use]
     pub fn judge(&self, channel: &Channel) -> Verdict {
-        let (mut verdict, need) = self.survey().assess(channel);
+        let (mut verdict, need, _) = self.survey().assess(channel);
         if need.is_some() && self.provided.contains(&channel.id) {
             verdict.wish = None;
             verdict.left_to_cycles();

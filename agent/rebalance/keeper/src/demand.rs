@@ -3,17 +3,31 @@
 //! It must never take one payer's repeated attempts, or one large payment, for a steady flow.
 
 use debal_fees::worth::{Activity, Demand, Valuation};
+use debal_learn::needs::Flow;
 
 /// Failures within the same span of this length count as one payment, tried again.
 const RETRY_S: i64 = 60;
+
+fn without_retries(failed: &[(i64, u64)]) -> impl Iterator<Item = u64> {
+    let payments = failed.chunk_by(|a, b| a.0 / RETRY_S == b.0 / RETRY_S);
+    payments.filter_map(|tries| tries.iter().map(|(_, msat)| *msat).max())
+}
+
+/// A channel's payments in the last days, as the learned policy reads them.
+pub(crate) fn flow(valuation: &Valuation<'_>, id: u64, days: u32) -> Flow {
+    let Activity { sent_msat, received_msat, failed, .. } = valuation.activity(id, days);
+    let (mut flow, sat) = (Flow::default(), |msat: u64| msat as f64 / 1e3);
+    sent_msat.into_iter().for_each(|msat| flow.add_outgoing(sat(msat), false));
+    without_retries(&failed).for_each(|msat| flow.add_outgoing(sat(msat), true));
+    received_msat.into_iter().for_each(|msat| flow.add_incoming(sat(msat)));
+    flow
+}
 
 /// What was asked of a channel in the last days, less what may have been chance.
 pub(crate) fn dependable(valuation: &Valuation<'_>, id: u64, days: u32) -> Demand {
     let Activity { sent_msat: mut out, received_msat: into, failed, .. } =
         valuation.activity(id, days);
-    for tries in failed.chunk_by(|a, b| a.0 / RETRY_S == b.0 / RETRY_S) {
-        out.extend(tries.iter().map(|(_, msat)| *msat).max());
-    }
+    out.extend(without_retries(&failed));
     // Payments that come at random: the variance of their sum is the sum of their squares.
     let squares = out.iter().chain(&into).map(|msat| u128::from(*msat).pow(2));
     let variance = squares.fold(0, u128::saturating_add);

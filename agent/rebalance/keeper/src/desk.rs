@@ -3,6 +3,7 @@
 //! Answers come from the last pass, so a question never costs the node anything. It must never
 //! wait for a payment.
 
+use crate::advice::{Advice, Advisor};
 use crate::book::{Book, BookError, Pending};
 use crate::judge::{Verdict, percent};
 use crate::terms::{Mode, Terms};
@@ -12,6 +13,7 @@ use debal_rebalance::Stop;
 use debal_rebalance::names::hex;
 use debal_rebalance::node::{Channel, Info};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
@@ -19,7 +21,7 @@ use tokio::sync::Notify;
 #[derive(Debug, thiserror::Error)]
 pub enum NotOpen {
     /// It was decided before, is too old, or never was.
-    #[error("nothing called {0:?} waits for a decision now; `debal approvals` lists what does")]
+    #[error("{0:?} is not awaiting approval; `debal approvals` lists what is")]
     Gone(String),
     /// The book.
     #[error(transparent)]
@@ -45,6 +47,8 @@ struct State {
     picture: Option<Picture>,
     policy: Arc<Policy>,
     chosen: Vec<Proposal>,
+    advisor: Arc<Advisor>,
+    advice: BTreeMap<u64, Advice>,
     paused: bool,
     trouble: Option<String>,
 }
@@ -113,6 +117,15 @@ impl Desk {
         self.state().policy = Arc::new(policy);
     }
 
+    pub(crate) fn advisor(&self) -> Arc<Advisor> {
+        Arc::clone(&self.state().advisor)
+    }
+
+    /// Sets the learned policy for the next passes. Until then the rule decides alone.
+    pub fn set_advisor(&self, advisor: Advisor) {
+        self.state().advisor = Arc::new(advisor);
+    }
+
     /// The signal that ends a circular payment early, in an orderly way.
     #[must_use]
     pub fn stop_signal(&self) -> Stop {
@@ -120,11 +133,17 @@ impl Desk {
     }
 
     /// Takes in the result of a pass.
-    pub(crate) fn publish(&self, picture: Picture, chosen: Vec<Proposal>) -> Result<(), BookError> {
+    pub(crate) fn publish(
+        &self,
+        picture: Picture,
+        chosen: Vec<Proposal>,
+        advice: BTreeMap<u64, Advice>,
+    ) -> Result<(), BookError> {
         let mut state = self.state();
         let policy = Arc::clone(&state.policy);
         state.book.update(|book| book.propose(&chosen, &policy, picture.at_s))?;
         (state.picture, state.chosen, state.trouble) = (Some(picture), chosen, None);
+        state.advice = advice;
         Ok(())
     }
 
@@ -251,6 +270,7 @@ impl Desk {
             "needs_msat": wish.map(|wish| msat(wish.sat)),
             "forecast": null,
             "decision": null,
+            "advice": state.advice.get(&id.0).map(|advice| advice.to_json(&state.advisor)),
             "carries": null,
             "fees": {
                 "fee_before_ppm": before,

@@ -1,13 +1,16 @@
 //! The value of each channel's need, and the verdict that explains what becomes of it.
 //!
-//! A refill is worth what it sells within the horizon, at the fees that apply while it drains.
+//! By the rule, a refill is worth what it sells within the horizon, at the fees that apply while it
+//! drains. The learned policy can take the rule's place.
 
-use crate::demand::dependable;
+use crate::advice::{Advice, Advisor};
+use crate::demand::{dependable, flow};
 use crate::look::Look;
 use crate::terms::{Mode, Terms};
 use debal_fees::state::{Channel as FeeChannel, NodeState};
 use debal_fees::worth::{Demand, Move, Valuation, Worth};
 use debal_fees::{Rules, state};
+use debal_learn::needs::{NeedModel, Observation, RECENT_DAYS};
 use debal_liquidity::{
     Book, ChannelState, Method, Need, Origin, Policy, Proposal, Quote, Reason, choose, thousands,
 };
@@ -68,7 +71,7 @@ impl Verdict {
     }
 
     pub(crate) fn left_to_cycles(&mut self) {
-        self.set("members", "the group's next cycles can refill it".to_owned(), None);
+        self.set("members", "the group's next cycles can rebalance it".to_owned(), None);
     }
 
     fn accept(&mut self, proposal: &Proposal, policy: &Policy) {
@@ -84,13 +87,17 @@ impl Verdict {
         }
         match mode {
             Mode::Observe => {
-                let next = "rebalancing.mode = \"suggest\" asks you each time, \"act\" does it";
+                let next = "rebalancing.mode = \"suggest\" asks for approval, \"act\" pays";
                 self.set("observe", text, Some(next));
             }
             Mode::Suggest => self.set("approval", text, Some("approve or decline it")),
             Mode::Act => self.set("none", text, None),
         }
     }
+}
+
+fn gain_msat(worth: &Worth) -> u64 {
+    u64::try_from(worth.gain_msat).unwrap_or(0)
 }
 
 /// Whole percents of a channel's capacity.
@@ -120,6 +127,7 @@ pub(crate) struct Survey<'a> {
     fee_channels: BTreeMap<u64, &'a FeeChannel>,
     pub(crate) book: Book,
     stuck: BTreeSet<u64>,
+    pub(crate) advisor: Arc<Advisor>,
 }
 
 impl<'a> Survey<'a> {
@@ -133,7 +141,7 @@ impl<'a> Survey<'a> {
     ) -> Self {
         let fee_channels = state.channels.iter().map(|it| (it.chan_id, it)).collect();
         let valuation = Valuation::new(rules, state);
-        Self { terms, policy, look, valuation, fee_channels, book, stuck }
+        Self { terms, policy, look, valuation, fee_channels, book, stuck, advisor: Arc::default() }
     }
 
     fn fee_rate_ppm(&self, id: u64) -> Option<i64> {
@@ -159,8 +167,8 @@ impl<'a> Survey<'a> {
         self.valuation.worth(&asked).map_err(|error| error.to_string())
     }
 
-    /// A channel's need, or a verdict that says why it has none.
-    pub(crate) fn assess(&self, channel: &Channel) -> (Verdict, Option<Need>) {
+    /// A channel's need, or a verdict that says why it has none; and what each policy advises.
+    pub(crate) fn assess(&self, channel: &Channel) -> (Verdict, Option<Need>, Option<Advice>) {
         let state = self.state_of(channel);
         let mut verdict = Verdict {
             spare_sat: self.policy.spare_sat(&state),
@@ -168,41 +176,93 @@ impl<'a> Survey<'a> {
             fee_ppm: [self.fee_rate_ppm(channel.id).unwrap_or(0); 2],
             ..Verdict::default()
         };
-        let need = self.need(&state, &mut verdict);
+        let mut advice = None;
+        let need = self.need(&state, &mut verdict, &mut advice);
         verdict.wish =
             need.as_ref().ok().map(|it| Wish { sat: it.amount_sat, gain_msat: it.value_msat });
         let need = need.map_err(|reason| verdict.reject(&[reason])).ok();
-        (verdict, need)
+        (verdict, need, advice)
     }
 
-    fn need(&self, channel: &ChannelState, verdict: &mut Verdict) -> Result<Need, Reason> {
+    fn need(
+        &self,
+        channel: &ChannelState,
+        verdict: &mut Verdict,
+        advice: &mut Option<Advice>,
+    ) -> Result<Need, Reason> {
         let deficit = self.policy.deficit(channel)?;
         let most_sat = deficit.amount_sat;
         let whole = match self.fee_rate_ppm(channel.id) {
             Some(_) => self.worth(channel.id, signed(most_sat)).map_err(Reason::BadRules),
             None => Err(Reason::PolicyUnknown),
         };
-        let gain_msat = |worth: &Worth| u64::try_from(worth.gain_msat).unwrap_or(0);
         if deficit.origin == Origin::Target {
             let value_msat = whole.as_ref().map_or(0, gain_msat);
             return Ok(self.policy.need(channel, deficit.origin, most_sat, value_msat));
         }
         let whole = whole?;
+        let mut chosen = self.by_rule(channel, (most_sat, &whole), verdict.demand);
+        if let Some(model) = self.advisor.model() {
+            let learned = self.by_model(model, channel, (most_sat, &whole));
+            let wish = |(wish, _): &(Wish, Worth)| *wish;
+            let rule = chosen.as_ref().ok().map(wish);
+            *advice = Some(Advice { rule, learned: learned.as_ref().map(wish) });
+            if self.advisor.decides() {
+                // Where both decline, the rule can say why.
+                let waits = Reason::NotRequested { local_percent: channel.local_percent() };
+                chosen = learned.ok_or(chosen.err().unwrap_or(waits));
+            }
+        }
+        let (wish, worth) = chosen?;
+        verdict.fee_ppm = [worth.fee_before_ppm, worth.fee_after_ppm];
+        Ok(self.policy.need(channel, deficit.origin, wish.sat, wish.gain_msat))
+    }
+
+    /// Asks for what dependable demand will use within the horizon. `whole` is the worth of the
+    /// whole deficit.
+    fn by_rule(
+        &self,
+        channel: &ChannelState,
+        (most_sat, whole): (u64, &Worth),
+        demand: Demand,
+    ) -> Result<(Wish, Worth), Reason> {
         let sold_msat = whole.served_after_msat.saturating_sub(whole.served_before_msat);
         let sold_sat = u64::try_from(sold_msat / 1_000).unwrap_or(0);
         if sold_sat == 0 {
-            return Err(self.no_demand(channel, verdict.demand));
+            return Err(self.no_demand(channel, demand));
         }
         // More than is sold would only cost.
         let least_sat = self.policy.min_payment_sat().min(most_sat);
         let sat = sold_sat.next_multiple_of(1_000).clamp(least_sat, most_sat);
-        let worth = if sat == most_sat { Ok(whole) } else { self.worth(channel.id, signed(sat)) };
+        let worth = if sat == most_sat { Ok(*whole) } else { self.worth(channel.id, signed(sat)) };
         let worth = worth.map_err(Reason::BadRules)?;
-        verdict.fee_ppm = [worth.fee_before_ppm, worth.fee_after_ppm];
         match gain_msat(&worth) {
             0 => Err(Reason::NoGain),
-            value_msat => Ok(self.policy.need(channel, deficit.origin, sat, value_msat)),
+            gain_msat => Ok((Wish { sat, gain_msat }, worth)),
         }
+    }
+
+    fn by_model(
+        &self,
+        model: &NeedModel,
+        channel: &ChannelState,
+        (most_sat, whole): (u64, &Worth),
+    ) -> Option<(Wish, Worth)> {
+        let (mut seen, days) = (Observation::default(), self.terms.demand_days);
+        (seen.capacity_sat, seen.local_sat) = (channel.capacity_sat, channel.local_sat);
+        // Pending HTLCs count as ours, as they do in the deficit.
+        seen.local_sat = seen.local_sat.saturating_add(channel.pending_sat);
+        (seen.deficit_sat, seen.min_payment_sat) = (most_sat, self.policy.min_payment_sat());
+        seen.fee_ppm = [whole.fee_before_ppm, whole.fee_after_ppm].map(i64::unsigned_abs);
+        (seen.days, seen.flow) = (days, flow(&self.valuation, channel.id, days));
+        seen.recent = flow(&self.valuation, channel.id, RECENT_DAYS);
+        let request = model.decide(&seen)?;
+        let sat = request.amount_sat;
+        let worth = self.worth(channel.id, signed(sat)).ok()?;
+        // Rules may cut the fee once the channel is refilled. That is the rate at which it sells.
+        let value_ppm = request.value_ppm.min(worth.fee_after_ppm.unsigned_abs());
+        let gain_msat = sat.saturating_mul(value_ppm) / 1_000;
+        (gain_msat > 0).then_some((Wish { sat, gain_msat }, worth))
     }
 
     fn no_demand(&self, channel: &ChannelState, demand: Demand) -> Reason {
@@ -244,26 +304,29 @@ impl<'a> Survey<'a> {
 
     fn justify(&self, channel: &Channel, verdict: &Verdict, proposal: &Proposal) -> String {
         let share = percent(channel.local_sat, channel.capacity_sat);
-        let balance = format!("Your side of the channel with {} is {share} %", proposal.need.alias);
+        let balance = format!("Local balance with {} is {share} %", proposal.need.alias);
         if proposal.need.origin == Origin::Target {
             return format!(
                 "{balance}, {} sat below your target",
                 thousands(proposal.need.amount_sat)
             );
         }
-        format!(
-            "{balance}; demand is {} sat a day. The refill earns about {} sat within {} days",
-            thousands(verdict.demand.out_msat_per_day / 1_000),
-            thousands(proposal.gain_msat.div_ceil(1_000)),
-            self.terms.horizon_h / 24
-        )
+        let demand = thousands(verdict.demand.out_msat_per_day / 1_000);
+        let (gain, days) =
+            (thousands(proposal.gain_msat.div_ceil(1_000)), self.terms.horizon_h / 24);
+        let value = if self.advisor.decides() {
+            format!("The learned policy values the rebalance at {gain} sat")
+        } else {
+            format!("The rebalance earns about {gain} sat within {days} days")
+        };
+        format!("{balance}; demand is {demand} sat a day. {value}")
     }
 }
 
 /// A peer's name, or a word for one without.
 #[must_use]
 pub fn plain(name: &str) -> &str {
-    if name.trim().is_empty() { "a peer without a name" } else { name }
+    if name.trim().is_empty() { "an unnamed peer" } else { name }
 }
 
 /// Amounts of a real channel are far below 2^63.

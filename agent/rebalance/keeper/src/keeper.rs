@@ -151,9 +151,13 @@ impl Keeper<'_> {
             book.clone()
         })?;
         let stuck = hanging.iter().map(|one| one.channel).collect();
-        let survey = Survey::new(desk.terms(), desk.policy(), &look, (&rules, &state), book, stuck);
+        let mut survey =
+            Survey::new(desk.terms(), desk.policy(), &look, (&rules, &state), book, stuck);
+        survey.advisor = desk.advisor();
+        let mut advice = BTreeMap::new();
         let assess = |channel| {
-            let (verdict, need) = survey.assess(channel);
+            let (verdict, need, advised) = survey.assess(channel);
+            advice.extend(advised.map(|advised| (channel.id, advised)));
             Assessed { channel, verdict, need }
         };
         let mut assessed: Vec<Assessed<'_>> = look.channels.iter().map(assess).collect();
@@ -172,7 +176,7 @@ impl Keeper<'_> {
         }
         let channels = assessed.into_iter().map(|it| (it.channel.clone(), it.verdict)).collect();
         let picture = Picture { info: look.info.clone(), channels, hanging, at_s: now_s };
-        desk.publish(picture, proposals.clone())?;
+        desk.publish(picture, proposals.clone(), advice)?;
         self.last.graph = Some((read_s, look.graph));
         Ok(proposals)
     }
@@ -287,13 +291,13 @@ impl Keeper<'_> {
             let hours = u64::from(one.expiry.saturating_sub(look.info.height)) / 6;
             // Who has the HTLC last has to give it back.
             let who = if one.incoming {
-                "it waits for this node or one behind it".to_owned()
+                "it is held by this node or further downstream".to_owned()
             } else {
-                format!("{} or a node behind it does not give it back", plain(name))
+                format!("it is held by {} or further downstream", plain(name))
             };
             let text = format!(
-                "An HTLC of {} sat hangs in the channel with {} for over {} minutes: {who}. The \
-                 channel would be closed in about {hours} h, at block {}",
+                "An HTLC of {} sat has been stuck in the channel with {} for over {} minutes: \
+                 {who}. The channel would be force-closed in about {hours} h, at block {}",
                 thousands(one.sat),
                 plain(name),
                 LONG_S / 60,

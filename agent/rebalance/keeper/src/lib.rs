@@ -17,6 +17,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
+mod advice;
 pub mod book;
 mod circular;
 mod compat;
@@ -29,6 +30,7 @@ pub mod look;
 pub mod quote;
 pub mod terms;
 
+pub use advice::Advisor;
 pub use book::{Book, BookError, Refill};
 pub use desk::{Desk, NotOpen};
 pub use group::{GroupOffers, GroupTerms};

@@ -65,7 +65,7 @@ fn capped(channel: &mut Channel, most: &BTreeMap<u64, u64>) {
 }
 
 fn only_looks<T>() -> Result<T> {
-    Err(Error::Refused("this only looks: nothing is paid here".to_owned()))
+    Err(Error::Refused("a read-only snapshot cannot pay".to_owned()))
 }
 
 /// A look as a node, for plans.

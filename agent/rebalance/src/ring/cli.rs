@@ -143,10 +143,13 @@ fn work(args: Args) -> Result<Shown, Failure> {
 
 /// Runs one command line, without the words `debal ring`; returns the exit code.
 pub fn run(words: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
-    let args = match debal_text::command::<Args>("debal ring", words, out, err) {
+    let mut args = match debal_text::command::<Args>("debal ring", words, out, err) {
         Ok(args) => args,
         Err(code) => return code,
     };
+    let (Command::Check { ring, .. } | Command::Balance { ring, .. } | Command::Keep { ring, .. }) =
+        &mut args.command;
+    ring.access.ignore_environment_if_named(words);
     let as_json = args.json;
     match work(args) {
         Ok(Shown { code, text, json }) => {

@@ -161,7 +161,7 @@ fn next(text: &str, command: &str, ring: &Ring, amount: Option<u64>) -> String {
 
 fn file_and_node(ring: &Ring, locate: &dyn Fn(&Path) -> PathBuf) -> String {
     let file = locate(&ring.file).display().to_string();
-    format!("{}{}", shell_word(&file), ring.access.options(locate))
+    format!("{}{}", shell_word(&file), ring.access.quoted(locate))
 }
 
 pub(super) async fn check(

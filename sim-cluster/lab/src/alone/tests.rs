@@ -4,6 +4,7 @@
 
 use super::{month, public, small};
 use debal_bench::report::{Report, table};
+use debal_learn::needs::{self, NeedModel};
 use sim_cluster::balances::StartingBalances;
 
 fn figure(report: &Report, method: &str, metric: &str) -> f64 {
@@ -40,7 +41,10 @@ fn wishes_on_a_graph_are_repeatable_and_a_graph_without_any_is_refused() {
 #[test]
 fn a_node_whose_payments_flow_one_way_earns_more_with_the_keeper() {
     let span = month::Span { days: 14, every_h: 24, drawn: false };
-    let report = month::run(1..=2, span, &mut |_| {}).unwrap();
-    assert!(figure(&report, "one way", "gain_percent") > 0.0, "{report:?}");
+    let model = NeedModel::read(needs::MODEL).unwrap();
+    let report = month::run(1..=2, span, &model, &mut |_| {}).unwrap();
+    for arm in ["one way", "one way, learned", "one way, swaps"] {
+        assert!(figure(&report, arm, "gain_percent") > 0.0, "{arm}: {report:?}");
+    }
     narrow(&table(&report, &month::COLUMNS));
 }

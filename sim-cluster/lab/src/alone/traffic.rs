@@ -10,6 +10,7 @@ use debal_fees::state::{FailedForward, Forward};
 use debal_fees::worth::{Demand, Move, worth};
 use debal_fees::{NodeState, Options, Rules};
 use debal_keeper::Eyes;
+use debal_liquidity::{Method, Need, Quote, Reason};
 use debal_rebalance::model::Network;
 use rand::Rng;
 use rand::seq::IndexedRandom;
@@ -19,6 +20,12 @@ use std::sync::Arc;
 
 pub const HOUR_S: u64 = 3_600;
 pub const DAY_S: u64 = 24 * HOUR_S;
+
+/// A swap's two transactions at 1 sat/vB.
+const SWAP_COST_MSAT: u64 = 326_000;
+/// The defaults of `swaps.max_sat` and `swaps.below`.
+const SWAP_MAX_SAT: u64 = 500_000;
+const SWAP_BELOW_PERCENT: i64 = 20;
 
 /// A kind of node.
 #[derive(Clone, Copy, Debug)]
@@ -57,6 +64,8 @@ pub const KINDS: [Kind; 3] = [
 pub struct Traffic {
     pub network: Network,
     pub earned_msat: u64,
+    /// Whether every peer sells swaps.
+    pub swaps: bool,
     kind: Kind,
     seed: u64,
     /// In the order of the state's channels: the direction that leaves us, and if it is a sink.
@@ -92,13 +101,25 @@ impl Traffic {
         let mut files = |name: &str| Err(format!("no file {name}"));
         let rules = Rules::compile(kind.rules, kind.name, &mut files, Options::default());
         let rules = Arc::new(rules.map_err(broken)?);
-        Ok(Self { network, earned_msat: 0, kind, seed, ours, rules, state })
+        Ok(Self { network, earned_msat: 0, swaps: false, kind, seed, ours, rules, state })
     }
 
     /// What the node can send over all its channels.
     pub fn fortune_msat(&self) -> u64 {
         let sendable = self.network.sendable();
         self.ours.iter().filter_map(|(arc, _)| sendable.get(*arc as usize)).sum()
+    }
+
+    /// The peer pays `sat` over a channel, for on-chain funds.
+    pub fn swap_in(&self, channel: u64, sat: u64) -> Result<(), BenchError> {
+        let mut ours = self.ours.iter().zip(&self.state.channels);
+        let arc = ours.find(|(_, it)| it.chan_id == channel).map(|((arc, _), _)| *arc as usize);
+        let paid = self.network.balances(|all| {
+            let [ours, theirs] = all.get_disjoint_mut([arc?, arc? ^ 1]).ok()?;
+            (*theirs, *ours) = (theirs.checked_sub(sat * 1_000)?, *ours + sat * 1_000);
+            Some(())
+        });
+        paid.ok_or_else(|| broken("a swap exceeds the peer's balance"))
     }
 
     /// Brings the state up to the network's balances, and forgets what is over a week old.
@@ -219,5 +240,15 @@ impl Eyes for Traffic {
     async fn state(&mut self, now_s: u64) -> Result<(Arc<Rules>, NodeState), String> {
         self.look(now_s);
         Ok((Arc::clone(&self.rules), self.state.clone()))
+    }
+
+    async fn quotes(&mut self, need: &Need) -> Vec<Result<Quote, Reason>> {
+        let depleted = self.state.channels.iter().any(|it| {
+            it.chan_id == need.channel
+                && it.funds.local_balance * 100 < it.funds.capacity * SWAP_BELOW_PERCENT
+        });
+        let sat = need.amount_sat.min(SWAP_MAX_SAT);
+        let quote = Quote::new(Method::Swap, sat, SWAP_COST_MSAT, 2 * SWAP_COST_MSAT);
+        (self.swaps && depleted).then_some(Ok(quote)).into_iter().collect()
     }
 }

@@ -10,6 +10,7 @@ pub mod b3;
 pub mod cli;
 pub mod draw;
 pub mod es;
+mod needs;
 pub mod nets;
 pub mod node;
 pub mod pool;

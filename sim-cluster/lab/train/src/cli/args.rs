@@ -49,6 +49,8 @@ pub enum What {
     Balances,
     /// Learned price rounds.
     Rounds,
+    /// When and how much liquidity a channel of a Lightning node asks for.
+    Needs,
 }
 
 /// How long it may take.

@@ -5,7 +5,7 @@
 use crate::Error;
 use crate::arcs::training;
 use crate::es::State;
-use crate::{node, ttd};
+use crate::{needs, node, ttd};
 use debal_learn::model::{FILE_MAX_BYTES, Kind, ModelFile, Refused};
 use debal_learn::net::Net;
 use debal_learn::rounds;
@@ -137,8 +137,11 @@ pub fn read_checkpoint(path: &Path, kind: Kind, width: usize) -> Result<State, E
 
 /// The best of a search as a model.
 pub fn model(kind: Kind, state: &State) -> Result<ModelFile, Error> {
-    let name = format!("{}-{}", kind.name(), state.seed);
+    // The two policies share a kind, and differ in size.
+    let of_needs = kind == Kind::Policy && state.best.len() == Net::count(&needs::SIZES);
+    let name = format!("{}-{}", if of_needs { needs::NAME } else { kind.name() }, state.seed);
     let sizes: &[usize] = match kind {
+        Kind::Policy if of_needs => &needs::SIZES,
         Kind::Policy => &node::training::SIZES,
         Kind::Forecast => &ttd::training::SIZES,
         Kind::Rounds => {

@@ -12,11 +12,12 @@ mod show;
 use crate::es::State;
 use crate::node::{contest, training};
 use crate::stats::{Row, interval, paired};
-use crate::{Error, Progress, b3, rounds, ttd};
+use crate::{Error, Progress, b3, needs, rounds, ttd};
 use args::{Command, Evaluate, Line, Profile, Train, What};
 use debal_learn::forecast::Residual;
 use debal_learn::forecast::residual::{INPUTS, OUTPUTS};
 use debal_learn::model::{FORECAST, Kind, POLICY, ROUNDS};
+use debal_learn::needs::NeedModel;
 use debal_learn::policy::{ACTION_COUNT, FEATURE_COUNT, Policy};
 use debal_learn::rounds::Chosen;
 use serde_json::{Value, json};
@@ -83,7 +84,7 @@ fn teller(err: &mut dyn Write) -> impl FnMut(&Progress) -> bool + '_ {
 
 const fn kind(what: What) -> Kind {
     match what {
-        What::Policy => Kind::Policy,
+        What::Policy | What::Needs => Kind::Policy,
         What::Forecast => Kind::Forecast,
         What::Arcs | What::Balances => Kind::Arcs,
         What::Rounds => Kind::Rounds,
@@ -95,6 +96,7 @@ fn train(given: &Train, command: &str, err: &mut dyn Write) -> Result<Shown, Err
         What::Arcs => return arcs::train(given, command, err),
         What::Balances => return balances::train(given, command, err),
         What::Policy => training::start(given.seed),
+        What::Needs => needs::start(given.seed),
         What::Forecast => ttd::training::start(given.seed),
         What::Rounds => rounds::training::start(given.seed, usize::from(given.rounds)),
     };
@@ -117,6 +119,12 @@ fn train(given: &Train, command: &str, err: &mut dyn Write) -> Result<Shown, Err
             search.generations = given.generations.unwrap_or(search.generations);
             let data = format!("{} random nodes of one day, {effort:?}", effort.cases);
             (training::train(state, &search, effort, &mut watch, &mut save)?, data)
+        }
+        What::Needs => {
+            let mut effort = if given.profile == Profile::Ci { needs::CI } else { needs::FULL };
+            effort.search.generations = given.generations.unwrap_or(effort.search.generations);
+            let data = format!("{} generated months of one node", effort.cases);
+            (needs::train(state, &effort, &mut watch, &mut save)?, data)
         }
         What::Rounds => {
             let (mut search, effort) = match given.profile {
@@ -238,6 +246,7 @@ fn evaluate(given: &Evaluate, err: &mut dyn Write) -> Result<Shown, Error> {
             ("forecast", rows, metrics, extra)
         }
         What::Rounds => evaluate_rounds(given, &mut watch)?,
+        What::Needs => evaluate_needs(given)?,
         What::Balances => ("balances", balances::evaluate(given)?, vec!["log_loss"], String::new()),
         What::Arcs => {
             drop(watch);
@@ -250,6 +259,16 @@ fn evaluate(given: &Evaluate, err: &mut dyn Write) -> Result<Shown, Error> {
 }
 
 type Evaluated = (&'static str, Vec<Row>, Vec<&'static str>, String);
+
+fn evaluate_needs(given: &Evaluate) -> Result<Evaluated, Error> {
+    let path = given.model.as_deref();
+    let file = files::read_model(path, debal_learn::needs::MODEL)?;
+    let model = NeedModel::read(&file.write()).map_err(|refused| files::content(path, &refused))?;
+    let rows = needs::evaluate(&model, given.seeds as u64);
+    let extra = against(&rows, "learned", "never", "net_sat")
+        + "`sim-cluster bench b9` compares it with the rule, on the agent's own code.\n";
+    Ok((needs::NAME, rows, vec!["net_sat", "spent_sat"], extra))
+}
 
 /// Learned beside hand-set rounds; a model that is none is named and the hand-set rules stay.
 fn evaluate_rounds(given: &Evaluate, watch: &mut crate::Watch<'_>) -> Result<Evaluated, Error> {

@@ -49,6 +49,24 @@ fn the_balance_model_learns_and_the_shipped_one_beats_any_fixed_histogram() {
 }
 
 #[test]
+fn the_policy_of_needs_learns_repeatably_and_the_shipped_one_earns_more_than_never() {
+    let directory = tempfile::tempdir().unwrap();
+    let at = |name: &str| directory.path().join(name).display().to_string();
+    let json = |words: &str| serde_json::from_str::<Value>(&learn(words).1).unwrap();
+    let (out, again, kept) = (at("a.model"), at("b.model"), at("kept.json"));
+    let said = json(&format!("--json train --what needs --profile ci --out {out}"));
+    assert_eq!(said["learned"], true, "{said}");
+    learn(&format!("train --what needs --profile ci --out {again} --checkpoint {kept}"));
+    assert_eq!(learn(&format!("export --checkpoint {kept} --out {again}")).0, 0);
+    let bytes = std::fs::read(out).unwrap();
+    assert_eq!(bytes, std::fs::read(again).unwrap());
+    assert_eq!(NeedModel::read(&bytes).unwrap().name(), "needs-1");
+    let rows = &json("--json evaluate --what needs --seeds 2")["rows"];
+    let net = |row: usize| rows[row]["metrics"]["net_sat"]["mean"].as_f64().unwrap();
+    assert!(net(0) > 1.1 * net(1), "{rows}");
+}
+
+#[test]
 fn what_cannot_be_done_is_named() {
     let (code, _, err) = learn("train --what routes --out x");
     assert_eq!((code, err.contains("rounds")), (2, true), "{err}");

@@ -1,0 +1,249 @@
+//! The learned policy of the liquidity manager: when a channel asks for liquidity, how much, and
+//! what that is worth.
+//!
+//! Every input is read from the node's channels and forwards. The inputs are ratios, so that one
+//! model serves nodes of any size. Whatever its weights, a model cannot ask for more than the
+//! deficit, or value liquidity above the channel's own fee rate.
+
+use crate::model::{Kind, ModelFile, Refused};
+use crate::net::{Net, softsign};
+
+/// The model that is built in.
+pub const MODEL: &[u8] = include_bytes!("../models/needs.model");
+/// The number of inputs.
+pub const INPUTS: usize = 15;
+/// The number of outputs: amount and value.
+pub const OUTPUTS: usize = 2;
+/// The length of [`Observation::recent`].
+pub const RECENT_DAYS: u32 = 2;
+
+/// A request is for at most this many weeks of outgoing payments.
+const WEEKS_MAX: f32 = 4.0;
+/// A lower share of the fee rate buys too little to be worth a route search.
+const VALUE_MIN: f32 = 0.15;
+
+/// The payments through a channel in some days. A payment's retries count once.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[non_exhaustive]
+pub struct Flow {
+    /// Outgoing payments, whether they were forwarded or failed for lack of balance.
+    pub out_sat: f64,
+    /// The part of them that failed.
+    pub failed_sat: f64,
+    /// Incoming forwards.
+    pub in_sat: f64,
+    /// The sum of the squares of the outgoing amounts.
+    pub out_squares: f64,
+    /// The same for incoming amounts.
+    pub in_squares: f64,
+}
+
+impl Flow {
+    /// Adds an outgoing payment.
+    pub fn add_outgoing(&mut self, sat: f64, failed: bool) {
+        self.out_sat += sat;
+        self.out_squares += sat * sat;
+        self.failed_sat += if failed { sat } else { 0.0 };
+    }
+
+    /// Adds an incoming forward.
+    pub fn add_incoming(&mut self, sat: f64) {
+        self.in_sat += sat;
+        self.in_squares += sat * sat;
+    }
+
+    /// What was added since `earlier`.
+    #[must_use]
+    pub fn since(&self, earlier: &Self) -> Self {
+        Self {
+            out_sat: self.out_sat - earlier.out_sat,
+            failed_sat: self.failed_sat - earlier.failed_sat,
+            in_sat: self.in_sat - earlier.in_sat,
+            out_squares: self.out_squares - earlier.out_squares,
+            in_squares: self.in_squares - earlier.in_squares,
+        }
+    }
+
+    /// The number of equal outgoing payments that would be as regular as these.
+    fn effective_count(&self) -> f64 {
+        self.out_sat * self.out_sat / self.out_squares.max(1.0)
+    }
+}
+
+/// A channel below its target balance.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[non_exhaustive]
+pub struct Observation {
+    /// Capacity.
+    pub capacity_sat: u64,
+    /// Local balance.
+    pub local_sat: u64,
+    /// The most that it may ask for.
+    pub deficit_sat: u64,
+    /// The smallest payment.
+    pub min_payment_sat: u64,
+    /// The fee rate that the rules set now, and at the target balance.
+    pub fee_ppm: [u64; 2],
+    /// The length of `flow`.
+    pub days: u32,
+    /// Payments in the last `days`.
+    pub flow: Flow,
+    /// Payments in the last [`RECENT_DAYS`].
+    pub recent: Flow,
+}
+
+impl Observation {
+    fn weekly(&self, sum: f64) -> f32 {
+        (sum * 7.0 / f64::from(self.days.max(1))) as f32
+    }
+
+    fn features(&self) -> [f32; INPUTS] {
+        let Self { flow, recent, .. } = self;
+        let [capacity, local, deficit, min_payment] =
+            [self.capacity_sat.max(1), self.local_sat, self.deficit_sat, self.min_payment_sat]
+                .map(|sat| sat as f32);
+        let (out, into) = (self.weekly(flow.out_sat), self.weekly(flow.in_sat));
+        // The standard deviation of a week's net flow, if payments arrive at random.
+        let deviation = self.weekly(flow.out_squares + flow.in_squares).sqrt().max(1.0);
+        let [fee_now, fee_at_target] = self.fee_ppm.map(|ppm| ppm as f32);
+        let balance = |a: f32, b: f32| (a - b) / (a + b).max(1.0);
+        [
+            4.0 * local.min(capacity) / capacity - 1.0,
+            4.0 * deficit.min(capacity) / capacity - 1.0,
+            balance(out, into),
+            softsign((out - into) / deviation),
+            balance(local, out),
+            balance(local, deviation),
+            softsign((out - into - local) / deviation),
+            balance(2.0 * self.weekly(flow.failed_sat), out),
+            softsign(2.0 * (recent.out_sat - recent.in_sat) as f32 / deviation),
+            balance(7.0 * recent.out_sat as f32 / RECENT_DAYS as f32, out),
+            balance(self.weekly(flow.effective_count()), 8.0),
+            3.0 * balance(fee_at_target, fee_now),
+            balance(fee_now, 600.0),
+            balance(4.0 * min_payment, out),
+            balance(2.0 * out, capacity),
+        ]
+    }
+}
+
+/// What a channel asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Request {
+    /// The amount; at most the deficit.
+    pub amount_sat: u64,
+    /// Its value; at most the channel's own fee rate.
+    pub value_ppm: u64,
+}
+
+/// A trained policy.
+#[derive(Clone, Debug, PartialEq)]
+pub struct NeedModel {
+    name: String,
+    net: Net,
+}
+
+impl NeedModel {
+    /// The policy of a network with [`INPUTS`] inputs and [`OUTPUTS`] outputs.
+    pub fn new(name: impl Into<String>, net: Net) -> Self {
+        Self { name: name.into(), net }
+    }
+
+    /// The policy in a model file.
+    pub fn read(bytes: &[u8]) -> Result<Self, Refused> {
+        let file = ModelFile::read(bytes)?;
+        Ok(Self::new(&file.name, file.network(Kind::Policy, INPUTS, OUTPUTS)?))
+    }
+
+    /// Its name.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// What the channel asks for now, if anything.
+    pub fn decide(&self, channel: &Observation) -> Option<Request> {
+        // One payment is no demand, and one that fails costs its sender nothing.
+        if channel.flow.effective_count() < 2.0 {
+            return None;
+        }
+        let [amount, value] = self.net.answer::<OUTPUTS>(&channel.features()).map(softsign);
+        let share = 0.5 + 0.75 * value;
+        if amount.is_nan() || share.is_nan() || share < VALUE_MIN {
+            return None;
+        }
+        let weeks = (0.25 * (1.0 + amount) / (1.0 - amount).max(1e-6)).min(WEEKS_MAX);
+        let wanted_sat = (weeks * channel.weekly(channel.flow.out_sat)) as u64;
+        let amount_sat =
+            (wanted_sat / 1_000 * 1_000).max(channel.min_payment_sat).min(channel.deficit_sat);
+        let fee_ppm = channel.fee_ppm[0].max(channel.fee_ppm[1]);
+        let value_ppm = ((share * fee_ppm as f32) as u64).min(fee_ppm);
+        (amount_sat > 0 && value_ppm > 0).then_some(Request { amount_sat, value_ppm })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    /// An almost empty channel at 800 ppm, with a week of payments.
+    fn channel(outgoing: &[f64], incoming: &[f64]) -> Observation {
+        let mut flow = Flow::default();
+        outgoing.iter().for_each(|sat| flow.add_outgoing(*sat, false));
+        incoming.iter().for_each(|sat| flow.add_incoming(*sat));
+        let mut recent = Flow::default();
+        (recent.out_sat, recent.in_sat) = (flow.out_sat * 2.0 / 7.0, flow.in_sat * 2.0 / 7.0);
+        Observation {
+            capacity_sat: 3_000_000,
+            local_sat: 40_000,
+            deficit_sat: 1_460_000,
+            min_payment_sat: 50_000,
+            fee_ppm: [800; 2],
+            days: 7,
+            flow,
+            recent,
+        }
+    }
+
+    #[test]
+    fn the_shipped_model_asks_for_a_draining_channel_only() {
+        let model = NeedModel::read(MODEL).unwrap();
+        let draining = channel(&[40_000.0; 30], &[]);
+        assert!(model.decide(&draining).unwrap().value_ppm >= 400);
+        let stocked = Observation {
+            local_sat: 1_300_000,
+            deficit_sat: 200_000,
+            ..channel(&[10_000.0; 10], &[10_000.0; 10])
+        };
+        assert_eq!(model.decide(&stocked), None);
+        assert_eq!(model.decide(&channel(&[], &[])), None);
+        assert_eq!(model.decide(&channel(&[2_000_000.0, 1_000.0], &[])), None);
+    }
+
+    #[test]
+    fn a_model_of_offers_is_refused() {
+        assert!(matches!(NeedModel::read(crate::model::POLICY), Err(Refused::Shape(_))));
+    }
+
+    proptest! {
+        #[test]
+        fn no_weights_exceed_the_deficit_or_the_fee_rate(
+            weights in prop::collection::vec(
+                prop_oneof![20 => -9.0_f32..9.0, 1 => Just(f32::MAX), 1 => Just(f32::MIN)],
+                Net::count(&[INPUTS, OUTPUTS]),
+            ),
+            outgoing in prop::collection::vec(1.0..1e15, 0..20),
+            [local_sat, deficit_sat, min_payment_sat, fee_ppm] in any::<[u64; 4]>(),
+        ) {
+            let model = NeedModel::new("any", Net::new(&[INPUTS, OUTPUTS], weights).unwrap());
+            let seen = Observation {
+                local_sat, deficit_sat, min_payment_sat, fee_ppm: [fee_ppm, 0],
+                ..channel(&outgoing, &[])
+            };
+            if let Some(request) = model.decide(&seen) {
+                prop_assert!(request.amount_sat <= deficit_sat && request.value_ppm <= fee_ppm);
+            }
+        }
+    }
+}

@@ -1,0 +1,224 @@
+//! The options that name a Lightning node.
+//!
+//! `debal fees`, `charge-lnd`, `rebalance` and `ring` parse them from the command line, and the
+//! agent reads them from its `[lightning]` table. Nothing here connects to a node.
+
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+use clap::{Args, Command};
+use debal_lnd::Place;
+use std::path::{Path, PathBuf};
+
+const DEFAULT_NETWORK: &str = "mainnet";
+
+/// Where the node is, and the credentials for it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
+#[group(id = "connection")]
+#[non_exhaustive]
+pub struct Access {
+    /// lnd's directory, with its certificate and macaroon.
+    #[arg(long, alias = "lnd-dir", value_name = "DIR", env = "LND_DIR")]
+    pub lnddir: Option<PathBuf>,
+    /// The bitcoin network, which selects the default macaroon or socket.
+    #[arg(long, default_value = DEFAULT_NETWORK)]
+    pub network: String,
+    /// lnd's gRPC address.
+    #[arg(long, alias = "lnd-grpc-host", value_name = "HOST:PORT", env = "LND_GRPC_HOST")]
+    pub grpc: Option<String>,
+    /// lnd's REST address; a fallback if --grpc is given too.
+    #[arg(long, alias = "lnd-rest-url", value_name = "HOST:PORT", env = "LND_REST_URL")]
+    pub rest: Option<String>,
+    /// lnd's TLS certificate.
+    #[arg(long, visible_alias = "tlscert", value_name = "FILE", env = "LND_CERT_PATH")]
+    pub cert_path: Option<PathBuf>,
+    /// Verify lnd's certificate with the system's CAs, as for `letsencryptdomain` or a proxy.
+    #[arg(long)]
+    pub public_certificate: bool,
+    /// The macaroon; `debal permissions` prints how to bake a minimal one.
+    #[arg(long, visible_alias = "macaroon", value_name = "FILE", env = "LND_MACAROON_PATH")]
+    pub macaroon_path: Option<PathBuf>,
+    /// Core Lightning instead of lnd: its socket, lightning-rpc.
+    #[arg(long, value_name = "SOCKET")]
+    pub cln_rpc: Option<PathBuf>,
+    /// Core Lightning's directory, with or without the network's subdirectory.
+    #[arg(long, value_name = "DIR", conflicts_with = "cln_rpc")]
+    pub lightning_dir: Option<PathBuf>,
+}
+
+fn definition() -> Command {
+    Access::augment_args(Command::new("access"))
+}
+
+/// The fields that a command line sets, in any spelling.
+fn given<'a>(words: impl Iterator<Item = &'a str>) -> Vec<String> {
+    let flags = words.filter_map(|word| word.split('=').next()?.strip_prefix("--"));
+    let (flags, definition) = (flags.collect::<Vec<_>>(), definition());
+    let is_given = |arg: &&clap::Arg| {
+        let mut names = arg.get_all_aliases().into_iter().flatten().chain(arg.get_long());
+        names.any(|name| flags.contains(&name))
+    };
+    definition.get_arguments().filter(is_given).map(|arg| arg.get_id().to_string()).collect()
+}
+
+/// Whether a command line names a node. `--network` alone does not.
+pub fn names_node<'a>(words: impl Iterator<Item = &'a str>) -> bool {
+    given(words).iter().any(|field| field != "network")
+}
+
+/// Whether one of the `LND_*` variables is set.
+#[must_use]
+pub fn environment_names_node() -> bool {
+    let definition = definition();
+    let mut variables = definition.get_arguments().filter_map(clap::Arg::get_env);
+    variables.any(|name| std::env::var_os(name).is_some_and(|value| !value.is_empty()))
+}
+
+impl Access {
+    /// Drops the values of `LND_*` variables if the command line `words` names a node.
+    ///
+    /// Commands that pay call this. A variable may be set for another node, or name a macaroon
+    /// that cannot pay.
+    pub fn ignore_environment_if_named(&mut self, words: &[String]) {
+        if !names_node(words.iter().map(String::as_str)) {
+            return;
+        }
+        let given = given(words.iter().map(String::as_str));
+        let inherited = |field: &str| !given.iter().any(|it| it == field);
+        self.lnddir.take_if(|_| inherited("lnddir"));
+        self.grpc.take_if(|_| inherited("grpc"));
+        self.rest.take_if(|_| inherited("rest"));
+        self.cert_path.take_if(|_| inherited("cert_path"));
+        self.macaroon_path.take_if(|_| inherited("macaroon_path"));
+    }
+
+    /// Whether lnd's directory or an address is set.
+    #[must_use]
+    pub const fn names_lnd(&self) -> bool {
+        self.lnddir.is_some() || self.grpc.is_some() || self.rest.is_some()
+    }
+
+    /// Where lnd is.
+    #[must_use]
+    pub fn lnd(&self) -> Place {
+        Place {
+            directory: self.lnddir.clone(),
+            network: self.network.clone(),
+            grpc: self.grpc.clone(),
+            rest: self.rest.clone(),
+            certificate: self.cert_path.clone(),
+            public_certificate: self.public_certificate,
+            macaroon: self.macaroon_path.clone(),
+        }
+    }
+
+    /// Core Lightning's socket, if that node is named.
+    #[must_use]
+    pub fn cln_socket(&self) -> Option<PathBuf> {
+        let network = if self.network == DEFAULT_NETWORK { "bitcoin" } else { &self.network };
+        let in_directory = |directory: &PathBuf| {
+            // `getinfo` names the network's own directory.
+            let own = directory.join("lightning-rpc");
+            if own.exists() { own } else { directory.join(network).join("lightning-rpc") }
+        };
+        self.cln_rpc.clone().or_else(|| self.lightning_dir.as_ref().map(in_directory))
+    }
+
+    /// The options that are set, with each path changed by `locate`. A switch has no value.
+    pub fn flags(&self, locate: &dyn Fn(&Path) -> PathBuf) -> Vec<(&'static str, Option<String>)> {
+        let path = |path: &Option<PathBuf>| Some(locate(path.as_ref()?).display().to_string());
+        let network =
+            Some(self.network.clone()).filter(|it| !it.is_empty() && it != DEFAULT_NETWORK);
+        let values = [
+            ("--lnddir", path(&self.lnddir)),
+            ("--network", network),
+            ("--grpc", self.grpc.clone()),
+            ("--rest", self.rest.clone()),
+            ("--cert-path", path(&self.cert_path)),
+            ("--macaroon-path", path(&self.macaroon_path)),
+            ("--cln-rpc", path(&self.cln_rpc)),
+            ("--lightning-dir", path(&self.lightning_dir)),
+        ];
+        let switch = self.public_certificate.then_some(("--public-certificate", None));
+        values.into_iter().filter(|(_, value)| value.is_some()).chain(switch).collect()
+    }
+
+    /// The same, quoted for a command that is to be pasted into a shell.
+    pub fn quoted(&self, locate: &dyn Fn(&Path) -> PathBuf) -> String {
+        let word = |(flag, value): (&str, Option<String>)| match value {
+            Some(value) => format!(" {flag} {}", debal_text::shell_word(&value)),
+            None => format!(" {flag}"),
+        };
+        self.flags(locate).into_iter().map(word).collect()
+    }
+
+    /// [`Self::quoted`], with paths as they were given.
+    #[must_use]
+    pub fn words(&self) -> String {
+        self.quoted(&Path::to_owned)
+    }
+}
+
+impl From<&Place> for Access {
+    fn from(place: &Place) -> Self {
+        let Place { directory, network, grpc, rest, certificate, public_certificate, macaroon } =
+            place.clone();
+        Self {
+            lnddir: directory,
+            network,
+            grpc,
+            rest,
+            cert_path: certificate,
+            public_certificate,
+            macaroon_path: macaroon,
+            ..Self::default()
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::FromArgMatches;
+
+    fn parse(line: &str) -> Access {
+        let definition = definition().no_binary_name(true).mut_args(|arg| arg.env(None));
+        let matches = definition.try_get_matches_from(line.split_whitespace()).unwrap();
+        Access::from_arg_matches(&matches).unwrap()
+    }
+
+    #[test]
+    fn printed_options_name_the_same_node() {
+        let lnd = parse(
+            "--lnd-dir d --network regtest --lnd-grpc-host g:1 --lnd-rest-url r:2 --tlscert c \
+             --macaroon m --public-certificate",
+        );
+        assert_eq!(Access::from(&lnd.lnd()), lnd);
+        for access in [lnd, parse("--cln-rpc s"), parse("--lightning-dir d")] {
+            assert_eq!(parse(&access.words()), access);
+        }
+    }
+
+    #[test]
+    fn the_socket_is_in_the_networks_directory() {
+        let socket = |line| parse(line).cln_socket().unwrap();
+        assert_eq!(socket("--lightning-dir d"), Path::new("d/bitcoin/lightning-rpc"));
+        assert_eq!(
+            socket("--lightning-dir d --network signet"),
+            Path::new("d/signet/lightning-rpc")
+        );
+        assert_eq!(parse("--lnddir d").cln_socket(), None);
+    }
+
+    #[test]
+    fn variables_do_not_mix_with_a_node_that_is_named() {
+        let inherited = parse("--lnddir d --grpc other:1 --rest other:2 --tlscert c --macaroon m");
+        let after = |word: &str| {
+            let mut access = inherited.clone();
+            access.ignore_environment_if_named(&[word.to_owned()]);
+            access
+        };
+        assert_eq!(after("--lnd-dir=d"), parse("--lnddir d"));
+        assert_eq!(after("--macaroon=m"), parse("--macaroon m"));
+        assert_eq!(after("--network=regtest"), inherited);
+    }
+}

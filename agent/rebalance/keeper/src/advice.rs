@@ -1,0 +1,53 @@
+//! Whether the rule or the learned policy sets a channel's need, and what the other would ask for.
+
+use crate::judge::Wish;
+use debal_learn::needs::NeedModel;
+use serde_json::{Value, json};
+
+/// The learned policy and its role. The default has none, and the rule decides.
+#[derive(Clone, Debug, Default)]
+pub struct Advisor {
+    model: Option<NeedModel>,
+    decides: bool,
+}
+
+impl Advisor {
+    /// The rule decides, and the model's advice is shown beside it.
+    #[must_use]
+    pub const fn advising(model: NeedModel) -> Self {
+        Self { model: Some(model), decides: false }
+    }
+
+    /// The model decides, within the same targets, limits and settings as the rule.
+    #[must_use]
+    pub const fn deciding(model: NeedModel) -> Self {
+        Self { model: Some(model), decides: true }
+    }
+
+    pub(crate) const fn model(&self) -> Option<&NeedModel> {
+        self.model.as_ref()
+    }
+
+    pub(crate) const fn decides(&self) -> bool {
+        self.decides
+    }
+}
+
+/// What each policy asks for a channel below its target.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Advice {
+    pub(crate) rule: Option<Wish>,
+    pub(crate) learned: Option<Wish>,
+}
+
+impl Advice {
+    pub(crate) fn to_json(self, advisor: &Advisor) -> Value {
+        let request = |wish: Wish| json!({ "amount_msat": wish.sat.saturating_mul(1_000), "value_ppm": wish.worth_ppm() });
+        json!({
+            "decided_by": if advisor.decides { "learned" } else { "rule" },
+            "model": advisor.model().map(NeedModel::name),
+            "rule": self.rule.map(request),
+            "learned": self.learned.map(request),
+        })
+    }
+}

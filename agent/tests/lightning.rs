@@ -274,6 +274,18 @@ fn four_agents_without_a_port_commit_a_cycle_over_their_nodes_connections() {
     let doctor = debal(&["doctor", "--json", "--config", config.to_str().unwrap()]);
     let doctor: Value = serde_json::from_str(&doctor).unwrap();
     assert_eq!(doctor["findings"][1]["severity"], "ok", "the version is a tested one: {doctor}");
+    a_member_moves_to_a_group_with_its_books(&agents);
+}
+
+fn a_member_moves_to_a_group_with_its_books(agents: &Agents) {
+    let place = agents.place(0);
+    let ask = |words: &[&str]| debal(&[words, &["--data-dir", place.to_str().unwrap()]].concat());
+    ask(&["drain"]);
+    let cycles = ask(&["cycles", "--csv"]);
+    assert!(cycles.contains(",cycle,"), "{cycles}");
+    ask(&["group", "create", "next", "--leave-network"]);
+    assert!(ask(&["group", "status"]).contains("this node"));
+    assert!(ask(&["cycles", "--csv"]).contains(cycles.lines().nth(1).unwrap()));
 }
 
 /// What the alert for a node that is away looks at.

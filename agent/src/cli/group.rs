@@ -239,8 +239,11 @@ fn leave_network(target: &Target) -> Result<(), Failure> {
     }
     client::ask(target, &Op::Drain { on: true })?;
     let audit = client::ask(target, &Op::Audit)?;
-    let (legs, swaps) =
-        (audit["open_transfers"].as_array().map_or(0, Vec::len), swaps::unfinished(&audit));
+    // The status also lists legs that the node holds and the journal does not know.
+    let held = client::ask(target, &Op::Status)?;
+    let count = |list: &Value| list.as_array().map_or(0, Vec::len);
+    let legs = count(&audit["open_transfers"]).max(count(&held["legs"]));
+    let swaps = swaps::unfinished(&audit);
     if legs + swaps > 0 {
         client::ask(target, &Op::Drain { on: status["draining"] == true })?;
         return Err(Failure::failed(format!(

@@ -31,7 +31,7 @@ pub(super) async fn examine(doctor: &Doctor, socket: &Path) -> Vec<Finding> {
         Finding::ok(Check::Version, format!("Core Lightning {}", info.version_text)),
         Finding::sync(info.synced_to_chain, info.block_height),
     ];
-    if doctor.tasks.contains(&Task::Settle) {
+    if doctor.tasks.contains(&Task::Settle) || doctor.in_group {
         findings.push(match node.holders().await {
             Ok(()) => Finding::ok(Check::Permissions, "Both hold plugins are running"),
             Err(error) => Finding::new(

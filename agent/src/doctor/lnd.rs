@@ -3,7 +3,7 @@
 use super::{Check, Doctor, Finding, Severity};
 use debal_lnd::{Grant, Lnd, Macaroon, Place, Prefer, Version};
 use debal_settle::lnd::hold_expiry_delta;
-use debal_settle::permission::Task;
+use debal_settle::permission::{Task, group_lnd_methods};
 use std::path::PathBuf;
 
 /// The releases that the tests on real nodes run on.
@@ -67,6 +67,7 @@ fn permissions(doctor: &Doctor, macaroon: &Macaroon) -> Finding {
     let useful = USEFUL_TO_MEMBERS.iter().map(|(task, _)| task).filter(|_| doctor.legs);
     let useful = useful.filter(|task| !doctor.tasks.contains(task));
     let names: Vec<&str> = doctor.tasks.iter().chain(useful).map(|task| task.name()).collect();
+    let names = names.into_iter().chain(doctor.in_group.then_some("group")).collect::<Vec<_>>();
     let tasks = names.join(" ") + if doctor.swaps { " --swaps" } else { "" };
     let fix = format!(
         "Bake a macaroon with the command that `debal permissions {tasks}` prints, and set \
@@ -84,6 +85,12 @@ fn permissions(doctor: &Doctor, macaroon: &Macaroon) -> Finding {
         return Finding::new(Check::Permissions, Severity::Error, text, fix);
     }
     if let Some(text) = member_limitations(&grants).filter(|_| doctor.legs) {
+        return Finding::new(Check::Permissions, Severity::Warning, text, fix);
+    }
+    let for_cycles = Task::Settle.lnd_methods().into_iter().chain(group_lnd_methods());
+    let missing = missing_lnd_methods(for_cycles.filter(|_| doctor.in_group), &grants, &[]);
+    if !missing.is_empty() {
+        let text = format!("The group's cycles and rebates need {}", missing.join(", "));
         return Finding::new(Check::Permissions, Severity::Warning, text, fix);
     }
     if grants.iter().any(|grant| grant.entity != "uri" && grant.action == "write") {
@@ -211,7 +218,7 @@ mod tests {
 
     fn doctor(tasks: &[Task], swaps: bool) -> Doctor {
         let node = NodeAccess::Lnd(Place::default());
-        Doctor { node, tasks: tasks.to_vec(), legs: true, swaps, lnd_conf: None }
+        Doctor { node, tasks: tasks.to_vec(), legs: true, in_group: false, swaps, lnd_conf: None }
     }
 
     fn grants(words: &str) -> Vec<Grant> {

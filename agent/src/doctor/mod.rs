@@ -85,6 +85,7 @@ pub(crate) struct Doctor {
     tasks: Vec<Task>,
     /// Cycles settle on it.
     legs: bool,
+    in_group: bool,
     swaps: bool,
     /// lnd's configuration file, if it is not in its usual place.
     pub(crate) lnd_conf: Option<PathBuf>,
@@ -95,15 +96,17 @@ impl Doctor {
     pub(crate) fn new(config: &AgentConfig, swaps: bool) -> Option<Self> {
         let lightning = config.lightning.as_ref()?;
         let acts = config.keeping.is_some_and(|it| it.terms.mode != debal_keeper::Mode::Observe);
+        let in_group = crate::group::is_member(&config.data_dir);
+        let settles = lightning.settle && !crate::alone::is_meant(config);
         let tasks = [
             (Task::Observe, config.keeping.is_some() || swaps),
             (Task::Fees, acts && config.fees.is_some()),
-            (Task::Settle, acts || lightning.settle),
-            (Task::Join, lightning.find_peers),
+            (Task::Settle, acts || settles),
+            (Task::Join, lightning.find_peers || in_group),
         ];
         let tasks = tasks.into_iter().filter_map(|(task, needed)| needed.then_some(task)).collect();
-        let (node, legs) = (lightning.node.clone(), lightning.settle);
-        Some(Self { node, tasks, legs, swaps, lnd_conf: None })
+        let (node, legs) = (lightning.node.clone(), settles);
+        Some(Self { node, tasks, legs, in_group, swaps, lnd_conf: None })
     }
 
     pub(crate) async fn examine(&self) -> Vec<Finding> {

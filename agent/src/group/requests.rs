@@ -85,6 +85,12 @@ impl Membership {
         let mut secret = [0; 16];
         getrandom::fill(&mut secret).map_err(|it| ApiError::new("failed", it.to_string()))?;
         self.call(move |session| {
+            if let Some(why) =
+                session.filter.problem().filter(|_| session.net.addresses().is_empty())
+            {
+                let text = format!("nobody could join, because no custom messages arrive: {why}");
+                return Err(ApiError::new("unavailable", text));
+            }
             let addresses = if addresses.is_empty() { session.addresses() } else { addresses };
             let (group, now) = (&mut session.group, session.clock.now());
             let invitation = group.invite(secret, valid_s * 1_000, &addresses, now);

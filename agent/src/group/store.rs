@@ -14,6 +14,11 @@ pub(crate) fn has_left_network(directory: &Path) -> bool {
     directory.join(NETWORK_LEFT_FILE).exists()
 }
 
+/// Whether this data directory belongs to a member of a group.
+pub(crate) fn is_member(directory: &Path) -> bool {
+    StateFile::in_directory(directory).exists()
+}
+
 pub(crate) fn mark_network_left(directory: &Path) -> io::Result<()> {
     let text = "This agent has left its version 1 network and ignores the genesis file.\n";
     replace(&directory.join(NETWORK_LEFT_FILE), text.as_bytes())

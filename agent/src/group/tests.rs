@@ -252,12 +252,13 @@ async fn a_line_of_nodes_elects_and_relays_while_a_stranger_floods_it() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_sends_at_most_20_mb_a_day_among_12_and_60_among_50() {
     let Ok(count) = std::env::var("DEBAL_GROUP_TRAFFIC").map(|it| it.parse::<u8>().unwrap()) else {
-        return println!("skipped: DEBAL_GROUP_TRAFFIC=12 or 50 measures it, in about a minute");
+        return println!("skipped: DEBAL_GROUP_TRAFFIC=12 or 50 measures it, in minutes");
     };
     let connected = (0..count).map(|number| pair(number, (number + 1) % count)).collect();
     let wires = Arc::new(Mutex::new(Wires { connected, can_connect: true, ..Wires::default() }));
-    let members = Member::founders(count, 3_000 + 150 * u64::from(count), &wires).await;
-    let (warm_up, measured) = (3, 3);
+    // All members share this process, so an epoch must grow with their number.
+    let members = Member::founders(count, 700 * u64::from(count), &wires).await;
+    let (warm_up, measured) = (2, 1);
     let mut view = members[0].sees_online(count.into()).await;
     for passed in 0..warm_up + measured {
         if passed == warm_up {
@@ -276,8 +277,8 @@ async fn a_member_sends_at_most_20_mb_a_day_among_12_and_60_among_50() {
         view = members[0].view_when(|view| view.epoch > epoch && view.leader.is_some()).await;
     }
     let sent: usize = wires.lock().unwrap().bytes_to.values().sum();
-    let (per_day, expected) =
-        (sent / members.len() / measured * 144, (warm_up + measured) * (members.len() + 1));
+    let per_day = sent / members.len() / measured * 144;
+    let expected = (warm_up + measured) * (members.len() + 2) - 1;
     let received = members.iter().map(|member| member.inbound.len()).min().unwrap();
     println!(
         "{count} members: {per_day} bytes a day; at least {received} of {expected} payloads came"

@@ -2,6 +2,7 @@
 
 use crate::harness::{Harness, debal, ring};
 use serde_json::Value;
+use std::process::Stdio;
 
 const ALL: [usize; 4] = [0, 1, 2, 3];
 
@@ -57,6 +58,8 @@ fn four_nodes_form_a_group_with_one_command_each_and_outlive_its_founder() {
     println!("{shown}");
     assert!(shown.lines().all(|line| line.len() <= 80) && shown.contains("this node"));
 
+    a_second_agent_on_the_same_node_is_refused(&harness);
+
     // The founder and one more are gone.
     [0, 1].into_iter().for_each(|node| harness.kill(node));
     let epoch = |status: Value| status["epoch"].as_u64().unwrap();
@@ -83,6 +86,19 @@ fn four_nodes_form_a_group_with_one_command_each_and_outlive_its_founder() {
     harness.text(2, &["group", "leave"]);
     assert!(refusal(&harness, 2, &["group", "join", &invitation]).contains("has been used"));
     assert_eq!(count(&agreed(&harness, &[0, 1, 3], 2), "role", "guest"), 1);
+}
+
+fn a_second_agent_on_the_same_node_is_refused(harness: &Harness) {
+    let directory = harness.data_dir(3).join("second");
+    let mut agent = debal();
+    agent.arg("agent").arg("--config").arg(harness.data_dir(3).join("debal.toml"));
+    let mut agent = agent.env("DEBAL_DATA_DIR", &directory).stderr(Stdio::null()).spawn().unwrap();
+    let run =
+        |words: &[&str]| debal().args(words).arg("--data-dir").arg(&directory).output().unwrap();
+    harness.until("the second agent", || run(&["status"]).status.success());
+    let refused = String::from_utf8(run(&["group", "create", "other"]).stderr).unwrap();
+    agent.kill().and_then(|()| agent.wait()).unwrap();
+    assert!(refused.contains("another DEBAL agent"), "{refused}");
 }
 
 fn the_certificate_names_who_was_counted(harness: &Harness, status: &Value) {

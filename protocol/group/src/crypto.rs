@@ -26,12 +26,10 @@ pub(crate) enum Purpose {
     Departure,
     Contact,
     Motion,
-    Record,
     Roster,
     Seed,
     Vote,
     Certificate,
-    Checksum,
 }
 
 /// G1: a version 1 statement begins with its version byte, so none has these bytes.
@@ -42,6 +40,11 @@ fn statement(purpose: Purpose, value: &impl Serialize) -> Vec<u8> {
 
 pub(crate) fn digest(purpose: Purpose, value: &impl Serialize) -> Digest {
     Digest::of(Domain::RosterDigest, &[&statement(purpose, value)])
+}
+
+/// The digest of raw bytes; it is never signed.
+pub(crate) fn checksum(bytes: &[u8]) -> Digest {
+    Digest::of(Domain::MessageDigest, &[b"debal/2/group;", bytes])
 }
 
 impl Crypto {

@@ -1,6 +1,6 @@
 //! The string that lets one node join (G10): `debal1`, then base32 of the content and a checksum.
 
-use crate::crypto::{Purpose, digest};
+use crate::crypto;
 use crate::records::{Addresses, Charter, is_address};
 use data_encoding::BASE32_NOPAD;
 use debal_crypto::NodeId;
@@ -63,7 +63,7 @@ impl Invitation {
 }
 
 fn checksum(bytes: &[u8]) -> [u8; CHECKSUM_BYTES] {
-    let [a, b, c, d, ..] = digest(Purpose::Checksum, &bytes).0;
+    let [a, b, c, d, ..] = crypto::checksum(bytes).0;
     [a, b, c, d]
 }
 

@@ -1,6 +1,6 @@
 //! The signed statements that a roster is made of.
 
-use crate::crypto::{Crypto, Purpose, digest};
+use crate::crypto::{Crypto, Purpose, checksum, digest};
 use crate::error::GroupError;
 use crate::limits::{
     ADDRESS_BYTES, ADDRESSES, EPOCH_MS, MEMBERS, NAME_BYTES, NODE_SIGNATURE_BYTES, ROUND_MS,
@@ -265,7 +265,14 @@ pub(crate) enum Record {
 }
 
 impl Record {
+    /// A signature that verifies belongs to one statement.
     pub(crate) fn id(&self) -> Digest {
-        digest(Purpose::Record, self)
+        let signature = match self {
+            Self::Admission(Admission { signature, .. })
+            | Self::Departure(Departure { signature, .. })
+            | Self::Contact(Contact { signature, .. })
+            | Self::Motion(Motion { signature, .. }) => signature,
+        };
+        checksum(&signature.to_bytes())
     }
 }

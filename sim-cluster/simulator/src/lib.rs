@@ -11,6 +11,7 @@ pub mod cli;
 pub mod crash_points;
 pub mod figures;
 pub mod forwarded;
+pub mod groups;
 pub mod marks;
 pub mod mutants;
 pub mod parallel;

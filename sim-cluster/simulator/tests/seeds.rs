@@ -78,3 +78,16 @@ fn forwarded_cycles_cost_no_honest_member_more_than_its_limits() {
         assert!(counts[what] > 50, "{what}");
     }
 }
+
+#[test]
+fn groups_outlive_absent_members_partitions_and_cheats() {
+    for seed in 0..9 {
+        assert_eq!(debal_simulator::groups::run(seed).violations, [], "seed {seed}");
+    }
+}
+
+#[test]
+fn a_member_of_twelve_sends_under_20_mb_a_day() {
+    let bytes = debal_simulator::groups::traffic_per_day(12);
+    assert!(bytes.is_some_and(|bytes| (5_000_000..20_000_000).contains(&bytes)), "{bytes:?}");
+}

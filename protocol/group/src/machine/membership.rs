@@ -2,7 +2,7 @@
 
 use super::Group;
 use crate::council::Admitted;
-use crate::crypto::{Crypto, Purpose, digest};
+use crate::crypto::{Crypto, checksum};
 use crate::error::{GroupError, JoinRefusal};
 use crate::invitation::Invitation;
 use crate::limits::{GUESTS_PER_VOTER, INVITATIONS, MEMBERS, MOTIONS_PER_VOTER, NAME_BYTES};
@@ -113,7 +113,7 @@ impl Group {
             return Err(GroupError::TooManyInvitations);
         }
         let expires_ms = time_ms.saturating_add(valid_ms);
-        let issued = Issued { secret: digest(Purpose::Checksum, &secret), expires_ms, used: false };
+        let issued = Issued { secret: checksum(&secret), expires_ms, used: false };
         self.invitations.push(issued);
         self.unsaved = true;
         Ok(Invitation {
@@ -156,7 +156,7 @@ impl Group {
         profile: Profile,
         now: Now,
     ) -> Result<(), JoinRefusal> {
-        let (secret, time_ms) = (digest(Purpose::Checksum, &secret), self.clock.time_ms(now));
+        let (secret, time_ms) = (checksum(&secret), self.clock.time_ms(now));
         let is_it = |issued: &Issued| issued.secret == secret && issued.expires_ms > time_ms;
         let issued = self.invitations.iter().find(|it| is_it(it)).ok_or(JoinRefusal::Expired)?;
         // A member may ask again: it can have missed the answer.

@@ -1,7 +1,7 @@
 //! What a member keeps across restarts (G18): a version byte, the content and its digest.
 
 use super::{Group, Issued};
-use crate::crypto::{Crypto, Purpose, digest};
+use crate::crypto::{Crypto, checksum};
 use crate::error::GroupError;
 use crate::limits::LAPSE_EPOCHS;
 use crate::records::{Change, Motion, Profile};
@@ -44,7 +44,7 @@ impl Group {
             lapsed: members.filter(|member| self.election.has_lapsed(member)).collect(),
         };
         let mut bytes = codec::encode(&snapshot).unwrap_or_default();
-        bytes.extend(digest(Purpose::Checksum, &bytes).0);
+        bytes.extend(checksum(&bytes).0);
         bytes
     }
 
@@ -55,7 +55,7 @@ impl Group {
     pub fn restore(crypto: Crypto, bytes: &[u8]) -> Result<Self, GroupError> {
         let snapshot = bytes
             .split_last_chunk()
-            .filter(|(content, sum)| digest(Purpose::Checksum, content).0 == **sum)
+            .filter(|(content, sum)| checksum(content).0 == **sum)
             .and_then(|(content, _)| codec::decode_record::<Snapshot>(content).ok())
             .filter(|it| it.version == VERSION && it.profile.identity == crypto.suite.node())
             .ok_or(GroupError::Damaged)?;

@@ -2,7 +2,7 @@
 //! learns the roster, how lost gossip is repaired, and how a partition reunites.
 
 use super::{Effect, Group};
-use crate::crypto::{Purpose, digest};
+use crate::crypto::checksum;
 use crate::limits::{PAGE_BYTES, ROUNDS};
 use crate::message::Message;
 use crate::records::{Change, Decision, Motion, Record};
@@ -58,7 +58,8 @@ impl Group {
 
     /// Equal at two members that have nothing to send each other.
     pub(super) fn state(&mut self) -> u64 {
-        short(&digest(Purpose::Roster, &&*self.inventory()), 0)
+        let ids: Vec<[u8; 32]> = self.inventory().iter().map(|id| id.0).collect();
+        short(&checksum(ids.as_flattened()), 0)
     }
 
     pub(super) fn greet_soon(&mut self, now: Now) {

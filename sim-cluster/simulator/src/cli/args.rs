@@ -18,6 +18,8 @@ simulate: the protocol core under virtual time, faults and an observer
                    forwarded, as in a group, with dishonest members
   --swaps          run swaps against faults and dishonest peers instead of cycles;
                    --story then lists the events of each seed
+  --groups         run the elections and rosters of groups: absence, partitions, cheats
+  --group-traffic  print what a member of 12, 50 and 256 sends in a day
   --marks          print every coverage mark
   --json           print the result as JSON
 

@@ -28,9 +28,9 @@ const INVALID: u8 = 3;
 
 /// Runs `simulate` with the arguments after its name.
 pub fn main_with(words: impl IntoIterator<Item = String>) -> ExitCode {
-    let (swaps, mut words): (Vec<_>, Vec<_>) =
-        words.into_iter().partition(|word| word == "--swaps");
-    // `Args` is released and cannot gain a field, so these two are taken out here.
+    // `Args` is released and cannot gain a field, so these are taken out here.
+    let is_world = |word: &String| ["--swaps", "--groups", "--group-traffic"].contains(&&**word);
+    let (worlds, mut words): (Vec<_>, Vec<_>) = words.into_iter().partition(is_world);
     let forwarded = words.windows(2).position(|pair| pair == ["--settlement", "forwarded"]);
     if let Some(at) = forwarded {
         words.drain(at..at + 2);
@@ -46,8 +46,16 @@ pub fn main_with(words: impl IntoIterator<Item = String>) -> ExitCode {
         println!("{HELP}");
         return ExitCode::SUCCESS;
     }
-    if !swaps.is_empty() {
-        return suites::main_with(&suites::SWAPS, &args);
+    if let Some(world) = worlds.first() {
+        return match world.as_str() {
+            _ if worlds.iter().any(|other| other != world) => {
+                eprintln!("simulate: choose one of {}", worlds.join(", "));
+                ExitCode::from(USAGE)
+            }
+            "--groups" => suites::main_with(&suites::GROUPS, &args),
+            "--group-traffic" => suites::group_traffic(&args),
+            _ => suites::main_with(&suites::SWAPS, &args),
+        };
     }
     if forwarded.is_some() {
         return suites::main_with(&suites::FORWARDED, &args);

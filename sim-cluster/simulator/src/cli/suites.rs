@@ -1,9 +1,10 @@
-//! `simulate --swaps` and `--settlement forwarded`: batches of seeds, and hunts for planted bugs.
+//! `simulate --swaps`, `--groups` and `--settlement forwarded`: batches of seeds, and hunts for
+//! planted bugs.
 
 use super::{Args, FAILED, HUNT_SEEDS, Progress, USAGE};
 use crate::parallel;
 use crate::swaps::{Outcome, Violation};
-use crate::{forwarded, swaps};
+use crate::{forwarded, groups, swaps};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -37,6 +38,30 @@ pub(super) const FORWARDED: Suite<debal_cycles::mutant::Mutant> = Suite {
     mutants: &forwarded::MUTANTS,
     planted: debal_cycles::mutant::COMPILED,
 };
+
+pub(super) const GROUPS: Suite<()> = Suite {
+    flag: "--groups",
+    run: |seed, _| groups::run(seed),
+    hunt: |(), _, _| None,
+    mutants: &[],
+    planted: false,
+};
+
+/// `simulate --group-traffic`.
+pub(super) fn group_traffic(args: &Args) -> ExitCode {
+    for members in [12, 50, 256] {
+        let Some(bytes) = groups::traffic_per_day(members) else {
+            eprintln!("simulate: a group of {members} elected no leader");
+            return ExitCode::from(FAILED);
+        };
+        if args.json {
+            println!("{}", json!({ "members": members, "bytes_sent_per_day": bytes }));
+        } else {
+            println!("{members:>3} members: each sends {:.1} MB a day", bytes as f64 / 1e6);
+        }
+    }
+    ExitCode::SUCCESS
+}
 
 pub(super) fn main_with<M: Copy + Sync>(suite: &Suite<M>, args: &Args) -> ExitCode {
     if args.nodes.is_some() || args.repeat.is_some() || args.crash_points || args.lightning {

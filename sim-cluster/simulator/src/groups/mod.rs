@@ -1,0 +1,215 @@
+//! Groups by seed: half of the members gone, a partition that heals, and members that cheat.
+//!
+//! Every run has hops of up to 1.5 s, lost messages, and one member whose clock is 5 minutes off.
+
+mod world;
+
+use crate::swaps::{Outcome, Violation};
+use debal_group::limits::FOUNDING_MS;
+use debal_group::{Group, NodeKey, Standing};
+use rand::Rng;
+use rand::seq::{IndexedRandom, SliceRandom};
+use std::collections::BTreeSet;
+use world::{EPOCH_MS, World, node};
+
+/// Epochs within which a group must have one roster and one leader again.
+const RECOVERY_EPOCHS: u64 = 6;
+const SUMMARY_BYTES: usize = 600;
+/// What each member adds to the plan and to the outcomes of an epoch.
+const PLAN_BYTES_PER_MEMBER: usize = 200;
+
+/// Returns the epochs that the group took to recover, or what did not hold.
+type Scenario = fn(&mut World) -> Result<u64, String>;
+
+const SCENARIOS: [(&str, Scenario); 3] =
+    [("absence", absence), ("partition", partition), ("cheating", cheating)];
+
+/// Runs each scenario on a group of 4 to 12 members.
+#[must_use]
+pub fn run(seed: u64) -> Outcome {
+    let mut outcome = Outcome::default();
+    for (rule, scenario) in SCENARIOS {
+        // In the first week the founder's invitees all become voters.
+        let world = settled_group(seed, rule == "cheating" || seed % 2 == 1);
+        match world.ok_or("no group was founded".into()).and_then(|mut it| scenario(&mut it)) {
+            Ok(epochs) => {
+                let what = format!("{rule}: one roster and one leader after {epochs} epochs");
+                outcome.story.push(what.clone());
+                outcome.counts.insert(what, 1);
+            }
+            Err(detail) => outcome.violations.push(Violation { rule, detail }),
+        }
+    }
+    outcome
+}
+
+fn settled_group(seed: u64, is_a_week_old: bool) -> Option<World> {
+    let mut world = World::new(seed, 4 + (seed % 9) as usize)?;
+    (world.delay_ms, world.loss) = (world.rng.random_range(20..=1_500), 0.01);
+    let wrong_clock = world.rng.random_range(0..world.hosts.len());
+    world.hosts[wrong_clock].skew_ms = if world.rng.random() { 300_000 } else { -300_000 };
+    if is_a_week_old {
+        world.skipped_ms += FOUNDING_MS;
+        (0..world.hosts.len()).try_for_each(|host| world.restart(host))?;
+    }
+    let percent = world.rng.random_range(0..100);
+    world.run_into_next_epoch(percent);
+    Some(world)
+}
+
+fn nodes_of(group: &Group, only_voters: bool) -> BTreeSet<NodeKey> {
+    let members = group.members().into_iter().filter(|member| member.voter || !only_voters);
+    members.map(|member| member.node).collect()
+}
+
+/// Runs until `hosts` have one roster and one leader; returns how many epochs began until then.
+fn recover(world: &mut World, hosts: &[usize]) -> Result<u64, String> {
+    let mut seen = BTreeSet::new();
+    for epochs in 1..=RECOVERY_EPOCHS {
+        world.run_into_next_epoch(45);
+        let groups = hosts.iter().map(|host| &world.hosts[*host].group);
+        seen = groups.map(|it| (it.roster_digest(), it.epoch(), it.leader())).collect();
+        if seen.len() == 1 && seen.iter().all(|(.., leader)| leader.is_some()) {
+            return Ok(epochs);
+        }
+    }
+    Err(format!("rosters, epochs and leaders after {RECOVERY_EPOCHS} epochs: {seen:?}"))
+}
+
+/// Half of the members are gone for good, the founder among them.
+fn absence(world: &mut World) -> Result<u64, String> {
+    let mut hosts: Vec<usize> = (0..world.hosts.len()).collect();
+    hosts[1..].shuffle(&mut world.rng);
+    let (gone, left) = hosts.split_at(hosts.len().div_ceil(2));
+    gone.iter().for_each(|host| world.stop(*host));
+    for host in left {
+        world.act(*host, |group, now| group.remove(node(0), now)).map_err(|it| it.to_string())?;
+    }
+    let epochs = recover(world, left)?;
+    let group = &world.hosts[left[0]].group;
+    if !left.iter().any(|host| group.leader() == Some(node(*host))) {
+        return Err("a member that is gone leads".into());
+    }
+    (nodes_of(group, true).len() == hosts.len())
+        .then_some(epochs)
+        .ok_or("a minority removed a member".into())
+}
+
+/// Members join, leave, restart and vote on all sides of a partition, which then heals.
+fn partition(world: &mut World) -> Result<u64, String> {
+    let mut hosts: Vec<usize> = (0..world.hosts.len()).collect();
+    hosts.shuffle(&mut world.rng);
+    let (leaver, targets, others) = (hosts[0], [hosts[1], hosts[2]], &hosts[3..]);
+    let sides = world.rng.random_range(2..=3);
+    hosts.iter().for_each(|host| world.hosts[*host].side = world.rng.random_range(0..sides));
+    world.partition();
+    let (mut joined, mut wishes, mut has_left) = (Vec::new(), BTreeSet::new(), false);
+    for _ in 0..world.rng.random_range(5..40) {
+        let (host, target) = (
+            others[world.rng.random_range(0..others.len())],
+            targets[world.rng.random_range(0..2)],
+        );
+        match world.rng.random_range(0..10) {
+            0 => joined.extend(world.admit(host)),
+            1 => world.restart(host).ok_or("a snapshot does not load")?,
+            // Somebody who stays has to hear it.
+            2 if !has_left && others.iter().any(|it| world.hosts[leaver].links.contains(it)) => {
+                has_left = world.hosts[leaver].group.standing() == Standing::Member;
+                let loss = std::mem::take(&mut world.loss);
+                world.act(leaver, Group::leave);
+                world.loss = loss;
+                world.run(2_000);
+            }
+            3 => {
+                world.hosts[host].side = world.rng.random_range(0..sides);
+                world.partition();
+            }
+            _ if world.act(host, |group, now| group.remove(node(target), now)).is_ok() => {
+                wishes.insert((target, host));
+            }
+            _ => {}
+        }
+        let pause_ms = *[0, 500, 5_000, EPOCH_MS].choose(&mut world.rng).unwrap_or(&0);
+        world.run(pause_ms);
+    }
+    world.hosts.iter_mut().for_each(|host| host.side = 0);
+    let staying = [others, &joined].concat();
+    let epochs = recover(world, &staying)?;
+    // What was undecided during the partition has time to be decided.
+    recover(world, &staying)?;
+    let group = &world.hosts[others[0]].group;
+    let (members, seats) = (nodes_of(group, false), nodes_of(group, true).len());
+    if let Some(lost) = staying.iter().find(|host| !members.contains(&node(**host))) {
+        return Err(format!("member {lost} is lost"));
+    }
+    if has_left && members.contains(&node(leaver)) {
+        return Err("a departure is lost".into());
+    }
+    for target in targets {
+        let votes = wishes.iter().filter(|(of, _)| *of == target).count();
+        match members.contains(&node(target)) {
+            true if 2 * votes > seats => return Err("a majority's removal is lost".into()),
+            false if 2 * votes <= hosts.len() - 2 => {
+                return Err("a minority removed a member".into());
+            }
+            _ => {}
+        }
+    }
+    Ok(epochs)
+}
+
+/// An inviter brings nodes of its own, which vote twice, withhold gossip and lie about the time.
+fn cheating(world: &mut World) -> Result<u64, String> {
+    let founders = world.hosts.len();
+    let inviter = world.rng.random_range(0..founders);
+    let honest: Vec<usize> = (0..founders).filter(|host| *host != inviter).collect();
+    let mut cheats = vec![inviter];
+    for _ in 0..world.rng.random_range(founders..founders + 3) {
+        let inviter = cheats[world.rng.random_range(0..cheats.len())];
+        cheats.extend(world.admit(inviter));
+    }
+    for host in cheats.clone() {
+        for other in honest.iter().take(2).chain(cheats.iter().rev().take(2)).copied() {
+            let cast = if honest.contains(&other) { Group::remove } else { Group::promote };
+            // Guests are refused, and so are votes on those who need none.
+            let _ = world.act(host, |group, now| cast(group, node(other), now));
+        }
+        world.hosts[host].sabotages = world.rng.random();
+    }
+    // Two hosts with one key hear different things, and so vote differently.
+    let twin = world.clone_host(inviter).ok_or("a snapshot does not load")?;
+    world.hosts[twin].skew_ms = 86_400_000;
+    world.clone_host(inviter);
+    world.run_into_next_epoch(0);
+    let epochs = recover(world, &honest)?;
+    let voters = nodes_of(&world.hosts[honest[0]].group, true);
+    if !honest.iter().all(|host| voters.contains(&node(*host))) {
+        return Err("the cheats removed a member".into());
+    }
+    let is_minority = voters.len() < 2 * honest.len();
+    is_minority.then_some(epochs).ok_or(format!(
+        "{} of {} voters are honest",
+        honest.len(),
+        voters.len()
+    ))
+}
+
+/// Bytes that the average member of a group sends in a day: its elections, a summary from each
+/// member, and a plan and outcomes, over one epoch. `None` if no such group can be founded, or if
+/// it elects no leader.
+#[must_use]
+pub fn traffic_per_day(members: usize) -> Option<u64> {
+    let mut world = World::new(0, members)?;
+    world.run(EPOCH_MS - 1);
+    world.hosts.iter_mut().for_each(|host| host.bytes_sent = 0);
+    world.run(EPOCH_MS / 10);
+    let leader = (0..members).find(|host| world.hosts[0].group.leader() == Some(node(*host)))?;
+    let summaries = (0..members).map(|host| (host, SUMMARY_BYTES));
+    for (host, size) in summaries.chain([(leader, PLAN_BYTES_PER_MEMBER * members)]) {
+        let bytes = world.act(host, |group, now| group.wrap(vec![0; size], now));
+        world.publish(host, bytes);
+    }
+    world.run(EPOCH_MS / 10 * 9);
+    let sent: u64 = world.hosts.iter().map(|host| host.bytes_sent).sum();
+    Some(sent / members as u64 * (86_400_000 / EPOCH_MS))
+}

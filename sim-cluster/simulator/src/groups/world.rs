@@ -1,0 +1,357 @@
+//! Members of one group under virtual time: a few links each, flooded gossip, delays and losses.
+//!
+//! Links are made as the agent makes them: up to four, and now and then one to a member that
+//! seems offline.
+
+use crate::suite::FastSuite;
+use debal_crypto::{NodeId, Signature, Suite};
+use debal_group::{Charter, Crypto, Effect, Group, NodeKey, Profile, Standing, Verdict};
+use debal_protocol::Now;
+use rand::seq::IndexedRandom;
+use rand::{Rng, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+use std::sync::Arc;
+
+pub(super) const EPOCH_MS: u64 = 600_000;
+const CREATED_MS: u64 = 1_800_000_000_000;
+const LINKS: usize = 4;
+const DIAL_EVERY_MS: u64 = EPOCH_MS / 4;
+/// What gossipsub, yamux, noise and a Lightning frame add to one copy of a message.
+const GOSSIP_OVERHEAD_BYTES: u64 = 260;
+/// The same for a direct message, with its stream and its acknowledgement.
+const DIRECT_OVERHEAD_BYTES: u64 = 400;
+
+struct Gossip {
+    number: u64,
+    source: NodeId,
+    bytes: Vec<u8>,
+}
+
+enum Event {
+    Tick,
+    Dial,
+    Gossip { from: usize, message: Rc<Gossip> },
+    Direct { from: usize, bytes: Vec<u8> },
+}
+
+pub(super) struct Host {
+    /// Whose keys it has; a cheating voter runs two hosts with the same.
+    pub(super) keys: usize,
+    pub(super) identity: NodeId,
+    pub(super) group: Group,
+    pub(super) running: bool,
+    /// Only hosts on one side of a partition reach each other.
+    pub(super) side: u8,
+    pub(super) skew_ms: i64,
+    /// Forwards no gossip, and sends damaged copies of its own.
+    pub(super) sabotages: bool,
+    pub(super) links: BTreeSet<usize>,
+    pub(super) bytes_sent: u64,
+    seen: BTreeSet<u64>,
+    tick_at: u64,
+}
+
+pub(super) struct World {
+    seed: u64,
+    pub(super) rng: ChaCha8Rng,
+    pub(super) hosts: Vec<Host>,
+    charter: Charter,
+    /// Longest delay of one hop.
+    pub(super) delay_ms: u64,
+    /// Share of messages that are lost.
+    pub(super) loss: f64,
+    now_ms: u64,
+    /// Added to all wall clocks, to skip time.
+    pub(super) skipped_ms: u64,
+    queue: BTreeMap<(u64, u64), (usize, Event)>,
+    sequence: u64,
+}
+
+pub(super) fn node(keys: usize) -> NodeKey {
+    let mut key = [2; 33];
+    key[1..9].copy_from_slice(&(keys as u64).to_be_bytes());
+    key.into()
+}
+
+fn crypto(seed: u64, keys: usize) -> Crypto {
+    Crypto::new(Arc::new(FastSuite::new(seed, keys)), |_, _| true)
+}
+
+impl World {
+    /// A group of `members` voters; host 0 is the founder.
+    pub(super) fn new(seed: u64, members: usize) -> Option<Self> {
+        let charter =
+            Charter::new("simulated", EPOCH_MS, CREATED_MS, FastSuite::new(seed, 0).node());
+        let mut world = Self {
+            seed,
+            rng: ChaCha8Rng::seed_from_u64(seed),
+            hosts: Vec::new(),
+            charter: charter.ok()?,
+            delay_ms: 100,
+            loss: 0.0,
+            now_ms: 0,
+            skipped_ms: 0,
+            queue: BTreeMap::new(),
+            sequence: 0,
+        };
+        let founders = (0..members).map(|keys| (crypto(seed, keys), world.profile(keys))).collect();
+        for (keys, group) in
+            Group::found_together(&world.charter, founders).ok()?.into_iter().enumerate()
+        {
+            world.add(keys, group, 0);
+        }
+        Some(world)
+    }
+
+    fn profile(&self, keys: usize) -> Profile {
+        let signatures = (String::new(), Signature::from_bytes(&[0; 64]));
+        Profile::new(
+            &crypto(self.seed, keys),
+            &self.charter.id(),
+            node(keys),
+            signatures,
+            self.now_ms,
+        )
+    }
+
+    fn add(&mut self, keys: usize, group: Group, side: u8) -> usize {
+        let (identity, host) = (group.profile().identity, self.hosts.len());
+        self.hosts.push(Host {
+            keys,
+            identity,
+            group,
+            running: true,
+            side,
+            skew_ms: 0,
+            sabotages: false,
+            links: BTreeSet::new(),
+            bytes_sent: 0,
+            seen: BTreeSet::new(),
+            tick_at: u64::MAX,
+        });
+        self.act(host, Group::tick);
+        let first_dial_ms = self.rng.random_range(500..5_000);
+        self.schedule(first_dial_ms, host, Event::Dial);
+        host
+    }
+
+    fn now(&self, host: usize) -> Now {
+        let wall_ms = CREATED_MS + self.skipped_ms + self.now_ms;
+        Now {
+            tick_ms: self.now_ms,
+            wall_ms: wall_ms.saturating_add_signed(self.hosts[host].skew_ms),
+        }
+    }
+
+    fn schedule(&mut self, after_ms: u64, host: usize, event: Event) {
+        self.sequence += 1;
+        self.queue.insert((self.now_ms + after_ms, self.sequence), (host, event));
+    }
+
+    /// Calls a member, then sends as the agent does.
+    pub(super) fn act<T>(&mut self, host: usize, call: impl FnOnce(&mut Group, Now) -> T) -> T {
+        let now = self.now(host);
+        let it = &mut self.hosts[host];
+        let result = call(&mut it.group, now);
+        let (effects, due_ms) = (it.group.take_effects(), it.group.next_tick_ms(now).max(1));
+        if self.now_ms + due_ms < it.tick_at {
+            it.tick_at = self.now_ms + due_ms;
+            self.schedule(due_ms, host, Event::Tick);
+        }
+        for effect in effects {
+            match effect {
+                Effect::Publish(bytes) => self.publish(host, bytes),
+                Effect::Send(peer, bytes) => {
+                    let to =
+                        self.hosts[host].links.iter().find(|it| self.hosts[**it].identity == peer);
+                    let Some(to) = to.copied() else { continue };
+                    let size = bytes.len() as u64 + DIRECT_OVERHEAD_BYTES;
+                    self.transmit(host, to, size, Event::Direct { from: host, bytes });
+                }
+                _ => {}
+            }
+        }
+        result
+    }
+
+    pub(super) fn publish(&mut self, host: usize, bytes: Vec<u8>) {
+        let mut copies = vec![bytes];
+        if self.hosts[host].sabotages {
+            let mut damaged = copies[0].clone();
+            let at = self.rng.random_range(0..damaged.len());
+            damaged[at] = self.rng.random();
+            copies.push(damaged);
+        }
+        for bytes in copies {
+            self.sequence += 1;
+            let message =
+                Gossip { number: self.sequence, source: self.hosts[host].identity, bytes };
+            self.hosts[host].seen.insert(message.number);
+            self.flood(host, host, &Rc::new(message));
+        }
+    }
+
+    fn flood(&mut self, host: usize, except: usize, message: &Rc<Gossip>) {
+        for to in self.hosts[host].links.clone().into_iter().filter(|to| *to != except) {
+            let event = Event::Gossip { from: host, message: Rc::clone(message) };
+            self.transmit(host, to, message.bytes.len() as u64 + GOSSIP_OVERHEAD_BYTES, event);
+        }
+    }
+
+    fn transmit(&mut self, from: usize, to: usize, size: u64, event: Event) {
+        self.hosts[from].bytes_sent += size;
+        if !self.rng.random_bool(self.loss) {
+            let delay_ms = self.rng.random_range(self.delay_ms / 10..=self.delay_ms);
+            self.schedule(delay_ms, to, event);
+        }
+    }
+
+    /// Runs to this share of the next epoch, in percent.
+    pub(super) fn run_into_next_epoch(&mut self, percent: u64) {
+        let elapsed_ms = (self.now_ms + self.skipped_ms) % EPOCH_MS;
+        self.run(EPOCH_MS - elapsed_ms + EPOCH_MS / 100 * percent);
+    }
+
+    pub(super) fn run(&mut self, ms: u64) {
+        let end_ms = self.now_ms + ms;
+        while let Some(next) = self.queue.first_entry().filter(|next| next.key().0 <= end_ms) {
+            let ((at_ms, _), (host, event)) = next.remove_entry();
+            self.now_ms = at_ms;
+            if self.hosts[host].running {
+                self.handle(host, event);
+            }
+        }
+        self.now_ms = end_ms;
+    }
+
+    fn handle(&mut self, host: usize, event: Event) {
+        match event {
+            Event::Tick if self.hosts[host].tick_at == self.now_ms => {
+                self.hosts[host].tick_at = u64::MAX;
+                self.act(host, Group::tick);
+            }
+            Event::Tick => {}
+            Event::Dial if self.hosts[host].group.standing() == Standing::Ended => self.stop(host),
+            Event::Dial => {
+                self.dial(host);
+                self.schedule(DIAL_EVERY_MS, host, Event::Dial);
+            }
+            Event::Gossip { from, message } => {
+                if self.hosts[host].links.contains(&from)
+                    && self.hosts[host].seen.insert(message.number)
+                {
+                    let verdict = self.act(host, |it, now| {
+                        it.receive_gossip(message.source, &message.bytes, now)
+                    });
+                    if verdict == Verdict::Accept && !self.hosts[host].sabotages {
+                        self.flood(host, from, &message);
+                    }
+                }
+            }
+            Event::Direct { from, bytes } if self.hosts[host].links.contains(&from) => {
+                let peer = self.hosts[from].identity;
+                self.act(host, |group, now| group.receive_direct(peer, &bytes, now));
+            }
+            Event::Direct { .. } => {}
+        }
+    }
+
+    fn dial(&mut self, host: usize) {
+        let it = &self.hosts[host];
+        let linked: BTreeSet<_> = it.links.iter().map(|link| self.hosts[*link].identity).collect();
+        let mut members = it.group.members();
+        members
+            .retain(|member| member.identity != it.identity && !linked.contains(&member.identity));
+        let offline: Vec<_> =
+            members.iter().filter(|it| !it.online).map(|it| it.identity).collect();
+        let probe = offline.choose(&mut self.rng).copied();
+        let mut others: Vec<_> = members.iter().map(|member| member.identity).collect();
+        while self.hosts[host].links.len() < LINKS && !others.is_empty() {
+            let other = others.swap_remove(self.rng.random_range(0..others.len()));
+            self.link_identity(host, other);
+        }
+        probe.into_iter().for_each(|other| self.link_identity(host, other));
+    }
+
+    fn link_identity(&mut self, host: usize, identity: NodeId) {
+        let having: Vec<_> =
+            (0..self.hosts.len()).filter(|it| self.hosts[*it].identity == identity).collect();
+        if let Some(other) = having.choose(&mut self.rng).copied() {
+            self.link(host, other);
+        }
+    }
+
+    fn link(&mut self, one: usize, other: usize) {
+        let (a, b) = (&self.hosts[one], &self.hosts[other]);
+        let knows = |host: &Host, peer: &Host| {
+            host.links.iter().any(|it| self.hosts[*it].identity == peer.identity)
+        };
+        if !b.running || a.side != b.side || knows(a, b) || knows(b, a) {
+            return;
+        }
+        self.hosts[one].links.insert(other);
+        self.hosts[other].links.insert(one);
+        for (host, peer) in [(one, other), (other, one)] {
+            let peer = self.hosts[peer].identity;
+            self.act(host, |group, now| group.connected(peer, now));
+        }
+    }
+
+    fn unlink(&mut self, host: usize, keep: impl Fn(&Host, &Host) -> bool) {
+        for other in self.hosts[host].links.clone() {
+            if !keep(&self.hosts[host], &self.hosts[other]) {
+                for (one, peer) in [(host, other), (other, host)] {
+                    let identity = self.hosts[peer].identity;
+                    self.hosts[one].links.remove(&peer);
+                    self.hosts[one].group.disconnected(&identity);
+                }
+            }
+        }
+    }
+
+    /// Cuts the links between different sides.
+    pub(super) fn partition(&mut self) {
+        (0..self.hosts.len()).for_each(|host| self.unlink(host, |a, b| a.side == b.side));
+    }
+
+    pub(super) fn stop(&mut self, host: usize) {
+        self.hosts[host].running = false;
+        self.unlink(host, |_, _| false);
+    }
+
+    /// A second host from what `host` has stored.
+    pub(super) fn clone_host(&mut self, host: usize) -> Option<usize> {
+        let Host { keys, side, ref group, .. } = self.hosts[host];
+        let group = Group::restore(crypto(self.seed, keys), &group.snapshot()).ok()?;
+        Some(self.add(keys, group, side))
+    }
+
+    /// A new start from what it stores.
+    pub(super) fn restart(&mut self, host: usize) -> Option<()> {
+        self.unlink(host, |_, _| false);
+        let it = &mut self.hosts[host];
+        it.group = Group::restore(crypto(self.seed, it.keys), &it.group.snapshot()).ok()?;
+        self.act(host, Group::tick);
+        self.dial(host);
+        Some(())
+    }
+
+    /// A newcomer on the inviter's side tries to join for 90 s; returns it if it is admitted.
+    pub(super) fn admit(&mut self, inviter: usize) -> Option<usize> {
+        let (secret, keys) = (self.rng.random(), self.hosts.len());
+        let invitation = self.act(inviter, |it, now| it.invite(secret, EPOCH_MS, &[], now)).ok()?;
+        let group = Group::join(crypto(self.seed, keys), &invitation, self.profile(keys)).ok()?;
+        let host = self.add(keys, group, self.hosts[inviter].side);
+        self.link(host, inviter);
+        for _ in 0..9 {
+            self.run(10_000);
+            if self.hosts[host].group.standing() == Standing::Member {
+                return Some(host);
+            }
+        }
+        self.stop(host);
+        None
+    }
+}

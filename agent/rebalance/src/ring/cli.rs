@@ -57,10 +57,10 @@ enum Command {
     Keep {
         #[command(flatten)]
         ring: Ring,
-        /// The network's name.
+        /// The group's name.
         #[arg(long, value_name = "NAME")]
         name: Option<String>,
-        /// When it begins, Unix milliseconds; in a day if nobody says.
+        /// Found a version 1 network that begins then, in Unix milliseconds, instead of a group.
         #[arg(long, value_name = "MS")]
         genesis_unix_ms: Option<u64>,
         /// The lines that members sent: says who is missing.

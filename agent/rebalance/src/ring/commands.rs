@@ -328,9 +328,14 @@ pub(super) async fn kept(
 ) -> Result<Shown, Failure> {
     let read = look(node).await?;
     let circle = Circle::new(&read, listed, true)?;
+    let founds_network = founding.1.is_some();
     let plan = keep::plan(&read, &circle, founding, lines);
     let code = if plan.members.iter().any(|one| one.line == Some(false)) { 4 } else { 0 };
     let cron = cron_command(&read, &circle, (ring, listed));
-    let text = keep::text_with(&plan, &file_and_node(ring, &Path::to_owned), &cron);
+    let text = if founds_network {
+        keep::text_with(&plan, &file_and_node(ring, &Path::to_owned), &cron)
+    } else {
+        keep::group_text(&plan, &crate::names::hex(&read.info.key), &cron)
+    };
     Ok(Shown { code, text, json: json!(plan) })
 }

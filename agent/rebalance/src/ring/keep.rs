@@ -1,7 +1,7 @@
 //! How the members' agents keep the ring in the middle from then on, each beside its own node.
 //!
-//! It explains and checks; founding a network is `debal member` and `debal genesis`. It must never
-//! write a line for somebody else: each is signed by its member's node.
+//! It only explains and checks: a group is formed by `debal group`, a version 1 network by `debal
+//! member` and `debal genesis`.
 
 use super::circle::Circle;
 use crate::ask::Read;
@@ -93,6 +93,25 @@ pub fn plan(
         genesis_unix_ms: genesis_unix_ms.unwrap_or_else(|| whole(read.now_s.saturating_mul(1_000))),
         members: circle.links.iter().map(founder).collect(),
     }
+}
+
+/// How the ring's members form a group; `own` is this node's key.
+pub(super) fn group_text(plan: &Plan, own: &str, cron: &str) -> String {
+    let invitation = |member: &Founder| {
+        let name: String = debal_text::visible(&member.name).chars().take(40).collect();
+        format!("     debal group invite     # for {name}\n")
+    };
+    let invitations: String =
+        plan.members.iter().filter(|it| it.key != own).map(invitation).collect();
+    format!(
+        "If the members run DEBAL in a group, their agents keep the ring balanced.\n\n\
+         1. Each member starts `debal agent` beside its node (docs/groups.md).\n\n\
+         2. You create the group, and send each member its own invitation:\n\n     \
+         debal group create {}\n{invitations}\n\
+         3. Each runs `debal group join INVITATION`; `debal group status` shows who has.\n\n\
+         Until then, cron can balance the ring from your node:\n\n  0 4 * * 1  {cron}\n",
+        debal_text::shell_word(&plan.network)
+    )
 }
 
 /// The plan in words, with every command ready to be pasted.

@@ -117,9 +117,12 @@ async fn what_the_ring_carries_is_found_when_the_wish_is_too_much() {
 async fn the_founding_is_explained_and_missing_lines_are_named() {
     let (network, ring) = (ring([0; 4]), (&options(None), &members("ada bob cyd me")));
     let plan = kept(&network, ring, (None, None), None).await.unwrap();
-    for words in ["debal member", "--network ring-me", "--htlc", "debal ring balance /"] {
+    for words in ["debal group create ring-me\n", "# for cyd\n", "debal ring balance /"] {
         assert!(plan.text.contains(words), "{words}: {}", plan.text);
     }
+    assert_eq!(plan.text.matches("debal group invite").count(), 3);
+    let network_plan = kept(&network, ring, (None, Some(5)), None).await.unwrap();
+    assert!(network_plan.text.contains("--network ring-me --genesis-unix-ms 5 --htlc"));
     let keys: Vec<String> = plan.json["members"]
         .as_array()
         .unwrap()

@@ -1,13 +1,12 @@
 //! Chaos on forwarded cycles: members' agents and any LDK nodes are killed, paused and cut off,
 //! while one member never pays its rebates.
 //!
-//! Members rebalance to their target, so that there are cycles from the first epoch on. Faults wait
-//! for a circular payment to be in flight, and then strike its opener or a node on its route.
+//! Faults wait for a cycle to be in flight, and then strike its opener or a node on its route.
 
 use super::proxy::{Link, Proxies};
 use super::runner::{ChaosPlan, ChaosReport, Measured, Struck, mean, report};
 use crate::error::ClusterError;
-use crate::group::{self, Accounts, RebalancingFigures, Setup};
+use crate::group::{self, Accounts, LAPSE_LIMIT, RebalancingFigures, Setup};
 use crate::launch::lightning::failed;
 use crate::launch::{Agent, Cluster, Signal, Starter, free_ports, start_lightning};
 use crate::random;
@@ -34,7 +33,8 @@ const FAULT_MS: (u64, u64) = (100, 4_000);
 const REST_MS: (u64, u64) = (500, 3_000);
 /// Time after healing for cycles to end and rebates to be paid.
 const HEAL_LIMIT: Duration = Duration::from_secs(120);
-const HOUR_MS: u64 = 3_600_000;
+const MINUTE_MS: u64 = 60_000;
+const HOUR_MS: u64 = 60 * MINUTE_MS;
 
 /// What chaos on a group reports beyond [`ChaosReport`].
 #[derive(Clone, Debug, Default, Serialize)]
@@ -104,7 +104,7 @@ pub(crate) async fn chaos(
     let ChaosPlan { seed, epoch_ms, .. } = *plan;
     let (proxies, listeners) = behind_proxies(members.len()).await?;
     let listeners = &listeners;
-    let setup = Setup { members, seed, epoch_ms, mode: "act", enforce_target: true, listeners };
+    let setup = Setup { members, seed, epoch_ms, mode: "act", many_cycles: true, listeners };
     let cluster = setup.start(&network, &plan.directory.join("agents"), starter).await?;
     let (agents, defaulter) = (cluster.agents(), members.last().copied());
     progress.stage(&format!("{} agents form a group", agents.len()));
@@ -129,7 +129,9 @@ pub(crate) async fn chaos(
     progress.stage("healed; waiting for cycles and rebates, then auditing");
     let healed = Instant::now();
     let Faults { mut cluster, network, struck, in_flight, proxies: _open, .. } = faults;
-    let accounts = Accounts::settle(&network, &agents, defaulter, HEAL_LIMIT).await?;
+    // A run of seconds does not wait minutes for consents to lapse.
+    let limit = if plan.duration_ms < MINUTE_MS { HEAL_LIMIT } else { LAPSE_LIMIT };
+    let accounts = Accounts::settle(&network, &agents, defaulter, limit).await?;
     let mut audit = audit_of_ldk(&network.settle(HEAL_LIMIT).await.map_err(failed)?, &graph);
     let summary = audit_members(plan, &agents, &accounts, &mut audit).await?;
     let settled_s = audit.is_clean().then(|| healed.elapsed().as_secs_f64());

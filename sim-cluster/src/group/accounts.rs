@@ -16,6 +16,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
+/// Time within which every unused consent has lapsed.
+pub(crate) const LAPSE_LIMIT: Duration = Duration::from_secs(180);
 /// Less than this is never billed.
 const MIN_INVOICE_MSAT: i64 = 1_000;
 
@@ -106,7 +108,8 @@ impl Accounts {
     }
 
     /// Waits for open cycles, has all rebates fall due, and reads the accounts once they are paid
-    /// or `limit` has passed. No payment is expected from the `defaulter`.
+    /// or `limit` has passed. No payment is expected from the `defaulter`. A consent whose opener was
+    /// killed lapses only after two minutes, which is awaited if `limit` allows it.
     pub(crate) async fn settle(
         network: &LdkNetwork,
         agents: &[Arc<Agent>],
@@ -116,7 +119,10 @@ impl Accounts {
         let deadline = Instant::now() + limit;
         let defaulter = defaulter.map(|index| network.members[index].key.to_string());
         loop {
-            let accounts = Self::read(network, agents, true).await?;
+            let mut accounts = Self::read(network, agents, true).await?;
+            if limit < LAPSE_LIMIT {
+                accounts.members.iter_mut().for_each(|member| member.open_cycles = 0);
+            }
             let unpaid = accounts.members.iter().any(|member| {
                 let mut others = member.rebates.accounts.iter();
                 others.any(|it| {

@@ -1,13 +1,13 @@
 //! Agents beside some of a network's LDK nodes, each alone or as a group of protocol version 2.
 //!
-//! The agents have the shipped defaults, except for their mode and the length of an epoch. They
-//! form their group by the requests behind `debal group create`, `invite` and `join`.
+//! The agents have the shipped defaults, except as [`Setup`] says. They form their group by the
+//! requests behind `debal group create`, `invite` and `join`.
 
 mod accounts;
 mod control;
 mod members;
 
-pub(crate) use accounts::{Accounts, RebalancingFigures};
+pub(crate) use accounts::{Accounts, LAPSE_LIMIT, RebalancingFigures};
 pub(crate) use control::CycleRow;
 pub(crate) use members::{default_count, draw_members};
 
@@ -36,8 +36,8 @@ pub(crate) struct Setup<'a> {
     pub(crate) epoch_ms: u64,
     /// Their `rebalancing.mode`.
     pub(crate) mode: &'static str,
-    /// Their `rebalancing.enforce_target`.
-    pub(crate) enforce_target: bool,
+    /// Departs from the defaults, so that there are many small cycles and no lone payments.
+    pub(crate) many_cycles: bool,
     /// The TCP port of each member, and the address by which the others reach it.
     pub(crate) listeners: &'a [(u16, SocketAddrV4)],
 }
@@ -69,8 +69,28 @@ impl Setup<'_> {
         let (listen, ldk) = (format!("/ip4/127.0.0.1/tcp/{port}"), node.control.to_string());
         let announce = format!("/ip4/{}/tcp/{}", at.ip(), at.port());
         let interval_s = u32::try_from(self.epoch_ms.div_ceil(1_000)).unwrap_or(u32::MAX);
-        let Self { mode, enforce_target, .. } = *self;
+        let mode = self.mode;
+        let mut rebalancing = toml::toml! {
+            enabled = false
+            mode = mode
+            interval_s = interval_s
+        };
+        let mut caps = toml::Table::new();
+        if self.many_cycles {
+            rebalancing.extend(toml::toml! {
+                enforce_target = true
+                min_payment_sat = 10_000
+                fees_peer_sat = 0
+                cooldown_h = 0
+            });
+            caps = toml::toml! {
+                cycle_max_sat = 30_000
+                pair_cooldown_s = 0
+            };
+        }
         toml::toml! {
+            rebalancing = rebalancing
+            caps = caps
             data_dir = data_dir
             listen = [listen]
             announce = [announce]
@@ -79,12 +99,6 @@ impl Setup<'_> {
             [lightning]
             ldk = ldk
             ldk_token = token
-
-            [rebalancing]
-            enabled = false
-            mode = mode
-            interval_s = interval_s
-            enforce_target = enforce_target
         }
     }
 }

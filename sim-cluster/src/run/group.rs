@@ -108,7 +108,7 @@ impl<'a> Running<'a> {
         let mode = if arm == Arm::Off { "observe" } else { "act" };
         let RunPlan { seed, epoch_ms, .. } = *plan;
         let listeners = &group::direct_listeners(members.len())?;
-        let setup = Setup { members, seed, epoch_ms, mode, enforce_target: false, listeners };
+        let setup = Setup { members, seed, epoch_ms, mode, many_cycles: false, listeners };
         let cluster = setup.start(&network, &plan.directory.join(name), starter).await?;
         let agents = cluster.agents();
         let keys: Vec<String> = network.members.iter().map(|node| node.key.to_string()).collect();

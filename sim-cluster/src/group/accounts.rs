@@ -108,8 +108,8 @@ impl Accounts {
     }
 
     /// Waits for open cycles, has all rebates fall due, and reads the accounts once they are paid
-    /// or `limit` has passed. No payment is expected from the `defaulter`. A consent whose opener was
-    /// killed lapses only after two minutes, which is awaited if `limit` allows it.
+    /// or `limit` has passed. No payment is expected from the `defaulter`. A consent whose opener
+    /// was killed lapses only after two minutes, which is awaited if `limit` allows it.
     pub(crate) async fn settle(
         network: &LdkNetwork,
         agents: &[Arc<Agent>],

@@ -12,6 +12,10 @@ use debal_cln::payments::rebates::{Invoice, InvoiceStatus, PayStatus, Rebates};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
+use std::time::Duration;
+
+/// `xpay` can fail while another part still waits to be sent. By then that part is listed.
+const LATE_PARTS: Duration = Duration::from_secs(3);
 
 /// One Core Lightning node.
 #[derive(Debug)]
@@ -105,6 +109,9 @@ impl RebateNode for ClnRebates {
             return Ok(state);
         }
         let paid = self.cln.pay(invoice, max_fee_msat, MAX_CLTV_DELTA, RETRY_S).await;
+        if matches!(paid, Err(debal_cln::Error::Refused { .. })) {
+            tokio::time::sleep(LATE_PARTS).await;
+        }
         match (self.payment_state(hash).await?, paid) {
             (state @ (PaymentState::Pending | PaymentState::Succeeded { .. }), _) => Ok(state),
             (_, Err(debal_cln::Error::Refused { reason, .. })) => {

@@ -14,6 +14,7 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::json;
 use std::path::PathBuf;
+use std::time::{SystemTime, UNIX_EPOCH};
 
 const INVOICE: &str = "invoice";
 const LIST_INVOICES: &str = "listinvoices";
@@ -24,6 +25,8 @@ const PAY: &str = "pay";
 const LIST_PAYS: &str = "listpays";
 
 const WRONG_PARAMETERS: i64 = -32_602;
+/// A pending payment that no channel carries after this many seconds never left.
+const LOST_AFTER_S: u64 = 600;
 /// Most forwards of one reading.
 const MAX_FORWARDS: usize = 10_000_000;
 
@@ -134,11 +137,36 @@ struct Pays {
 #[derive(Deserialize)]
 struct Pay {
     status: String,
+    created_at: Option<u64>,
     amount_msat: Option<Msat>,
     amount_sent_msat: Option<Msat>,
 }
 
+/// All channels, closing ones included.
+#[derive(Deserialize)]
+struct AllChannels {
+    channels: Vec<ChannelHtlcs>,
+}
+
+#[derive(Deserialize)]
+struct ChannelHtlcs {
+    #[serde(default)]
+    htlcs: Vec<Htlc>,
+}
+
+#[derive(Deserialize)]
+struct Htlc {
+    payment_hash: String,
+}
+
 impl Pays {
+    /// Whether it is pending, and only by attempts that began long ago.
+    fn is_stale(&self, now_s: u64) -> bool {
+        let is_old = |at_s: u64| now_s.saturating_sub(at_s) >= LOST_AFTER_S;
+        let mut open = self.pays.iter().filter(|pay| pay.status != "failed");
+        self.status() == PayStatus::Pending && open.all(|pay| pay.created_at.is_some_and(is_old))
+    }
+
     /// Each run of a paying plugin has an entry of its own.
     fn status(&self) -> PayStatus {
         if let Some(paid) = self.pays.iter().find(|pay| pay.status == "complete") {
@@ -281,13 +309,44 @@ impl Rebates {
     /// # Errors
     /// Those of any read.
     pub async fn payment(&self, hash: &str) -> Result<PayStatus> {
-        Ok(self.cln.call::<Pays>(LIST_PAYS, json!({"payment_hash": hash})).await?.status())
+        let now_s = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+        let pays = self.pays(hash).await?;
+        // lightningd stores a payment before its HTLC, and after a crash between the two lists it
+        // as pending for ever.
+        if !pays.is_stale(now_s) || self.carries(hash).await? {
+            return Ok(pays.status());
+        }
+        // Its HTLC may have been settled between the two readings.
+        let pays = self.pays(hash).await?;
+        Ok(if pays.is_stale(now_s) { PayStatus::Failed } else { pays.status() })
+    }
+
+    async fn pays(&self, hash: &str) -> Result<Pays> {
+        self.cln.call(LIST_PAYS, json!({"payment_hash": hash})).await
+    }
+
+    async fn carries(&self, hash: &str) -> Result<bool> {
+        let all: AllChannels = self.cln.call(LIST_PEER_CHANNELS, json!({})).await?;
+        let mut htlcs = all.channels.iter().flat_map(|channel| &channel.htlcs);
+        Ok(htlcs.any(|htlc| htlc.payment_hash == hash))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_payment_that_is_pending_since_long_ago_is_stale() {
+        let is_stale = |attempts: &[(&str, u64)]| {
+            let pay = |(state, at_s): &(&str, u64)| json!({"status": state, "created_at": at_s});
+            let pays: Vec<_> = attempts.iter().map(pay).collect();
+            Pays::deserialize(json!({ "pays": pays })).unwrap().is_stale(1_000)
+        };
+        assert!(is_stale(&[("pending", 400), ("failed", 999)]));
+        assert!(!is_stale(&[("pending", 401)]));
+        assert!(!is_stale(&[("pending", 0), ("complete", 0)]));
+    }
 
     #[test]
     fn a_payment_has_failed_only_if_every_attempt_has() {

@@ -119,6 +119,32 @@ impl Bound {
     }
 }
 
+/// What is left of a direction's bounds.
+///
+/// A depleted channel mostly stays so, and is otherwise refilled by a large amount. An upper bound
+/// therefore either still holds or has widened, and the second grows more likely as it fades.
+#[derive(Clone, Copy)]
+struct Faded {
+    widened: Bound,
+    holding: Bound,
+    /// The probability that it has widened.
+    doubt: f64,
+}
+
+impl Faded {
+    fn new(found: Bound, widened: Bound) -> Self {
+        let holding = Bound { high_sat: found.high_sat.max(widened.low_sat), ..widened };
+        let [gone, whole] =
+            [widened.high_sat, found.usable_sat].map(|sat| sat.saturating_sub(found.high_sat));
+        Self { widened, holding, doubt: gone as f64 / whole.max(1) as f64 }
+    }
+
+    fn chance(&self, shape: &Shape, sat: u64) -> f64 {
+        let widened = if self.doubt > 0.0 { self.widened.chance(shape, sat) } else { 0.0 };
+        self.doubt * widened + (1.0 - self.doubt) * self.holding.chance(shape, sat)
+    }
+}
+
 /// A bound, and where it comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Entry {
@@ -253,10 +279,9 @@ impl Beliefs {
         self.estimates = Estimates::new(graph, prior, known).map(Arc::new);
     }
 
-    /// The number of channels with bounds.
-    #[must_use]
-    pub fn known_channels(&self) -> usize {
-        self.entries.len()
+    /// The channels with bounds.
+    pub fn known_channels(&self) -> impl ExactSizeIterator<Item = u64> + '_ {
+        self.entries.keys().copied()
     }
 
     fn shape(&self, way: Way) -> Shape {
@@ -331,10 +356,13 @@ impl Beliefs {
         self.chances(way, now_s).1(sat)
     }
 
-    /// The bounds of a direction, and [`Self::chance`] for any amount.
+    /// The likeliest bounds of a direction, and [`Self::chance`] for any amount.
     pub fn chances(&self, way: Way, now_s: u64) -> (Bound, impl Fn(u64) -> f64 + use<>) {
-        let (bound, shape) = (self.bound(way, now_s), self.shape(way));
-        (bound, move |sat| bound.chance(&shape, sat))
+        let entry = self.found(way);
+        let now =
+            if entry.bound.latest_s() > 0 { self.believed(&entry, now_s) } else { entry.bound };
+        let (faded, shape) = (Faded::new(entry.bound, now), self.shape(way));
+        (if faded.doubt < 0.5 { faded.holding } else { now }, move |sat| faded.chance(&shape, sat))
     }
 
     /// What this way carries if the channel is the one of `part` (0 to 1) among all that fit what
@@ -392,6 +420,16 @@ mod tests {
         assert_eq!(beliefs.kept(100_000 + FADE_S), []);
         beliefs.passed(WAY, 700_000, 100_000);
         assert_eq!(range(&beliefs, WAY, 100_000), (700_000, 980_000));
+    }
+
+    #[test]
+    fn a_large_depleted_channel_is_not_expected_to_refill_within_minutes() {
+        let (mut beliefs, way) = (Beliefs::default(), Way { capacity_sat: 100_000_000, ..WAY });
+        let unknown = beliefs.chance(way, 300_000, 100_000);
+        beliefs.refused(way, 300_000, 100_000);
+        let after = |seconds| beliefs.chance(way, 300_000, 100_000 + seconds);
+        assert!(after(0) == 0.0 && after(600) < 0.03 && after(FADE_S / 2) > 0.4);
+        assert_eq!(after(FADE_S), unknown);
     }
 
     #[test]

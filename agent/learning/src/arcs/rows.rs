@@ -60,8 +60,7 @@ pub(super) fn multiply<const IN: usize, const OUT: usize>(
             part.copy_from_slice(&sum[from..from + LANES]);
         }
         for (index, line) in weights.iter().enumerate() {
-            let mut weights = [0.0_f32; LANES];
-            weights.copy_from_slice(&line[from..from + LANES]);
+            let Some(&weights) = line[from..].first_chunk::<LANES>() else { break };
             for (part, input) in part.iter_mut().zip(inputs) {
                 let input = input[index];
                 for (to, weight) in part.iter_mut().zip(&weights) {

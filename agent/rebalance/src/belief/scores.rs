@@ -2,7 +2,7 @@
 //! reports predicted it.
 
 use super::prior::{Prior, Shape};
-use super::{Beliefs, Way, Witness};
+use super::{Beliefs, Faded, Way, Witness};
 use serde::{Deserialize, Serialize};
 
 /// Losses and counts are kept in thousandths.
@@ -128,7 +128,8 @@ impl Beliefs {
         }
         let open = bound.low_sat < sat && sat <= bound.high_sat;
         if let Some(shape) = self.estimates.as_ref().filter(|_| open).and_then(|it| it.shape(way)) {
-            let chances = [shape, Shape::Fixed].map(|shape| bound.chance(&shape, sat));
+            let chances = [shape, Shape::Fixed]
+                .map(|shape| Faded::new(entry.bound, bound).chance(&shape, sat));
             let [model, bounds] = chances.map(|chance| if passed { chance } else { 1.0 - chance });
             self.losses.add(model, bounds);
         }

@@ -44,11 +44,17 @@ pub(crate) struct Circulation {
     leaving: Vec<Vec<usize>>,
 }
 
-/// The costs of one direction of an offer; `sign` is -1 for receiving.
+/// The costs of one direction of an offer; `cost` gives that of a tier's price.
 ///
 /// A free move gains by its distance from the target, and the opposite move costs at least as much.
 /// Every free cycle thus lowers the sum of squared distances, and none is undone later.
-fn tier_costs(own: &Tiers, opposite: &Tiers, sign: f64, capacity_sat: u64, fine: bool) -> Costs {
+fn tier_costs(
+    own: &Tiers,
+    opposite: &Tiers,
+    cost: impl Fn(u32) -> f64,
+    capacity_sat: u64,
+    fine: bool,
+) -> Costs {
     let wanted = |tiers: &Tiers| {
         tiers
             .iter()
@@ -66,7 +72,7 @@ fn tier_costs(own: &Tiers, opposite: &Tiers, sign: f64, capacity_sat: u64, fine:
             end_sat = last_sat.min(end_sat + step_sat);
             let left = (distance_sat - end_sat as f64) / capacity_sat as f64;
             let pull = if tier.wanted { left.max(0.0) + 0.02 } else { left.min(0.0) - 0.02 };
-            let ppm = sign * f64::from(tier.price_ppm) - PULL_PPM * pull;
+            let ppm = cost(tier.price_ppm) - PULL_PPM * pull;
             // Tiers are used in order, so a later one cannot count as better.
             costs.push((end_sat, costs.last().map_or(ppm, |(_, before)| ppm.max(*before))));
         }
@@ -80,9 +86,11 @@ fn offered_costs(market: &Market<'_>, number: u32, caution_ppm: f64) -> Costs {
     let [sender, receiver] = market.offers(number);
     let fine = (sender.is_some() && receiver.is_some()) || fee_ppm(arc) == 0.0 || caution_ppm < 1.0;
     let fine = fine && market.members.len() > 1;
-    let top = |tiers: &Tiers| tiers.iter().next().map_or(0.0, |tier| f64::from(tier.price_ppm));
+    let top = |tiers: &Tiers| {
+        tiers.iter().next().map_or(0.0, |tier| market.value_ppm(arc.from, tier.price_ppm))
+    };
     let asks = |offer: &Offer| {
-        let mut costs = tier_costs(&offer.send, &offer.receive, 1.0, arc.capacity_sat, fine);
+        let mut costs = tier_costs(&offer.send, &offer.receive, f64::from, arc.capacity_sat, fine);
         // An ask below the bid for the same peer would make sending there and back look profitable.
         let floor_ppm =
             if top(&offer.receive) > 0.0 { top(&offer.receive) + PULL_PPM } else { f64::MIN };
@@ -92,7 +100,13 @@ fn offered_costs(market: &Market<'_>, number: u32, caution_ppm: f64) -> Costs {
         costs
     };
     let bids = |offer: &Offer| {
-        let mut costs = tier_costs(&offer.receive, &offer.send, -1.0, arc.capacity_sat, fine);
+        let mut costs = tier_costs(
+            &offer.receive,
+            &offer.send,
+            |bid| -market.value_ppm(arc.to, bid),
+            arc.capacity_sat,
+            fine,
+        );
         // A budget that cannot pay the bid for the smallest amount lowers it.
         let budget_msat = market.members.get(&arc.to).map_or(0, |member| member.budget_msat);
         let most_ppm = budget_msat as f64 * 1e3 / market.least_sat as f64 + PULL_PPM;
@@ -211,7 +225,8 @@ impl Circulation {
                         left_sat = left_sat.saturating_sub(cycle.amount_msat() / 1_000);
                         market.add(&arcs, cycle);
                     }
-                    Err(Unplanned::Because(arc)) if part == 0 => {
+                    // A cycle that only a lifted bid pays for keeps its source for the lone path.
+                    Err(Unplanned::Because(arc)) if part == 0 && !market.lifts_bids => {
                         market.banned.insert(arc);
                         break;
                     }

@@ -1,6 +1,7 @@
 //! What the group gossips goes into the liquidity estimator, and our own findings come out of it.
 
 use crate::Planner;
+use crate::setbacks::Source;
 use debal_cycles::limits::{BUCKETS, OBSERVATIONS};
 use debal_cycles::{Cycle, FeePolicy, HopFailure, NodeKey, Observation, Outcome, Summary};
 use debal_protocol::ChannelId;
@@ -12,6 +13,10 @@ use std::sync::Arc;
 fn rounded(sat: u64, up: bool) -> u64 {
     let unit = 10_u64.pow(sat.checked_ilog10().unwrap_or(0).saturating_sub(1));
     if up { sat.div_ceil(unit).saturating_mul(unit) } else { sat / unit * unit }
+}
+
+const fn source(by: Option<Witness>) -> Source {
+    if by.is_some() { Source::Reported } else { Source::Own }
 }
 
 impl Planner {
@@ -78,7 +83,7 @@ impl Planner {
         }
         for (arc, hop) in arcs.iter().zip(&cycle.hops).take(passed) {
             let sat = hop.amount_msat / 1_000;
-            self.setbacks.clear(self.network.side(*arc), sat);
+            self.setbacks.clear(self.network.side(*arc), source(witness), sat);
             self.learn_passage(*arc, sat, *outcome == Outcome::Committed, witness, now_s);
         }
         if let Outcome::RolledBack { failure, .. } = *outcome {
@@ -87,6 +92,14 @@ impl Planner {
             let failure = if at == passed { failure } else { HopFailure::Other };
             self.learn_failure(cycle, (&arcs, at), failure, witness, now_s);
         }
+    }
+
+    /// Takes in a circular payment of our own that the group has not planned. It hears of that by
+    /// [`Self::observations`].
+    pub fn learn_unreported(&mut self, cycle: &Cycle, outcome: &Outcome, now_s: u64) {
+        let published = std::mem::take(&mut self.published);
+        self.learn_outcome(cycle, outcome, now_s);
+        self.published = published;
     }
 
     /// The channels that may have carried an HTLC which named `arc`.
@@ -143,7 +156,7 @@ impl Planner {
                 // An offer would otherwise be tried again with the same amount.
                 let ends = [hop, (hop + 1) % arcs.len()];
                 if cycle.parties.iter().any(|party| ends.contains(&party.hop.into())) {
-                    self.setbacks.limit(side, sat / 2, now_s);
+                    self.setbacks.limit(side, source(by), sat / 2, now_s);
                 }
             }
             HopFailure::Policy(Some(update)) => {
@@ -160,12 +173,15 @@ impl Planner {
                     ..old
                 };
                 // A node that fails its own policy, or keeps changing it, is avoided.
-                if self.setbacks.correct(side, new, now_s) || new == old {
-                    self.setbacks.limit(side, 0, now_s);
+                if self.setbacks.correct(side, source(by), new, now_s) || new == old {
+                    self.setbacks.limit(side, source(by), 0, now_s);
                 }
-                Arc::make_mut(&mut self.network).correct(side, new);
+                if by.is_none() {
+                    Arc::make_mut(&mut self.network).correct(side, new);
+                    self.risks = Default::default();
+                }
             }
-            _ => self.setbacks.limit(side, 0, now_s),
+            _ => self.setbacks.limit(side, source(by), 0, now_s),
         }
     }
 

@@ -38,7 +38,7 @@ use debal_rebalance::moves;
 use debal_rebalance::node::Graph;
 use market::Market;
 use network::Network;
-use setbacks::Setbacks;
+use setbacks::{Setbacks, Source};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -46,9 +46,6 @@ use std::sync::Arc;
 /// The fee, in ppm, that a search pays to make a route e times as likely to succeed. A failure
 /// costs only an HTLC, so bolder searches follow where the cautious one finds little.
 const CAUTION_PPM: [f64; 3] = [100.0, 25.0, 0.002];
-/// The GNN runs again after this long, or once half as many channels again have bounds.
-const ESTIMATE_S: u64 = 1_800;
-
 /// One member's knowledge of the network, and the plans that follow from it.
 #[derive(Clone, Debug)]
 pub struct Planner {
@@ -57,8 +54,9 @@ pub struct Planner {
     network: Arc<Network>,
     beliefs: Beliefs,
     prior: Prior,
-    /// When the GNN last ran, and how many channels had bounds then.
-    estimated: (u64, usize),
+    /// How many channels had bounds when the GNN last ran.
+    estimated: usize,
+    risks: search::Risks,
     /// Our channels and their balances, by our last summary.
     own: Vec<(Way, u64)>,
     /// By member: the epoch and sequence of its last summary, and that summary's observations.
@@ -79,7 +77,8 @@ impl Planner {
             network: Arc::new(Network::new(&Graph::default())),
             beliefs: Beliefs::default(),
             prior: Prior::default(),
-            estimated: (0, 0),
+            estimated: 0,
+            risks: search::Risks::default(),
             own: Vec::new(),
             heard: BTreeMap::new(),
             published: BTreeMap::new(),
@@ -106,7 +105,9 @@ impl Planner {
         let mut network = Network::new(graph);
         self.setbacks.forget(now_s);
         // Gossip reaches us later than a failure message does.
-        self.setbacks.corrections().for_each(|(side, policy)| network.correct(side, policy));
+        self.setbacks
+            .corrections(Source::Own)
+            .for_each(|(side, policy)| network.correct(side, policy));
         self.network = Arc::new(network);
         self.beliefs.forget(now_s);
         self.estimate(now_s);
@@ -114,12 +115,13 @@ impl Planner {
 
     fn estimate(&mut self, now_s: u64) {
         self.beliefs.estimate(&self.network.model, self.prior, &self.own, now_s);
-        self.estimated = (now_s, self.beliefs.known_channels());
+        self.estimated = self.beliefs.known_channels().len();
+        self.risks = search::Risks::default();
     }
 
+    /// The GNN runs for each new graph, and whenever the number of known channels has tripled.
     fn refresh_estimates(&mut self, now_s: u64) {
-        let (at_s, known) = self.estimated;
-        if now_s.abs_diff(at_s) >= ESTIMATE_S || self.beliefs.known_channels() > known + known / 2 {
+        if self.beliefs.known_channels().len() > 3 * self.estimated {
             self.estimate(now_s);
         }
     }
@@ -130,6 +132,7 @@ impl Planner {
     /// The disk's. The planner then goes on with what it has.
     pub fn sync(&mut self, now_s: u64) -> Result<(), JournalError> {
         let Some(directory) = &self.directory else { return Ok(()) };
+        self.risks = search::Risks::default();
         journal::share(directory, &mut self.beliefs, now_s)?;
         if !std::mem::replace(&mut self.synced, true) {
             // The group may have heard of these moves before a restart; they must not count twice.
@@ -158,24 +161,36 @@ impl Planner {
         now_s: u64,
     ) -> Vec<Cycle> {
         self.refresh_estimates(now_s);
-        let mut market = Market::new(self, offers, avoid, entropy, now_s);
+        self.setbacks.forget(now_s);
+        // Policies that others report serve this plan only. Routes are checked without them.
+        let mut network = Arc::clone(&self.network);
+        for (side, policy) in self.setbacks.corrections(Source::Reported) {
+            Arc::make_mut(&mut network).correct(side, policy);
+        }
+        let risks = std::mem::take(&mut self.risks);
+        let mut market = Market::new(self, &network, offers, avoid, entropy, now_s);
         let enough = (market.members.len() / 4 + 1).min(PLAN_CYCLES / 2);
-        let mut search = search::Search::new(&market);
-        for caution_ppm in CAUTION_PPM {
+        let mut search = search::Search::new(&market, risks);
+        'searches: for caution_ppm in CAUTION_PPM {
+            market.lifts_bids = caution_ppm == CAUTION_PPM[0] && market.members.len() > 1;
             // The circulation ignores base fees, credit and the order of attempts. A cycle that
             // fails on those bans one of its channels, and a second search finds a route around it.
             for _ in 0..2 {
-                let bans = market.banned.len();
+                let (bans, planned) = (market.banned.len(), market.cycles.len());
                 let subgraph = search.subgraph(&market, caution_ppm);
                 flow::Circulation::solve(&market, &subgraph, caution_ppm).plan(&mut market);
                 if market.cycles.len() >= enough {
-                    return market.cycles;
+                    break 'searches;
                 }
-                if market.banned.len() == bans {
+                if market.banned.len() == bans || market.cycles.len() > planned {
                     break;
                 }
             }
         }
-        market.cycles
+        let (cycles, risks) = (std::mem::take(&mut market.cycles), search.finish(&market));
+        if Arc::ptr_eq(&network, &self.network) {
+            self.risks = risks;
+        }
+        cycles
     }
 }

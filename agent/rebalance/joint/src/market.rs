@@ -2,6 +2,7 @@
 
 use crate::Planner;
 use crate::network::Network;
+use debal_cycles::limits::DEBT_MSAT;
 use debal_cycles::{Cycle, NodeKey, Scorer, Summary, Tiers};
 use debal_protocol::ChannelId;
 use debal_rebalance::belief::{Beliefs, Witness};
@@ -11,6 +12,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// would fail for the same reason.
 const SURE: f64 = 0.9;
 
+/// Cycles of one plan that a member accepts by default (`caps.cycles_per_plan`).
+const MEMBER_CYCLES: usize = 32;
+
 pub(crate) struct Member<'a> {
     pub(crate) key: NodeKey,
     pub(crate) summary: &'a Summary,
@@ -18,17 +22,24 @@ pub(crate) struct Member<'a> {
     pub(crate) budget_msat: u64,
     /// Rebates that this plan's cycles owe it.
     owed_msat: BTreeMap<NodeKey, u64>,
+    /// Its highest bid for any peer.
+    pub(crate) top_bid_ppm: u32,
+    /// Its cycles in this plan.
+    cycles: usize,
     /// The probability that its offers hold.
     reliability: f64,
 }
 
 impl Member<'_> {
     /// What `debtor` may still owe it, or all members together.
-    pub(crate) fn credit_msat(&self, debtor: Option<NodeKey>) -> u64 {
+    pub(crate) fn credit_msat(&self, debtor: Option<&Self>) -> u64 {
         let Some(credit) = &self.summary.credit else { return 0 };
         let (limit_sat, owed_msat) = match debtor {
-            Some(key) => {
-                (credit.for_member_sat(key), self.owed_msat.get(&key).copied().unwrap_or(0))
+            Some(Self { key, summary, .. }) => {
+                // A member owes one opener no more than it would lend itself, or the default.
+                let own_sat = summary.credit.as_ref().map_or(0, |own| own.per_member_sat);
+                let limit_sat = credit.for_member_sat(*key).min(own_sat.max(DEBT_MSAT / 1_000));
+                (limit_sat, self.owed_msat.get(key).copied().unwrap_or(0))
             }
             None => (credit.total_sat, self.owed_msat.values().sum()),
         };
@@ -57,6 +68,10 @@ pub(crate) struct Market<'a> {
     offers: BTreeMap<(u32, u32), Offer>,
     /// The arcs with a member at either end that cycles use: one per peer and direction.
     pub(crate) offered: BTreeSet<u32>,
+    /// Whether searches value every bid of a member like its highest. A bid is capped by the cost
+    /// alone, so a low one may mark the need with the most to gain. Ranked by bids, dearer needs
+    /// would take the sources that it could use, with the group or alone.
+    pub(crate) lifts_bids: bool,
     /// The smallest amount that any member accepts.
     pub(crate) least_sat: u64,
     limits_sat: BTreeMap<u32, u64>,
@@ -70,15 +85,18 @@ pub(crate) struct Market<'a> {
 impl<'a> Market<'a> {
     pub(crate) fn new(
         planner: &'a Planner,
+        network: &'a Network,
         summaries: &'a BTreeMap<NodeKey, Summary>,
         avoid: &BTreeSet<ChannelId>,
         entropy: u64,
         now_s: u64,
     ) -> Self {
-        let Planner { network, beliefs, setbacks, .. } = planner;
+        let Planner { beliefs, setbacks, .. } = planner;
         let avoided = avoid.iter().filter_map(|channel| network.number((channel.0, false)));
-        let limits =
-            setbacks.limits(now_s).filter_map(|(it, sat)| Some((network.number(it)?, sat)));
+        let limits = setbacks
+            .limits_sat(now_s)
+            .into_iter()
+            .filter_map(|(it, sat)| Some((network.number(it)?, sat)));
         let mut market = Self {
             network,
             beliefs,
@@ -88,6 +106,7 @@ impl<'a> Market<'a> {
             members: BTreeMap::new(),
             offers: BTreeMap::new(),
             offered: BTreeSet::new(),
+            lifts_bids: false,
             least_sat: 1,
             limits_sat: limits.collect(),
             held_sat: BTreeMap::new(),
@@ -124,6 +143,14 @@ impl<'a> Market<'a> {
 
             budget_msat: summary.budget_sat.saturating_mul(1_000),
             owed_msat: BTreeMap::new(),
+            cycles: 0,
+            top_bid_ppm: summary
+                .channels
+                .iter()
+                .flat_map(|it| it.receive.iter())
+                .map(|it| it.price_ppm)
+                .max()
+                .unwrap_or(0),
             reliability: 0.3 + 0.7 * self.beliefs.credibility(Witness::of(&key), self.now_s),
         };
         self.is_member[node as usize] = true;
@@ -150,6 +177,17 @@ impl<'a> Market<'a> {
         let arc = self.network.arc(number);
         [(arc.from, arc.to), (arc.to, arc.from)]
             .map(|ends| self.is_member[ends.0 as usize].then(|| self.offers.get(&ends)).flatten())
+    }
+
+    /// What a search counts as the value of a member's bid.
+    pub(crate) fn value_ppm(&self, node: u32, bid_ppm: u32) -> f64 {
+        let member = self.members.get(&node).filter(|_| self.lifts_bids && bid_ppm > 0);
+        member.map_or(bid_ppm, |member| member.top_bid_ppm).into()
+    }
+
+    /// The arcs whose room is less than the graph says.
+    pub(crate) fn restricted(&self) -> impl Iterator<Item = u32> + '_ {
+        self.banned.iter().chain(self.limits_sat.keys()).chain(self.held_sat.keys()).copied()
     }
 
     pub(crate) fn held_sat(&self, number: u32) -> u64 {
@@ -215,6 +253,10 @@ impl<'a> Market<'a> {
             if let Some(member) = self.members.get_mut(&sender(party.hop)) {
                 let cost_msat = party.share_msat.saturating_sub(party.price_msat);
                 member.budget_msat = member.budget_msat.saturating_sub(cost_msat);
+                member.cycles += 1;
+                if member.cycles == MEMBER_CYCLES {
+                    self.offers.retain(|(node, _), _| *node != sender(party.hop));
+                }
             }
             if let Some(opener) = self.members.get_mut(&sender(0)) {
                 *opener.owed_msat.entry(party.node).or_default() += cycle.rebate_msat(party);

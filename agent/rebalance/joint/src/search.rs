@@ -4,9 +4,9 @@
 //! backwards from the offers to receive. The nodes on each offer's best few routes are kept, and
 //! the best channels among them.
 
-use crate::market::Market;
+use crate::market::{Market, Offer};
 use crate::network::{Link, fee_ppm};
-use debal_cycles::Tiers;
+use debal_cycles::{Scorer, Tiers};
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
@@ -32,12 +32,15 @@ pub(crate) fn steps(market: &Market<'_>, arc: u32) -> impl Iterator<Item = (u64,
     let (low, open) = (bound.low_sat, bound.high_sat.saturating_sub(bound.low_sat));
     let near = (low + (open / 4).min(HOPED_SAT[0])).max(held_sat + 2 * market.least_sat);
     let ends = [low, near, low + (open / 5 * 3).min(HOPED_SAT[1])];
+    // A failure costs the same HTLC whatever its amount, so it weighs more on a small channel.
+    let most_sat = ends[2].saturating_sub(held_sat).min(room_sat).max(1);
+    let weight = (HOPED_SAT[0] as f64 / most_sat as f64).sqrt().clamp(1.0, 4.0);
     let (least_sat, mut last_sat) = (market.least_sat, 0);
     ends.into_iter().filter_map(move |end| {
         let sat = end.saturating_sub(held_sat).min(room_sat);
         let chance = (sat >= least_sat && sat > last_sat).then(|| chance(held_sat + sat))?;
         last_sat = sat;
-        (chance >= UNLIKELY).then(|| (sat, -(chance * ONLINE).ln()))
+        (chance >= UNLIKELY).then(|| (sat, -(chance * ONLINE).ln() * weight))
     })
 }
 
@@ -48,17 +51,36 @@ struct Tree {
     parents: Vec<(u32, u32)>,
 }
 
+/// By arc: the risk of its first step, once it was needed. For a channel without bounds it stays
+/// the same from plan to plan.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Risks {
+    by_arc: Vec<f32>,
+    /// What they were computed with.
+    basis: Option<(Scorer, u64)>,
+}
+
 pub(crate) struct Search {
-    /// By arc: the risk of its first step, once it is needed.
     risks: Vec<f32>,
     caution_ppm: f64,
     limit_ppm: f64,
 }
 
 impl Search {
-    pub(crate) fn new(market: &Market<'_>) -> Self {
-        let risks = vec![f32::NAN; market.network.map.arcs().len()];
+    pub(crate) fn new(market: &Market<'_>, earlier: Risks) -> Self {
+        let is_valid = earlier.basis == Some((market.scorer, market.least_sat));
+        let mut risks = if is_valid { earlier.by_arc } else { Vec::new() };
+        risks.resize(market.network.map.arcs().len(), f32::NAN);
+        let known =
+            market.beliefs.known_channels().filter_map(|id| market.network.number((id, false)));
+        let changed = known.flat_map(|arc| [arc, arc ^ 1]).chain(market.restricted());
+        changed.for_each(|arc| risks[arc as usize] = f32::NAN);
         Self { risks, caution_ppm: 0.0, limit_ppm: 0.0 }
+    }
+
+    pub(crate) fn finish(mut self, market: &Market<'_>) -> Risks {
+        market.restricted().for_each(|arc| self.risks[arc as usize] = f32::NAN);
+        Risks { by_arc: self.risks, basis: Some((market.scorer, market.least_sat)) }
     }
 
     fn cost(&mut self, market: &Market<'_>, link: &Link) -> f64 {
@@ -77,7 +99,10 @@ impl Search {
             |tiers: &Tiers| tiers.iter().next().map_or(0.0, |tier| f64::from(tier.price_ppm));
         let open =
             || market.offered.iter().copied().filter(|it| market.room_sat(*it) >= market.least_sat);
-        let bids = open().filter_map(|arc| Some(price(&market.offers(arc)[1]?.receive)));
+        let bid = |node: u32, offer: &Offer| {
+            market.value_ppm(node, offer.receive.iter().next().map_or(0, |it| it.price_ppm))
+        };
+        let bids = open().filter_map(|arc| Some(bid(network.arc(arc).to, market.offers(arc)[1]?)));
         let top_ppm = bids.fold(0.0, f64::max);
         self.caution_ppm = caution_ppm;
         self.limit_ppm = top_ppm * if market.members.len() > 1 { POOLED } else { 1.0 } + 0.5;
@@ -88,7 +113,7 @@ impl Search {
             match market.offers(number) {
                 [Some(offer), None] => exits.push((arc.to, price(&offer.send))),
                 [None, Some(offer)] => {
-                    entries.push((arc.from, fee_ppm(arc) + top_ppm - price(&offer.receive)))
+                    entries.push((arc.from, fee_ppm(arc) + top_ppm - bid(arc.to, offer)))
                 }
                 _ => {}
             }

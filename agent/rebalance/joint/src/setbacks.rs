@@ -1,71 +1,94 @@
 //! What failures have shown besides balances: offline hops, new policies, offers that fail.
+//!
+//! An opener can report any failure that it likes, so another member's report holds for one epoch.
+//! Only our own HTLCs have lasting effects.
 
 use crate::network::Side;
-
 use debal_rebalance::map::Policy;
 use std::collections::BTreeMap;
 
-/// A first failure limits a direction for this long. Each further one doubles it, up to the next.
+/// Another member's report holds for this long.
+const REPORTED_S: u64 = 600;
+/// Our own failure limits a direction for this long. Each further one doubles it, up to the next.
 const LIMIT_S: u64 = 120;
 const LONGEST_S: u64 = 6 * 3_600;
-/// A policy from a failure message overrides the graph for this long.
+/// A policy from our own failure message overrides the graph for this long.
 const CORRECTION_S: u64 = 3_600;
+
+/// Whose HTLC failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Source {
+    Reported,
+    Own,
+}
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Limit {
     most_sat: u64,
     until_s: u64,
-    failures: u32,
+    own_failures: u32,
 }
 
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Setbacks {
-    limits: BTreeMap<Side, Limit>,
-    corrections: BTreeMap<Side, (Policy, u64)>,
+    limits: BTreeMap<(Side, Source), Limit>,
+    /// Each with the end of its validity.
+    corrections: BTreeMap<(Side, Source), (Policy, u64)>,
 }
 
 impl Setbacks {
     /// A direction is used for no more than `most_sat` for a while.
-    pub(crate) fn limit(&mut self, side: Side, most_sat: u64, now_s: u64) {
-        let limit = self.limits.entry(side).or_default();
-        let until_s = now_s.saturating_add((LIMIT_S << limit.failures.min(16)).min(LONGEST_S));
-        *limit = Limit { most_sat, until_s, failures: limit.failures.saturating_add(1) };
+    pub(crate) fn limit(&mut self, side: Side, source: Source, most_sat: u64, now_s: u64) {
+        let limit = self.limits.entry((side, source)).or_default();
+        let lasts_s = match source {
+            Source::Own => (LIMIT_S << limit.own_failures.min(16)).min(LONGEST_S),
+            Source::Reported => REPORTED_S,
+        };
+        let own_failures = limit.own_failures.saturating_add((source == Source::Own).into());
+        *limit = Limit { most_sat, until_s: now_s.saturating_add(lasts_s), own_failures };
     }
 
-    /// A member offers a channel anew, which outweighs one failure on it.
+    /// A member offers a channel anew, which outweighs any report and one failure of our own.
     pub(crate) fn renew(&mut self, id: u64) {
-        for (_, limit) in self.limits.range_mut((id, false)..=(id, true)) {
-            limit.until_s = if limit.failures > 1 {
-                limit.until_s
-            } else {
-                limit.until_s.saturating_sub(LIMIT_S)
-            };
+        let both = ((id, false), Source::Reported)..=((id, true), Source::Own);
+        for (_, limit) in self.limits.range_mut(both).filter(|(_, it)| it.own_failures <= 1) {
+            limit.until_s = limit.until_s.saturating_sub(REPORTED_S);
         }
     }
 
     /// A payment has passed this direction.
-    pub(crate) fn clear(&mut self, side: Side, sat: u64) {
-        if self.limits.get(&side).is_some_and(|limit| sat > limit.most_sat) {
-            self.limits.remove(&side);
+    pub(crate) fn clear(&mut self, side: Side, source: Source, sat: u64) {
+        for key in [(side, Source::Reported), (side, source)] {
+            if self.limits.get(&key).is_some_and(|limit| sat > limit.most_sat) {
+                self.limits.remove(&key);
+            }
         }
     }
 
-    pub(crate) fn limits(&self, now_s: u64) -> impl Iterator<Item = (Side, u64)> + '_ {
-        let current = self.limits.iter().filter(move |(_, limit)| now_s < limit.until_s);
-        current.map(|(side, limit)| (*side, limit.most_sat))
+    pub(crate) fn limits_sat(&self, now_s: u64) -> BTreeMap<Side, u64> {
+        let mut limits = BTreeMap::new();
+        for ((side, _), limit) in self.limits.iter().filter(|(_, limit)| now_s < limit.until_s) {
+            let most_sat = limits.entry(*side).or_insert(u64::MAX);
+            *most_sat = limit.most_sat.min(*most_sat);
+        }
+        limits
     }
 
     /// Notes a new policy, and tells whether the direction had been corrected before.
-    pub(crate) fn correct(&mut self, side: Side, policy: Policy, now_s: u64) -> bool {
-        self.corrections.insert(side, (policy, now_s)).is_some()
+    pub(crate) fn correct(&mut self, side: Side, source: Source, new: Policy, now_s: u64) -> bool {
+        let lasts_s = if source == Source::Own { CORRECTION_S } else { REPORTED_S };
+        let reported = self.corrections.remove(&(side, Source::Reported));
+        let until_s = now_s.saturating_add(lasts_s);
+        self.corrections.insert((side, source), (new, until_s)).or(reported).is_some()
     }
 
-    pub(crate) fn corrections(&self) -> impl Iterator<Item = (Side, Policy)> + '_ {
-        self.corrections.iter().map(|(side, (policy, _))| (*side, *policy))
+    pub(crate) fn corrections(&self, source: Source) -> impl Iterator<Item = (Side, Policy)> + '_ {
+        let chosen = self.corrections.iter().filter(move |((_, from), _)| *from == source);
+        chosen.map(|((side, _), (policy, _))| (*side, *policy))
     }
 
     pub(crate) fn forget(&mut self, now_s: u64) {
         self.limits.retain(|_, limit| now_s < limit.until_s.saturating_add(LONGEST_S));
-        self.corrections.retain(|_, (_, at_s)| now_s < at_s.saturating_add(CORRECTION_S));
+        self.corrections.retain(|_, (_, until_s)| now_s < *until_s);
     }
 }

@@ -9,8 +9,8 @@ use debal_rebalance::routes::MAX_DELTA;
 
 /// No cycle is tried that is less likely to succeed.
 const UNLIKELY: f64 = 0.08;
-/// A cycle must be expected to move this many minimum amounts for each failed HTLC.
-const WORTH_A_FAILURE: f64 = 1.0;
+/// For each failed HTLC, a cycle must be expected to move this much, or else this part of a need.
+const WORTH_A_FAILURE: (f64, f64) = (200_000.0, 0.2);
 /// Each amount that is tried is this part of the one before.
 const SMALLER: f64 = 0.7;
 /// An opener that needs less credit is preferred if its cycle keeps this part of the value.
@@ -153,7 +153,12 @@ impl<'a> Route<'a> {
         let (mut msat, mut best) = (self.largest_msat(most_sat), None::<Priced>);
         while msat >= least_msat as f64 {
             let whole_msat = msat as u64 / 1_000 * 1_000;
-            let priced = self.priced((whole_msat - self.market.odd_msat()).max(least_msat));
+            let odd_msat = self.market.odd_msat();
+            let priced = self.priced(if whole_msat > least_msat {
+                whole_msat - odd_msat
+            } else {
+                least_msat + odd_msat
+            });
             let covered = priced.as_ref().map_or(1.0, |priced| self.covered(&priced.cycle));
             if covered < 1.0 {
                 msat *= covered * 0.995;
@@ -173,7 +178,14 @@ impl<'a> Route<'a> {
     /// The part of a cycle's rebates that the opener's credit covers.
     fn covered(&self, cycle: &Cycle) -> f64 {
         let opener = self.seats[0].member;
-        let each = || cycle.forwarders().map(|party| (Some(party.node), cycle.rebate_msat(party)));
+        let each = || {
+            cycle
+                .parties
+                .iter()
+                .zip(&self.seats)
+                .skip(1)
+                .map(|(party, seat)| (Some(seat.member), cycle.rebate_msat(party)))
+        };
         let debts = each().chain([(None, each().map(|(_, msat)| msat).sum())]);
         let over = debts.filter(|(debtor, msat)| *msat > opener.credit_msat(*debtor));
         over.map(|(debtor, msat)| opener.credit_msat(debtor) as f64 / msat as f64)
@@ -189,7 +201,16 @@ impl<'a> Route<'a> {
         let outsiders = (self.arcs.len() - self.seats.len()) as i32;
         let chance = sent.clone().map(|(arc, sat)| market.chance(arc, sat)).product::<f64>()
             * ONLINE.powi(outsiders);
-        let failure_msat = WORTH_A_FAILURE * market.least_sat as f64 * 1e3;
+        let wanted = |tiers: &Tiers| {
+            tiers
+                .iter()
+                .filter(|it| it.wanted || it.price_ppm > 0)
+                .map(|it| it.amount_sat as f64)
+                .sum()
+        };
+        let need_sat =
+            self.seats.iter().map(|seat| wanted(seat.receive)).fold(msat as f64 / 1e3, f64::max);
+        let failure_msat = 1e3 * WORTH_A_FAILURE.0.min(WORTH_A_FAILURE.1 * need_sat);
         let worth_it = chance >= UNLIKELY && chance * msat as f64 >= (1.0 - chance) * failure_msat;
         let first = hops.first()?;
         let within = |seat: &Seat<'_>| {

@@ -224,7 +224,7 @@ fn a_failure_is_planned_around() {
 #[test]
 fn offline_hops_new_policies_and_stuck_channels_change_the_next_plan() {
     let (world, offers) = (apart(90), apart(90).offers(0));
-    let mut first = world.planner(1, None);
+    let mut first = world.planner(2, None);
     let cycle = world.plan(&mut first, &offers).remove(0);
     let after = |outcome| {
         let mut planner = first.clone();
@@ -242,6 +242,25 @@ fn offline_hops_new_policies_and_stuck_channels_change_the_next_plan() {
     assert!(into.cltv_delta - out.cltv_delta == 100 && out.amount_msat <= policy.max_msat);
     let around = first.plan(&offers, &BTreeSet::from([ChannelId(1)]), 0, NOW_S);
     assert!(!around.is_empty() && around.iter().all(|it| !channels(it).contains(&1)));
+}
+
+#[test]
+fn another_members_report_steers_plans_for_one_epoch_and_no_route_check() {
+    let (world, offers) = (apart(90), apart(90).offers(0));
+    let mut planner = world.planner(1, None);
+    let cycle = world.plan(&mut planner, &offers).remove(0);
+    let mut policy = FeePolicy::default();
+    policy.disabled = true;
+    for failure in [HopFailure::Offline, HopFailure::Policy(Some(policy))] {
+        let mut planner = planner.clone();
+        (0..20).for_each(|_| {
+            planner.learn_outcome(&cycle, &Outcome::RolledBack { hop: 3, failure }, NOW_S)
+        });
+        assert!(planner.route(&cycle).is_ok());
+        let mut uses_it =
+            |now_s| channels(&planner.plan(&offers, &BTreeSet::new(), 0, now_s)[0]).contains(&1);
+        assert_eq!([uses_it(NOW_S + 599), uses_it(NOW_S + 600)], [false, true]);
+    }
 }
 
 #[test]

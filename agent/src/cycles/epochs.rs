@@ -51,6 +51,8 @@ pub(super) struct Epochs {
     parked: BTreeMap<(NodeKey, u8), (Instant, Plan)>,
     /// The epoch and round of each plan that was taken.
     taken: BTreeSet<(u64, u8)>,
+    /// Epochs in a row in which the lone path has waited for a busy group.
+    kept_turns: u32,
 }
 
 impl Epochs {
@@ -129,6 +131,7 @@ impl Service<'_> {
     /// Lets the lone path have what the plans have left.
     fn end_turn(&mut self) {
         let Some(bidding) = self.epochs.now.bidding.take() else { return };
+        self.epochs.kept_turns = 0;
         self.handle.state().planned.extend(bidding);
         if let Some(synced) = self.planning.as_ref().map(super::planning::Planning::sync) {
             let handle = self.handle;
@@ -279,8 +282,13 @@ impl Service<'_> {
     }
 
     fn end_turn_of(&mut self, plan: &Plan) {
-        if plan.epoch == self.epochs.now.epoch {
+        if plan.epoch != self.epochs.now.epoch {
+            return;
+        }
+        if !plan.keeps_turn(self.epochs.kept_turns) {
             self.end_turn();
+        } else if self.epochs.now.bidding.take().is_some() {
+            self.epochs.kept_turns += 1;
         }
     }
 

@@ -14,6 +14,10 @@ pub const BUCKETS: u8 = 20;
 pub const PLAN_CYCLES: usize = 96;
 /// Plans of one leader in one epoch: the first, and those that replace failed cycles.
 pub const ROUNDS: u8 = 4;
+/// A last round with this many cycles shows that the group has more to do.
+pub const BUSY_CYCLES: usize = 8;
+/// Epochs in a row for which a member's own rebalancing waits for a busy group.
+pub const KEPT_TURNS: u32 = 5;
 /// Hops of a cycle.
 pub const HOPS: usize = 12;
 /// Blocks for which a cycle can lock funds; lnd's default `max-cltv-expiry`.

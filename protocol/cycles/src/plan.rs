@@ -1,7 +1,9 @@
 //! A leader's plan: priced routes, and who bears which part of their cost.
 
 use crate::key::NodeKey;
-use crate::limits::{CLTV_DELTA, FINAL_CLTV_DELTA, HOP_MSAT, HOPS, PLAN_CYCLES};
+use crate::limits::{
+    BUSY_CYCLES, CLTV_DELTA, FINAL_CLTV_DELTA, HOP_MSAT, HOPS, KEPT_TURNS, PLAN_CYCLES, ROUNDS,
+};
 use debal_crypto::{Digest, Domain};
 use debal_protocol::wire::codec;
 use debal_protocol::{Bounded, ChannelId};
@@ -219,7 +221,7 @@ impl Cycle {
 pub struct Plan {
     /// The epoch.
     pub epoch: u64,
-    /// 0 for the first plan of the epoch; below [`crate::limits::ROUNDS`].
+    /// 0 for the first plan of the epoch; below [`ROUNDS`].
     pub round: u8,
     /// The cycles.
     pub cycles: Bounded<Cycle, PLAN_CYCLES>,
@@ -230,6 +232,14 @@ impl Plan {
     #[must_use]
     pub fn new(epoch: u64, round: u8, cycles: impl IntoIterator<Item = Cycle>) -> Self {
         Self { epoch, round, cycles: Bounded::first_of(cycles) }
+    }
+
+    /// Whether the group has more to do, so that members wait another epoch before they rebalance
+    /// alone (F8). They would otherwise all try the same channels at once, unaware of each other.
+    /// `kept_turns` counts the epochs in a row for which they have waited.
+    #[must_use]
+    pub fn keeps_turn(&self, kept_turns: u32) -> bool {
+        self.round == ROUNDS - 1 && self.cycles.len() >= BUSY_CYCLES && kept_turns < KEPT_TURNS
     }
 
     /// Each cycle with its id.

@@ -339,3 +339,10 @@ fn an_account_that_we_have_written_off_is_not_disputed_when_its_member_returns()
     pair.give(B, Input::Statement(key(A), statement, terms));
     assert!(matches!(pair.b.tasks()[..], [Task::PayInvoice { .. }]));
 }
+
+#[test]
+fn the_lone_path_waits_only_for_a_busy_last_round_and_not_for_ever() {
+    let plan = |round, cycles| Plan::new(1, round, vec![cycle(500_000, 400, 60); cycles]);
+    assert!(plan(3, 8).keeps_turn(4));
+    assert!(!plan(3, 8).keeps_turn(5) && !plan(3, 7).keeps_turn(0) && !plan(2, 96).keeps_turn(0));
+}

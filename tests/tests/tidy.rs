@@ -182,7 +182,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("sim-cluster/nodes/breaker-fake", ""),
     ("sim-cluster/nodes/cln-fake", ""),
     ("agent/learning", "planner"),
-    ("sim-cluster/lab/train", "learn planner text topology"),
+    ("sim-cluster/lab/train", "cycles joint learn planner protocol rebalance text topology"),
     (
         "agent",
         "crypto protocol planner plan fees fees-cli fees-history fees-manager learn metrics \

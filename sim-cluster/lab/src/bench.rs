@@ -119,6 +119,25 @@ fn alone(command: &AloneCommand, needs_model: Option<&Path>) -> Result<(), Clust
     }
 }
 
+/// B10, whose rows are worlds and not methods.
+pub fn membership(options: &debal_train::b10::Options) -> Result<(), ClusterError> {
+    let report = watched(|watch| {
+        let mut progress = |it: &debal_train::Progress| {
+            watch(&format!("run {} of {}: {}", it.done + 1, it.total, it.note));
+            true
+        };
+        debal_train::b10::run(options, &mut progress)
+            .map_err(|error| BenchError::Usage(error.to_string()))
+    })?;
+    if options.json {
+        say(&serde_json::to_string_pretty(&report)
+            .map_err(|it| BenchError::Write(it.to_string()))?);
+    } else {
+        say(report.to_string().trim_end());
+    }
+    Ok(())
+}
+
 /// A table: what was found, its columns, its plots.
 type Part<'a> = (Report, &'a [Column], &'a [(&'a str, &'a str)]);
 

@@ -28,14 +28,14 @@ struct Line {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Measure methods of rebalancing (b1 to b4, b6), the election (b5), one node alone (b7 to b9)
+    /// Measure rebalancing (b1 to b4, b6), the election (b5), one node (b7 to b9), a group (b10)
     Bench {
         /// For b9: a model of `debal learn train --what needs`, instead of the built-in one
         #[arg(long, value_name = "FILE")]
         needs_model: Option<PathBuf>,
         /// Which experiment.
         #[command(subcommand)]
-        command: BenchCommand,
+        command: Experiment,
     },
     /// Measure learned fees and the speed of the fee history
     #[command(subcommand)]
@@ -51,6 +51,26 @@ enum Command {
     Tool(tools::Tool),
 }
 
+#[derive(Debug, Subcommand)]
+enum Experiment {
+    #[command(flatten)]
+    Single(BenchCommand),
+    /// What do members gain by rebalancing together instead of alone?
+    B10(debal_train::b10::Options),
+}
+
+impl Experiment {
+    fn run(
+        &self,
+        needs_model: Option<&std::path::Path>,
+    ) -> Result<(), sim_cluster::error::ClusterError> {
+        match self {
+            Self::Single(command) => bench::run(command, needs_model),
+            Self::B10(options) => bench::membership(options),
+        }
+    }
+}
+
 fn main() -> ExitCode {
     match Line::parse().command {
         Command::Tool(tool) => tool.run(),
@@ -58,14 +78,12 @@ fn main() -> ExitCode {
         Command::Learn { words } => {
             debal_train::cli::run(&words, &mut std::io::stdout(), &mut std::io::stderr()).into()
         }
-        Command::Bench { command, needs_model } => {
-            match bench::run(&command, needs_model.as_deref()) {
-                Ok(()) => ExitCode::SUCCESS,
-                Err(error) => {
-                    eprintln!("error: {error}");
-                    ExitCode::from(error.exit_code())
-                }
+        Command::Bench { command, needs_model } => match command.run(needs_model.as_deref()) {
+            Ok(()) => ExitCode::SUCCESS,
+            Err(error) => {
+                eprintln!("error: {error}");
+                ExitCode::from(error.exit_code())
             }
-        }
+        },
     }
 }

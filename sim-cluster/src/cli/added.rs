@@ -1,4 +1,4 @@
-//! Options of `run` and `chaos` that their released types cannot hold.
+//! Options of `run` and `chaos`, and experiments of `bench`, that the released types cannot hold.
 
 use super::options::Command;
 use crate::error::ClusterError;
@@ -53,13 +53,25 @@ pub(super) enum Network {
     Group { members: Option<usize> },
 }
 
+/// Lists `bench b10` in the help. The laboratory parses its options.
+fn b10() -> clap::Command {
+    clap::Command::new("b10")
+        .about("What do members gain by rebalancing together instead of alone?")
+}
+
+/// Whether a command line is `bench b10`.
+pub(super) fn is_b10(words: impl IntoIterator<Item = std::ffi::OsString>) -> bool {
+    words.into_iter().skip(1).take(2).eq(["bench", "b10"])
+}
+
 /// Parses a command line.
 pub(super) fn parse(
     words: impl IntoIterator<Item = std::ffi::OsString>,
 ) -> Result<(Command, Network), clap::Error> {
     let mut parser = super::Arguments::command()
         .mut_subcommand("run", AddedToRun::augment_args)
-        .mut_subcommand("chaos", AddedToChaos::augment_args);
+        .mut_subcommand("chaos", AddedToChaos::augment_args)
+        .mut_subcommand("bench", |bench| bench.subcommand(b10()));
     let matches = parser.try_get_matches_from_mut(words)?;
     let command = super::Arguments::from_arg_matches(&matches)?.command;
     let network = match (&command, matches.subcommand()) {

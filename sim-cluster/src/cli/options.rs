@@ -45,7 +45,7 @@ pub enum Command {
     Fairness(FairnessOptions),
     /// Run the same payments with models off, then on, on pieces of a network, and compare
     Models(ModelsOptions),
-    /// Measure methods of rebalancing (b1 to b4, b6), the election (b5), one node alone (b7 to b9)
+    /// Measure rebalancing (b1 to b4, b6), the election (b5), one node (b7 to b9), a group (b10)
     Bench {
         /// Which experiment.
         #[command(subcommand)]

@@ -121,7 +121,8 @@ impl<'a> Job<'a> {
         let places = read.places(&self.ask).map_err(|failure| broken(failure.message))?;
         let (wish, height) = (read.wish(&self.ask, &places), read.info.height);
         let map = std::mem::take(&mut read.map);
-        let start = Start { map, wish, now_s: NOW_S, height, ..Start::default() };
+        let beliefs = read.beliefs.clone();
+        let start = Start { map, beliefs, wish, now_s: NOW_S, height, ..Start::default() };
         let work = async {
             let (mut journal, mut tell) = (Journal::default(), |_: &Map, _: &Try| {});
             let mut session = Session::new(self.network, &mut journal, &mut tell, start);

@@ -1,4 +1,4 @@
-//! Simulators and training behind `debal learn`, and experiment B3.
+//! Simulators and training behind `debal learn`, and experiments B3 and B10.
 //!
 //! Deterministic by seed on any number of threads. It must never be needed for a decision of a
 //! running node: what it makes are model files, and a node without them has its rule.
@@ -6,6 +6,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
 pub mod arcs;
+pub mod b10;
 pub mod b3;
 pub mod cli;
 pub mod draw;

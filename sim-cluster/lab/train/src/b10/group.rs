@@ -1,0 +1,354 @@
+//! The arms in which the members form a group: summaries, plans, consent, cycles and rebates.
+//!
+//! All members hear the same gossip, so one planner stands for whoever leads. A member's own
+//! circular payments use a fork of it, and reach the others only as observations.
+
+use super::arm::{EPOCH_S, EPOCHS, Lone, START_S, Tally, blank};
+use super::offers::Quotes;
+use super::rebates::Router;
+use super::world::{World, channel, key};
+use crate::Error;
+use debal_cycles::limits::{INVOICE_EXPIRY_S, OBSERVATIONS};
+use debal_cycles::{
+    ChannelState, Conditions, CreditLimits, Cycle, CycleId, Effect, Forward, Input, InvoiceTerms,
+    Leader, LoneQuote, Member, Message, NodeKey, NodeState, Observation, Outcome, OwnCycle,
+    PaymentHash, Plan, Task,
+};
+use debal_joint::{Planner, Prior};
+use debal_protocol::Bounded;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Instant;
+
+/// The time that a round of cycles takes.
+const ROUND_S: u64 = 30;
+
+struct Agent {
+    member: Member,
+    lone: Lone,
+    quotes: Quotes,
+    unpublished: Vec<Observation>,
+    /// The forwards that its node has not shown yet.
+    forwards: Vec<Forward>,
+    /// Whether it may have a lone route. One that has just tried them all has none.
+    has_routes: bool,
+}
+
+impl Agent {
+    fn budget_msat(&self, now_s: u64) -> u64 {
+        self.lone.budget_msat(now_s, |since_s| self.member.spent_msat(since_s * 1_000))
+    }
+}
+
+struct Run<'a> {
+    world: World<'a>,
+    planner: Planner,
+    leader: Leader,
+    /// In the order of the world's members.
+    agents: Vec<Agent>,
+    places: BTreeMap<NodeKey, usize>,
+    planned: BTreeMap<CycleId, Cycle>,
+    /// By hash: the creditor and the amount.
+    invoices: BTreeMap<PaymentHash, (usize, u64)>,
+    hashes: u64,
+    /// Epochs in a row in which the lone path has waited for the group.
+    kept_turns: u32,
+    router: Router,
+    now_s: u64,
+    tally: Tally,
+}
+
+/// Runs the group until it is at rest.
+pub(super) fn together(world: World<'_>, prior: Prior) -> Result<Tally, Error> {
+    let agent = |node: &usize| Agent {
+        member: Member::new(key(*node), CreditLimits::default(), []),
+        lone: Lone::new(*node),
+        quotes: Quotes::new(),
+        unpublished: Vec::new(),
+        forwards: Vec::new(),
+        has_routes: true,
+    };
+    let mut run = Run {
+        planner: blank(&world, prior),
+        leader: Leader::default(),
+        agents: world.members.iter().map(agent).collect(),
+        places: world.members.iter().map(|node| key(*node)).zip(0..).collect(),
+        planned: BTreeMap::new(),
+        invoices: BTreeMap::new(),
+        hashes: 0,
+        kept_turns: 0,
+        router: Router::default(),
+        now_s: START_S,
+        tally: Tally::new(&world),
+        world: world.clone(),
+    };
+    // The group has formed, and its members have heard each other's balances.
+    run.publish(0);
+    run.planner.set_graph(&world.network.graph, START_S);
+
+    for epoch in 1..=EPOCHS {
+        run.epoch(epoch)?;
+        if run.tally.end_epoch(&run.world) {
+            break;
+        }
+    }
+    Ok(run.finish(&world))
+}
+
+impl Run<'_> {
+    fn epoch(&mut self, epoch: u64) -> Result<(), Error> {
+        self.now_s = START_S + epoch * EPOCH_S;
+        (0..self.agents.len()).for_each(|place| self.quote(place));
+        self.publish(epoch);
+        let mut is_busy = false;
+        while let Some(round) = self.leader.next_round(self.now_s * 1_000) {
+            let (began, entropy) = (Instant::now(), epoch << 8 | u64::from(round));
+            let (offers, stuck) = (self.leader.offers(), self.leader.stuck_channels());
+            let plan =
+                Plan::new(epoch, round, self.planner.plan(offers, stuck, entropy, self.now_s));
+            self.tally.slowest_plan_s =
+                self.tally.slowest_plan_s.max(began.elapsed().as_secs_f64());
+            if (epoch, round) == (1, 0) {
+                let route = |cycle: &Cycle| cycle.hops.iter().map(|hop| hop.channel.0).collect();
+                self.tally.first_routes = plan.cycles.iter().map(route).collect();
+            }
+            self.leader.planned(&plan, self.now_s * 1_000);
+            is_busy = plan.keeps_turn(self.kept_turns);
+            self.execute(&plan)?;
+            self.now_s += ROUND_S;
+            self.settle();
+        }
+        self.kept_turns = if is_busy { self.kept_turns + 1 } else { 0 };
+        if !is_busy {
+            (0..self.agents.len()).for_each(|place| self.fall_back(place));
+        }
+
+        Ok(())
+    }
+
+    fn publish(&mut self, epoch: u64) {
+        self.leader = Leader::default();
+        for place in 0..self.agents.len() {
+            self.read_node(place);
+            let (agent, now_s) = (&mut self.agents[place], self.now_s);
+            agent.member.set_offers(self.world.offers(
+                agent.lone.node,
+                &agent.quotes,
+                now_s * 1_000,
+            ));
+            let mut summary = agent.member.summary(epoch, 0);
+            let count = agent.unpublished.len().min(OBSERVATIONS);
+            summary.observations = Bounded::first_of(agent.unpublished.drain(..count));
+
+            self.planner.learn_summary(key(agent.lone.node), &summary, now_s);
+            self.leader.add(key(agent.lone.node), summary);
+        }
+    }
+
+    /// Shows a member its node, and what is left of its budget.
+    fn read_node(&mut self, place: usize) {
+        let (world, agent) = (&self.world, &mut self.agents[place]);
+        let mut conditions = Conditions::default();
+        conditions.budget_msat = agent.budget_msat(self.now_s);
+        conditions.online = self.places.keys().copied().collect();
+        agent.member.set_conditions(conditions);
+        let channels = world.network.leaving[agent.lone.node].iter().map(|number| {
+            let arc = world.network.arcs[*number];
+            ChannelState::new(
+                channel(*number),
+                key(arc.to),
+                arc.capacity_sat,
+                world.local_sat(*number),
+            )
+        });
+        let node = NodeState::new(900_000, channels.collect(), std::mem::take(&mut agent.forwards));
+        self.give(place, Input::Node(node));
+    }
+
+    fn hash(&mut self) -> PaymentHash {
+        self.hashes += 1;
+        let mut hash = [0; 32];
+        hash[..8].copy_from_slice(&self.hashes.to_be_bytes());
+        hash
+    }
+
+    /// Gives each member its part of a plan. All have reserved their cycles before one is paid.
+    fn execute(&mut self, plan: &Plan) -> Result<(), Error> {
+        let mut parts: BTreeMap<usize, (Vec<Cycle>, BTreeMap<CycleId, OwnCycle>)> = BTreeMap::new();
+        for (id, cycle) in plan.identified() {
+            let route = self
+                .planner
+                .route(cycle)
+                .map_err(|error| Error::Usage(format!("a planned route is wrong: {error}")))?;
+            let own = OwnCycle::new(route.iter().map(|hop| hop.to.into()).collect(), self.hash());
+            for party in &cycle.parties {
+                let (cycles, opened) = parts.entry(self.places[&party.node]).or_default();
+                cycles.push(cycle.clone());
+                opened.extend((party.hop == 0).then(|| (id, own.clone())));
+            }
+            self.planned.insert(id, cycle.clone());
+        }
+        let places: Vec<usize> = parts.keys().copied().collect();
+        let plans = parts.into_iter().map(|(place, (cycles, opened))| {
+            (place, Input::Plan(Plan::new(plan.epoch, plan.round, cycles), opened))
+        });
+        self.deliver(plans.collect());
+        places.into_iter().for_each(|place| self.read_node(place));
+        self.planned.clear();
+        Ok(())
+    }
+
+    fn give(&mut self, place: usize, input: Input) {
+        self.deliver(VecDeque::from([(place, input)]));
+    }
+
+    /// Handles inputs, and all that follow from them.
+    fn deliver(&mut self, mut inputs: VecDeque<(usize, Input)>) {
+        while let Some((place, input)) = inputs.pop_front() {
+            let from = key(self.agents[place].lone.node);
+            for effect in self.agents[place].member.handle(input, self.now_s * 1_000).effects {
+                match effect {
+                    Effect::Send(to, Message::Statement(statement)) => {
+                        let hash = statement.invoice().parse::<u64>().unwrap_or(0).to_be_bytes();
+                        let hash = std::array::from_fn(|at| hash.get(at).copied().unwrap_or(0));
+                        let Some((_, msat)) = self.invoices.get(&hash) else { continue };
+                        let expires_s = self.now_s + u64::from(INVOICE_EXPIRY_S);
+                        let mut terms = InvoiceTerms::new(from, hash, *msat, expires_s);
+                        terms.unused = true;
+                        inputs.push_back((
+                            self.places[&to],
+                            Input::Statement(from, statement, terms),
+                        ));
+                    }
+                    Effect::Send(to, message) => {
+                        inputs.push_back((self.places[&to], Input::Message(from, message)))
+                    }
+                    Effect::Publish(Message::Report(id, outcome)) => {
+                        let cycle = &self.planned[&id];
+                        self.planner.learn_outcome(cycle, &outcome, self.now_s);
+                        self.leader.ended(id, outcome);
+                        self.tally.refused += f64::from(matches!(outcome, Outcome::Refused { .. }));
+                        let report = || Input::Message(from, Message::Report(id, outcome));
+                        inputs
+                            .extend(cycle.forwarders().map(|it| (self.places[&it.node], report())));
+                    }
+                    Effect::Pay(id, _) => {
+                        inputs.push_back((place, Input::CycleEnded(id, self.pay(id, place))))
+                    }
+                    _ => {}
+                }
+            }
+        }
+    }
+
+    fn pay(&mut self, id: CycleId, opener: usize) -> Outcome {
+        let cycle = &self.planned[&id];
+        let outcome = self.world.pay(cycle, self.agents[opener].lone.node);
+        self.tally.count(cycle, outcome);
+        for party in cycle.forwarders().filter(|_| outcome == Outcome::Committed) {
+            let Some((into, out)) = cycle.hops_of(party) else { continue };
+            let amounts = [into.amount_msat, out.amount_msat];
+            let forward = Forward::new([into.channel, out.channel], amounts, self.now_s * 1_000);
+            self.agents[self.places[&party.node]].forwards.push(forward);
+        }
+        outcome
+    }
+
+    /// Bills and pays the rebates that are due.
+    fn settle(&mut self) {
+        (0..self.agents.len()).for_each(|place| self.give(place, Input::Tick));
+        // An invoice is created, paid, and if that fails, cancelled.
+        for place in (0..3).flat_map(|_| 0..self.places.len()).collect::<Vec<_>>() {
+            for task in self.agents[place].member.tasks() {
+                match task {
+                    Task::CreateInvoice(debtor, msat) => {
+                        let hash = self.hash();
+                        self.invoices.insert(hash, (place, msat));
+                        self.give(
+                            place,
+                            Input::InvoiceCreated(debtor, hash, self.hashes.to_string()),
+                        );
+                    }
+                    Task::CancelInvoice(hash) => {
+                        self.invoices.remove(&hash);
+                        self.give(place, Input::InvoiceCancelled(hash));
+                    }
+                    Task::PayInvoice { hash, max_fee_msat, .. } => {
+                        self.pay_invoice(place, hash, max_fee_msat)
+                    }
+                    _ => {}
+                }
+            }
+        }
+    }
+
+    fn pay_invoice(&mut self, debtor: usize, hash: PaymentHash, max_fee_msat: u64) {
+        let paid = self.invoices.remove(&hash).and_then(|(creditor, msat)| {
+            let ends = [debtor, creditor].map(|place| self.agents[place].lone.node);
+            let fee_msat =
+                self.router.pay(&mut self.world, ends, (msat, max_fee_msat), &mut self.tally);
+            Some((creditor, fee_msat?))
+        });
+        let Some((creditor, fee_msat)) = paid else {
+            return self.give(debtor, Input::RebateFailed(hash));
+        };
+        self.give(debtor, Input::RebatePaid(hash, fee_msat));
+        self.give(creditor, Input::InvoicePaid(hash));
+    }
+
+    /// The needs that this epoch has left unserved go to the member's own circular payments.
+    fn fall_back(&mut self, place: usize) {
+        let (agent, now_s) = (&mut self.agents[place], self.now_s);
+        let (budget_msat, needs) = (agent.budget_msat(now_s), agent.lone.needs(&self.world));
+        if agent.lone.is_resting(&self.world, now_s) || Lone::is_short(budget_msat) {
+            return;
+        }
+
+        let mut planner = self.planner.fork(key(agent.lone.node));
+        agent.lone.rebalance(
+            &mut self.world,
+            &mut planner,
+            (&needs, budget_msat),
+            &mut self.tally,
+            now_s,
+        );
+        let next_s = now_s.next_multiple_of(EPOCH_S);
+        let batches = std::iter::repeat_with(|| planner.observations(next_s));
+        agent.unpublished.extend(batches.take_while(|batch| !batch.is_empty()).flatten());
+        agent.has_routes = Lone::is_short(agent.budget_msat(now_s));
+    }
+
+    /// What the member expects to do alone.
+    fn quote(&mut self, place: usize) {
+        let agent = &mut self.agents[place];
+        agent.quotes.clear();
+        if !agent.has_routes || Lone::is_short(agent.budget_msat(self.now_s)) {
+            return;
+        }
+        let (node, needs) = (agent.lone.node, agent.lone.needs(&self.world));
+        let summary = self.world.lone_summary(node, &needs, agent.budget_msat(self.now_s));
+        let offers = BTreeMap::from([(key(node), summary)]);
+        for cycle in self.planner.plan(&offers, &BTreeSet::new(), 0, self.now_s) {
+            let Some(last) = self.world.arcs(&cycle, node).pop() else { continue };
+            let ppm = (cycle.fee_msat() * 1_000_000).div_ceil(cycle.amount_msat()) as u32;
+            // As in the agent, a quote counts as certain: a rebalance tries other routes.
+            let quote = LoneQuote::new(cycle.amount_msat() / 1_000, ppm, 1_000_000);
+            agent.quotes.entry(last ^ 1).or_default().push(quote);
+        }
+        agent.has_routes = !agent.quotes.is_empty();
+    }
+
+    /// After a day every debt is due. What is still unpaid then is lost.
+    fn finish(mut self, before: &World<'_>) -> Tally {
+        self.now_s += 86_400;
+        self.publish(EPOCHS + 1);
+        self.settle();
+        self.tally.close(before, &self.world);
+        for (agent, gain_sat) in self.agents.iter().zip(&mut self.tally.gains_sat) {
+            let balances = agent.member.balances(self.now_s * 1_000);
+            let owed_sat: f64 = balances.iter().map(|it| (-it.net_msat).max(0) as f64 / 1e3).sum();
+            (*gain_sat, self.tally.unpaid_sat) =
+                (*gain_sat - owed_sat, self.tally.unpaid_sat + owed_sat);
+        }
+        self.tally
+    }
+}

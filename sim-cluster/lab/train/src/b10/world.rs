@@ -1,0 +1,218 @@
+//! The worlds of B10: a public graph, hidden balances and a group of members.
+
+use super::{Balances, Group};
+use crate::Error;
+use debal_cycles::{Cycle, HopFailure, NodeKey, Outcome};
+use debal_protocol::ChannelId;
+use debal_rebalance::map::{Edge, Policy};
+use debal_rebalance::node::Graph;
+use debal_topology::generate::Generator;
+use debal_topology::random::{beta, normal, stream};
+use rand::Rng;
+use rand::seq::IndexedRandom;
+use std::collections::BTreeMap;
+
+/// What a member gains for each sat that brings a channel up towards half, and loses for each that
+/// takes one below half.
+pub(super) const VALUE_PPM: u32 = 500;
+/// Smaller channels are left out.
+const SMALLEST_SAT: u64 = 200_000;
+const PEERS: std::ops::RangeInclusive<usize> = 5..=100;
+
+/// One direction of a channel. Arc `2 i` leaves the first end of channel `i`, `2 i + 1` the other.
+#[derive(Clone, Copy)]
+pub(super) struct Arc {
+    pub(super) from: usize,
+    pub(super) to: usize,
+    pub(super) capacity_sat: u64,
+    pub(super) policy: Policy,
+}
+
+/// Of each pair of nodes, the largest channel that is enabled both ways.
+pub(super) struct Network {
+    pub(super) name: String,
+    pub(super) arcs: Vec<Arc>,
+    pub(super) leaving: Vec<Vec<usize>>,
+    /// What a node's gossip shows.
+    pub(super) graph: Graph,
+}
+
+pub(super) fn key(node: usize) -> NodeKey {
+    let mut bytes = [2; 33];
+    bytes[1..9].copy_from_slice(&(node as u64).to_be_bytes());
+    bytes.into()
+}
+
+pub(super) fn channel(arc: usize) -> ChannelId {
+    ChannelId(arc as u64 / 2)
+}
+
+/// A graph for a clone without data.
+pub(super) fn generated(nodes: usize) -> Result<debal_topology::Graph, Error> {
+    let graph = Generator::BarabasiAlbert.graph(nodes, 1);
+    let (mut graph, rng) =
+        (graph.map_err(|it| Error::Usage(it.to_string()))?, &mut stream(1, "b10 fees", 0));
+    for channel in &mut graph.channels {
+        channel.capacity_sat = (15.0 + normal(rng)).exp() as u64;
+        for policy in &mut channel.policies {
+            policy.ppm = (4.3 + 1.8 * normal(rng)).exp() as u32;
+            (policy.max_msat, policy.cltv) = (channel.capacity_sat * 990, 80);
+        }
+    }
+    Ok(graph)
+}
+
+impl Network {
+    pub(super) fn new(graph: &debal_topology::Graph) -> Self {
+        let mut widest = BTreeMap::new();
+        let usable = graph.channels.iter().filter(|it| it.enabled_both_ways());
+        for channel in usable.filter(|channel| channel.capacity_sat >= SMALLEST_SAT) {
+            let [one, other] = channel.ends;
+            let kept = widest.entry((one.min(other), one.max(other))).or_insert(channel);
+            let size =
+                |it: &debal_topology::Channel| (it.capacity_sat, it.policies.map(|it| it.ppm));
+            *kept = if size(channel) > size(kept) { channel } else { kept };
+        }
+        let (mut arcs, mut edges) = (Vec::new(), Vec::new());
+        let mut leaving = vec![Vec::new(); graph.nodes.len()];
+        for (id, channel) in (0..).zip(widest.into_values()) {
+            let policies = channel.policies.map(|policy| Policy {
+                base_msat: policy.base_msat.into(),
+                ppm: policy.ppm.into(),
+                delta: policy.cltv.into(),
+                min_msat: policy.min_msat,
+                max_msat: policy.max_msat,
+                ..Policy::default()
+            });
+            let (ends, capacity_sat) = (channel.ends, channel.capacity_sat);
+            for end in 0..2 {
+                leaving[ends[end]].push(arcs.len());
+                arcs.push(Arc {
+                    from: ends[end],
+                    to: ends[1 - end],
+                    capacity_sat,
+                    policy: policies[end],
+                });
+            }
+            let ends = ends.map(|end| key(end).into());
+            edges.push(Edge { id, capacity_sat, ends, policies: policies.map(Some) });
+        }
+        let name = format!("{} nodes, {} usable channels", graph.nodes.len(), edges.len());
+        Self { name, arcs, leaving, graph: Graph { edges, names: Vec::new() } }
+    }
+
+    fn routers(&self) -> Vec<usize> {
+        (0..self.leaving.len()).filter(|node| PEERS.contains(&self.leaving[*node].len())).collect()
+    }
+
+    pub(super) fn check_size(&self, members: usize) -> Result<(), Error> {
+        let routers = self.routers().len();
+        if routers >= members {
+            return Ok(());
+        }
+        Err(Error::Usage(format!(
+            "the graph has {routers} nodes with 5 to 100 peers, too few for {members} members; use a larger --graph or fewer --members"
+        )))
+    }
+}
+
+#[derive(Clone)]
+pub(super) struct World<'a> {
+    pub(super) network: &'a Network,
+    pub(super) members: Vec<usize>,
+    /// By arc: what its sender holds.
+    pub(super) local_msat: Vec<u64>,
+}
+
+impl<'a> World<'a> {
+    /// The network has at least `size` routers.
+    pub(super) fn new(
+        network: &'a Network,
+        balances: Balances,
+        group: Group,
+        size: usize,
+        seed: u64,
+    ) -> Self {
+        let rng = &mut stream(seed, "b10 balances", 0);
+        let mut local_msat = Vec::new();
+        for [there, back] in network.arcs.as_chunks::<2>().0 {
+            let (share, flip) = match balances {
+                Balances::Bimodal => (beta(rng, 0.25), false),
+                Balances::Worn => {
+                    let (share, cheaper) = (beta(rng, 0.25), there.policy.ppm < back.policy.ppm);
+                    (share.min(1.0 - share), cheaper != rng.random_bool(0.8))
+                }
+                Balances::HalfDrained if rng.random() => {
+                    (rng.random_range(0.02..0.06), rng.random())
+                }
+                Balances::HalfDrained => (rng.random_range(0.25..0.75), false),
+            };
+            let sat = (there.capacity_sat as f64 * if flip { 1.0 - share } else { share }) as u64;
+            local_msat.extend([sat * 1_000, (there.capacity_sat - sat) * 1_000]);
+        }
+        let (rng, mut members) = (&mut stream(seed, "b10 members", 0), Vec::<usize>::new());
+        let mut free = network.routers();
+        while members.len() < size {
+            let peers = members
+                .iter()
+                .flat_map(|it| &network.leaving[*it])
+                .map(|arc| network.arcs[*arc].to);
+            let invitable =
+                |node: &usize| group == Group::Invited && free.binary_search(node).is_ok();
+            let near: Vec<usize> = peers.filter(invitable).collect();
+            let Some(next) = near.choose(rng).or_else(|| free.choose(rng)).copied() else { break };
+            free.retain(|node| *node != next);
+            members.push(next);
+        }
+        Self { network, members, local_msat }
+    }
+
+    pub(super) fn local_sat(&self, arc: usize) -> u64 {
+        self.local_msat[arc] / 1_000
+    }
+
+    /// What a node's channels lack of half.
+    pub(super) fn lack_sat(&self, node: usize) -> u64 {
+        let lack = |arc: &usize| {
+            (self.network.arcs[*arc].capacity_sat / 2).saturating_sub(self.local_sat(*arc))
+        };
+        self.network.leaving[node].iter().map(lack).sum()
+    }
+
+    pub(super) fn group_lack_sat(&self) -> f64 {
+        self.members.iter().map(|node| self.lack_sat(*node) as f64).sum()
+    }
+
+    pub(super) fn funds_msat(&self, node: usize) -> u64 {
+        self.network.leaving[node].iter().map(|arc| self.local_msat[*arc]).sum()
+    }
+
+    /// The arcs of a cycle that `opener` sends.
+    pub(super) fn arcs(&self, cycle: &Cycle, opener: usize) -> Vec<usize> {
+        let step = |at: &mut usize, hop: &debal_cycles::Hop| {
+            let first = 2 * hop.channel.0 as usize;
+            let arc = first + usize::from(self.network.arcs[first].from != *at);
+            *at = self.network.arcs[arc].to;
+            Some(arc)
+        };
+        cycle.hops.iter().scan(opener, step).collect()
+    }
+
+    /// Sends an HTLC over arcs with amounts. Returns the first hop that lacks the balance.
+    pub(super) fn send(&mut self, hops: &[(usize, u64)]) -> Option<usize> {
+        let failed = hops.iter().position(|(arc, msat)| self.local_msat[*arc] < *msat);
+        for (arc, msat) in hops.iter().filter(|_| failed.is_none()) {
+            self.local_msat[*arc] -= msat;
+            self.local_msat[arc ^ 1] += msat;
+        }
+        failed
+    }
+
+    pub(super) fn pay(&mut self, cycle: &Cycle, opener: usize) -> Outcome {
+        let amounts = cycle.hops.iter().map(|hop| hop.amount_msat);
+        let hops: Vec<(usize, u64)> = self.arcs(cycle, opener).into_iter().zip(amounts).collect();
+        let failure = HopFailure::Liquidity;
+        self.send(&hops)
+            .map_or(Outcome::Committed, |hop| Outcome::RolledBack { hop: hop as u8, failure })
+    }
+}

@@ -9,13 +9,12 @@ use crate::clock;
 use clap::{Args, Subcommand};
 use std::ops::Range;
 use std::path::PathBuf;
+use time::{Date, Month};
 
 const DAY_MS: u64 = 86_400_000;
 /// Rows of a table or of JSON, which are built in memory at about 1 kB a row.
 const ROWS_MAX: usize = 200_000;
 const CSV_ROWS_MAX: usize = 5_000_000;
-/// Days from 1970 on that have a date here: to the year 2243.
-const DAYS_MAX: u64 = 100_000;
 
 /// An amount, or a number as a spreadsheet writes it (`1.5E+06`).
 fn parse_min_sat(word: &str) -> Result<u64, debal_text::amount::AmountError> {
@@ -111,13 +110,15 @@ pub struct Moves {
     pub rows: Rows,
 }
 
-/// When a day begins, Unix milliseconds. It is looked up in the calendar that prints the rows.
+/// When a day begins, Unix milliseconds.
 fn day_ms(text: &str) -> Result<u64, String> {
-    let days: Vec<u64> = (0..DAYS_MAX).map(|day| day * DAY_MS).collect();
-    let wanted = format!("{text} 00:00:00");
-    let found = days.binary_search_by(|ms| clock::date_time(*ms).cmp(&wanted));
-    let found = found.ok().and_then(|at| days.get(at).copied());
-    found.ok_or_else(|| "no such day; write it as 2026-01-31".to_owned())
+    let start_s = || {
+        let [year, month, day] = text.split('-').collect::<Vec<_>>()[..] else { return None };
+        let month = Month::try_from(month.parse::<u8>().ok()?).ok()?;
+        let date = Date::from_calendar_date(year.parse().ok()?, month, day.parse().ok()?).ok()?;
+        u64::try_from(date.midnight().as_utc().unix_timestamp()).ok()
+    };
+    start_s().map(|s| s * 1_000).ok_or_else(|| "no such day; write it as 2026-01-31".to_owned())
 }
 
 impl Since {

@@ -75,18 +75,16 @@ pub fn money(moves: impl IntoIterator<Item = Moved>, days: u32, now_ms: u64) -> 
     })
 }
 
-/// Year, month and day of a day since 1970.
+/// Year, month and day of a day since 1970, up to the year 9999.
 pub const fn date(day: u64) -> (u64, u64, u64) {
-    // Years begin in March here, so that the leap day is the last of them.
-    let shifted = day + 719_468;
-    let (era, day_of_era) = (shifted / 146_097, shifted % 146_097);
-    let leaps = day_of_era / 1_460 + day_of_era / 146_096;
-    let year_of_era = (day_of_era + day_of_era / 36_524 - leaps) / 365;
-    let day_of_year = day_of_era + year_of_era / 100 - 365 * year_of_era - year_of_era / 4;
-    let from_march = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * from_march + 2) / 5 + 1;
-    let month = (from_march + 2) % 12 + 1;
-    (era * 400 + year_of_era + (month <= 2) as u64, month, day)
+    const EPOCH: i32 = time::UtcDateTime::UNIX_EPOCH.to_julian_day();
+    const LAST: u64 = (time::Date::MAX.to_julian_day() - EPOCH) as u64;
+    let day = if day < LAST { day } else { LAST };
+    let (year, month, day) = match time::Date::from_julian_day(EPOCH + day as i32) {
+        Ok(date) => date.to_calendar_date(),
+        Err(_) => time::Date::MAX.to_calendar_date(),
+    };
+    (year as u64, month as u64, day as u64)
 }
 
 #[cfg(test)]

@@ -21,10 +21,10 @@ const PORTS: &str = "DEBAL_TEST_PORTS";
 #[tokio::test]
 async fn sender() {
     let Ok(ports) = std::env::var(PORTS) else { return };
-    let (https, smtp) = ports.split_once(',').unwrap();
+    let [https, smtp, security] = ports.split(',').collect::<Vec<_>>()[..] else { panic!() };
     let telling: Telling = serde_json::from_value(json!({
         "webhook": { "url": format!("https://localhost:{https}/hook") },
-        "mail": { "server": format!("localhost:{smtp}"), "user": "me", "password": "pw",
+        "mail": { "server": format!("localhost:{smtp}"), "user": "me", "password": "pw", "security": security,
             "from": "node@example.org", "to": "me@example.org" },
     }))
     .unwrap();
@@ -60,14 +60,19 @@ async fn talk(
     }
 }
 
-async fn mail(mut stream: TcpStream, acceptor: TlsAcceptor) -> String {
-    stream.write_all(b"220 test\r\n").await.unwrap();
-    let plain = [("EHLO", "250-test\r\n250 STARTTLS"), ("STARTTLS", "220 go on")];
-    let open = talk(&mut stream, &plain, "STARTTLS").await;
-    assert!(!open.contains("AUTH"), "{open}");
+async fn mail(mut stream: TcpStream, acceptor: TlsAcceptor, security: &str) -> String {
+    if security == "starttls" {
+        stream.write_all(b"220 test\r\n").await.unwrap();
+        let plain = [("EHLO", "250-test\r\n250 STARTTLS"), ("STARTTLS", "220 go on")];
+        let open = talk(&mut stream, &plain, "STARTTLS").await;
+        assert!(!open.contains("AUTH"), "{open}");
+    }
     let Ok(mut stream) = acceptor.accept(stream).await else { return String::new() };
+    if security == "tls" {
+        stream.write_all(b"220 test\r\n").await.unwrap();
+    }
     let answers = [
-        ("EHLO", "250 AUTH PLAIN"),
+        ("EHLO", "250-test\r\n250 AUTH PLAIN"),
         ("AUTH", "235 welcome"),
         ("MAIL", "250 fine"),
         ("RCPT", "250 fine"),
@@ -105,11 +110,13 @@ async fn secrets_go_only_to_servers_whose_certificate_this_machine_trusts() {
     let (https, smtp) = (TcpListener::bind("127.0.0.1:0"), TcpListener::bind("127.0.0.1:0"));
     let (https, smtp) = (https.await.unwrap(), smtp.await.unwrap());
     let ports = [&https, &smtp].map(|one| one.local_addr().unwrap().port().to_string()).join(",");
-    for (file, is_trusted) in [(trusted, true), (strange, false)] {
-        let ports = ports.clone();
+    let files = [(trusted, true), (strange, false)];
+    let cases = ["starttls", "tls"].map(|security| files.clone().map(|file| (file, security)));
+    for ((file, is_trusted), security) in cases.into_iter().flatten() {
+        let ports = format!("{ports},{security}");
         let sent = tokio::task::spawn_blocking(move || send(&ports, &file));
         let heard = hook(https.accept().await.unwrap().0, acceptor.clone()).await;
-        let mailed = mail(smtp.accept().await.unwrap().0, acceptor.clone()).await;
+        let mailed = mail(smtp.accept().await.unwrap().0, acceptor.clone(), security).await;
         let said = sent.await.unwrap();
         assert_eq!(heard.starts_with("POST /hook HTTP/1.1"), is_trusted, "{said}");
         assert_eq!(mailed.contains("AUTH PLAIN AG1lAHB3"), is_trusted, "{said}");

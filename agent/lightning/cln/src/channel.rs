@@ -9,6 +9,7 @@ use crate::method::{LIST_PEER_CHANNELS, SET_CHANNEL};
 use crate::number::{Msat, channel_number, channel_text, is_key, text};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
+use time::{Date, Month};
 
 /// What one end of a channel asks for forwarding over it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -208,12 +209,11 @@ fn unix_s(text: &str) -> Option<u64> {
         Some([parts.next()??, parts.next()??, parts.next()??])
     };
     let ([year, month, day], [hour, minute, second]) = (numbers(date, '-')?, numbers(time, ':')?);
-    let sane = (1_970..10_000).contains(&year) && (1..=12).contains(&month);
-    (sane && (1..=31).contains(&day) && hour < 24 && minute < 60 && second <= 60).then_some(())?;
-    // Years that begin in March put the leap day at the end.
-    let (year, month) = if month <= 2 { (year - 1, month + 9) } else { (year, month - 3) };
-    let days = year * 365 + year / 4 - year / 100 + year / 400 + (month * 306 + 5) / 10 + day;
-    Some((days.checked_sub(719_469)?) * 86_400 + hour * 3_600 + minute * 60 + second)
+    let small = |number: u64| u8::try_from(number).ok();
+    let month = Month::try_from(small(month)?).ok()?;
+    let date = Date::from_calendar_date(year.try_into().ok()?, month, small(day)?).ok()?;
+    let moment = date.with_hms(small(hour)?, small(minute)?, small(second)?).ok()?;
+    moment.as_utc().unix_timestamp().try_into().ok()
 }
 
 /// A policy to set; inbound fees, the time lock and the switch do not exist per channel.

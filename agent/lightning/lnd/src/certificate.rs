@@ -6,6 +6,7 @@
 use crate::error::CertificateProblem;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use time::UtcDateTime;
 use tokio_rustls::rustls::RootCertStore;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
@@ -42,7 +43,7 @@ impl Certificate {
     pub fn from_pem(pem: &[u8]) -> Result<Self, CertificateProblem> {
         let der = CertificateDer::from_pem_slice(pem)
             .map_err(|error| CertificateProblem::Unreadable(error.to_string()))?;
-        let validity = der::validity(&der);
+        let validity = validity(&der);
         let (from_s, until_s) = validity
             .ok_or_else(|| CertificateProblem::Unreadable("it has no readable validity".into()))?;
         Ok(Self { der, from_s, until_s, authorities: None, source: None })
@@ -130,15 +131,8 @@ fn bounded(path: &Path, most: u64) -> Result<Vec<u8>, CertificateProblem> {
 
 /// The day of a Unix second, `2026-12-17`.
 pub(crate) fn day(at_s: u64) -> String {
-    // Years that begin in March put the leap day at the end.
-    let days = at_s / 86_400 + 719_468;
-    let (era, of_era) = (days / 146_097, days % 146_097);
-    let year = (of_era - of_era / 1_460 + of_era / 36_524 - of_era / 146_096) / 365;
-    let of_year = of_era - (365 * year + year / 4 - year / 100);
-    let month = (5 * of_year + 2) / 153;
-    let day = of_year - (153 * month + 2) / 5 + 1;
-    let (month, later) = if month < 10 { (month + 3, 0) } else { (month - 9, 1) };
-    format!("{:04}-{month:02}-{day:02}", year + era * 400 + later)
+    let at = i64::try_from(at_s).ok().and_then(|at_s| UtcDateTime::from_unix_timestamp(at_s).ok());
+    at.unwrap_or(UtcDateTime::MAX).date().to_string()
 }
 
 impl std::fmt::Debug for Certificate {
@@ -147,119 +141,64 @@ impl std::fmt::Debug for Certificate {
     }
 }
 
-/// Just enough DER to find the validity of an X.509 certificate.
-mod der {
-    const SEQUENCE: u8 = 0x30;
+/// Start and end of an X.509 certificate's validity, Unix seconds. Its other fields are skipped.
+fn validity(certificate: &[u8]) -> Option<(u64, u64)> {
+    let fields = |der: &[u8]| {
+        yasna::parse_der(der, |reader| reader.collect_sequence_of(|field| field.read_der())).ok()
+    };
+    let body = fields(fields(certificate)?.first()?)?;
+    // An explicit version is optional; then come serial number, algorithm and issuer.
+    let has_version = body.first()?.first() == Some(&0xa0);
+    let times = fields(body.get(3 + usize::from(has_version))?)?;
+    Some((unix_s(times.first()?)?, unix_s(times.get(1)?)?))
+}
+
+fn unix_s(der: &[u8]) -> Option<u64> {
+    let short = yasna::parse_der(der, |reader| reader.read_utctime()).map(|it| *it.datetime());
+    let long = |_| yasna::parse_der(der, |it| it.read_generalized_time()).map(|it| *it.datetime());
+    // A validity that begins before 1970 begins, for our purpose, in 1970.
+    Some(u64::try_from(short.or_else(long).ok()?.unix_timestamp()).unwrap_or(0))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
     const UTC_TIME: u8 = 0x17;
     const GENERALIZED_TIME: u8 = 0x18;
 
-    /// Tag, content and what follows.
-    fn element(input: &[u8]) -> Option<(u8, &[u8], &[u8])> {
-        let (tag, rest) = input.split_first()?;
-        let (first, rest) = rest.split_first()?;
-        let (length, rest) = if *first < 0x80 {
-            (usize::from(*first), rest)
-        } else {
-            let count = usize::from(*first & 0x7f);
-            let (bytes, rest) = rest.split_at_checked(count).filter(|_| count <= 4)?;
-            (bytes.iter().fold(0usize, |length, byte| (length << 8) | usize::from(*byte)), rest)
-        };
-        let (content, rest) = rest.split_at_checked(length)?;
-        Some((*tag, content, rest))
+    fn time(tag: u8, text: &[u8]) -> Option<u64> {
+        unix_s(&[&[tag, text.len() as u8], text].concat())
     }
 
-    fn expect(input: &[u8], tag: u8) -> Option<(&[u8], &[u8])> {
-        element(input).filter(|found| found.0 == tag).map(|(_, content, rest)| (content, rest))
-    }
-
-    /// Start and end of the validity, Unix seconds.
-    pub(super) fn validity(certificate: &[u8]) -> Option<(u64, u64)> {
-        let (certificate, _) = expect(certificate, SEQUENCE)?;
-        let (mut body, _) = expect(certificate, SEQUENCE)?;
-        // An explicit version is optional; then serial number, algorithm, issuer.
-        if body.first() == Some(&0xa0) {
-            body = element(body)?.2;
+    #[test]
+    fn times_are_unix_seconds() {
+        assert_eq!(time(UTC_TIME, b"700101000000Z"), Some(0));
+        assert_eq!(time(UTC_TIME, b"240229120000Z"), Some(1_709_208_000));
+        assert_eq!(time(GENERALIZED_TIME, b"20500101000000Z"), Some(2_524_608_000));
+        assert_eq!(time(GENERALIZED_TIME, b"99991231235959Z"), Some(253_402_300_799));
+        assert_eq!(time(UTC_TIME, b"500101000000Z"), Some(0));
+        for bad in [&b"7001010000Z"[..], b"701301000000Z", b"700100000000Z", b"70010100000aZ"] {
+            assert_eq!(time(UTC_TIME, bad), None);
         }
-        for _ in 0..3 {
-            body = element(body)?.2;
-        }
-        let (validity, _) = expect(body, SEQUENCE)?;
-        let (tag, from, rest) = element(validity)?;
-        let (end_tag, until, _) = element(rest)?;
-        Some((unix_s(tag, from)?, unix_s(end_tag, until)?))
+        assert_eq!([1_709_208_000, u64::MAX].map(day), ["2024-02-29", "9999-12-31"]);
     }
 
-    /// `YYMMDDhhmmssZ` (1950 to 2049) or `YYYYMMDDhhmmssZ`.
-    fn unix_s(tag: u8, text: &[u8]) -> Option<u64> {
-        let digits = text.strip_suffix(b"Z")?;
-        if !digits.iter().all(u8::is_ascii_digit) {
-            return None;
+    #[test]
+    fn cut_certificates_have_no_validity_and_never_panic() {
+        let inputs: [&[u8]; 5] =
+            [&[], &[0x30], &[0x30, 0x82, 1], &[0x30, 0x84, 255, 255, 255, 255], &[0x30, 0x80]];
+        for input in inputs {
+            assert_eq!(validity(input), None);
         }
-        let number = |from: usize, to: usize| {
-            let part = digits.get(from..to)?;
-            Some(part.iter().fold(0u64, |value, digit| value * 10 + u64::from(digit - b'0')))
-        };
-        let (year, rest) = match (tag, digits.len()) {
-            (UTC_TIME, 12) => (number(0, 2)?, 2),
-            (GENERALIZED_TIME, 14) => (number(0, 4)?, 4),
-            _ => return None,
-        };
-        let year = match tag {
-            UTC_TIME if year < 50 => 2000 + year,
-            UTC_TIME => 1900 + year,
-            _ => year,
-        };
-        let field = |index: usize| number(rest + 2 * index, rest + 2 * index + 2);
-        let (month, day) = (field(0)?, field(1)?);
-        let (hour, minute, second) = (field(2)?, field(3)?, field(4)?);
-        let sane = (1..=12).contains(&month) && (1..=31).contains(&day);
-        if !sane || hour > 23 || minute > 59 || second > 60 {
-            return None;
-        }
-        // A validity that begins before 1970 begins, for our purpose, in 1970.
-        let days = days_since_1970(year, month, day).unwrap_or(0);
-        Some(days * 86_400 + hour * 3_600 + minute * 60 + second)
     }
 
-    fn days_since_1970(year: u64, month: u64, day: u64) -> Option<u64> {
-        // Years that begin in March put the leap day at the end.
-        let year = if month <= 2 { year.checked_sub(1)? } else { year };
-        let month = (month + 9) % 12;
-        let days = year * 365 + year / 4 - year / 100 + year / 400 + (month * 306 + 5) / 10 + day;
-        days.checked_sub(719_469)
-    }
-
-    #[cfg(test)]
-    mod tests {
-        use super::*;
-
+    proptest::proptest! {
         #[test]
-        fn times_are_unix_seconds() {
-            assert_eq!(unix_s(UTC_TIME, b"700101000000Z"), Some(0));
-            assert_eq!(unix_s(UTC_TIME, b"240229120000Z"), Some(1_709_208_000));
-            assert_eq!(unix_s(GENERALIZED_TIME, b"20500101000000Z"), Some(2_524_608_000));
-            assert_eq!(unix_s(GENERALIZED_TIME, b"99991231235959Z"), Some(253_402_300_799));
-            assert_eq!(unix_s(UTC_TIME, b"500101000000Z"), Some(0));
-            for bad in [&b"7001010000Z"[..], b"701301000000Z", b"700100000000Z", b"70010100000aZ"] {
-                assert_eq!(unix_s(UTC_TIME, bad), None);
-            }
-        }
-
-        #[test]
-        fn cut_certificates_have_no_validity_and_never_panic() {
-            let inputs: [&[u8]; 5] =
-                [&[], &[0x30], &[0x30, 0x82, 1], &[0x30, 0x84, 255, 255, 255, 255], &[0x30, 0x80]];
-            for input in inputs {
-                assert_eq!(validity(input), None);
-            }
-        }
-
-        proptest::proptest! {
-            #[test]
-            fn no_bytes_panic(bytes: Vec<u8>) {
-                let _ = validity(&bytes);
-                let _ = unix_s(UTC_TIME, &bytes);
-                let _ = unix_s(GENERALIZED_TIME, &bytes);
+        fn no_bytes_panic(bytes: Vec<u8>, digits in "[0-9]{12,14}Z") {
+            let _ = validity(&bytes);
+            for text in [&bytes, digits.as_bytes()] {
+                let _ = (time(UTC_TIME, text), time(GENERALIZED_TIME, text));
             }
         }
     }

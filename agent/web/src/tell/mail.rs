@@ -1,188 +1,130 @@
-//! Mail, by the few words of SMTP that handing one in takes.
+//! Notifications by mail.
 //!
-//! A password only ever goes over an encrypted connection, or to this machine itself.
+//! A password is only ever sent over an encrypted connection, or to this machine itself.
 
 use super::post::{Proxy, encrypt};
 use super::way::connect;
 use super::{Fault, Mail, Message, Security};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use std::fmt::Write as _;
-use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
+use lettre::Address;
+use lettre::message::Mailbox;
+use lettre::message::header::ContentType;
+use lettre::transport::smtp::authentication::{Credentials, Mechanism};
+use lettre::transport::smtp::client::{AsyncSmtpConnection, AsyncTokioStream, TlsParameters};
+use lettre::transport::smtp::extension::ClientId;
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+use tokio_rustls::client::TlsStream;
 
-/// Longest line of an answer.
-const LINE_MAX_BYTES: u64 = 1_024;
-/// Lines of one answer.
-const LINES_MAX: usize = 64;
-/// Characters of a subject in one encoded word; a word has at most 75 bytes.
-const WORD_CHARS: usize = 11;
-/// Characters of a line of the body.
-const BODY_CHARS: usize = 76;
+/// The name in EHLO. The real host name would identify the node.
+const CLIENT: ClientId = ClientId::Ipv4(Ipv4Addr::LOCALHOST);
 
-/// Hands in a mail.
+/// Submits one mail.
 pub async fn send(to: &Mail, message: &Message, proxy: Proxy<'_>, now_s: u64) -> Result<(), Fault> {
-    for address in [&to.from, &to.to] {
-        let odd = |c: char| c.is_control() || c.is_whitespace() || matches!(c, '<' | '>');
-        if !address.contains('@') || address.contains(odd) {
-            return Err(Fault::new(format!("{address:?} is no mail address: write NAME@HOST")));
-        }
-    }
+    let mail = compose(to, message, now_s)?;
     if to.password.is_some() && to.user.is_none() {
         return Err(Fault::new("tell.mail.password needs tell.mail.user"));
     }
+    let mut smtp = open(to, proxy).await?;
+    if let (Some(user), Some(password)) = (&to.user, &to.password) {
+        let mechanisms = [Mechanism::Plain, Mechanism::Login];
+        if smtp.server_info().get_auth_mechanism(&mechanisms).is_none() {
+            return Err(Fault::new("the mail server offers neither AUTH PLAIN nor AUTH LOGIN"));
+        }
+        let credentials = Credentials::new(user.clone(), password.reveal().to_owned());
+        smtp.auth(&mechanisms, &credentials).await.map_err(failed)?;
+    }
+    smtp.send(mail.envelope(), &mail.formatted()).await.map_err(failed)?;
+    // The mail has been accepted, whatever the server answers to this.
+    let _ = smtp.quit().await;
+    Ok(())
+}
+
+fn failed(error: impl std::fmt::Display) -> Fault {
+    Fault::new(format!("mail server: {}", crate::words::line(&error.to_string())))
+}
+
+fn compose(to: &Mail, message: &Message, now_s: u64) -> Result<lettre::Message, Fault> {
+    let address = |text: &String| {
+        let invalid = |_| Fault::new(format!("{text:?} is not a mail address; write NAME@HOST"));
+        text.parse::<Address>().map_err(invalid)
+    };
+    let from = address(&to.from)?;
+    // Gmail refuses mail without a Message-ID.
+    let id = format!("<{now_s}.{:016x}@{}>", getrandom::u64().unwrap_or_default(), from.domain());
+    let mail = lettre::Message::builder()
+        .from(Mailbox::new(Some("DEBAL".to_owned()), from))
+        .to(Mailbox::new(None, address(&to.to)?))
+        .subject(&message.title)
+        .message_id(Some(id))
+        .header(ContentType::TEXT_PLAIN);
+    mail.body(message.text.clone()).map_err(|error| Fault::new(error.to_string()))
+}
+
+/// Connects, through the proxy if there is one, and encrypts the session as configured.
+async fn open(to: &Mail, proxy: Proxy<'_>) -> Result<AsyncSmtpConnection, Fault> {
     let (host, port) = to.server.rsplit_once(':').unwrap_or((&to.server, "587"));
-    let port: u16 = port.parse().map_err(|_| Fault::new("tell.mail.server is HOST:PORT"))?;
+    let port: u16 = port.parse().map_err(|_| Fault::new("tell.mail.server must be HOST:PORT"))?;
     let security =
         to.security.unwrap_or(if port == 465 { Security::Tls } else { Security::Starttls });
     let stream = connect(proxy, host, port).await?;
-    let here =
+    let local =
         proxy.is_none() && stream.peer_addr().is_ok_and(|address| address.ip().is_loopback());
-    match security {
-        Security::Tls => {
-            let mut talk = Talk(BufReader::new(encrypt(host, stream).await?));
-            talk.hear(220).await?;
-            talk.deliver(to, message, now_s).await
+    let stream: Box<dyn AsyncTokioStream> = match security {
+        Security::Tls => Box::new(Encrypted(encrypt(host, stream).await?)),
+        Security::None if !local => {
+            return Err(Fault::new(
+                "security = \"none\" is only for a mail server on this machine",
+            ));
         }
-        Security::Starttls => {
-            let mut talk = Talk(BufReader::new(stream));
-            talk.hear(220).await?;
-            talk.ask("EHLO [127.0.0.1]", 250).await?;
-            talk.ask("STARTTLS", 220).await?;
-            if !talk.0.buffer().is_empty() {
-                // Said before the encryption, by whoever sits in between.
-                return Err(Fault::new("the mail server spoke out of turn"));
-            }
-            let mut talk = Talk(BufReader::new(encrypt(host, talk.0.into_inner()).await?));
-            talk.deliver(to, message, now_s).await
-        }
-        Security::None if here => {
-            let mut talk = Talk(BufReader::new(stream));
-            talk.hear(220).await?;
-            talk.deliver(to, message, now_s).await
-        }
-        Security::None => {
-            Err(Fault::new("security = \"none\" is only for a mail server on this machine"))
-        }
+        Security::Starttls | Security::None => Box::new(stream),
+    };
+    let mut smtp =
+        AsyncSmtpConnection::connect_with_transport(stream, &CLIENT).await.map_err(failed)?;
+    if matches!(security, Security::Starttls) {
+        let name = host.trim_start_matches('[').trim_end_matches(']').to_owned();
+        smtp.starttls(TlsParameters::new(name).map_err(failed)?, &CLIENT).await.map_err(failed)?;
+    }
+    Ok(smtp)
+}
+
+/// A connection with implicit TLS. lettre opens those only by itself, which would skip the proxy.
+#[derive(Debug)]
+struct Encrypted(TlsStream<TcpStream>);
+
+impl AsyncTokioStream for Encrypted {
+    fn peer_addr(&self) -> io::Result<SocketAddr> {
+        self.0.get_ref().0.peer_addr()
     }
 }
 
-fn lost(error: std::io::Error) -> Fault {
-    Fault::new(format!("the connection to the mail server was lost: {error}"))
-}
-
-struct Talk<S>(BufReader<S>);
-
-impl<S: AsyncRead + AsyncWrite + Unpin> Talk<S> {
-    /// Reads one answer of the same class as `expected`, and returns the text of its lines.
-    async fn hear(&mut self, expected: u16) -> Result<Vec<String>, Fault> {
-        let mut lines = Vec::new();
-        for _ in 0..LINES_MAX {
-            let mut bytes = Vec::new();
-            (&mut self.0).take(LINE_MAX_BYTES).read_until(b'\n', &mut bytes).await.map_err(lost)?;
-            let line = String::from_utf8_lossy(&bytes);
-            let code: Option<u16> = line.get(..3).and_then(|code| code.parse().ok());
-            lines.push(line.get(4..).unwrap_or_default().to_uppercase());
-            match (code, bytes.get(3)) {
-                (Some(_), Some(b'-')) => {}
-                (Some(code), _) if code / 100 == expected / 100 => return Ok(lines),
-                _ if line.is_empty() => return Err(Fault::new("the mail server hung up")),
-                _ => {
-                    let text = crate::words::line(&line);
-                    return Err(Fault::new(format!("the mail server refused: {text}")));
-                }
-            }
-        }
-        Err(Fault::new("the answer of the mail server is too long"))
-    }
-
-    async fn ask(&mut self, words: &str, expected: u16) -> Result<Vec<String>, Fault> {
-        self.0.write_all(format!("{words}\r\n").as_bytes()).await.map_err(lost)?;
-        self.0.flush().await.map_err(lost)?;
-        self.hear(expected).await
-    }
-
-    /// Logs in by a mechanism that the answer to EHLO offers.
-    async fn log_in(&mut self, ehlo: &[String], user: &str, password: &str) -> Result<(), Fault> {
-        let offers =
-            ehlo.iter().filter_map(|line| line.strip_prefix("AUTH")?.strip_prefix([' ', '=']));
-        let offered: Vec<&str> = offers.flat_map(str::split_whitespace).collect();
-        if offered.is_empty() || offered.contains(&"PLAIN") {
-            let login = STANDARD.encode(format!("\0{user}\0{password}"));
-            self.ask(&format!("AUTH PLAIN {login}"), 235).await?;
-        } else if offered.contains(&"LOGIN") {
-            self.ask("AUTH LOGIN", 334).await?;
-            self.ask(&STANDARD.encode(user), 334).await?;
-            self.ask(&STANDARD.encode(password), 235).await?;
-        } else {
-            let offered = crate::words::line(&offered.join(", "));
-            return Err(Fault::new(format!(
-                "the mail server offers {offered}, not PLAIN or LOGIN"
-            )));
-        }
-        Ok(())
-    }
-
-    async fn deliver(&mut self, to: &Mail, message: &Message, now_s: u64) -> Result<(), Fault> {
-        let ehlo = self.ask("EHLO [127.0.0.1]", 250).await?;
-        if let (Some(user), Some(password)) = (&to.user, &to.password) {
-            self.log_in(&ehlo, user, password.reveal()).await?;
-        }
-        self.ask(&format!("MAIL FROM:<{}>", to.from), 250).await?;
-        self.ask(&format!("RCPT TO:<{}>", to.to), 250).await?;
-        self.ask("DATA", 354).await?;
-        self.ask(&format!("{}\r\n.", letter(to, message, now_s)), 250).await?;
-        // It is delivered, whatever the goodbye comes to.
-        let _ = self.ask("QUIT", 221).await;
-        Ok(())
+impl AsyncRead for Encrypted {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_read(context, buffer)
     }
 }
 
-/// The mail itself. Encoded, no line of it is too long or begins with a dot.
-fn letter(to: &Mail, message: &Message, now_s: u64) -> String {
-    let title: Vec<char> = message.title.chars().collect();
-    let words = title
-        .chunks(WORD_CHARS)
-        .map(|word| format!("=?utf-8?B?{}?=", STANDARD.encode(word.iter().collect::<String>())));
-    let subject = words.collect::<Vec<_>>().join("\r\n ");
-    // Gmail refuses mail without a Message-ID.
-    let domain = to.from.rsplit('@').next().unwrap_or_default();
-    let id = format!("{now_s}.{:016x}@{domain}", getrandom::u64().unwrap_or_default());
-    let mut out = format!(
-        "From: DEBAL <{}>\r\nTo: <{}>\r\nSubject: {subject}\r\nDate: {}\r\n\
-         Message-ID: <{id}>\r\nMIME-Version: 1.0\r\n\
-         Content-Type: text/plain; charset=utf-8\r\nContent-Transfer-Encoding: base64\r\n",
-        to.from,
-        to.to,
-        date(now_s)
-    );
-    let body = STANDARD.encode(message.text.replace('\n', "\r\n"));
-    let body: Vec<char> = body.chars().collect();
-    for line in body.chunks(BODY_CHARS) {
-        let _ = write!(out, "\r\n{}", line.iter().collect::<String>());
+impl AsyncWrite for Encrypted {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.0).poll_write(context, bytes)
     }
-    out
-}
 
-/// A date as mails write it.
-fn date(now_s: u64) -> String {
-    const MONTHS: [&str; 12] =
-        ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
-    let (year, month, day) = crate::money::date(now_s / 86_400);
-    let month = usize::try_from(month).ok().and_then(|month| MONTHS.get(month.saturating_sub(1)));
-    let (month, second) = (month.unwrap_or(&"Jan"), now_s % 86_400);
-    let (hour, minute, second) = (second / 3_600, second / 60 % 60, second % 60);
-    format!("{day} {month} {year} {hour:02}:{minute:02}:{second:02} +0000")
-}
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_flush(context)
+    }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn dates_are_right_at_the_ends_of_years_and_on_leap_days() {
-        assert_eq!(date(0), "1 Jan 1970 00:00:00 +0000");
-        assert_eq!(date(951_782_400), "29 Feb 2000 00:00:00 +0000");
-        assert_eq!(date(1_798_761_599), "31 Dec 2026 23:59:59 +0000");
-        assert_eq!(date(1_798_761_600), "1 Jan 2027 00:00:00 +0000");
+    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_shutdown(context)
     }
 }

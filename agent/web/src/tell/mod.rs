@@ -143,7 +143,7 @@ impl Teller {
                 _ => Ok(()),
             }
         };
-        let late = |_| Fault::new(format!("no answer within {} s", PATIENCE.as_secs()));
+        let late = |_| Fault::new(format!("no response within {} s", PATIENCE.as_secs()));
         let result = tokio::time::timeout(PATIENCE, sending).await.map_err(late)?;
         if let Err(Fault { retry_after: Some(wait), .. }) = &result {
             self.pauses.begin(service, *wait);

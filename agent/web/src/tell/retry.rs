@@ -3,7 +3,7 @@
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 use tokio::time::Instant;
 
 /// A longer wait is taken for an error of the service.
@@ -19,16 +19,10 @@ pub(super) fn requested(header: Option<&str>, body: &[u8], now_s: u64) -> Option
     Duration::try_from_secs_f64(seconds.min(LONGEST_S)).ok()
 }
 
-/// Seconds until an HTTP date of today or tomorrow, such as `Wed, 21 Oct 2026 07:28:00 GMT`.
+/// Seconds until an HTTP date such as `Wed, 21 Oct 2026 07:28:00 GMT`.
 fn until(text: &str, now_s: u64) -> Option<f64> {
-    let [_, day, _, _, time, "GMT"] = *text.split_whitespace().collect::<Vec<_>>() else {
-        return None;
-    };
-    let (today, day) = (now_s / 86_400, day.parse::<u64>().ok()?);
-    let date = (today..=today + 1).find(|date| crate::money::date(*date).2 == day)?;
-    let mut parts = time.split(':').take(3).map(|part| part.parse::<u8>().ok());
-    let second = parts.try_fold(0, |sum, part| Some(sum * 60 + u64::from(part?)))?;
-    Some((date * 86_400 + second).saturating_sub(now_s) as f64)
+    let date = httpdate::parse_http_date(text).ok()?.duration_since(UNIX_EPOCH).ok()?;
+    Some(date.as_secs().saturating_sub(now_s) as f64)
 }
 
 /// Until when each service wants no request.

@@ -114,7 +114,7 @@ async fn mail_server(logins: &'static str) -> (String, JoinHandle<String>) {
 }
 
 #[tokio::test]
-async fn a_mail_is_handed_in_with_login_and_encoded_text() {
+async fn a_mail_is_handed_in_with_login_and_headers() {
     let (server, heard) = mail_server("LOGIN PLAIN").await;
     let to = json!({ "mail": { "server": server, "security": "none", "user": "me",
         "password": "pw", "from": "node@example.org", "to": "me@example.org" } });
@@ -122,9 +122,8 @@ async fn a_mail_is_handed_in_with_login_and_encoded_text() {
     let heard = heard.await.unwrap();
     assert!(heard.contains("AUTH PLAIN AG1lAHB3\r\n"), "{heard}");
     assert!(heard.contains("MAIL FROM:<node@example.org>\r\nRCPT TO:<me@example.org>\r\n"));
-    assert!(heard.contains("Subject: =?utf-8?B?REVCQUw6IHRlc3Q=?=\r\n =?utf-8?B?"), "{heard}");
-    // "This is a test"
-    assert!(heard.contains("\r\n\r\nVGhpcyBpcyBhIHRlc3Q"), "{heard}");
+    assert!(heard.contains("Subject: DEBAL: test message\r\n"), "{heard}");
+    assert!(heard.contains("\r\n\r\nThis is a test notification") && heard.contains("\r\nDate: "));
     assert!(heard.lines().all(|line| line.len() <= 90));
     let id = heard.lines().find_map(|line| line.strip_prefix("Message-ID: <")).unwrap();
     assert!(id.ends_with("@example.org>"), "{id}");
@@ -140,7 +139,7 @@ async fn a_mail_server_without_plain_is_logged_into_by_login() {
     assert_eq!(tested(to(server)).await, Ok(()));
     assert!(heard.await.unwrap().contains("AUTH LOGIN\r\nbWU=\r\ncHc=\r\n"));
     let (server, heard) = mail_server("XOAUTH2").await;
-    assert!(tested(to(server)).await.unwrap_err().to_string().contains("offers XOAUTH2"));
+    assert!(tested(to(server)).await.unwrap_err().to_string().contains("neither AUTH PLAIN nor"));
     heard.abort();
 }
 

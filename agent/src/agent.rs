@@ -399,7 +399,7 @@ fn replay(
     if let Some(cut) = &recovered.cut {
         tracing::warn!(
             file = cut.file, offset = cut.offset, bytes = cut.bytes, reason = %cut.reason,
-            "the journal's unfinished tail was cut; peers will show what they signed since"
+            "the journal's incomplete tail was truncated; peers will resend newer channel states"
         );
     }
     let records = recovered.records.len();
@@ -437,7 +437,7 @@ fn net_config(
     let address = |key: &str, text: &str| {
         text.parse::<Multiaddr>().map_err(|error| {
             let text = format!(
-                "{key}: {text:?} is no address ({error}); write it as /ip4/203.0.113.5/tcp/9740"
+                "{key}: {text:?} is not an address ({error}); write it as /ip4/203.0.113.5/tcp/9740"
             );
             StartError::Config(ConfigError::Invalid(text))
         })

@@ -230,7 +230,7 @@ async fn a_newcomer_with_a_channel_is_vouched_for_and_everyone_waits_for_it() {
         assert_eq!((&waiting["change"], &waiting["weight"]), (&"joins".into(), &1_000.into()));
     }
     let refused = agents[2].service().run(Op::Leave).await.unwrap_err();
-    assert!(refused.message.contains("not an acting member"), "{refused}");
+    assert!(refused.message.contains("not an active member"), "{refused}");
     stop(agents).await;
 }
 

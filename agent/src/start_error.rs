@@ -18,8 +18,8 @@ pub enum StartError {
     Genesis(#[from] GenesisError),
     /// The directory belongs to another network.
     #[error(
-        "the data directory {directory} belongs to network {found}, {genesis} founds {given}; \
-         use the founding file of that network, or another data directory"
+        "the data directory {directory} belongs to network {found}, {genesis} is for \
+         {given}; use the genesis file of that network, or another data directory"
     )]
     OtherNetwork {
         /// The directory.
@@ -49,7 +49,7 @@ pub enum StartError {
     #[error(
         "the journal does not replay at record {position}: {reason}; copy the data directory \
         aside and \
-         restore it from a copy of one moment, do not edit it"
+         restore it from one consistent backup; do not edit it"
     )]
     Replay {
         /// Record, counted from 1.

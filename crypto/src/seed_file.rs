@@ -26,7 +26,7 @@ pub enum SeedFileError {
         source: std::io::Error,
     },
     /// A seed file exists already; overwriting it would lose the identity.
-    #[error("seed file {0} exists already: this directory has an identity; use another one")]
+    #[error("seed file {0} already exists: this directory has an identity; use another one")]
     Exists(PathBuf),
     /// Others may read the file.
     #[error("seed file {path} has mode {mode:04o}: others may read it; run chmod 600 on it")]
@@ -40,7 +40,7 @@ pub enum SeedFileError {
     #[error("seed file {0} is damaged: expected one line of 64 lower-case hex characters")]
     Damaged(PathBuf),
     /// The operating system gave no randomness.
-    #[error("no randomness from the operating system: {0}")]
+    #[error("the operating system's random number generator failed: {0}")]
     Randomness(String),
 }
 

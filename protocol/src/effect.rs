@@ -133,9 +133,9 @@ pub enum OperatorError {
     #[error("too many {0} at once")]
     Full(&'static str),
     /// The receive is settled, or its secret is out: it cannot be cancelled any more.
-    #[error("the payment is settled already")]
+    #[error("the payment is already settled")]
     Settled,
     /// Nothing is known under that hash.
-    #[error("no receive with that hash")]
+    #[error("no invoice with that hash")]
     NoReceive,
 }

@@ -33,7 +33,7 @@ pub enum Reject {
     #[error("not the canonical encoding")]
     NotCanonical,
     /// Another protocol version.
-    #[error("protocol version {0}, this node speaks 1")]
+    #[error("protocol version {0}, this node supports 1")]
     Version(u8),
     /// Another network.
     #[error("message of another network")]
@@ -42,7 +42,7 @@ pub enum Reject {
     #[error("envelope signature: {0}")]
     Signature(#[from] SignatureError),
     /// The message arrived on a way its kind does not travel.
-    #[error("a {0} does not travel this way")]
+    #[error("a {0} is not allowed on this transport")]
     WrongWay(&'static str),
     /// The sender is not a member.
     #[error("sender is not in the roster")]

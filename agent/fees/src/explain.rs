@@ -58,12 +58,12 @@ fn along(rules: &Rules, trail: &Trail) -> Explanation {
     let looked_at = |index: &usize| trail.steps.iter().any(|step| index_of(step.section) == *index);
     for index in rules.order.iter().chain(&rules.default).filter(|index| !looked_at(index)) {
         if let Some(section) = rules.section(*index) {
-            let why = "not looked at: a section before it ended the evaluation";
+            let why = "not evaluated: an earlier section ended the evaluation";
             explanation.steps.push(shown(section, false, why.to_owned()));
         }
     }
     for section in rules.sections.iter().filter(|section| !section.enabled) {
-        explanation.steps.push(shown(section, false, "switched off: enabled = false".to_owned()));
+        explanation.steps.push(shown(section, false, "disabled: enabled = false".to_owned()));
     }
     for property in Property::ALL {
         let origin = trail.origins.of(*property).and_then(|index| rules.section(index));
@@ -98,14 +98,14 @@ fn shown(section: &Section, matched: bool, why: String) -> Step {
 fn words(section: &Section, verdict: &Verdict) -> (bool, String) {
     let name = |test: u32| section.tests.get(index_of(test)).map_or("", |test| test.name.as_str());
     match verdict {
-        Verdict::Passed => (true, "matches and goes on: it is not final".to_owned()),
+        Verdict::Passed => (true, "matches and continues: it is not final".to_owned()),
         Verdict::Ended if &*section.name == "default" => {
             (true, "applies: no other section did".to_owned())
         }
         Verdict::Ended => (true, "matches and ends the evaluation".to_owned()),
         Verdict::Unmet { test, unmet } => (false, unmet_words(section, *test, *unmet)),
         Verdict::UnknownSpace { test } => {
-            (false, format!("never matches: there is no name space '{}'", name(*test)))
+            (false, format!("never matches: there is no namespace '{}'", name(*test)))
         }
         Verdict::Failed(fault) => (false, format!("cannot be judged: {fault}")),
     }

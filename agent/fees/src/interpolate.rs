@@ -42,7 +42,9 @@ impl Scope<'_> {
     fn expand(&self, text: &str, resolved: &mut String, depth: usize) -> Result<(), Fault> {
         if depth > INTERPOLATION_DEPTH_MAX {
             let key = &self.entry.key;
-            return Err(self.fault(format!("the references of {key} go in circles or too deep")));
+            return Err(
+                self.fault(format!("the references of {key} are circular or nested too deeply"))
+            );
         }
         let mut rest = text;
         while let Some(at) = rest.find('$') {
@@ -55,7 +57,7 @@ impl Scope<'_> {
             }
             let Some((path, behind)) = rest.strip_prefix('{').and_then(|rest| rest.split_once('}'))
             else {
-                return Err(self.fault("a lone $; write $$ for a dollar".to_owned()));
+                return Err(self.fault("unescaped $; write $$ for a dollar".to_owned()));
             };
             rest = behind;
             self.reference(path, resolved, depth)?;
@@ -119,8 +121,8 @@ mod tests {
         assert!(resolved("[a]\nk = ${no}\n", "k").unwrap_err().contains("refers to nothing"));
         assert!(resolved("[a]\nk = ${b:no}\n", "k").unwrap_err().contains("refers to nothing"));
         assert!(resolved("[a]\nk = ${a:b:c}\n", "k").unwrap_err().contains("more than one"));
-        assert!(resolved("[a]\nk = 5$\n", "k").unwrap_err().contains("lone $"));
-        assert!(resolved("[a]\nk = ${k}\n", "k").unwrap_err().contains("circles"));
+        assert!(resolved("[a]\nk = 5$\n", "k").unwrap_err().contains("unescaped $"));
+        assert!(resolved("[a]\nk = ${k}\n", "k").unwrap_err().contains("circular"));
     }
 
     #[test]

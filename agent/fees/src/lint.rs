@@ -176,7 +176,7 @@ fn strategy(section: &Section, rules: &Rules, found: &mut Findings) {
         let mut passed = rules.sections.iter().filter(|it| !it.is_final && it.enabled);
         let message = format!("strategy {} needs {}", strategy.name(), property.name());
         if passed.any(|it| it.setting(*property).is_some()) {
-            found.warn(place, message + ": not every way here sets it");
+            found.warn(place, message + ": not every path to this section sets it");
         } else {
             found.error(Fault::new(place, message));
         }

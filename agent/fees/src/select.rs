@@ -126,7 +126,7 @@ impl<'a> Collected<'a> {
             Some(value) => Ok(Some(value)),
             None => {
                 let (text, name) = (&setting.text, property.name());
-                let message = format!("'{text}' is no value for {name}: {wanted}");
+                let message = format!("'{text}' is not a valid value for {name}: {wanted}");
                 Err(Fault::new(&setting.place, message))
             }
         }

@@ -343,7 +343,7 @@ pub enum StateError {
     #[error("not a state: {0}")]
     Json(#[from] serde_json::Error),
     /// More of something than the bound.
-    #[error("the state holds too many or too large {what}: {found}, at most {bound}")]
+    #[error("the state has too many or too large {what}: {found}, at most {bound}")]
     TooMany {
         /// Of what.
         what: &'static str,
@@ -413,7 +413,7 @@ mod id_text {
             Written::Number(id) => Ok(id),
             Written::Text(text) => crate::scid::parse(&text)
                 .and_then(|id| u64::try_from(id).ok())
-                .ok_or_else(|| serde::de::Error::custom(format!("{text} is no channel id"))),
+                .ok_or_else(|| serde::de::Error::custom(format!("{text} is not a channel id"))),
         }
     }
 }

@@ -141,7 +141,7 @@ impl Work<'_> {
 
     fn disable(&self) -> Result<Proposal, Fault> {
         if self.subject.facts.lacks(Lack::Switch) {
-            return Err(self.fault("strategy disable: this node cannot switch a channel off"));
+            return Err(self.fault("strategy disable: this node cannot disable a channel"));
         }
         if !self.subject.facts.at_least(0, 13) {
             return Err(self.fault("strategy disable needs LND 0.13 or newer"));

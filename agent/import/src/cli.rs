@@ -8,7 +8,7 @@ use clap::Parser;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-/// Read another rebalancer's settings; write `debal.toml`, and say what becomes of each setting.
+/// Read another rebalancer's settings; write `debal.toml`, and report how each setting is imported.
 ///
 /// Reads regolancer (TOML, JSON, command line), rebalance-lnd (its command line in a crontab or a
 /// script), sling (`lightning-cli sling-job` lines, `jobs.json`, `excepts.json`, options) and LNDg
@@ -46,7 +46,7 @@ fn write(path: &Path, text: &str, force: bool) -> Result<(), Failure> {
     written.map_err(|error| {
         let path = path.display();
         let text = if error.kind() == std::io::ErrorKind::AlreadyExists {
-            format!("{path} exists and was left as it is; name another file, or add --force")
+            format!("{path} already exists; choose another file, or add --force")
         } else {
             format!("{path}: {error}")
         };
@@ -79,7 +79,7 @@ fn work(
     if args.json {
         let _ = writeln!(out, "{}", data(&files, &text));
     } else if let Some(path) = &args.out {
-        let next = format!("\n{} is written; look at the commands at its end.\n", path.display());
+        let next = format!("\n{} was written; review the commands at its end.\n", path.display());
         let _ = out.write_all((report(&files, known) + &next).as_bytes());
     } else {
         let _ = err.write_all(report(&files, known).as_bytes());

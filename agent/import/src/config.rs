@@ -150,7 +150,7 @@ pub(crate) fn settings(
     });
     for (name, value) in &named {
         if value.ends_with("admin.macaroon") {
-            text += "# It may do everything; `debal permissions settle` prints a smaller one.\n";
+            text += "# It has all permissions; `debal permissions settle` prints a smaller one.\n";
         }
         text += &format!("{name} = {}\n", toml::Value::String(value.clone()));
     }

@@ -230,7 +230,7 @@ fn setting(found: &mut Found, raw: &Raw, orders: &[Order]) {
             None => return,
         },
         "AR-Enabled" if raw.on() => "a command runs once; start it from cron",
-        "AR-Enabled" => return found.lost(raw, "rebalancing was switched off"),
+        "AR-Enabled" => return found.lost(raw, "rebalancing was disabled"),
         "AR-Target%" | "AR-Variance" => "the search finds each payment's amount",
         "AR-Time" => "a run ends when no route is worth another attempt",
         "AR-Outbound%" | "AR-Inbound%" | "AR-MaxCost%" => "each channel's own value applies",

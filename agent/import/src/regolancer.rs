@@ -311,7 +311,7 @@ fn rest(found: &mut Found, raw: &Raw, name: &str) {
         "timeout-attempt" => "a payment that is stuck for 60 s is cancelled",
         "timeout-info" | "timeout-route" => "calls have timeouts of their own",
         "stat" => "`debal profit --csv` lists the payments",
-        "version" | "info" | "help" => "nothing to take over",
+        "version" | "info" | "help" => "nothing to import",
         _ => return found.unknown(raw),
     };
     found.instead(raw, what);

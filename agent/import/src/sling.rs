@@ -108,14 +108,14 @@ pub(crate) fn called(call: &Call, base: &Base) -> Option<Found> {
                 found.wrong(&raw, "a channel id or node key");
                 found.shared.lacks = found.lacks(0);
             } else {
-                found.instead(&raw, "nothing to take over");
+                found.instead(&raw, "nothing to import");
             }
         }
         "sling-go" | "sling-stop" => {
             let text = "a command here runs once and ends; cron starts it again";
             found.instead(&Raw::new(line, command, ""), text);
         }
-        _ => found.instead(&Raw::new(line, command, ""), "nothing to take over"),
+        _ => found.instead(&Raw::new(line, command, ""), "nothing to import"),
     }
     Some(found)
 }
@@ -291,7 +291,7 @@ pub(crate) fn options(lines: &[Raw]) -> Found {
                 "--min-age of each job"
             }
             "refresh-aliasmap-interval" | "refresh-peers-interval" | "refresh-gossmap-interval" => {
-                "each run reads everything anew"
+                "each run reads the node again"
             }
             "reset-liquidity-interval" => "liquidity estimates fade within 6 hours",
             "timeoutpay" => "a payment that is stuck for 60 s is cancelled",
@@ -299,7 +299,7 @@ pub(crate) fn options(lines: &[Raw]) -> Found {
             "inform-layers" => "liquidity estimates stay with `debal rebalance`",
             "autogo" => "a command runs once; start it from cron",
             stats if stats.starts_with("stats-delete") => "`debal profit` lists the payments",
-            "utf8" => "nothing to take over",
+            "utf8" => "nothing to import",
             name => {
                 rest(&mut found, raw, name);
                 continue;

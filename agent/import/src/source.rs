@@ -162,7 +162,7 @@ fn text_of(text: &str, base: &Base) -> Result<Vec<Found>, TextError> {
             Value::Array(items) => lndg::exported(&value).or_else(|| sling::exceptions(items)),
             _ => lndg::exported(&value),
         };
-        let none = || TextError::whole("this JSON is no rebalancer's", LOOKED_FOR);
+        let none = || TextError::whole("this JSON is not from a supported rebalancer", LOOKED_FOR);
         return found.map(|found| vec![found]).ok_or_else(none);
     }
     let settings = toml_settings(text);
@@ -199,7 +199,7 @@ fn text_of(text: &str, base: &Base) -> Result<Vec<Found>, TextError> {
     match settings {
         // A line that is nearly TOML: its own error says more than a list of tools.
         Err(error) if regolancer::knows(&first_names(text)) => Err(error),
-        _ => Err(TextError::whole("no rebalancer's settings are in it", LOOKED_FOR)),
+        _ => Err(TextError::whole("it contains no settings of a supported rebalancer", LOOKED_FOR)),
     }
 }
 

@@ -14,10 +14,10 @@ pub type Result<T> = std::result::Result<T, Error>;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The node does not answer; nothing was sent. Try again later.
-    #[error("the node does not answer: {0}; try again")]
+    #[error("the node is not responding: {0}; try again")]
     Unavailable(String),
     /// The channel exists but takes nothing now.
-    #[error("channel {0} cannot be used now: its peer is away or it is frozen")]
+    #[error("channel {0} cannot be used now: its peer is offline or it is frozen")]
     ChannelUnusable(ChannelId),
     /// There is no such channel.
     #[error("there is no channel {0} here")]
@@ -35,13 +35,13 @@ pub enum Error {
         min_msat: Msat,
     },
     /// Too much is in flight already.
-    #[error("too much is in flight already; wait for open payments to end")]
+    #[error("too much is in flight; wait for pending payments to resolve")]
     TooMuchInFlight,
     /// No free slot for one more lock.
-    #[error("no slot free for one more lock; wait for open payments to end")]
+    #[error("no free HTLC slot; wait for pending payments to resolve")]
     NoSlots,
     /// A hop asks more than the route pays.
-    #[error("{node} asks a higher fee on {channel}")]
+    #[error("{node} charges a higher fee on {channel}")]
     FeeInsufficient {
         /// Who asks.
         node: NodeId,
@@ -69,16 +69,16 @@ pub enum Error {
     #[error("this backend has no {0}")]
     Unsupported(Gap),
     /// Nothing is known under that hash.
-    #[error("nothing is known under hash {0}")]
+    #[error("no payment is known with hash {0}")]
     UnknownHash(LockHash),
     /// The receive is settled: it cannot be cancelled.
-    #[error("the payment is settled already")]
+    #[error("the payment is already settled")]
     AlreadySettled,
     /// The request contradicts itself.
     #[error("{0}")]
     Invalid(String),
     /// Whether something was sent is not known. Ask `payment(hash)`; never send again blindly.
-    #[error("the answer was lost: ask for the payment's state, do not send again")]
+    #[error("no response; look up the payment's state instead of sending it again")]
     Ambiguous,
     /// The node cannot go on.
     #[error("the node stopped: {0}")]

@@ -29,25 +29,25 @@ pub struct Line {
                         they really cost, 0 for one, or write \"auto_intra\": false."
 )]
 pub struct Solve {
-    /// The problem, JSON or TOML (by its name's ending).
+    /// The problem, JSON or TOML (by its extension).
     pub file: PathBuf,
     /// cheapest, fastest, cheapest-then-fastest, fastest-then-cheapest or earliest; overrides the
     /// file's.
     #[arg(long, value_name = "MODE")]
     pub mode: Option<String>,
-    /// Say for every step what it costs and what it waits for, and how the plan was proven.
+    /// Show each step's cost and dependencies, and how the plan was proven.
     #[arg(long)]
     pub explain: bool,
-    /// Draw the plan in the language of Graphviz.
+    /// Write the plan as a Graphviz file.
     #[arg(long, conflicts_with_all = ["json", "svg"])]
     pub dot: bool,
     /// Draw the plan as SVG.
     #[arg(long, conflicts_with = "json")]
     pub svg: bool,
-    /// Leave an edge unused, for this run (e7; may be repeated).
+    /// Exclude an edge from this run (e7; may be repeated).
     #[arg(long, value_name = "EDGE")]
     pub off: Vec<String>,
-    /// How long to search; then the best plan is printed with its proven bound.
+    /// Time limit; after it the best plan is printed with its proven bound.
     #[arg(long, value_name = "S", default_value_t = 20)]
     pub seconds: u64,
 }
@@ -58,22 +58,22 @@ pub struct Circulate {
     /// The graph: lngraph, the output of `lncli describegraph` or `lightning-cli listchannels`, or
     /// a table with the columns node1, node2 and capacity_sat; plain or gzip.
     pub graph: PathBuf,
-    /// Who holds what: uniform, bimodal, half, one-sided, or a file with a channel's id and what
-    /// its first node holds in msat on each line, or a table with the columns channel and
-    /// balance_msat or balance_sat.
+    /// Balances: uniform, bimodal, half, one-sided, or a file with a channel's id and what its
+    /// first node holds in msat on each line, or a table with the columns channel and balance_msat
+    /// or balance_sat.
     #[arg(long, value_name = "NAME|FILE", default_value = "uniform")]
     pub balances: String,
-    /// The seed of drawn balances.
+    /// Seed for random balances.
     #[arg(long, value_name = "S", default_value_t = 1)]
     pub seed: u64,
-    /// The most hops of a cycle.
+    /// Maximum hops of a cycle.
     #[arg(long, value_name = "N", default_value_t = 8, value_parser = clap::value_parser!(u32).range(2..))]
     pub max_hops: u32,
-    /// The least amount of a cycle.
+    /// Minimum amount of a cycle.
     #[arg(long, value_name = "MSAT", default_value_t = 1_000_000)]
     #[arg(value_parser = debal_text::amount::msat)]
     pub min_amount: u64,
-    /// The most cycles.
+    /// Maximum number of cycles.
     #[arg(long, value_name = "N", default_value_t = usize::MAX, hide_default_value = true)]
     pub max_cycles: usize,
     /// Allow cycles that leave a node for a peer and come straight back over another channel. The
@@ -81,25 +81,25 @@ pub struct Circulate {
     /// channel it came by, and then the fee is paid and nothing moves.
     #[arg(long)]
     pub back_and_forth: bool,
-    /// How many million arcs the search for more short cycles may look at.
+    /// Search limit for additional short cycles, in millions of arcs.
     #[arg(long, value_name = "N", default_value_t = 200)]
     pub effort: u64,
     /// What no two cycles may share.
     #[arg(long, value_name = "WHAT", default_value = "nothing")]
     pub disjoint: Share,
-    /// What counts: skew (every channel alike) or coins (every coin alike).
+    /// Objective: skew (all channels weigh the same) or coins (all sats weigh the same).
     #[arg(long, value_name = "WHAT", default_value = "skew")]
     pub weigh: Weigh,
-    /// The part of a channel that its first node should hold.
+    /// Target balance of a channel's first node, as a share of the capacity.
     #[arg(long, value_name = "PPM", default_value_t = 500_000)]
     pub target_ppm: u32,
-    /// In how many steps urgency falls towards the target, 1 to 16.
+    /// Number of steps in which urgency falls towards the target, 1 to 16.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=16))]
     pub tiers: u32,
-    /// What either end asks for moving a channel away from its target: this part of its urgency.
+    /// Price for moving a channel away from its target, as a share of its urgency.
     #[arg(long, value_name = "PPM", default_value_t = 0)]
     pub lend_ppm: u32,
-    /// What each end must keep, of the capacity.
+    /// Channel reserve, as a share of the capacity.
     #[arg(long, value_name = "PPM", default_value_t = 10_000)]
     pub reserve_ppm: u32,
 }
@@ -110,41 +110,41 @@ pub struct Paths {
     /// The graph: lngraph, the output of `lncli describegraph` or `lightning-cli listchannels`, or
     /// a table with the columns node1, node2 and capacity_sat; plain or gzip.
     pub graph: PathBuf,
-    /// Who pays: a node's number, its alias, or the start of its public key.
+    /// Sender: a node's number, its alias, or the start of its public key.
     #[arg(long, value_name = "NODE")]
     pub from: String,
-    /// Who is paid. The payer itself for a circular payment, with --first, --last or both.
+    /// Recipient. Give the sender for a circular payment, with --first, --last or both.
     #[arg(long, value_name = "NODE")]
     pub to: String,
-    /// How much arrives.
+    /// Amount that the recipient receives.
     #[arg(long, value_name = "MSAT", value_parser = debal_text::amount::msat)]
     pub amount_msat: u64,
-    /// How many paths are shown, 1 to 100.
+    /// Number of paths to show, 1 to 100.
     #[arg(long, value_name = "K", default_value_t = 5)]
     pub max_paths: usize,
-    /// The most hops of a path, 1 to 20.
+    /// Maximum hops of a path, 1 to 20.
     #[arg(long, value_name = "H", default_value_t = 20)]
     pub max_hops: u32,
-    /// The most that all fees of a path may be; without it there is no limit, but with --front the
-    /// largest of 5 % of the amount, 10,000 msat and twice what the cheapest path costs.
+    /// Fee limit of a path. Default: none, or with --front the largest of 5 % of the amount, 10,000
+    /// msat and twice what the cheapest path costs.
     #[arg(long, value_name = "MSAT", value_parser = debal_text::amount::msat)]
     pub max_fee_msat: Option<u64>,
     /// Show the paths that no other beats in fee, lock time and probability at once, instead of
     /// the cheapest.
     #[arg(long)]
     pub front: bool,
-    /// Which balances are known: uniform, bimodal, half, one-sided (drawn for every channel), or a
-    /// file as for `circulate`. A known balance
-    /// carries that much for certain; of other channels any balance is equally likely.
+    /// Which balances are known: uniform, bimodal, half, one-sided (random for every channel), or a
+    /// file as for `circulate`. Channels without a known balance are assumed to be uniformly
+    /// distributed.
     #[arg(long, value_name = "NAME|FILE")]
     pub balances: Option<String>,
-    /// The seed of drawn balances.
+    /// Seed for random balances.
     #[arg(long, value_name = "S", default_value_t = 1)]
     pub seed: u64,
-    /// The channel by which to leave the payer.
+    /// First channel of the path.
     #[arg(long, value_name = "CHANNEL")]
     pub first: Option<String>,
-    /// The channel by which to reach who is paid.
+    /// Last channel of the path.
     #[arg(long, value_name = "CHANNEL")]
     pub last: Option<String>,
 }
@@ -181,11 +181,11 @@ pub enum Command {
     },
     /// Check a plan against its problem, without any solver.
     Verify {
-        /// What `solve --json` printed.
+        /// The output of `solve --json`.
         plan: PathBuf,
         /// The problem.
         network: PathBuf,
-        /// What the plan was made for; overrides the file's.
+        /// The plan's mode; overrides the file's.
         #[arg(long, value_name = "MODE")]
         mode: Option<String>,
     },
@@ -208,7 +208,7 @@ pub enum Command {
     Vectors {
         /// The folder.
         directory: PathBuf,
-        /// The most seconds for one case.
+        /// Time limit per case, in seconds.
         #[arg(long, value_name = "S", default_value_t = 20)]
         seconds: u64,
     },

@@ -93,7 +93,7 @@ fn read(path: &Path, graph: &Graph, err: &mut dyn Write) -> Result<Vec<Option<u6
         (0usize..).zip(&graph.channels).map(|(index, channel)| (channel.id, index)).collect();
     if layout.rows.is_empty() {
         let fix = "write a channel id and what its first node holds in msat on each line";
-        return Err(refused(TextError::whole("the file names no channel", fix)));
+        return Err(refused(TextError::whole("the file lists no channel", fix)));
     }
     let mut held = vec![None; graph.channels.len()];
     for row in layout.rows {
@@ -108,7 +108,7 @@ fn read(path: &Path, graph: &Graph, err: &mut dyn Write) -> Result<Vec<Option<u6
         let Ok(channel) = digits.parse() else {
             let rounded = id.contains("E+") || id.contains("e+");
             let why = if rounded { ": a spreadsheet has rounded it" } else { "" };
-            return Err(wrong(format!("\"{shown}\" is no channel id{why}")));
+            return Err(wrong(format!("\"{shown}\" is not a channel id{why}")));
         };
         let Some(&index) = place.get(&channel) else {
             return Err(wrong(format!("the graph has no such channel ({shown})")));

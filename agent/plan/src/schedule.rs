@@ -58,7 +58,7 @@ pub fn ordered(value: &Value) -> Result<(Schedule, Vec<String>), InputError> {
     let entries = value.as_table().unwrap_or_default();
     if let Some((key, _)) = entries.iter().find(|(key, _)| !KEYS.contains(&key.as_str())) {
         let field = if key.is_empty() { "the empty key" } else { key };
-        return Err(InputError::network(field, "no such key is known in a list of moves"));
+        return Err(InputError::network(field, "unknown key in a list of moves"));
     }
     let nodes = value.get("nodes").cloned().unwrap_or(Value::Null);
     let bare = Value::table([
@@ -100,7 +100,7 @@ fn read_move(entry: &Value, index: usize, network: &Network) -> Result<(String, 
     let text = |key: &str| entry.get(key).and_then(Value::as_text).unwrap_or_default();
     let id = text("id").to_owned();
     let number = id.strip_prefix('e').and_then(|digits| digits.parse().ok()).ok_or_else(|| {
-        InputError::network(format!("{at}.id"), "an edge is called e and its number")
+        InputError::network(format!("{at}.id"), "an edge id is e followed by its number")
     })?;
     let place = |key: &str| {
         network.place(text(key)).ok_or_else(|| InputError::UnknownPlace {

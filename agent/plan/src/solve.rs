@@ -23,7 +23,7 @@ pub fn solve(given: &Solve, json: bool, err: &mut dyn Write) -> Result<Shown, Fa
     for edge in &given.off {
         let number = edge.strip_prefix('e').and_then(|digits| digits.parse().ok());
         let number = number.ok_or_else(|| {
-            InputError::network(edge.as_str(), "an edge is called e and its number, e7 for one")
+            InputError::network(edge.as_str(), "an edge id is e followed by its number, such as e7")
         })?;
         problem.network.switch_off(number)?;
     }
@@ -33,7 +33,7 @@ pub fn solve(given: &Solve, json: bool, err: &mut dyn Write) -> Result<Shown, Fa
     let took = watch.elapsed();
     let plan = found.map_err(|error| Failure::from_plan(&error, &problem.network))?;
     check(&problem, &plan.steps, Some(&plan.after), Some(plan.objective))
-        .map_err(|refusal| Failure::failed(format!("the planner is wrong: {refusal}")))?;
+        .map_err(|refusal| Failure::failed(format!("internal error in the planner: {refusal}")))?;
     let network = &problem.network;
     Shown::done(if json {
         let mut entries = show::plan_json(&plan, network).as_table().unwrap_or_default().to_vec();
@@ -106,7 +106,9 @@ fn proven_bound(
     let Some(bound) = certificate.bound(problem) else { return Ok(None) };
     // No prices prove a bound above a plan that is there: that would be a fault of ours.
     if bound > objective {
-        return Err(Failure::failed(format!("the checker is wrong: {bound} above {objective}")));
+        return Err(Failure::failed(format!(
+            "internal error in the checker: {bound} above {objective}"
+        )));
     }
     let said = plan.get("certificate").and_then(|found| found.get("bound_exact"));
     if said.and_then(Value::as_text).and_then(Decimal::parse).is_some_and(|said| said != bound) {
@@ -132,7 +134,7 @@ pub fn read_steps(plan: &Value, problem: &Problem) -> Result<Vec<Step>, InputErr
             })
         };
         let edge = text("edge").strip_prefix('e').and_then(|digits| digits.parse().ok());
-        let reason = "an edge is called e and its number";
+        let reason = "an edge id is e followed by its number";
         let edge = edge.ok_or_else(|| InputError::network(at("edge"), reason))?;
         let given = entry.get("amount").unwrap_or(&Value::Null);
         let amount = amount(given, &at("amount"))?;

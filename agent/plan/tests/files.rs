@@ -222,7 +222,7 @@ fn a_problem_is_read_with_marks_comments_and_trailing_commas() {
     }
     for (text, words) in [
         (text.replace('"', "'"), "line 1: single quotes"),
-        (text.replace("0.01", "None"), "line 2: None is Python's word"),
+        (text.replace("0.01", "None"), "line 2: None is Python"),
         (String::new(), "the file is empty"),
     ] {
         let (code, _, err) = command(&["solve", &files.write("p.json", &text)]);
@@ -258,5 +258,5 @@ fn balances_are_never_taken_for_the_wrong_end_or_unit_in_silence() {
     assert!(code == 0 && said.contains("are those of Bob"), "{said}");
     assert_ne!(bob_pays("chan_id,balance_sat\n1x1x0,900000\n2x1x0,900000\n").0, 0);
     assert!(bob_pays("Kanal;Saldo (sat)\n1x1x0;900000\n").2.contains("if they are sat"));
-    assert!(bob_pays("1x1x0,5\n#REF!,5\n").2.contains("line 2: \"#REF!\" is no channel id"));
+    assert!(bob_pays("1x1x0,5\n#REF!,5\n").2.contains("line 2: \"#REF!\" is not a channel id"));
 }

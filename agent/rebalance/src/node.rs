@@ -16,7 +16,7 @@ pub enum Error {
     #[error("{0}")]
     Refused(String),
     /// Whether something was changed is not known: the payment's state tells.
-    #[error("the answer was lost: {0}")]
+    #[error("no response: {0}")]
     Lost(String),
 }
 

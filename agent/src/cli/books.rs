@@ -350,27 +350,7 @@ impl Listed for Account {
 }
 
 fn csv<R: Listed>(rows: &[R]) -> String {
-    let mut out = R::FIELDS.join(",") + "\n";
-    for row in rows {
-        out += &row.fields().iter().map(field).collect::<Vec<_>>().join(",");
-        out.push('\n');
-    }
-    out
-}
-
-/// One field: quoted where it has to be, and never a formula to a spreadsheet.
-fn field(value: &Value) -> String {
-    let text = match value {
-        Value::Null => return String::new(),
-        Value::Number(number) => return number.to_string(),
-        Value::String(text) => text.clone(),
-        other => other.to_string(),
-    };
-    let guard = if text.starts_with(['=', '+', '-', '@', '\t', '\r']) { "'" } else { "" };
-    if guard.is_empty() && !text.contains([',', '"', '\n', '\r']) {
-        return text;
-    }
-    format!("\"{guard}{}\"", text.replace('"', "\"\""))
+    super::csv::write(R::FIELDS, rows.iter().map(R::fields))
 }
 
 #[cfg(test)]
@@ -410,12 +390,5 @@ mod tests {
             names.map(|name| mentions(&detail, name)),
             [true, true, true, false, false, false]
         );
-    }
-
-    #[test]
-    fn text_stays_text_in_a_spreadsheet() {
-        assert_eq!(field(&json!("=1+1")), "\"'=1+1\"");
-        assert_eq!(field(&json!("a \"b\", c")), "\"a \"\"b\"\", c\"");
-        assert_eq!(field(&json!(-5)), "-5");
     }
 }

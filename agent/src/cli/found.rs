@@ -78,7 +78,7 @@ fn bound(identity: &Identity, network: &Digest, founder: &Founder) -> Result<Key
             Some(config) => signed_by_node(config, &text)?,
             None => {
                 return Err(Failure::invalid(format!(
-                    "a network over Lightning needs the signature of this member's node. Name its \
+                    "a network that settles over Lightning needs the signature of this member's node. Name its \
                      configuration with --config, or let the node sign this text:\n  \
                      lncli signmessage --msg \"{text}\"\n  \
                      lightning-cli signmessage \"{text}\"\n\

@@ -8,6 +8,7 @@ mod args;
 mod bans;
 mod books;
 mod client;
+mod csv;
 mod cycles;
 mod daemon;
 mod doctor;

@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 
 /// Rows of the table; CSV and JSON have all.
 const NEWEST: usize = 30;
-/// All are numbers, hex or our own words, so none needs quotes.
+/// The columns of `--csv`.
 const FIELDS: [&str; 8] =
     ["since", "hash", "channel", "peer", "role", "amount_sat", "fee_sat", "stage"];
 
@@ -104,9 +104,10 @@ fn list(target: &Target, csv: bool) -> Result<Shown, Failure> {
     let (rows, drained) = (each(&audit["swaps"]), each(&status["swaps"]["drained"]));
     let json = json!({ "swaps": rows, "drained": drained });
     if csv {
-        let line = |row: &Value| FIELDS.map(|it| row[it].to_string().replace('"', "")).join(",");
-        let lines = [FIELDS.join(",")].into_iter().chain(rows.iter().map(line));
-        return Ok(Shown::new(json, lines.map(|line| line + "\n").collect()));
+        // Scripts have come to expect the word null for a missing value.
+        let field = |value: &Value| if value.is_null() { json!("null") } else { value.clone() };
+        let lines = rows.iter().map(|row| FIELDS.map(|it| field(&row[it])).into());
+        return Ok(Shown::new(json, super::csv::write(&FIELDS, lines)));
     }
     let mut out = match rows {
         [] if status["swaps"].is_null() => "Swaps are off (swaps.enabled).\n".to_owned(),

@@ -28,12 +28,12 @@ impl EventLog {
                 if *leader == own {
                     tracing::info!(%epoch, "this node leads");
                 } else if news {
-                    tracing::info!(%epoch, leader = %leader.short(), "the members have a leader");
+                    tracing::info!(%epoch, leader = %leader.short(), "a leader is elected again");
                 }
             }
             Event::EpochSkipped { epoch } => {
                 if !std::mem::replace(&mut self.leaderless, true) {
-                    tracing::info!(%epoch, "no leader: too few members answer; nothing is planned");
+                    tracing::info!(%epoch, "no leader: too few members are online; no cycles are planned");
                 }
             }
             Event::PlanMade { epoch, cycles, amount_msat } if *cycles > 0 => {
@@ -73,8 +73,8 @@ impl EventLog {
                 match *what {
                     "found" => tracing::warn!(
                         %cycle, %channel, sat,
-                        "the node has a leg open that this journal does not know: it is kept until \
-                         its end is certain; `debal status` shows it"
+                        "the node has an open leg that is not in the journal; it is held until \
+                         it resolves; `debal status` shows it"
                     ),
                     "unverified" => tracing::error!(
                         %cycle, %channel, sat,
@@ -106,10 +106,10 @@ fn peers(event: &Event) {
             );
         }
         Event::ChannelFrozen { channel, reason } => {
-            tracing::warn!(%channel, reason, "channel frozen: its peer broke the rules");
+            tracing::warn!(%channel, reason, "channel frozen: its peer violated the protocol");
         }
         Event::Accused { node, what } => {
-            tracing::warn!(node = %node.short(), what, "a member made two statements at once");
+            tracing::warn!(node = %node.short(), what, "a member signed two conflicting messages");
         }
         _ => tracing::debug!(?event, "event"),
     }

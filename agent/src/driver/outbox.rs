@@ -36,7 +36,7 @@ pub struct NetOutbox(pub NetHandle);
 impl Outbox for NetOutbox {
     fn send(&self, to: NodeId, bytes: Vec<u8>) {
         if let Err(error) = self.0.send(PeerKey(to.0), bytes) {
-            tracing::debug!(to = %to.short(), %error, "not sent; the core repeats it");
+            tracing::debug!(to = %to.short(), %error, "not sent; will retry");
         }
     }
 

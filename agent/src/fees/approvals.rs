@@ -84,7 +84,9 @@ impl Approvals {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Stored::default(),
             Err(error) => {
                 let path = path.display();
-                return Err(format!("{path}: {error}; remove it, and you are asked anew"));
+                return Err(format!(
+                    "{path}: {error}; remove it, and the changes are proposed again"
+                ));
             }
         };
         if mode != Mode::Suggest || !has_rules {

@@ -134,7 +134,7 @@ impl Fees {
                 self.rules = Some(fresh);
             }
             Err(error) if self.rules.is_none() => return Err(PassError::Rules(error)),
-            Err(error) => passed.faults.push(format!("the old rules stay in force: {error}")),
+            Err(error) => passed.faults.push(format!("keeping the previous rules: {error}")),
         }
         let Some(file) = &self.rules else { return Ok(passed) };
         let mut manager = Manager::new(&self.node, history, Pace::DAEMON);

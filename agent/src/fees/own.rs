@@ -152,7 +152,7 @@ fn node_error(error: PortError) -> NodeError {
         // Nothing was taken; the next pass tries again.
         PortError::Busy => NodeError::Refused(error.to_string()),
         PortError::Stopped => NodeError::Unavailable("the agent is stopping".to_owned()),
-        PortError::Lost => NodeError::Unknown("the agent stopped before it answered".to_owned()),
+        PortError::Lost => NodeError::Unknown("the agent stopped before it responded".to_owned()),
         PortError::Refused(why) => NodeError::Refused(why.to_string()),
     }
 }

@@ -149,7 +149,7 @@ async fn a_pass_sets_the_ledgers_fees_by_the_rules_and_why_shows_what_liquidity_
     std::fs::write(&file, "[default\n").unwrap();
     let passed = fees.pass(history(), NOW_S + 600).await.unwrap();
     assert_eq!((passed.changed, passed.steered), (0, 1));
-    assert!(passed.faults[0].starts_with("the old rules stay in force"), "{passed:?}");
+    assert!(passed.faults[0].starts_with("keeping the previous rules"), "{passed:?}");
     let why = ask(&agents[0], Op::Why { channel: "1x1x1".to_owned() }).await;
     assert_eq!(why["fees"]["fee_before_ppm"], 350);
     // The operator takes the change back, once.

@@ -22,7 +22,7 @@ pub enum UndoError {
     #[error(transparent)]
     Manager(#[from] ManagerError),
     /// The node did not take the old policy.
-    #[error("the node did not take the old fee back: {0}")]
+    #[error("the node rejected the previous fee: {0}")]
     Refused(String),
 }
 
@@ -31,11 +31,11 @@ fn find(history: &FeeHistory, id: i64) -> Result<Change, UndoError> {
     let all = history.confirmed_since(0, CHANGES_MAX).map_err(read)?;
     let found = all.iter().find(|change| change.id == ChangeId(id));
     let change = found.ok_or_else(|| {
-        UndoError::NotOpen(format!("there is no change {id}; the page lists all that are in force"))
+        UndoError::NotOpen(format!("there is no change {id}; the dashboard lists the current ones"))
     })?;
     let newest = history.confirmed(change.channel, 1).map_err(read)?;
     if newest.first().is_none_or(|newest| newest.id != change.id) {
-        let text = format!("change {id} is not the newest of its channel any more");
+        let text = format!("change {id} is no longer its channel's latest");
         return Err(UndoError::NotOpen(text));
     }
     Ok(change.clone())
@@ -54,7 +54,7 @@ pub async fn take_back(node: &dyn FeeNode, history: &Path, id: i64) -> Result<Ch
     let channel = state.channels.iter().find(|channel| channel.chan_id == change.channel);
     let channel = channel
         .ok_or_else(|| UndoError::NotOpen("the channel of that change is closed".to_owned()))?;
-    let undone = manager.undo(&change, &channel.channel_point, "the operator took it back", now_s);
+    let undone = manager.undo(&change, &channel.channel_point, "reverted by the operator", now_s);
     match undone.await?.outcome {
         Outcome::Changed | Outcome::Unchanged => Ok(change),
         Outcome::Refused(why) | Outcome::NotInForce(why) | Outcome::Error(why) => {

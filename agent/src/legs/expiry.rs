@@ -33,8 +33,8 @@ fn alert(leg: &OpenLeg, all: &[OpenLeg], height: Height) -> Option<String> {
     let deadline = all.iter().filter(|other| other.cycle == leg.cycle).find_map(|it| it.back_by)?;
     Some(format!(
         "An HTLC of {} sat on channel {} has expired unresolved. Its force close and timeout must \
-         confirm by block {deadline}, or the amount can be lost. lnd does not hurry them: check \
-         `lncli pendingchannels`, and use `lncli wallet bumpforceclosefee` and `bumpfee`",
+         confirm by block {deadline}, or the amount can be lost. lnd does not bump their fees: \
+         check `lncli pendingchannels`, and use `lncli wallet bumpforceclosefee` and `bumpfee`",
         leg.amount_msat.0 / 1_000,
         leg.channel
     ))

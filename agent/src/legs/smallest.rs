@@ -67,7 +67,7 @@ impl SmallestLeg {
                     warned = true;
                     tracing::warn!(
                         %error, sat = self.now().0 / 1_000,
-                        "the smallest leg cannot follow the chain's fees; see `debal permissions settle`"
+                        "cannot adjust the minimum leg to on-chain fees; see `debal permissions settle`"
                     );
                 }
             }

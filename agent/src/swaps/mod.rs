@@ -60,7 +60,7 @@ pub(crate) fn open(
     let book = book.map_err(StartError::io(doing))?;
     let Some((attached, lightning)) = attached.zip(config.lightning.as_ref()) else {
         if policy.enabled || !book.is_settled() {
-            let text = "new and open swaps need lightning.settle and a network over Lightning";
+            let text = "new and open swaps need lightning.settle and a network that settles over Lightning";
             return Err(invalid(text));
         }
         return Ok(None);

@@ -123,8 +123,9 @@ impl Purchases {
         let max_msat = held.max_cost_msat.min(amount_sat.saturating_mul(held.max_ppm) / 1_000);
         // A reservation without a reference is released by `reconcile`.
         let asked = swapper.buy_within(&channel, amount_sat, max_msat / 1_000).await;
-        let hash =
-            asked.map_err(unavailable)?.ok_or_else(|| unavailable("the peer was just asked"))?;
+        let hash = asked
+            .map_err(unavailable)?
+            .ok_or_else(|| unavailable("a request was just sent to the peer"))?;
         let reference = format!("{REQUESTED}{hash}");
         let noted = self.desk.update(|book| book.set_reference(held.id, &reference));
         noted.inspect_err(|_| swapper.withdraw(hash)).map_err(unavailable)?;
@@ -230,7 +231,9 @@ impl Purchases {
         let (kind, text) = match row.role {
             Role::Buyer => (
                 "swap_onchain",
-                format!("Sent {amount} sat on-chain for a swap {place}; miners get {fee} sat"),
+                format!(
+                    "Sent {amount} sat on-chain for a swap {place}; the on-chain fee is {fee} sat"
+                ),
             ),
             Role::Seller => {
                 ("swap_sold", format!("Agreed to sell {amount} sat {place} for on-chain funds"))

@@ -44,7 +44,7 @@ pub(crate) struct Report {
 impl Recovery {
     pub(crate) async fn open(config: &AgentConfig) -> Result<Self, StartError> {
         let lightning = config.lightning.as_ref();
-        let access = &lightning.ok_or_else(|| invalid("the configuration names no node"))?.node;
+        let access = &lightning.ok_or_else(|| invalid("no Lightning node is configured"))?.node;
         let options = init::journal_options(&identity(config)?).create();
         let lock = DirLock::acquire(&config.data_dir)?;
         let directory = config.data_dir.join(DIRECTORY);
@@ -72,7 +72,9 @@ impl Recovery {
         if let Some(preimage) = preimage {
             let hash = preimage.lock_hash();
             if !self.swapper.supply_preimage(preimage).await? {
-                return Err(Error::Invalid(format!("no sale waits for the preimage of {hash}")));
+                return Err(Error::Invalid(format!(
+                    "no swap is waiting for the preimage of {hash}"
+                )));
             }
         }
         let mut rows = self.swapper.rows();

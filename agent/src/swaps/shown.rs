@@ -19,14 +19,14 @@ struct Seen {
 type Sum = (&'static str, &'static str, fn(&Row) -> Option<u64>);
 
 const SUMS: [Sum; 4] = [
-    ("swaps_open", "Swaps that have not ended", |row| row.outcome.is_none().then_some(1)),
+    ("swaps_open", "Swaps in progress", |row| row.outcome.is_none().then_some(1)),
     ("swaps_at_risk_sat", "Paid in swaps and not swept yet", |row| {
         row.back_by.map(|_| row.amount_sat)
     }),
     ("swaps_moved_sat", "Bought and sold in all swaps", |row| {
         (row.outcome == Some(Outcome::Done)).then_some(row.amount_sat)
     }),
-    ("swaps_fees_sat", "Paid to miners in all swaps", |row| Some(row.fee_sat)),
+    ("swaps_fees_sat", "On-chain fees of all swaps", |row| Some(row.fee_sat)),
 ];
 
 /// The agent's answers, with its swaps.
@@ -88,7 +88,7 @@ impl Board {
         }
         let mut seen = self.seen();
         if error.is_some() && error != seen.error {
-            tracing::warn!(error, "a swap is held up");
+            tracing::warn!(error, "a swap cannot proceed");
         }
         (seen.rows, seen.error) = (rows, error);
     }

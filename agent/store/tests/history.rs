@@ -232,7 +232,7 @@ fn a_file_that_is_no_database_is_named_with_the_way_out() {
     let error = History::open(&place.path).unwrap_err();
     assert!(matches!(error, HistoryError::Corrupt { .. }), "{error:?}");
     let message = error.to_string();
-    assert!(message.contains("move it aside (`mv ") && message.contains("no money"), "{message}");
+    assert!(message.contains("move it aside (`mv ") && message.contains("no funds"), "{message}");
     std::fs::rename(&place.path, place.path.with_extension("damaged")).unwrap();
     History::open(&place.path).unwrap();
 }

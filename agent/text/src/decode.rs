@@ -69,7 +69,7 @@ fn size(bytes: u64) -> String {
 pub fn decode(bytes: Vec<u8>, max_bytes: u64) -> Result<String, TextError> {
     let bytes = if bytes.starts_with(&[0x1f, 0x8b]) { unpack(&bytes, max_bytes)? } else { bytes };
     if let Some((_, what, fix)) = OTHER_FILES.iter().find(|(start, ..)| bytes.starts_with(start)) {
-        return Err(TextError::whole(format!("this is {what}, no text"), *fix));
+        return Err(TextError::whole(format!("this is {what}, not text"), *fix));
     }
     let text = match bytes.as_slice() {
         [0xef, 0xbb, 0xbf, ..] => utf8(bytes)?,
@@ -85,8 +85,8 @@ pub fn decode(bytes: Vec<u8>, max_bytes: u64) -> Result<String, TextError> {
     };
     let text = line_feeds(text);
     if let Some(at) = text.find('\0') {
-        let fix = "the file is damaged or no text: copy or save it again";
-        return Err(TextError::at(line_of(text.as_bytes(), at), "a zero byte stands here", fix));
+        let fix = "the file is damaged or not text: copy or save it again";
+        return Err(TextError::at(line_of(text.as_bytes(), at), "unexpected zero byte", fix));
     }
     Ok(without_fence(without_marks(text)))
 }
@@ -119,7 +119,9 @@ fn utf8(bytes: Vec<u8>) -> Result<String, TextError> {
 }
 
 fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, TextError> {
-    let cut = || TextError::whole("this is UTF-16 with half a letter at its end", "copy it again");
+    let cut = || {
+        TextError::whole("this is UTF-16 with an incomplete character at its end", "copy it again")
+    };
     let (pairs, rest) = bytes.as_chunks::<2>();
     if !rest.is_empty() {
         return Err(cut());
@@ -128,7 +130,11 @@ fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, TextError> {
     for letter in char::decode_utf16(pairs.iter().map(|pair| unit(*pair))) {
         text.push(letter.map_err(|_| {
             let line = line_of(text.as_bytes(), text.len());
-            TextError::at(line, "this is UTF-16 with half a letter in it", "save it as UTF-8")
+            TextError::at(
+                line,
+                "this is UTF-16 with an incomplete character in it",
+                "save it as UTF-8",
+            )
         })?);
     }
     Ok(text)
@@ -204,9 +210,9 @@ mod tests {
         for (bytes, words) in [
             (&b"a\nb\xe9\n"[..], "line 2: the byte 0xe9 is not UTF-8"),
             (b"PK\x03\x04rest", "save the sheet as CSV"),
-            (b"a\nb\n\0\0", "line 3: a zero byte"),
-            (b"\xff\xfea", "UTF-16 with half a letter"),
-            (b"\xff\xfe\x00\xd8a\0", "UTF-16 with half a letter"),
+            (b"a\nb\n\0\0", "line 3: unexpected zero byte"),
+            (b"\xff\xfea", "UTF-16 with an incomplete character"),
+            (b"\xff\xfe\x00\xd8a\0", "UTF-16 with an incomplete character"),
             (b"\x1f\x8b\x08", "gzip data is"),
         ] {
             let error = read(bytes).unwrap_err();

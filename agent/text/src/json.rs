@@ -113,16 +113,16 @@ fn odd(token: &str) -> Option<String> {
     Some(match token {
         "true" | "false" | "null" => return None,
         "True" | "False" | "None" => {
-            format!("{token} is Python's word, not JSON's; write it with json.dump")
+            format!("{token} is Python, not JSON; write it with json.dump")
         }
-        "NaN" | "Infinity" | "nan" | "inf" => format!("{token} is no number in JSON"),
+        "NaN" | "Infinity" | "nan" | "inf" => format!("{token} is not a number in JSON"),
         "'" => "single quotes; JSON has double ones".to_owned(),
         "\u{201c}" | "\u{201d}" | "\u{201e}" | "\u{2018}" | "\u{2019}" => {
             format!("a typographic quote {token}; JSON has straight ones: \"")
         }
         _ if first.is_alphabetic() => {
             let start: String = token.chars().take(40).collect();
-            format!("{start} stands here without quotes")
+            format!("{start} is not quoted")
         }
         _ => return None,
     })
@@ -158,10 +158,10 @@ mod tests {
     fn what_is_no_json_is_named_with_its_line() {
         for (text, words) in [
             ("{\n'a': 1}", "line 2: single quotes"),
-            ("{\"a\":\n\nNone}", "line 3: None is Python's word"),
+            ("{\"a\":\n\nNone}", "line 3: None is Python"),
             ("{\u{201c}a\u{201d}: 1}", "line 1: a typographic quote"),
-            ("{\"a\": NaN}", "line 1: NaN is no number"),
-            ("{a: 1}", "line 1: a stands here without quotes"),
+            ("{\"a\": NaN}", "line 1: NaN is not a number"),
+            ("{a: 1}", "line 1: a is not quoted"),
             ("{\"a\": 1e5, \"b\": [1 2]}", "strict"),
         ] {
             let refused = parsed(text, "nothing").unwrap_err();

@@ -56,7 +56,7 @@ pub fn whole(text: &str) -> Result<u64, String> {
     }
     let none = || match text {
         "" => "a number is missing".to_owned(),
-        _ => format!("{} is no whole number", quoted(text)),
+        _ => format!("{} is not a whole number", quoted(text)),
     };
     if let Some((mantissa, exponent)) = plain.split_once(['e', 'E']) {
         let value = scientific(mantissa, exponent, digits).ok_or_else(none)?;
@@ -151,12 +151,12 @@ mod tests {
             ("1.52E+06", "may be rounded"),
             ("1.23457E+11", "may be rounded"),
             ("", "missing"),
-            ("n/a", "\"n/a\" is no whole number"),
-            ("-5", "no whole number"),
-            ("1.5", "no whole number"),
-            ("NaN", "no whole number"),
-            ("1,50,000", "no whole number"),
-            ("1e-3", "no whole number"),
+            ("n/a", "\"n/a\" is not a whole number"),
+            ("-5", "not a whole number"),
+            ("1.5", "not a whole number"),
+            ("NaN", "not a whole number"),
+            ("1,50,000", "not a whole number"),
+            ("1e-3", "not a whole number"),
             ("18446744073709551616", "64 bits"),
             ("5\u{200b}5", "<U+200B>"),
         ] {

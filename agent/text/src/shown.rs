@@ -77,7 +77,7 @@ pub fn odd_letter(line: &str) -> Option<String> {
             unseen if is_unseen(unseen) && unseen != '\t' => {
                 let number = u32::from(unseen);
                 return Some(format!(
-                    "an unseen character (U+{number:04X}) stands there; remove it"
+                    "there is an invisible character (U+{number:04X}); remove it"
                 ));
             }
             _ => return None,

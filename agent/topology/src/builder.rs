@@ -77,7 +77,7 @@ impl GraphBuilder {
         alias: Option<&str>,
     ) -> Result<usize, InputError> {
         if self.nodes.len() >= MAX_NODES {
-            let fix = "cut a smaller piece out of it first";
+            let fix = "extract a smaller subgraph first";
             return Err(self.refuse(place, format!("more than {MAX_NODES} nodes"), fix));
         }
         let hex = pubkey.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b));
@@ -121,7 +121,7 @@ impl GraphBuilder {
         })?;
         if self.channels.len() >= MAX_CHANNELS {
             let problem = format!("more than {MAX_CHANNELS} channels");
-            return Err(self.refuse(place, problem, "cut a smaller piece out of it first"));
+            return Err(self.refuse(place, problem, "extract a smaller subgraph first"));
         }
         if let Some(end) = ends.into_iter().find(|end| *end >= self.nodes.len()) {
             let problem = format!("channel {id} names node {end}, which the file does not list");

@@ -109,7 +109,7 @@ mod tests {
         for (line, words) in [
             ("1,2", "column capacitysat: a number is missing"),
             ("1,2,3,4", "4 cells under 3 columns"),
-            ("1,2,-3", "\"-3\" is no whole number"),
+            ("1,2,-3", "\"-3\" is not a whole number"),
             ("1,2,1.500", "may be 1500 or a fraction"),
             ("1,1,3", "joins node 0 to itself"),
             ("1,2,0", "has capacity 0 sat"),

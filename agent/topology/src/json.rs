@@ -50,7 +50,7 @@ impl<'de> Visitor<'de> for Members {
                     let Wrapped(inner) = map.next_value()?;
                     if inner.as_ref().is_some_and(Document::is_graph) {
                         if found.is_graph() {
-                            return Err(A::Error::custom("a second graph stands here"));
+                            return Err(A::Error::custom("the file has a second graph"));
                         }
                         found = inner.unwrap_or_default();
                     }
@@ -137,7 +137,7 @@ pub fn parse(file: &str, text: &str) -> Result<Graph, InputError> {
         let field = if path == "." { String::new() } else { format!(", field {path}") };
         let (line, problem) = match refused.cause(error.line()) {
             Some((line, cause)) => (line, cause.to_owned()),
-            None if error.is_eof() => (error.line(), format!("the file is cut off ({error})")),
+            None if error.is_eof() => (error.line(), format!("the file is truncated ({error})")),
             None => (error.line(), error.to_string()),
         };
         let fix = "use the whole output of `lncli describegraph` or `lightning-cli listchannels`";
@@ -194,7 +194,7 @@ impl Visitor<'_> for Digits {
         let exact = number.fract() == 0.0 && (0.0..9_007_199_254_740_992.0).contains(&number);
         #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
         let whole = exact.then_some(Amount(number as u64));
-        whole.ok_or_else(|| E::custom(format!("{number} is no whole number")))
+        whole.ok_or_else(|| E::custom(format!("{number} is not a whole number")))
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<Amount, E> {
@@ -253,10 +253,10 @@ impl Visitor<'_> for Signed {
     fn visit_f64<E: Error>(self, number: f64) -> Result<i32, E> {
         #[allow(clippy::cast_possible_truncation)]
         let whole = (number.fract() == 0.0).then_some(number as i64);
-        self.visit_i64(whole.ok_or_else(|| E::custom(format!("{number} is no whole number")))?)
+        self.visit_i64(whole.ok_or_else(|| E::custom(format!("{number} is not a whole number")))?)
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<i32, E> {
-        text.trim().parse().map_err(|_| E::custom(format!("{text:?} is no whole number")))
+        text.trim().parse().map_err(|_| E::custom(format!("{text:?} is not a whole number")))
     }
 }

@@ -190,7 +190,7 @@ fn join(
 ) -> Result<(), InputError> {
     let taken = known.policies.iter().zip(&next.policies).any(|(a, b)| a.is_some() && b.is_some());
     if known.keys != next.keys || taken {
-        let problem = "the channel stands here again, with other ends or in the same direction";
+        let problem = "the channel is listed again, with other ends or in the same direction";
         return Err(builder.refuse(place, problem, "list every direction once"));
     }
     for (known, next) in known.policies.iter_mut().zip(next.policies) {

@@ -187,7 +187,7 @@ mod tests {
                 channel("1x2x3", [0, 1], "2000000000000000000", POLICY),
                 "has capacity 2000000000000000000",
             ),
-            (channel("zebra", [0, 1], "10", POLICY), "is no channel id"),
+            (channel("zebra", [0, 1], "10", POLICY), "is not a channel id"),
             (channel("1x2x3", [0, 1], "\"x\"", POLICY), "field capacity_sat"),
             (channel("1x2x3", [0, 1], "10", r#"{"ppm":-1}"#), "field policy1"),
             (

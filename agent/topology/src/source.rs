@@ -83,7 +83,7 @@ fn what_else(text: &str) -> &'static str {
     } else if text.starts_with("graph") || text.starts_with("digraph") {
         " that can be read: it is GML or DOT"
     } else if text.lines().take(5).any(|line| line.starts_with('{')) {
-        ": a prompt or a message stands before the JSON, remove it"
+        ": a prompt or a message precedes the JSON, remove it"
     } else {
         ""
     }
@@ -138,7 +138,7 @@ mod tests {
             assert!(refused(bytes).contains("this is not a graph"), "{}", refused(bytes));
         }
         assert!(refused(b"{}").contains("describegraph"), "{}", refused(b"{}"));
-        assert!(refused(b"$ lncli describegraph\n{}").contains("stands before the JSON"));
+        assert!(refused(b"$ lncli describegraph\n{}").contains("precedes the JSON"));
         assert!(refused(&[b'a', 0xe9]).contains("UTF-8"));
     }
 }

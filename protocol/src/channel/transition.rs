@@ -19,13 +19,13 @@ pub enum StateError {
     #[error("channel terms are invalid: {0}")]
     Terms(&'static str),
     /// A lock of that key is open already.
-    #[error("that lock is open already")]
+    #[error("that lock is already open")]
     LockExists,
     /// There is no such lock.
     #[error("no such lock")]
     NoLock,
     /// The channel holds as many locks as it may.
-    #[error("the channel holds as many locks as it may")]
+    #[error("the channel has the maximum number of locks")]
     NoSlots,
     /// The amount is zero or above the maximum.
     #[error("lock amount is zero or out of range")]

@@ -86,11 +86,11 @@ impl Certificate {
             .view(self.claim.epoch)
             .ok_or(malformed("its epoch is not after the tip it builds on"))?;
         if self.votes.iter().any(|(node, _)| view.active.get(node).is_none()) {
-            return Err(malformed("a voter is no acting member"));
+            return Err(malformed("a voter is not an active member"));
         }
         let weight = self.weight_in(&view.active);
         if !view.active.decides(weight) {
-            return Err(malformed("the votes do not decide"));
+            return Err(malformed("the votes are not a quorum"));
         }
         let claim = self.claim.verify(checks, &view)?;
         let bytes = vote_bytes(&base.network, self.claim.epoch, self.round, &claim.digest);

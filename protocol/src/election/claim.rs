@@ -96,7 +96,7 @@ impl Claim {
             return Err(Reject::NotMember);
         }
         if view.cools_down(&self.node) {
-            return Err(Reject::unfitting("claim", "its author cools down"));
+            return Err(Reject::unfitting("claim", "its author is in its cooldown"));
         }
         let mut roster = view.base.roster.settled(view.epoch);
         for change in &self.changes {

@@ -97,7 +97,7 @@ fn two_claims(
         return Err(malformed("the claims are of different authors or epochs"));
     }
     if first.digest(network) == second.digest(network) {
-        return Err(malformed("the claims say the same"));
+        return Err(malformed("the claims do not conflict"));
     }
     for claim in [first, second] {
         let view: View = scope
@@ -122,7 +122,7 @@ fn two_votes(
         return Err(malformed("the votes are of different voters, epochs or rounds"));
     }
     if first.claim == second.claim {
-        return Err(malformed("the votes say the same"));
+        return Err(malformed("the votes do not conflict"));
     }
     member(scope, &first.node)?;
     first.verify(scope.suite, network)?;

@@ -44,9 +44,9 @@ fn two_claims_that_differ_in_content_prove_a_lie() {
     assert_eq!(judge(&Evidence::Claims(two.clone(), one.clone())), guilty(2, Some(1), "claims"));
     let refused =
         |a: &Claim, b: &Claim| judge(&Evidence::Claims(a.clone(), b.clone())).unwrap_err();
-    assert_eq!(refused(&one, &one), malformed("the claims say the same"));
+    assert_eq!(refused(&one, &one), malformed("the claims do not conflict"));
     let other_proof = Claim { proof: two.proof, ..one.clone() };
-    assert_eq!(refused(&one, &other_proof), malformed("the claims say the same"));
+    assert_eq!(refused(&one, &other_proof), malformed("the claims do not conflict"));
     let different = malformed("the claims are of different authors or epochs");
     assert_eq!(refused(&one, &claim(3, 1, None)), different);
     assert_eq!(refused(&one, &claim(2, 2, None)), different);
@@ -65,7 +65,7 @@ fn two_votes_of_one_round_prove_a_lie() {
     let different = Err(malformed("the votes are of different voters, epochs or rounds"));
     assert_eq!(pair(vote(4, 1, &one), vote(4, 2, &two)), different);
     assert_eq!(pair(vote(4, 1, &one), vote(5, 1, &two)), different);
-    let same = Err(malformed("the votes say the same"));
+    let same = Err(malformed("the votes do not conflict"));
     assert_eq!(pair(vote(4, 1, &one), vote(4, 1, &one)), same);
     let forged = Endorsement { claim: vote(4, 1, &two).claim, ..vote(4, 1, &one) };
     assert!(matches!(pair(vote(4, 1, &one), forged), Err(Reject::Signature(_))));

@@ -424,7 +424,7 @@ impl Node {
                 && self.channel(leg.channel).is_some_and(|view| view.peer == from)
         });
         if asked.is_none() {
-            return Err(Reject::unfitting("refuse", "nothing was asked of that node"));
+            return Err(Reject::unfitting("refuse", "no request was sent to that node"));
         }
         self.give_up(id, reason);
         Ok(())

@@ -95,7 +95,7 @@ impl Node {
         let shared_msat = shared.map(|view| view.capacity_msat);
         let shared_sat = shared_msat.fold(Msat::ZERO, Msat::plus_capped).0 / 1_000;
         if shared_sat == 0 {
-            let text = "a member vouches only for a node it shares a channel with; open one first";
+            let text = "a member can only sponsor a node it shares a channel with; open one first";
             return Err(OperatorError::Invalid(text));
         }
         let suite = Arc::clone(&self.suite);

@@ -116,7 +116,7 @@ impl Node {
             return Err(OperatorError::Invalid("amount is zero or out of range"));
         }
         if self.durable.receives_kept().count() >= RECEIVES_MAX {
-            return Err(OperatorError::Full("receives that wait to be paid; they end by expiring"));
+            return Err(OperatorError::Full("unpaid invoices"));
         }
         let secret = hash.is_none().then(|| {
             let label = [&nonce.to_be_bytes()[..], &amount_msat.0.to_be_bytes()];
@@ -126,7 +126,7 @@ impl Node {
         let hash = hash.or(drawn).ok_or(OperatorError::Invalid("no hash"))?;
         if self.durable.receives.contains_key(&hash) {
             return Err(OperatorError::Invalid(
-                "a receive with that hash exists; use another nonce",
+                "an invoice with that hash exists; use another nonce",
             ));
         }
         self.record(Record::ReceivePrepared { hash, secret, amount_msat, expires_ms });
@@ -137,7 +137,7 @@ impl Node {
         let hash = secret.lock_hash();
         let receive = self.durable.receives.get(&hash).ok_or(OperatorError::NoReceive)?;
         if receive.cancelled {
-            return Err(OperatorError::Invalid("the receive was cancelled"));
+            return Err(OperatorError::Invalid("the invoice was cancelled"));
         }
         let transfer = receive.transfer;
         if receive.secret.is_none() {
@@ -171,9 +171,9 @@ impl Node {
         now: Now,
     ) -> Result<Answer, OperatorError> {
         if !is_path(&hops) {
-            return Err(OperatorError::Invalid("the hops are no path"));
+            return Err(OperatorError::Invalid("the hops do not form a path"));
         }
-        let first = hops.first().ok_or(OperatorError::Invalid("the hops are no path"))?;
+        let first = hops.first().ok_or(OperatorError::Invalid("the hops do not form a path"))?;
         if first.payer != self.config.node {
             return Err(OperatorError::Invalid("the first payer must be this node"));
         }

@@ -110,31 +110,31 @@ impl Node {
         now: Now,
     ) -> (&'static str, String) {
         if !self.durable.rebalancing {
-            let text = "rebalancing is switched off here; set rebalancing.enabled = true";
+            let text = "rebalancing is disabled; set rebalancing.enabled = true";
             return ("disabled", text.into());
         }
         if self.admission.draining {
-            let text = "new cycles wait until the drain is taken back or the agent starts again";
+            let text = "no new cycles until the drain is cancelled or the agent restarts";
             return ("draining", text.into());
         }
         if let Some((reason, text)) = self.why_avoided(&entry.peer, now) {
             return (reason, text.into());
         }
         if entry.frozen {
-            let text = "the channel is frozen because its peer broke the rules; see the log";
+            let text = "the channel is frozen because its peer violated the protocol; see the log";
             return ("frozen", text.into());
         }
         if !entry.up {
             return ("peer_down", format!("peer {} is not connected", entry.peer.short()));
         }
         if offer.want == Want::Nothing {
-            let text = "inside the dead band around its target: it only lends to others";
+            let text = "near its target; it is only offered to other members' cycles";
             return ("none", text.into());
         }
         match withheld {
             Some(Withheld::CoolDown) => {
-                let text = "a cycle has just moved liquidity the other way; caps.pair_cooldown_s \
-                            says for how long it stays";
+                let text = "a cycle has just moved liquidity the other way; see \
+                            caps.pair_cooldown_s";
                 return ("cool_down", text.into());
             }
             Some(Withheld::Exposure) if self.cycle_legs().all(|(peer, _)| peer != entry.peer) => {
@@ -143,8 +143,7 @@ impl Node {
                 return ("exposure", text.into());
             }
             Some(Withheld::Exposure) => {
-                let text =
-                    "as much as caps allow is locked with this peer; it moves when that ends";
+                let text = "the exposure limit with this peer is reached; waiting for open cycles to resolve";
                 return ("exposure", text.into());
             }
             None => {}
@@ -155,7 +154,7 @@ impl Node {
             return ("priced_out", text.into());
         }
         if shown == Msat::ZERO {
-            let text = "what it would move is less than one summary bucket; raise summary_bits";
+            let text = "the amount is less than one summary bucket; raise summary_bits";
             return ("below_bucket", text.into());
         }
         if shown < self.config.caps.cycle_min_msat {
@@ -166,7 +165,7 @@ impl Node {
             Some((epoch, _)) if epoch.plus(2) > self.epoch(now) => {
                 ("none", "offered to the leader; it moves when a cycle through it exists".into())
             }
-            _ => ("no_leader", "no leader was certified lately; see status".into()),
+            _ => ("no_leader", "no leader was elected recently; see status".into()),
         }
     }
 

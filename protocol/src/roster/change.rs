@@ -23,10 +23,10 @@ pub enum RosterError {
     #[error("the statement is not valid in this epoch")]
     Epoch,
     /// The node or its VRF key is in the roster already, or a change of it waits.
-    #[error("the node or its VRF key is known already")]
+    #[error("the node or its VRF key is already registered")]
     Known,
     /// The sponsor, or whoever leaves, is no acting member.
-    #[error("not an acting member")]
+    #[error("not an active member")]
     NotMember,
     /// Weight 0, or above the cap.
     #[error("weight must be between 1 and {MEMBER_WEIGHT_MAX}")]

@@ -49,7 +49,10 @@ fn a_second_claim_is_evidence_and_a_forged_lock_or_an_early_secret_moves_nothing
     for (script, marks) in [
         (Script::EquivocateClaim, ["lie.second_claim", "accused.claims"]),
         (Script::EarlyReveal, ["lie.early_reveal", "cycle.Committed"]),
-        (Script::ForgeLockProof, ["lie.forged_lock", "frozen.a lock of ours we never asked for"]),
+        (
+            Script::ForgeLockProof,
+            ["lie.forged_lock", "frozen.an outgoing lock that we did not request"],
+        ),
     ] {
         let reached = worlds_with(&FaultKind::Byzantine { node: LIAR, script }, 6);
         for mark in marks {

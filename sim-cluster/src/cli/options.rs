@@ -440,7 +440,7 @@ pub struct ReportOptions {
 }
 
 fn bounded(text: &str, low: f64, high: f64) -> Result<f64, String> {
-    let value: f64 = text.parse().map_err(|_| format!("{text:?} is no number"))?;
+    let value: f64 = text.parse().map_err(|_| format!("{text:?} is not a number"))?;
     let inside = (low..=high).contains(&value);
     if inside { Ok(value) } else { Err(format!("{value} is not between {low} and {high}")) }
 }

@@ -86,7 +86,7 @@ impl Client {
         let closed = |e: String| ControlError::Closed(format!("{}: {e}", path.display()));
         let stream = tokio::time::timeout(CONNECT_LIMIT, UnixStream::connect(path))
             .await
-            .map_err(|_| closed("no connection in time".to_owned()))?
+            .map_err(|_| closed("connection timed out".to_owned()))?
             .map_err(|e| closed(e.to_string()))?;
         let (read, write) = stream.into_split();
         let (queue, requests) = mpsc::channel(QUEUE);

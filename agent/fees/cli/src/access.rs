@@ -66,8 +66,8 @@ pub fn breaker(access: &Access, notes: &mut String) -> Result<Option<Breaker>, F
     let breaker = breaker.map_err(|error| Failure::of(2, "usage", error.to_string()))?;
     if !breaker.is_local() {
         *notes += &format!(
-            "warning: the circuit breaker at {address} is spoken with in plain text, and whoever \
-             is on the way can read and write limits\n"
+            "warning: the circuit breaker at {address} is reached without TLS; anyone on the network \
+             path can read and change its limits\n"
         );
     }
     Ok(Some(breaker))

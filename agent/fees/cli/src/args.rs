@@ -26,7 +26,7 @@ pub struct Common {
     /// The rule file.
     #[arg(short = 'c', long, value_name = "RULES", global = true)]
     pub config: Option<PathBuf>,
-    /// Report every channel that a section applies to; twice: and every reason.
+    /// Report every channel that a section applies to; twice to add the reasons.
     #[arg(short = 'v', long, action = ArgAction::Count, global = true)]
     pub verbose: u8,
     /// Print JSON instead of text.
@@ -40,7 +40,7 @@ pub struct Given {
     /// The recorded node: JSON with `node` and `channels`.
     #[arg(long, value_name = "STATE.json")]
     pub state: Option<PathBuf>,
-    /// charge-lnd's own flags, in one word: --args "--dry-run -v".
+    /// charge-lnd's flags, as one argument: --args "--dry-run -v".
     #[arg(long, value_name = "FLAGS", default_value = "", allow_hyphen_values = true)]
     pub args: String,
     /// Rule dialect; detected from the file by default.
@@ -65,15 +65,15 @@ pub enum Command {
         /// The state.
         #[command(flatten)]
         given: Given,
-        /// Say for every channel why, section by section.
+        /// Explain each channel's decision, section by section.
         #[arg(long)]
         explain: bool,
     },
-    /// Find what is wrong with a rule file: names, values, lists, sections nobody reaches.
+    /// Check a rule file for invalid names, values and lists, and unreachable sections.
     Lint {
         /// The rule file, unless -c names it.
         file: Option<PathBuf>,
-        /// A recorded node; then what it would refuse is found too.
+        /// A recorded node, to also find updates that it would reject.
         #[arg(long, value_name = "STATE.json")]
         state: Option<PathBuf>,
         /// Rule dialect; detected from the file by default.
@@ -87,11 +87,11 @@ pub enum Command {
         /// The state.
         #[command(flatten)]
         given: Given,
-        /// The node, which is asked if no state is given.
+        /// The node to query if no state is given.
         #[command(flatten)]
         access: Access,
     },
-    /// Apply rules to a node: decide, write down, change channel by channel.
+    /// Apply rules to a node and record each change.
     Apply {
         /// The node.
         #[command(flatten)]
@@ -103,7 +103,7 @@ pub enum Command {
         #[arg(long, value_name = "NAME")]
         dialect: Option<DialectName>,
     },
-    /// charge-lnd's own command line: a crontab line changes one word.
+    /// Run with charge-lnd's command line, as a drop-in replacement.
     #[command(name = "charge-lnd")]
     ChargeLnd {
         /// The node.
@@ -112,58 +112,58 @@ pub enum Command {
         /// Show what would change and send nothing.
         #[arg(long)]
         dry_run: bool,
-        /// Read the rule file and do nothing else.
+        /// Only check that the rule file can be read.
         #[arg(long)]
         check: bool,
     },
-    /// Record the node for `evaluate`; with -c, only what these rules look at.
+    /// Record the node for `evaluate`; with -c, only what these rules use.
     Snapshot {
         /// The node.
         #[command(flatten)]
         access: Access,
-        /// Where to; without it, it is printed.
+        /// Output file [default: standard output].
         #[arg(short, long, value_name = "STATE.json")]
         output: Option<PathBuf>,
     },
-    /// Show which changes cost revenue, or the last run's; with --execute, take those back.
+    /// Show which changes cost revenue, or the last run's; with --execute, revert them.
     Rollback {
         /// The node.
         #[command(flatten)]
         access: Access,
-        /// All changes of the last run that changed something, at once: for a wrong rule file.
+        /// Select all changes of the last run that changed something.
         #[arg(long)]
         last_run: bool,
-        /// Bring the old policies back.
+        /// Restore the previous policies.
         #[arg(long)]
         execute: bool,
         /// The share of revenue that may be lost, 0 to 1.
         #[arg(long, default_value_t = 0.3)]
         threshold: f64,
     },
-    /// Apply rules again and again, and take back what costs revenue where the rules allow it.
+    /// Apply rules periodically and, where they allow it, revert changes that lower revenue.
     Daemon {
         /// The node.
         #[command(flatten)]
         access: Access,
-        /// Goes on until a signal; without it, one pass is made.
+        /// Keep running; without it, make one pass.
         #[arg(long)]
         watch: bool,
         /// Minutes between two passes; each is up to a fifth longer or shorter.
         #[arg(long, value_name = "MIN", default_value_t = 10)]
         interval: u64,
-        /// Serve Prometheus metrics there: a port on this machine, or ADDRESS:PORT; needs --watch.
+        /// Serve Prometheus metrics on a port on this machine, or ADDRESS:PORT; needs --watch.
         #[arg(long, value_name = "ADDR", requires = "watch")]
         metrics: Option<String>,
         /// Rule dialect; detected from the file by default.
         #[arg(long, value_name = "NAME")]
         dialect: Option<DialectName>,
     },
-    /// Compare fees on the recorded past: those in force, fixed, proportional and learned ones.
+    /// Backtest the current, fixed, proportional and learned fees on the recorded history.
     Replay {
         /// The history.
         #[command(flatten)]
         memory: Memory,
-        /// Days of the past that count, up to the last record.
+        /// Days of history to use, up to the last record.
         #[arg(long, default_value_t = 90)]
         days: u32,
         /// Rule dialect; detected from the file by default.
@@ -184,14 +184,14 @@ pub enum Command {
         /// Days up to today.
         #[arg(long, default_value_t = 30)]
         days: u32,
-        /// How it is written; without it, as the output's name ends.
+        /// Output format [default: by the output file's extension].
         #[arg(long, value_name = "FORM")]
         format: Option<Form>,
-        /// Where to; without it, it is printed.
+        /// Output file [default: standard output].
         #[arg(short, long, value_name = "FILE")]
         output: Option<PathBuf>,
     },
-    /// Print the line that bakes a macaroon (LND) or makes a rune (CLN) for exactly what is used.
+    /// Print the command that creates a minimal macaroon (LND) or rune (CLN).
     Permissions,
     /// Run a folder of recorded cases and count which pass.
     Vectors {
@@ -200,9 +200,9 @@ pub enum Command {
     },
     /// Write a rule file to start from.
     GenerateConfig {
-        /// Where to; without it, it is printed.
+        /// Output file [default: standard output].
         file: Option<PathBuf>,
-        /// Replace a file that is there.
+        /// Overwrite an existing file.
         #[arg(long)]
         force: bool,
     },
@@ -224,8 +224,8 @@ pub(crate) struct NodeOptions {
     /// Try REST before gRPC.
     #[arg(long)]
     pub prefer_rest: bool,
-    /// The circuit breaker, which limits HTLCs by peer: where it serves gRPC, usually port 9234
-    /// (9235 is its web page). It speaks plain text.
+    /// The circuit breaker, which limits HTLCs by peer: its gRPC address, usually port 9234 (9235
+    /// is its web interface). The connection is not encrypted.
     #[arg(long, value_name = "HOST:PORT")]
     pub circuitbreaker: Option<String>,
     /// The node runs with accept-positive-inbound-fees.
@@ -239,7 +239,7 @@ pub(crate) struct NodeOptions {
 /// How a report is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Form {
-    /// Columns for people.
+    /// A table.
     Table,
     /// JSON.
     Json,

@@ -165,7 +165,7 @@ impl Passes<'_, '_> {
                 }
                 Err(failure) => {
                     self.metrics.bad_rules();
-                    self.say(&format!("the old rules stay in force: {}\n", failure.message));
+                    self.say(&format!("keeping the previous rules: {}\n", failure.message));
                 }
             }
         }
@@ -226,7 +226,8 @@ impl Passes<'_, '_> {
     /// Writes down what was heard of failed forwards.
     fn take(&mut self, whole: bool) {
         let said = self.listening.take(&mut self.manager, now_s(), whole);
-        let said = said.unwrap_or_else(|error| vec![format!("failed forwards are lost: {error}")]);
+        let said = said
+            .unwrap_or_else(|error| vec![format!("failed forwards were not recorded: {error}")]);
         self.metrics.heard(&self.listening);
         for line in said {
             self.say(&format!("{line}\n"));

@@ -230,7 +230,7 @@ pub fn test_channel(
     common: &Common,
 ) -> Result<Shown, Failure> {
     let chan_id = scid::read(channel).ok_or_else(|| {
-        Failure::of(2, "usage", format!("{channel} is no channel id: a number, BxTxO or B:T:O"))
+        Failure::of(2, "usage", format!("{channel} is not a channel id: a number, BxTxO or B:T:O"))
     })?;
     let (state, warning) = match given.state {
         Some(_) => (recorded(given)?, String::new()),

@@ -52,7 +52,7 @@ pub fn generate(file: Option<&Path>, force: bool) -> Result<Shown, Failure> {
     };
     let shown = file.display();
     if file.exists() && !force {
-        let message = format!("{shown} is there already; --force replaces it");
+        let message = format!("{shown} already exists; --force replaces it");
         return Err(Failure::of(1, "exists", message));
     }
     std::fs::write(file, STARTER)

@@ -228,7 +228,7 @@ impl Evidence {
         if few_forwards > 0 {
             said.push(format!(
                 "{few_forwards} of {channels} channels have fewer than {FEW_FORWARDS} forwards: \
-                 too thin to tell fees apart."
+                 too few to compare fees."
             ));
         }
         if one_fee > 0 {
@@ -238,12 +238,12 @@ impl Evidence {
             ));
         }
         if days < 14.0 {
-            said.push(format!("Only {days:.1} days are recorded: less than two weeks' rhythm."));
+            said.push(format!("Only {days:.1} days are recorded: less than two weekly cycles."));
         }
         if unruled > 0 {
             said.push(format!(
-                "The rules set no fee for {unruled} of {channels} channels: there the present one \
-                 counts."
+                "The rules set no fee for {unruled} of {channels} channels: their current fee is \
+                 used."
             ));
         }
         said
@@ -300,7 +300,7 @@ fn shown(found: &[Estimate], evidence: &Evidence) -> String {
     for warning in evidence.warnings() {
         text += &show::wrapped("", &format!("warning: {warning}"));
     }
-    text + "Nothing was applied; payers who saw another fee were never asked.\n"
+    text + "Nothing was applied; the response to untried fees is an estimate.\n"
 }
 
 fn as_json(found: &[Estimate], evidence: &Evidence) -> serde_json::Value {

@@ -102,9 +102,9 @@ fn reason(applied: &Applied, of: fn(&Outcome) -> Option<&str>) -> String {
 fn held(outcome: &Outcome) -> Option<&str> {
     let Outcome::HeldBack(why) = outcome else { return None };
     Some(match why {
-        why if why.starts_with("it changed a moment ago") => "changed less than 4 h ago",
-        why if why.starts_with("it was taken back") => "taken back a while ago",
-        _ => "changed often enough for today",
+        why if why.starts_with("it changed recently") => "changed less than 4 h ago",
+        why if why.starts_with("it was reverted") => "reverted recently",
+        _ => "daily change limit reached",
     })
 }
 
@@ -150,7 +150,7 @@ pub fn one_line(applied: &Applied) -> String {
     add(limits.filter(|limit| !done(limit)).count(), "limits of peers not changed");
     let left_out = applied.channels.iter().filter(|channel| !channel.unsupported.is_empty());
     add(left_out.count(), "with something left out that this node does not have");
-    add(applied.foreign.len(), "changed by somebody else");
+    add(applied.foreign.len(), "changed outside DEBAL");
     add(applied.resolved, "resolved from an earlier run");
     text + "\n"
 }
@@ -201,8 +201,7 @@ fn difference(old: &Policy, new: &Policy) -> String {
 /// The changes of the last run, and what was taken back.
 pub fn last_run(found: &[Change], undone: &[Undone], execute: bool, now_s: i64) -> String {
     let Some(first) = found.first() else {
-        return "no change of a run is the newest of its channel: nothing to take back\n"
-            .to_owned();
+        return "no change of a run is the latest of its channel: nothing to revert\n".to_owned();
     };
     let minutes = now_s.saturating_sub(first.decided_s).div_euclid(60);
     let mut text = format!("the last run that changed something, {minutes} min ago:\n");
@@ -219,7 +218,7 @@ pub fn last_run(found: &[Change], undone: &[Undone], execute: bool, now_s: i64) 
         }
     }
     if !execute {
-        text += &format!("{} to take back: run again with --execute\n", found.len());
+        text += &format!("{} to revert: run again with --execute\n", found.len());
     }
     text
 }
@@ -263,7 +262,7 @@ pub fn judged(judged: &[Candidate], undone: &[Undone], execute: bool) -> String 
         text += &format!("{:<14} {}\n", scid::show(one.chan_id), words(&one.outcome));
     }
     if !execute && due > 0 {
-        text += &format!("{due} to take back: run again with --execute\n");
+        text += &format!("{due} to revert: run again with --execute\n");
     }
     text
 }

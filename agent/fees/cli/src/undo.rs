@@ -46,7 +46,7 @@ pub fn last_run(access: &Access, as_json: bool, execute: bool) -> Result<Shown, 
         let mut undone = Vec::new();
         for change in found.iter().filter(open) {
             let point = points.get(&change.channel).map_or("", String::as_str);
-            let done = manager.undo(change, point, "the last run was taken back", now_s).await;
+            let done = manager.undo(change, point, "the last run was reverted", now_s).await;
             undone.push(done.map_err(|error| stopped(&error))?);
         }
         let failed = undone.iter().any(|undone| undone.outcome != Outcome::Changed);

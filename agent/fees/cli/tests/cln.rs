@@ -135,7 +135,7 @@ async fn failures_name_the_next_step_and_have_their_exit_codes() {
     operator.fake.with(|node| node.version = "v26.03".to_owned());
     operator.fake.fail("listpeerchannels", 1, Fault::Garbage);
     let (code, _, why) = operator.run(&apply).await;
-    assert!(code == 1 && why.contains("cannot be understood"), "{why}");
+    assert!(code == 1 && why.contains("invalid response"), "{why}");
     operator.fake.fail("setchannel", 2, Fault::Refuse(-1, "not this one"));
     let (code, shown, _) = operator.run(&apply).await;
     assert!(code == 1 && shown.contains("refused (code -1): not this one"), "{shown}");

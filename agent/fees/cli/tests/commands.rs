@@ -99,7 +99,10 @@ fn a_fault_is_told_and_the_channel_left_alone() {
     let rules = files.write("r.conf", "[default]\nstrategy = static\nfee_ppm = 10.5\n");
     let (code, out, err) = command(&["evaluate", "--state", &state, "-c", &rules]);
     assert_eq!(code, 0);
-    assert!(err.contains("r.conf:3:11: '10.5' is no value for fee_ppm: an integer"), "{err}");
+    assert!(
+        err.contains("r.conf:3:11: '10.5' is not a valid value for fee_ppm: an integer"),
+        "{err}"
+    );
     assert!(out.contains("1 channels, 0 reported, 1 with error strategy"), "{out}");
 }
 
@@ -143,7 +146,7 @@ fn test_channel_says_why_this_section_and_why_not_the_others() {
         "- [mine] chan.id = file://ids, but it is another channel",
         "- [b] chan.min_ratio = 0.6, but it is 0.5",
         "+ [c] matches and ends the evaluation",
-        "- [d] not looked at",
+        "- [d] not evaluated",
         "fee_ppm = 40 (from [c]",
         "local share 0.5000 in the middle: 40 ppm",
         "500 -> 40",

@@ -66,7 +66,7 @@ async fn a_wrong_rule_file_is_taken_back_at_once() {
     assert_eq!(operator.run(&["apply", "-c", "rules.conf"]).await.status.code(), Some(0));
     let rate = || operator.fake.with(|node| node.policy(chan_id(1)).fee_rate_milli_msat);
     let asked = text(&operator.run(&["rollback", "--last-run"]).await);
-    assert!(asked.contains("777 -> 77700") && asked.contains("3 to take back"), "{asked}");
+    assert!(asked.contains("777 -> 77700") && asked.contains("3 to revert"), "{asked}");
     assert_eq!(rate(), 77_700);
     let done = operator.run(&["rollback", "--last-run", "--execute"]).await;
     assert_eq!((done.status.code(), rate()), (Some(0), 777), "{done:?}");
@@ -74,7 +74,7 @@ async fn a_wrong_rule_file_is_taken_back_at_once() {
     let again = operator.run(&["apply", "-c", "rules.conf"]).await;
     assert_eq!(rate(), 777, "{again:?}");
     let none = text(&operator.run(&["rollback", "--last-run"]).await);
-    assert!(none.contains("nothing to take back"), "{none}");
+    assert!(none.contains("nothing to revert"), "{none}");
     operator.rules("[default]\nstrategy = static\nbase_fee_msat = 0\nfee_ppm = 500\n");
     assert_eq!(operator.run(&["apply", "-c", "rules.conf"]).await.status.code(), Some(0));
     assert_eq!(rate(), 500);

@@ -94,7 +94,7 @@ fn a_list_entry_that_is_passed_over_is_told_once_with_its_cause() {
     let (rates, err) = files.rates(rules.as_bytes());
     assert_eq!(rates, [900, 25]);
     let told = "friends.list:1:1: passed over: the key 02f77e6f... is followed by 'alice'; write it \
-                behind a #\n";
+                after a #\n";
     assert_eq!(err, told);
     let state = files.0.path().join("state.json").to_string_lossy().into_owned();
     let rules = files.0.path().join("rules.conf").to_string_lossy().into_owned();
@@ -131,9 +131,9 @@ fn names_with_commas_and_hashes_stand_in_quotes_or_in_a_file() {
     }
     assert!(files.lint(&rule("\"Node #1\"")).contains("0 errors, 0 warnings"));
     let cut = files.lint(&rule("Node #1"));
-    assert!(cut.contains("rules.conf:3:14: warning: '#1' behind the name counts as a"), "{cut}");
+    assert!(cut.contains("rules.conf:3:14: warning: '#1' after the name counts as a"), "{cut}");
     let split = files.lint(&rule("Foo, Bar"));
-    assert!(split.contains("a name with a comma in it stands in quotes"), "{split}");
+    assert!(split.contains("a name with a comma in it must be quoted"), "{split}");
 }
 
 #[test]
@@ -142,7 +142,7 @@ fn lint_names_the_cause_and_what_was_meant() {
     for (rules, wanted) in [
         (
             "[low]\nmax_ratio = 0.2\nstrategy = static\n",
-            ":2:1: warning: max_ratio is no property; nothing reads it, so [low] applies to every \
+            ":2:1: warning: max_ratio is not a property; it is ignored, so [low] applies to every \
              channel; did you mean chan.max_ratio?",
         ),
         (
@@ -165,7 +165,7 @@ fn lint_names_the_cause_and_what_was_meant() {
         ),
         (
             "[a]\nstrategy = static\nfee_ppm = 0.0005\n",
-            ":3:11: error: '0.0005' is no value for fee_ppm: an integer; did you mean 500?",
+            ":3:11: error: '0.0005' is not a valid value for fee_ppm: an integer; did you mean 500?",
         ),
         (
             "[a]\nstrategy = static\nmin_htlc_msat = 5_000_000_000_000\n",
@@ -179,14 +179,14 @@ fn lint_names_the_cause_and_what_was_meant() {
         (
             "[a]\nnode.id = 02698750A09B934337746F0973448167F364CAE132E2F8B327AE4913E5B5445029\n\
              strategy = static\n",
-            ":2:11: warning: never matches: the key 02698750... has capital letters; write small ones",
+            ":2:11: warning: never matches: the key 02698750... has capital letters; use lower case",
         ),
     ] {
         let found = files.lint(rules);
         assert!(found.contains(wanted), "{wanted}\nis not in\n{found}");
     }
     let address = format!("[a]\nnode.id = {KEY}@203.0.113.7:9735\nstrategy = static\n");
-    assert!(files.lint(&address).contains("leave out '@203.0.113.7:9735'"));
+    assert!(files.lint(&address).contains("remove '@203.0.113.7:9735'"));
 }
 
 #[test]

@@ -93,7 +93,7 @@ async fn a_hangup_reads_the_rules_at_once_and_a_bad_file_keeps_the_old_ones() {
     daemon.says("3 channels, 3 changed").await;
     operator.rules("[default]\nstrategy = static\nfee_ppm 1\n");
     daemon.signal("HUP");
-    let kept = daemon.says("the old rules stay in force").await;
+    let kept = daemon.says("keeping the previous rules").await;
     assert!(kept.contains("rules.conf:3"), "{kept}");
     daemon.says("3 channels").await;
     operator.rules("[default]\nstrategy = static\nfee_ppm = 800\n");
@@ -185,9 +185,9 @@ async fn failed_forwards_reach_the_history_over_a_cut_and_a_kill() {
     operator.fake.with(|node| node.htlc_events = vec![failure(1), failure(2)]);
     operator.fake.fail("/routerrpc.Router/SubscribeHtlcEvents", 1, Fault::CutStream(2));
     let daemon = Daemon::start(&operator, &[]);
-    daemon.says("failed forwards are listened to from now on").await;
-    daemon.says("listening again in 1 s").await;
-    daemon.says("failed forwards are listened to again").await;
+    daemon.says("subscribed to failed forwards; the node").await;
+    daemon.says("retrying in 1 s").await;
+    daemon.says("resubscribed to failed forwards").await;
     let failed = async || operator.json(&["status", "--json"]).await.1["failed"].clone();
     while failed().await["forwards_7d"] != 2 {}
     operator.fake.emit(failure(3));
@@ -195,8 +195,8 @@ async fn failed_forwards_reach_the_history_over_a_cut_and_a_kill() {
     daemon.signal("KILL");
     assert_eq!(daemon.ended().await.0, None);
     let daemon = Daemon::start(&operator, &[]);
-    let said = daemon.says("failed forwards are listened to again").await;
-    assert!(said.contains("not known") || said.contains("nothing was missed"), "{said}");
+    let said = daemon.says("resubscribed to failed forwards").await;
+    assert!(said.contains("is unknown") || said.contains("nothing was missed"), "{said}");
     daemon.signal("TERM");
     assert_eq!(daemon.ended().await.0, Some(0));
     assert_eq!(failed().await["forwards_7d"], 3, "told again, counted once");

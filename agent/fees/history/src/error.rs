@@ -48,7 +48,7 @@ pub enum HistoryError {
     },
     /// It could not be made.
     #[error(
-        "cannot write the fee history {}: {source}; name a place for it with --history or \
+        "cannot write the fee history {}: {source}; choose its location with --history or \
          DEBAL_FEES_HISTORY", .path.display()
     )]
     Create {
@@ -59,7 +59,7 @@ pub enum HistoryError {
     },
     /// It belongs to another node.
     #[error(
-        "the fee history {} belongs to the node {owner}, not to {asking}; name one of its own with \
+        "the fee history {} belongs to the node {owner}, not to {asking}; choose a separate file with \
          --history or DEBAL_FEES_HISTORY", .path.display()
     )]
     OtherNode {

@@ -220,7 +220,7 @@ impl Manager<'_> {
         for (place, (decision, channel)) in pairs.enumerate() {
             let Some(channel_run) = applied.channels.get(place) else { break };
             let outcome = if applied.stopped.is_some() || self.is_to_stop() {
-                applied.stopped.get_or_insert_with(|| "it was asked to end".to_owned());
+                applied.stopped.get_or_insert_with(|| "the run was interrupted".to_owned());
                 Outcome::NotReached
             } else if channel_run.outcome != Outcome::WouldChange || dry_run {
                 continue;
@@ -292,7 +292,7 @@ impl Manager<'_> {
         {
             let mut switched = begun(decision);
             if self.held_back(&switched, digest, now_s)?.is_none() {
-                switched.notes.push(format!("the fees not now: {why}"));
+                switched.notes.push(format!("fees deferred: {why}"));
                 return Ok(switched);
             }
             decision.update = Some(update);
@@ -372,7 +372,7 @@ impl Manager<'_> {
         if error.ends_run() {
             if !fees_taken {
                 // Nothing was sent: that is known, and written down.
-                end(ChangeState::Abandoned, Some("the node did not take it"))?;
+                end(ChangeState::Abandoned, Some("the node did not apply it"))?;
             }
             return Err(error.into());
         }

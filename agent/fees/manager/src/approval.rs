@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use std::cmp::Ordering;
 
 /// Why a change is held back that nobody has approved.
-pub(crate) const WAITS: &str = "it waits for approval";
+pub(crate) const WAITS: &str = "awaiting approval";
 
 /// A change as it is put to a person.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -8,13 +8,13 @@ use debal_fees_history::HistoryError;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NodeError {
     /// The node does not answer, is locked or starting; nothing was sent. Try again later.
-    #[error("the node does not answer: {0}")]
+    #[error("the node is not responding: {0}")]
     Unavailable(String),
     /// The credentials do not allow it; nothing was sent.
     #[error("the node's credentials do not allow it: {0}")]
     Denied(String),
     /// The node knows no such channel.
-    #[error("the node knows no such channel: {0}")]
+    #[error("the node has no such channel: {0}")]
     Missing(String),
     /// The node said no; nothing of the channel changed.
     #[error("the node refused: {0}")]
@@ -23,10 +23,10 @@ pub enum NodeError {
     #[error("{0}")]
     Adjusted(String),
     /// The answer was lost: the channel must be read back.
-    #[error("the answer was lost: {0}")]
+    #[error("no response: {0}")]
     Unknown(String),
     /// The answer cannot be used.
-    #[error("the node's answer cannot be used: {0}")]
+    #[error("invalid response from the node: {0}")]
     Broken(String),
 }
 

@@ -151,13 +151,13 @@ impl Listener {
 fn opened(history: &FeeHistory, now_s: i64) -> Result<String, ManagerError> {
     let last = history.watched_since(now_s.saturating_sub(KEPT_S))?.last().map(|span| span.to_s);
     Ok(match last.map(|to_s| now_s.saturating_sub(to_s)) {
-        None => "failed forwards are listened to from now on; the node tells none of before",
-        Some(0) => "failed forwards are listened to again; nothing was missed",
+        None => "subscribed to failed forwards; the node does not report earlier ones",
+        Some(0) => "resubscribed to failed forwards; nothing was missed",
         Some(missed_s) => {
             let minutes = missed_s.div_euclid(60);
             return Ok(format!(
-                "failed forwards are listened to again; what failed in {minutes} min {} s without \
-                 the stream is not known: the node does not repeat it",
+                "resubscribed to failed forwards; what failed in {minutes} min {} s without \
+                 the stream is unknown: the node does not replay it",
                 missed_s.rem_euclid(60)
             ));
         }
@@ -168,11 +168,9 @@ fn opened(history: &FeeHistory, now_s: i64) -> Result<String, ManagerError> {
 fn lost(why: &str, again: Option<Duration>) -> String {
     match again {
         Some(pause) => format!(
-            "failed forwards are not heard now ({why}); listening again in {} s",
+            "the subscription to failed forwards ended ({why}); retrying in {} s",
             pause.as_secs()
         ),
-        None => format!(
-            "failed forwards are not heard ({why}); rules about them see what the history holds"
-        ),
+        None => format!("cannot subscribe to failed forwards ({why}); rules use the recorded ones"),
     }
 }

@@ -73,7 +73,7 @@ impl Adviser for Pasts<'_> {
         match self.judge(ask) {
             Ok(Some((learner, verdict))) => advice(ask, &learner, &verdict, self.now_s),
             Ok(None) => {
-                let why = "learned: not yet, the channel was never seen: the rule's own rate holds";
+                let why = "learned: not yet, the channel has no history; using the rule's own rate";
                 Advice::Fallback { why: why.to_owned() }
             }
             Err(error) => {
@@ -91,7 +91,7 @@ fn advice(ask: &Ask, learner: &Learner, verdict: &Verdict, now_s: i64) -> Advice
         Verdict::Young { forwards, usable_s } => Advice::Fallback {
             why: format!(
                 "learned: not yet, {forwards} of {} forwards in {:.1} of {:.1} usable hours (or {:.0} \
-                 without them): the rule's own rate holds",
+                 without them); using the rule's own rate",
                 learner.least_forwards,
                 hours(usable_s),
                 hours(learner.least_usable_s),

@@ -145,7 +145,7 @@ impl<'a> Manager<'a> {
         };
         let why = error.to_string();
         if error.ends_run() {
-            end(ChangeState::Abandoned, Some("the service did not take it"))?;
+            end(ChangeState::Abandoned, Some("the service did not apply it"))?;
             return Err(error.into());
         }
         if !matches!(error, NodeError::Unknown(_)) {

@@ -444,7 +444,7 @@ impl FeeNode for LndNode {
         let block = channel.opening_block();
         let height = i32::try_from(block).ok().filter(|_| block < ALIAS_BLOCK);
         let height = height.ok_or_else(|| {
-            NodeError::Refused("the transaction that opened it is in no block yet".to_owned())
+            NodeError::Refused("its funding transaction is not confirmed yet".to_owned())
         })?;
         let found = self.lnd.get_transactions(height, height).await?;
         let txid = crate::policy::opening(channel);
@@ -503,7 +503,9 @@ impl FeeNode for LndNode {
         self.lnd.update_channel_policy(&update).await?;
         let version = self.seen().version;
         if version.is_some_and(|version| version < Version::new(0, 14, 0)) {
-            return Err(NodeError::Unknown("before 0.14, lnd does not tell refusals".to_owned()));
+            return Err(NodeError::Unknown(
+                "before 0.14, lnd does not report rejected updates".to_owned(),
+            ));
         }
         Ok(())
     }
@@ -518,7 +520,7 @@ impl FeeNode for LndNode {
         match self.lnd.update_chan_status(&point, action).await {
             Err(Error::Refused { .. }) if status == Status::Enable => {
                 self.lnd.update_chan_status(&point, StatusAction::Auto).await?;
-                let left = "left to the node: it switches the channel on when the peer is back";
+                let left = "left to the node: it enables the channel when the peer reconnects";
                 Err(NodeError::Adjusted(left.to_owned()))
             }
             answer => answer.map_err(NodeError::from),

@@ -37,7 +37,7 @@ impl Manager<'_> {
         if decision.status == Some(Status::Enable) && !self.is_off_by_us(channel)? {
             // LND waits until a peer that came back has stayed for a while, and then does it.
             decision.status = None;
-            decision.notes.push("switched off, and not by us: left to the node".to_owned());
+            decision.notes.push("disabled, but not by DEBAL: left to the node".to_owned());
         }
         if decision.error.as_ref().is_some_and(|error| error.kind == ErrorKind::NoChannelInfo) {
             if channel.active && self.node.renews(channel.chan_id) {
@@ -64,7 +64,7 @@ impl Manager<'_> {
         let strategy = decision.strategy.as_deref()?;
         let by_cost = ["cost", "cost_recovery"].contains(&strategy) && decision.error.is_none();
         let why = self.unpriced.get(opening(channel)).filter(|_| by_cost)?;
-        Some(format!("what its opening cost is not known now: {why}"))
+        Some(format!("its opening cost is not available: {why}"))
     }
 }
 
@@ -97,7 +97,9 @@ fn renew(decision: &mut Decision) {
         max_htlc_msat: target.max_htlc_msat.unwrap_or(0),
     });
     decision.error = None;
-    decision.notes.push("the node's graph had lost the channel: it is put back".to_owned());
+    decision
+        .notes
+        .push("the channel was missing from the node's graph and is added again".to_owned());
 }
 
 /// Leaves alone, or puts right, what no rule asks for.

@@ -68,9 +68,9 @@ impl FeeMetrics {
         }
         for (name, help, counter) in [
             ("decisions", "Channels decided", &self.decisions),
-            ("refusals", "Changes the node did not take", &self.refusals),
+            ("refusals", "Changes the node rejected", &self.refusals),
             ("held_back", "Changes put off", &self.held_back),
-            ("rollbacks", "Changes taken back for what they cost", &self.rollbacks),
+            ("rollbacks", "Changes reverted because they lowered revenue", &self.rollbacks),
             ("bad_rules", "Rule files that could not be read", &self.bad_rules),
             ("failed_forwards", "Failed forwards heard", &self.failed_forwards),
         ] {
@@ -80,7 +80,7 @@ impl FeeMetrics {
             ("rule_errors", "Channels whose rules are in error", &self.rule_errors),
             ("budget_left", "Changes that may still be made today", &self.budget_left),
             ("node_reachable", "Whether the node answered", &self.node_reachable),
-            ("listening", "Whether failed forwards are heard", &self.listening),
+            ("listening", "Whether the subscription to failed forwards is active", &self.listening),
         ] {
             registry.register(name, help, gauge.clone());
         }

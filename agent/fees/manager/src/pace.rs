@@ -52,9 +52,7 @@ impl Manager<'_> {
         let undone = last.origin == Origin::Rollback && last.rules_digest == digest;
         if undone && repeats(&last, wanted, part) && since_s < self.pace.hold_off_s {
             let days = (self.pace.hold_off_s - since_s).div_euclid(DAY_S) + 1;
-            return Ok(Some(format!(
-                "it was taken back; the same rules may try again in {days} d"
-            )));
+            return Ok(Some(format!("it was reverted; the same rules may try again in {days} d")));
         }
         if part == Part::Switch && wanted.new.disabled && last.new.disabled {
             // LND forgets at a restart what was switched off: this is the same change again.
@@ -62,12 +60,14 @@ impl Manager<'_> {
         }
         if since_s < self.pace.cool_down_s {
             let minutes = (self.pace.cool_down_s - since_s).div_euclid(60) + 1;
-            return Ok(Some(format!("it changed a moment ago; again in {minutes} min")));
+            return Ok(Some(format!("it changed recently; next change in {minutes} min")));
         }
         let day = now_s.saturating_sub(DAY_S);
         let today = self.history.moved_since(wanted.chan_id, part, day)?;
         if today >= self.pace.per_day {
-            return Ok(Some(format!("it changed {today} times in the last day: no more gossip")));
+            return Ok(Some(format!(
+                "it changed {today} times in the last day, which is the gossip limit"
+            )));
         }
         Ok(None)
     }

@@ -78,7 +78,9 @@ pub(crate) async fn resolve(
                     return Ok(Found::InForce);
                 }
                 match changed(&policy, old) {
-                    true => Found::NotInForce("the channel is at neither policy: somebody else's"),
+                    true => Found::NotInForce(
+                        "the channel has neither policy; it was changed outside DEBAL",
+                    ),
                     false => Found::NotInForce("the channel is still at its old policy"),
                 }
             }

@@ -150,7 +150,7 @@ async fn what_the_node_does_not_have_is_left_out_and_told_and_the_rest_is_applie
     let off = "[a]\nchan.private = yes\nstrategy = disable\n[default]\nstrategy = ignore\n";
     let applied = world.apply(off, NOW_S + 90).await;
     let Outcome::Error(why) = &applied.channels[1].outcome else { panic!("{applied:?}") };
-    assert!(why.contains("this node cannot switch a channel off"), "{why}");
+    assert!(why.contains("this node cannot disable a channel"), "{why}");
     let state = world.manager().snapshot(NOW_S, &Needs::default()).await.unwrap();
     let mut none = |name: &str| Err(format!("no file {name}"));
     let found = lint(&text, "rules", &mut none, Options::default(), Some(&state.node));
@@ -205,7 +205,7 @@ async fn a_refusal_of_one_channel_does_not_end_the_run_and_a_node_that_is_away_d
     for door in [Door::Absent, Door::Stale] {
         world.fake.door(door);
         let error = world.try_apply(RULES, NOW_S + 60).await.unwrap_err().to_string();
-        assert!(error.contains("does not answer"), "{error}");
+        assert!(error.contains("not responding"), "{error}");
     }
     world.fake.door(Door::Open);
     for fault in [Fault::Hang, Fault::Garbage, Fault::Slow(Duration::from_secs(60))] {

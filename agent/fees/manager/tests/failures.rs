@@ -83,8 +83,8 @@ async fn a_failed_forward_told_on_two_streams_counts_once_and_decides() {
         () = hear => {}
     }
     let said = listener.take(&mut manager, NOW_S, false).unwrap();
-    assert!(said[0].contains("from now on"), "{said:?}");
-    assert!(said[1].contains("not heard now") && said[1].contains("again in 0 s"), "{said:?}");
+    assert!(said[0].contains("earlier ones"), "{said:?}");
+    assert!(said[1].contains("retrying in") && said[1].contains("again in 0 s"), "{said:?}");
     assert!(said[2].contains("nothing was missed"), "{said:?}");
     assert_eq!((said.len(), listener.taken(), listener.is_open()), (3, 6, true));
     let kept = manager.history().failed_since(0).unwrap();
@@ -119,11 +119,11 @@ async fn what_nobody_heard_is_said_when_the_stream_is_back() {
     let mut listener = Listener::new(queue);
     tell.send(Heard::Open).await.unwrap();
     let said = listener.take(&mut manager, NOW_S + 600 + 7_230, true).unwrap();
-    assert!(said[0].contains("in 120 min 30 s without the stream is not known"), "{said:?}");
+    assert!(said[0].contains("in 120 min 30 s without the stream is unknown"), "{said:?}");
     let lost = Heard::Lost { why: "it has none".to_owned(), again: None };
     tell.send(lost).await.unwrap();
     let said = listener.take(&mut manager, NOW_S + 9_000, true).unwrap();
-    assert!(said[0].contains("what the history holds") && !listener.is_open(), "{said:?}");
+    assert!(said[0].contains("the recorded ones") && !listener.is_open(), "{said:?}");
     let heard = manager.history().watched_since(0).unwrap();
     let span = |from_s, to_s| Span { from_s, to_s };
     assert_eq!(heard, [span(NOW_S, NOW_S + 600), span(NOW_S + 7_830, NOW_S + 9_000)]);

@@ -219,7 +219,7 @@ async fn a_cost_that_is_not_known_now_leaves_its_channel_alone() {
     let cost = "[default]\nstrategy = cost\n";
     let applied = world.apply(cost, NOW_S).await;
     let Outcome::Error(why) = &applied.channels[0].outcome else { panic!("{applied:?}") };
-    assert!(why.contains("not known now") && why.contains("busy"), "{why}");
+    assert!(why.contains("not available") && why.contains("busy"), "{why}");
     let applied = world.apply(cost, NOW_S + 60).await;
     assert_eq!(applied.channels[0].new.fee_ppm, 246);
 }

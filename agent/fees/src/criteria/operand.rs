@@ -137,7 +137,8 @@ impl Operand {
                 Kind::Levels => nearest(text, ["inactive", "low", "medium", "high"]),
                 _ => None,
             };
-            let message = format!("'{text}' is no value for {}: {}", entry.key, kind.wanted());
+            let message =
+                format!("'{text}' is not a valid value for {}: {}", entry.key, kind.wanted());
             Fault::new(place, message).near(near)
         })
     }
@@ -180,7 +181,7 @@ fn channel_ids(text: &str, place: &Place, files: &mut Files<'_>) -> Result<Opera
         } else if let Some(id) = scid::parse(item) {
             add(id);
         } else if item.is_empty() {
-            let message = "an empty entry: is there a comma too many?";
+            let message = "an empty entry: is there an extra comma?";
             return Err(Fault::new(place, message));
         } else {
             let wanted = Kind::ChannelIds.wanted();
@@ -267,21 +268,21 @@ pub(crate) fn no_key(entry: &str) -> String {
         let key: String = key.chars().take(8).collect();
         let behind: String = strip(behind).chars().take(40).collect();
         return if bare.len() < entry.len() {
-            format!("the key {key}... stands in quotes or brackets; leave them out")
+            format!("the key {key}... is in quotes or brackets; remove them")
         } else if behind.starts_with('@') {
-            format!("the key {key}... has an address behind it; leave out '{behind}'")
+            format!("the key {key}... is followed by an address; remove '{behind}'")
         } else if behind.is_empty() {
-            format!("the key {key}... has capital letters; write small ones")
+            format!("the key {key}... has capital letters; use lower case")
         } else {
-            format!("the key {key}... is followed by '{behind}'; write it behind a #")
+            format!("the key {key}... is followed by '{behind}'; write it after a #")
         };
     }
     let shown: String = entry.chars().take(70).collect();
     let length = entry.chars().count();
     if length > 30 && entry.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
-        return format!("'{shown}' is no key: it has {length} characters, a key has 66");
+        return format!("'{shown}' is not a public key: it has {length} characters, a key has 66");
     }
-    format!("'{shown}' is no key of a node; names go into node.alias")
+    format!("'{shown}' is not a public key; for aliases use node.alias")
 }
 
 /// Why an entry is no channel id.
@@ -289,12 +290,12 @@ pub(crate) fn no_channel_id(entry: &str) -> String {
     let shown: String = entry.chars().take(70).collect();
     let first = entry.split(number::is_space).next().unwrap_or_default();
     if first.len() < entry.len() && scid::parse(first).is_some() {
-        return format!("'{shown}' is more than a channel id; write the rest behind a #");
+        return format!("'{shown}' is more than a channel id; write the rest after a #");
     }
     if number::float(entry).is_some() && entry.contains(['e', 'E']) {
-        return format!("'{shown}' is no channel id: a spreadsheet has rounded it");
+        return format!("'{shown}' is not a channel id: a spreadsheet has rounded it");
     }
-    format!("'{shown}' is no channel id")
+    format!("'{shown}' is not a channel id")
 }
 
 fn clock(text: &str) -> Option<Operand> {

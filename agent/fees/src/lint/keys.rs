@@ -64,7 +64,7 @@ fn name(entry: &Entry, section: Option<&Section>, gathered: &Read<'_>, found: &m
     if let Some((space, _)) = key.split_once('.') {
         let known = DEFINITIONS.iter().any(|it| it.name.split('.').next() == Some(space));
         if !known {
-            let message = format!("there is no name space '{space}': the section never matches");
+            let message = format!("there is no namespace '{space}': the section never matches");
             found.error(Fault::new(&entry.place, message).near(meant(key)));
         } else if !gathered.judged.contains(key) {
             // In a file that is charge-lnd's alone; or under [DEFAULT] without any section.
@@ -79,16 +79,16 @@ fn name(entry: &Entry, section: Option<&Section>, gathered: &Read<'_>, found: &m
     let criterion = near.as_ref().is_some_and(|near| near.contains('.'));
     let message = match section {
         Some(section) if criterion && section.tests.is_empty() => format!(
-            "{key} is no property; nothing reads it, so [{}] applies to every channel",
+            "{key} is not a property; it is ignored, so [{}] applies to every channel",
             section.name
         ),
         Some(section) if criterion => {
             format!(
-                "{key} is no property; nothing reads it, so [{}] applies without it",
+                "{key} is not a property; it is ignored, so [{}] applies without it",
                 section.name
             )
         }
-        _ => format!("{key} is no property; nothing reads it"),
+        _ => format!("{key} is not a property; it is ignored"),
     };
     found.warn_near(Fault::new(&entry.place, message).near(near));
 }
@@ -120,7 +120,7 @@ fn aliases(section: &Section, found: &mut Findings) {
         if let Some(comment) = &criterion.comment {
             let (name, comment) = (criterion.text.trim(), comment.trim());
             let message = format!(
-                "'{comment}' behind the name counts as a comment; if it belongs to the name, write \
+                "'{comment}' after the name counts as a comment; if it belongs to the name, write \
                  \"{name} {comment}\" in quotes"
             );
             found.warn(place, message);
@@ -130,7 +130,7 @@ fn aliases(section: &Section, found: &mut Findings) {
             && !criterion.text.contains('"')
         {
             let message = format!(
-                "{} names, '{first}' to '{last}'; a name with a comma in it stands in quotes",
+                "{} names, '{first}' to '{last}'; a name with a comma in it must be quoted",
                 names.len()
             );
             found.warn(place, message);

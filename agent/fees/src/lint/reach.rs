@@ -34,7 +34,7 @@ pub(super) fn lint(rules: &Rules, found: &mut Findings) {
     }
     if let Some(default) = rules.default.and_then(|index| rules.section(index)) {
         if let Some(test) = default.tests.first() {
-            let message = "[default] applies without its criteria being looked at";
+            let message = "[default] applies without evaluating its criteria";
             found.warn(&test.first.place, message);
         }
         if default.strategy.is_none() {

@@ -66,8 +66,8 @@ fn lists_that_say_something_else_are_found() {
     let key = "02f65142b499062d0a9387840698435c572c3731bfdab2a8043b31237ca63d046e";
     let text = format!("[a]\nnode.id = {key}\n  {key}\nstrategy = ignore\n");
     finds(&text, "r:2:11: warning", "comma missing");
-    finds("[a]\nnode.id = 02AB\nstrategy = ignore\n", "r:2:11: warning", "no key");
-    finds("[a]\nchan.id = 1x2x3,\nstrategy = ignore\n", "r:2:11: error", "comma too many");
+    finds("[a]\nnode.id = 02AB\nstrategy = ignore\n", "r:2:11: warning", "not a public key");
+    finds("[a]\nchan.id = 1x2x3,\nstrategy = ignore\n", "r:2:11: error", "extra comma");
     finds("[a]\nchan.id = file://list\nstrategy = ignore\n", "list:3:1: warning", "rubbish");
     finds(
         "[a]\nnode.id = file://keys\nstrategy = ignore\n",
@@ -86,7 +86,11 @@ fn sections_that_nobody_reaches_are_found() {
     finds(same, "r:4:1: warning", "never reached: [a]");
     finds("[all]\nstrategy = ignore\n[default]\nstrategy = static\n", "r:3:1", "never reached");
     finds("[Default]\nchan.private = yes\nstrategy = ignore\n", "r:1:1: warning", "ordinary");
-    finds("[default]\nchan.private = yes\nstrategy = ignore\n", "r:2:1: warning", "looked at");
+    finds(
+        "[default]\nchan.private = yes\nstrategy = ignore\n",
+        "r:2:1: warning",
+        "without evaluating",
+    );
     finds("[default]\nfee_ppm = 3\n", "r:1:1: warning", "does nothing");
     finds(
         "[a]\nchan.min_ratio = 0.5\nchan.max_ratio = 0.4\nstrategy = ignore\n",
@@ -143,13 +147,13 @@ fn a_number_in_another_unit_is_found_with_what_was_meant() {
 #[test]
 fn a_run_is_told_of_every_line_that_has_no_effect() {
     for (line, words) in [
-        ("channel.max_ratio = 0.2", "no name space"),
+        ("channel.max_ratio = 0.2", "no namespace"),
         ("peer.id = 02ab", "no criterion"),
         ("node.id = 02ab", "never matches"),
         ("node.id = friends.list", "file://friends.list?"),
         ("chan.min_htlcs_in = 1", "without chan.activity_period"),
         ("strategy =", "strategy is empty"),
-        ("strategy = use_config\nconfig_file = inner", "max_ratio is no property"),
+        ("strategy = use_config\nconfig_file = inner", "max_ratio is not a property"),
     ] {
         let mut read = |_: &str| Ok("[b]\nmax_ratio = 0.1\nstrategy = ignore\n".to_owned());
         let rules = Rules::compile(&format!("[a]\n{line}\n"), "r", &mut read, Options::default());

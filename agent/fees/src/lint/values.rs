@@ -67,7 +67,7 @@ fn kind(property: Property, setting: &Setting, found: &mut Findings) {
         }
         _ => return,
     };
-    let message = format!("'{text}' is no value for {}: {wanted}", property.name());
+    let message = format!("'{text}' is not a valid value for {}: {wanted}", property.name());
     let near = number::meant(text, property.name().contains("_ppm"));
     found.error(Fault::new(place, message).near(near));
 }
@@ -105,7 +105,7 @@ fn beyond(section: &Section, found: &mut Findings) {
         if value < least && least == 0 {
             found.error(Fault::new(&setting.place, format!("{name} is below zero: refused")));
         } else if value > most && most == PPM_MAX {
-            let message = format!("{name} {value} is more than the payment itself: 1000000 is all");
+            let message = format!("{name} {value} exceeds the payment itself (1000000 is 100 %)");
             found.warn(&setting.place, message);
         } else if !(least..=most).contains(&value) {
             let message = format!("{name} {value} is outside {least} to {most}");
@@ -239,7 +239,7 @@ fn inbound(section: &Section, node: Option<&Node>, found: &mut Findings) {
     if let Some(setting) = section.setting(Property::InboundMode) {
         let modes = crate::strategy::MODES;
         if !modes.contains(&setting.text.as_str()) {
-            let message = format!("'{}' is no value for inbound_mode", setting.text);
+            let message = format!("'{}' is not a valid value for inbound_mode", setting.text);
             let fault = Fault::new(&setting.place, message);
             found.error(fault.near(crate::names::nearest(&setting.text, modes)));
         }
@@ -273,7 +273,7 @@ fn lacking(section: &Section, strategy: Option<Strategy>, node: &Node, found: &m
     let lacks = |lack: Lack| node.lacks.contains(&lack);
     if strategy == Some(Strategy::Disable) && lacks(Lack::Switch) {
         let place = section.setting(Property::Strategy).map_or(&section.place, |it| &it.place);
-        let message = "strategy disable: this node cannot switch a channel off";
+        let message = "strategy disable: this node cannot disable a channel";
         found.error(Fault::new(place, message));
     }
     let inbound = [Property::InboundFee, Property::InboundBaseFee, Property::InboundLevel];

@@ -193,7 +193,7 @@ impl Section {
         match priority.map(|setting| (setting.integer, setting.place.clone())) {
             None => {}
             Some((Some(priority), _)) => self.priority = priority,
-            Some((None, place)) => self.break_with(&place, "priority is no integer"),
+            Some((None, place)) => self.break_with(&place, "priority is not an integer"),
         }
         let flag = |section: &Section, property: Property| {
             let setting = section.setting(property)?;
@@ -221,7 +221,8 @@ impl Section {
 fn thresholds(section: &Section) -> impl Iterator<Item = Fault> {
     [Property::MinFeeDelta, Property::MinInboundFeeDelta].into_iter().filter_map(|property| {
         let setting = section.setting(property)?;
-        let message = format!("'{}' is no value for {}: an integer", setting.text, property.name());
+        let message =
+            format!("'{}' is not a valid value for {}: an integer", setting.text, property.name());
         setting.integer.is_none().then(|| Fault::new(&setting.place, message))
     })
 }

@@ -60,7 +60,7 @@ impl Work<'_> {
             "off" => Ok(Mode::Off),
             other => {
                 let names = MODES.join(", ");
-                let message = format!("'{other}' is no value for inbound_mode: {names}");
+                let message = format!("'{other}' is not a valid value for inbound_mode: {names}");
                 Err(Fault::new(&setting.place, message))
             }
         }
@@ -110,12 +110,12 @@ impl Work<'_> {
             weighted += other.capacity as f64 * other.fee_ppm as f64;
         }
         if weight <= 0.0 {
-            notes.push("no way around us: no discount".to_owned());
+            notes.push("no competing channel: no discount".to_owned());
             return Ok(Some(0));
         }
         let (ours, theirs) = (channel.local_policy.fee_ppm as f64, weighted / weight);
         let rate = if ours > 1.5 * theirs { truncate(-0.3 * (ours - theirs)) } else { Some(0) };
-        notes.push(format!("ours {ours} ppm, the ways around {theirs:.0} ppm on average"));
+        notes.push(format!("ours {ours} ppm, competing channels {theirs:.0} ppm on average"));
         Ok(Some(rate.unwrap_or_default()))
     }
 

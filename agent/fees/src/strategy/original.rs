@@ -76,7 +76,7 @@ impl Work<'_> {
                 (truncate(fee), format!("{factor} x {paid} sat paid for {capacity} sat"))
             }
         };
-        let fee = fee.ok_or_else(|| self.fault("the cost per capacity is no number"))?;
+        let fee = fee.ok_or_else(|| self.fault("the cost per capacity is not a number"))?;
         let mut proposal = self.like_static(Some(fee), self.integer(Property::InboundFee)?)?;
         proposal.notes.push(note);
         Ok(proposal)

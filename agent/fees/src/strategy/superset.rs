@@ -65,7 +65,7 @@ impl Work<'_> {
             if used > 0.1 { scaled(1.0 + 2.0 * used, centre) } else { scaled(0.7, centre).max(1) }
         });
         let inbound = if incoming == 0 && outgoing == 0 {
-            notes.push("nothing went through: no inbound fee".to_owned());
+            notes.push("no forwards: no inbound fee".to_owned());
             0
         } else {
             // Too much came in: a premium; too little: a discount.
@@ -97,7 +97,7 @@ impl Work<'_> {
                 ));
                 let fee = factor * 1e6 * (paid as f64 / together as f64) / capacity as f64;
                 let fee = truncate(fee);
-                Some(fee.ok_or_else(|| self.fault("the cost per capacity is no number"))?)
+                Some(fee.ok_or_else(|| self.fault("the cost per capacity is not a number"))?)
             }
         };
         self.finish(fee, self.integer(Property::InboundFee)?, notes)

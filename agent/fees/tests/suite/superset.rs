@@ -168,7 +168,7 @@ fn what_the_state_does_not_know_leaves_the_channel_alone() {
     let decision = &decide(text, &node)[0];
     assert_eq!(
         decision.error.as_ref().unwrap().fault.to_string(),
-        "rules:2:18: 'sometimes' is no value for activity.level: inactive, low, medium or high"
+        "rules:2:18: 'sometimes' is not a valid value for activity.level: inactive, low, medium or high"
     );
 }
 
@@ -385,5 +385,5 @@ fn what_a_kind_of_node_lacks_is_left_out_and_told_and_the_rest_applies() {
     let decision = decide("[default]\nstrategy = disable\n", &node).remove(0);
     assert_eq!((decision.update, decision.status), (None, None));
     let why = decision.error.unwrap().fault.to_string();
-    assert!(why.contains("this node cannot switch a channel off"), "{why}");
+    assert!(why.contains("this node cannot disable a channel"), "{why}");
 }

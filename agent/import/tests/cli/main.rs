@@ -131,7 +131,7 @@ fn a_file_that_nobody_knows_is_refused_with_what_is_looked_for() {
         (b"{\"amount\": 5,\n \"pfrom\" 3}", "line 2"),
         (b"", "empty"),
         (b"hello there", "regolancer"),
-        (b"{\"a\": 1}", "no rebalancer's"),
+        (b"{\"a\": 1}", "supported rebalancer"),
         (b"[default]\nstrategy = static\n", "charge-lnd"),
         (b"amount = 5\npfrom = = 3\n", "line 2"),
         (b"amount = \xe2\x80\x9c5\xe2\x80\x9d\npfrom = 3\n", "plain quote"),

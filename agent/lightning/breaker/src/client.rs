@@ -53,7 +53,7 @@ impl Breaker {
     /// # Errors
     /// [`Error::Invalid`] if that is no address.
     pub fn new(address: &str) -> Result<Self, Error> {
-        let invalid = || Error::Invalid(format!("{address:?} is no address: write host:port"));
+        let invalid = || Error::Invalid(format!("{address:?} is not an address; write host:port"));
         let (host, port) = address.rsplit_once(':').ok_or_else(invalid)?;
         let plain = |c: char| c.is_ascii_alphanumeric() || "-_.:[]".contains(c);
         let sound = !host.is_empty() && host.chars().all(plain) && port.parse::<u16>().is_ok();
@@ -128,7 +128,8 @@ impl Breaker {
     pub async fn update_limit(&self, peer: &str, limit: Limit) -> Result<(), Error> {
         let Limit { max_hourly_rate, max_pending, mode } = limit;
         if max_hourly_rate < 0 || max_pending < 0 || !(0..=3).contains(&mode) {
-            let message = format!("{limit:?} is no limit: numbers from 0, a mode of 0 to 3");
+            let message =
+                format!("{limit:?} is not a valid limit: numbers from 0, a mode of 0 to 3");
             return Err(Error::Invalid(message));
         }
         let limit = proto::Limit { max_hourly_rate, max_pending, mode };

@@ -32,7 +32,7 @@ pub use client::{Breaker, Limit, Limits};
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The service does not answer; nothing was changed.
-    #[error("the circuit breaker at {address} does not answer: {reason}")]
+    #[error("the circuit breaker at {address} is not responding: {reason}")]
     Unavailable {
         /// Where it should be.
         address: String,
@@ -48,13 +48,13 @@ pub enum Error {
         reason: String,
     },
     /// A write was sent and its answer was lost: list the limits.
-    #[error("the circuit breaker's answer was lost: {reason}")]
+    #[error("no response from the circuit breaker: {reason}")]
     Ambiguous {
         /// What happened.
         reason: String,
     },
     /// The answer cannot be understood.
-    #[error("the circuit breaker's answer cannot be understood: {0}")]
+    #[error("invalid response from the circuit breaker: {0}")]
     Protocol(String),
     /// The request cannot be sent.
     #[error("{0}")]

@@ -36,12 +36,12 @@ pub(crate) enum Failure {
 pub(crate) async fn call(address: &str, method: &str, message: &[u8]) -> Result<Vec<u8>, Failure> {
     let connecting = tokio::time::timeout(CONNECT, TcpStream::connect(address));
     let stream = match connecting.await {
-        Err(_) => return Err(Failure::NotSent("no connection in time".to_owned())),
+        Err(_) => return Err(Failure::NotSent("connection timed out".to_owned())),
         Ok(stream) => stream.map_err(|error| Failure::NotSent(error.to_string()))?,
     };
     match tokio::time::timeout(ANSWER, exchange(stream, address, method, message)).await {
         Ok(answer) => answer,
-        Err(_) => Err(Failure::Lost(format!("no answer within {} s", ANSWER.as_secs()))),
+        Err(_) => Err(Failure::Lost(format!("no response within {} s", ANSWER.as_secs()))),
     }
 }
 
@@ -86,7 +86,7 @@ fn status(headers: &HeaderMap) -> Option<Failure> {
             let words = words.chars().filter(|c| !c.is_control()).take(400).collect();
             Some(Failure::Answered(code, words))
         }
-        None => Some(Failure::Malformed("a status that is no number")),
+        None => Some(Failure::Malformed("a status that is not a number")),
     }
 }
 
@@ -126,7 +126,8 @@ async fn read(response: Response<Incoming>) -> Result<Vec<u8>, Failure> {
         }
     }
     let trailers = trailers.filter(|trailers| trailers.contains_key("grpc-status"));
-    let trailers = trailers.ok_or_else(|| Failure::Lost("the answer was cut off".to_owned()))?;
+    let trailers =
+        trailers.ok_or_else(|| Failure::Lost("the response was truncated".to_owned()))?;
     if let Some(failure) = status(&trailers) {
         return Err(failure);
     }

@@ -12,7 +12,7 @@ pub type Result<T> = std::result::Result<T, Error>;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The node does not answer. Nothing was changed; try again later.
-    #[error("the node does not answer: {reason}; try again")]
+    #[error("the node is not responding: {reason}; try again")]
     Unavailable {
         /// What happened.
         reason: String,
@@ -32,7 +32,7 @@ pub enum Error {
         reason: String,
     },
     /// A write was sent and its answer was lost: read the channel back, do not send again blindly.
-    #[error("the answer to {method} was lost ({reason}): read the channel back, do not send again")]
+    #[error("no response to {method} ({reason}); check its effect before retrying")]
     Ambiguous {
         /// The write.
         method: &'static str,
@@ -40,7 +40,7 @@ pub enum Error {
         reason: String,
     },
     /// An answer is larger than the limit.
-    #[error("the answer to {method} is over the limit of {limit}")]
+    #[error("the response to {method} exceeds the limit of {limit}")]
     TooLarge {
         /// The call.
         method: &'static str,
@@ -71,7 +71,7 @@ pub enum Error {
         method: String,
     },
     /// The node's answer cannot be understood; reads changed nothing.
-    #[error("the answer to {method} cannot be understood: {what}")]
+    #[error("invalid response to {method}: {what}")]
     Protocol {
         /// The call.
         method: &'static str,

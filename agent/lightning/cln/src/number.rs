@@ -22,7 +22,7 @@ impl<'de> Deserialize<'de> for Msat {
             Written::Text(text) => text,
         };
         let digits = text.strip_suffix("msat").unwrap_or(&text);
-        let number = digits.parse().map_err(|_| de::Error::custom("an amount that is none"))?;
+        let number = digits.parse().map_err(|_| de::Error::custom("an invalid amount"))?;
         Ok(Self(number))
     }
 }

@@ -114,7 +114,7 @@ impl Socket {
         let exchange = exchange(stream, request.to_string(), method.limit_bytes);
         let bytes = match tokio::time::timeout(deadline, exchange).await {
             Ok(answer) => answer,
-            Err(_) => Err(Lost::Cut(format!("no answer within {} ms", deadline.as_millis()))),
+            Err(_) => Err(Lost::Cut(format!("no response within {} ms", deadline.as_millis()))),
         };
         bytes.and_then(|bytes| read(&bytes, &id)).map_err(|lost| lost.into_error(method))
     }
@@ -123,12 +123,12 @@ impl Socket {
         let shown = self.path.display();
         let unavailable = |why: String| Error::Unavailable { reason: format!("{shown}: {why}") };
         match tokio::time::timeout(self.limits.connect, UnixStream::connect(&self.path)).await {
-            Err(_) => Err(unavailable("no connection in time".to_owned())),
+            Err(_) => Err(unavailable("connection timed out".to_owned())),
             Ok(Ok(stream)) => Ok(stream),
             Ok(Err(error)) => Err(match error.kind() {
                 ErrorKind::NotFound => unavailable("no such socket: is the node running?".into()),
                 ErrorKind::ConnectionRefused => {
-                    unavailable("nobody listens: is the node starting?".into())
+                    unavailable("connection refused: is the node starting?".into())
                 }
                 ErrorKind::PermissionDenied => Error::Denied { path: shown.to_string() },
                 _ => unavailable(error.to_string()),
@@ -161,7 +161,7 @@ async fn exchange(
             return Ok(bytes);
         }
         if fresh.is_empty() {
-            let cut = || Lost::Cut("the connection ended before the answer did".to_owned());
+            let cut = || Lost::Cut("the connection closed during the response".to_owned());
             // An end without the empty line counts if the answer is whole.
             let whole = serde_json::from_slice::<serde::de::IgnoredAny>(&bytes).is_ok();
             return if whole { Ok(bytes) } else { Err(cut()) };

@@ -117,7 +117,8 @@ impl Htlc {
 
     /// Why it is not what was agreed.
     pub(crate) fn misfit(&self, terms: &Terms) -> Option<&'static str> {
-        let other_channel = (self.channel != terms.channel).then_some("it came by another channel");
+        let other_channel =
+            (self.channel != terms.channel).then_some("it arrived on another channel");
         self.misfit_on_any_channel(terms).or(other_channel)
     }
 
@@ -127,13 +128,13 @@ impl Htlc {
         let onion = &self.onion;
         let amount = Some(terms.amount_msat);
         if self.amount_msat != terms.amount_msat || onion.forward_msat != amount {
-            return Some("its amount is another one");
+            return Some("its amount is wrong");
         }
         if onion.total_msat.is_some() && onion.total_msat != amount {
             return Some("it is a part of a larger payment");
         }
         if onion.outgoing_cltv.is_none_or(|expiry| expiry > self.expiry) {
-            return Some("its expiry is not what its payer meant");
+            return Some("its expiry differs from the planned one");
         }
         (self.expiry < terms.expiry).then_some("it expires too soon")
     }

@@ -45,7 +45,7 @@ fn serve(program: &mut Program, from: &mut impl BufRead, to: &mut impl Write) ->
     let mut message = Vec::new();
     while let Some(whole) = next(from, &mut message) {
         if !whole {
-            eprintln!("a message over {MAX_BYTES} bytes was left out");
+            eprintln!("a message over {MAX_BYTES} bytes was dropped");
             continue;
         }
         let Ok(value) = serde_json::from_slice::<Value>(&message) else { continue };

@@ -177,13 +177,13 @@ impl Program {
             "hooks": [{"name": "htlc_accepted"}],
             "rpcmethods": [
                 method("hold", "payment_hash channel amount_msat expiry payment_secret",
-                       "Gets ready to hold one leg of a DEBAL cycle"),
+                       "Prepares to hold one leg of a DEBAL cycle"),
                 method("claim", "preimage", "Claims a held leg"),
-                method("giveback", "payment_hash", "Gives a leg back, or refuses it in advance"),
-                method("leg", "payment_hash [taken]", "Says how a leg stands"),
+                method("giveback", "payment_hash", "Fails a leg back, or refuses it in advance"),
+                method("leg", "payment_hash [taken]", "Returns the state of a leg"),
                 method("changes", "[after]", "Waits until a leg changes"),
                 method("frames", "", "Waits for messages between the agents of a group"),
-                method("greetings", "", "Hands over what the agents of peers have sent"),
+                method("greetings", "", "Returns the messages that peers' agents have sent"),
             ],
         })
     }
@@ -209,7 +209,7 @@ impl Program {
     fn decide(&mut self, hash: &str, decision: Decision, out: &mut Vec<Value>) {
         self.legs.decide(hash, decision);
         if let Err(error) = self.keep() {
-            out.push(note(&format!("a decision is not on disk: {error}")));
+            out.push(note(&format!("failed to persist a decision: {error}")));
         }
         self.changed(hash);
     }
@@ -266,9 +266,9 @@ impl Program {
         } else {
             htlc.misfit(&leg.terms)
         };
-        let second = self.held.contains_key(&hash).then_some("another one is held already");
+        let second = self.held.contains_key(&hash).then_some("another HTLC is already held");
         if let Some(why) = second.or(misfit).or(htlc.late().filter(|_| !paid_for)) {
-            let message = format!("an HTLC under the hash {hash} goes back: {why}");
+            let message = format!("failing back an HTLC with hash {hash}: {why}");
             return vec![note(&message), failed(request)];
         }
         self.held.insert(hash.clone(), Held { request: request.clone(), htlc });
@@ -325,7 +325,7 @@ impl Program {
         let late = |held: &Held| held.htlc.expiry <= height.saturating_add(GIVES_BACK_BEFORE);
         let due = self.held.iter().filter(|(_, held)| late(held)).map(|(hash, _)| hash.clone());
         for hash in due.collect::<Vec<_>>() {
-            out.push(note(&format!("nobody decided about the hash {hash} in time: it goes back")));
+            out.push(note(&format!("no decision on hash {hash} in time; failing it back")));
             self.refuse(&hash, &mut out);
         }
         if self.legs.forget(height) && self.keep().is_err() {

@@ -33,7 +33,7 @@ pub struct KeyBinding {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BindingError {
     /// The node's signature cannot be read.
-    #[error("node_signature is no signature of a Lightning node")]
+    #[error("node_signature is not a signature of a Lightning node")]
     Unreadable,
     /// Another node signed, or another text.
     #[error(

@@ -11,7 +11,7 @@ pub type Result<T> = std::result::Result<T, Error>;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The node does not answer; nothing was asked of it.
-    #[error("the Lightning node does not answer: {0}")]
+    #[error("the Lightning node is not responding: {0}")]
     Unavailable(String),
     /// The credentials do not allow the call.
     #[error(
@@ -31,16 +31,16 @@ pub enum Error {
     #[error("nothing was sent: {0}")]
     NotSent(String),
     /// Whether the payment left is not known: ask for the leg's state, never send again.
-    #[error("the answer was lost; the leg's state tells, nothing is sent again")]
+    #[error("no response; payment status unknown, not retrying")]
     Ambiguous,
     /// Nothing is held under the secret's hash.
-    #[error("nothing is held under hash {0}")]
+    #[error("no HTLC is held with hash {0}")]
     NotHeld(LockHash),
     /// The leg went back: it cannot be claimed any more.
-    #[error("the leg under hash {0} went back to its payer")]
+    #[error("the leg with hash {0} was failed back")]
     GivenBack(LockHash),
     /// The leg is claimed: it cannot be given back any more.
-    #[error("the leg under hash {0} is claimed")]
+    #[error("the leg with hash {0} is already settled")]
     Claimed(LockHash),
     /// The node refused for a reason of its own.
     #[error("the Lightning node refused: {0}")]

@@ -113,7 +113,7 @@ impl Caller {
             Ok::<_, std::io::Error>(stream)
         };
         let stream = tokio::time::timeout(CONNECT_LIMIT, dial).await;
-        let stream = stream.map_err(|_| failed("no connection in time".to_owned()))?;
+        let stream = stream.map_err(|_| failed("connection timed out".to_owned()))?;
         Ok(BufReader::new(stream.map_err(|error| failed(error.to_string()))?))
     }
 

@@ -12,7 +12,7 @@ pub type Result<T> = std::result::Result<T, Error>;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The node does not answer on any transport. Nothing was changed; try again later.
-    #[error("the node does not answer: {reason}; try again")]
+    #[error("the node is not responding: {reason}; try again")]
     Unavailable {
         /// What happened.
         reason: String,
@@ -43,7 +43,7 @@ pub enum Error {
     #[error("the node's TLS certificate was refused: {0}")]
     Certificate(CertificateProblem),
     /// The node knows no such channel or node.
-    #[error("the node knows no such thing: {reason}")]
+    #[error("not found on the node: {reason}")]
     NotFound {
         /// The node's words.
         reason: String,
@@ -57,7 +57,7 @@ pub enum Error {
         reason: String,
     },
     /// A write was sent and its answer was lost: read the channel back, do not send again blindly.
-    #[error("the answer to {method} was lost ({reason}): read the channel back, do not send again")]
+    #[error("no response to {method} ({reason}); check its effect before retrying")]
     Ambiguous {
         /// The write.
         method: &'static str,
@@ -65,7 +65,7 @@ pub enum Error {
         reason: String,
     },
     /// An answer is larger than the limit. Ask for less, or raise the limit.
-    #[error("the answer to {method} is over the limit of {limit}")]
+    #[error("the response to {method} exceeds the limit of {limit}")]
     TooLarge {
         /// The call.
         method: &'static str,
@@ -98,7 +98,7 @@ pub enum Error {
         method: String,
     },
     /// The node's answer cannot be understood. Report it; reads changed nothing.
-    #[error("the answer to {method} cannot be understood: {what}")]
+    #[error("invalid response to {method}: {what}")]
     Protocol {
         /// The call.
         method: &'static str,
@@ -150,7 +150,7 @@ pub enum CertificateProblem {
     )]
     Different,
     /// It was valid until this Unix second.
-    #[error("it expired on {}; let the node make a new one", crate::certificate::day(*until_s))]
+    #[error("it expired on {}; have the node generate a new one", crate::certificate::day(*until_s))]
     Expired {
         /// End of its validity.
         until_s: u64,

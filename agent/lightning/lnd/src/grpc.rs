@@ -72,7 +72,7 @@ impl Grpc {
         };
         let result = match tokio::time::timeout(deadline, answer).await {
             Ok(result) => result,
-            Err(_) => Err(Failure::Lost(format!("no answer within {} ms", deadline.as_millis()))),
+            Err(_) => Err(Failure::Lost(format!("no response within {} ms", deadline.as_millis()))),
         };
         if matches!(result, Err(Failure::Lost(_))) {
             *self.connection.lock().await = None;
@@ -263,7 +263,7 @@ async fn read_unary(response: Response<Incoming>, limit: usize) -> Result<Vec<u8
             Err(frame) => trailers = frame.into_trailers().ok(),
         }
     }
-    let trailers = trailers.ok_or_else(|| Failure::Lost("the answer was cut off".into()))?;
+    let trailers = trailers.ok_or_else(|| Failure::Lost("the response was truncated".into()))?;
     if let Some(failure) = status(&trailers) {
         return Err(failure);
     }

@@ -167,7 +167,7 @@ pub(crate) static METHODS: [Method; 16] = [
         4,
     ),
     write(UPDATE_CHANNEL_POLICY, "/v1/chanpolicy", "set fees and limits of a channel"),
-    write(UPDATE_CHAN_STATUS, "/v2/router/updatechanstatus", "switch a channel off and on"),
+    write(UPDATE_CHAN_STATUS, "/v2/router/updatechanstatus", "disable and enable a channel"),
     read(
         SUBSCRIBE_HTLC_EVENTS,
         Get("/v2/router/htlcevents"),

@@ -66,7 +66,7 @@ impl Rest {
             Ok(json) => json?,
             Err(_) => {
                 let waited = deadline.as_millis();
-                return Err(Failure::Lost(format!("no answer within {waited} ms")));
+                return Err(Failure::Lost(format!("no response within {waited} ms")));
             }
         };
         shapes.answer(&json).map_err(Failure::Malformed)

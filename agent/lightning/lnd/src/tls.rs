@@ -139,7 +139,7 @@ impl Dial {
     /// What is said where the other of the node's two ports was named.
     pub(crate) fn speaks_no(&self, what: &str) -> String {
         let (other, flag) = if what == "gRPC" { ("REST", "--rest") } else { ("gRPC", "--grpc") };
-        format!("{} speaks no {what}; is that the {other} port? Use {flag}", self.authority())
+        format!("{} does not speak {what}; is that the {other} port? Use {flag}", self.authority())
     }
 
     /// Scheme, host and port, for request targets.

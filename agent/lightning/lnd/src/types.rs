@@ -67,7 +67,7 @@ impl FromStr for ChannelPoint {
     type Err = crate::error::Error;
 
     fn from_str(value: &str) -> Result<Self> {
-        let wrong = || Self::Err::Invalid(format!("{:?} is no channel point", text(value, 100)));
+        let wrong = || Self::Err::Invalid(format!("{:?} is not a channel point", text(value, 100)));
         let (txid, index) = value.split_once(':').ok_or_else(wrong)?;
         let output_index = index.parse().map_err(|_| wrong())?;
         Ok(Self { txid: txid.parse()?, output_index })

@@ -47,7 +47,7 @@ pub trait PeerLink: Send + Sync {
     /// As above, or the peer is not connected.
     async fn send_frame(&self, peer: LightningKey, frame: &[u8]) -> Result<()> {
         let _ = (peer, frame);
-        Err(Error::Refused("it carries no custom messages".into()))
+        Err(Error::Refused("it does not support custom messages".into()))
     }
 
     /// Hands over each frame that comes, in order, until the node is gone.
@@ -56,7 +56,7 @@ pub trait PeerLink: Send + Sync {
     /// As above.
     async fn receive_frames(&self, received: OnGreeting<'_>) -> Result<()> {
         let _ = received;
-        Err(Error::Refused("it carries no custom messages".into()))
+        Err(Error::Refused("it does not support custom messages".into()))
     }
 
     /// What a node announces as its addresses, each `host:port`.
@@ -74,7 +74,7 @@ pub trait PeerLink: Send + Sync {
     /// As above, or the other node is not there.
     async fn connect_to(&self, node: LightningKey, address: &str) -> Result<()> {
         let _ = (node, address);
-        Err(Error::Refused("it connects to no peers".into()))
+        Err(Error::Refused("it cannot connect to peers".into()))
     }
 }
 

@@ -21,7 +21,7 @@ pub enum Task {
 
 /// A name that is no task.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is no task: write observe, fees, settle or join")]
+#[error("{0:?} is not a task; use observe, fees, settle or join")]
 pub struct NoTask(String);
 
 impl Task {
@@ -185,7 +185,7 @@ mod tests {
             assert_eq!(task.to_string().parse(), Ok(task));
         }
         let no = "pay".parse::<Task>().unwrap_err();
-        assert_eq!(no.to_string(), "\"pay\" is no task: write observe, fees, settle or join");
+        assert_eq!(no.to_string(), "\"pay\" is not a task; use observe, fees, settle or join");
     }
 
     #[test]

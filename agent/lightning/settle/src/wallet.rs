@@ -143,7 +143,7 @@ impl Wallet for ClnWallet {
     }
 
     async fn sat_per_kw(&self) -> Result<u64> {
-        self.node.fee_rate().await?.ok_or_else(|| refused("it has no estimate of fees"))
+        self.node.fee_rate().await?.ok_or_else(|| refused("it has no fee estimate"))
     }
 
     async fn receive(&self) -> Result<ScriptBuf> {
@@ -162,7 +162,9 @@ impl Wallet for ClnWallet {
         let (fee, unsigned) = (psbt.fee().map_err(refused)?, psbt.unsigned_tx.clone());
         let Some(transaction) = finalized(psbt) else {
             self.discard(&unsigned).await?;
-            return Err(refused("it picked a coin of an old kind; send it to a new address first"));
+            return Err(refused(
+                "it selected a UTXO of an unsupported type; send it to a new address first",
+            ));
         };
         Ok(Funding { transaction, fee_sat: fee.to_sat() })
     }

@@ -331,7 +331,7 @@ async fn translate(port: &dyn Port, seen: PortEvent) -> Option<BackendEvent> {
 }
 
 fn unexpected() -> Error {
-    Error::Fatal("the core answered another question".to_owned())
+    Error::Fatal("unexpected response from the core".to_owned())
 }
 
 fn about(error: PortError, hash: LockHash) -> Error {

@@ -76,7 +76,7 @@ pub enum PortError {
     #[error("the agent has stopped")]
     Stopped,
     /// The core stopped after it took the request: whether it was done is not known.
-    #[error("the agent stopped before it answered")]
+    #[error("the agent stopped before it responded")]
     Lost,
     /// The core refused.
     #[error(transparent)]

@@ -60,7 +60,7 @@ impl Book {
             self.swaps.retain(|_, swap| swap.outcome().is_none() || swap.terms().since >= oldest);
             let all = encode(self.all())?;
             if let Err(error) = self.journal().rotate(&all) {
-                tracing::warn!(%error, "the journal of swaps was not rotated");
+                tracing::warn!(%error, "the swap journal was not rotated");
             }
         }
         Ok(())

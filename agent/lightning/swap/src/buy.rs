@@ -133,7 +133,7 @@ impl Swapper {
     /// What came of the last question about a channel, if no swap did.
     #[must_use]
     pub fn answer(&self, channel: ChannelId) -> Option<&str> {
-        let silent = "asked, no answer yet; a peer without swaps gives none";
+        let silent = "requested, no response yet; a peer with swaps disabled does not respond";
         Some(self.asked.get(&channel)?.answer.as_deref().unwrap_or(silent))
     }
 

@@ -7,25 +7,25 @@ use serde::{Deserialize, Serialize};
 #[non_exhaustive]
 #[allow(missing_docs)]
 pub enum Refusal {
-    #[error("swaps are off or paused (swaps.enabled)")]
+    #[error("swaps are disabled or paused (swaps.enabled)")]
     Off,
     #[error("the channel cannot be used")]
     Channel,
-    #[error("another swap is under way")]
+    #[error("another swap is in progress")]
     Busy,
-    #[error("too much would be open with one peer (swaps.max_sat)")]
+    #[error("the limit of open swaps with one peer would be exceeded (swaps.max_sat)")]
     Exposure,
     #[error("the seller cannot spare the amount")]
     Balance,
-    #[error("the miners' fee is too high for the amount (swaps.max_fee_ppm)")]
+    #[error("the on-chain fee is too high for the amount (swaps.max_fee_ppm)")]
     Price,
-    #[error("today's fees are used up (swaps.fees_day_sat)")]
+    #[error("the daily swap budget is used up (swaps.fees_day_sat)")]
     Budget,
     #[error("too few confirmed coins (swaps.keep_sat)")]
     Coins,
-    #[error("the two nodes differ on the chain's height or its fees")]
+    #[error("the two nodes disagree on the block height or the fee rate")]
     Chain,
-    #[error("the last swap with this peer failed; waiting before the next")]
+    #[error("the last swap with this peer failed; waiting before retrying")]
     Pause,
     #[error("the on-chain fees exceed the cost limit of this purchase")]
     Cost,
@@ -62,7 +62,7 @@ pub enum Error {
     #[error(transparent)]
     Node(#[from] debal_htlc::Error),
     /// The disk. Nothing is recorded any more until a restart.
-    #[error("the journal of swaps: {0}")]
+    #[error("the swap journal: {0}")]
     Journal(#[from] debal_store::JournalError),
     /// A key, record or transaction that cannot be used.
     #[error("{0}")]

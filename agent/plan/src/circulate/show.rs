@@ -105,7 +105,7 @@ fn taking_part(market: &Market) -> String {
     }
     if !market.closes {
         let rest = if without > 0 { "the others" } else { "they" };
-        text += &format!("no cycle closes: {rest} form no circle of three nodes or more\n");
+        text += &format!("no cycle closes: {rest} form no loop of three nodes or more\n");
     }
     text
 }
@@ -155,7 +155,8 @@ fn totals(given: &Circulate, found: &Found) -> String {
         given.min_amount
     );
     text += &format!("  {:<24}{:>12.3} BTC\n", "around cycles", amount as f64 / 1e11);
-    let end = if plan.exhausted { "none" } else { "perhaps: the effort or the cycles ended" };
+    let end =
+        if plan.exhausted { "none" } else { "possibly: the effort or cycle limit was reached" };
     text + &format!("  {:<24}{end:>12}\n", "short cycles left")
 }
 

@@ -76,7 +76,9 @@ pub fn paths(given: &Paths, json: bool, err: &mut dyn Write) -> Result<Shown, Fa
     let found = roads.find(&query, given.front)?;
     if found.paths.is_empty() {
         return Err(if found.incomplete {
-            Failure::failed("too many ways to look at before any path was found; lower --max-hops")
+            Failure::failed(
+                "the search limit was reached before any path was found; lower --max-hops",
+            )
         } else {
             why::no_path(&roads, &query)
         });
@@ -277,7 +279,7 @@ fn outer(
         failure
     };
     let Ok(id) = given.parse() else {
-        return Err(wrong(format!("{given:?} is no channel id; 800000x4x0 is one")));
+        return Err(wrong(format!("{given:?} is not a channel id; 800000x4x0 is one")));
     };
     let number = topology.channels.iter().position(|channel| channel.id == id);
     let number = number.ok_or_else(|| wrong(format!("the graph has no channel {given:?}")))? as u32;

@@ -53,7 +53,7 @@ fn closing(given: &Paths, found: &Found) -> String {
         "the cheapest paths"
     };
     let more = if found.incomplete {
-        "the search ended early for want of room: there may be better ones"
+        "the search reached its memory limit: there may be better ones"
     } else if found.cut_short {
         "there may be more; --max-paths shows more"
     } else {

@@ -41,18 +41,18 @@ impl Why<'_> {
         let pays =
             |arc: u32, amount: u64| small(arc, self.query.amount_msat) && held(arc) >= amount;
         if self.fewest_hops(&|_| true).is_none() {
-            let text = "no chain of channels joins them: they are in different parts of the graph";
+            let text = "no path connects them: they are in different parts of the graph";
             return failure("disconnected", text.to_owned(), None);
         }
         if self.fewest_hops(&open).is_none() {
-            let text = "every way passes a channel that is switched off or announces no policy";
+            let text = "every route has a channel that is disabled or announces no policy";
             return failure("disabled", text.to_owned(), None);
         }
         if self.fewest_hops(&|arc| fits(arc, amount)).is_none() {
             let most = self.most(&|arc| room(&arcs[arc as usize]), &fits);
             let text = format!(
-                "no capacity: one path carries at most {most} msat, {amount} are asked for; \
-                 pay in parts"
+                "no capacity: one path carries at most {most} msat, {amount} were requested; pay \
+                 in parts"
             );
             return failure("capacity", text, Some(("most_msat", most)));
         }
@@ -61,8 +61,9 @@ impl Why<'_> {
             leasts.sort_unstable();
             let least = leasts.partition_point(|&l| self.fewest_hops(&|a| small(a, l)).is_none());
             let least = leasts.get(least).copied().unwrap_or(u64::MAX);
-            let text =
-                format!("too small: every way has a channel that carries {least} msat or more");
+            let text = format!(
+                "too small: every route has a channel whose minimum HTLC is {least} msat or more"
+            );
             return failure("minimum", text, Some(("least_msat", least)));
         }
         match self.fewest_hops(&|arc| pays(arc, amount)) {
@@ -70,13 +71,13 @@ impl Why<'_> {
                 let most = self.most(&held, &pays);
                 let text = format!(
                     "the known balances let at most {most} msat through on one path, \
-                     {amount} are asked for"
+                     {amount} were requested"
                 );
                 failure("balances", text, Some(("most_msat", most)))
             }
             Some(hops) if hops > self.query.max_hops => {
                 let most = self.query.max_hops;
-                let text = format!("the shortest way has {hops} hops, {most} are allowed");
+                let text = format!("the shortest route has {hops} hops, {most} are allowed");
                 failure("hops", text, Some(("fewest_hops", u64::from(hops))))
             }
             Some(_) => self.fees(),
@@ -96,7 +97,7 @@ impl Why<'_> {
             }
             None => {
                 let text = "the amount alone would pass, but with the fees of later hops, or \
-                            within the hops allowed, some channel on every way refuses";
+                            within the hops allowed, a channel on every route rejects it";
                 failure("limits", text.to_owned(), None)
             }
         }

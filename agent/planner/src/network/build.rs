@@ -65,7 +65,7 @@ impl NetworkDefinition {
                 return Err(InputError::network(field(), reason));
             };
             if self.places[found as usize].hub.is_some() {
-                let reason = format!("{hub:?} is a leaf itself; a leaf hangs on a hub");
+                let reason = format!("{hub:?} is a leaf itself; a leaf must be attached to a hub");
                 return Err(InputError::network(field(), reason));
             }
             Ok(found)

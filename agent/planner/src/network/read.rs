@@ -103,11 +103,11 @@ pub fn amount(value: &Value, field: &str) -> Result<u64, InputError> {
     let shown: String = text.chars().take(40).collect();
     if let Some(rest) = text.strip_prefix('-') {
         let digits = !rest.is_empty() && rest.bytes().all(|b| b.is_ascii_digit());
-        let reason = if digits { "is below zero" } else { "is no whole number" };
+        let reason = if digits { "is below zero" } else { "is not a whole number" };
         return Err(InputError::amount(field, format!("{shown:?} {reason}")));
     }
     if !text.bytes().all(|b| b.is_ascii_digit()) {
-        let reason = format!("{shown:?} is no whole number of base units");
+        let reason = format!("{shown:?} is not a whole number of base units");
         return Err(InputError::amount(field, reason));
     }
     let parsed = text.parse::<i64>().ok().and_then(|value| u64::try_from(value).ok());
@@ -168,6 +168,6 @@ fn decimal(value: &Value, at: &str, key: &str) -> Result<Option<Decimal>, InputE
     };
     let shown: String = text.chars().take(40).collect();
     let number = Decimal::parse(text);
-    let reason = || format!("{shown:?} is no number of at most 18 places");
+    let reason = || format!("{shown:?} is not a number of at most 18 places");
     Ok(Some(number.ok_or_else(|| InputError::network(field(), reason()))?))
 }

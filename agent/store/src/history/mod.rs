@@ -33,8 +33,8 @@ pub enum HistoryError {
     /// The file is not a database, or is damaged.
     #[error(
         "the history database {} is damaged ({reason}); move it aside (`mv {} {}.damaged`, also \
-         -wal and -shm) and start again: a new one is made. It holds no money and no promise, only \
-         records for people",
+         -wal and -shm) and start again: a new one is created. It holds only reports; no funds \
+         depend on it",
         .path.display(), .path.display(), .path.display()
     )]
     Corrupt {

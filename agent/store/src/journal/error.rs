@@ -21,8 +21,8 @@ pub enum JournalError {
     /// No journal in the directory, and the caller did not allow a new one.
     #[error(
         "the data directory holds no journal although this identity has run before; restore the \
-         directory, or start a new identity. An empty journal would forget promises this identity \
-         has signed"
+         directory, or start a new identity. An empty journal would lose commitments that this \
+         identity has signed"
     )]
     Missing,
     /// The file does not start with a sound header of ours.
@@ -101,7 +101,7 @@ pub enum JournalError {
     /// An earlier append or flush failed; whether its bytes are on disk is unknown until a restart
     /// reads them.
     #[error(
-        "the journal stopped after an earlier failure ({first}); look at the disk, then restart \
+        "the journal stopped after an earlier failure ({first}); check the disk, then restart \
          the agent"
     )]
     Poisoned {
@@ -125,9 +125,9 @@ pub enum JournalError {
 }
 
 /// The same advice for every kind of damage that a crash cannot explain.
-const NEXT_STEP: &str = "do not edit or delete it, it may hold promises signed to peers. Copy the \
+const NEXT_STEP: &str = "do not edit or delete it, it may hold commitments signed for peers. Copy the \
     data directory aside, check the disk, then restore this file from a copy of the same moment; \
-    with an older copy, let the peers show their newer co-signed states before signing anything";
+    with an older copy, let the peers send their newer co-signed states before signing anything";
 
 impl JournalError {
     /// Adds file and purpose to an error of the operating system.

@@ -46,7 +46,7 @@ impl fmt::Display for CutReason {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str(match self {
             Self::Incomplete => "the file ends inside a record",
-            Self::Head => "no sound record head",
+            Self::Head => "no valid record header",
             Self::Payload => "payload checksum",
         })
     }

@@ -91,7 +91,7 @@ impl RealDisk {
         }
         let mode = fs::metadata(dir)?.permissions().mode();
         if mode & 0o077 != 0 {
-            tracing::warn!(dir = %dir.display(), "closing the data directory to other users");
+            tracing::warn!(dir = %dir.display(), "restricting the data directory to its owner");
             fs::set_permissions(dir, Permissions::from_mode(DIR_MODE))?;
         }
         Ok(Self { reader: ReadOnlyDisk::new(dir), open: BTreeMap::new() })

@@ -67,7 +67,7 @@ impl Election {
             return Err(Reject::NotMember);
         }
         if self.known_tip(&claim.tip).is_some() {
-            return Err(Reject::unfitting("claim", "it builds on a tip that was replaced"));
+            return Err(Reject::unfitting("claim", "it builds on a superseded tip"));
         }
         let tip = claim.tip;
         self.pool(claim.epoch)?.insert_stranger(sender, claim);

@@ -75,7 +75,7 @@ impl Election {
         tip: Digest,
     ) -> Result<Vec<ElectionEffect>, Reject> {
         let link = self.durable.link_to(&tip);
-        let link = link.ok_or(Reject::unfitting("tip_request", "the tip is not held here"))?;
+        let link = link.ok_or(Reject::unfitting("tip_request", "the tip is unknown"))?;
         let (base, certificate) = (link.base.clone(), link.certificate.clone());
         let now = self.epoch_now(context);
         self.answered.retain(|_, (epoch, _)| *epoch == now);
@@ -136,7 +136,7 @@ impl Election {
         if known.decides(certificate.weight_in(&known)) {
             return Ok(());
         }
-        Err(Reject::unfitting("tip_reply", "too few members known here attest the roster"))
+        Err(Reject::unfitting("tip_reply", "too few known members attest the roster"))
     }
 
     /// After a new tip is known: epochs that build on another tip now start over from it, what

@@ -110,7 +110,7 @@ fn a_base_is_believed_only_from_members_that_are_known() {
     // Once per sender and epoch.
     assert_eq!(election.on_claim(&now, sender, claim), Ok(vec![]));
     let refused = election.on_tip_reply(&now, sender, forged, &certificate);
-    let few = Reject::unfitting("tip_reply", "too few members known here attest the roster");
+    let few = Reject::unfitting("tip_reply", "too few known members attest the roster");
     assert_eq!(refused, Err(few));
     assert_eq!(election.tip().epoch, Epoch(0));
 }
@@ -123,12 +123,15 @@ fn certificates_with_too_few_unordered_or_foreign_votes_are_refused() {
     let refused = |certificate: Certificate| certificate.verify(&suite, &genesis).unwrap_err();
     let malformed = |what| Reject::malformed("certificate", what);
     // Four of six is exactly two thirds: not enough.
-    assert_eq!(refused(certify(&view, 2, 0, &[1, 2, 3, 4])), malformed("the votes do not decide"));
+    assert_eq!(
+        refused(certify(&view, 2, 0, &[1, 2, 3, 4])),
+        malformed("the votes are not a quorum")
+    );
     assert!(certify(&view, 2, 0, &[1, 2, 3, 4, 5]).verify(&suite, &genesis).is_ok());
     let unordered = malformed("votes are not strictly ascending by node");
     assert_eq!(refused(certify(&view, 2, 0, &[1, 2, 3, 4, 4])), unordered);
     assert_eq!(refused(certify(&view, 2, 0, &[2, 1, 3, 4, 5])), unordered);
-    let foreign = malformed("a voter is no acting member");
+    let foreign = malformed("a voter is not an active member");
     assert_eq!(refused(certify(&view, 2, 0, &[1, 2, 3, 4, 5, 9])), foreign);
     assert_eq!(refused(certify(&view, 2, 4, &[1, 2, 3, 4, 5])), malformed("no such round"));
     let mut moved = certify(&view, 2, 0, &[1, 2, 3, 4, 5]);

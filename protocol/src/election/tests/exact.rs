@@ -216,7 +216,7 @@ fn a_leader_that_cools_down_is_refused_until_its_rest_is_over() {
     assert_eq!(rests, [true, true, true, false, false]);
     let view = after.view(Epoch(2)).unwrap();
     let refused = claim_of(4, &view).verify(&FastSuite::new(1), &view);
-    assert_eq!(refused, Err(Reject::unfitting("claim", "its author cools down")));
+    assert_eq!(refused, Err(Reject::unfitting("claim", "its author is in its cooldown")));
     // Two members: nobody rests.
     assert_eq!(tip(&[1; 2]).view(Epoch(1)).unwrap().cool_down(), 0);
     assert_eq!(tip(&[1; 3]).view(Epoch(1)).unwrap().cool_down(), 1);

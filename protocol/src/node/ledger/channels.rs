@@ -244,7 +244,7 @@ impl Node {
         let key = change.key();
         let wanted = self.rail.ledger.links.get(&channel).and_then(|link| link.wanted.get(&key));
         if entry.has_ended(key) {
-            return Consent::Never("a lock that ended comes back");
+            return Consent::Never("a resolved lock is added again");
         }
         match change {
             Change::Add { lock, .. } if lock.payer == Side::High => match wanted {
@@ -274,7 +274,7 @@ impl Node {
             // Driving the transfer asks again, with the same lock; the proposal is repeated.
             Consent::NotYet
         } else {
-            Consent::Never("a lock of ours we never asked for")
+            Consent::Never("an outgoing lock that we did not request")
         }
     }
 

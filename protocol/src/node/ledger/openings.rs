@@ -37,9 +37,7 @@ impl Node {
         }
         // States of the old channel carry both signatures: they would be taken for newer ones.
         if self.durable.closed.contains_key(&terms.channel) {
-            return Err(OperatorError::Invalid(
-                "a channel of that name was open here and is closed; take another name",
-            ));
+            return Err(OperatorError::Invalid("a closed channel had that id; choose another"));
         }
         let known = self.durable.channels.get(&terms.channel);
         if known.is_some_and(|channel| channel.terms != *terms) {
@@ -111,7 +109,10 @@ impl Node {
         if let Some(open) = self.durable.channels.get(&channel) {
             if open.terms != terms || open.peer() != from {
                 self.refuse_opening(from, &terms, low_msat, now);
-                return Err(Reject::unfitting("open_channel", "the channel is open otherwise"));
+                return Err(Reject::unfitting(
+                    "open_channel",
+                    "the channel is already open with other terms",
+                ));
             }
             // A repeat: our answer was lost.
             let policy = open.our_policy;

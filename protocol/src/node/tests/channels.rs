@@ -80,7 +80,7 @@ fn a_channel_closes_at_both_ends_and_its_name_is_not_used_again() {
     }
     let open = offer(&world, 1, 400_000);
     let again = world.ask(0, Operator::ExpectChannel(open)).unwrap_err();
-    assert!(again.to_string().contains("take another name"), "{again}");
+    assert!(again.to_string().contains("choose another"), "{again}");
     // A rotated journal remembers it too.
     let snapshot = world.hosts[0].node.snapshot();
     world.hosts[0].journal = vec![snapshot];

@@ -306,7 +306,7 @@ fn whoever_was_asked_for_invoices_too_often_can_be_paid_again_once_they_expired(
         ask(&mut world, nonce, soon).unwrap();
     }
     let full = ask(&mut world, u64::MAX, soon).unwrap_err();
-    assert!(full.to_string().contains("wait to be paid"), "{full}");
+    assert!(full.to_string().contains("unpaid invoices"), "{full}");
     world.pass(1_000);
     ask(&mut world, u64::MAX, u64::MAX).unwrap();
     assert_eq!(world.hosts[0].node.durable().receives.len(), 1);

@@ -70,7 +70,7 @@ impl Account {
         match change {
             Change::Add { lock, .. } => {
                 if self.ended.contains(&lock.key) {
-                    return Err("I5: a lock that ended comes back");
+                    return Err("I5: a resolved lock is added again");
                 }
                 let payer_is_low = lock.payer == Side::Low;
                 let from = if payer_is_low { &mut self.low_msat } else { &mut self.high_msat };

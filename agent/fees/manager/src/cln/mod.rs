@@ -319,7 +319,7 @@ impl FeeNode for ClnNode {
             let known = self.in_use_s.lock().unwrap_or_else(PoisonError::into_inner);
             known.get(&channel.chan_id).copied()
         };
-        let untold = || NodeError::Refused("it does not tell when the channel was opened".into());
+        let untold = || NodeError::Refused("it does not report when the channel was opened".into());
         let used_s = used.ok_or_else(untold)?;
         let txid = crate::policy::opening(channel);
         for (before_s, after_s) in [CONFIRMED_S, SLOWLY_S] {
@@ -379,7 +379,7 @@ impl FeeNode for ClnNode {
             // It is never off by our doing.
             Status::Enable => Ok(()),
             Status::Disable => {
-                Err(NodeError::Refused("this node cannot switch a channel off".to_owned()))
+                Err(NodeError::Refused("this node cannot disable a channel".to_owned()))
             }
         }
     }

@@ -304,7 +304,7 @@ impl Around {
         if htlcs.any(|htlc| !htlc.incoming && htlc.payment_hash == payment_hash) {
             return Ok(Course::InFlight);
         }
-        let code = "it never left this node, which was restarted at that moment".to_owned();
+        let code = "it was never sent, because the node restarted".to_owned();
         Ok(Course::Failed { at: 0, code })
     }
 }

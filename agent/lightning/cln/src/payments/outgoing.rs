@@ -164,7 +164,7 @@ impl Payments {
         if age < LOST_AFTER || self.carries(peer, payment_hash).await? {
             return Ok(PaymentState::InFlight);
         }
-        let reason = "it never left this node, which was restarted at that moment".to_owned();
+        let reason = "it was never sent, because the node restarted".to_owned();
         Ok(PaymentState::Failed { reason })
     }
 

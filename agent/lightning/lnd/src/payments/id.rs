@@ -28,7 +28,7 @@ impl FromStr for PaymentHash {
     type Err = Error;
 
     fn from_str(value: &str) -> Result<Self> {
-        let wrong = || format!("{:?} is no payment hash of 64 hex digits", text(value, 80));
+        let wrong = || format!("{:?} is not a payment hash of 64 hex digits", text(value, 80));
         read_hex(value).map(Self).ok_or_else(|| Error::Invalid(wrong()))
     }
 }

@@ -59,25 +59,20 @@ static METHODS: [Method; 14] = [
         InvoicesRead,
         "whether a payment is held",
     ),
-    repeatable(ADD_HOLD_INVOICE, "/v2/invoices/hodl", "get ready to hold a payment"),
+    repeatable(ADD_HOLD_INVOICE, "/v2/invoices/hodl", "add a hold invoice"),
     read(
         SUBSCRIBE_INVOICE,
         Get("/v2/invoices/subscribe/{r_hash}"),
         InvoicesRead,
-        "hear when a payment is held",
+        "subscribe to a hold invoice",
     ),
     repeatable(SETTLE_INVOICE, "/v2/invoices/settle", "claim a held payment"),
-    repeatable(CANCEL_INVOICE, "/v2/invoices/cancel", "give a held payment back"),
+    repeatable(CANCEL_INVOICE, "/v2/invoices/cancel", "cancel a hold invoice"),
     Method {
         patience: UNTIL_ENDED,
         ..write(SEND_TO_ROUTE, "/v2/router/route/send", "pay over given channels")
     },
-    read(
-        TRACK_PAYMENT,
-        Get("/v2/router/track/{payment_hash}"),
-        OffchainRead,
-        "what became of a payment",
-    ),
+    read(TRACK_PAYMENT, Get("/v2/router/track/{payment_hash}"), OffchainRead, "track a payment"),
     read(ESTIMATE_FEE, Get("/v2/wallet/estimatefee/{conf_target}"), OnchainRead, "smallest leg"),
     Method {
         kind: Kind::Repeatable,

@@ -101,7 +101,7 @@ impl Payments {
             Some(Ok(payment)) => Ok(Some(payment)),
             Some(Err(Error::NotFound { .. })) => Ok(None),
             Some(Err(error)) => Err(error),
-            None => Err(Error::Unavailable { reason: "it ended without a word".into() }),
+            None => Err(Error::Unavailable { reason: "the stream ended without a result".into() }),
         }
     }
 }

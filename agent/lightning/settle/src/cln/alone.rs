@@ -23,7 +23,7 @@ pub(super) fn alone(directory: Option<&Path>) -> Occupied {
             Occupied::Taken(format!("one that has locked {}", directory.display()))
         }
         Err(TryLockError::Error(error)) => {
-            tracing::warn!(%error, "a second agent beside this node could not be noticed");
+            tracing::warn!(%error, "cannot check for a second agent on this node");
             Occupied::Ours(Box::pin(std::future::pending::<String>()))
         }
     }

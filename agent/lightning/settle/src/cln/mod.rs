@@ -76,7 +76,7 @@ pub(crate) fn port_error(error: debal_cln::Error) -> Error {
 }
 
 fn key(text: &str) -> Result<LightningKey> {
-    text.parse().map_err(|_| Error::Refused(format!("{text:?} is no node's key")))
+    text.parse().map_err(|_| Error::Refused(format!("{text:?} is not a node's public key")))
 }
 
 fn shown(open: &OpenChannel) -> Result<LightningChannel> {
@@ -110,7 +110,7 @@ impl HtlcNode for ClnNode {
         if !self.told.swap(true, Ordering::Relaxed)
             && let Err(error) = self.check_holders().await
         {
-            tracing::warn!(%error, "this Core Lightning node takes no legs");
+            tracing::warn!(%error, "this Core Lightning node cannot hold legs");
         }
         // lightningd closes the channel if a claimed HTLC is still there half of cltv-delta before
         // its expiry, so a claim must be made earlier than that.

@@ -82,7 +82,7 @@ impl ClnNode {
             }
             PaymentState::Failed { reason } => Outgoing::Failed { reason },
             PaymentState::Paid { preimage } => {
-                let wrong = || Error::Refused("a preimage that is none".to_owned());
+                let wrong = || Error::Refused("an invalid preimage".to_owned());
                 Outgoing::Paid { secret: Secret::new(unhex(&preimage).ok_or_else(wrong)?) }
             }
         })

@@ -108,7 +108,7 @@ impl Post {
         if let Some(hash) = keep(&self.0, None)
             && let Err(error) = calls.cancel_invoice(hash).await
         {
-            tracing::debug!(%error, "the next agent will wait for this one for some seconds");
+            tracing::debug!(%error, "the next agent's start will be delayed by a few seconds");
         }
     }
 }
@@ -159,7 +159,7 @@ impl Watchman {
                 }
             }
         }
-        Err(Error::Refused("it has more of this agent's marks than can be".to_owned()))
+        Err(Error::Refused("it has too many of this agent's marker invoices".to_owned()))
     }
 
     /// Sets the next mark, unless one stands: then that agent was faster.
@@ -203,7 +203,7 @@ impl Watchman {
                     Ok(Set::Ours(hash)) => break hash,
                     Ok(Set::Taken(other)) => return other,
                     Err(error) => {
-                        tracing::debug!(%error, "the mark beside lnd is set again later");
+                        tracing::debug!(%error, "failed to renew the marker invoice; will retry");
                         tokio::time::sleep(PAUSE).await;
                     }
                 }

@@ -16,6 +16,8 @@ use tokio::sync::watch;
 const AT_ONCE: usize = 5;
 /// The budget is reported again once it has held nothing up for this long.
 const SHORTAGE_GAP_S: u64 = 3_600;
+/// lnd reports a payment as settled a moment before it credits the incoming channel.
+const CREDITED_WITHIN: Duration = Duration::from_secs(2);
 
 pub(super) struct Rounds<'a> {
     keeper: Keeper<'a>,
@@ -31,6 +33,8 @@ pub(super) struct Rounds<'a> {
     short_s: Option<u64>,
     /// Channels in the settings that the node does not have.
     unknown: BTreeSet<u64>,
+    /// Whether a payment may have ended during this pass, or just before it.
+    may_have_paid: bool,
 }
 
 impl<'a> Rounds<'a> {
@@ -41,9 +45,20 @@ impl<'a> Rounds<'a> {
         shared: &'a Shared,
         stopping: watch::Receiver<bool>,
     ) -> Self {
-        let (logged, short_s, unknown) = Default::default();
+        let (logged, short_s, unknown, may_have_paid) = Default::default();
         let graph_s = keeper.graph_s;
-        Self { keeper, methods, books, shared, stopping, graph_s, logged, short_s, unknown }
+        Self {
+            keeper,
+            methods,
+            books,
+            shared,
+            stopping,
+            graph_s,
+            logged,
+            short_s,
+            unknown,
+            may_have_paid,
+        }
     }
 
     pub(super) async fn run(&mut self, every: Duration) {
@@ -62,18 +77,28 @@ impl<'a> Rounds<'a> {
                     (self.keeper.tell)(node_away(&why));
                 }
             }
-            tokio::select! {
-                () = tokio::time::sleep(every) => {}
-                () = desk.decided() => {}
-                () = self.shared.approvals.decided() => {}
-                _ = self.stopping.wait_for(|stop| *stop) => {}
-            }
+            let pause = if self.awaits_credit() { every.min(CREDITED_WITHIN) } else { every };
+            // A manual payment wakes this loop when it has ended.
+            self.may_have_paid = tokio::select! {
+                () = tokio::time::sleep(pause) => false,
+                () = desk.decided() => true,
+                () = self.shared.approvals.decided() => true,
+                _ = self.stopping.wait_for(|stop| *stop) => false,
+            };
         }
     }
 
     /// An agent that was dropped without being stopped has also given up its data directory.
     fn is_stopping(&self) -> bool {
         *self.stopping.borrow() || self.stopping.has_changed().is_err()
+    }
+
+    /// Whether the last pass may have read the balances too soon after a payment.
+    fn awaits_credit(&self) -> bool {
+        let pending = self.keeper.desk.picture(|picture| {
+            picture.channels.iter().flat_map(|(channel, _)| &channel.open).any(|htlc| htlc.incoming)
+        });
+        self.may_have_paid && pending.unwrap_or(false)
     }
 
     async fn round(&mut self) -> Result<(), Trouble> {
@@ -153,6 +178,7 @@ impl<'a> Rounds<'a> {
         let started = match (method, &self.methods.swaps) {
             (Method::Circular, _) => {
                 let done = self.keeper.pay_circular(proposal, now_s()).await?;
+                self.may_have_paid = true;
                 self.books.circular(proposal, &done);
                 self.shared.metrics.circular(done.moved_msat > 0, done.moved_msat, done.fee_msat);
                 Ok(())

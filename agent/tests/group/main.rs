@@ -7,3 +7,4 @@
 mod cycles;
 mod harness;
 mod membership;
+mod tutorial;

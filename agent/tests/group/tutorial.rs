@@ -1,0 +1,160 @@
+//! Runs every `sh` block of docs/tutorial.md, in order, beside a real lnd.
+
+use crate::harness::{Harness, ring};
+use serde_json::Value;
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+
+const TUTORIAL: &str = include_str!("../../../docs/tutorial.md");
+const EXAMPLE_CHANNEL: &str = "800000x4x0";
+
+/// The reader's shell. The environment stands in for what is the default on a real machine.
+struct Reader {
+    home: PathBuf,
+    environment: Vec<(&'static str, String)>,
+    blocks: std::vec::IntoIter<&'static str>,
+    /// The tutorial's placeholders, and what the reader types instead.
+    replacements: Vec<(&'static str, String)>,
+    agent: Option<Child>,
+}
+
+impl Drop for Reader {
+    fn drop(&mut self) {
+        if let Some(agent) = &mut self.agent {
+            // It may have ended by itself.
+            let _ = agent.kill();
+            let _ = agent.wait();
+        }
+    }
+}
+
+impl Reader {
+    fn new(harness: &Harness) -> Self {
+        let (home, debal) = (harness.data_dir(0), Path::new(env!("CARGO_BIN_EXE_debal")));
+        let (lnd, ports) = harness.network.ground(|it| (it.node_directory(0), it.node_ports(0)));
+        let grpc = format!("127.0.0.1:{}", ports[0]);
+        std::fs::create_dir_all(home.join("bin")).unwrap();
+        symlink(lnd, home.join(".lnd")).unwrap();
+        symlink(debal, home.join("bin/debal")).unwrap();
+        let lncli = debal_lnd_network::programs().unwrap().join("lncli");
+        let script = format!(
+            "#!/bin/sh\nexec '{}' --lnddir \"$HOME/.lnd\" -n regtest --rpcserver {grpc} \"$@\"\n",
+            lncli.display()
+        );
+        std::fs::write(home.join("bin/lncli"), script).unwrap();
+        std::fs::set_permissions(home.join("bin/lncli"), PermissionsExt::from_mode(0o755)).unwrap();
+        let environment = vec![
+            ("HOME", home.display().to_string()),
+            ("PATH", format!("{}/bin:{}", home.display(), std::env::var("PATH").unwrap())),
+            ("DEBAL_STATE_DIR", home.join("state").display().to_string()),
+            ("DEBAL_LIGHTNING_GRPC", grpc),
+            ("DEBAL_LIGHTNING_NETWORK", "regtest".to_owned()),
+            ("DEBAL_WEB_LISTEN", "127.0.0.1:0".to_owned()),
+        ];
+        let blocks = TUTORIAL.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
+        let blocks = blocks.collect::<Vec<_>>().into_iter();
+        let invite = format!("group invite --address 127.0.0.1:{}", ports[2]);
+        Self {
+            home,
+            environment,
+            blocks,
+            replacements: vec![("group invite", invite)],
+            agent: None,
+        }
+    }
+
+    fn shell(&self, script: &str) -> Command {
+        let directory = Some(self.home.join("debal")).filter(|it| it.exists());
+        let mut shell = Command::new("sh");
+        shell.args(["-ec", script]).envs(self.environment.clone()).stdin(Stdio::null());
+        shell.current_dir(directory.as_ref().unwrap_or(&self.home));
+        shell
+    }
+
+    fn next_block(&mut self) -> String {
+        let block = self.blocks.next().expect("the tutorial has another block").to_owned();
+        self.replacements.iter().fold(block, |block, (old, new)| block.replace(old, new))
+    }
+
+    /// Runs the next block, which must succeed and print `expected`.
+    fn step(&mut self, expected: &str) -> String {
+        let block = self.next_block();
+        let output = self.shell(&block).output().unwrap();
+        let [out, err] = [output.stdout, output.stderr].map(|it| String::from_utf8(it).unwrap());
+        println!("{block}{out}{err}");
+        assert!(output.status.success() && out.contains(expected), "expected {expected:?}");
+        out
+    }
+
+    /// Runs the next block in the background, until the agent has read its node.
+    fn start_agent(&mut self, harness: &Harness) {
+        if let Some(stopped) = &mut self.agent {
+            harness.until("the agent to stop", || stopped.try_wait().unwrap().is_some());
+        }
+        let block = self.next_block();
+        assert!(block.starts_with("debal agent"), "{block}");
+        let log = std::fs::File::create(self.home.join("log")).unwrap();
+        self.agent = Some(self.shell(&format!("exec {block}")).stderr(log).spawn().unwrap());
+        self.until(harness, "status", |status| status["channels"][1].is_object());
+    }
+
+    fn until(&self, harness: &Harness, command: &str, done: impl Fn(&Value) -> bool) -> Value {
+        let mut answer = Value::Null;
+        harness.until(command, || {
+            let output = self.shell(&format!("debal {command} --json")).output().unwrap();
+            answer = serde_json::from_slice(&output.stdout).unwrap_or_default();
+            done(&answer)
+        });
+        answer
+    }
+}
+
+/// The channel with the least local balance.
+fn lowest(status: &Value) -> &Value {
+    let channels = status["channels"].as_array().unwrap().iter();
+    channels.min_by_key(|channel| channel["local_msat"].as_u64()).unwrap()
+}
+
+#[test]
+fn the_tutorial_leads_from_observe_to_a_group() {
+    let Some(mut harness) = Harness::new(3, &ring(3, 100)) else { return };
+    let mut reader = Reader::new(&harness);
+    let holds =
+        |sat: u64| move |status: &Value| lowest(status)["local_msat"].as_u64() > Some(sat * 1_000);
+    reader.step("identity");
+    reader.step("");
+    reader.start_agent(&harness);
+    let low = lowest(&reader.until(&harness, "status", |_| true)).clone();
+    reader.replacements.push((EXAMPLE_CHANNEL, low["channel"].as_str().unwrap().to_owned()));
+    reader.step("/#key=");
+    reader.step("");
+    reader.until(&harness, "approvals", |answer| answer["would"][0].is_object());
+    reader.step("nothing is executed");
+
+    reader.step("");
+    reader.start_agent(&harness);
+    assert_eq!(harness.lncli(0, &["listpayments"])["payments"], Value::Array(Vec::new()));
+    reader.step("approved:");
+    reader.until(&harness, "status", holds(290_000));
+    reader.step("In sat, over 30 days");
+
+    reader.step("");
+    reader.start_agent(&harness);
+    let status = reader.until(&harness, "status", holds(390_000));
+    assert!(status["fees_day_msat"].as_u64() <= Some(1_000_000), "{status}");
+    reader.step("");
+
+    reader.step("");
+    reader.start_agent(&harness);
+    let printed = reader.step("debal1");
+    let invitation = printed.split_whitespace().rfind(|word| word.starts_with("debal1")).unwrap();
+    harness.configure(1, "group", "");
+    harness.start(1);
+    let as_guest = format!("{invitation} --data-dir '{}'", harness.data_dir(1).display());
+    reader.replacements.push(("debal1...", as_guest));
+    reader.step("");
+    reader.until(&harness, "group status", |group| group["members"][1].is_object());
+    reader.step("this node");
+    assert_eq!(reader.blocks.next(), None, "a block of the tutorial was not run");
+}

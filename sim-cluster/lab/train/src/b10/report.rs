@@ -271,7 +271,7 @@ impl fmt::Display for Report {
         table(
             f,
             "Together over alone:",
-            &["world", "net gain", "exact plans", "failed HTLCs", "members worse off"],
+            &["world", "net gain", "exact plans", "failed HTLCs", "worse off"],
             gains,
         )?;
         table(
@@ -282,8 +282,8 @@ impl fmt::Display for Report {
         )?;
         table(
             f,
-            "Each arm:",
-            &["world", "arm", "restored", "gain sat", "ppm", "failed/M sat", "epochs"],
+            "Each arm (net gain in sat, failed HTLCs per million sat):",
+            &["world", "arm", "restored", "gain", "ppm", "failed/M", "epochs"],
             arms,
         )?;
         let slowest =

@@ -133,7 +133,7 @@ fn no_path_says_which_limit_closes_every_way() {
     for (words, reason, said) in [
         ("--from 0 --to 4 --amount-msat 1000", "disconnected", "different parts"),
         ("--from 0 --to 3 --amount-msat 900000001", "capacity", "at most 900000000 msat"),
-        ("--from 4 --to 5 --amount-msat 999", "minimum", "carries 1000 msat or more"),
+        ("--from 4 --to 5 --amount-msat 999", "minimum", "minimum HTLC is 1000 msat or more"),
         ("--from 0 --to 3 --amount-msat 9 --max-hops 1", "hops", "shortest route has 2 hops"),
         ("--from 0 --to 3 --amount-msat 9 --max-fee-msat 4", "fee", "costs 5 msat, 4 are allowed"),
         ("--from 0 --to 3 --amount-msat 899999999 --last 0x0x2", "limits", "fees of later hops"),

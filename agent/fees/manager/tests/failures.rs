@@ -84,7 +84,7 @@ async fn a_failed_forward_told_on_two_streams_counts_once_and_decides() {
     }
     let said = listener.take(&mut manager, NOW_S, false).unwrap();
     assert!(said[0].contains("earlier ones"), "{said:?}");
-    assert!(said[1].contains("retrying in") && said[1].contains("again in 0 s"), "{said:?}");
+    assert!(said[1].contains("retrying in 0 s"), "{said:?}");
     assert!(said[2].contains("nothing was missed"), "{said:?}");
     assert_eq!((said.len(), listener.taken(), listener.is_open()), (3, 6, true));
     let kept = manager.history().failed_since(0).unwrap();

@@ -103,10 +103,10 @@ async fn the_other_port_is_named_where_the_wrong_one_was_given() {
     let settings = || config(&fake, fake.least_macaroon());
     let grpc = Config { grpc: Some(fake.rest().parse().unwrap()), ..settings() };
     let why = Lnd::new(grpc).unwrap().get_info().await.unwrap_err().to_string();
-    assert!(why.contains("speaks no gRPC; is that the REST port? Use --rest"), "{why}");
+    assert!(why.contains("does not speak gRPC; is that the REST port? Use --rest"), "{why}");
     let rest = Config { rest: Some(fake.grpc().parse().unwrap()), ..settings() };
     let why = Lnd::new(rest).unwrap().get_info().await.unwrap_err().to_string();
-    assert!(why.contains("speaks no REST; is that the gRPC port? Use --grpc"), "{why}");
+    assert!(why.contains("does not speak REST; is that the gRPC port? Use --grpc"), "{why}");
 }
 
 #[tokio::test]

@@ -10,6 +10,7 @@ hand-written trait implementations and re-exports from other crates, so those ar
 import gc
 import hashlib
 import json
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -259,6 +260,11 @@ def collect(docs, api):
         (path.with_suffix("") / "index.html").touch()
 
 
+def same_signature(released, now):
+    """A type that users could not name may get a name. Its members are not compared either way."""
+    return re.fullmatch(re.escape(released).replace(re.escape(PRIVATE), r"(\(private\)|[\w:]+)"), now)
+
+
 def compare(tool, released, current):
     released, current = Api(Path(released)), Api(Path(current))
     moved = released.follow(current)
@@ -278,7 +284,7 @@ def compare(tool, released, current):
         parent = key.rpartition("::")[0]
         if key not in now and (parent in now or parent not in before):
             breaks.append(f"{key}: removed")
-        elif now.get(key, text) != text:
+        elif not same_signature(text, now.get(key, text)):
             breaks.append(f"{key}: changed\n    released: {text}\n    now:      {now[key]}")
     for line in breaks:
         print(f"break: {line}")

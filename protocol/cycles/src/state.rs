@@ -3,7 +3,7 @@
 use crate::PaymentHash;
 use crate::account::{Account, Bill, Item, Payment};
 use crate::key::NodeKey;
-use crate::limits::DUE_AFTER_MS;
+use crate::limits::{ACCOUNT_ITEMS, DUE_AFTER_MS};
 use crate::plan::{Cycle, CycleId, Party};
 use debal_protocol::wire::codec;
 use debal_protocol::{ChannelId, Reject};
@@ -98,6 +98,8 @@ pub(crate) struct State {
     /// Time and amounts of our node's forwards that were cycles.
     pub(crate) forwards: VecDeque<(u64, [u64; 2])>,
     pub(crate) accounts: BTreeMap<NodeKey, Account>,
+    /// The newest rebates that were written off with each member, which may still bill them.
+    pub(crate) written_off: BTreeMap<NodeKey, Vec<(CycleId, i64)>>,
 }
 
 /// Variants are only ever added at the end: journals store their index.
@@ -180,9 +182,17 @@ impl State {
                 self.rebate_fees.push_back((at_ms, fee_msat));
             }
             Change::PaymentFailed { member } => self.account(member).paying = None,
-            Change::WrittenOff { member, cycles } => self.account(member).clear(&cycles),
+            Change::WrittenOff { member, cycles } => self.write_off(member, &cycles),
         }
         self.accounts.retain(|_, account| !account.is_empty());
+    }
+
+    fn write_off(&mut self, member: NodeKey, cycles: &[CycleId]) {
+        let account = self.accounts.entry(member).or_default();
+        let kept = self.written_off.entry(member).or_default();
+        kept.extend(cycles.iter().filter_map(|id| Some((*id, account.items.get(id)?.msat))));
+        kept.drain(..kept.len().saturating_sub(ACCOUNT_ITEMS));
+        account.clear(cycles);
     }
 
     fn commit(&mut self, id: CycleId, at_ms: u64) {

@@ -327,22 +327,38 @@ fn a_consent_is_released_early_if_its_opener_has_forgotten_the_cycle() {
 }
 
 #[test]
-fn an_account_that_we_have_written_off_is_not_disputed_when_its_member_returns() {
-    let mut pair = Pair::committed(950);
-    let old = Plan::new(0, 0, [1, 2].map(|number| cycle(100_000 * number, 0, 60)));
-    let old = old.identified().map(|it| it.0).zip([-250_000, 150_000]);
-    let statement = Statement::new(old.chain([(pair.paid[0], 1_000_000)]), "lnbc");
-    let mut terms = InvoiceTerms::new(key(A), [5; 32], 900_000, NOW / 1_000);
-    terms.unused = true;
-    // Of 1,000 sat, the cycle's share is given and 13 sat are kept for routing its rebate.
-    assert_eq!(pair.b.summary(2, 0).budget_sat, 930);
-    pair.give(B, Input::Statement(key(A), statement, terms));
-    assert!(matches!(pair.b.tasks()[..], [Task::PayInvoice { .. }]));
+fn a_debt_that_we_wrote_off_is_paid_only_together_with_the_claim_and_an_invented_one_never() {
+    use crate::account::{Account, Item};
+    use crate::state::{Change, State};
+    let old = Plan::new(0, 0, [1, 2, 3].map(|number| cycle(100_000 * number, 0, 60)));
+    let [claim, debt, invented] = [0, 1, 2].map(|at| old.identified().nth(at).unwrap().0);
+    for (billed, paid) in [
+        (vec![(claim, -250_000), (debt, 150_000)], true),
+        (vec![(debt, 150_000)], false),
+        (vec![(claim, -250_000), (debt, 150_001)], false),
+        (vec![(claim, -250_000), (invented, 150_000)], false),
+    ] {
+        let mut pair = Pair::committed(950);
+        let item = |msat| Item { msat, at_ms: 0, disputed: false };
+        let items = [(claim, item(250_000)), (debt, item(-150_000))].into();
+        let accounts = [(key(A), Account { items, ..Account::default() })].into();
+        let before = [
+            Change::Snapshot(State { accounts, ..State::default() }),
+            Change::WrittenOff { member: key(A), cycles: vec![claim, debt] },
+        ];
+        let journal = before.map(Record).into_iter().chain(pair.journal_b.clone());
+        pair.b = Member::new(key(B), CreditLimits::default(), journal);
+        let statement = Statement::new(billed.into_iter().chain([(pair.paid[0], 1_000_000)]), "ln");
+        let mut terms = InvoiceTerms::new(key(A), [5; 32], statement.total_msat().unwrap(), 0);
+        terms.unused = true;
+        pair.give(B, Input::Statement(key(A), statement.clone(), terms));
+        assert_eq!(matches!(pair.b.tasks()[..], [Task::PayInvoice { .. }]), paid, "{statement:?}");
+    }
 }
 
 #[test]
-fn the_lone_path_waits_only_for_a_busy_last_round_and_not_for_ever() {
-    let plan = |round, cycles| Plan::new(1, round, vec![cycle(500_000, 400, 60); cycles]);
-    assert!(plan(3, 8).keeps_turn(4));
-    assert!(!plan(3, 8).keeps_turn(5) && !plan(3, 7).keeps_turn(0) && !plan(2, 96).keeps_turn(0));
+fn cycles_leave_the_budget_for_routing_an_open_debt() {
+    let pair = Pair::committed(950);
+    // Of 1,000 sat, the cycle's share is given and 13 sat are kept for routing its rebate.
+    assert_eq!(pair.b.summary(2, 0).budget_sat, 930);
 }

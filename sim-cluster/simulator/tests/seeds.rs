@@ -65,7 +65,7 @@ fn a_hundred_seeds_of_swaps_cost_no_honest_member_anything_and_reach_every_fault
 #[test]
 fn forwarded_cycles_cost_no_honest_member_more_than_its_limits() {
     let mut counts = std::collections::BTreeMap::<String, u64>::new();
-    // In 1270 a forged statement has a false charge and a larger false credit, and is paid.
+    // In 1270 a forged statement hides a false charge behind a larger false credit.
     for seed in (0..150).chain([1_270]) {
         let outcome = debal_simulator::forwarded::run(seed, None);
         assert_eq!(outcome.violations, [], "seed {seed}");

@@ -62,13 +62,17 @@ impl Turn<'_> {
         let undecided = ids.iter().any(|id| self.member.state.open.contains_key(id));
         let busy = account.paying.is_some() && !planted(Mutant::PayTwice);
         let Some(total_msat) = total_msat.filter(|_| !undecided && !busy) else { return };
-        // What we do not know may be an account that we have written off. That is no reason for a
-        // dispute as long as its sum is in our favour.
-        let unknown = statement.items.iter().filter(|(id, _)| !account.items.contains_key(id));
-        let unknown_msat: i128 = unknown.map(|(_, msat)| i128::from(*msat)).sum();
+        // A member that returns bills the whole account that we have written off, our debts with
+        // our claims. Those debts are not disputed as long as the claims come with them.
+        let written_off = self.member.state.written_off.get(&from).cloned().unwrap_or_default();
+        let unbooked = statement.items.iter().filter(|(id, _)| !account.items.contains_key(id));
+        let offset = unbooked.map(|(_, msat)| i128::from(*msat)).sum::<i128>() <= 0;
         let wrong = statement.items.iter().filter(|(id, msat)| match account.items.get(id) {
             Some(item) => item.msat.checked_neg() != Some(*msat),
-            None => *msat > 0 && unknown_msat > 0 && !planted(Mutant::PayUnknownItems),
+            None => {
+                let returned = offset && written_off.contains(&(*id, msat.saturating_neg()));
+                *msat > 0 && !returned && !planted(Mutant::PayUnknownItems)
+            }
         });
         if wrong.clone().next().is_some() {
             let msat = wrong.clone().map(|(_, msat)| used(*msat)).fold(0, u64::saturating_add);

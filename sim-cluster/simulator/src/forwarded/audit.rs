@@ -87,8 +87,6 @@ impl World {
         self.truth.spent_msat[payer] += fee_msat;
         self.truth.lent_msat[payer][creditor] += msat;
         self.truth.lent_msat[creditor][payer] -= msat;
-        // Items without a forward behind them: those against the payer, and those in its favour.
-        let (mut charged_msat, mut credited_msat) = (0, 0);
         for (id, msat) in items {
             let (debtor, opener) = if msat > 0 { (payer, creditor) } else { (creditor, payer) };
             self.truth.cleared.push((debtor, opener, id, msat.abs()));
@@ -104,19 +102,11 @@ impl World {
                 .filter(|it| **it > 0)
             {
                 Some(forwards) => *forwards -= 1,
-                None if msat > 0 => charged_msat += msat,
-                None => credited_msat -= msat,
-            }
-        }
-        for (member, lost_msat) in
-            [(payer, charged_msat - credited_msat), (creditor, credited_msat)]
-        {
-            if lost_msat > 0 {
-                self.violate(
-                    member,
+                None => self.violate(
+                    debtor,
                     "funds",
-                    &format!("paid {lost_msat} msat for no forward, or twice"),
-                );
+                    &format!("paid {} msat for no forward, or twice", msat.abs()),
+                ),
             }
         }
     }

@@ -20,8 +20,8 @@ pub const BUSY_CYCLES: usize = 8;
 pub const KEPT_TURNS: u32 = 5;
 /// Hops of a cycle.
 pub const HOPS: usize = 12;
-/// Blocks for which a cycle can lock funds; lnd's default `max-cltv-expiry`.
-pub const CLTV_DELTA: u32 = 2_016;
+/// Blocks for which a cycle can lock funds: a week, as for the node's own circular payments.
+pub const CLTV_DELTA: u32 = 1_008;
 /// Smallest CLTV delta of the last hop.
 pub const FINAL_CLTV_DELTA: u32 = 40;
 /// Largest amount of a hop: 10 bitcoin. Sums of all amounts of a cycle fit any integer used here.

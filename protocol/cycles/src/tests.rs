@@ -362,3 +362,13 @@ fn cycles_leave_the_budget_for_routing_an_open_debt() {
     // Of 1,000 sat, the cycle's share is given and 13 sat are kept for routing its rebate.
     assert_eq!(pair.b.summary(2, 0).budget_sat, 930);
 }
+
+#[test]
+fn a_cycle_locks_funds_for_a_week_at_most() {
+    for (blocks, checked) in [(1_008, Ok(())), (1_009, Err(CycleError::Expiries))] {
+        let Cycle { hops, parties, .. } = cycle(500_000, 400, 60);
+        let mut hops = hops.into_vec();
+        hops[0].cltv_delta = blocks;
+        assert_eq!(Cycle::new(hops, parties.into_vec(), 0, Scorer::Model).map(drop), checked);
+    }
+}

@@ -10,7 +10,6 @@ hand-written trait implementations and re-exports from other crates, so those ar
 import gc
 import hashlib
 import json
-import re
 import subprocess
 import sys
 from pathlib import Path
@@ -18,6 +17,9 @@ from pathlib import Path
 TYPES = ("struct", "enum", "union", "trait", "type_alias")
 # Marks a type that users cannot name.
 PRIVATE = "(private)"
+# Fields whose type had no public name in the release. agent/rebalance/tests/suggest.rs pins its
+# members, which this script cannot compare.
+NAMED_SINCE = {"debal_rebalance::cli::Args::access": "debal_access::Access"}
 # What cargo-semver-checks exits with when it ran and found a break.
 LINTS_FAILED = 100
 # These lints also fire for an item that is re-exported from another crate. `signatures` follows
@@ -260,11 +262,6 @@ def collect(docs, api):
         (path.with_suffix("") / "index.html").touch()
 
 
-def same_signature(released, now):
-    """A type that users could not name may get a name. Its members are not compared either way."""
-    return re.fullmatch(re.escape(released).replace(re.escape(PRIVATE), r"(\(private\)|[\w:]+)"), now)
-
-
 def compare(tool, released, current):
     released, current = Api(Path(released)), Api(Path(current))
     moved = released.follow(current)
@@ -284,7 +281,7 @@ def compare(tool, released, current):
         parent = key.rpartition("::")[0]
         if key not in now and (parent in now or parent not in before):
             breaks.append(f"{key}: removed")
-        elif not same_signature(text, now.get(key, text)):
+        elif now.get(key, text) not in (text, NAMED_SINCE.get(key)):
             breaks.append(f"{key}: changed\n    released: {text}\n    now:      {now[key]}")
     for line in breaks:
         print(f"break: {line}")

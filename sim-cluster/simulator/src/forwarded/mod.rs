@@ -11,10 +11,8 @@ mod lightning;
 mod planner;
 mod world;
 
-use crate::parallel;
 pub use crate::swaps::{Outcome, Violation};
 use debal_cycles::mutant::Mutant;
-use std::ops::ControlFlow;
 
 /// The planted bugs, by name.
 pub const MUTANTS: [(&str, Mutant); 10] = [
@@ -42,14 +40,5 @@ pub fn run(seed: u64, planted: Option<Mutant>) -> Outcome {
 /// The first seed in which an honest member loses funds with the bug, and all holds without it.
 #[must_use]
 pub fn hunt(planted: Mutant, seeds_max: u64, threads: usize) -> Option<(u64, Violation)> {
-    let shows = |seed| {
-        let loss = run(seed, Some(planted)).violations.into_iter().find(|it| it.rule == "funds");
-        loss.filter(|_| run(seed, None).violations.is_empty())
-    };
-    let mut found = None;
-    parallel::in_order(0..seeds_max, threads, shows, |seed, loss| {
-        found = loss.map(|loss| (seed, loss));
-        if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-    });
-    found
+    crate::swaps::hunt_in(run, planted, seeds_max, threads)
 }

@@ -70,6 +70,16 @@ pub fn run(seed: u64, planted: Option<Mutant>) -> Outcome {
 /// The first seed in which an honest member loses funds with the bug, and all holds without it.
 #[must_use]
 pub fn hunt(planted: Mutant, seeds_max: u64, threads: usize) -> Option<(u64, Violation)> {
+    hunt_in(run, planted, seeds_max, threads)
+}
+
+/// The same in the worlds of `run`.
+pub(crate) fn hunt_in<M: Copy + Sync>(
+    run: fn(u64, Option<M>) -> Outcome,
+    planted: M,
+    seeds_max: u64,
+    threads: usize,
+) -> Option<(u64, Violation)> {
     let shows = |seed| {
         let loss = run(seed, Some(planted)).violations.into_iter().find(|it| it.rule == "funds");
         loss.filter(|_| run(seed, None).violations.is_empty())

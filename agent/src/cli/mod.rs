@@ -282,7 +282,7 @@ fn permissions(words: Vec<args::Tasks>, swaps: bool) -> Shown {
         (false, false) => (bake_macaroon(&tasks), create_rune(&tasks)),
     };
     let text = format!(
-        "lnd:\n  {lnd}\n\nCore Lightning (whoever may open its socket needs no rune):\n  {cln}\n"
+        "lnd:\n  {lnd}\n\nCore Lightning (no rune is needed for its RPC socket):\n  {cln}\n"
     );
     Shown::new(json!({ "bake_macaroon": lnd, "create_rune": cln }), text)
 }

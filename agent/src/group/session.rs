@@ -216,7 +216,7 @@ impl Session {
             }
         }
         self.finish().await;
-        // Whoever waits for the end may start the next session at once.
+        // A caller that awaits the end may start the next session at once.
         drop(self);
         drop(calls);
     }

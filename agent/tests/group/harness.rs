@@ -157,7 +157,7 @@ impl Harness {
     pub fn until(&self, what: &str, mut done: impl FnMut() -> bool) {
         let started = Instant::now();
         while !done() {
-            assert!(started.elapsed() < LIMIT, "waited in vain for {what}");
+            assert!(started.elapsed() < LIMIT, "timed out waiting for {what}");
             std::thread::sleep(Duration::from_millis(100));
         }
     }

@@ -1,6 +1,6 @@
 //! The arms in which the members form a group: summaries, plans, consent, cycles and rebates.
 //!
-//! All members hear the same gossip, so one planner stands for whoever leads. A member's own
+//! All members hear the same gossip, so one planner stands for every leader. A member's own
 //! circular payments use a fork of it, and reach the others only as observations.
 
 use super::arm::{EPOCH_S, EPOCHS, Lone, START_S, Tally, blank};

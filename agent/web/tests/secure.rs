@@ -16,6 +16,8 @@ use tokio_rustls::rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 use tokio_rustls::rustls::{ServerConfig, crypto};
 
 const PORTS: &str = "DEBAL_TEST_PORTS";
+/// STARTTLS, with a further reply in plain text before the handshake.
+const INJECTED: &str = "injected";
 
 /// The second process: it sends when it is told where to, and prints what became of it.
 #[tokio::test]
@@ -61,9 +63,11 @@ async fn talk(
 }
 
 async fn mail(mut stream: TcpStream, acceptor: TlsAcceptor, security: &str) -> String {
-    if security == "starttls" {
+    if security != "tls" {
         stream.write_all(b"220 test\r\n").await.unwrap();
-        let plain = [("EHLO", "250-test\r\n250 STARTTLS"), ("STARTTLS", "220 go on")];
+        let go =
+            if security == INJECTED { "220 go on\r\n250-x\r\n250 AUTH PLAIN" } else { "220 go on" };
+        let plain = [("EHLO", "250-test\r\n250 STARTTLS"), ("STARTTLS", go)];
         let open = talk(&mut stream, &plain, "STARTTLS").await;
         assert!(!open.contains("AUTH"), "{open}");
     }
@@ -123,4 +127,11 @@ async fn secrets_go_only_to_servers_whose_certificate_this_machine_trusts() {
         assert_eq!(said.matches("Ok(())").count(), if is_trusted { 2 } else { 0 }, "{said}");
         assert!(is_trusted || said.contains("TLS handshake failed"), "{said}");
     }
+
+    let (ports, trusted) = (format!("{ports},starttls"), files[0].0.clone());
+    let sent = tokio::task::spawn_blocking(move || send(&ports, &trusted));
+    hook(https.accept().await.unwrap().0, acceptor.clone()).await;
+    let mailed = mail(smtp.accept().await.unwrap().0, acceptor, INJECTED).await;
+    let said = sent.await.unwrap();
+    assert_eq!((mailed.as_str(), said.matches("Ok(())").count()), ("", 1), "{said}");
 }

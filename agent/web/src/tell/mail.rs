@@ -11,13 +11,12 @@ use lettre::message::header::ContentType;
 use lettre::transport::smtp::authentication::{Credentials, Mechanism};
 use lettre::transport::smtp::client::{AsyncSmtpConnection, AsyncTokioStream, TlsParameters};
 use lettre::transport::smtp::extension::ClientId;
+use std::fmt::Debug;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
-use tokio_rustls::client::TlsStream;
 
 /// The name in EHLO. The real host name would identify the node.
 const CLIENT: ClientId = ClientId::Ipv4(Ipv4Addr::LOCALHOST);
@@ -71,16 +70,16 @@ async fn open(to: &Mail, proxy: Proxy<'_>) -> Result<AsyncSmtpConnection, Fault>
     let security =
         to.security.unwrap_or(if port == 465 { Security::Tls } else { Security::Starttls });
     let stream = connect(proxy, host, port).await?;
-    let local =
-        proxy.is_none() && stream.peer_addr().is_ok_and(|address| address.ip().is_loopback());
+    let peer = stream.peer_addr().map_err(failed)?;
+    let local = proxy.is_none() && peer.ip().is_loopback();
     let stream: Box<dyn AsyncTokioStream> = match security {
-        Security::Tls => Box::new(Encrypted(encrypt(host, stream).await?)),
+        Security::Tls => Box::new(Unbuffered(encrypt(host, stream).await?, peer)),
         Security::None if !local => {
             return Err(Fault::new(
                 "security = \"none\" is only for a mail server on this machine",
             ));
         }
-        Security::Starttls | Security::None => Box::new(stream),
+        Security::Starttls | Security::None => Box::new(Unbuffered(stream, peer)),
     };
     let mut smtp =
         AsyncSmtpConnection::connect_with_transport(stream, &CLIENT).await.map_err(failed)?;
@@ -91,27 +90,34 @@ async fn open(to: &Mail, proxy: Proxy<'_>) -> Result<AsyncSmtpConnection, Fault>
     Ok(smtp)
 }
 
-/// A connection with implicit TLS. lettre opens those only by itself, which would skip the proxy.
+/// Gives lettre a connection of our own, which can use the proxy, one byte at a time.
+///
+/// lettre 0.11.23 keeps what it has read beyond the reply to STARTTLS, and takes it for encrypted
+/// replies afterwards. Left in the socket, such bytes fail the handshake instead.
 #[derive(Debug)]
-struct Encrypted(TlsStream<TcpStream>);
+struct Unbuffered<S>(S, SocketAddr);
 
-impl AsyncTokioStream for Encrypted {
+impl<S: AsyncRead + AsyncWrite + Send + Sync + Unpin + Debug> AsyncTokioStream for Unbuffered<S> {
     fn peer_addr(&self) -> io::Result<SocketAddr> {
-        self.0.get_ref().0.peer_addr()
+        Ok(self.1)
     }
 }
 
-impl AsyncRead for Encrypted {
+impl<S: AsyncRead + Unpin> AsyncRead for Unbuffered<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_read(context, buffer)
+        let mut byte = [0];
+        let mut one = ReadBuf::new(&mut byte[..buffer.remaining().min(1)]);
+        Pin::new(&mut self.0)
+            .poll_read(context, &mut one)
+            .map_ok(|()| buffer.put_slice(one.filled()))
     }
 }
 
-impl AsyncWrite for Encrypted {
+impl<S: AsyncWrite + Unpin> AsyncWrite for Unbuffered<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,

@@ -5,7 +5,6 @@ use crate::search::ONLINE;
 use debal_cycles::limits::{FINAL_CLTV_DELTA, HOP_MSAT};
 use debal_cycles::{Cycle, Hop, Party, Tiers};
 use debal_protocol::ChannelId;
-use debal_rebalance::routes::MAX_DELTA;
 
 /// No cycle is tried that is less likely to succeed.
 const UNLIKELY: f64 = 0.08;
@@ -216,8 +215,7 @@ impl<'a> Route<'a> {
         let within = |seat: &Seat<'_>| {
             first.amount_msat.div_ceil(1_000) <= seat.member.summary.max_amount_sat
         };
-        let fits = first.cltv_delta <= MAX_DELTA + FINAL_CLTV_DELTA
-            && self.seats.iter().all(within)
+        let fits = self.seats.iter().all(within)
             && sent.into_iter().all(|(arc, sat)| sat <= market.room_sat(arc));
         let cycle = Cycle::new(hops, parties, (chance * 1e6) as u32, market.scorer).ok();
         let cycle = cycle.filter(|cycle| worth_it && fits && self.is_unique(cycle))?;

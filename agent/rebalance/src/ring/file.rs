@@ -170,7 +170,7 @@ fn igniter(ring: &mut RingFile, text: &str) -> Result<(), Failure> {
 fn add(ring: &mut RingFile, line: usize, text: &str) -> Result<(), Failure> {
     ring.members.extend(listed(line, text)?);
     if ring.members.len() > MOST {
-        let text = format!("more than {MOST} members, which no payment can pass; make two rings");
+        let text = format!("more than {MOST} members do not fit in one route; split the ring");
         return Err(invalid(line, text));
     }
     Ok(())

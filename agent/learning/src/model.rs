@@ -68,22 +68,22 @@ impl Kind {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refused {
     /// Longer than [`FILE_MAX_BYTES`].
-    #[error("{0} bytes are too long for a model")]
+    #[error("the model file is too large ({0} bytes)")]
     TooLong(usize),
     /// It does not begin like a model.
     #[error("this is not a model file")]
     NotAModel,
     /// Written by another version.
-    #[error("format {0} is not known")]
+    #[error("unknown format version {0}")]
     Format(u16),
     /// The checksum does not fit: damaged or cut.
-    #[error("the checksum does not fit")]
+    #[error("checksum mismatch")]
     Checksum,
     /// A kind that is not known.
-    #[error("kind {0} is not known")]
+    #[error("unknown model kind {0}")]
     UnknownKind(u8),
     /// Another kind than asked for.
-    #[error("a model of {found}, not of {wanted}")]
+    #[error("wrong model kind: found {found}, expected {wanted}")]
     OtherKind {
         /// What it is.
         found: &'static str,
@@ -91,13 +91,13 @@ pub enum Refused {
         wanted: &'static str,
     },
     /// The body contradicts itself.
-    #[error("the body is not well formed")]
+    #[error("the model data is malformed")]
     Body,
     /// A weight is no number.
     #[error("a weight is not finite")]
     NotFinite,
     /// The tensors are not the network of this kind.
-    #[error("the network does not fit: {0}")]
+    #[error("invalid network shape: {0}")]
     Shape(#[from] Misfit),
 }
 
@@ -246,7 +246,7 @@ impl Decider {
     /// Who decides unless an operator names a model: the rule, for the trained policy has not
     /// beaten it by more than its interval (`debal learn evaluate --what policy`).
     pub fn shipped() -> Self {
-        let why = "the trained policy is not better than the rule by more than its interval";
+        let why = "the trained policy is not significantly better than the rule";
         Self::Rule { why: why.to_owned() }
     }
 }
@@ -327,7 +327,7 @@ mod tests {
         let Decider::Rule { why } = Decider::from_bytes(&file().write()) else {
             panic!("a network of two inputs is no policy");
         };
-        assert_eq!(why, "the network does not fit: it takes 2 and gives 1 numbers");
+        assert_eq!(why, "invalid network shape: it has 2 inputs and 1 outputs");
         let Decider::Rule { why } = Decider::from_bytes(&[]) else { panic!("nothing is no model") };
         assert_eq!(why, "this is not a model file");
     }

@@ -24,13 +24,13 @@ pub enum Misfit {
     #[error("{0} tensors are not pairs of weights and biases")]
     NotPairs(usize),
     /// A layer does not fit the one before it, or its own biases.
-    #[error("layer {0} does not fit")]
+    #[error("layer {0} has the wrong dimensions")]
     Layer(usize),
     /// A graph whose channel of this number has an end that is no node.
-    #[error("channel {0} does not fit the graph")]
+    #[error("channel {0} is inconsistent with the graph")]
     Graph(usize),
     /// The network has other ends than its use.
-    #[error("it takes {inputs} and gives {outputs} numbers")]
+    #[error("it has {inputs} inputs and {outputs} outputs")]
     Ends {
         /// Numbers it takes.
         inputs: usize,

@@ -133,7 +133,8 @@ impl Chosen {
     pub fn built_in(rounds: u32) -> Self {
         let models = crate::model::ROUNDS.iter().map(|bytes| Self::from_bytes(bytes));
         let fits = |one: &Self| matches!(one, Self::Learned { rounds: of, .. } if *of == rounds);
-        let none = || Self::HandSet { why: format!("no model of {rounds} rounds is built in") };
+        let none =
+            || Self::HandSet { why: format!("there is no built-in model for {rounds} rounds") };
         models.into_iter().find(fits).unwrap_or_else(none)
     }
 
@@ -188,7 +189,7 @@ mod tests {
         assert!(matches!(read, Chosen::Learned { rounds: 3, version: 1, .. }));
         let other = ModelFile { kind: Kind::Policy, ..file.clone() };
         let Chosen::HandSet { why } = Chosen::from_bytes(&other.write()) else { panic!() };
-        assert_eq!(why, "a model of policy, not of rounds");
+        assert_eq!(why, "wrong model kind: found policy, expected rounds");
         let mut cut = file;
         cut.tensors.pop();
         let fallen = Chosen::from_bytes(&cut.write());

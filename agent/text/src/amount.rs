@@ -39,7 +39,7 @@ impl fmt::Display for AmountError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let problem = match self.kind {
             Kind::Malformed => "is not a number such as 250000, 250,000 or 250k",
-            Kind::Ambiguous => "is ambiguous; write it in digits only",
+            Kind::Ambiguous => "is ambiguous; use digits only",
             Kind::Fraction => "is not a whole number",
             Kind::TooLarge => "is too large",
         };

@@ -18,11 +18,11 @@ const OTHER_FILES: &[(&[u8], &str, &str)] = &[
         "save the sheet as CSV, or unpack it",
     ),
     (b"\xd0\xcf\x11\xe0", "an old Office document", "save the sheet as CSV"),
-    (b"%PDF", "a PDF", "use the text it was made from"),
-    (b"SQLite format 3", "an SQLite database", "export what is wanted as text"),
-    (b"\x28\xb5\x2f\xfd", "packed with zstd", "unpack it, or pack it with gzip"),
-    (b"\xfd7zXZ", "packed with xz", "unpack it, or pack it with gzip"),
-    (b"BZh", "packed with bzip2", "unpack it, or pack it with gzip"),
+    (b"%PDF", "a PDF", "use the original text file"),
+    (b"SQLite format 3", "an SQLite database", "export the data as text"),
+    (b"\x28\xb5\x2f\xfd", "compressed with zstd", "decompress it, or compress it with gzip"),
+    (b"\xfd7zXZ", "compressed with xz", "decompress it, or compress it with gzip"),
+    (b"BZh", "compressed with bzip2", "decompress it, or compress it with gzip"),
 ];
 
 /// The text of a file of at most `max_bytes`, before and after unpacking.
@@ -48,7 +48,7 @@ pub fn bytes(path: &Path, max_bytes: u64) -> Result<Vec<u8>, TextError> {
     file.take(max_bytes.saturating_add(1)).read_to_end(&mut bytes).map_err(failed)?;
     if exceeds(&bytes, max_bytes) {
         let problem = format!("it is larger than {}", size(max_bytes));
-        return Err(TextError::whole(problem, "use a smaller piece"));
+        return Err(TextError::whole(problem, "use a smaller file"));
     }
     Ok(bytes)
 }
@@ -102,8 +102,8 @@ fn unpack(bytes: &[u8], max_bytes: u64) -> Result<Vec<u8>, TextError> {
         TextError::whole(problem, "copy the file again")
     })?;
     if exceeds(&content, max_bytes) {
-        let problem = format!("it unpacks to more than {}", size(max_bytes));
-        return Err(TextError::whole(problem, "use a smaller piece"));
+        let problem = format!("it decompresses to more than {}", size(max_bytes));
+        return Err(TextError::whole(problem, "use a smaller file"));
     }
     Ok(content)
 }
@@ -113,7 +113,8 @@ fn utf8(bytes: Vec<u8>) -> Result<String, TextError> {
         let at = error.utf8_error().valid_up_to();
         let bytes = error.as_bytes();
         let byte = bytes.get(at).copied().unwrap_or_default();
-        let problem = format!("the byte 0x{byte:02x} is not UTF-8: an older code page?");
+        let problem =
+            format!("the byte 0x{byte:02x} is not UTF-8; the file may use a legacy code page");
         TextError::at(line_of(bytes, at), problem, "save the file as UTF-8")
     })
 }
@@ -233,7 +234,7 @@ mod tests {
         std::io::Write::write_all(&mut packer, &[b'x'; 3000]).unwrap();
         let packed = packer.finish().unwrap();
         let long = decode(packed.clone(), 2048).unwrap_err().to_string();
-        assert!(long.contains("unpacks to more than 2 KiB"), "{long}");
+        assert!(long.contains("decompresses to more than 2 KiB"), "{long}");
         assert_eq!(decode(packed, 4096).map(|text| text.len()), Ok(3000));
     }
 }

@@ -116,9 +116,9 @@ fn odd(token: &str) -> Option<String> {
             format!("{token} is Python, not JSON; write it with json.dump")
         }
         "NaN" | "Infinity" | "nan" | "inf" => format!("{token} is not a number in JSON"),
-        "'" => "single quotes; JSON has double ones".to_owned(),
+        "'" => "single quotes; JSON requires double quotes".to_owned(),
         "\u{201c}" | "\u{201d}" | "\u{201e}" | "\u{2018}" | "\u{2019}" => {
-            format!("a typographic quote {token}; JSON has straight ones: \"")
+            format!("a typographic quote {token}; JSON requires straight quotes: \"")
         }
         _ if first.is_alphabetic() => {
             let start: String = token.chars().take(40).collect();

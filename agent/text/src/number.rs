@@ -52,7 +52,7 @@ pub fn whole(text: &str) -> Result<u64, String> {
     let plain = ascii_digits(text);
     let digits = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
     if digits(&plain) {
-        return plain.parse().map_err(|_| format!("{} does not fit 64 bits", quoted(text)));
+        return plain.parse().map_err(|_| format!("{} does not fit in 64 bits", quoted(text)));
     }
     let none = || match text {
         "" => "a number is missing".to_owned(),

@@ -83,7 +83,7 @@ pub fn odd_letter(line: &str) -> Option<String> {
             _ => return None,
         };
         let number = u32::from(letter);
-        Some(format!("{letter} (U+{number:04X}) is no {is_no}; write {write}"))
+        Some(format!("{letter} (U+{number:04X}) is not a {is_no}; write {write}"))
     });
     odd.next()
 }

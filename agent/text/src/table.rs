@@ -111,7 +111,7 @@ fn cells(line: usize, raw: &str, separator: Option<char>) -> Result<Vec<Cow<'_, 
     }
     if inside {
         let fix = "close it on the same line, or remove it";
-        return Err(TextError::at(line, "a quote opens here and does not close", fix));
+        return Err(TextError::at(line, "unclosed quote", fix));
     }
     cells.push(cell);
     Ok(cells.iter().map(|cell| Cow::Owned(cell.trim_matches(is_space).to_owned())).collect())
@@ -158,7 +158,7 @@ impl Columns {
         if found <= width {
             return Ok(());
         }
-        let problem = format!("{found} cells under {width} columns");
+        let problem = format!("the row has {found} cells, but there are {width} columns");
         Err(TextError::at(row.line, problem, "write numbers without separators, or in quotes"))
     }
 
@@ -211,7 +211,9 @@ mod tests {
         );
         assert_eq!(read("sep=|\na|1;2\n"), [(2, vec!["a".into(), "1;2".into()])]);
         assert_eq!(read("\"say \"\"hi\"\"\",2"), [(1, vec!["say \"hi\"".into(), "2".into()])]);
-        assert!(rows("a,1\n\"b,2\n").unwrap_err().to_string().starts_with("line 2: a quote opens"));
+        assert!(
+            rows("a,1\n\"b,2\n").unwrap_err().to_string().starts_with("line 2: unclosed quote")
+        );
     }
 
     #[test]

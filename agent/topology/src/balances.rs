@@ -12,17 +12,17 @@ use serde::{Deserialize, Serialize};
 /// Shape of the bimodal distribution, Beta(a, a).
 const BIMODAL_SHAPE: f64 = 0.3;
 
-/// Distribution of the share of a channel that its first end owns.
+/// Distribution of the first node's share of a channel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum StartingBalances {
-    /// Any split equally likely.
+    /// Uniformly distributed.
     Uniform,
     /// 50 / 50.
     Half,
     /// Beta(0.3, 0.3): most of the liquidity on one side.
     Bimodal,
-    /// All of it on one side, by coin flip.
+    /// All liquidity on one side, chosen at random.
     OneSided,
 }
 

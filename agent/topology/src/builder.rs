@@ -82,13 +82,13 @@ impl GraphBuilder {
         }
         let hex = pubkey.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b));
         if pubkey.len() != 66 || !hex || !(pubkey.starts_with("02") || pubkey.starts_with("03")) {
-            let problem = format!("public key {:?} is not one", clip(pubkey, 70));
+            let problem = format!("invalid public key {:?}", clip(pubkey, 70));
             let fix = "write 66 lower-case hex digits that start with 02 or 03";
             return Err(self.refuse(place, problem, fix));
         }
         let number = self.nodes.len();
         if let Some(first) = self.by_pubkey.insert(pubkey.to_owned(), number) {
-            let problem = format!("public key {pubkey} is node {first} already");
+            let problem = format!("public key {pubkey} is already used by node {first}");
             return Err(self.refuse(place, problem, "list every node once"));
         }
         let alias = printable(alias.unwrap_or_default());
@@ -124,11 +124,12 @@ impl GraphBuilder {
             return Err(self.refuse(place, problem, "extract a smaller subgraph first"));
         }
         if let Some(end) = ends.into_iter().find(|end| *end >= self.nodes.len()) {
-            let problem = format!("channel {id} names node {end}, which the file does not list");
+            let problem =
+                format!("channel {id} refers to node {end}, which the file does not list");
             return Err(self.refuse(place, problem, "list the node or remove the channel"));
         }
         if ends[0] == ends[1] {
-            let problem = format!("channel {id} joins node {} to itself", ends[0]);
+            let problem = format!("channel {id} connects node {} to itself", ends[0]);
             return Err(self.refuse(place, problem, "remove the channel"));
         }
         if capacity_sat == 0 || capacity_sat > Msat::MAX.0 / 1_000 {
@@ -184,7 +185,7 @@ impl GraphBuilder {
     /// A graph without a channel.
     pub fn finish(self, source: String) -> Result<Graph, InputError> {
         if self.channels.is_empty() {
-            return Err(self.refuse("the file", "it has no channel", "use a graph with channels"));
+            return Err(self.refuse("the file", "it has no channels", "use a graph with channels"));
         }
         let (nodes, channels, notes) = (self.nodes, self.channels, self.notes);
         let graph = Graph { source, nodes, channels, notes };

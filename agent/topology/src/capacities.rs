@@ -108,10 +108,10 @@ mod tests {
     fn what_is_no_channel_is_refused_by_line() {
         for (line, words) in [
             ("1,2", "column capacitysat: a number is missing"),
-            ("1,2,3,4", "4 cells under 3 columns"),
+            ("1,2,3,4", "4 cells, but there are 3 columns"),
             ("1,2,-3", "\"-3\" is not a whole number"),
             ("1,2,1.500", "may be 1500 or a fraction"),
-            ("1,1,3", "joins node 0 to itself"),
+            ("1,1,3", "connects node 0 to itself"),
             ("1,2,0", "has capacity 0 sat"),
             ("4294967296,2,1", "out of range"),
         ] {

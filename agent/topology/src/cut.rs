@@ -28,7 +28,8 @@ pub fn cut(graph: &Graph, wanted: usize, seed: u64) -> Result<Graph, String> {
     let largest = largest_component(&neighbours, &(0..graph.nodes.len()).collect());
     if largest.len() < wanted {
         return Err(format!(
-            "the largest part connected by channels enabled both ways has {} nodes, not {wanted}",
+            "the largest component of channels enabled in both directions has {} nodes, fewer than \
+             {wanted}",
             largest.len()
         ));
     }
@@ -159,7 +160,7 @@ mod tests {
     #[test]
     fn sizes_that_cannot_be_are_refused_with_the_largest_that_can() {
         let whole = embedded().unwrap();
-        assert!(cut(&whole, 13, 1).unwrap_err().contains("has 12 nodes, not 13"));
+        assert!(cut(&whole, 13, 1).unwrap_err().contains("has 12 nodes, fewer than 13"));
         assert!(cut(&whole, 1, 1).unwrap_err().contains("at least 2"));
     }
 

@@ -95,7 +95,7 @@ pub(crate) fn add_nodes(builder: &mut GraphBuilder, nodes: &[NodeItem]) -> Resul
     for (index, node) in nodes.iter().enumerate() {
         let place = format!("nodes[{index}].pub_key");
         let Some(key) = node.key() else {
-            let fix = "use the whole output of `lncli describegraph`";
+            let fix = "use the complete output of `lncli describegraph`";
             return Err(builder.refuse(&place, "the node has no public key", fix));
         };
         builder.node(&place, key, node.alias.as_deref())?;
@@ -145,17 +145,17 @@ impl Unknown {
     pub fn tell(&self, builder: &mut GraphBuilder) {
         let &Unknown { taken, left_out, unannounced } = self;
         if unannounced > 0 {
-            builder.note(format!("nodes that are known only by their channels: {unannounced}"));
+            builder.note(format!("nodes without a node announcement: {unannounced}"));
         }
         if taken > 0 {
             builder.note(format!(
-                "{taken} channels name no capacity (a node on neutrino?): the largest payment that \
-                 they announce counts as it"
+                "{taken} channels have no capacity (as with neutrino); their maximum HTLC is used \
+                 instead"
             ));
         }
         if left_out > 0 {
             builder.note(format!(
-                "{left_out} channels are left out: they name neither a capacity nor a largest payment"
+                "{left_out} channels were skipped: they have neither a capacity nor a maximum HTLC"
             ));
         }
     }
@@ -260,7 +260,7 @@ mod tests {
     fn malformed_edges_name_the_entry_and_the_field() {
         for (edge, words) in [
             (EDGE.replace("KEY2", "02ab"), "edges[0].node2_pub"),
-            (EDGE.replace("KEY2", "KEY1"), "joins node 0 to itself"),
+            (EDGE.replace("KEY2", "KEY1"), "connects node 0 to itself"),
             (EDGE.replace("\"500000\"", "\"1.52E+06\""), "field edges[0].capacity"),
             (EDGE.replace("\"500000\"", "many"), "many is not quoted"),
             (EDGE.replace("\"500000\"", "-1"), "field edges[0].capacity"),
@@ -291,14 +291,14 @@ mod tests {
     fn a_node_that_never_announced_itself_is_taken_from_its_channel() {
         let graph = parse("f", &graph(&EDGE.replace("KEY2", "KEY9"))).unwrap();
         assert_eq!(graph.nodes[1].pubkey, format!("02{:064x}", 9));
-        assert_eq!(graph.notes, ["nodes that are known only by their channels: 1"]);
+        assert_eq!(graph.notes, ["nodes without a node announcement: 1"]);
     }
 
     #[test]
     fn an_unknown_capacity_is_the_largest_payment_and_told() {
         let found = parse("f", &graph(&EDGE.replace("\"500000\"", "\"0\""))).unwrap();
         assert_eq!(found.channels.first().unwrap().capacity_sat, 495_000);
-        assert!(found.notes.first().unwrap().starts_with("1 channels name no capacity"));
+        assert!(found.notes.first().unwrap().starts_with("1 channels have no capacity"));
         let none = EDGE.replace("\"500000\"", "\"0\"").replace("495000000", "0");
         assert!(parse("f", &graph(&none)).unwrap_err().problem.contains("no channel"));
     }

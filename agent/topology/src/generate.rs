@@ -51,7 +51,7 @@ impl Generator {
 fn generate(family: Generator, nodes: usize, seed: u64) -> Result<Graph, InputError> {
     if !(LEAST_NODES..=MAX_NODES).contains(&nodes) {
         let problem = format!("{nodes} nodes cannot be generated");
-        let fix = format!("ask for {LEAST_NODES} to {MAX_NODES}");
+        let fix = format!("choose {LEAST_NODES} to {MAX_NODES}");
         return Err(InputError::new("generator", "the size", problem, fix));
     }
     let rng = &mut random::stream(seed, "bench graph", nodes as u64);

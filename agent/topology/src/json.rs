@@ -140,7 +140,8 @@ pub fn parse(file: &str, text: &str) -> Result<Graph, InputError> {
             None if error.is_eof() => (error.line(), format!("the file is truncated ({error})")),
             None => (error.line(), error.to_string()),
         };
-        let fix = "use the whole output of `lncli describegraph` or `lightning-cli listchannels`";
+        let fix =
+            "use the complete output of `lncli describegraph` or `lightning-cli listchannels`";
         builder.refuse(&format!("line {line}{field}"), problem, fix)
     })?;
     let nodes = document.nodes.unwrap_or_default();
@@ -152,13 +153,13 @@ pub fn parse(file: &str, text: &str) -> Result<Graph, InputError> {
     }
     let usable = "use the output of `lncli describegraph` or `lightning-cli listchannels`";
     let (problem, fix) = if document.adjacency {
-        let problem = "this is a graph as lists of neighbours (lntopo, networkx adjacency data), \
-                       which name no capacities";
+        let problem =
+            "this is an adjacency list (lntopo, networkx adjacency data), which has no capacities";
         (problem, usable)
     } else if nodes.is_empty() {
         ("this is not a graph: it has neither edges nor channels", usable)
     } else {
-        ("these are nodes without channels", usable)
+        ("the file has nodes but no channels", usable)
     };
     Err(builder.refuse("the file", problem, fix))
 }
@@ -186,7 +187,7 @@ impl Visitor<'_> for Digits {
     }
 
     fn visit_i64<E: Error>(self, number: i64) -> Result<Amount, E> {
-        u64::try_from(number).map(Amount).map_err(|_| E::custom(format!("{number} is below zero")))
+        u64::try_from(number).map(Amount).map_err(|_| E::custom(format!("{number} is negative")))
     }
 
     fn visit_f64<E: Error>(self, number: f64) -> Result<Amount, E> {
@@ -239,15 +240,15 @@ impl Visitor<'_> for Signed {
     type Value = i32;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("a whole number of 32 bits")
+        formatter.write_str("a 32-bit whole number")
     }
 
     fn visit_i64<E: Error>(self, number: i64) -> Result<i32, E> {
-        i32::try_from(number).map_err(|_| E::custom(format!("{number} does not fit 32 bits")))
+        i32::try_from(number).map_err(|_| E::custom(format!("{number} does not fit in 32 bits")))
     }
 
     fn visit_u64<E: Error>(self, number: u64) -> Result<i32, E> {
-        i32::try_from(number).map_err(|_| E::custom(format!("{number} does not fit 32 bits")))
+        i32::try_from(number).map_err(|_| E::custom(format!("{number} does not fit in 32 bits")))
     }
 
     fn visit_f64<E: Error>(self, number: f64) -> Result<i32, E> {

@@ -133,8 +133,8 @@ fn other_list(builder: &GraphBuilder, place: &str, channel: &ChannelItem) -> Inp
 fn read(builder: &GraphBuilder, place: &str, channel: ChannelItem) -> Result<Found, InputError> {
     if let Some(policies) = channel.policies {
         let Ok([one, other]) = <[SidePolicy; 2]>::try_from(policies) else {
-            let fix = "use the whole answer of getNetworkGraph";
-            return Err(builder.refuse(place, "a channel has two policies", fix));
+            let fix = "use the complete response of getNetworkGraph";
+            return Err(builder.refuse(place, "a channel must have two policies", fix));
         };
         let policies = [side(&one), side(&other)];
         let inbound = [discount(&one), discount(&other)];
@@ -190,7 +190,7 @@ fn join(
 ) -> Result<(), InputError> {
     let taken = known.policies.iter().zip(&next.policies).any(|(a, b)| a.is_some() && b.is_some());
     if known.keys != next.keys || taken {
-        let problem = "the channel is listed again, with other ends or in the same direction";
+        let problem = "the channel is listed twice, with different nodes or in the same direction";
         return Err(builder.refuse(place, problem, "list every direction once"));
     }
     for (known, next) in known.policies.iter_mut().zip(next.policies) {

@@ -74,7 +74,7 @@ pub fn parse(file: &str, text: &str) -> Result<Graph, InputError> {
         return Err(builder.refuse("line 1, field version", problem, "use version 1"));
     }
     let short = |builder: &GraphBuilder, what: &str, promised: usize, found: usize| {
-        let problem = format!("the header promises {promised} {what} lines, the file has {found}");
+        let problem = format!("the header declares {promised} {what} lines, the file has {found}");
         builder.refuse("the file", problem, "copy the whole file again")
     };
     for expected in 0..header.nodes {
@@ -103,7 +103,7 @@ pub fn parse(file: &str, text: &str) -> Result<Graph, InputError> {
         builder.channel(&format!("line {number}"), &channel.chan, ends, capacity, policies)?;
     }
     if let Some((number, _)) = lines.next() {
-        let problem = "content after the last channel the header promises";
+        let problem = "content after the last channel that the header declares";
         let fix = "correct the counts in the header";
         return Err(builder.refuse(&format!("line {number}"), problem, fix));
     }
@@ -123,7 +123,7 @@ fn line<T: DeserializeOwned>(
 ) -> Result<T, InputError> {
     if raw.len() > MAX_LINE_BYTES {
         let problem = format!("it has {} bytes", raw.len());
-        let fix = format!("a line has at most {MAX_LINE_BYTES}");
+        let fix = format!("a line may have at most {MAX_LINE_BYTES}");
         return Err(builder.refuse(&format!("line {number}"), problem, &fix));
     }
     let mut json = serde_json::Deserializer::from_str(raw);
@@ -180,8 +180,11 @@ mod tests {
     #[test]
     fn every_malformed_channel_names_line_and_problem() {
         for (line, words) in [
-            (channel("1x2x3", [0, 0], "10", POLICY), "joins node 0 to itself"),
-            (channel("1x2x3", [0, 7], "10", POLICY), "names node 7, which the file does not list"),
+            (channel("1x2x3", [0, 0], "10", POLICY), "connects node 0 to itself"),
+            (
+                channel("1x2x3", [0, 7], "10", POLICY),
+                "refers to node 7, which the file does not list",
+            ),
             (channel("1x2x3", [0, 1], "0", POLICY), "has capacity 0 sat"),
             (
                 channel("1x2x3", [0, 1], "2000000000000000000", POLICY),
@@ -216,9 +219,9 @@ mod tests {
     #[test]
     fn counts_that_do_not_match_the_header_are_refused() {
         let missing_channel = file(&[HEADER.into(), node(0), node(1)]).unwrap_err().to_string();
-        assert!(missing_channel.contains("promises 1 channel lines, the file has 0"));
+        assert!(missing_channel.contains("declares 1 channel lines, the file has 0"));
         let missing_node = file(&[HEADER.into(), node(0)]).unwrap_err().to_string();
-        assert!(missing_node.contains("promises 2 node lines, the file has 1"));
+        assert!(missing_node.contains("declares 2 node lines, the file has 1"));
         let one = channel("1x2x3", [0, 1], "10", POLICY);
         let extra = file(&[HEADER.into(), node(0), node(1), one.clone(), one]).unwrap_err();
         assert_eq!(extra.place, "line 5");
@@ -232,6 +235,6 @@ mod tests {
         let bad = r#"{"node":0,"pubkey":"05aa","alias":null}"#.to_owned();
         assert_eq!(file(&[HEADER.into(), bad]).unwrap_err().place, "line 2, field pubkey");
         let twice = file(&[HEADER.into(), node(0), node(0).replace("\"node\":0", "\"node\":1")]);
-        assert!(twice.unwrap_err().problem.contains("is node 0 already"));
+        assert!(twice.unwrap_err().problem.contains("already used by node 0"));
     }
 }

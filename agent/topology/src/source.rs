@@ -73,11 +73,11 @@ fn what_else(text: &str) -> &'static str {
     if text.is_empty() {
         ": the file is empty"
     } else if text.starts_with('[') && text.contains("\"shortChannelId\"") {
-        " that can be read: it is a list of Eclair's"
+        " that can be read: it is Eclair's channel list"
     } else if text.starts_with("[lncli]") {
-        ": it is an error message of lncli"
+        ": it is an lncli error message"
     } else if text.starts_with('[') {
-        ": it is a list without the object around it"
+        ": it is a JSON array without the enclosing object"
     } else if text.starts_with('<') {
         " that can be read: it is XML (GraphML, GEXF) or a web page"
     } else if text.starts_with("graph") || text.starts_with("digraph") {

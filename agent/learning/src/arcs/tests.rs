@@ -96,7 +96,7 @@ fn knowing_nothing_is_the_uniform_prior() {
 #[test]
 fn a_wrong_model_falls_back_to_the_prior_and_says_why() {
     let scorer = Scorer::from_bytes(crate::model::FORECAST);
-    assert_eq!(scorer.says(), "uniform prior: a model of forecast, not of arcs");
+    assert_eq!(scorer.says(), "uniform prior: wrong model kind: found forecast, expected arcs");
     let graph = triangle();
     assert_eq!(scorer.curves(&graph, &seen(&graph)), vec![Curve::UNIFORM; 6]);
     assert!(matches!(Scorer::from_bytes(b""), Scorer::Prior { .. }));

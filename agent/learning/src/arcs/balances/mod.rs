@@ -89,7 +89,7 @@ mod tests {
         assert!(BalanceModel::new(&ModelFile::read(crate::model::ARCS).unwrap()).is_err());
         assert_eq!(
             Scorer::from_bytes(MODEL).says(),
-            "uniform prior: a model of balances, not of arcs"
+            "uniform prior: wrong model kind: found balances, expected arcs"
         );
     }
 }

@@ -249,7 +249,7 @@ fn a_false_value_is_refused() {
     let others = Others::new();
     let made = others.made();
     let false_value = LeaderPlan { value: made.value - 1, ..made };
-    assert_eq!(others.refused(false_value), "its cycles are worth something else");
+    assert_eq!(others.refused(false_value), "its cycles do not have the stated value");
 }
 
 #[test]
@@ -257,10 +257,10 @@ fn false_potentials_and_a_false_bound_are_refused() {
     let others = Others::new();
     let made = others.made();
     let looser = LeaderPlan { bound: made.bound + 1, ..made.clone() };
-    assert_eq!(others.refused(looser), "its prices prove something else");
+    assert_eq!(others.refused(looser), "its prices do not prove the stated bound");
     let mut priced = made.clone();
     priced.potentials[0].1 += 50_000;
-    assert_eq!(others.refused(priced), "its prices prove something else");
+    assert_eq!(others.refused(priced), "its prices do not prove the stated bound");
     let mut fewer = made;
     fewer.potentials.pop();
     // The summaries named are no longer those of the digest: nothing can be said.
@@ -280,10 +280,10 @@ fn false_amounts_are_refused() {
         made
     };
     assert_eq!(others.refused(scaled(1)), "its cycles move more than was offered");
-    assert_eq!(others.refused(scaled(-1)), "its cycles are worth something else");
+    assert_eq!(others.refused(scaled(-1)), "its cycles do not have the stated value");
     let mut made = others.made();
     made.cycles.clear();
-    assert_eq!(others.refused(made), "its cycles are worth something else");
+    assert_eq!(others.refused(made), "its cycles do not have the stated value");
 }
 
 #[test]

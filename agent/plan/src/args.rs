@@ -23,11 +23,9 @@ pub struct Line {
 
 /// What is solved, and how it is shown.
 #[derive(Debug, Args)]
-#[command(
-    after_help = "Links between a leaf and its hub that the file does not define are added; \
-                        each costs 1 for every unit (100 %) and takes 1 s. Define them to say what \
-                        they really cost, 0 for one, or write \"auto_intra\": false."
-)]
+#[command(after_help = "Links between a leaf and its hub that the file does not define are added \
+                        automatically, with a fee of 1 per unit (100 %) and a time of 1 s. Define \
+                        them to set their real fee, which may be 0, or set \"auto_intra\": false.")]
 pub struct Solve {
     /// The problem, JSON or TOML (by its extension).
     pub file: PathBuf,
@@ -52,15 +50,15 @@ pub struct Solve {
     pub seconds: u64,
 }
 
-/// What is circulated, and within which caps.
+/// Options of `circulate`.
 #[derive(Debug, Args)]
 pub struct Circulate {
     /// The graph: lngraph, the output of `lncli describegraph` or `lightning-cli listchannels`, or
     /// a table with the columns node1, node2 and capacity_sat; plain or gzip.
     pub graph: PathBuf,
-    /// Balances: uniform, bimodal, half, one-sided, or a file with a channel's id and what its
-    /// first node holds in msat on each line, or a table with the columns channel and balance_msat
-    /// or balance_sat.
+    /// Balances: uniform, bimodal, half, one-sided, or a file with a channel id and its first
+    /// node's balance in msat on each line, or a table with the columns channel and balance_msat or
+    /// balance_sat.
     #[arg(long, value_name = "NAME|FILE", default_value = "uniform")]
     pub balances: String,
     /// Seed for random balances.
@@ -76,15 +74,15 @@ pub struct Circulate {
     /// Maximum number of cycles.
     #[arg(long, value_name = "N", default_value_t = usize::MAX, hide_default_value = true)]
     pub max_cycles: usize,
-    /// Allow cycles that leave a node for a peer and come straight back over another channel. The
-    /// ledger of DEBAL members settles them; on Lightning the peer may return the payment over the
-    /// channel it came by, and then the fee is paid and nothing moves.
+    /// Allow two-hop cycles over parallel channels with one peer. They work on the embedded ledger;
+    /// on Lightning the peer may forward over the incoming channel, so that the fee is paid and
+    /// nothing moves.
     #[arg(long)]
     pub back_and_forth: bool,
     /// Search limit for additional short cycles, in millions of arcs.
     #[arg(long, value_name = "N", default_value_t = 200)]
     pub effort: u64,
-    /// What no two cycles may share.
+    /// Require cycles to be disjoint in channels or nodes.
     #[arg(long, value_name = "WHAT", default_value = "nothing")]
     pub disjoint: Share,
     /// Objective: skew (all channels weigh the same) or coins (all sats weigh the same).
@@ -129,8 +127,8 @@ pub struct Paths {
     /// msat and twice what the cheapest path costs.
     #[arg(long, value_name = "MSAT", value_parser = debal_text::amount::msat)]
     pub max_fee_msat: Option<u64>,
-    /// Show the paths that no other beats in fee, lock time and probability at once, instead of
-    /// the cheapest.
+    /// Show the Pareto front of fee, timelock and success probability, instead of the cheapest
+    /// paths.
     #[arg(long)]
     pub front: bool,
     /// Which balances are known: uniform, bimodal, half, one-sided (random for every channel), or a
@@ -149,14 +147,14 @@ pub struct Paths {
     pub last: Option<String>,
 }
 
-/// What no two cycles may share.
+/// Require cycles to be disjoint in channels or nodes.
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]
 pub enum Share {
-    /// They may share anything.
+    /// Cycles may overlap.
     Nothing,
-    /// A channel.
+    /// No two cycles share a channel.
     Channels,
-    /// A node.
+    /// No two cycles share a node.
     Nodes,
 }
 
@@ -165,7 +163,7 @@ pub enum Share {
 pub enum Weigh {
     /// Every channel's distance from its target relative to its capacity.
     Skew,
-    /// Every coin.
+    /// Every sat of distance from a target counts the same.
     Coins,
 }
 
@@ -174,9 +172,9 @@ pub enum Weigh {
 pub enum Command {
     /// Find the best plan for a problem.
     Solve(Solve),
-    /// Order given moves so that each can be paid for.
+    /// Order given moves so that each is funded when it starts.
     Schedule {
-        /// The moves: nodes, supply and moves, as in the vectors' category `order`.
+        /// The moves: nodes, supply and moves, as in the `order` test vectors.
         file: PathBuf,
     },
     /// Check a plan against its problem, without any solver.
@@ -189,24 +187,24 @@ pub enum Command {
         #[arg(long, value_name = "MODE")]
         mode: Option<String>,
     },
-    /// Find the most valuable circulation of a channel graph, prove it, and cut it into cycles.
+    /// Find the optimal circulation of a channel graph, prove it, and split it into cycles.
     Circulate(Circulate),
     /// Find the best payment paths between two nodes of a channel graph.
     Paths(Paths),
-    /// Write a problem as the minimum-cost flow that is solved, charges in comments.
+    /// Export a problem as a minimum-cost flow, with fixed charges in comments.
     Export {
         /// The problem.
         file: PathBuf,
         /// The format: DIMACS `min`, which every flow solver reads.
         #[arg(long, required = true)]
         dimacs: bool,
-        /// As for `solve`.
+        /// Optimization mode, as for `solve`.
         #[arg(long, value_name = "MODE")]
         mode: Option<String>,
     },
-    /// Run a folder of cases and count which pass.
+    /// Run a directory of test vectors.
     Vectors {
-        /// The folder.
+        /// The directory.
         directory: PathBuf,
         /// Time limit per case, in seconds.
         #[arg(long, value_name = "S", default_value_t = 20)]

@@ -64,11 +64,11 @@ impl<'r, 'a> Layout<'r, 'a> {
         }
         if let Some(columns) = Columns::find(rows, &[CHANNEL]) {
             let line = rows.get(columns.header).map_or(1, |row| row.line);
-            let problem = "the header does not say in which unit the balances are";
+            let problem = "the header does not give the unit of the balances";
             return Err(TextError::at(
                 line,
                 problem,
-                "call the column balance_msat or balance_sat",
+                "name the column balance_msat or balance_sat",
             ));
         }
         // A title has no figures.
@@ -85,20 +85,20 @@ fn read(path: &Path, graph: &Graph, err: &mut dyn Write) -> Result<Vec<Option<u6
     let text = debal_text::read(path, BALANCES_MAX_BYTES).map_err(refused)?;
     if text.trim_start().starts_with('{') {
         let fix = "write a table with the columns channel and local_balance_sat";
-        return Err(refused(TextError::whole("this is JSON, and balances are a table", fix)));
+        return Err(refused(TextError::whole("expected a table of balances, found JSON", fix)));
     }
     let rows = debal_text::rows(&text).map_err(refused)?;
     let layout = Layout::of(&rows).map_err(refused)?;
     let place: BTreeMap<_, _> =
         (0usize..).zip(&graph.channels).map(|(index, channel)| (channel.id, index)).collect();
     if layout.rows.is_empty() {
-        let fix = "write a channel id and what its first node holds in msat on each line";
-        return Err(refused(TextError::whole("the file lists no channel", fix)));
+        let fix = "write a channel id and its first node's balance in msat on each line";
+        return Err(refused(TextError::whole("the file lists no channels", fix)));
     }
     let mut held = vec![None; graph.channels.len()];
     for row in layout.rows {
         let wrong = |problem: String| {
-            let fix = "write a channel of the graph and what its first node holds in msat";
+            let fix = "write a channel id from the graph and its first node's balance in msat";
             refused(TextError::at(row.line, problem, fix))
         };
         layout.columns.check(row).map_err(refused)?;
@@ -114,19 +114,20 @@ fn read(path: &Path, graph: &Graph, err: &mut dyn Write) -> Result<Vec<Option<u6
             return Err(wrong(format!("the graph has no such channel ({shown})")));
         };
         let amount =
-            debal_text::whole(amount).map_err(|why| wrong(format!("no whole amount: {why}")))?;
+            debal_text::whole(amount).map_err(|why| wrong(format!("invalid amount: {why}")))?;
         let amount = amount.saturating_mul(layout.unit_msat);
         if amount > graph.channels[index].capacity_msat() {
             return Err(wrong(format!("{amount} msat is more than the channel's capacity")));
         }
         if held[index].replace(amount).is_some() {
-            return Err(wrong("a channel twice".to_owned()));
+            return Err(wrong("the channel is listed twice".to_owned()));
         }
     }
     if layout.unit_msat == 1 && looks_like_sat(graph, &held) {
         let _ = writeln!(
             err,
-            "{name}: read as msat, no balance is above 0.1 % of its channel; if they are sat,\nhead the columns channel and balance_sat"
+            "{name}: read as msat, no balance is above 0.1 % of its channel; if they are sat,\n\
+             name the columns channel and balance_sat"
         );
     }
     if Columns::find(&rows, &[CHANNEL, LOCAL]).is_some_and(|local| local == layout.columns) {
@@ -149,7 +150,7 @@ fn turn_to_first_ends(graph: &Graph, held: &mut [Option<u64>]) -> String {
     let shared: Vec<usize> =
         ends.filter(|end| named().all(|(it, _)| it.ends.contains(end))).collect();
     let [own] = shared[..] else {
-        return "local balances count as each channel's first node's: no one node is local"
+        return "no node is in all listed channels, so local balances apply to each first node"
             .to_owned();
     };
     for (channel, msat) in graph.channels.iter().zip(held).filter(|(it, _)| it.ends[0] != own) {

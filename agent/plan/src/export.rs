@@ -21,11 +21,11 @@ use crate::{Shown, read};
 pub fn dimacs(file: &Path, mode: Option<&str>) -> Result<Shown, Failure> {
     let problem = read_problem(&read::document(file)?, mode)?;
     if problem.mode == Mode::Earliest {
-        let message = "mode earliest minimises the longest chain: that is no sum over edges";
+        let message = "mode earliest minimises the longest chain, which is not a sum over edges";
         return Err(Failure::of(3, "not_linear", message));
     }
     let (charged, places) = charge_problem(&problem)
-        .ok_or_else(|| Failure::of(3, "invalid_network", "fees do not fit 128 bits"))?;
+        .ok_or_else(|| Failure::of(3, "invalid_network", "the fees overflow 128 bits"))?;
     let open = |(_, link): &(usize, &ChargedLink)| link.capacity > 0;
     let links: Vec<(usize, &ChargedLink)> = charged.links.iter().enumerate().filter(open).collect();
     let mut text = header(&problem, places, &links);
@@ -51,14 +51,14 @@ fn header(problem: &Problem, places: u32, links: &[(usize, &ChargedLink)]) -> St
         problem.mode.name()
     );
     if matches!(problem.mode, Mode::CheapestThenFastest | Mode::FastestThenCheapest) {
-        text += "c only the first figure of the mode: what comes then only breaks ties\n";
+        text += "c only the mode's first objective: the second only breaks ties\n";
     }
     text += &if charges == 0 {
         "c identical: this minimum-cost flow is the problem\n".to_owned()
     } else {
         format!(
             "c relaxation: without its charges and minimums ({charges} arcs) the problem is this\n\
-             c minimum-cost flow, so its optimum is only a bound; with these lines it is whole:\n\
+             c minimum-cost flow, so its optimum is only a bound; these lines complete it:\n\
              c   charge ARC FIXED MIN (using the arc costs FIXED, it carries 0 or at least MIN)\n"
         )
     };

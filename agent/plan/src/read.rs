@@ -19,8 +19,7 @@ pub fn document(path: &Path) -> Result<Value, Failure> {
         Some([only]) => Ok(only.clone()),
         Some(cases) => {
             let (shown, count) = (path.display(), cases.len());
-            let message =
-                format!("{shown}: it holds {count} cases, one is expected; see `vectors`");
+            let message = format!("{shown}: expected one case, found {count}; see `vectors`");
             let mut failure = Failure::of(3, "invalid_document", message);
             failure.blame = vec![Value::table([("field", Value::text("cases"))])];
             Err(failure)

@@ -34,7 +34,7 @@ pub fn schedule(file: &Path, json: bool) -> Result<Shown, Failure> {
         text += &format!("{:>4}  {id:<12} {waits}\n", step + 1);
     }
     if schedule.deadlock {
-        text += "deadlock: at some point nothing more can be paid for; do not execute this\n";
+        text += "deadlock: some moves can never be funded; do not execute this schedule\n";
     }
     Shown::done(text)
 }
@@ -83,7 +83,7 @@ pub fn ordered(value: &Value) -> Result<(Schedule, Vec<String>), InputError> {
     }
     let (mut moves, mut ids) = (Vec::new(), Vec::new());
     let list = value.get("moves").and_then(Value::as_list);
-    let list = list.ok_or_else(|| InputError::network("moves", "a list is expected here"))?;
+    let list = list.ok_or_else(|| InputError::network("moves", "expected a list"))?;
     for (index, entry) in list.iter().enumerate() {
         let (id, found) = read_move(entry, index, &network)?;
         moves.push(found);
@@ -99,9 +99,10 @@ fn read_move(entry: &Value, index: usize, network: &Network) -> Result<(String, 
     let at = format!("moves[{index}]");
     let text = |key: &str| entry.get(key).and_then(Value::as_text).unwrap_or_default();
     let id = text("id").to_owned();
-    let number = id.strip_prefix('e').and_then(|digits| digits.parse().ok()).ok_or_else(|| {
-        InputError::network(format!("{at}.id"), "an edge id is e followed by its number")
-    })?;
+    let number = id
+        .strip_prefix('e')
+        .and_then(|digits| digits.parse().ok())
+        .ok_or_else(|| InputError::network(format!("{at}.id"), "expected an edge id such as e7"))?;
     let place = |key: &str| {
         network.place(text(key)).ok_or_else(|| InputError::UnknownPlace {
             field: format!("{at}.{key}"),

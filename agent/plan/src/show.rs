@@ -149,7 +149,7 @@ fn summary(plan: &Plan, fees: &Fees) -> String {
     let (objective, figure) = match plan.mode {
         _ if by_cost && added => (fees.defined, "fees"),
         Mode::Cheapest | Mode::CheapestThenFastest => (plan.objective, "fees"),
-        Mode::Fastest | Mode::FastestThenCheapest => (plan.objective, "seconds in all"),
+        Mode::Fastest | Mode::FastestThenCheapest => (plan.objective, "seconds in total"),
         Mode::Earliest => (plan.objective, "seconds on the longest chain"),
     };
     let proof = if plan.proven_optimal {
@@ -157,7 +157,7 @@ fn summary(plan: &Plan, fees: &Fees) -> String {
     } else {
         let (bound, gap) = (plan.bound, gap(plan));
         let of = if by_cost && added { plan.objective.to_string() } else { "it".to_owned() };
-        format!("not proven optimal: no plan is below {bound}, so at most {gap} of {of} is lost")
+        format!("not proven optimal: no plan is below {bound}, so the gap is at most {gap} of {of}")
     };
     let duration = plan.duration_sec.map_or_else(String::new, |d| format!(", done after {d} s"));
     let mut text = format!(
@@ -168,8 +168,8 @@ fn summary(plan: &Plan, fees: &Fees) -> String {
     );
     if added {
         text += &format!(
-            "automatic links between leaves and hubs count {} more, 1 a unit ({} in all); define \
-             them in the file to say what they really cost\n",
+            "automatic links between leaves and hubs add {}, at 1 per unit ({} in total); define \
+             them in the file to set their real fees\n",
             fees.automatic, plan.cost
         );
     }

@@ -22,9 +22,8 @@ pub fn solve(given: &Solve, json: bool, err: &mut dyn Write) -> Result<Shown, Fa
     let mut problem = read_problem(&value, given.mode.as_deref())?;
     for edge in &given.off {
         let number = edge.strip_prefix('e').and_then(|digits| digits.parse().ok());
-        let number = number.ok_or_else(|| {
-            InputError::network(edge.as_str(), "an edge id is e followed by its number, such as e7")
-        })?;
+        let number = number
+            .ok_or_else(|| InputError::network(edge.as_str(), "expected an edge id such as e7"))?;
         problem.network.switch_off(number)?;
     }
     let tells = std::io::stderr().is_terminal();
@@ -66,7 +65,7 @@ pub fn verify(
     let after = read_after(&plan)?;
     let said = plan.get("objective_exact").and_then(Value::as_text);
     let said = said.map(|text| {
-        Decimal::parse(text).ok_or_else(|| InputError::amount("objective_exact", "no number"))
+        Decimal::parse(text).ok_or_else(|| InputError::amount("objective_exact", "not a number"))
     });
     let found = check(&problem, &steps, after.as_deref(), said.transpose()?);
     let objective = found.map_err(|refusal| Failure::of(3, "refused", refusal.to_string()))?;
@@ -82,8 +81,10 @@ pub fn verify(
     } else {
         let mode = problem.mode.name();
         let proof = match bound {
-            Some(bound) if bound == objective => "its prices prove that none is better".to_owned(),
-            Some(bound) => format!("its prices prove that none is below {bound}"),
+            Some(bound) if bound == objective => {
+                "its certificate proves that it is optimal".to_owned()
+            }
+            Some(bound) => format!("its certificate proves a lower bound of {bound}"),
             None => "it has no certificate".to_owned(),
         };
         format!("valid: {} steps reach the targets; {mode}: {objective}; {proof}\n", steps.len())
@@ -101,7 +102,8 @@ fn proven_bound(
     };
     let price = |place: &Place| prices.get(&place.id)?.as_text().and_then(Decimal::parse);
     let potentials: Option<Vec<Decimal>> = problem.network.places().iter().map(price).collect();
-    let wrong = || Failure::of(3, "refused", "certificate.potentials: one number for each place");
+    let wrong =
+        || Failure::of(3, "refused", "certificate.potentials: expected one number per place");
     let certificate = Certificate { potentials: potentials.ok_or_else(wrong)? };
     let Some(bound) = certificate.bound(problem) else { return Ok(None) };
     // No prices prove a bound above a plan that is there: that would be a fault of ours.
@@ -112,7 +114,8 @@ fn proven_bound(
     }
     let said = plan.get("certificate").and_then(|found| found.get("bound_exact"));
     if said.and_then(Value::as_text).and_then(Decimal::parse).is_some_and(|said| said != bound) {
-        let message = format!("for this problem the certificate proves {bound}, not what it says");
+        let message =
+            format!("the certificate proves {bound} for this problem, not the stated bound");
         return Err(Failure::of(3, "refused", message));
     }
     Ok(Some(bound))
@@ -121,7 +124,7 @@ fn proven_bound(
 /// The steps of a plan.
 pub fn read_steps(plan: &Value, problem: &Problem) -> Result<Vec<Step>, InputError> {
     let list = plan.get("steps").and_then(Value::as_list);
-    let list = list.ok_or_else(|| InputError::network("steps", "a list is expected here"))?;
+    let list = list.ok_or_else(|| InputError::network("steps", "expected a list"))?;
     let mut steps = Vec::with_capacity(list.len());
     for (number, entry) in list.iter().enumerate() {
         let at = |key: &str| format!("steps[{number}].{key}");
@@ -152,5 +155,5 @@ pub fn read_after(plan: &Value) -> Result<Option<Vec<Vec<u32>>>, InputError> {
     };
     let list = |value: &Value| value.as_list()?.iter().map(number).collect::<Option<Vec<u32>>>();
     let found: Option<Vec<Vec<u32>>> = lists.iter().map(list).collect();
-    found.map(Some).ok_or_else(|| InputError::network("after", "lists of step numbers"))
+    found.map(Some).ok_or_else(|| InputError::network("after", "expected lists of step numbers"))
 }

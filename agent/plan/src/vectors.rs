@@ -33,7 +33,7 @@ pub fn run(directory: &Path, seconds: u64, json: bool) -> Result<Shown, Failure>
     files.retain(|path| path.extension().is_some_and(|ending| ending == "json"));
     files.sort();
     if files.is_empty() {
-        let message = format!("{} holds no .json file", directory.display());
+        let message = format!("no .json files found in {}", directory.display());
         return Err(Failure::of(3, "unreadable", message));
     }
     let mut tallies = Vec::new();
@@ -98,7 +98,7 @@ fn run_file(path: &Path, seconds: u64) -> Tally {
     let mut failures = Vec::new();
     for case in &cases {
         if let Err(reason) = run_case(case, seconds) {
-            let name = case.get("name").and_then(Value::as_text).unwrap_or("a case without name");
+            let name = case.get("name").and_then(Value::as_text).unwrap_or("a case has no name");
             failures.push(format!("{name}: {reason}"));
         }
     }
@@ -110,14 +110,14 @@ fn cases_of(path: &Path) -> Result<Vec<Value>, Failure> {
     let value = read::whole(path)?;
     let cases = value.get("cases").and_then(Value::as_list).map(<[Value]>::to_vec);
     cases.ok_or_else(|| {
-        let message = format!("{}: it has no list of cases", path.display());
+        let message = format!("{}: the list of cases is missing", path.display());
         Failure::of(3, "invalid_document", message)
     })
 }
 
 /// One case; what differs, if anything does.
 fn run_case(case: &Value, seconds: u64) -> Result<(), String> {
-    let expect = case.get("expect").ok_or("it expects nothing")?;
+    let expect = case.get("expect").ok_or("the case has no expected result")?;
     if case.get("moves").is_some() {
         return order_case(case, expect);
     }
@@ -135,7 +135,7 @@ fn order_case(case: &Value, expect: &Value) -> Result<(), String> {
             && found.get(key) != Some(wanted)
         {
             let found = found.get(key).unwrap_or(&Value::Null);
-            return Err(format!("{key} is {found}, not {wanted}"));
+            return Err(format!("{key} is {found}, expected {wanted}"));
         }
     }
     Ok(())
@@ -147,7 +147,7 @@ fn graph_case(case: &Value, wanted: &Value) -> Result<(), String> {
     let network = network.map_err(|error| error.to_string())?;
     let edges = (0u32..).zip(network.edges()).map(|(number, edge)| edge_json(number, edge));
     let found = Value::List(edges.collect());
-    if same(&found, wanted) { Ok(()) } else { Err(format!("edges are {found}, not {wanted}")) }
+    if same(&found, wanted) { Ok(()) } else { Err(format!("edges are {found}, expected {wanted}")) }
 }
 
 fn edge_json(number: u32, edge: &Edge) -> Value {
@@ -195,24 +195,24 @@ fn plan_case(case: &Value, expect: &Value, seconds: u64) -> Result<(), String> {
             let found = failure::detail(&diagnosis, &problem.network);
             return match expect.get("detail") {
                 Some(wanted) if !same(&found, wanted) => {
-                    Err(format!("detail is {found}, not {wanted}"))
+                    Err(format!("detail is {found}, expected {wanted}"))
                 }
                 _ => Ok(()),
             };
         }
     };
     if let Some(kind) = wanted {
-        return Err(format!("it has a plan; expected was {kind}"));
+        return Err(format!("found a plan, expected {kind}"));
     }
     verify(&problem, &plan.steps, Some(&plan.after), Some(plan.objective))
         .map_err(|refusal| refusal.to_string())?;
     let exact = expect.get("objective_exact").and_then(Value::as_text).and_then(Decimal::parse);
     if exact.is_some_and(|exact| exact != plan.objective) {
         let exact = exact.unwrap_or_default();
-        return Err(format!("objective is {}, not {exact}", plan.objective));
+        return Err(format!("objective is {}, expected {exact}", plan.objective));
     }
     if !plan.proven_optimal {
-        return Err(format!("right, but not proven within {seconds} s"));
+        return Err(format!("correct, but not proven within {seconds} s"));
     }
     expected_steps(expect, &problem.network, &problem, &plan)
 }
@@ -242,7 +242,7 @@ fn expected_steps(
 fn refused(kind: &str, message: &str, wanted: Option<&str>) -> Result<(), String> {
     match wanted {
         Some(wanted) if wanted == kind => Ok(()),
-        Some(wanted) => Err(format!("refused as {kind}, not {wanted}: {message}")),
-        None => Err(format!("refused as {kind}: {message}")),
+        Some(wanted) => Err(format!("rejected as {kind}, expected {wanted}: {message}")),
+        None => Err(format!("rejected as {kind}: {message}")),
     }
 }

@@ -94,9 +94,9 @@ fn balances_of_a_file_are_used_and_channels_without_one_left_out() {
     assert_eq!(with_file.get("channels_in_graph"), Some(&Value::number(21)));
     for (wrong, words) in [
         ("1x2x3 5\n".to_owned(), "line 1: the graph has no such channel"),
-        (format!("{} x\n", known[0].id), "no whole amount"),
+        (format!("{} x\n", known[0].id), "invalid amount"),
         (format!("{} {}\n", known[0].id, u64::MAX), "more than the channel's capacity"),
-        (format!("{0} 1\n{0} 1\n", known[0].id), "line 2: a channel twice"),
+        (format!("{0} 1\n{0} 1\n", known[0].id), "line 2: the channel is listed twice"),
     ] {
         std::fs::write(&file, wrong).unwrap();
         let (code, out, err) = run(&["circulate", PIECE, "--json", "--balances", &name]);

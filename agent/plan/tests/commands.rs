@@ -170,8 +170,8 @@ fn a_changed_plan_is_refused() {
     let file = files.write("p.json", PROBLEM);
     let plan = solved(&["solve", &file, "--mode", "fastest", "--json"]).to_string();
     for (old, new, reason) in [
-        ("\"amount\":\"100\"", "\"amount\":\"99\"", "holds"),
-        ("\"objective_exact\":\"32\"", "\"objective_exact\":\"31\"", "the plan says 31"),
+        ("\"amount\":\"100\"", "\"amount\":\"99\"", "has only"),
+        ("\"objective_exact\":\"32\"", "\"objective_exact\":\"31\"", "the plan states 31"),
         ("\"edge\":\"e5\"", "\"edge\":\"e4\"", "above its capacity"),
     ] {
         let changed = files.write("plan.json", &plan.replacen(old, new, 1));
@@ -225,7 +225,7 @@ fn a_broken_file_of_vectors_is_named_and_the_others_are_run() {
     let lines: Vec<&str> = out.lines().collect();
     assert!(lines[0].starts_with("a.json") && lines[0].contains("not run: "), "{out}");
     assert!(lines[0].contains("line 1, column 12"), "{out}");
-    assert!(lines[1].contains("it has no list of cases"), "{out}");
+    assert!(lines[1].contains("the list of cases is missing"), "{out}");
     assert!(lines[2].ends_with("1 of 1 pass"), "{out}");
     assert_eq!(lines[3], "1 passed, 0 failed, 2 files not run");
     // One case of a file can be solved as it stands, several cannot.
@@ -234,7 +234,7 @@ fn a_broken_file_of_vectors_is_named_and_the_others_are_run() {
     let two = files.write("d.json", &format!("{{\"cases\":[{case},{case}]}}"));
     let (code, _, err) = command(&["solve", &two]);
     assert_eq!(code, 3);
-    assert!(err.contains("it holds 2 cases, one is expected"), "{err}");
+    assert!(err.contains("expected one case, found 2"), "{err}");
 }
 
 #[test]

@@ -146,7 +146,7 @@ fn charges_stand_in_comments_and_the_rest_is_called_a_relaxation() {
     }
     let (code, _, err) = command(&["export", &file, "--dimacs", "--mode", "earliest"]);
     assert_eq!(code, 3);
-    assert!(err.contains("no sum over edges"), "{err}");
+    assert!(err.contains("not a sum over edges"), "{err}");
 }
 
 #[test]

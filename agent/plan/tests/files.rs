@@ -103,7 +103,7 @@ fn unknown_capacities_are_told_and_the_path_found() {
     let file = files.write("graph.json", graph(&FOUR, &edges));
     let (found, err) = paths(&file, &[]);
     assert_eq!(found, [("11000".to_owned(), 1)]);
-    assert!(err.starts_with("2 channels name no capacity"), "{err}");
+    assert!(err.starts_with("2 channels have no capacity"), "{err}");
 }
 
 #[test]
@@ -119,7 +119,7 @@ fn a_name_that_fits_two_nodes_in_any_way_is_refused() {
     assert_eq!(code, 3);
     assert!(err.contains("there is 1 (2, ") && err.contains("2 (x, "), "{err}");
     // Digits with a zero in front are the start of a key: all of them here.
-    assert!(to("0200").2.contains("6 nodes are called"), "{}", to("0200").2);
+    assert!(to("0200").2.contains("6 nodes are named"), "{}", to("0200").2);
     assert_eq!(to("beef").0, 0);
     assert_eq!(to(&key(3).to_uppercase()).0, 0);
 }
@@ -145,7 +145,7 @@ fn a_way_out_and_straight_back_is_no_cycle_unless_asked_for_and_marked_as_a_path
     let words = [&circle[..], &["--last", "2x1x0", "--amount-msat", "100000000"]].concat();
     let (code, out, _) = command(&words);
     assert_eq!(code, 0);
-    assert!(out.contains("by 1x1x0 2x1x0") && out.contains("straight back"), "{out}");
+    assert!(out.contains("by 1x1x0 2x1x0") && out.contains("two-hop loop"), "{out}");
 }
 
 #[test]
@@ -160,9 +160,9 @@ fn channels_without_a_balance_are_counted_and_their_part_told() {
     let held = files.write("held", "1x1x0 900000000\n3x1x0 900000000\n");
     let (code, out, _) = command(&["circulate", &file, "--balances", &held]);
     assert_eq!(code, 0);
-    assert!(out.contains("3 of 3 channels usable both ways"), "{out}");
-    assert!(out.contains("1 of these 3 have no balance in the file and take no part"), "{out}");
-    assert!(out.contains("no cycle closes"), "{out}");
+    assert!(out.contains("3 of 3 channels usable in both directions"), "{out}");
+    assert!(out.contains("1 of these 3 have no balance in the file and are excluded"), "{out}");
+    assert!(out.contains("no cycle is possible"), "{out}");
 }
 
 #[test]
@@ -194,8 +194,8 @@ fn balances_are_read_from_whatever_a_spreadsheet_saves() {
         assert!(!whole || found == plain, "{text}");
     }
     for (text, words) in [
-        ("channel,balance\n1x1x0,900000\n", "line 1: the header does not say in which unit"),
-        ("1x1x0,900,000,000\n", "line 1: 4 cells under 2 columns"),
+        ("channel,balance\n1x1x0,900000\n", "line 1: the header does not give the unit"),
+        ("1x1x0,900,000,000\n", "line 1: the row has 4 cells, but there are 2 columns"),
         ("1x1x0,900.000\n", "may be 900000 or a fraction"),
         ("1.0995E+12,900000000\n", "a spreadsheet has rounded it"),
     ] {
@@ -240,7 +240,7 @@ fn fees_are_those_of_defined_links_and_automatic_ones_stand_apart() {
     let (code, out, err) = command(&["solve", &files.write("p.json", text)]);
     assert_eq!(code, 0, "{err}");
     assert!(out.contains("cheapest: 1000000 fees; proven optimal"), "{out}");
-    assert!(out.contains("links between leaves and hubs count 20000000000 more"), "{out}");
+    assert!(out.contains("links between leaves and hubs add 20000000000"), "{out}");
 }
 
 #[test]

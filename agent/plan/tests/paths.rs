@@ -131,11 +131,15 @@ fn why(found: &Value) -> String {
 fn no_path_says_which_limit_closes_every_way() {
     let small = Small::new();
     for (words, reason, said) in [
-        ("--from 0 --to 4 --amount-msat 1000", "disconnected", "different parts"),
+        ("--from 0 --to 4 --amount-msat 1000", "disconnected", "different components"),
         ("--from 0 --to 3 --amount-msat 900000001", "capacity", "at most 900000000 msat"),
         ("--from 4 --to 5 --amount-msat 999", "minimum", "minimum HTLC is 1000 msat or more"),
         ("--from 0 --to 3 --amount-msat 9 --max-hops 1", "hops", "shortest route has 2 hops"),
-        ("--from 0 --to 3 --amount-msat 9 --max-fee-msat 4", "fee", "costs 5 msat, 4 are allowed"),
+        (
+            "--from 0 --to 3 --amount-msat 9 --max-fee-msat 4",
+            "fee",
+            "costs 5 msat, above the limit of 4",
+        ),
         ("--from 0 --to 3 --amount-msat 899999999 --last 0x0x2", "limits", "fees of later hops"),
     ] {
         let (code, found, err) = small.run(words);
@@ -149,10 +153,10 @@ fn no_path_says_which_limit_closes_every_way() {
 fn a_node_that_is_not_there_or_not_one_is_named() {
     let small = Small::new();
     for (name, kind, said) in [
-        ("Mallory", "unknown_node", "no node is called \"Mallory\" (numbers go from 0 to 5)"),
+        ("Mallory", "unknown_node", "no node is named \"Mallory\" (node numbers are 0 to 5)"),
         ("aro", "unknown_node", "there is 2 (Carol, 03ac00000000)"),
-        ("6", "unknown_node", "numbers go from 0 to 5"),
-        ("EVE", "ambiguous_node", "2 nodes are called \"EVE\"; there is 4 (Eve"),
+        ("6", "unknown_node", "node numbers are 0 to 5"),
+        ("EVE", "ambiguous_node", "2 nodes are named \"EVE\"; there is 4 (Eve"),
     ] {
         let (code, found, err) = small.run(&format!("--from {name} --to 3 --amount-msat 1"));
         let error = found.get("error").unwrap();

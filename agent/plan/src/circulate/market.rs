@@ -60,7 +60,7 @@ impl Market {
         }
         let usable = graph.channels.iter().filter(|channel| channel.enabled_both_ways()).count();
         if channels.is_empty() {
-            let message = "no channel is enabled both ways and has a balance";
+            let message = "no channel is enabled in both directions and has a balance";
             return Err(Failure::of(3, "invalid_graph", message));
         }
         let nodes = graph.nodes.len() as u32;

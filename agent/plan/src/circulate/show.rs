@@ -69,11 +69,11 @@ fn moves(market: &Market, found: &Found) -> [Vec<i128>; 2] {
 pub fn text(market: &Market, given: &Circulate, found: &Found) -> String {
     let channels = market.channels.len();
     let weigh = match given.weigh {
-        Weigh::Skew => "worth: skew, all of a channel's capacity counts 10^9 msat",
-        Weigh::Coins => "worth: coins, every msat nearer to its target counts one",
+        Weigh::Skew => "objective: skew; each channel's capacity is normalized to 10^9 msat",
+        Weigh::Coins => "objective: coins; each msat closer to a target counts as one",
     };
     let mut text = format!(
-        "{} nodes, {} of {} channels usable both ways\nbalances {}, seed {}\n",
+        "{} nodes, {} of {} channels usable in both directions\nbalances {}, seed {}\n",
         market.nodes, market.usable, market.all_channels, given.balances, given.seed
     );
     text += &taking_part(market);
@@ -92,7 +92,7 @@ pub fn text(market: &Market, given: &Circulate, found: &Found) -> String {
     text += &totals(given, found);
     match peak_memory_kib() {
         Some(kib) => text + &format!("  {:<24}{:>12.1} MiB\n", "peak memory", kib as f64 / 1024.0),
-        None => text + &format!("  {:<24}{:>12}\n", "peak memory", "not known here"),
+        None => text + &format!("  {:<24}{:>12}\n", "peak memory", "unavailable"),
     }
 }
 
@@ -101,18 +101,18 @@ fn taking_part(market: &Market) -> String {
     let (all, without) = (market.usable, market.usable - market.channels.len());
     let mut text = String::new();
     if without > 0 {
-        text += &format!("{without} of these {all} have no balance in the file and take no part\n");
+        text += &format!("{without} of these {all} have no balance in the file and are excluded\n");
     }
     if !market.closes {
         let rest = if without > 0 { "the others" } else { "they" };
-        text += &format!("no cycle closes: {rest} form no loop of three nodes or more\n");
+        text += &format!("no cycle is possible: {rest} form no loop of three or more nodes\n");
     }
     text
 }
 
 /// How long each stage took, by the clock and on the core.
 fn stages(found: &Found) -> String {
-    let mut text = format!("  {:<24}{:>12}{:>14}\n", "stage, seconds", "clock", "on the core");
+    let mut text = format!("  {:<24}{:>12}{:>14}\n", "stage, seconds", "clock", "CPU");
     let (mut wall, mut core) = (0.0, Some(0.0));
     let shown = |core: Option<f64>| core.map_or("-".to_owned(), |core| format!("{core:.3}"));
     for stage in &found.stages {
@@ -123,7 +123,7 @@ fn stages(found: &Found) -> String {
             core = core.zip(ran).map(|(sum, ran)| sum + ran);
         }
     }
-    text + &format!("  {:<24}{wall:>12.3}{:>14}\n", "all but read", shown(core))
+    text + &format!("  {:<24}{wall:>12.3}{:>14}\n", "total without reading", shown(core))
 }
 
 fn totals(given: &Circulate, found: &Found) -> String {
@@ -139,9 +139,9 @@ fn totals(given: &Circulate, found: &Found) -> String {
     let mut row = |name: &str, value: i128| {
         text += &format!("  {name:<24}{:>26} msat  {:>8.4} %\n", whole(value), percent(value));
     };
-    row("cut from the optimum", plan.cut_value);
+    row("split from the optimum", plan.cut_value);
     row("plan", plan.value);
-    row("what the caps cost", plan.loss());
+    row("lost to the limits", plan.loss());
     row("gap to the bound", found.gap);
     let hops: usize = plan.cycles.iter().map(|cycle| cycle.directions.len()).sum();
     let amount: u128 = plan.cycles.iter().map(|cycle| u128::from(cycle.amount_msat)).sum();
@@ -151,10 +151,10 @@ fn totals(given: &Circulate, found: &Found) -> String {
         "cycles",
         plan.cycles.len(),
         "hops on average",
-        "each at least",
+        "minimum amount",
         given.min_amount
     );
-    text += &format!("  {:<24}{:>12.3} BTC\n", "around cycles", amount as f64 / 1e11);
+    text += &format!("  {:<24}{:>12.3} BTC\n", "total cycle amount", amount as f64 / 1e11);
     let end =
         if plan.exhausted { "none" } else { "possibly: the effort or cycle limit was reached" };
     text + &format!("  {:<24}{end:>12}\n", "short cycles left")

@@ -279,13 +279,13 @@ fn outer(
         failure
     };
     let Ok(id) = given.parse() else {
-        return Err(wrong(format!("{given:?} is not a channel id; 800000x4x0 is one")));
+        return Err(wrong(format!("{given:?} is not a channel id such as 800000x4x0")));
     };
     let number = topology.channels.iter().position(|channel| channel.id == id);
     let number = number.ok_or_else(|| wrong(format!("the graph has no channel {given:?}")))? as u32;
     let arcs = [2 * number, 2 * number + 1];
     let found = arcs.into_iter().find(|&arc| touches(&graph.arcs()[arc as usize]));
-    let elsewhere = || wrong(format!("channel {given} is not one of that node's"));
+    let elsewhere = || wrong(format!("channel {given} does not belong to that node"));
     found.map(Some).ok_or_else(elsewhere)
 }
 

@@ -39,14 +39,14 @@ pub fn node(graph: &Graph, option: &str, given: &str) -> Result<u32, Failure> {
         [] => {}
         [one] => return Ok(*one),
         several => {
-            let reason = format!("{} nodes are called {given:?}", several.len());
+            let reason = format!("{} nodes are named {given:?}", several.len());
             return Err(failure("ambiguous_node", option, &reason, graph, several));
         }
     }
     let near = fitting(graph, &|node: &Node| {
         !small.is_empty() && node.alias.to_lowercase().contains(&small)
     });
-    let reason = format!("no node is called {given:?} (numbers go from 0 to {})", count - 1);
+    let reason = format!("no node is named {given:?} (node numbers are 0 to {})", count - 1);
     Err(failure("unknown_node", option, &reason, graph, &near))
 }
 
@@ -66,7 +66,7 @@ fn failure(kind: &'static str, option: &str, reason: &str, graph: &Graph, near: 
         let more = if near.len() > NAMED_MAX { " and others" } else { "" };
         message += &format!("; there is {}{more}", names.join(", "));
         if kind == "ambiguous_node" {
-            message += "; name it by its public key";
+            message += "; use its public key";
         }
     }
     let mut failure = Failure::of(3, kind, message);

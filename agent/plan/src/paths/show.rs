@@ -21,8 +21,8 @@ pub fn text(roads: &Roads, given: &Paths, found: &Found) -> String {
         given.amount_msat, roads.from, roads.to
     );
     text += &match &given.balances {
-        None => "balances: none known, any balance of a channel equally likely\n".to_owned(),
-        Some(name) => format!("balances: {name}, seed {}; channels without one: any\n", given.seed),
+        None => "balances: unknown, assumed to be uniformly distributed\n".to_owned(),
+        Some(name) => format!("balances: {name}, seed {}; uniform where unknown\n", given.seed),
     };
     if found.max_fee_msat < u64::MAX {
         text += &format!("fees: at most {} msat\n", found.max_fee_msat);
@@ -48,7 +48,7 @@ pub fn text(roads: &Roads, given: &Paths, found: &Found) -> String {
 /// What the list is and whether it is all.
 fn closing(given: &Paths, found: &Found) -> String {
     let what = if given.front {
-        "none of these beats another in fee, lock time and probability at once"
+        "the Pareto front of fee, timelock and success probability"
     } else {
         "the cheapest paths"
     };
@@ -70,8 +70,8 @@ fn route(roads: &Roads, ranked: &Ranked) -> String {
     let channels = hops.iter().map(|hop| format!(" {}", roads.channel(hop.arc).id));
     text += &wrapped("by".to_owned(), channels);
     if roads.comes_straight_back(&ranked.path) {
-        text += "      out and straight back: the peer may return it over the channel it came by,\n\
-                 \x20     and then the fee is paid and nothing moves\n";
+        text += "      two-hop loop: the peer may forward it over the incoming channel,\n\x20     \
+                 and then the fee is paid and nothing moves\n";
     }
     text
 }

@@ -41,7 +41,7 @@ impl Why<'_> {
         let pays =
             |arc: u32, amount: u64| small(arc, self.query.amount_msat) && held(arc) >= amount;
         if self.fewest_hops(&|_| true).is_none() {
-            let text = "no path connects them: they are in different parts of the graph";
+            let text = "the nodes are in different components of the graph";
             return failure("disconnected", text.to_owned(), None);
         }
         if self.fewest_hops(&open).is_none() {
@@ -51,8 +51,8 @@ impl Why<'_> {
         if self.fewest_hops(&|arc| fits(arc, amount)).is_none() {
             let most = self.most(&|arc| room(&arcs[arc as usize]), &fits);
             let text = format!(
-                "no capacity: one path carries at most {most} msat, {amount} were requested; pay \
-                 in parts"
+                "insufficient capacity: a single path carries at most {most} msat, {amount} were \
+                 requested; split the payment"
             );
             return failure("capacity", text, Some(("most_msat", most)));
         }
@@ -70,14 +70,14 @@ impl Why<'_> {
             None => {
                 let most = self.most(&held, &pays);
                 let text = format!(
-                    "the known balances let at most {most} msat through on one path, \
-                     {amount} were requested"
+                    "insufficient balance: a single path carries at most {most} msat, {amount} \
+                     were requested"
                 );
                 failure("balances", text, Some(("most_msat", most)))
             }
             Some(hops) if hops > self.query.max_hops => {
                 let most = self.query.max_hops;
-                let text = format!("the shortest route has {hops} hops, {most} are allowed");
+                let text = format!("the shortest route has {hops} hops, above the limit of {most}");
                 failure("hops", text, Some(("fewest_hops", u64::from(hops))))
             }
             Some(_) => self.fees(),
@@ -92,12 +92,12 @@ impl Why<'_> {
         match cheapest {
             Some(fee) => {
                 let most = self.query.max_fee_msat;
-                let text = format!("the cheapest path costs {fee} msat, {most} are allowed");
+                let text = format!("the cheapest path costs {fee} msat, above the limit of {most}");
                 failure("fee", text, Some(("least_fee_msat", fee)))
             }
             None => {
-                let text = "the amount alone would pass, but with the fees of later hops, or \
-                            within the hops allowed, a channel on every route rejects it";
+                let text = "no route within the hop limit can carry the amount plus the fees of \
+                            later hops";
                 failure("limits", text.to_owned(), None)
             }
         }

@@ -107,7 +107,7 @@ pub enum ChargeError {
         nodes: u64,
     },
     /// Costs times amounts do not fit 128 bits.
-    #[error("costs times amounts do not fit 128 bits")]
+    #[error("costs times amounts overflow 128 bits")]
     Range,
 }
 

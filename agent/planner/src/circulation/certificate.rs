@@ -13,7 +13,7 @@ use crate::score::Score;
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum CertificateError {
     /// A list is not as long as it must be.
-    #[error("{list} has {found} entries, not {wanted}")]
+    #[error("{list} has {found} entries, expected {wanted}")]
     Length {
         /// Which list: `scores`, `flows` or `potentials`.
         list: &'static str,
@@ -23,7 +23,7 @@ pub enum CertificateError {
         found: usize,
     },
     /// An arc names a node that does not exist.
-    #[error("arc {arc} names node {node}, which does not exist")]
+    #[error("arc {arc} refers to unknown node {node}")]
     NodeOutOfRange {
         /// The arc.
         arc: u32,
@@ -37,7 +37,7 @@ pub enum CertificateError {
         arc: u32,
     },
     /// An arc could carry more and each msat more would gain.
-    #[error("arc {arc} has room left and would gain {gain_ppm} ppm")]
+    #[error("arc {arc} has spare capacity and would gain {gain_ppm} ppm")]
     Underused {
         /// The arc.
         arc: u32,
@@ -53,7 +53,7 @@ pub enum CertificateError {
         loss_ppm: i128,
     },
     /// The bound does not fit 128 bits.
-    #[error("the bound leaves 128 bits at arc {arc}")]
+    #[error("the bound overflows 128 bits at arc {arc}")]
     BoundRange {
         /// The arc.
         arc: u32,

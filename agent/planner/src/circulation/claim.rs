@@ -48,19 +48,22 @@ pub enum ClaimError {
     #[error(transparent)]
     Certificate(#[from] CertificateError),
     /// A cycle names somebody who published nothing.
-    #[error("cycle {cycle} names somebody who published nothing")]
+    #[error("cycle {cycle} includes a node that published no summary")]
     Stranger {
         /// The cycle.
         cycle: usize,
     },
     /// A cycle of nothing, or with fewer than two hops.
-    #[error("cycle {cycle} moves nothing")]
+    #[error("cycle {cycle} has a zero amount")]
     Empty {
         /// The cycle.
         cycle: usize,
     },
     /// A hop over a channel direction that nobody published.
-    #[error("cycle {cycle} moves over channel {label} from {} to {}", .hop.tail, .hop.head, label = .hop.label)]
+    #[error(
+        "cycle {cycle} uses channel {label} from {} to {}, which was not offered",
+        .hop.tail, .hop.head, label = .hop.label
+    )]
     Unpublished {
         /// The cycle.
         cycle: usize,
@@ -68,7 +71,7 @@ pub enum ClaimError {
         hop: Move,
     },
     /// A hop that does not start where the one before ends.
-    #[error("cycle {cycle} breaks before node {}", .hop.tail)]
+    #[error("cycle {cycle} is not connected at node {}", .hop.tail)]
     Broken {
         /// The cycle.
         cycle: usize,
@@ -84,7 +87,10 @@ pub enum ClaimError {
         node: u32,
     },
     /// The cycles together move more over a direction than was published.
-    #[error("more moves over channel {} from {} to {} than was published", .hop.label, .hop.tail, .hop.head)]
+    #[error(
+        "the flow on channel {} from {} to {} exceeds the published offer",
+        .hop.label, .hop.tail, .hop.head
+    )]
     OverCapacity {
         /// The direction.
         hop: Move,
@@ -112,15 +118,15 @@ impl ClaimError {
     #[must_use]
     pub const fn name(&self) -> &'static str {
         match self {
-            Self::Certificate(_) => "its prices do not fit the summaries",
-            Self::Stranger { .. } => "a cycle names somebody who published nothing",
-            Self::Empty { .. } => "a cycle moves nothing",
-            Self::Unpublished { .. } => "a cycle moves where nothing was offered",
-            Self::Broken { .. } => "a cycle breaks",
+            Self::Certificate(_) => "its prices do not match the summaries",
+            Self::Stranger { .. } => "a cycle includes a node that published no summary",
+            Self::Empty { .. } => "a cycle has a zero amount",
+            Self::Unpublished { .. } => "a cycle uses a channel that was not offered",
+            Self::Broken { .. } => "a cycle is not connected",
             Self::NodeTwice { .. } => "a cycle visits a node twice",
             Self::OverCapacity { .. } => "its cycles move more than was offered",
-            Self::Value { .. } => "its cycles are worth something else",
-            Self::Bound { .. } => "its prices prove something else",
+            Self::Value { .. } => "its cycles do not have the stated value",
+            Self::Bound { .. } => "its prices do not prove the stated bound",
         }
     }
 }

@@ -114,7 +114,7 @@ pub enum Error {
         value_ppm: i64,
     },
     /// An arc from a node to itself: no channel does that.
-    #[error("arc {arc} joins node {node} to itself")]
+    #[error("arc {arc} connects node {node} to itself")]
     SelfLoop {
         /// The arc.
         arc: u32,

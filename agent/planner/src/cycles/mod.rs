@@ -71,7 +71,7 @@ pub enum CycleError {
         flows: usize,
     },
     /// An arc names a node that does not exist.
-    #[error("arc {arc} names node {node}, which does not exist")]
+    #[error("arc {arc} refers to unknown node {node}")]
     NodeOutOfRange {
         /// The arc.
         arc: u32,
@@ -79,14 +79,14 @@ pub enum CycleError {
         node: u32,
     },
     /// A node does not send on what it receives: this is no circulation.
-    #[error("node {node} does not send what it receives")]
+    #[error("flow is not conserved at node {node}")]
     NotConserved {
         /// The node.
         node: u32,
     },
     /// What is left over is worth more than 128 bits say; no plan of [`crate::circulation::solve`]
     /// gets there.
-    #[error("the value of the leftover does not fit 128 bits")]
+    #[error("the value of the remaining flow overflows 128 bits")]
     ValueRange,
 }
 

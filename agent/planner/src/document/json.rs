@@ -15,12 +15,12 @@ use super::{DEPTH_MAX, DOCUMENT_MAX_BYTES, SyntaxError, Value};
 pub fn parse_json(text: &str) -> Result<Value, SyntaxError> {
     let mut reader = Reader { text, at: 0 };
     if text.len() > DOCUMENT_MAX_BYTES {
-        return Err(reader.error("the document is too long"));
+        return Err(reader.error("the document is too large"));
     }
     let value = reader.value(0)?;
     reader.skip_space();
     if reader.at < text.len() {
-        return Err(reader.error("something follows the document"));
+        return Err(reader.error("unexpected text after the document"));
     }
     Ok(value)
 }
@@ -55,7 +55,7 @@ impl Reader<'_> {
 
     fn value(&mut self, depth: usize) -> Result<Value, SyntaxError> {
         if depth > DEPTH_MAX {
-            return Err(self.error("nested too deep"));
+            return Err(self.error("nested too deeply"));
         }
         self.skip_space();
         match self.peek() {
@@ -82,7 +82,7 @@ impl Reader<'_> {
                 return Ok(value);
             }
         }
-        Err(self.error("a value is expected here"))
+        Err(self.error("expected a value"))
     }
 
     fn number(&mut self) -> Result<Value, SyntaxError> {
@@ -96,7 +96,7 @@ impl Reader<'_> {
         let whole = self.at;
         self.digits()?;
         if bytes[whole] == b'0' && self.at > whole + 1 {
-            return Err(SyntaxError::at(self.text, whole, "a number starts with a needless zero"));
+            return Err(SyntaxError::at(self.text, whole, "a number has a leading zero"));
         }
         if self.peek() == Some(b'.') {
             self.at += 1;
@@ -115,7 +115,7 @@ impl Reader<'_> {
         while matches!(self.peek(), Some(b'0'..=b'9')) {
             self.at += 1;
         }
-        if self.at == start { Err(self.error("a digit is expected here")) } else { Ok(()) }
+        if self.at == start { Err(self.error("expected a digit")) } else { Ok(()) }
     }
 
     fn list(&mut self, depth: usize) -> Result<Value, SyntaxError> {
@@ -130,7 +130,7 @@ impl Reader<'_> {
                 return Ok(Value::List(values));
             }
             if !self.take(b',') {
-                return Err(self.error("a comma or ] is expected here"));
+                return Err(self.error("expected a comma or ]"));
             }
         }
     }
@@ -144,21 +144,21 @@ impl Reader<'_> {
         loop {
             self.skip_space();
             if self.peek() != Some(b'"') {
-                return Err(self.error("a key in quotes is expected here"));
+                return Err(self.error("expected a quoted key"));
             }
             let key = self.string()?;
             if !seen.insert(key.clone()) {
-                return Err(self.error(&format!("the key {key:?} stands here a second time")));
+                return Err(self.error(&format!("duplicate key {key:?}")));
             }
             if !self.take(b':') {
-                return Err(self.error("a colon is expected here"));
+                return Err(self.error("expected a colon"));
             }
             entries.push((key, self.value(depth + 1)?));
             if self.take(b'}') {
                 return Ok(Value::Table(entries));
             }
             if !self.take(b',') {
-                return Err(self.error("a comma or } is expected here"));
+                return Err(self.error("expected a comma or }"));
             }
         }
     }
@@ -169,7 +169,7 @@ impl Reader<'_> {
         loop {
             let rest = self.text.get(self.at..).unwrap_or_default();
             let Some(next) = rest.chars().next() else {
-                return Err(self.error("the string does not end"));
+                return Err(self.error("unterminated string"));
             };
             self.at += next.len_utf8();
             match next {
@@ -183,7 +183,7 @@ impl Reader<'_> {
 
     fn escape(&mut self) -> Result<char, SyntaxError> {
         let Some(kind) = self.peek() else {
-            return Err(self.error("the string does not end"));
+            return Err(self.error("unterminated string"));
         };
         self.at += 1;
         Ok(match kind {
@@ -196,7 +196,7 @@ impl Reader<'_> {
             b'r' => '\r',
             b't' => '\t',
             b'u' => return self.code_point(),
-            _ => return Err(self.error("no such escape")),
+            _ => return Err(self.error("invalid escape sequence")),
         })
     }
 
@@ -206,16 +206,16 @@ impl Reader<'_> {
         if (0xd800..0xdc00).contains(&first) {
             let rest = self.text.as_bytes().get(self.at..).unwrap_or_default();
             if !rest.starts_with(b"\\u") {
-                return Err(self.error("half a character"));
+                return Err(self.error("unpaired surrogate in an escape sequence"));
             }
             self.at += 2;
             let second = self.code_unit()?;
             if !(0xdc00..0xe000).contains(&second) {
-                return Err(self.error("half a character"));
+                return Err(self.error("unpaired surrogate in an escape sequence"));
             }
             code = 0x10000 + ((first - 0xd800) << 10) + (second - 0xdc00);
         }
-        char::from_u32(code).ok_or_else(|| self.error("half a character"))
+        char::from_u32(code).ok_or_else(|| self.error("unpaired surrogate in an escape sequence"))
     }
 
     fn code_unit(&mut self) -> Result<u32, SyntaxError> {
@@ -224,7 +224,9 @@ impl Reader<'_> {
         let digits = std::str::from_utf8(digits).ok().filter(|_| hex);
         let code = digits.and_then(|d| u32::from_str_radix(d, 16).ok());
         self.at += 4;
-        code.ok_or_else(|| SyntaxError::at(self.text, self.at - 4, "four hexadecimal digits"))
+        code.ok_or_else(|| {
+            SyntaxError::at(self.text, self.at - 4, "expected four hexadecimal digits")
+        })
     }
 }
 

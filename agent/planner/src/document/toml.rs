@@ -12,7 +12,7 @@ use super::{DEPTH_MAX, DOCUMENT_MAX_BYTES, SyntaxError, Value};
 /// A [`SyntaxError`] with line and column; also for dates and for nesting too deep.
 pub fn parse_toml(text: &str) -> Result<Value, SyntaxError> {
     if text.len() > DOCUMENT_MAX_BYTES {
-        return Err(SyntaxError::at(text, 0, "the document is too long"));
+        return Err(SyntaxError::at(text, 0, "the document is too large"));
     }
     let table = DeTable::parse(text).map_err(|error| {
         let start = error.span().map_or(0, |span| span.start);
@@ -35,17 +35,17 @@ fn table_value(text: &str, table: &DeTable<'_>, depth: usize) -> Result<Value, S
 
 fn value(text: &str, from: &DeValue<'_>, at: usize, depth: usize) -> Result<Value, SyntaxError> {
     if depth > DEPTH_MAX {
-        return Err(SyntaxError::at(text, at, "nested too deep"));
+        return Err(SyntaxError::at(text, at, "nested too deeply"));
     }
     Ok(match from {
         DeValue::String(inner) => Value::Text(inner.to_string()),
         DeValue::Integer(inner) if inner.radix() == 10 => number(inner.as_str()),
         DeValue::Integer(_) => {
-            return Err(SyntaxError::at(text, at, "numbers are written with decimal digits"));
+            return Err(SyntaxError::at(text, at, "numbers must be decimal"));
         }
         DeValue::Float(inner) => number(inner.as_str()),
         DeValue::Boolean(inner) => Value::Bool(*inner),
-        DeValue::Datetime(_) => return Err(SyntaxError::at(text, at, "no date is known here")),
+        DeValue::Datetime(_) => return Err(SyntaxError::at(text, at, "dates are not supported")),
         DeValue::Array(list) => {
             let mut values = Vec::with_capacity(list.len());
             for item in list.iter() {

@@ -32,8 +32,8 @@ impl NetworkDefinition {
                 return Err(InputError::network(
                     format!("network.edges[{number}]"),
                     format!(
-                        "a second link from {src:?} to {dest:?}, beside edges[{first}]; \
-                         parallel links need different tags"
+                        "duplicate link from {src:?} to {dest:?}, see edges[{first}]; parallel \
+                         links need different tags"
                     ),
                 ));
             }
@@ -50,7 +50,10 @@ impl NetworkDefinition {
                 return Err(InputError::network(field(), "a place needs a name"));
             }
             if index.insert(place.id.clone(), number).is_some() {
-                return Err(InputError::network(field(), format!("{:?} stands twice", place.id)));
+                return Err(InputError::network(
+                    field(),
+                    format!("{:?} is listed twice", place.id),
+                ));
             }
         }
         Ok(index)
@@ -61,7 +64,7 @@ impl NetworkDefinition {
             let Some(hub) = &place.hub else { return Ok(number) };
             let field = || format!("network.nodes[{number}].hub");
             let Some(&found) = index.get(hub) else {
-                let reason = format!("there is no place {hub:?}{}", nearest(hub, index.keys()));
+                let reason = format!("unknown place {hub:?}{}", nearest(hub, index.keys()));
                 return Err(InputError::network(field(), reason));
             };
             if self.places[found as usize].hub.is_some() {
@@ -104,13 +107,13 @@ fn check_link(
     let find = |name: &str, id: &String| {
         let found = index.get(id).copied();
         found.ok_or_else(|| {
-            let reason = format!("there is no place {id:?}{}", nearest(id, index.keys()));
+            let reason = format!("unknown place {id:?}{}", nearest(id, index.keys()));
             InputError::network(field(name), reason)
         })
     };
     let (tail, head) = (find("src", &link.src)?, find("dest", &link.dest)?);
     if tail == head {
-        let reason = format!("the link leads from {:?} to itself", link.src);
+        let reason = format!("the link connects {:?} to itself", link.src);
         return Err(InputError::network(field("dest"), reason));
     }
     let fees = [
@@ -120,7 +123,7 @@ fn check_link(
     ];
     for (name, value) in fees {
         if value.is_negative() {
-            return Err(InputError::network(field(name), format!("{value} is below zero")));
+            return Err(InputError::network(field(name), format!("{value} is negative")));
         }
     }
     if link.transfer_limit == Some(0) {

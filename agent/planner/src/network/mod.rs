@@ -184,8 +184,8 @@ pub enum InputError {
     },
     /// Surplus and deficit differ.
     #[error(
-        "target: the targets ask for {wanted} in all, the places that have one hold {held}: \
-         {} too {}",
+        "target: the targets add up to {wanted}, but the places with a target hold {held}: {} too \
+         {}",
         .wanted.abs_diff(*.held),
         if .wanted > .held { "little" } else { "much" }
     )]

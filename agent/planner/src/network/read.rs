@@ -53,7 +53,7 @@ fn read_link(value: &Value, number: usize) -> Result<Link, InputError> {
     let at = format!("network.edges[{number}]");
     known_keys(value, &at, &EDGE_KEYS)?;
     let variable_fee = decimal(value, &at, "variable_fee")?.ok_or_else(|| {
-        InputError::network(format!("{at}.variable_fee"), "it is missing; 0 is no fee")
+        InputError::network(format!("{at}.variable_fee"), "it is missing; use 0 for no fee")
     })?;
     let limit = |name: &str| match present(value, name) {
         Some(given) => amount(given, &format!("{at}.{name}"))
@@ -63,7 +63,7 @@ fn read_link(value: &Value, number: usize) -> Result<Link, InputError> {
     };
     let tags = match present(value, "tags") {
         Some(tags) => text_list(tags).ok_or_else(|| {
-            InputError::network(format!("{at}.tags"), "tags are a list of strings")
+            InputError::network(format!("{at}.tags"), "expected a list of strings")
         })?,
         None => Vec::new(),
     };
@@ -95,7 +95,7 @@ fn reason_of(error: &InputError) -> String {
 /// [`InputError::Amount`] for anything else, and above 2^63 - 1.
 pub fn amount(value: &Value, field: &str) -> Result<u64, InputError> {
     let (Value::Text(text) | Value::Number(text)) = value else {
-        return Err(InputError::amount(field, "an amount is a string of digits"));
+        return Err(InputError::amount(field, "expected an amount as a string of digits"));
     };
     if text.is_empty() {
         return Err(InputError::amount(field, "the amount is empty"));
@@ -103,7 +103,7 @@ pub fn amount(value: &Value, field: &str) -> Result<u64, InputError> {
     let shown: String = text.chars().take(40).collect();
     if let Some(rest) = text.strip_prefix('-') {
         let digits = !rest.is_empty() && rest.bytes().all(|b| b.is_ascii_digit());
-        let reason = if digits { "is below zero" } else { "is not a whole number" };
+        let reason = if digits { "is negative" } else { "is not a whole number" };
         return Err(InputError::amount(field, format!("{shown:?} {reason}")));
     }
     if !text.bytes().all(|b| b.is_ascii_digit()) {
@@ -117,16 +117,13 @@ pub fn amount(value: &Value, field: &str) -> Result<u64, InputError> {
 /// Refuses keys that mean nothing.
 pub(crate) fn known_keys(value: &Value, at: &str, known: &[&str]) -> Result<(), InputError> {
     let Some(entries) = value.as_table() else {
-        return Err(InputError::network(at, "a table is expected here"));
+        return Err(InputError::network(at, "expected a table"));
     };
     for (key, _) in entries {
         if !known.contains(&key.as_str()) {
             let names: Vec<String> = known.iter().map(|k| (*k).to_owned()).collect();
             let hint = nearest(key, names.iter());
-            return Err(InputError::network(
-                format!("{at}.{key}"),
-                format!("no such key is known here{hint}"),
-            ));
+            return Err(InputError::network(format!("{at}.{key}"), format!("unknown key{hint}")));
         }
     }
     Ok(())
@@ -144,30 +141,30 @@ pub fn text_list(value: &Value) -> Option<Vec<String>> {
 
 fn list<'a>(value: &'a Value, at: &str, key: &str) -> Result<&'a [Value], InputError> {
     let found = value.get(key).and_then(Value::as_list);
-    found.ok_or_else(|| InputError::network(format!("{at}.{key}"), "a list is expected here"))
+    found.ok_or_else(|| InputError::network(format!("{at}.{key}"), "expected a list"))
 }
 
 fn truth(value: &Value, at: &str, key: &str) -> Result<Option<bool>, InputError> {
     match present(value, key) {
         None => Ok(None),
         Some(Value::Bool(truth)) => Ok(Some(*truth)),
-        Some(_) => Err(InputError::network(format!("{at}.{key}"), "true or false is expected")),
+        Some(_) => Err(InputError::network(format!("{at}.{key}"), "expected true or false")),
     }
 }
 
 fn required_text(value: &Value, at: &str, key: &str) -> Result<String, InputError> {
     let found = value.get(key).and_then(Value::as_text).map(str::to_owned);
-    found.ok_or_else(|| InputError::network(format!("{at}.{key}"), "a name is expected here"))
+    found.ok_or_else(|| InputError::network(format!("{at}.{key}"), "expected a name"))
 }
 
 fn decimal(value: &Value, at: &str, key: &str) -> Result<Option<Decimal>, InputError> {
     let Some(found) = present(value, key) else { return Ok(None) };
     let field = || format!("{at}.{key}");
     let (Value::Number(text) | Value::Text(text)) = found else {
-        return Err(InputError::network(field(), "a number is expected here"));
+        return Err(InputError::network(field(), "expected a number"));
     };
     let shown: String = text.chars().take(40).collect();
     let number = Decimal::parse(text);
-    let reason = || format!("{shown:?} is not a number of at most 18 places");
+    let reason = || format!("{shown:?} is not a number with at most 18 decimal places");
     Ok(Some(number.ok_or_else(|| InputError::network(field(), reason()))?))
 }

@@ -242,13 +242,13 @@ pub enum PathError {
     #[error("the amount is zero")]
     ZeroAmount,
     /// `k` is zero or above [`MAX_PATHS`].
-    #[error("{k} paths asked for; 1 to {MAX_PATHS} can be")]
+    #[error("the number of paths must be 1 to {MAX_PATHS}, not {k}")]
     PathsRange {
         /// The paths asked for.
         k: usize,
     },
     /// `max_hops` is zero or above [`MAX_HOPS`].
-    #[error("{max_hops} hops allowed; 1 to {MAX_HOPS} can be")]
+    #[error("the hop limit must be 1 to {MAX_HOPS}, not {max_hops}")]
     HopsRange {
         /// The hops asked for.
         max_hops: u32,
@@ -270,10 +270,10 @@ pub enum PathError {
         times: usize,
     },
     /// Source and target are one node, and the two outer arcs are not both named.
-    #[error("a circular payment must name the arc it leaves by and the arc it returns by")]
+    #[error("a circular payment needs a first and a last arc")]
     CircularNeedsArcs,
     /// The first arc does not leave the source, or the last does not enter the target.
-    #[error("arc {arc} does not touch the end of the path it is named for")]
+    #[error("arc {arc} is not connected to that end of the path")]
     ArcElsewhere {
         /// The arc.
         arc: u32,

@@ -282,10 +282,7 @@ fn words(problem: &Problem, found: &Diagnosis) -> String {
     };
     let mut parts = vec![format!("{} of {} cannot be placed", found.shortfall, total(problem))];
     if !found.stranded_sources.is_empty() {
-        parts.push(format!(
-            "nothing that needs funds can be reached from {}",
-            names(&found.stranded_sources)
-        ));
+        parts.push(format!("no deficit is reachable from {}", names(&found.stranded_sources)));
     }
     if !found.unreachable_sinks.is_empty() {
         parts.push(format!("no surplus reaches {}", names(&found.unreachable_sinks)));
@@ -293,19 +290,21 @@ fn words(problem: &Problem, found: &Diagnosis) -> String {
     if !found.minimums.is_empty() {
         let one = |&number: &u32| {
             let minimum = network.edges()[number as usize].link.min_amount;
-            format!("{} moves at least {minimum}", edge(number))
+            format!("{} has a minimum of {minimum}", edge(number))
         };
         let list = first_of(found.minimums.iter().map(one).collect());
-        parts.push(format!("the reason is the minimum: {list}"));
+        parts.push(format!("caused by minimum amounts: {list}"));
     }
     if found.unexamined > 0 {
         let (count, all) = (found.unexamined, found.minimums.len());
-        parts.push(format!("{count} of these {all} minimums not examined, they may be innocent"));
+        parts.push(format!(
+            "{count} of these {all} minimums were not examined and may not be the cause"
+        ));
     }
     if !found.raises.is_empty() {
         let one = |raise: &Raise| match (raise.off, raise.by) {
-            (true, 0) => format!("switch on {}", edge(raise.edge)),
-            (true, by) => format!("switch on {} and raise it by {by}", edge(raise.edge)),
+            (true, 0) => format!("enable {}", edge(raise.edge)),
+            (true, by) => format!("enable {} and raise it by {by}", edge(raise.edge)),
             (false, by) => format!("raise {} by {by}", edge(raise.edge)),
         };
         parts.push(first_of(found.raises.iter().map(one).collect()));

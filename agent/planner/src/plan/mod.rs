@@ -59,7 +59,7 @@ impl Mode {
         let names: Vec<&str> = Mode::ALL.iter().map(|(known, _)| *known).collect();
         let shown: String = name.chars().take(40).collect();
         found.map(|(_, mode)| *mode).ok_or(InputError::Mode {
-            given: format!("{shown:?} is none"),
+            given: format!("{shown:?} is unknown"),
             known: names.join(", "),
         })
     }
@@ -152,7 +152,7 @@ pub fn solve(
         Err(ChargeError::Stopped { .. }) => Err(PlanError::Stopped),
         Err(ChargeError::Range) => Err(PlanError::Input(InputError::network(
             "network.edges",
-            "fees or times times amounts do not fit 128 bits; use coarser decimals",
+            "fees or times multiplied by amounts overflow 128 bits; use fewer decimal places",
         ))),
         Ok(plan) => Ok(plan),
     }

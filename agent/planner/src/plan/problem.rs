@@ -69,12 +69,12 @@ impl Problem {
     ) -> Result<Problem, InputError> {
         let places = network.places().len();
         if current.len() != places || target.len() != places {
-            return Err(InputError::amount("current", "not one entry per place"));
+            return Err(InputError::amount("current", "expected one entry per place"));
         }
         let mut held: Vec<u128> = current.iter().map(|&c| u128::from(c)).collect();
         for transfer in &in_flight {
             let slot = held.get_mut(transfer.dest as usize);
-            let slot = slot.ok_or_else(|| InputError::amount("in_flight", "no such place"))?;
+            let slot = slot.ok_or_else(|| InputError::amount("in_flight", "unknown place"))?;
             *slot += u128::from(transfer.amount);
         }
         let (mut supplies, mut sent) = (Vec::with_capacity(places), 0u128);
@@ -101,7 +101,10 @@ impl Problem {
             return Err(InputError::Unbalanced { held: has, wanted: wants });
         }
         if sent > 2 * u128::from(AMOUNT_MAX) {
-            return Err(InputError::amount("current", format!("{sent} to move is above 2^62")));
+            return Err(InputError::amount(
+                "current",
+                format!("the total to move, {sent}, is above 2^62"),
+            ));
         }
         check_limits(&network, sent)?;
         Ok(Problem { network, current, target, in_flight, mode, supplies })
@@ -169,7 +172,7 @@ pub fn read_problem(value: &Value, mode: Option<&str>) -> Result<Problem, InputE
         && let Some((key, _)) = entries.iter().find(|(key, _)| !KEYS.contains(&key.as_str()))
     {
         let field = if key.is_empty() { "the empty key" } else { key };
-        return Err(InputError::network(field, "no such key is known in a problem"));
+        return Err(InputError::network(field, "unknown key in a problem"));
     }
     let named = match (mode, value.get("mode")) {
         (Some(mode), _) => mode,
@@ -192,9 +195,9 @@ fn amounts(value: &Value, key: &str, network: &Network) -> Result<Vec<Option<u64
     let mut found = vec![None; network.places().len()];
     let table = match value.get(key) {
         None | Some(Value::Null) => &[][..],
-        Some(table) => table.as_table().ok_or_else(|| {
-            InputError::amount(key, "a table of amounts by place is expected here")
-        })?,
+        Some(table) => table
+            .as_table()
+            .ok_or_else(|| InputError::amount(key, "expected a table of amounts by place"))?,
     };
     for (place, given) in table {
         let field = format!("{key}.{place}");
@@ -217,7 +220,7 @@ fn read_in_flight(value: &Value, network: &Network) -> Result<Vec<InFlight>, Inp
         None | Some(Value::Null) => return Ok(Vec::new()),
         Some(list) => list.as_list(),
     };
-    let list = list.ok_or_else(|| InputError::amount("in_flight", "a list is expected here"))?;
+    let list = list.ok_or_else(|| InputError::amount("in_flight", "expected a list"))?;
     let mut found = Vec::with_capacity(list.len());
     for (number, entry) in list.iter().enumerate() {
         let at = format!("in_flight[{number}]");
@@ -232,7 +235,10 @@ fn read_in_flight(value: &Value, network: &Network) -> Result<Vec<InFlight>, Inp
             Some(_) => None,
         };
         let remaining_sec = remaining.filter(|r| !r.is_negative()).ok_or_else(|| {
-            InputError::amount(format!("{at}.remaining_sec"), "seconds, not below zero")
+            InputError::amount(
+                format!("{at}.remaining_sec"),
+                "expected a non-negative number of seconds",
+            )
         })?;
         found.push(InFlight { dest, amount: moved, remaining_sec });
     }

@@ -136,7 +136,7 @@ fn minimums_that_are_to_blame_are_found_among_very_many() {
     let edges: Vec<String> = (0..600).map(|n| tagged(n, "A", "B", 20)).collect();
     let found = refused(&edges);
     assert!(found.unexamined > 0 && found.minimums.len() == 600);
-    let said = format!("{} of these 600 minimums not examined", found.unexamined);
+    let said = format!("{} of these 600 minimums were not examined", found.unexamined);
     assert!(found.message.contains(&said), "{}", found.message);
 }
 
@@ -147,7 +147,7 @@ fn an_edge_that_is_off_is_switched_on_and_raised_only_if_it_must_be() {
     let Err(PlanError::Infeasible(found)) = solve(&problem, &mut |_| true) else { panic!() };
     let raise = |edge, by| Raise { edge, by, off: true };
     assert_eq!(found.raises, [raise(0, 0), raise(1, 6)]);
-    let said = "switch on e0 (A to B), switch on e1 (B to C) and raise it by 6";
+    let said = "enable e0 (A to B), enable e1 (B to C) and raise it by 6";
     assert!(found.message.contains(said), "{}", found.message);
 }
 

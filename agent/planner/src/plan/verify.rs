@@ -38,7 +38,7 @@ pub enum Refusal {
         step: usize,
     },
     /// A step uses an edge that is switched off.
-    #[error("step {step}: edge e{edge} is switched off")]
+    #[error("step {step}: edge e{edge} is disabled")]
     Off {
         /// The step.
         step: usize,
@@ -76,7 +76,7 @@ pub enum Refusal {
         minimum: u64,
     },
     /// A step cannot be paid for when its turn comes.
-    #[error("step {step}: {place} holds {held} of the {amount} to move")]
+    #[error("step {step}: {place} has only {held} of the {amount} to move")]
     Unpayable {
         /// The step.
         step: usize,
@@ -96,19 +96,19 @@ pub enum Refusal {
         difference: i128,
     },
     /// A step waits for one that is not before it, or the lists are not as many as the steps.
-    #[error("step {step}: its list of earlier steps is wrong")]
+    #[error("step {step}: its list of dependencies is invalid")]
     WrongAfter {
         /// The step.
         step: usize,
     },
     /// Flow goes in a circle.
-    #[error("funds go in a circle over edge e{edge}")]
+    #[error("the plan has a cycle over edge e{edge}")]
     Circle {
         /// An edge of the circle.
         edge: u32,
     },
     /// The plan says it costs or takes something else than it does.
-    #[error("the plan says {said}, its steps make it {real}")]
+    #[error("the plan states {said}, but its steps add up to {real}")]
     WrongObjective {
         /// What the plan says.
         said: Decimal,
@@ -116,7 +116,7 @@ pub enum Refusal {
         real: Decimal,
     },
     /// Sums do not fit.
-    #[error("the sums of the plan do not fit 128 bits")]
+    #[error("the plan's totals overflow 128 bits")]
     Range,
 }
 

@@ -75,7 +75,7 @@ impl Precision {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum PriceError {
     /// An arc names a node that does not exist, or joins a node to itself.
-    #[error("arc {arc} does not join two different nodes of {nodes}")]
+    #[error("arc {arc} does not connect two different nodes of {nodes}")]
     Ends {
         /// The arc.
         arc: u32,

@@ -90,7 +90,7 @@ pub struct Cut {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum SolveError {
     /// There are more nodes and arcs together than a 32-bit index names.
-    #[error("{nodes} nodes and {arcs} arcs are more than 32-bit indices can name")]
+    #[error("{nodes} nodes and {arcs} arcs are too many for 32-bit indices")]
     TooLarge {
         /// Nodes given.
         nodes: u32,
@@ -106,7 +106,7 @@ pub enum SolveError {
         given: usize,
     },
     /// An arc starts or ends at a node that does not exist.
-    #[error("arc {arc} names node {node}, which does not exist")]
+    #[error("arc {arc} refers to unknown node {node}")]
     NodeOutOfRange {
         /// The arc.
         arc: u32,
@@ -130,7 +130,7 @@ pub enum SolveError {
         capacity: i64,
     },
     /// A cost too large for this many nodes; see [`MAX_COST_SPAN`].
-    #[error("arc {arc} has cost {cost}: times the number of nodes it is above 2^60")]
+    #[error("arc {arc} has cost {cost}, which exceeds 2^60 when multiplied by the number of nodes")]
     CostRange {
         /// The arc.
         arc: u32,
@@ -138,7 +138,7 @@ pub enum SolveError {
         cost: i64,
     },
     /// A supply above [`MAX_CAPACITY`], or all of them together above [`MAX_TOTAL_SUPPLY`].
-    #[error("supply {supply} of node {node} is over range, alone or with those before it")]
+    #[error("supply {supply} of node {node} is out of range, by itself or in the running total")]
     SupplyRange {
         /// The node.
         node: u32,
@@ -152,7 +152,7 @@ pub enum SolveError {
         excess: i128,
     },
     /// The sum of `|cost| * capacity` does not fit 128 bits.
-    #[error("costs times capacities do not fit 128 bits at arc {arc}")]
+    #[error("costs times capacities overflow 128 bits at arc {arc}")]
     ObjectiveRange {
         /// The arc at which the sum left the range.
         arc: u32,

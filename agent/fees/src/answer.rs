@@ -264,7 +264,7 @@ pub(crate) fn would_refuse(
 ) -> Option<Refused> {
     let node = &state.node;
     if let Some(how) = channel.switches.reject_update {
-        let why = "the recorded node refuses every update of this channel".to_owned();
+        let why = "the recorded node rejects all updates of this channel".to_owned();
         return Some(Refused { how, property: None, why });
     }
     let refused =
@@ -283,12 +283,12 @@ pub(crate) fn would_refuse(
         && !node.accept_positive_inbound_fees
         && let Some((property, fee)) = inbound.into_iter().find(|(_, fee)| *fee > 0)
     {
-        let why = format!("{} {fee} is above zero, which it does not accept", property.name());
+        let why = format!("{} {fee} is positive, which the node does not accept", property.name());
         return refused(property, why);
     }
     let fees = [(Property::Fee, update.fee_ppm), (Property::BaseFee, update.base_fee_msat)];
     if let Some((property, fee)) = fees.into_iter().find(|(_, fee)| *fee < 0) {
-        return refused(property, format!("{} {fee} is below zero", property.name()));
+        return refused(property, format!("{} {fee} is negative", property.name()));
     }
     let current = &channel.local_policy;
     let smallest = update.min_htlc_msat.unwrap_or(current.min_htlc_msat.into());
@@ -297,9 +297,9 @@ pub(crate) fn would_refuse(
         largest => largest,
     };
     let (property, why) = if largest < 0 {
-        (Property::MaxHtlc, format!("max_htlc_msat {largest} is below zero"))
+        (Property::MaxHtlc, format!("max_htlc_msat {largest} is negative"))
     } else {
-        let carries = "the most that the channel forwards at once";
+        let carries = "the channel's maximum HTLC";
         (Property::MinHtlc, format!("min_htlc_msat {smallest} is above {largest}, {carries}"))
     };
     let how = Refusal::FailedUpdate;

@@ -101,7 +101,7 @@ pub(crate) fn drop_lacking(
     ];
     for (name, asked) in fees {
         if let Some(asked) = asked {
-            unsupported.push(format!("{name} {asked}: this node has no inbound fees"));
+            unsupported.push(format!("{name} {asked}: this node does not support inbound fees"));
         }
     }
     None

@@ -317,7 +317,7 @@ impl Test {
                 let operand = match (&text, kind) {
                     (Ok(text), Some(kind)) => Operand::read(kind, text, entry, files),
                     (Err(fault), _) => Err(fault.clone()),
-                    (_, None) => Err(Fault::new(&entry.place, "no such criterion")),
+                    (_, None) => Err(Fault::new(&entry.place, "unknown criterion")),
                 };
                 let text = text.unwrap_or_default();
                 let key = entry.key.clone();
@@ -346,16 +346,16 @@ fn space(name: &str, dialect: Dialect) -> Option<Space> {
 pub(crate) fn unknown_key(entry: &Entry) -> Fault {
     if Definition::of(&entry.key).is_some() {
         let message = format!(
-            "{} is not charge-lnd's, and nothing else in this file is; write '# dialect: debal' \
-             on a line of its own to have it evaluated",
+            "{} is a DEBAL extension, but this file is read as charge-lnd's; add the line '# \
+             dialect: debal' to enable it",
             entry.key
         );
         return Fault::new(&entry.place, message);
     }
     let near = meant(&entry.key);
     let old = OLD_NAMES.iter().any(|(old, _)| *old == entry.key);
-    let why = if old { ", though charge-lnd's first README calls it so" } else { "" };
-    Fault::new(&entry.place, format!("{} is no criterion{why}", entry.key)).near(near)
+    let why = if old { ", although charge-lnd's first README lists it" } else { "" };
+    Fault::new(&entry.place, format!("{} is not a criterion{why}", entry.key)).near(near)
 }
 
 /// What criteria were called elsewhere: in charge-lnd's first README, in lnflow.

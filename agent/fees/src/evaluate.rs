@@ -157,7 +157,7 @@ fn settle(
     decision.notes = proposal.notes;
     let mut target = proposal.target;
     if channel.switches.absent_from_graph {
-        let message = "the graph does not know the channel, so its policy cannot be compared";
+        let message = "the channel is not in the graph, so its policy cannot be compared";
         let fault = Fault::new(&section.place, message);
         decision.error = Some(ChannelError { kind: ErrorKind::NoChannelInfo, fault });
         decision.target = Some(target);
@@ -218,7 +218,7 @@ fn known(named: &Named, work: &Work<'_>, warnings: &mut Vec<Warning>) -> Result<
         warn(warnings, Warning::UnknownStrategy);
         let names = Strategy::ALL.iter().map(|strategy| strategy.name());
         let place = work.collected.get(Property::Strategy).map(|setting| &setting.place);
-        let message = format!("there is no strategy '{}'", named.name);
+        let message = format!("unknown strategy '{}'", named.name);
         Fault::new(place.unwrap_or(work.place), message)
             .near(crate::names::nearest(&named.name, names))
     })

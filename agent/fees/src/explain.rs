@@ -40,10 +40,10 @@ pub struct Step {
 pub fn explain(rules: &Rules, decision: &Decision) -> Explanation {
     let mut explanation = along(rules, &decision.trail);
     explanation.notes = decision.notes.clone();
-    let unsupported = decision.unsupported.iter().map(|what| format!("left out: {what}"));
+    let unsupported = decision.unsupported.iter().map(|what| format!("not applied: {what}"));
     explanation.notes.extend(unsupported);
     if let Some(error) = &decision.error {
-        explanation.notes.push(format!("left alone: {}", error.fault));
+        explanation.notes.push(format!("skipped: {}", error.fault));
     }
     explanation
 }
@@ -98,16 +98,18 @@ fn shown(section: &Section, matched: bool, why: String) -> Step {
 fn words(section: &Section, verdict: &Verdict) -> (bool, String) {
     let name = |test: u32| section.tests.get(index_of(test)).map_or("", |test| test.name.as_str());
     match verdict {
-        Verdict::Passed => (true, "matches and continues: it is not final".to_owned()),
+        Verdict::Passed => {
+            (true, "matches; evaluation continues because it is not final".to_owned())
+        }
         Verdict::Ended if &*section.name == "default" => {
-            (true, "applies: no other section did".to_owned())
+            (true, "applies because no other section matched".to_owned())
         }
         Verdict::Ended => (true, "matches and ends the evaluation".to_owned()),
         Verdict::Unmet { test, unmet } => (false, unmet_words(section, *test, *unmet)),
         Verdict::UnknownSpace { test } => {
-            (false, format!("never matches: there is no namespace '{}'", name(*test)))
+            (false, format!("never matches: unknown namespace '{}'", name(*test)))
         }
-        Verdict::Failed(fault) => (false, format!("cannot be judged: {fault}")),
+        Verdict::Failed(fault) => (false, format!("cannot be evaluated: {fault}")),
     }
 }
 

@@ -31,7 +31,7 @@ pub struct Flags {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FlagError {
     /// There is no such flag.
-    #[error("charge-lnd has no flag {0}")]
+    #[error("unknown charge-lnd flag {0}")]
     Unknown(String),
     /// A flag that needs a value stands last.
     #[error("{0} needs a value")]

@@ -116,7 +116,7 @@ pub(crate) fn parse(text: &str, file: &str) -> Result<Document, Fault> {
     let start = Place { file: Arc::clone(&file), line: 1, column: 1 };
     if text.len() > RULE_FILE_MAX_BYTES {
         let bound = RULE_FILE_MAX_BYTES >> 10;
-        return Err(Fault::new(&start, format!("the file is longer than {bound} KiB")));
+        return Err(Fault::new(&start, format!("the file is larger than {bound} KiB")));
     }
     let document = Document {
         defaults: Block::new("DEFAULT", start),
@@ -189,7 +189,7 @@ impl Reader {
         }
         if self.target == Target::None {
             let message = if text.starts_with('[') {
-                "the header is not closed"
+                "the section header has no closing ]"
             } else {
                 "text before the first [section]"
             };
@@ -240,11 +240,11 @@ impl Reader {
 
     fn option(&mut self, text: &str, place: Place) -> Result<(), Fault> {
         let Some(at) = text.find(['=', ':']) else {
-            return Err(Fault::new(&place, format!("'{text}' has no value: key = value")));
+            return Err(Fault::new(&place, format!("'{text}' has no value; expected key = value")));
         };
         let key = strip(&text[..at]).to_lowercase();
         if key.is_empty() {
-            return Err(Fault::new(&place, "a value without a key"));
+            return Err(Fault::new(&place, "the key before the value is missing"));
         }
         // The white space before the value counts when a comment starts right away.
         let (value, comment) = without_comment(&text[at + 1..]);

@@ -65,7 +65,7 @@ impl Scope<'_> {
         resolved.push_str(rest);
         if resolved.len() > VALUE_MAX_BYTES {
             let message =
-                format!("{} is too long once its references are followed", self.entry.key);
+                format!("{} is too long after its references are expanded", self.entry.key);
             return Err(self.fault(message));
         }
         Ok(())
@@ -76,7 +76,7 @@ impl Scope<'_> {
         if self.followed.get() > REFERENCES_MAX {
             return Err(self.fault(format!("{} has too many references", self.entry.key)));
         }
-        let unknown = || self.fault(format!("${{{path}}} refers to nothing"));
+        let unknown = || self.fault(format!("${{{path}}} is not defined"));
         let mut parts = path.split(':');
         let (block, key) = match (parts.next(), parts.next(), parts.next()) {
             (Some(key), None, _) => (self.block, key),
@@ -118,8 +118,8 @@ mod tests {
 
     #[test]
     fn broken_references_are_named() {
-        assert!(resolved("[a]\nk = ${no}\n", "k").unwrap_err().contains("refers to nothing"));
-        assert!(resolved("[a]\nk = ${b:no}\n", "k").unwrap_err().contains("refers to nothing"));
+        assert!(resolved("[a]\nk = ${no}\n", "k").unwrap_err().contains("is not defined"));
+        assert!(resolved("[a]\nk = ${b:no}\n", "k").unwrap_err().contains("is not defined"));
         assert!(resolved("[a]\nk = ${a:b:c}\n", "k").unwrap_err().contains("more than one"));
         assert!(resolved("[a]\nk = 5$\n", "k").unwrap_err().contains("unescaped $"));
         assert!(resolved("[a]\nk = ${k}\n", "k").unwrap_err().contains("circular"));

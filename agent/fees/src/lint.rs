@@ -162,7 +162,7 @@ fn strategy(section: &Section, rules: &Rules, found: &mut Findings) {
     let place = section.setting(Property::Strategy).map_or(&section.place, |it| &it.place);
     let Some(strategy) = named.strategy else {
         let names = Strategy::ALL.iter().map(|strategy| strategy.name());
-        let fault = Fault::new(place, format!("there is no strategy '{}'", named.name));
+        let fault = Fault::new(place, format!("unknown strategy '{}'", named.name));
         found.error(fault.near(nearest(&named.name, names)));
         return;
     };

@@ -340,7 +340,7 @@ pub struct Limit {
 #[derive(Debug, thiserror::Error)]
 pub enum StateError {
     /// It is no JSON of this shape.
-    #[error("not a state: {0}")]
+    #[error("invalid state file: {0}")]
     Json(#[from] serde_json::Error),
     /// More of something than the bound.
     #[error("the state has too many or too large {what}: {found}, at most {bound}")]

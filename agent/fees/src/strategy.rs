@@ -121,7 +121,9 @@ impl Work<'_> {
         let share = crate::number::truncate(ratio * usable as f64 * 1000.0).unwrap_or_default();
         if share == 0 && ratio > 0.0 {
             // To a node 0 means "as it is": sent, it would change nothing on every run.
-            notes.push("max_htlc_msat_ratio comes to 0, which cannot be set: as it is".to_owned());
+            notes.push(
+                "max_htlc_msat_ratio rounds to 0, which cannot be set; left unchanged".to_owned(),
+            );
             return Ok(None);
         }
         Ok(Some(match fixed {

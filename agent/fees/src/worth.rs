@@ -68,7 +68,7 @@ pub enum WorthError {
     #[error("the state has no channel {0}")]
     NoChannel(u64),
     /// Nothing is moved, or more than the channel holds.
-    #[error("{amount_msat} msat cannot move: the channel has {local_msat} of {capacity_msat} msat")]
+    #[error("cannot move {amount_msat} msat: the channel has {local_msat} of {capacity_msat} msat")]
     Amount {
         /// What was to move.
         amount_msat: i64,
@@ -78,7 +78,7 @@ pub enum WorthError {
         capacity_msat: i64,
     },
     /// The rules are in error for the channel.
-    #[error("the rules decide nothing for channel {chan_id}: {why}")]
+    #[error("the rules set no fee for channel {chan_id}: {why}")]
     Rules {
         /// The channel.
         chan_id: u64,
@@ -86,7 +86,7 @@ pub enum WorthError {
         why: String,
     },
     /// The look ahead is out of range.
-    #[error("a horizon of {0} hours; 1 to 8760 are possible")]
+    #[error("the horizon must be 1 to 8760 hours, not {0}")]
     Horizon(u32),
 }
 

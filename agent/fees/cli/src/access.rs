@@ -47,8 +47,8 @@ pub async fn connect_for(
     let warning = if excess.is_empty() {
         String::new()
     } else {
-        "warning: the macaroon allows more than is needed; `debal fees permissions` prints how to \
-         bake a small one\n"
+        "warning: the macaroon has more permissions than needed; see `debal fees permissions` for \
+         a minimal one\n"
             .to_owned()
     };
     let node = LndNode::connect(client, access.accept_positive_inbound).await;
@@ -66,7 +66,7 @@ pub fn breaker(access: &Access, notes: &mut String) -> Result<Option<Breaker>, F
     let breaker = breaker.map_err(|error| Failure::of(2, "usage", error.to_string()))?;
     if !breaker.is_local() {
         *notes += &format!(
-            "warning: the circuit breaker at {address} is reached without TLS; anyone on the network \
+            "warning: the circuit breaker at {address} does not use TLS; anyone on the network \
              path can read and change its limits\n"
         );
     }
@@ -100,7 +100,10 @@ pub fn history(memory: &Memory) -> Result<(Writer, FeeHistory), Failure> {
     let file = File::options().write(true).create(true).truncate(false).open(&name).map_err(io)?;
     if FileExt::try_lock(&file).is_err() {
         let path = memory.history.display();
-        let text = format!("another process uses the history {path}: a daemon? Stop it first");
+        let text = format!(
+            "the history {path} is in use by another process, probably the fee daemon; stop it \
+             first"
+        );
         return Err(Failure::of(1, "busy", text));
     }
     let opened = FeeHistory::open(&memory.history);
@@ -129,9 +132,9 @@ pub fn permissions(as_json: bool) -> Shown {
         format!("{}\n", json!({"bake_macaroon": bake, "create_rune": rune, "methods": methods}))
     } else {
         format!(
-            "LND:\n  {bake}\n  (`debal` finds the file in the working directory and in LND's own)\n\n\
-             Core Lightning (for commando or REST; whoever may open the socket \
-             needs no rune):\n  {rune}\n"
+            "LND:\n  {bake}\n  (`debal` finds the file in the working directory and in LND's \
+             directory)\n\n\
+             Core Lightning (for commando or REST; the RPC socket needs no rune):\n  {rune}\n"
         )
     };
     Shown { text, notes: String::new(), code: 0 }

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use clap::{ArgAction, Args as Group, Parser, Subcommand, ValueEnum};
 
-/// Fee rules for payment channels: charge-lnd's files unchanged, and more.
+/// Set channel fees from rule files. charge-lnd's files work unchanged.
 #[derive(Debug, Parser)]
 #[command(name = "debal fees", max_term_width = 100)]
 #[command(after_help = "Exit codes: 0 done, 1 failed, 2 wrong usage, 3 invalid input.")]
@@ -51,18 +51,18 @@ pub struct Given {
 /// Whose language a rule file is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum DialectName {
-    /// charge-lnd alone.
+    /// charge-lnd's syntax only.
     ChargeLnd,
-    /// The superset.
+    /// charge-lnd's syntax with DEBAL's extensions.
     Debal,
 }
 
 /// The commands.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Evaluate rules against a recorded node; nothing is sent anywhere.
+    /// Evaluate rules against a node snapshot, without changing anything.
     Evaluate {
-        /// The state.
+        /// The snapshot, from `debal fees snapshot`.
         #[command(flatten)]
         given: Given,
         /// Explain each channel's decision, section by section.
@@ -71,20 +71,20 @@ pub enum Command {
     },
     /// Check a rule file for invalid names, values and lists, and unreachable sections.
     Lint {
-        /// The rule file, unless -c names it.
+        /// The rule file, as an alternative to -c.
         file: Option<PathBuf>,
-        /// A recorded node, to also find updates that it would reject.
+        /// A node snapshot, to also find updates that the node would reject.
         #[arg(long, value_name = "STATE.json")]
         state: Option<PathBuf>,
         /// Rule dialect; detected from the file by default.
         #[arg(long, value_name = "NAME")]
         dialect: Option<DialectName>,
     },
-    /// Explain one channel: why this section, why not the others.
+    /// Explain which section applies to a channel, and why.
     TestChannel {
         /// The channel: a number, BxTxO or B:T:O.
         channel: String,
-        /// The state.
+        /// The snapshot, from `debal fees snapshot`.
         #[command(flatten)]
         given: Given,
         /// The node to query if no state is given.
@@ -96,7 +96,7 @@ pub enum Command {
         /// The node.
         #[command(flatten)]
         access: Access,
-        /// Show what would change and send nothing.
+        /// Show what would change, without changing anything.
         #[arg(long)]
         dry_run: bool,
         /// Rule dialect; detected from the file by default.
@@ -109,14 +109,14 @@ pub enum Command {
         /// The node.
         #[command(flatten)]
         access: Access,
-        /// Show what would change and send nothing.
+        /// Show what would change, without changing anything.
         #[arg(long)]
         dry_run: bool,
-        /// Only check that the rule file can be read.
+        /// Only check the syntax of the rule file.
         #[arg(long)]
         check: bool,
     },
-    /// Record the node for `evaluate`; with -c, only what these rules use.
+    /// Save a node snapshot for `evaluate`; with -c, only the data that these rules use.
     Snapshot {
         /// The node.
         #[command(flatten)]
@@ -125,7 +125,7 @@ pub enum Command {
         #[arg(short, long, value_name = "STATE.json")]
         output: Option<PathBuf>,
     },
-    /// Show which changes cost revenue, or the last run's; with --execute, revert them.
+    /// Show the changes that lowered revenue, or those of the last run; --execute reverts them.
     Rollback {
         /// The node.
         #[command(flatten)]
@@ -136,7 +136,7 @@ pub enum Command {
         /// Restore the previous policies.
         #[arg(long)]
         execute: bool,
-        /// The share of revenue that may be lost, 0 to 1.
+        /// Tolerated revenue loss, as a share from 0 to 1.
         #[arg(long, default_value_t = 0.3)]
         threshold: f64,
     },
@@ -145,13 +145,13 @@ pub enum Command {
         /// The node.
         #[command(flatten)]
         access: Access,
-        /// Keep running; without it, make one pass.
+        /// Keep running instead of exiting after one pass.
         #[arg(long)]
         watch: bool,
-        /// Minutes between two passes; each is up to a fifth longer or shorter.
+        /// Minutes between passes, with up to 20 % jitter.
         #[arg(long, value_name = "MIN", default_value_t = 10)]
         interval: u64,
-        /// Serve Prometheus metrics on a port on this machine, or ADDRESS:PORT; needs --watch.
+        /// Serve Prometheus metrics on a local PORT or on ADDRESS:PORT; requires --watch.
         #[arg(long, value_name = "ADDR", requires = "watch")]
         metrics: Option<String>,
         /// Rule dialect; detected from the file by default.
@@ -160,7 +160,7 @@ pub enum Command {
     },
     /// Backtest the current, fixed, proportional and learned fees on the recorded history.
     Replay {
-        /// The history.
+        /// The history database.
         #[command(flatten)]
         memory: Memory,
         /// Days of history to use, up to the last record.
@@ -170,18 +170,18 @@ pub enum Command {
         #[arg(long, value_name = "NAME")]
         dialect: Option<DialectName>,
     },
-    /// Show the last runs' state: open changes, what changed, what was earned.
+    /// Show earnings, recent fee changes and unconfirmed changes.
     Status {
-        /// The history.
+        /// The history database.
         #[command(flatten)]
         memory: Memory,
     },
-    /// Show what every channel earned.
+    /// Show the earnings of each channel.
     Report {
-        /// The history.
+        /// The history database.
         #[command(flatten)]
         memory: Memory,
-        /// Days up to today.
+        /// Number of days to include, up to today.
         #[arg(long, default_value_t = 30)]
         days: u32,
         /// Output format [default: by the output file's extension].
@@ -193,12 +193,12 @@ pub enum Command {
     },
     /// Print the command that creates a minimal macaroon (LND) or rune (CLN).
     Permissions,
-    /// Run a folder of recorded cases and count which pass.
+    /// Run a directory of test vectors.
     Vectors {
-        /// The folder.
+        /// The directory.
         directory: PathBuf,
     },
-    /// Write a rule file to start from.
+    /// Write a starter rule file.
     GenerateConfig {
         /// Output file [default: standard output].
         file: Option<PathBuf>,

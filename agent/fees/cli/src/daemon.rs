@@ -57,7 +57,9 @@ struct Signals {
 impl Signals {
     fn new() -> Result<Self, Failure> {
         let of = |kind| {
-            let named = |error| Failure::of(1, "failed", format!("signals: {error}"));
+            let named = |error| {
+                Failure::of(1, "failed", format!("cannot install signal handlers: {error}"))
+            };
             signal(kind).map_err(named)
         };
         let end = [of(SignalKind::terminate())?, of(SignalKind::interrupt())?];
@@ -158,7 +160,7 @@ impl Passes<'_, '_> {
             match rule_file(common, dialect) {
                 Ok(fresh) => {
                     if fresh.digest != self.file.digest {
-                        self.say(&format!("the rules of {} are in force\n", fresh.rules.file()));
+                        self.say(&format!("loaded the rules from {}\n", fresh.rules.file()));
                         self.say(&passed_over(&fresh.rules));
                     }
                     self.file = fresh;
@@ -266,7 +268,7 @@ async fn pass(
     let undone = undo(manager, &judged, &points, now_s).await?;
     if !undone.is_empty() {
         metrics.rolled_back(undone.len());
-        line += &format!("{} changes taken back\n", undone.len());
+        line += &format!("{} changes reverted\n", undone.len());
     }
     Ok(line)
 }

@@ -79,7 +79,7 @@ fn complaints(run: &Run) -> String {
     let mut last = String::new();
     for decision in &evaluation.decisions {
         let Some(error) = &decision.error else { continue };
-        let line = format!("{}: left alone: {}\n", scid::show(decision.chan_id), error.fault);
+        let line = format!("{}: skipped: {}\n", scid::show(decision.chan_id), error.fault);
         // One fault may meet every channel; it is told once.
         let fault = error.fault.to_string();
         if fault != last {
@@ -102,8 +102,9 @@ pub fn passed_over(rules: &Rules) -> String {
 }
 
 fn to_json(run: &Run, explained: bool) -> Result<Value, Failure> {
-    let failed =
-        |error: serde_json::Error| Failure::of(1, "failed", format!("the answer: {error}"));
+    let failed = |error: serde_json::Error| {
+        Failure::of(1, "failed", format!("cannot serialize the result: {error}"))
+    };
     let mut value = serde_json::to_value(&run.answer).map_err(failed)?;
     if explained && let Some((rules, evaluation)) = &run.decided {
         for (channel, explanation) in explanations(rules, evaluation) {
@@ -145,8 +146,8 @@ fn to_text(run: &Run, state: &NodeState, explained: bool) -> String {
 
 fn ended(answer: &Answer) -> String {
     match answer.error {
-        None => "the file can be read; lint looks further\n".to_owned(),
-        Some(_) => "nothing is evaluated\n".to_owned(),
+        None => "the syntax is valid; run `lint` for a full check\n".to_owned(),
+        Some(_) => "nothing was evaluated\n".to_owned(),
     }
 }
 
@@ -197,7 +198,7 @@ fn changes(answer: &ChannelAnswer, current: &debal_fees::state::Policy) -> Strin
     }
     if let Some(refusal) = answer.rejected {
         let why = answer.rejected_why.clone().unwrap_or_else(|| format!("{refusal:?}"));
-        text += &line("refused by the node", why);
+        text += &line("rejected by the node", why);
     }
     text
 }
@@ -266,7 +267,7 @@ pub fn test_channel(
     text += &explanation(&explained, "  ");
     text += &answer.map(|answer| changes(answer, &channel.local_policy)).unwrap_or_default();
     if decision.section.is_none() && decision.error.is_none() {
-        text += "  no section applies: the channel is left as it is\n";
+        text += "  no section applies: the channel is not changed\n";
     }
     Ok(Shown { text, notes, code: 0 })
 }

@@ -21,7 +21,7 @@ pub fn lint(
     dialect: Option<DialectName>,
     json: bool,
 ) -> Result<Shown, Failure> {
-    let file = file.ok_or_else(|| Failure::of(2, "usage", "which rule file?"))?;
+    let file = file.ok_or_else(|| Failure::of(2, "usage", "no rule file was given"))?;
     let shown = file.display().to_string();
     let text = read::rules(file)?
         .ok_or_else(|| Failure::invalid("config_missing", format!("{shown}: no such file")))?;
@@ -57,5 +57,5 @@ pub fn generate(file: Option<&Path>, force: bool) -> Result<Shown, Failure> {
     }
     std::fs::write(file, STARTER)
         .map_err(|error| Failure::of(1, "failed", format!("{shown}: {error}")))?;
-    Ok(Shown { text: format!("{shown} is written\n"), notes: String::new(), code: 0 })
+    Ok(Shown { text: format!("wrote {shown}\n"), notes: String::new(), code: 0 })
 }

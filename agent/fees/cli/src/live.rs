@@ -55,7 +55,9 @@ pub const LEARNED_S: i64 = 130 * 86_400;
 /// Runs a future to its end.
 pub fn block<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| Failure::of(1, "failed", format!("runtime: {error}")))?;
+    let runtime = runtime.map_err(|error| {
+        Failure::of(1, "failed", format!("cannot start the async runtime: {error}"))
+    })?;
     runtime.block_on(work)
 }
 
@@ -170,7 +172,8 @@ pub fn charge_lnd(
     let dialect = Some(DialectName::ChargeLnd);
     if check {
         let file = rule_file(common, dialect).map_err(ran)?;
-        let text = format!("{}: the file can be read; `lint` looks further\n", file.rules.file());
+        let text =
+            format!("{}: the syntax is valid; run `lint` for a full check\n", file.rules.file());
         return Ok(Shown { text, notes: String::new(), code: 0 });
     }
     let shown = apply_for(access, common, (dry_run, dialect), Reader::Mail).map_err(ran)?;

@@ -19,7 +19,7 @@ const CHANGES: u32 = 20;
 /// Opens a history for reading.
 pub fn open(memory: &Memory) -> Result<FeeHistory, Failure> {
     FeeHistory::open_read_only(&memory.history).map_err(|error| {
-        Failure::of(1, "history", format!("{error}; `debal fees apply` makes one"))
+        Failure::of(1, "history", format!("{error}; `debal fees apply` creates it"))
     })
 }
 
@@ -79,8 +79,9 @@ pub fn status(memory: &Memory, as_json: bool) -> Result<Shown, Failure> {
     let mut text =
         format!("earned        {day} sat today, {week} sat in 7 days, {month} sat in 30 days\n");
     text += &format!("open changes  {}", open.len());
-    text += if open.is_empty() { "\n" } else { ": the next run asks the node about them\n" };
-    text += &format!("failed        {lost} forwards in 7 days (listening {heard} % of the time)\n");
+    text +=
+        if open.is_empty() { "\n" } else { ": the next run checks whether they were applied\n" };
+    text += &format!("failed        {lost} forwards in 7 days (monitored {heard} % of the time)\n");
     if recent.is_empty() {
         text += "\nNo fee changed in the last 7 days.\n";
         return Ok(Shown { text, notes: String::new(), code: 0 });
@@ -94,14 +95,14 @@ pub fn status(memory: &Memory, as_json: bool) -> Result<Shown, Failure> {
             right(hours),
             Cell::new(change.origin.name()),
             Cell::new(match (old.fee_ppm == new.fee_ppm, old.disabled, new.disabled) {
-                (true, false, true) => "switched off".to_owned(),
-                (true, true, false) => "switched on".to_owned(),
+                (true, false, true) => "disabled".to_owned(),
+                (true, true, false) => "enabled".to_owned(),
                 _ => format!("{} -> {}", old.fee_ppm, new.fee_ppm),
             }),
             Cell::new(format!("{} -> {}", old.inbound_fee_ppm, new.inbound_fee_ppm)),
         ]);
     }
-    text += &format!("\nThe newest changes of the last 7 days:\n{rows}\n");
+    text += &format!("\nLatest changes in the last 7 days:\n{rows}\n");
     Ok(Shown { text, notes: String::new(), code: 0 })
 }
 

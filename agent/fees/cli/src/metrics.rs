@@ -13,13 +13,13 @@ pub async fn bind(text: &str) -> Result<(TcpListener, String), Failure> {
     let wrong = |why: String| Failure::of(2, "usage", format!("--metrics {text}: {why}"));
     let address: SocketAddr = match text.parse::<u16>() {
         Ok(port) => (IpAddr::V4(Ipv4Addr::LOCALHOST), port).into(),
-        Err(_) => text.parse().map_err(|_| wrong("neither PORT nor ADDRESS:PORT".to_owned()))?,
+        Err(_) => text.parse().map_err(|_| wrong("expected PORT or ADDRESS:PORT".to_owned()))?,
     };
     let listener = TcpListener::bind(address).await.map_err(|error| wrong(error.to_string()))?;
     let bound = listener.local_addr().map_err(|error| wrong(error.to_string()))?;
     let mut said = format!("metrics at http://{bound}/metrics\n");
     if !bound.ip().is_loopback() {
-        said += "warning: other machines can read them\n";
+        said += "warning: the metrics are reachable from other machines\n";
     }
     Ok((listener, said))
 }

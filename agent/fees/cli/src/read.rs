@@ -28,10 +28,10 @@ pub fn state(path: &Path) -> Result<NodeState, Failure> {
             _ => 0,
         };
         let why = match refused.cause(stopped) {
-            Some((line, cause)) => format!("not a state: line {line}: {cause}"),
+            Some((line, cause)) => format!("invalid state file: line {line}: {cause}"),
             None => refused.error.to_string(),
         };
-        let fix = "`debal fees snapshot` records one";
+        let fix = "create one with `debal fees snapshot`";
         Failure::invalid("invalid_state", format!("{shown}: {why}; {fix}"))
     })
 }

@@ -167,11 +167,12 @@ impl Adviser for Limits {
 /// Returns how many channels they leave alone.
 fn rule(history: &FeeHistory, file: &RuleFile, records: &mut [Record]) -> Result<usize, Failure> {
     let text = history.newest_state().map_err(|error| failed(&error))?.ok_or_else(|| {
-        let text = "the history has no node to try rules on; `debal fees apply --dry-run` adds it";
+        let text = "the history has no node snapshot; run `debal fees apply --dry-run` to add one";
         Failure::of(1, "history", text)
     })?;
-    let mut state = NodeState::from_json(&text)
-        .map_err(|error| Failure::of(1, "history", format!("the node as last seen: {error}")))?;
+    let mut state = NodeState::from_json(&text).map_err(|error| {
+        Failure::of(1, "history", format!("invalid node snapshot in the history: {error}"))
+    })?;
     let limits = Limits(RefCell::default());
     let mut fees: BTreeMap<u64, [u32; BALANCES]> = BTreeMap::new();
     for class in 0..BALANCES {
@@ -233,8 +234,8 @@ impl Evidence {
         }
         if one_fee > 0 {
             said.push(format!(
-                "{one_fee} of {channels} channels have seen one fee only: what others would earn \
-                 there is an assumption, not a finding."
+                "{one_fee} of {channels} channels have only had one fee rate: their revenue at \
+                 other rates is assumed, not measured."
             ));
         }
         if days < 14.0 {
@@ -275,7 +276,7 @@ fn percent(share: f64) -> i64 {
 fn shown(found: &[Estimate], evidence: &Evidence) -> String {
     let Evidence { channels, forwards, days, .. } = evidence;
     let mut text = format!(
-        "{forwards} forwards out of {channels} channels in {days:.1} days, on known fees.\n"
+        "{forwards} forwards out of {channels} channels in {days:.1} days, with known fees.\n"
     );
     if *channels == 0 {
         return text + "Nothing to compare: `debal fees daemon` records fees and forwards.\n";
@@ -295,8 +296,8 @@ fn shown(found: &[Estimate], evidence: &Evidence) -> String {
         ]);
     }
     text += &format!("\n{rows}\n\n");
-    text += "gain: sat a day more than the present fees on the same draws of demand.\n";
-    text += "unknown: the share at fees more than twice or less than half of any tried one.\n";
+    text += "gain: extra sat per day over the current fees, for the same sampled demand.\n";
+    text += "unknown: share of fees that are over twice or under half of every fee tried.\n";
     for warning in evidence.warnings() {
         text += &show::wrapped("", &format!("warning: {warning}"));
     }

@@ -46,7 +46,7 @@ pub fn applied(applied: &Applied, verbose: u8, reader: Reader) -> String {
         text += &difference(&channel.old, &channel.new);
         text += &format!("  {:<25}{}\n", "result:", words(&channel.outcome));
         for what in &channel.unsupported {
-            text += &format!("  {:<25}{}\n", "left out:", paint("33", what));
+            text += &format!("  {:<25}{}\n", "not applied:", paint("33", what));
         }
         for note in channel.notes.iter().filter(|_| verbose > 0 || channel.learned) {
             text += &wrapped("    ", note);
@@ -86,7 +86,7 @@ pub fn passed_over(applied: &Applied) -> String {
         let named: Vec<String> = channels.iter().take(3).map(|id| scid::show(*id)).collect();
         let more = channels.len().saturating_sub(named.len());
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-        text += &format!("{}{more} left alone: {why}\n", named.join(", "));
+        text += &format!("{}{more} skipped: {why}\n", named.join(", "));
     }
     applied.remarks.iter().fold(text, |text, remark| text + remark + "\n")
 }
@@ -136,20 +136,17 @@ pub fn one_line(applied: &Applied) -> String {
     add(count(|o| *o == Outcome::WouldChange), "would change (dry run)");
     add(
         count(|o| matches!(o, Outcome::HeldBack(_))),
-        &format!("held back{}", reason(applied, held)),
+        &format!("deferred{}", reason(applied, held)),
     );
     add(count(|o| matches!(o, Outcome::Refused(_) | Outcome::NotInForce(_))), "refused");
-    add(
-        count(|o| matches!(o, Outcome::Error(_))),
-        &format!("left alone{}", reason(applied, alone)),
-    );
-    add(count(|o| *o == Outcome::NotReached), "not reached");
+    add(count(|o| matches!(o, Outcome::Error(_))), &format!("skipped{}", reason(applied, alone)));
+    add(count(|o| *o == Outcome::NotReached), "not processed");
     let limits = applied.limits.iter();
     let done = |limit: &&LimitRun| matches!(limit.outcome, Outcome::Changed | Outcome::WouldChange);
-    add(limits.clone().filter(done).count(), "limits of peers");
-    add(limits.filter(|limit| !done(limit)).count(), "limits of peers not changed");
+    add(limits.clone().filter(done).count(), "peer limits");
+    add(limits.filter(|limit| !done(limit)).count(), "peer limits not changed");
     let left_out = applied.channels.iter().filter(|channel| !channel.unsupported.is_empty());
-    add(left_out.count(), "with something left out that this node does not have");
+    add(left_out.count(), "with settings that this node does not support");
     add(applied.foreign.len(), "changed outside DEBAL");
     add(applied.resolved, "resolved from an earlier run");
     text + "\n"
@@ -158,21 +155,21 @@ pub fn one_line(applied: &Applied) -> String {
 fn limit_words(limit: Option<PeerLimit>) -> String {
     let Some(limit) = limit else { return "default".to_owned() };
     let mode = usize::try_from(limit.mode).ok();
-    let modes = ["fail", "queue", "queue what the peer started", "block"];
+    let modes = ["fail", "queue", "queue peer-initiated", "block"];
     let mode = mode.and_then(|mode| modes.get(mode)).unwrap_or(&"unknown mode");
-    format!("{} an hour, {} pending, {mode}", limit.max_hourly_rate, limit.max_pending)
+    format!("{} per hour, {} pending, {mode}", limit.max_hourly_rate, limit.max_pending)
 }
 
 fn words(outcome: &Outcome) -> String {
     match outcome {
-        Outcome::Unchanged => "as it is".to_owned(),
+        Outcome::Unchanged => "unchanged".to_owned(),
         Outcome::WouldChange => paint("33", "would change"),
         Outcome::Changed => paint("32", "changed"),
-        Outcome::Refused(why) => paint("31", &format!("refused: {why}")),
-        Outcome::NotInForce(why) => paint("31", &format!("not in force: {why}")),
-        Outcome::Error(why) => paint("31", &format!("left alone: {why}")),
-        Outcome::HeldBack(why) => paint("33", &format!("not now: {why}")),
-        Outcome::NotReached => "not reached".to_owned(),
+        Outcome::Refused(why) => paint("31", &format!("rejected: {why}")),
+        Outcome::NotInForce(why) => paint("31", &format!("not applied: {why}")),
+        Outcome::Error(why) => paint("31", &format!("skipped: {why}")),
+        Outcome::HeldBack(why) => paint("33", &format!("deferred: {why}")),
+        Outcome::NotReached => "not processed".to_owned(),
     }
 }
 
@@ -201,7 +198,7 @@ fn difference(old: &Policy, new: &Policy) -> String {
 /// The changes of the last run, and what was taken back.
 pub fn last_run(found: &[Change], undone: &[Undone], execute: bool, now_s: i64) -> String {
     let Some(first) = found.first() else {
-        return "no change of a run is the latest of its channel: nothing to revert\n".to_owned();
+        return "nothing to revert: no channel's latest change was made by a run\n".to_owned();
     };
     let minutes = now_s.saturating_sub(first.decided_s).div_euclid(60);
     let mut text = format!("the last run that changed something, {minutes} min ago:\n");
@@ -211,7 +208,7 @@ pub fn last_run(found: &[Change], undone: &[Undone], execute: bool, now_s: i64) 
         let done = undone.iter().find(|one| one.change == change.id);
         if let Some(done) = done {
             let word = match &done.outcome {
-                Outcome::Changed => paint("32", "taken back"),
+                Outcome::Changed => paint("32", "reverted"),
                 outcome => words(outcome),
             };
             text += &format!("  {:<25}{word}\n", "result:");
@@ -226,7 +223,7 @@ pub fn last_run(found: &[Change], undone: &[Undone], execute: bool, now_s: i64) 
 /// Verdicts, and what was taken back.
 pub fn judged(judged: &[Candidate], undone: &[Undone], execute: bool) -> String {
     if judged.is_empty() {
-        return "no change of ours is being watched\n".to_owned();
+        return "no fee change is being monitored\n".to_owned();
     }
     let mut text = String::new();
     let mut due = 0;
@@ -238,18 +235,18 @@ pub fn judged(judged: &[Candidate], undone: &[Undone], execute: bool) -> String 
                 format!("wait: {} of {} usable hours\n", usable_s / 3_600, wanted_s / 3_600)
             }
             Verdict::NoBaseline { forwards } => {
-                format!("no baseline: {forwards} forwards on the same weekdays before\n")
+                format!("no baseline: {forwards} forwards on the same days of earlier weeks\n")
             }
             Verdict::Watching(f) | Verdict::Keep(f) | Verdict::RollBack(f) => {
                 let word = match verdict {
-                    Verdict::RollBack(_) => "take back",
+                    Verdict::RollBack(_) => "revert",
                     Verdict::Keep(_) => "keep",
                     _ => "watching",
                 };
                 due += usize::from(matches!(verdict, Verdict::RollBack(_)));
                 let sat = |msat: f64| msat / 1_000.0;
                 format!(
-                    "{word}: {:.1} sat a day, expected {:.1} ({:+.0} %, {:.1} deviations)\n",
+                    "{word}: {:.1} sat per day, expected {:.1} ({:+.0} %, {:.1} deviations)\n",
                     sat(f.after_msat_per_day),
                     sat(f.expected_msat_per_day),
                     -100.0 * f.drop,

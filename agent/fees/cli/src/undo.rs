@@ -67,7 +67,7 @@ pub fn rollback(
     threshold: f64,
 ) -> Result<Shown, Failure> {
     if !(0.0..=1.0).contains(&threshold) {
-        return Err(Failure::of(2, "usage", "--threshold must be 0 to 1".to_owned()));
+        return Err(Failure::of(2, "usage", "--threshold must be between 0 and 1".to_owned()));
     }
     let (_writer, history) = memory(access, execute)?;
     block(async {

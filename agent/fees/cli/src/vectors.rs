@@ -30,7 +30,7 @@ pub fn run(directory: &Path, json: bool) -> Result<Shown, Failure> {
     files.retain(|path| path.extension().is_some_and(|ending| ending == "json"));
     files.sort();
     if files.is_empty() {
-        return Err(unreadable("no .json file in it".to_owned()));
+        return Err(unreadable("no .json files found".to_owned()));
     }
     let tallies = files.iter().map(|file| run_file(file)).collect::<Result<Vec<_>, _>>()?;
     let total: usize = tallies.iter().map(|tally| tally.total).sum();
@@ -73,11 +73,11 @@ fn run_file(path: &Path) -> Result<Tally, Failure> {
     let text = text.map_err(|error| invalid(error.to_string()))?;
     let value: Value = serde_json::from_str(&text).map_err(|error| invalid(error.to_string()))?;
     let cases = value.get("cases").and_then(Value::as_array);
-    let cases = cases.ok_or_else(|| invalid("it has no list of cases".to_owned()))?;
+    let cases = cases.ok_or_else(|| invalid("the list of cases is missing".to_owned()))?;
     let mut failures = Vec::new();
     for case in cases {
         if let Err(reason) = run_case(case) {
-            let name = case.get("name").and_then(Value::as_str).unwrap_or("a case without name");
+            let name = case.get("name").and_then(Value::as_str).unwrap_or("a case has no name");
             failures.push(format!("{name}: {reason}"));
         }
     }
@@ -101,7 +101,7 @@ fn run_case(case: &Value) -> Result<(), String> {
     let config = case.get("config").and_then(Value::as_str);
     let run = answer(config, "rules", &mut read, &state, &flags, Options::default());
     let found = serde_json::to_value(&run.answer).map_err(|error| error.to_string())?;
-    let expect = case.get("expect").ok_or("it expects nothing")?;
+    let expect = case.get("expect").ok_or("the case has no expected result")?;
     let plain = differences(&found, expect, None);
     let overlay = case.get("recommended");
     let careful = overlay.map(|overlay| differences(&found, expect, Some(overlay)));
@@ -123,7 +123,7 @@ fn differences(found: &Value, wanted: &Value, overlay: Option<&Value>) -> Vec<St
         let wanted = replaced.or(wanted.get(member)).unwrap_or(&null);
         let found = found.get(member).unwrap_or(&null);
         if found != wanted {
-            differences.push(format!("{member} is {found}, not {wanted}"));
+            differences.push(format!("{member} is {found}, expected {wanted}"));
         }
     }
     let channels = |value: &Value| value.get("channels").and_then(Value::as_object).cloned();
@@ -131,7 +131,7 @@ fn differences(found: &Value, wanted: &Value, overlay: Option<&Value>) -> Vec<St
         (channels(found).unwrap_or_default(), channels(wanted).unwrap_or_default());
     let (ids, wanted_ids) = (found.keys().count(), wanted.keys().count());
     if ids != wanted_ids {
-        differences.push(format!("{ids} channels, not {wanted_ids}"));
+        differences.push(format!("{ids} channels, expected {wanted_ids}"));
     }
     for (id, wanted) in &wanted {
         let replaced = overlay.and_then(|overlay| overlay.get("channels")?.get(id));
@@ -146,7 +146,7 @@ fn differences(found: &Value, wanted: &Value, overlay: Option<&Value>) -> Vec<St
             let wanted = replacement.or(wanted.get(name)).unwrap_or(&null);
             let found = found.get(name).unwrap_or(&null);
             if found != wanted {
-                differences.push(format!("{id}: {name} is {found}, not {wanted}"));
+                differences.push(format!("{id}: {name} is {found}, expected {wanted}"));
             }
         }
     }

@@ -108,15 +108,18 @@ async fn a_recorded_node_evaluates_as_the_live_one_does() {
     }
     let first = &dry["channels"][0];
     assert_eq!((&first["section"], &first["new"]["fee_ppm"]), (&"busy".into(), &900.into()));
-    assert_eq!(first["unsupported"][0], "inbound_fee_ppm -10: this node has no inbound fees");
+    assert_eq!(
+        first["unsupported"][0],
+        "inbound_fee_ppm -10: this node does not support inbound fees"
+    );
     let (code, why, _) = operator.run(&["test-channel", "800000x101x1", "-c", "rules.conf"]).await;
     assert!(code == 0 && why.contains("+ [busy] matches and ends"), "{why}");
-    assert!(why.contains("left out: inbound_fee_ppm -10"), "{why}");
+    assert!(why.contains("not applied: inbound_fee_ppm -10"), "{why}");
     let (code, why, _) = operator.run(&["test-channel", "1x1x1", "-c", "rules.conf"]).await;
     assert_eq!((code, why.as_str()), (3, ""));
     let (_, shown, _) = operator.run(&["apply", "-c", "rules.conf"]).await;
-    assert!(shown.contains("left out:                inbound_fee_ppm -10"), "{shown}");
-    assert!(shown.contains("2 with something left out"), "{shown}");
+    assert!(shown.contains("not applied:             inbound_fee_ppm -10"), "{shown}");
+    assert!(shown.contains("2 with settings that this node does not support"), "{shown}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -125,20 +128,20 @@ async fn failures_name_the_next_step_and_have_their_exit_codes() {
     let apply = ["apply", "-c", "rules.conf"];
     operator.fake.door(Door::Absent);
     let (code, _, why) = operator.run(&apply).await;
-    assert!(code == 1 && why.contains("is the node running?"), "{why}");
+    assert!(code == 1 && why.contains("check that the node is running"), "{why}");
     operator.fake.door(Door::Stale);
-    assert!(operator.run(&apply).await.2.contains("is the node starting?"));
+    assert!(operator.run(&apply).await.2.contains("may still be starting"));
     operator.fake.door(Door::Open);
     operator.fake.with(|node| node.version = "v23.08".to_owned());
     let (code, _, why) = operator.run(&apply).await;
-    assert!(code == 1 && why.contains("24.02.0 or newer is needed"), "{why}");
+    assert!(code == 1 && why.contains("24.02.0 or newer is required"), "{why}");
     operator.fake.with(|node| node.version = "v26.03".to_owned());
     operator.fake.fail("listpeerchannels", 1, Fault::Garbage);
     let (code, _, why) = operator.run(&apply).await;
     assert!(code == 1 && why.contains("invalid response"), "{why}");
     operator.fake.fail("setchannel", 2, Fault::Refuse(-1, "not this one"));
     let (code, shown, _) = operator.run(&apply).await;
-    assert!(code == 1 && shown.contains("refused (code -1): not this one"), "{shown}");
+    assert!(code == 1 && shown.contains("returned an error (code -1): not this one"), "{shown}");
     // A directory is as good as the socket itself.
     let network = operator.path("lightning/regtest");
     std::fs::create_dir_all(&network).unwrap();
@@ -197,11 +200,9 @@ async fn the_circuit_breaker_is_set_shown_recorded_and_must_guard_this_node() {
     let line = ["charge-lnd", "-c", "rules.conf", "--circuitbreaker", &address];
     let (code, shown, err) = operator.run(&line).await;
     assert_eq!((code, err.as_str(), service.limits().len()), (0, "", 2));
-    let wanted = "circuit breaker:         default -> 3600 an hour, 5 pending, queue what";
-    assert!(
-        shown.contains(wanted) && shown.ends_with("3 channels, 2 limits of peers\n"),
-        "{shown}"
-    );
+    let wanted =
+        "circuit breaker:         default -> 3600 per hour, 5 pending, queue peer-initiated";
+    assert!(shown.contains(wanted) && shown.ends_with("3 channels, 2 peer limits\n"), "{shown}");
     let (_, state) = operator.json(&["snapshot", "--circuitbreaker", &address]).await;
     assert_eq!(state["circuitbreaker"]["limits"].as_object().unwrap().len(), 2);
     let other = debal_breaker_fake::Fake::start("02ff").await;

@@ -67,7 +67,7 @@ fn evaluate_shows_changes_and_reasons_to_people() {
     assert_eq!(code, 0);
     assert!(out.contains("fee_ppm:                 500 -> 7"), "{out}");
     assert!(out.contains("- [a] chan.private = yes, but it is false"), "{out}");
-    assert!(out.contains("+ [default] applies: no other section did"), "{out}");
+    assert!(out.contains("+ [default] applies because no other section matched"), "{out}");
     assert!(out.ends_with("1 channels, 1 reported\n"), "{out}");
 }
 
@@ -79,7 +79,7 @@ fn invalid_input_has_its_own_exit_code() {
     let (code, out, err) = command(&["evaluate", "--state", &state, "-c", &broken, "--json"]);
     assert_eq!(code, 3);
     assert!(out.contains("config_syntax"), "{out}");
-    assert!(err.contains("broken.conf:1:1: the header is not closed"), "{err}");
+    assert!(err.contains("broken.conf:1:1: the section header has no closing ]"), "{err}");
     let (code, out, err) = command(&["evaluate", "--state", &state, "-c", "nowhere", "--json"]);
     assert_eq!(code, 3);
     assert!(out.contains("config_missing") && err.contains("does not exist"), "{out}{err}");
@@ -125,7 +125,7 @@ fn lint_names_the_place_and_the_nearest_name() {
     let positive = files.write("p.conf", "[default]\nstrategy = static\ninbound_fee_ppm = 5\n");
     let (state, _) = files.state("ini");
     assert_eq!(command(&["lint", &positive]).0, 0, "a warning");
-    assert_eq!(command(&["lint", &positive, "--state", &state]).0, 3, "this node refuses it");
+    assert_eq!(command(&["lint", &positive, "--state", &state]).0, 3, "this node rejects it");
 }
 
 #[test]
@@ -148,7 +148,7 @@ fn test_channel_says_why_this_section_and_why_not_the_others() {
         "+ [c] matches and ends the evaluation",
         "- [d] not evaluated",
         "fee_ppm = 40 (from [c]",
-        "local share 0.5000 in the middle: 40 ppm",
+        "local ratio 0.5000 between 0.2 and 0.8: 40 ppm",
         "500 -> 40",
     ] {
         assert!(out.contains(line), "{line} is not in\n{out}");

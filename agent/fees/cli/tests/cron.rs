@@ -55,7 +55,7 @@ async fn cron_gets_mail_when_something_changed_and_else_none() {
     let odd = operator.run(&run).await;
     let why = errors(&odd);
     assert_eq!((text(&odd), why.lines().count()), (String::new(), 1), "{why}");
-    assert!(why.contains("800000x101x1, 800001x101x1, 800002x101x1 left alone"), "{why}");
+    assert!(why.contains("800000x101x1, 800001x101x1, 800002x101x1 skipped"), "{why}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -93,8 +93,8 @@ fn a_list_entry_that_is_passed_over_is_told_once_with_its_cause() {
                  [default]\nstrategy = static\nfee_ppm = 900\n";
     let (rates, err) = files.rates(rules.as_bytes());
     assert_eq!(rates, [900, 25]);
-    let told = "friends.list:1:1: passed over: the key 02f77e6f... is followed by 'alice'; write it \
-                after a #\n";
+    let told = "friends.list:1:1: ignored: the key 02f77e6f... is followed by 'alice'; start a \
+                comment with #\n";
     assert_eq!(err, told);
     let state = files.0.path().join("state.json").to_string_lossy().into_owned();
     let rules = files.0.path().join("rules.conf").to_string_lossy().into_owned();
@@ -131,7 +131,7 @@ fn names_with_commas_and_hashes_stand_in_quotes_or_in_a_file() {
     }
     assert!(files.lint(&rule("\"Node #1\"")).contains("0 errors, 0 warnings"));
     let cut = files.lint(&rule("Node #1"));
-    assert!(cut.contains("rules.conf:3:14: warning: '#1' after the name counts as a"), "{cut}");
+    assert!(cut.contains("rules.conf:3:14: warning: '#1' after the name is read as a"), "{cut}");
     let split = files.lint(&rule("Foo, Bar"));
     assert!(split.contains("a name with a comma in it must be quoted"), "{split}");
 }
@@ -147,17 +147,17 @@ fn lint_names_the_cause_and_what_was_meant() {
         ),
         (
             "[big]\nnode.min_sats = 5\nstrategy = static\n",
-            ":2:1: error: node.min_sats is no criterion, though charge-lnd's first README calls it \
-             so; did you mean node.min_capacity?",
+            ":2:1: error: node.min_sats is not a criterion, although charge-lnd's first README \
+             lists it; did you mean node.min_capacity?",
         ),
         (
             "[a]\nstrategy = static\n  fee_ppm = 250\n",
             ":3:3: error: fee_ppm is indented deeper than line 2, so it continues the value of \
-             strategy; remove the white space in front of it",
+             strategy; remove the indentation",
         ),
         (
             "[a]\nstrategy = balance_based\nfee_ppm = 300\nsum_peer_chans = true\n",
-            ":4:18: warning: strategy balance_based does not read sum_peer_chans; proportional does",
+            ":4:18: warning: strategy balance_based does not use sum_peer_chans; proportional does",
         ),
         (
             "[a]\nchan.max_ratio = 20\nstrategy = static\n",
@@ -169,12 +169,12 @@ fn lint_names_the_cause_and_what_was_meant() {
         ),
         (
             "[a]\nstrategy = static\nmin_htlc_msat = 5_000_000_000_000\n",
-            ":3:17: error: the node refuses this for 800000x100x1 and 1 more: min_htlc_msat \
+            ":3:17: error: the node would reject this for 800000x100x1 and 1 more: min_htlc_msat \
              5000000000000 is above 990000000",
         ),
         (
             "[a]\nstrategy = static\nmax_htlc_msat = -1\n",
-            ":3:17: error: max_htlc_msat is below zero: refused",
+            ":3:17: error: max_htlc_msat is negative; the node would reject it",
         ),
         (
             "[a]\nnode.id = 02698750A09B934337746F0973448167F364CAE132E2F8B327AE4913E5B5445029\n\
@@ -198,5 +198,5 @@ fn a_refusal_has_its_reason() {
     let state = files.0.path().join("state.json").to_string_lossy().into_owned();
     let (_, out, _) = command(&["evaluate", "--state", &state, "-c", &rules]);
     assert!(out.contains("min_htlc_msat 5000000000000 is above 990000000"), "{out}");
-    assert!(out.contains("max_htlc_msat -1 is below zero"), "{out}");
+    assert!(out.contains("max_htlc_msat -1 is negative"), "{out}");
 }

@@ -105,7 +105,7 @@ async fn an_admin_macaroon_is_warned_about_and_an_update_cut_off_is_finished_nex
     operator.fake.fail(UPDATE, 2, Fault::CutBefore);
     let first = operator.run(&["apply", "-c", "rules.conf"]).await;
     let warned = String::from_utf8(first.stderr.clone()).unwrap();
-    assert!(warned.contains("allows more than is needed"), "{warned}");
+    assert!(warned.contains("more permissions than needed"), "{warned}");
     let second = operator.run(&["apply", "-c", "rules.conf"]).await;
     assert_eq!(second.status.code(), Some(0), "{first:?} {second:?}");
     operator.fake.with(|node| {
@@ -122,7 +122,7 @@ async fn one_pass_of_the_daemon_does_what_apply_does_and_a_second_writer_is_refu
     assert_eq!(text(&pass), "3 channels, 3 changed\n", "{pass:?}");
     operator.rules("[default]\nstrategy = static\nbase_fee_msat = 0\nfee_ppm = 800\n");
     let pass = operator.run(&["daemon", "-c", "rules.conf"]).await;
-    let held = "3 channels, 3 held back: changed less than 4 h ago\n";
+    let held = "3 channels, 3 deferred: changed less than 4 h ago\n";
     assert_eq!(text(&pass), held, "a moment later: {pass:?}");
     let words = ["daemon", "-c", "rules.conf", "--watch", "--interval", "60"];
     let mut running =
@@ -147,7 +147,7 @@ async fn one_pass_of_the_daemon_does_what_apply_does_and_a_second_writer_is_refu
     }
     let refused = operator.run(&["apply", "-c", "rules.conf"]).await;
     let why = String::from_utf8(refused.stderr.clone()).unwrap();
-    assert!(why.contains("another process uses the history"), "{why}");
+    assert!(why.contains("is in use by another process"), "{why}");
     let busy = refused.status.code();
     running.kill().unwrap();
     running.wait().unwrap();

@@ -98,9 +98,9 @@ async fn a_hangup_reads_the_rules_at_once_and_a_bad_file_keeps_the_old_ones() {
     daemon.says("3 channels").await;
     operator.rules("[default]\nstrategy = static\nfee_ppm = 800\n");
     daemon.signal("HUP");
-    daemon.says("the rules of rules.conf are in force").await;
+    daemon.says("loaded the rules from rules.conf").await;
     // The pace of a daemon: they changed a moment ago.
-    daemon.says("3 channels, 3 held back").await;
+    daemon.says("3 channels, 3 deferred").await;
     daemon.signal("INT");
     assert_eq!(daemon.ended().await, (Some(0), "stopped\n".to_owned()));
     let status = text(&operator.run(&["status"]).await);
@@ -117,7 +117,7 @@ async fn a_termination_ends_after_the_update_under_way_and_before_the_next() {
     }
     daemon.signal("TERM");
     let line = daemon.says("3 channels").await;
-    assert!(line.contains("2 changed, 1 not reached"), "{line}");
+    assert!(line.contains("2 changed, 1 not processed"), "{line}");
     assert_eq!(daemon.ended().await, (Some(0), "stopped\n".to_owned()));
     assert_eq!(operator.fake.count(UPDATE), 2);
     let (_, status) = operator.json(&["status", "--json"]).await;

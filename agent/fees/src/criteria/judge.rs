@@ -155,23 +155,24 @@ impl<'a> Subject<'a> {
     /// What must hold before the criteria of a stage are looked at.
     fn enter(&self, test: &Test, stage: u8, found: &mut Found) -> Result<(), End> {
         match (test.space, stage) {
-            (Some(Space::Chan), 1) if self.ratio().is_none() => {
-                Err(End::Failed("nothing on either side of the channel: no ratio".to_owned()))
-            }
+            (Some(Space::Chan), 1) if self.ratio().is_none() => Err(End::Failed(
+                "cannot compute a ratio: the channel has no balance on either side".to_owned(),
+            )),
             (Some(Space::Chan), 2) if self.channel.switches.absent_from_graph => {
-                Err(End::Unmet(Have::Words("the graph does not know the channel")))
+                Err(End::Unmet(Have::Words("the channel is not in the graph")))
             }
             (Some(Space::Node), 1) => {
                 let key = &self.channel.remote_pubkey;
                 self.peer
                     .graph
                     .map(|_| ())
-                    .ok_or_else(|| End::Failed(format!("the graph does not know the peer {key}")))
+                    .ok_or_else(|| End::Failed(format!("the peer {key} is not in the graph")))
             }
             (Some(Space::Node), 2) => {
                 let balance = self.peer.balance;
                 if balance.active.total() + balance.inactive.total() == 0 {
-                    let message = "nothing on either side of the peer's channels: no ratio";
+                    let message = "cannot compute a ratio: the peer's channels have no balance on \
+                                   either side";
                     return Err(End::Failed(message.to_owned()));
                 }
                 Ok(())
@@ -242,7 +243,7 @@ impl<'a> Subject<'a> {
             return Ok(None); // activity bounds mean nothing without a period
         }
         let Some(have) = self.have(definition.quantity, criterion, test, found)? else {
-            return Ok(Some(Have::Words("there is nothing to compare")));
+            return Ok(Some(Have::Words("not available")));
         };
         let operand = match &criterion.operand {
             Ok(operand) => operand,

@@ -29,7 +29,7 @@ impl<'a> Files<'a> {
     /// Notes that an entry of a list file is passed over, and why.
     pub fn pass_over(&mut self, file: &str, line: u32, why: &str) {
         let place = Place { file: Arc::from(file), line, column: 1 };
-        let fault = Fault::new(&place, format!("passed over: {why}"));
+        let fault = Fault::new(&place, format!("ignored: {why}"));
         self.passed_over.entry((Arc::from(file), line)).or_insert(fault);
     }
 
@@ -45,7 +45,7 @@ impl<'a> Files<'a> {
         }
         let text = match (self.read)(name) {
             Ok(text) if text.len() > max_bytes => {
-                Err(format!("longer than {} KiB", max_bytes >> 10))
+                Err(format!("larger than {} KiB", max_bytes >> 10))
             }
             Ok(text) => Ok(Arc::from(text)),
             Err(reason) => Err(reason),
@@ -104,7 +104,7 @@ mod tests {
         assert_eq!(files.get("a", 4096).map(|text| text.len()), Ok(2048));
         assert!(files.get("a", 4096).is_ok());
         assert_eq!(files.get("gone", 9), Err("no such file".to_owned()));
-        assert_eq!(files.get("b", 1024), Err("longer than 1 KiB".to_owned()));
+        assert_eq!(files.get("b", 1024), Err("larger than 1 KiB".to_owned()));
         assert_eq!(reads, 3);
     }
 }

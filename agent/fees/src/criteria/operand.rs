@@ -181,7 +181,7 @@ fn channel_ids(text: &str, place: &Place, files: &mut Files<'_>) -> Result<Opera
         } else if let Some(id) = scid::parse(item) {
             add(id);
         } else if item.is_empty() {
-            let message = "an empty entry: is there an extra comma?";
+            let message = "empty entry; check for an extra comma";
             return Err(Fault::new(place, message));
         } else {
             let wanted = Kind::ChannelIds.wanted();
@@ -274,7 +274,7 @@ pub(crate) fn no_key(entry: &str) -> String {
         } else if behind.is_empty() {
             format!("the key {key}... has capital letters; use lower case")
         } else {
-            format!("the key {key}... is followed by '{behind}'; write it after a #")
+            format!("the key {key}... is followed by '{behind}'; start a comment with #")
         };
     }
     let shown: String = entry.chars().take(70).collect();
@@ -290,7 +290,7 @@ pub(crate) fn no_channel_id(entry: &str) -> String {
     let shown: String = entry.chars().take(70).collect();
     let first = entry.split(number::is_space).next().unwrap_or_default();
     if first.len() < entry.len() && scid::parse(first).is_some() {
-        return format!("'{shown}' is more than a channel id; write the rest after a #");
+        return format!("'{shown}' has text after the channel id; start a comment with #");
     }
     if number::float(entry).is_some() && entry.contains(['e', 'E']) {
         return format!("'{shown}' is not a channel id: a spreadsheet has rounded it");

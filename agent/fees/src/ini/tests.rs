@@ -66,12 +66,12 @@ fn what_refuses_the_file_is_named_with_its_place() {
         let r = refused("[a]\nb=1\nB : 2\n");
         (r.0, r.1)
     });
-    assert!(refused("[a\n").2.contains("not closed"));
+    assert!(refused("[a\n").2.contains("no closing ]"));
     assert!(refused("[a]\nstrategy\n").2.contains("no value"));
-    assert!(refused("[a]\n= 3\n").2.contains("without a key"));
+    assert!(refused("[a]\n= 3\n").2.contains("key before the value is missing"));
     assert!(refused("\u{feff}[a]\n").2.contains("before the first"));
-    assert!(refused("[]\n").2.contains("not closed"));
-    assert!(refused(&"x".repeat(RULE_FILE_MAX_BYTES + 1)).2.contains("longer"));
+    assert!(refused("[]\n").2.contains("no closing ]"));
+    assert!(refused(&"x".repeat(RULE_FILE_MAX_BYTES + 1)).2.contains("larger"));
 }
 
 #[test]

@@ -19,7 +19,7 @@ pub(super) fn lint(rules: &Rules, found: &mut Findings) {
     let gathered = Read::of(rules);
     if rules.sections.is_empty() {
         let start = &rules.document.defaults.place;
-        found.warn(start, "the file has no section: no channel is ever touched");
+        found.warn(start, "the file has no sections, so no channel is changed");
     }
     let sections = rules.document.sections.iter().zip(rules.sections.iter().map(Some));
     for (block, section) in sections.chain([(&rules.document.defaults, None)]) {
@@ -39,7 +39,7 @@ pub(super) fn lint_unread(rules: &Rules, found: &mut Findings) {
     let gathered = Read::of(rules);
     if rules.sections.is_empty() {
         let start = &rules.document.defaults.place;
-        found.warn(start, "the file has no section: no channel is ever touched");
+        found.warn(start, "the file has no sections, so no channel is changed");
     }
     let sections = rules.document.sections.iter().zip(&rules.sections);
     for (block, section) in sections {
@@ -64,7 +64,7 @@ fn name(entry: &Entry, section: Option<&Section>, gathered: &Read<'_>, found: &m
     if let Some((space, _)) = key.split_once('.') {
         let known = DEFINITIONS.iter().any(|it| it.name.split('.').next() == Some(space));
         if !known {
-            let message = format!("there is no namespace '{space}': the section never matches");
+            let message = format!("unknown namespace '{space}': the section never matches");
             found.error(Fault::new(&entry.place, message).near(meant(key)));
         } else if !gathered.judged.contains(key) {
             // In a file that is charge-lnd's alone; or under [DEFAULT] without any section.
@@ -104,7 +104,7 @@ fn swallowed(entry: &Entry, found: &mut Findings) {
             let what = if is_header { line } else { &key };
             let message = format!(
                 "{what} is indented deeper than line {}, so it continues the value of {}; remove \
-                 the white space in front of it",
+                 the indentation",
                 entry.place.line, entry.key
             );
             found.error(Fault::new(place, message));
@@ -120,7 +120,7 @@ fn aliases(section: &Section, found: &mut Findings) {
         if let Some(comment) = &criterion.comment {
             let (name, comment) = (criterion.text.trim(), comment.trim());
             let message = format!(
-                "'{comment}' after the name counts as a comment; if it belongs to the name, write \
+                "'{comment}' after the name is read as a comment; if it belongs to the name, write \
                  \"{name} {comment}\" in quotes"
             );
             found.warn(place, message);
@@ -158,7 +158,7 @@ fn by_strategy(block: &Block, section: &Section, found: &mut Findings) {
             [one, other] => format!("; {one} and {other} do"),
             [one, other, ..] => format!("; {one}, {other} and others do"),
         };
-        let message = format!("strategy {} does not read {}{who}", strategy.name(), entry.key);
+        let message = format!("strategy {} does not use {}{who}", strategy.name(), entry.key);
         found.warn(&entry.value_place, message);
     }
 }

@@ -28,7 +28,10 @@ pub(super) fn lint(rules: &Rules, found: &mut Findings) {
         contradictions(section, found);
         idle(section, found);
         if section.name.eq_ignore_ascii_case("default") {
-            let message = format!("[{}] is an ordinary section; [default] is not", section.name);
+            let message = format!(
+                "[{}] is an ordinary section; only [default] in lower case is the fallback",
+                section.name
+            );
             found.warn(&section.place, message);
         }
     }
@@ -38,7 +41,7 @@ pub(super) fn lint(rules: &Rules, found: &mut Findings) {
             found.warn(&test.first.place, message);
         }
         if default.strategy.is_none() {
-            found.warn(&default.place, "[default] names no strategy, so it does nothing");
+            found.warn(&default.place, "[default] has no strategy, so it has no effect");
         }
         if let Some(all) = tried.iter().find(|section| section.is_final && covers_all(section)) {
             let message = format!("never reached: [{}] applies to every channel", all.name);
@@ -47,7 +50,7 @@ pub(super) fn lint(rules: &Rules, found: &mut Findings) {
     } else if tried.iter().all(|section| section.strategy.is_none())
         && let Some(first) = tried.first()
     {
-        found.warn(&first.place, "no section names a strategy, so nothing is ever done");
+        found.warn(&first.place, "no section has a strategy, so no channel is changed");
     }
 }
 
@@ -107,7 +110,7 @@ fn contradictions(section: &Section, found: &mut Findings) {
         };
         if empty {
             let message = format!(
-                "no channel meets {} = {} and {} = {}",
+                "no channel can match both {} = {} and {} = {}",
                 least.key, least.text, most.key, most.text
             );
             found.error(Fault::new(&least.place, message));
@@ -128,7 +131,7 @@ pub(super) fn idle(section: &Section, found: &mut Findings) {
     for criterion in criteria() {
         let activity = definition(criterion).is_some_and(|it| it.stage == 3);
         if activity && criterion.key.starts_with("chan.") {
-            let message = format!("{} means nothing without chan.activity_period", criterion.key);
+            let message = format!("{} has no effect without chan.activity_period", criterion.key);
             found.warn(&criterion.place, message);
         }
     }

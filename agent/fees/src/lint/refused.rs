@@ -34,7 +34,8 @@ pub(super) fn lint(rules: &Rules, state: &NodeState, found: &mut Findings) {
             continue;
         }
         let others = if count > 1 { format!(" and {} more", count - 1) } else { String::new() };
-        let message = format!("the node refuses this for {}{others}: {why}", scid::show(first));
+        let message =
+            format!("the node would reject this for {}{others}: {why}", scid::show(first));
         found.error(Fault::new(&place, message));
     }
 }

@@ -34,7 +34,7 @@ fn names_that_do_not_exist_are_found_with_the_nearest_one() {
         "r:2:1: error",
         "did you mean chan.id or node.id?",
     );
-    finds("[a]\nchan.min_ratio.x = 3\nstrategy = static\n", "r:2:1: error", "no criterion");
+    finds("[a]\nchan.min_ratio.x = 3\nstrategy = static\n", "r:2:1: error", "not a criterion");
 }
 
 #[test]
@@ -49,11 +49,11 @@ fn values_of_the_wrong_kind_are_found() {
     finds("[a]\nchan.min_capacity = many\nstrategy = static\n", "r:2:21: error", "an integer");
     finds("[a]\nstrategy = static\nfee_ppm = 10.5\n", "r:3:11: error", "an integer");
     finds("[a]\nstrategy = static\nmin_fee_ppm_delta = x\n", "r:3:21: error", "an integer");
-    finds("[a]\nstrategy = static\ncb_clear_limit = nope\n", "r:3:18: warning", "counts as true");
-    finds("[a]\nstrategy = static\nfee_ppm = ${x}\n", "r:3:11: error", "refers to nothing");
+    finds("[a]\nstrategy = static\ncb_clear_limit = nope\n", "r:3:18: warning", "read as true");
+    finds("[a]\nstrategy = static\nfee_ppm = ${x}\n", "r:3:11: error", "is not defined");
     finds("[a]\nstrategy = static\ntime_lock_delta = 17\n", "r:3:19: error", "outside");
-    finds("[a]\nstrategy = static\ninbound_fee_ppm = 5\n", "r:3:19: warning", "above zero");
-    finds("[a]\nstrategy = static\ncb_mode = 7\n", "r:3:11: error", "none of");
+    finds("[a]\nstrategy = static\ninbound_fee_ppm = 5\n", "r:3:19: warning", "is positive");
+    finds("[a]\nstrategy = static\ncb_mode = 7\n", "r:3:11: error", "must be 0, 1, 2 or 3");
     finds(
         "[a]\nstrategy = balance_based\ninbound_mode = refil\n",
         "r:3:16: error",
@@ -65,14 +65,14 @@ fn values_of_the_wrong_kind_are_found() {
 fn lists_that_say_something_else_are_found() {
     let key = "02f65142b499062d0a9387840698435c572c3731bfdab2a8043b31237ca63d046e";
     let text = format!("[a]\nnode.id = {key}\n  {key}\nstrategy = ignore\n");
-    finds(&text, "r:2:11: warning", "comma missing");
+    finds(&text, "r:2:11: warning", "missing comma");
     finds("[a]\nnode.id = 02AB\nstrategy = ignore\n", "r:2:11: warning", "not a public key");
     finds("[a]\nchan.id = 1x2x3,\nstrategy = ignore\n", "r:2:11: error", "extra comma");
     finds("[a]\nchan.id = file://list\nstrategy = ignore\n", "list:3:1: warning", "rubbish");
     finds(
         "[a]\nnode.id = file://keys\nstrategy = ignore\n",
         "keys:1:1: warning",
-        "passed over: '02AB'",
+        "ignored: '02AB'",
     );
     finds("[a]\nchan.id = file://no\nstrategy = ignore\n", "r:2:11: error", "no such file");
 }
@@ -91,11 +91,11 @@ fn sections_that_nobody_reaches_are_found() {
         "r:2:1: warning",
         "without evaluating",
     );
-    finds("[default]\nfee_ppm = 3\n", "r:1:1: warning", "does nothing");
+    finds("[default]\nfee_ppm = 3\n", "r:1:1: warning", "has no effect");
     finds(
         "[a]\nchan.min_ratio = 0.5\nchan.max_ratio = 0.4\nstrategy = ignore\n",
         "r:2:18: error",
-        "no channel meets",
+        "no channel can match",
     );
     finds("[a]\nchan.min_htlcs_in = 5\nstrategy = ignore\n", "r:2:21: warning", "activity_period");
 }
@@ -147,8 +147,8 @@ fn a_number_in_another_unit_is_found_with_what_was_meant() {
 #[test]
 fn a_run_is_told_of_every_line_that_has_no_effect() {
     for (line, words) in [
-        ("channel.max_ratio = 0.2", "no namespace"),
-        ("peer.id = 02ab", "no criterion"),
+        ("channel.max_ratio = 0.2", "unknown namespace"),
+        ("peer.id = 02ab", "not a criterion"),
         ("node.id = 02ab", "never matches"),
         ("node.id = friends.list", "file://friends.list?"),
         ("chan.min_htlcs_in = 1", "without chan.activity_period"),

@@ -36,7 +36,9 @@ pub(super) fn lint(section: &Section, node: Option<&Node>, found: &mut Findings)
         && least > most
     {
         let place = section.setting(Property::MinHtlc).map_or(&section.place, |it| &it.place);
-        let message = format!("min_htlc_msat {least} is above max_htlc_msat {most}: refused");
+        let message = format!(
+            "min_htlc_msat {least} is above max_htlc_msat {most}; the node would reject it"
+        );
         found.error(Fault::new(place, message));
     }
     let strategy = section.strategy.as_ref().and_then(|named| named.strategy);
@@ -62,7 +64,7 @@ fn kind(property: Property, setting: &Setting, found: &mut Findings) {
         Kind::Float if setting.float.is_none() => "a number",
         Kind::Span if setting.integer.is_none() => "seconds, or a number with s, m, h or d",
         Kind::Flag if !text.is_empty() && number::flag(text).is_none() => {
-            let message = format!("'{text}' counts as true for {}", property.name());
+            let message = format!("'{text}' is read as true for {}", property.name());
             return found.warn(place, message);
         }
         _ => return,
@@ -103,7 +105,10 @@ fn beyond(section: &Section, found: &mut Findings) {
         let Some(value) = setting.integer else { continue };
         let name = property.name();
         if value < least && least == 0 {
-            found.error(Fault::new(&setting.place, format!("{name} is below zero: refused")));
+            found.error(Fault::new(
+                &setting.place,
+                format!("{name} is negative; the node would reject it"),
+            ));
         } else if value > most && most == PPM_MAX {
             let message = format!("{name} {value} exceeds the payment itself (1000000 is 100 %)");
             found.warn(&setting.place, message);
@@ -115,7 +120,7 @@ fn beyond(section: &Section, found: &mut Findings) {
     for property in [Property::CostFactor, Property::OnchainFeeBtc, Property::TrialMinHours] {
         let Some(setting) = section.setting(property) else { continue };
         if setting.float.is_some_and(|value| value < 0.0) {
-            found.warn(&setting.place, format!("{} is below zero", property.name()));
+            found.warn(&setting.place, format!("{} is negative", property.name()));
         }
     }
     for criterion in section.tests.iter().flat_map(|test| &test.criteria) {
@@ -129,10 +134,10 @@ fn beyond(section: &Section, found: &mut Findings) {
                 found.warn_near(Fault::new(place, message).near(near));
             }
             Ok(Operand::Float(value)) if *value < 0.0 => {
-                found.warn(place, format!("{key} {value} is below zero"));
+                found.warn(place, format!("{key} {value} is negative"));
             }
             Ok(Operand::Integer(value)) if *value < 0 && !key.contains("expiry") => {
-                found.warn(place, format!("{key} {value} is below zero"));
+                found.warn(place, format!("{key} {value} is negative"));
             }
             _ => {}
         }
@@ -144,8 +149,8 @@ fn units(section: &Section, found: &mut Findings) {
     for (property, odd, why) in [
         (Property::MaxHtlc, 1..1_000, "is less than one sat"),
         (Property::BaseFee, 10_000_000..MSAT_MAX, "is 10000 sat or more for each forward"),
-        (Property::MinFeeDelta, i128::MIN..0, "is below zero"),
-        (Property::MinInboundFeeDelta, i128::MIN..0, "is below zero"),
+        (Property::MinFeeDelta, i128::MIN..0, "is negative"),
+        (Property::MinInboundFeeDelta, i128::MIN..0, "is negative"),
     ] {
         let Some(setting) = section.setting(property) else { continue };
         if let Some(value) = setting.integer.filter(|value| odd.contains(value)) {
@@ -155,7 +160,7 @@ fn units(section: &Section, found: &mut Findings) {
     if let Some(setting) = section.setting(Property::OnchainFeeBtc)
         && let Some(value) = setting.float.filter(|value| (1e3..1e16).contains(value))
     {
-        let fault = Fault::new(&setting.place, "onchain_fee_btc counts in BTC, not in sat");
+        let fault = Fault::new(&setting.place, "onchain_fee_btc is in BTC, not in sat");
         found.warn_near(fault.near(Some((value / 1e8).to_string())));
     }
     for criterion in section.tests.iter().flat_map(|test| &test.criteria) {
@@ -168,7 +173,7 @@ fn units(section: &Section, found: &mut Findings) {
             5_000.. if key.ends_with("_fee_rate") => ("sat/vB", None),
             _ => continue,
         };
-        let message = format!("{key} is {value} {unit}, which looks like another unit");
+        let message = format!("{key} is {value} {unit}; check the unit");
         found.warn_near(Fault::new(&criterion.place, message).near(near));
     }
 }
@@ -183,16 +188,21 @@ fn ranges(section: &Section, node: Option<&Node>, found: &mut Findings) {
             (node.time_lock_delta_range.0.into(), node.time_lock_delta_range.1.into())
         });
         if !(least..=most).contains(&delta) {
-            let message = format!("time_lock_delta {delta} is outside {least} to {most}: refused");
+            let message = format!(
+                "time_lock_delta {delta} is outside {least} to {most}; the node would reject it"
+            );
             found.error(Fault::new(place, message));
         } else if node.is_none() && delta < 24 {
-            found.warn(place, format!("time_lock_delta {delta}: LND 0.21 and newer want 24"));
+            found.warn(
+                place,
+                format!("time_lock_delta {delta}: LND 0.21 and newer require at least 24"),
+            );
         }
     }
     if let Some((mode, place)) = integer(Property::BreakerMode)
         && !(0..=3).contains(&mode)
     {
-        found.error(Fault::new(place, format!("cb_mode {mode} is none of 0, 1, 2, 3")));
+        found.error(Fault::new(place, format!("cb_mode {mode} must be 0, 1, 2 or 3")));
     }
     let float = |property: Property| {
         let setting = section.setting(property)?;
@@ -211,7 +221,7 @@ fn ranges(section: &Section, node: Option<&Node>, found: &mut Findings) {
     if let Some((value, place)) = float(Property::OnchainFeeBtc)
         && (value == 0.0 || !value.is_finite())
     {
-        found.error(Fault::new(place, "onchain_fee_btc is no amount"));
+        found.error(Fault::new(place, "onchain_fee_btc is not a valid amount"));
     }
 }
 
@@ -227,11 +237,11 @@ fn inbound(section: &Section, node: Option<&Node>, found: &mut Findings) {
         match node.map(|node| node.accept_positive_inbound_fees || without) {
             Some(true) => {}
             Some(false) => {
-                let message = format!("{name} is above zero: this node refuses the whole update");
+                let message = format!("{name} is positive: this node rejects the whole update");
                 found.error(Fault::new(&setting.place, message));
             }
             None => {
-                let message = format!("{name} is above zero: LND refuses it by default");
+                let message = format!("{name} is positive: LND rejects it by default");
                 found.warn(&setting.place, message);
             }
         }
@@ -281,7 +291,7 @@ fn lacking(section: &Section, strategy: Option<Strategy>, node: &Node, found: &m
     let delta = (Property::TimeLockDelta, Lack::TimeLockDelta, "one delta for all channels");
     for (property, _, why) in inbound.into_iter().chain([delta]).filter(|it| lacks(it.1)) {
         if let Some(setting) = section.setting(property) {
-            let message = format!("{} is left out: this node has {why}", property.name());
+            let message = format!("{} is ignored: this node has {why}", property.name());
             found.warn(&setting.place, message);
         }
     }
@@ -315,7 +325,10 @@ pub(super) fn lists_in_place(section: &Section, found: &mut Findings) {
     for (item, place, channels) in listed(section).filter(|it| file_name(it.0).is_none()) {
         let keys = item.split(number::is_space).filter(|word| is_node(word)).count();
         if item.contains(number::is_space) && (channels || keys != 1) {
-            found.warn(place, format!("'{}' is one entry: is a comma missing?", shown(item)));
+            found.warn(
+                place,
+                format!("'{}' is read as one entry; check for a missing comma", shown(item)),
+            );
         } else if !channels && !is_node(item) {
             let file = item.contains('/') || item.ends_with(".list") || item.ends_with(".txt");
             let fault = Fault::new(place, format!("never matches: {}", no_key(item)));
@@ -329,7 +342,7 @@ pub(super) fn no_strategy(section: &Section, found: &mut Findings) {
     if let Some(setting) = section.setting(Property::Strategy).filter(|it| it.text.is_empty()) {
         found.warn(
             &setting.place,
-            format!("strategy is empty, so [{}] decides nothing", section.name),
+            format!("strategy is empty, so [{}] has no effect", section.name),
         );
     }
 }
@@ -338,14 +351,14 @@ fn list_file(name: &str, channels: bool, read: &mut ReadFile<'_>, found: &mut Fi
     // A file that cannot be read is already found.
     let Ok(text) = read(name) else { return };
     if list_entries(&text).next().is_none() {
-        found.warn(&Place { file: name.into(), line: 1, column: 1 }, "the list has no entry");
+        found.warn(&Place { file: name.into(), line: 1, column: 1 }, "the list is empty");
     }
     for (line, entry) in list_entries(&text) {
         let sound = if channels { scid::parse(entry).is_some() } else { is_node(entry) };
         if !sound {
             let place = Place { file: name.into(), line, column: 1 };
             let why = if channels { no_channel_id(entry) } else { no_key(entry) };
-            found.warn(&place, format!("passed over: {why}"));
+            found.warn(&place, format!("ignored: {why}"));
         }
     }
 }

@@ -202,12 +202,12 @@ impl Section {
         match flag(self, Property::Final) {
             None => {}
             Some((Some(is_final), _)) => self.is_final = is_final,
-            Some((None, place)) => self.break_with(&place, "final is neither true nor false"),
+            Some((None, place)) => self.break_with(&place, "final must be true or false"),
         }
         match flag(self, Property::Enabled) {
             None => {}
             Some((Some(enabled), _)) => self.enabled = enabled,
-            Some((None, place)) => self.break_with(&place, "enabled is neither true nor false"),
+            Some((None, place)) => self.break_with(&place, "enabled must be true or false"),
         }
     }
 

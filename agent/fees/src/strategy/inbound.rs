@@ -91,7 +91,7 @@ impl Work<'_> {
         };
         let rate = truncate(table * scale).unwrap_or_default();
         let named = if mode == Mode::Seed { "mode seed" } else { "refill" };
-        notes.push(format!("local share {ratio:.4}: {named} gives an inbound rate of {rate} ppm"));
+        notes.push(format!("local ratio {ratio:.4}: {named} gives an inbound rate of {rate} ppm"));
         Ok(Some(rate))
     }
 
@@ -115,7 +115,8 @@ impl Work<'_> {
         }
         let (ours, theirs) = (channel.local_policy.fee_ppm as f64, weighted / weight);
         let rate = if ours > 1.5 * theirs { truncate(-0.3 * (ours - theirs)) } else { Some(0) };
-        notes.push(format!("ours {ours} ppm, competing channels {theirs:.0} ppm on average"));
+        notes
+            .push(format!("our rate is {ours} ppm, competing channels {theirs:.0} ppm on average"));
         Ok(Some(rate.unwrap_or_default()))
     }
 
@@ -138,7 +139,9 @@ impl Work<'_> {
             rate = rate.min(most);
         }
         if rate > 0 && !self.subject.facts.state.node.accept_positive_inbound_fees {
-            notes.push(format!("the node accepts no inbound fee above zero: 0 instead of {rate}"));
+            notes.push(format!(
+                "the node does not accept positive inbound fees: using 0 instead of {rate}"
+            ));
             rate = 0;
         }
         if rate != asked {

@@ -31,13 +31,13 @@ impl Work<'_> {
         let together = self.collected.flag(Property::SumPeerChannels) == Some(true);
         let ratio = if together { self.peer_ratio() } else { self.subject.ratio() };
         let Some(ratio) = ratio else {
-            return Err(self.fault("nothing on either side: no ratio to be proportional to"));
+            return Err(self.fault("cannot compute a ratio: there is no balance on either side"));
         };
         let fee = least as f64 + (1.0 - ratio) * (most.saturating_sub(least) as f64);
         let fee = truncate(fee).map(|fee| fee.max(0));
         let mut proposal = self.like_static(fee, self.integer(Property::InboundFee)?)?;
         proposal.fee_delta = fee_delta;
-        proposal.notes.push(format!("local share {ratio:.4} between {least} and {most} ppm"));
+        proposal.notes.push(format!("local ratio {ratio:.4} between {least} and {most} ppm"));
         Ok(proposal)
     }
 
@@ -68,7 +68,7 @@ impl Work<'_> {
         self.needs_edge("cost")?;
         let channel = self.subject.channel;
         let (fee, note) = match self.subject.facts.opening(channel) {
-            None => (Some(1), "the wallet does not know the opening transaction".to_owned()),
+            None => (Some(1), "the funding transaction is not in the wallet".to_owned()),
             Some(opening) => {
                 let factor = self.float_or(Property::CostFactor, 1.0)?;
                 let (paid, capacity) = (opening.total_fees_sat, channel.funds.capacity);
@@ -76,7 +76,8 @@ impl Work<'_> {
                 (truncate(fee), format!("{factor} x {paid} sat paid for {capacity} sat"))
             }
         };
-        let fee = fee.ok_or_else(|| self.fault("the cost per capacity is not a number"))?;
+        let fee =
+            fee.ok_or_else(|| self.fault("the cost per sat of capacity is not a finite number"))?;
         let mut proposal = self.like_static(Some(fee), self.integer(Property::InboundFee)?)?;
         proposal.notes.push(note);
         Ok(proposal)
@@ -93,7 +94,7 @@ impl Work<'_> {
         }
         let reference = self.float_or(Property::OnchainFeeBtc, 0.1)?;
         let fee = truncate((0.01 / reference) * (PAYMENT_VBYTES * rate));
-        let fee = fee.ok_or_else(|| self.fault("onchain_fee_btc is no amount"))?;
+        let fee = fee.ok_or_else(|| self.fault("onchain_fee_btc is not a valid amount"))?;
         let mut proposal = self.like_static(Some(fee), self.integer(Property::InboundFee)?)?;
         proposal.fee_delta = fee_delta;
         proposal.notes.push(format!("a payment of {reference} BTC at {rate} sat/vB"));
@@ -102,7 +103,7 @@ impl Work<'_> {
 
     fn needs_edge(&self, strategy: &str) -> Result<(), Fault> {
         if self.subject.channel.switches.absent_from_graph {
-            let message = format!("strategy {strategy}: the graph does not know the channel");
+            let message = format!("strategy {strategy}: the channel is not in the graph");
             return Err(self.fault(message));
         }
         Ok(())

@@ -20,20 +20,22 @@ const TRIAL_FORWARDS: i128 = 3;
 impl Work<'_> {
     pub(super) fn balance_based(&self) -> Result<Proposal, Fault> {
         let Some(ratio) = self.subject.ratio() else {
-            return Err(self.fault("nothing on either side of the channel: no ratio"));
+            return Err(
+                self.fault("cannot compute a ratio: the channel has no balance on either side")
+            );
         };
         let mut notes = Vec::new();
         let fee = self.integer(Property::Fee)?.map(|centre| match ratio {
             ratio if ratio > 0.8 => {
-                notes.push(format!("local share {ratio:.4} above 0.8: half of {centre} ppm"));
+                notes.push(format!("local ratio {ratio:.4} above 0.8: half of {centre} ppm"));
                 scaled(0.5, centre).max(1)
             }
             ratio if ratio < 0.2 => {
-                notes.push(format!("local share {ratio:.4} below 0.2: twice {centre} ppm"));
+                notes.push(format!("local ratio {ratio:.4} below 0.2: twice {centre} ppm"));
                 scaled(2.0, centre)
             }
             ratio => {
-                notes.push(format!("local share {ratio:.4} in the middle: {centre} ppm"));
+                notes.push(format!("local ratio {ratio:.4} between 0.2 and 0.8: {centre} ppm"));
                 centre
             }
         });
@@ -43,7 +45,9 @@ impl Work<'_> {
 
     pub(super) fn inbound_discount(&self) -> Result<Proposal, Fault> {
         let Some(ratio) = self.subject.ratio() else {
-            return Err(self.fault("nothing on either side of the channel: no ratio"));
+            return Err(
+                self.fault("cannot compute a ratio: the channel has no balance on either side")
+            );
         };
         let mut notes = Vec::new();
         let inbound = self.inbound_by_balance(ratio, false, &mut notes)?;
@@ -86,7 +90,7 @@ impl Work<'_> {
         let mut notes = Vec::new();
         let fee = match self.subject.facts.opening(channel) {
             None => {
-                notes.push("the wallet does not know the opening transaction".to_owned());
+                notes.push("the funding transaction is not in the wallet".to_owned());
                 self.integer(Property::Fee)?
             }
             Some(opening) => {
@@ -97,7 +101,9 @@ impl Work<'_> {
                 ));
                 let fee = factor * 1e6 * (paid as f64 / together as f64) / capacity as f64;
                 let fee = truncate(fee);
-                Some(fee.ok_or_else(|| self.fault("the cost per capacity is not a number"))?)
+                Some(fee.ok_or_else(|| {
+                    self.fault("the cost per sat of capacity is not a finite number")
+                })?)
             }
         };
         self.finish(fee, self.integer(Property::InboundFee)?, notes)
@@ -126,7 +132,7 @@ impl Work<'_> {
             Some(best) => {
                 let revenue = per_day(best.revenue_msat, best.hours);
                 notes.push(format!(
-                    "{} ppm earned most of {} trials: {revenue:.0} msat a day",
+                    "{} ppm earned the most in {} trials: {revenue:.0} msat per day",
                     best.fee_ppm,
                     sound.count()
                 ));

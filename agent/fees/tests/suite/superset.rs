@@ -375,7 +375,7 @@ fn what_a_kind_of_node_lacks_is_left_out_and_told_and_the_rest_applies() {
         decision.unsupported,
         [
             "time_lock_delta 99: this node has one delta for all channels, in its configuration",
-            "inbound_fee_ppm -9: this node has no inbound fees",
+            "inbound_fee_ppm -9: this node does not support inbound fees",
         ]
     );
     // Nothing else to do: nothing is sent, and it is told all the same.

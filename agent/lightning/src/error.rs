@@ -23,19 +23,19 @@ pub enum Error {
     #[error("there is no channel {0} here")]
     UnknownChannel(ChannelId),
     /// The free balance is too small.
-    #[error("only {available_msat} can be sent now")]
+    #[error("insufficient balance: only {available_msat} can be sent")]
     Insufficient {
         /// What could be sent.
         available_msat: Msat,
     },
     /// Below the smallest amount the channel takes.
-    #[error("below the smallest amount of {min_msat}")]
+    #[error("the amount is below the minimum of {min_msat}")]
     BelowMinimum {
         /// That amount.
         min_msat: Msat,
     },
     /// Too much is in flight already.
-    #[error("too much is in flight; wait for pending payments to resolve")]
+    #[error("the in-flight limit is reached; wait for pending payments to resolve")]
     TooMuchInFlight,
     /// No free slot for one more lock.
     #[error("no free HTLC slot; wait for pending payments to resolve")]
@@ -49,10 +49,10 @@ pub enum Error {
         channel: ChannelId,
     },
     /// A deadline is too near.
-    #[error("the deadline is too near")]
+    #[error("the expiry is too soon")]
     ExpiryTooSoon,
     /// A deadline is too far.
-    #[error("the deadline is too far")]
+    #[error("the expiry is too far in the future")]
     ExpiryTooFar,
     /// Refused for a named reason.
     #[error("refused: {reason:?}")]
@@ -63,13 +63,13 @@ pub enum Error {
         reason: Refusal,
     },
     /// The hash belongs to another operation. A hash serves one operation for ever.
-    #[error("this hash was used before; its payment is {0}")]
+    #[error("this payment hash was already used; its payment is {0}")]
     Duplicate(PaymentState),
     /// This backend cannot do that.
-    #[error("this backend has no {0}")]
+    #[error("this backend does not support {0}")]
     Unsupported(Gap),
     /// Nothing is known under that hash.
-    #[error("no payment is known with hash {0}")]
+    #[error("no payment found with hash {0}")]
     UnknownHash(LockHash),
     /// The receive is settled: it cannot be cancelled.
     #[error("the payment is already settled")]

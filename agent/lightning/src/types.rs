@@ -154,7 +154,7 @@ impl std::fmt::Display for PaymentState {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
             Self::Unknown => "unknown",
-            Self::InFlight => "under way",
+            Self::InFlight => "in flight",
             Self::Settled { .. } => "settled",
             Self::Failed { .. } => "failed",
         })

@@ -37,7 +37,7 @@ pub struct Access {
     /// The macaroon; `debal permissions` prints how to bake a minimal one.
     #[arg(long, visible_alias = "macaroon", value_name = "FILE", env = "LND_MACAROON_PATH")]
     pub macaroon_path: Option<PathBuf>,
-    /// Core Lightning instead of lnd: its socket, lightning-rpc.
+    /// Path to Core Lightning's RPC socket (lightning-rpc), to use it instead of lnd.
     #[arg(long, value_name = "SOCKET")]
     pub cln_rpc: Option<PathBuf>,
     /// Core Lightning's directory, with or without the network's subdirectory.

@@ -53,7 +53,8 @@ impl Breaker {
     /// # Errors
     /// [`Error::Invalid`] if that is no address.
     pub fn new(address: &str) -> Result<Self, Error> {
-        let invalid = || Error::Invalid(format!("{address:?} is not an address; write host:port"));
+        let invalid =
+            || Error::Invalid(format!("{address:?} is not an address; expected host:port"));
         let (host, port) = address.rsplit_once(':').ok_or_else(invalid)?;
         let plain = |c: char| c.is_ascii_alphanumeric() || "-_.:[]".contains(c);
         let sound = !host.is_empty() && host.chars().all(plain) && port.parse::<u16>().is_ok();
@@ -76,7 +77,7 @@ impl Breaker {
         write: bool,
     ) -> Result<A, Error> {
         let answer = call(&self.address, method, &request.encode_to_vec()).await;
-        let unreadable = |_| Failure::Malformed("it is no such message");
+        let unreadable = |_| Failure::Malformed("the message cannot be decoded");
         let answer = answer.and_then(|bytes| A::decode(bytes.as_slice()).map_err(unreadable));
         answer.map_err(|failure| match failure {
             Failure::NotSent(reason) => self.unavailable(reason),
@@ -90,7 +91,7 @@ impl Breaker {
 
     fn unavailable(&self, mut reason: String) -> Error {
         if self.address.ends_with(":9235") {
-            reason += "; that is usually the port of its web page, and gRPC is at 9234";
+            reason += "; that is usually the port of its web UI, and gRPC is on port 9234";
         }
         Error::Unavailable { address: self.address.clone(), reason }
     }
@@ -128,8 +129,10 @@ impl Breaker {
     pub async fn update_limit(&self, peer: &str, limit: Limit) -> Result<(), Error> {
         let Limit { max_hourly_rate, max_pending, mode } = limit;
         if max_hourly_rate < 0 || max_pending < 0 || !(0..=3).contains(&mode) {
-            let message =
-                format!("{limit:?} is not a valid limit: numbers from 0, a mode of 0 to 3");
+            let message = format!(
+                "{limit:?} is not a valid limit: numbers must not be negative, and the mode must \
+                 be 0 to 3"
+            );
             return Err(Error::Invalid(message));
         }
         let limit = proto::Limit { max_hourly_rate, max_pending, mode };
@@ -158,7 +161,7 @@ mod tests {
         let told = |address: &str| {
             Breaker::new(address).unwrap().unavailable("http2 error".to_owned()).to_string()
         };
-        assert!(told("127.0.0.1:9235").contains("gRPC is at 9234"));
-        assert!(!told("127.0.0.1:9234").contains("web page"));
+        assert!(told("127.0.0.1:9235").contains("gRPC is on port 9234"));
+        assert!(!told("127.0.0.1:9234").contains("web UI"));
     }
 }

@@ -40,7 +40,7 @@ pub enum Error {
         reason: String,
     },
     /// The service said no; nothing changed.
-    #[error("the circuit breaker refused (status {code}): {reason}")]
+    #[error("the circuit breaker returned an error (status {code}): {reason}")]
     Refused {
         /// gRPC's status code.
         code: u32,

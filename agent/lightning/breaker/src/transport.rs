@@ -51,7 +51,8 @@ async fn exchange(
     method: &str,
     message: &[u8],
 ) -> Result<Vec<u8>, Failure> {
-    let unsent = |error: hyper::Error| Failure::NotSent(format!("no HTTP/2: {error}"));
+    let unsent =
+        |error: hyper::Error| Failure::NotSent(format!("HTTP/2 handshake failed: {error}"));
     let builder = http2::Builder::new(TokioExecutor::new());
     let (mut sender, driver) = builder.handshake(TokioIo::new(stream)).await.map_err(unsent)?;
     // The driver ends with the connection; its error reaches the request that waits on it.
@@ -86,7 +87,7 @@ fn status(headers: &HeaderMap) -> Option<Failure> {
             let words = words.chars().filter(|c| !c.is_control()).take(400).collect();
             Some(Failure::Answered(code, words))
         }
-        None => Some(Failure::Malformed("a status that is not a number")),
+        None => Some(Failure::Malformed("the gRPC status is not a number")),
     }
 }
 
@@ -109,7 +110,7 @@ fn percent_decoded(text: &str) -> String {
 /// Reads a whole answer; the trailers decide whether it counts.
 async fn read(response: Response<Incoming>) -> Result<Vec<u8>, Failure> {
     if response.status() != 200 {
-        return Err(Failure::Malformed("no gRPC at this address"));
+        return Err(Failure::Malformed("no gRPC service at this address"));
     }
     if let Some(failure) = status(response.headers()) {
         return Err(failure);
@@ -119,7 +120,7 @@ async fn read(response: Response<Incoming>) -> Result<Vec<u8>, Failure> {
         let frame = frame.map_err(|error| Failure::Lost(error.to_string()))?;
         match frame.into_data() {
             Ok(data) if buffer.len() + data.len() > LIMIT + PREFIX => {
-                return Err(Failure::Malformed("it is too large"));
+                return Err(Failure::Malformed("the message is too large"));
             }
             Ok(data) => buffer.extend_from_slice(&data),
             Err(frame) => trailers = frame.into_trailers().ok(),
@@ -135,6 +136,6 @@ async fn read(response: Response<Incoming>) -> Result<Vec<u8>, Failure> {
         Some([0, length @ ..]) if buffer.len() == PREFIX + u32::from_be_bytes(*length) as usize => {
             Ok(buffer.split_off(PREFIX))
         }
-        _ => Err(Failure::Malformed("it is not one message")),
+        _ => Err(Failure::Malformed("expected exactly one message")),
     }
 }

@@ -289,11 +289,11 @@ impl Cln {
         let ambiguous =
             |reason: &str| Error::Ambiguous { method: SET_CHANNEL, reason: reason.to_owned() };
         let [one] = answer.channels.as_slice() else {
-            return Err(ambiguous("it is not about one channel"));
+            return Err(ambiguous("the response does not list exactly one channel"));
         };
         let asked = (u64::from(update.base_fee_msat), update.fee_rate_ppm);
         if (one.fee_base_msat.0, one.fee_proportional_millionths) != asked {
-            return Err(ambiguous("it shows other fees than were asked for"));
+            return Err(ambiguous("the response shows different fees than requested"));
         }
         Ok(Applied {
             min_htlc_msat: one.minimum_htlc_out_msat.0,

@@ -18,13 +18,13 @@ pub enum Error {
         reason: String,
     },
     /// The socket's file does not let this user in. Nothing was sent.
-    #[error("this user may not open {path}: run as the node's user, or give its group access")]
+    #[error("permission denied on {path}: run as the node's user, or give its group access")]
     Denied {
         /// The socket.
         path: String,
     },
     /// The node understood and said no; nothing of that channel changed.
-    #[error("the node refused (code {code}): {reason}")]
+    #[error("the node returned an error (code {code}): {reason}")]
     Refused {
         /// The node's error code.
         code: i64,
@@ -48,7 +48,7 @@ pub enum Error {
         limit: u64,
     },
     /// The node is too old, or does not say how old it is.
-    #[error("core lightning {found} cannot be used: {since} or newer is needed")]
+    #[error("Core Lightning {found} is not supported: {since} or newer is required")]
     TooOld {
         /// Its version text.
         found: String,
@@ -56,7 +56,7 @@ pub enum Error {
         since: Version,
     },
     /// The node does not have the method: a plugin may be off.
-    #[error("the node does not have {method}")]
+    #[error("the node does not support {method}")]
     Unimplemented {
         /// The call.
         method: &'static str,

@@ -161,7 +161,7 @@ impl Cln {
         let page: Page = self.call(LIST_FORWARDS, params).await?;
         let moves = page.forwards.iter().all(|forward| index.of(forward) >= start);
         if !moves || page.forwards.len() as u64 > limit {
-            let what = "a page that does not advance".to_owned();
+            let what = "pagination did not advance".to_owned();
             return Err(Error::Protocol { method: LIST_FORWARDS, what });
         }
         Ok(page.forwards)

@@ -126,9 +126,11 @@ impl Socket {
             Err(_) => Err(unavailable("connection timed out".to_owned())),
             Ok(Ok(stream)) => Ok(stream),
             Ok(Err(error)) => Err(match error.kind() {
-                ErrorKind::NotFound => unavailable("no such socket: is the node running?".into()),
+                ErrorKind::NotFound => {
+                    unavailable("the socket does not exist; check that the node is running".into())
+                }
                 ErrorKind::ConnectionRefused => {
-                    unavailable("connection refused: is the node starting?".into())
+                    unavailable("connection refused; the node may still be starting".into())
                 }
                 ErrorKind::PermissionDenied => Error::Denied { path: shown.to_string() },
                 _ => unavailable(error.to_string()),
@@ -176,12 +178,12 @@ fn read<T: DeserializeOwned>(bytes: &[u8], id: &str) -> std::result::Result<Said
     let answer: Answer<T> = serde_json::from_slice(bytes)
         .map_err(|error| Lost::Malformed(text(&error.to_string(), 200)))?;
     if answer.id.as_deref() != Some(id) {
-        return Err(Lost::Malformed("it answers another request".to_owned()));
+        return Err(Lost::Malformed("the response id does not match the request".to_owned()));
     }
     match (answer.result, answer.error) {
         (Some(result), None) => Ok(Ok(result)),
         (None, Some(refusal)) => Ok(Err(refusal)),
-        _ => Err(Lost::Malformed("neither a result nor an error".to_owned())),
+        _ => Err(Lost::Malformed("the response has neither a result nor an error".to_owned())),
     }
 }
 
@@ -191,8 +193,8 @@ impl Lost {
         let limit = method.limit_bytes as u64;
         let reason = match &self {
             Self::Cut(reason) => reason.clone(),
-            Self::TooLarge => format!("it is over {limit} bytes"),
-            Self::Malformed(what) => format!("it cannot be understood: {what}"),
+            Self::TooLarge => format!("the response exceeds {limit} bytes"),
+            Self::Malformed(what) => format!("the response is malformed: {what}"),
         };
         let method = (method.kind, method.name);
         match (method, self) {

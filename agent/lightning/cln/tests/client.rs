@@ -146,7 +146,9 @@ async fn a_read_that_fails_says_how() {
     assert_eq!(error, Error::TooLarge { method: "getinfo", limit: 1 << 20 });
     fake.fail("getinfo", 1, Fault::Refuse(-1, "not now"));
     assert!(matches!(cln.get_info().await, Err(Error::Refused { code: -1, .. })));
-    for (door, words) in [(Door::Absent, "is the node running?"), (Door::Stale, "starting?")] {
+    for (door, words) in
+        [(Door::Absent, "check that the node is running"), (Door::Stale, "may still be starting")]
+    {
         fake.door(door);
         let error = cln.get_info().await.unwrap_err();
         assert!(error.to_string().contains(words), "{error}");

@@ -131,7 +131,7 @@ impl Htlc {
             return Some("its amount is wrong");
         }
         if onion.total_msat.is_some() && onion.total_msat != amount {
-            return Some("it is a part of a larger payment");
+            return Some("it is part of a multi-part payment");
         }
         if onion.outgoing_cltv.is_none_or(|expiry| expiry > self.expiry) {
             return Some("its expiry differs from the planned one");
@@ -141,6 +141,6 @@ impl Htlc {
 
     /// Why there is no time left to decide about it. A claimed one is claimed all the same.
     pub(crate) fn late(&self) -> Option<&'static str> {
-        (self.left <= GIVES_BACK_BEFORE).then_some("it expires in a moment")
+        (self.left <= GIVES_BACK_BEFORE).then_some("it is about to expire")
     }
 }

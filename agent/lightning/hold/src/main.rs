@@ -25,8 +25,8 @@ fn number() -> Option<u8> {
 fn main() -> ExitCode {
     let Some(number) = number() else {
         eprintln!(
-            "This is a plugin of Core Lightning. Install it twice, as debal-hold-1 and \
-             debal-hold-2, and name both by important-plugin in lightningd's configuration."
+            "This is a Core Lightning plugin. Install it twice, as debal-hold-1 and debal-hold-2, \
+             and load both with important-plugin in lightningd's configuration."
         );
         return ExitCode::FAILURE;
     };

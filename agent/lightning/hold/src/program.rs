@@ -159,7 +159,7 @@ impl Program {
                 self.waiting.push_back((id.clone(), after));
                 return Ok(self.answer_waiting(WAITING));
             }
-            _ => error(NO_METHOD, "no such method"),
+            _ => error(NO_METHOD, "unknown method"),
         };
         out.push(reply(id, answer));
         out.extend(self.answer_waiting(WAITING));
@@ -178,7 +178,7 @@ impl Program {
             "rpcmethods": [
                 method("hold", "payment_hash channel amount_msat expiry payment_secret",
                        "Prepares to hold one leg of a DEBAL cycle"),
-                method("claim", "preimage", "Claims a held leg"),
+                method("claim", "preimage", "Settles a held leg"),
                 method("giveback", "payment_hash", "Fails a leg back, or refuses it in advance"),
                 method("leg", "payment_hash [taken]", "Returns the state of a leg"),
                 method("changes", "[after]", "Waits until a leg changes"),
@@ -329,7 +329,7 @@ impl Program {
             self.refuse(&hash, &mut out);
         }
         if self.legs.forget(height) && self.keep().is_err() {
-            out.push(note("old legs could not be removed from disk"));
+            out.push(note("failed to remove old legs from disk"));
         }
         // Who waited for hours has gone away.
         out.extend(self.answer_waiting(0));
@@ -346,7 +346,7 @@ impl Program {
     fn hold(&mut self, params: &Value) -> Answer {
         let terms = params.as_object().and_then(Terms::read);
         let (Some(hash), Some(terms)) = (named(params), terms) else {
-            let parts = "a leg has a hash, a channel, an amount, an expiry and a payment secret";
+            let parts = "expected a hash, a channel, an amount, an expiry and a payment secret";
             return error(WRONG_PARAMETERS, parts);
         };
         if let Some(known) = self.legs.get(&hash) {
@@ -354,12 +354,12 @@ impl Program {
             return if known.terms.agrees(&terms) && known.decision == Decision::None {
                 Ok(json!({"payment_secret": known.terms.payment_secret}))
             } else {
-                error(USED, "the hash was used before")
+                error(USED, "the payment hash was already used")
             };
         }
         let payment_secret = terms.payment_secret.clone();
         if !self.legs.add(hash.clone(), terms) {
-            return error(NOT_KEPT, "too many legs at a time");
+            return error(NOT_KEPT, "too many open legs");
         }
         if let Err(why) = self.keep() {
             self.legs.remove(&hash);
@@ -371,11 +371,11 @@ impl Program {
     fn claim(&mut self, params: &Value, out: &mut Vec<Value>) -> Answer {
         let preimage = first(params, "preimage").filter(|it| is_hash(it));
         let Some((preimage, hash)) = preimage.and_then(|it| Some((it, hash_of(it)?))) else {
-            return error(WRONG_PARAMETERS, "a preimage is 64 lower-case hex digits");
+            return error(WRONG_PARAMETERS, "the preimage must be 64 lower-case hex digits");
         };
         match self.legs.get(&hash).map(|leg| &leg.decision) {
             None => return error(UNKNOWN, "no leg has this hash"),
-            Some(Decision::GiveBack) => return error(WENT_BACK, "the leg went back"),
+            Some(Decision::GiveBack) => return error(WENT_BACK, "the leg was failed back"),
             Some(Decision::Claim { .. }) => return Ok(json!({})),
             Some(Decision::None) => {}
         }
@@ -384,13 +384,15 @@ impl Program {
     }
 
     fn give_back(&mut self, params: &Value, out: &mut Vec<Value>) -> Answer {
-        let Some(hash) = named(params) else { return error(WRONG_PARAMETERS, "which leg?") };
+        let Some(hash) = named(params) else {
+            return error(WRONG_PARAMETERS, "payment_hash is missing or invalid");
+        };
         match self.legs.get(&hash) {
             Some(Leg { decision: Decision::Claim { .. }, .. }) => {
-                return error(CLAIMED, "the leg is claimed");
+                return error(CLAIMED, "the leg is already settled");
             }
             Some(Leg { decision: Decision::None, bought: Some(_), .. }) => {
-                return error(BOUGHT, "this node's own leg was paid: claim this one");
+                return error(BOUGHT, "the outgoing leg was paid, so this one must be settled");
             }
             Some(Leg { decision: Decision::None, .. }) => self.refuse(&hash, out),
             None | Some(Leg { decision: Decision::GiveBack, .. }) => {}
@@ -401,7 +403,9 @@ impl Program {
     /// `taken` tells the standby plugin that the other one has accepted the HTLC. It is a parameter
     /// and not a method, so that plugins of earlier releases ignore it.
     fn leg(&mut self, params: &Value) -> Answer {
-        let Some(hash) = named(params) else { return error(WRONG_PARAMETERS, "which leg?") };
+        let Some(hash) = named(params) else {
+            return error(WRONG_PARAMETERS, "payment_hash is missing or invalid");
+        };
         if params.get("taken") == Some(&Value::Bool(true))
             && self.legs.take(&hash)
             && let Err(why) = self.keep()

@@ -37,7 +37,7 @@ impl Store {
         let read = file.take(MAX_BYTES).read_to_string(&mut text);
         read.map_err(|error| wrong(error.to_string()))?;
         let value: Value = serde_json::from_str(&text).map_err(|error| wrong(error.to_string()))?;
-        Legs::read(&value).ok_or_else(|| wrong("it does not hold legs".to_owned()))
+        Legs::read(&value).ok_or_else(|| wrong("the file is not a valid list of legs".to_owned()))
     }
 
     /// Returns once everything is on the disk.

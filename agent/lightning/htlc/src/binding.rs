@@ -33,12 +33,12 @@ pub struct KeyBinding {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BindingError {
     /// The node's signature cannot be read.
-    #[error("node_signature is not a signature of a Lightning node")]
+    #[error("node_signature is not a valid Lightning node signature")]
     Unreadable,
     /// Another node signed, or another text.
     #[error(
-        "the Lightning node {key} has not signed this member and network; let it sign the text \
-         that `debal member` shows"
+        "the Lightning node {key} has not signed for this member and network; sign the text that \
+         `debal member` prints"
     )]
     OtherNode {
         /// The node it should be.

@@ -25,7 +25,7 @@ pub enum Error {
     #[error("the node has no channel {0} with that peer")]
     UnknownChannel(ChannelId),
     /// The hash belongs to another leg, or to one that ended: it serves once, for ever.
-    #[error("hash {0} was used before")]
+    #[error("payment hash {0} was already used")]
     HashUsed(LockHash),
     /// The payment certainly did not leave.
     #[error("nothing was sent: {0}")]
@@ -43,7 +43,7 @@ pub enum Error {
     #[error("the leg with hash {0} is already settled")]
     Claimed(LockHash),
     /// The node refused for a reason of its own.
-    #[error("the Lightning node refused: {0}")]
+    #[error("the Lightning node returned an error: {0}")]
     Refused(String),
 }
 

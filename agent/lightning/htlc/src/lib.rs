@@ -132,7 +132,7 @@ pub trait HtlcNode: Send + Sync {
     /// [`Error::Refused`] from a node that signs no texts.
     async fn sign(&self, text: &str) -> Result<String> {
         let _ = text;
-        Err(Error::Refused("it cannot sign messages".to_owned()))
+        Err(Error::Refused("message signing is not supported".to_owned()))
     }
 
     /// As [`HtlcNode::hold`]. A node that keeps notes writes down the cycle: its owner finds the

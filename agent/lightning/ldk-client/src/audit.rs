@@ -91,7 +91,7 @@ impl LdkNetwork {
             };
             found.check(coin == Some(new.capacity_sat), || {
                 format!(
-                    "channel {id}: {} sat were funded, on the chain is {coin:?}",
+                    "channel {id}: funded with {} sat, but the on-chain output is {coin:?}",
                     new.capacity_sat
                 )
             });
@@ -109,7 +109,7 @@ impl LdkNetwork {
         let chain = self.chain.audit().await?;
         found.chain_fees_sat = chain.fees_sat;
         found.check(chain.minted_sat == chain.unspent_sat, || {
-            format!("blocks made {} sat, {} are unspent", chain.minted_sat, chain.unspent_sat)
+            format!("{} sat were mined, but {} are unspent", chain.minted_sat, chain.unspent_sat)
         });
         Ok(found)
     }
@@ -140,7 +140,7 @@ impl LdkNetwork {
             let differs = u64::try_from((owns - should).unsigned_abs()).unwrap_or(u64::MAX);
             found.unexplained_msat = found.unexplained_msat.saturating_add(differs);
             found.check(owns == should, || {
-                format!("node {number} owns {owns} msat; by its own account it would be {should}")
+                format!("node {number} owns {owns} msat, but its own records add up to {should}")
             });
         }
         found.fees_msat = paid;
@@ -154,7 +154,7 @@ fn ends_agree(found: &mut NetworkAudit, first: &ChannelFields, second: &ChannelF
     let agree = (first.local_msat, first.remote_msat) == (second.remote_msat, second.local_msat);
     found.check(agree, || {
         format!(
-            "channel {}: its ends say {} and {}, {} and {}",
+            "channel {}: its ends report {} and {}, {} and {}",
             first.channel,
             first.local_msat,
             first.remote_msat,

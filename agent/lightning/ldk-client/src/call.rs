@@ -23,10 +23,10 @@ const TOKEN_MAX_BYTES: u64 = 128;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
     /// The question did not reach the process.
-    #[error("debal-ldk at {0} does not answer: {1}")]
+    #[error("debal-ldk at {0} is not responding: {1}")]
     NotAsked(SocketAddr, String),
     /// The question left, no answer came: it may have been done.
-    #[error("debal-ldk at {0} took the question and gave no answer")]
+    #[error("debal-ldk at {0} received the request but did not respond")]
     Lost(SocketAddr),
     /// The process said no.
     #[error("{}", debal_htlc::Error::from(.0.clone()))]
@@ -57,7 +57,7 @@ impl Caller {
     /// An address outside this machine: the token would travel in the clear.
     pub fn new(address: SocketAddr, token: &Path) -> Result<Self, String> {
         if !address.ip().is_loopback() {
-            return Err(format!("{address} is not on this machine; debal-ldk is asked there only"));
+            return Err(format!("{address} is not a loopback address, which debal-ldk requires"));
         }
         Ok(Self { address, token: token.to_owned(), idle: Mutex::default() })
     }
@@ -121,7 +121,7 @@ impl Caller {
         let told = |error: &dyn std::fmt::Display| format!("{}: {error}", self.token.display());
         let size = std::fs::metadata(&self.token).map_err(|error| told(&error))?.len();
         if size > TOKEN_MAX_BYTES {
-            return Err(told(&"this is no token file"));
+            return Err(told(&"invalid token file"));
         }
         let text = std::fs::read_to_string(&self.token).map_err(|error| told(&error))?;
         Ok(text.trim().to_owned())

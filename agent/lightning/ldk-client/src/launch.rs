@@ -83,7 +83,7 @@ impl Program {
         found.into_iter().find(|path| path.is_file()).map(Self::new).ok_or_else(|| {
             let release = if cfg!(debug_assertions) { "" } else { " --release" };
             let place = own_directory.display();
-            format!("there is no {PROGRAM} in {place}: cargo build{release} -p {PROGRAM}")
+            format!("{PROGRAM} was not found in {place}; run cargo build{release} -p {PROGRAM}")
         })
     }
 

@@ -127,12 +127,12 @@ impl LdkNetwork {
         let ports =
             free_ports(aliases.len().saturating_mul(2).saturating_add(1)).map_err(failed)?;
         let mut ports = ports.into_iter().map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
-        let mut port = || ports.next().ok_or_else(|| failed(std::io::Error::other("no port")));
+        let mut port = || ports.next().ok_or_else(|| failed(std::io::Error::other("no free port")));
         let (chain_at, chain_home) = (port()?, directory.join("chain"));
         let chain_process = program.chain(&chain_home, chain_at).map_err(failed)?;
         let chain_token = chain_home.join(crate::TOKEN_NAME);
         let chain = Chain::new(chain_at, &chain_token).map_err(NetworkError::Process)?;
-        until("the chain does not answer", || async { Ok(chain.tip().await.is_ok()) }).await?;
+        until("the chain is not responding", || async { Ok(chain.tip().await.is_ok()) }).await?;
         let mut started = Vec::new();
         for (number, alias) in aliases.iter().enumerate() {
             let place = NodePlace {
@@ -170,7 +170,7 @@ impl LdkNetwork {
     /// [`NetworkError`].
     pub async fn mine(&self, blocks: u32) -> Result<u32, NetworkError> {
         let height = self.chain.mine(blocks).await?;
-        until("nodes are behind the chain", || async {
+        until("nodes are not synced to the chain", || async {
             for (number, member) in self.members.iter().enumerate() {
                 let about = member.node.about().await;
                 if about.map_err(|error| NetworkError::Node(number, error))?.height.0 < height {
@@ -320,7 +320,7 @@ impl LdkNetwork {
             }
         }
         let any = fees(Fee::default()).is_none();
-        until(&format!("some nodes have not heard of every {what}"), || async {
+        until(&format!("gossip is incomplete: not all nodes know every {what}"), || async {
             for (number, member) in self.members.iter().enumerate() {
                 let known = member.node.network().await;
                 let known = known.map_err(|error| NetworkError::Node(number, error))?.channels;
@@ -439,8 +439,8 @@ fn ended(place: &NodePlace, how: &str) -> NetworkError {
     let log = place.directory.join("log");
     let text = std::fs::read(&log).unwrap_or_default();
     let text = String::from_utf8_lossy(&text);
-    let last = text.lines().last().unwrap_or("nothing in its log");
-    NetworkError::Process(format!("the node {} ended ({how}): {last}", place.alias))
+    let last = text.lines().last().unwrap_or("its log is empty");
+    NetworkError::Process(format!("node {} exited ({how}): {last}", place.alias))
 }
 
 /// Asks again and again until the answer is yes.

@@ -47,7 +47,8 @@ impl LdkNode {
     /// [`Error::Refused`] for a text that is no address, or none of this machine.
     pub fn at(address: &str, token: &Path) -> Result<Self> {
         let parsed = address.parse::<SocketAddr>();
-        let wrong = |_| Error::Refused(format!("{address:?} is no address like 127.0.0.1:30100"));
+        let wrong =
+            |_| Error::Refused(format!("{address:?} is not an address such as 127.0.0.1:30100"));
         Self::new(parsed.map_err(wrong)?, token)
     }
 

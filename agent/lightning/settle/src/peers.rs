@@ -160,7 +160,7 @@ impl PeerLink for debal_cln::peers::Peers {
 fn plugin_error(error: debal_cln::Error) -> Error {
     match error {
         debal_cln::Error::Unimplemented { .. } => Error::Refused(
-            "debal-hold-1 does not run in this node, or is older than this agent".into(),
+            "debal-hold-1 is not running on this node, or is older than this agent".into(),
         ),
         other => cln::port_error(other),
     }

@@ -143,7 +143,7 @@ impl Wallet for ClnWallet {
     }
 
     async fn sat_per_kw(&self) -> Result<u64> {
-        self.node.fee_rate().await?.ok_or_else(|| refused("it has no fee estimate"))
+        self.node.fee_rate().await?.ok_or_else(|| refused("no fee estimate is available"))
     }
 
     async fn receive(&self) -> Result<ScriptBuf> {
@@ -180,8 +180,9 @@ impl Wallet for ClnWallet {
 
     async fn block(&self, height: Height) -> Result<Block> {
         let block = self.coins.block(height.0).await.map_err(cln::port_error)?;
-        let block =
-            block.ok_or_else(|| refused(format!("its backend has no block {}", height.0)))?;
+        let block = block.ok_or_else(|| {
+            refused(format!("block {} is not available from its backend", height.0))
+        })?;
         deserialize_hex(&block).map_err(refused)
     }
 

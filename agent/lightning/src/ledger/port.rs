@@ -70,7 +70,7 @@ pub enum PortEvent {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PortError {
     /// Too many requests wait already; nothing was done.
-    #[error("the agent has too many requests waiting; try again")]
+    #[error("too many pending requests; try again")]
     Busy,
     /// The core has stopped before it took the request.
     #[error("the agent has stopped")]

@@ -76,11 +76,11 @@ impl fmt::Display for Alert {
             ),
             AlertCause::SweepUnconfirmed => write!(
                 f,
-                "the sweep has not confirmed, and from block {timeout} the buyer can take the \
-                 funds back. Check that the node can broadcast transactions."
+                "the sweep has not confirmed, and from block {timeout} the buyer can claim a \
+                 refund. Check that the node can broadcast transactions."
             ),
             AlertCause::RefundedAfterPayment => {
-                f.write_str("lost. The buyer was paid and also took the on-chain funds back.")
+                f.write_str("lost. The buyer was paid and also claimed the on-chain refund.")
             }
             AlertCause::PreimageLost => write!(
                 f,

@@ -126,7 +126,7 @@ impl Swapper {
     /// Withdraws a pending request, so that a late agreement funds nothing.
     pub fn withdraw(&mut self, hash: LockHash) {
         if let Some(asked) = self.asked.values_mut().find(|asked| asked.terms.hash == hash) {
-            asked.answer.get_or_insert_with(|| "the peer did not answer".to_owned());
+            asked.answer.get_or_insert_with(|| "the peer did not respond".to_owned());
         }
     }
 

@@ -21,7 +21,7 @@ pub enum Refusal {
     Price,
     #[error("the daily swap budget is used up (swaps.fees_day_sat)")]
     Budget,
-    #[error("too few confirmed coins (swaps.keep_sat)")]
+    #[error("not enough confirmed on-chain funds (swaps.keep_sat)")]
     Coins,
     #[error("the two nodes disagree on the block height or the fee rate")]
     Chain,
@@ -34,8 +34,8 @@ pub enum Refusal {
     #[error("this peer is banned after a loss")]
     Banned,
     #[error(
-        "the funding would leave too few confirmed coins, because its change does not count \
-         (swaps.keep_sat); split the wallet's funds into several coins"
+        "the funding would leave too little confirmed on-chain balance, because change is \
+         unconfirmed (swaps.keep_sat); split the wallet's funds into several UTXOs"
     )]
     Reserve,
 }

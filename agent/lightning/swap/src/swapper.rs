@@ -227,7 +227,9 @@ impl Swapper {
                     self.start_watches(open)?;
                 }
                 Err(error) if next < unpruned => {
-                    tracing::warn!(%error, from = next.0, to = unpruned.0, "skipping old blocks");
+                    tracing::warn!(
+                        %error, from = next.0, to = unpruned.0, "skipping pruned blocks"
+                    );
                     let stuck = self.watches.values_mut().filter(|watch| watch.next == next);
                     stuck.for_each(|watch| watch.skip_to(unpruned));
                 }
@@ -304,7 +306,8 @@ impl Swapper {
     pub(crate) async fn publish(&self, transaction: &Transaction) {
         if let Err(error) = self.wallet.publish(transaction).await {
             let txid = transaction.compute_txid();
-            tracing::warn!(%txid, %error, "not published; trying again after the next block");
+            tracing::warn!(%txid, %error, "failed to broadcast the transaction; retrying after the \
+                                           next block");
         }
     }
 

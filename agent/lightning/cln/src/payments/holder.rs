@@ -117,16 +117,16 @@ impl Payments {
                 Ok(_) => {}
                 Err(Error::Unimplemented { .. }) => {
                     return Err(Error::Invalid(format!(
-                        "{file} does not run in this node: legs are held by debal-hold-1 and \
-                         debal-hold-2 together; see docs/lightning.md"
+                        "{file} is not running on this node: holding HTLCs requires both \
+                         debal-hold-1 and debal-hold-2; see docs/lightning.md"
                     )));
                 }
                 Err(error) => return Err(error),
             }
             if !important.iter().any(|path| path.rsplit('/').next() == Some(file)) {
                 return Err(Error::Invalid(format!(
-                    "{file} is not an important plugin: write important-plugin=.../{file} into \
-                     lightningd's configuration"
+                    "{file} is not loaded as an important plugin: add important-plugin=.../{file} \
+                     to lightningd's configuration"
                 )));
             }
         }
@@ -164,7 +164,10 @@ impl Payments {
     pub async fn held(&self, holder: Holder, payment_hash: &str) -> Result<HeldState> {
         let [_, _, _, leg, _] = holder.methods();
         let told: Told = self.cln.call(leg, json!({"payment_hash": payment_hash})).await?;
-        let wrong = || Error::Protocol { method: leg, what: format!("a leg is {:?}", told.state) };
+        let wrong = || Error::Protocol {
+            method: leg,
+            what: format!("unknown HTLC state {:?}", told.state),
+        };
         Ok(match told.state.as_str() {
             "unknown" => HeldState::Unknown,
             "waiting" => HeldState::Waiting,

@@ -69,7 +69,7 @@ impl Payments {
     /// [`Error::Invalid`] for an empty or very long message; those of any read.
     pub async fn sign_message(&self, message: &str) -> Result<String> {
         if message.is_empty() || message.len() > MAX_MESSAGE {
-            return Err(Error::Invalid("a message to sign has 1 to 4,096 bytes".into()));
+            return Err(Error::Invalid("a message to sign must have 1 to 4,096 bytes".into()));
         }
         let signed: Signed = self.cln.call(SIGN_MESSAGE, json!({"message": message})).await?;
         Ok(text(&signed.zbase, 200))

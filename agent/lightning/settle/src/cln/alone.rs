@@ -20,7 +20,7 @@ pub(super) fn alone(directory: Option<&Path>) -> Occupied {
             std::future::pending::<String>().await
         })),
         Err(TryLockError::WouldBlock) => {
-            Occupied::Taken(format!("one that has locked {}", directory.display()))
+            Occupied::Taken(format!("it holds the lock on {}", directory.display()))
         }
         Err(TryLockError::Error(error)) => {
             tracing::warn!(%error, "cannot check for a second agent on this node");

@@ -110,7 +110,7 @@ impl HtlcNode for ClnNode {
         if !self.told.swap(true, Ordering::Relaxed)
             && let Err(error) = self.check_holders().await
         {
-            tracing::warn!(%error, "this Core Lightning node cannot hold legs");
+            tracing::warn!(%error, "this Core Lightning node cannot hold HTLCs");
         }
         // lightningd closes the channel if a claimed HTLC is still there half of cltv-delta before
         // its expiry, so a claim must be made earlier than that.

@@ -190,9 +190,9 @@ impl HtlcNode for LndNode {
     async fn sign(&self, text: &str) -> Result<String> {
         let signed = self.calls.sign_message(text.as_bytes()).await;
         signed.map_err(|error| match error {
-            debal_lnd::Error::Denied { .. } => {
-                Error::Refused("this macaroon may not sign: see `debal permissions join`".into())
-            }
+            debal_lnd::Error::Denied { .. } => Error::Refused(
+                "this macaroon does not allow signing; see `debal permissions join`".into(),
+            ),
             other => port_error(other),
         })
     }

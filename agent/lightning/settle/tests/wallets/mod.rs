@@ -110,7 +110,7 @@ pub async fn swaps_move_exactly_what_they_say(lab: &dyn Lab, wallets: [Arc<dyn W
     let script_pubkey = wallets[0].receive().await.unwrap();
     let output = bitcoin::TxOut { value: bitcoin::Amount::from_sat(9_000), script_pubkey };
     let unused = wallets[1].fund(output, 1_000).await.unwrap();
-    assert!(!wallets[1].has_confirmed(coins - 20_000).await.unwrap(), "change does not count");
+    assert!(!wallets[1].has_confirmed(coins - 20_000).await.unwrap(), "change is unconfirmed");
     wallets[1].discard(&unused.transaction).await.unwrap();
     assert_eq!(wallets[1].spendable_sat().await.unwrap(), coins);
 

@@ -17,7 +17,7 @@ use std::path::{Path, PathBuf};
 #[command(name = "debal import", max_term_width = 80)]
 #[command(after_help = "Exit codes: 0 done, 1 failed, 2 wrong usage, 3 invalid input.")]
 struct Args {
-    /// Files with settings, scripts, crontabs; `-` for standard input (`crontab -l | ...`).
+    /// Configuration files, scripts or crontabs; `-` for standard input (`crontab -l | ...`).
     #[arg(required = true, value_name = "FILE")]
     files: Vec<PathBuf>,
     /// Write `debal.toml` here instead of to standard output.

@@ -75,14 +75,14 @@ fn gaps(commands: &[Command], has_tables: bool) -> BTreeSet<&'static str> {
         let rates = order.max_source_rate.or(order.min_target_rate).is_some();
         let in_sat = order.floor_sat.or(order.ceiling_sat).or(order.min_inbound_sat).is_some();
         let gaps = [
-            (!has_tables, "settings per channel"),
+            (!has_tables, "per-channel settings"),
             (!order.lacks.is_empty(), "the settings that were not carried over"),
             (order.max_ppm.is_none(), "a fee limit"),
             (!order.avoid.is_empty(), "avoided hops"),
             // LNDg's export lists every channel with its role.
-            (names && *tool != crate::lndg::NAME, "the choice of named channels only"),
+            (names && *tool != crate::lndg::NAME, "the restriction to named channels"),
             (order.lost_profit, "--lost-profit"),
-            (rates, "the choice of channels by fee rate"),
+            (rates, "channel selection by fee rate"),
             (in_sat, "balances in sat"),
             (order.max_hops.is_some(), "--max-hops"),
         ];
@@ -96,7 +96,9 @@ pub(crate) fn held(commands: &[Command], known: &dyn Fn(&str) -> bool) -> Option
     let gaps: Vec<&str> = gaps(commands, known(CHANNEL_TABLES)).into_iter().collect();
     (!gaps.is_empty()).then(|| {
         let gaps = gaps.join("; ");
-        format!("The agent stays in observe mode and pays nothing. Unlike the commands, it lacks: {gaps}.")
+        format!(
+            "The agent stays in observe mode and pays nothing. Unlike the commands, it lacks: {gaps}."
+        )
     })
 }
 
@@ -115,7 +117,8 @@ fn rebalancing(commands: &[Command], has_node: bool, known: &dyn Fn(&str) -> boo
     let mut text = match held(commands, known) {
         Some(why) => comment(&why),
         None if has_node && commands.iter().any(unattended) && known("rebalancing.mode") => {
-            "# It ran unattended. suggest: each rebalance needs approval; act: none does.\n\
+            "# The imported tool ran unattended.\n\
+             # suggest: each rebalance needs approval; act: none does.\n\
              mode = \"suggest\"\n"
                 .to_owned()
         }
@@ -145,12 +148,12 @@ pub(crate) fn settings(
 ) -> String {
     let named = place(files, commands).map(node).unwrap_or_default();
     let mut text = String::from(match named.is_empty() {
-        true => "\n# No node is named. An agent needs lightning.lnddir or lightning.cln_rpc.\n",
+        true => "\n# No node was found. Set lightning.lnddir or lightning.cln_rpc.\n",
         false => "\n[lightning]\n",
     });
     for (name, value) in &named {
         if value.ends_with("admin.macaroon") {
-            text += "# It has all permissions; `debal permissions settle` prints a smaller one.\n";
+            text += "# It has all permissions; see `debal permissions settle` for a minimal one.\n";
         }
         text += &format!("{name} = {}\n", toml::Value::String(value.clone()));
     }

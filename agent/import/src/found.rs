@@ -136,7 +136,7 @@ impl Found {
         let name = raw.name.to_lowercase();
         let limits = ["exclu", "except", "limit", "max", "min", "fee", "ppm", "cost", "budget"];
         if limits.iter().any(|part| name.contains(part)) {
-            return self.lost(raw, "unknown here, and it may be a limit");
+            return self.lost(raw, "not recognized; check whether it is a limit");
         }
         self.say(raw, Fate::Unknown);
     }
@@ -144,17 +144,17 @@ impl Found {
     /// A word of a command line that no known option takes.
     pub(crate) fn stray(&mut self, raw: &Raw) {
         match raw.is_open() {
-            true => self.lost(raw, "known only when the script runs, and it may be a limit"),
-            false => self.lost(raw, "unknown here, and it may be a limit"),
+            true => self.lost(raw, "only known when the script runs; check whether it is a limit"),
+            false => self.lost(raw, "not recognized; check whether it is a limit"),
         }
     }
 
     /// A limit whose value cannot be read.
     pub(crate) fn wrong(&mut self, raw: &Raw, expected: &str) {
         let text = if raw.is_open() {
-            format!("its value is known only when the script runs; write {expected} yourself")
+            format!("its value is only known when the script runs; fill in {expected}")
         } else {
-            format!("it should be {expected}")
+            format!("expected {expected}")
         };
         self.lost(raw, text);
     }
@@ -203,7 +203,10 @@ impl Found {
     /// Notes that a script starts a call only under a condition.
     pub(crate) fn condition(&mut self, line: usize) {
         let raw = Raw::new(Some(line), "(a condition)", "");
-        self.lost(&raw, "the script runs this call only under a condition; put the command there");
+        self.lost(
+            &raw,
+            "the script makes this call conditionally; keep the condition around the new command",
+        );
     }
 }
 

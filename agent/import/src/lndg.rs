@@ -82,7 +82,7 @@ pub(crate) fn exported(value: &Value) -> Option<Found> {
     let of = |kind: &'static str| records.iter().filter(move |record| record.kind == kind);
     let values: Vec<String> = of("avoidnodes").map(|record| record.key.clone()).collect();
     if !values.is_empty() {
-        let what = "it has nothing to do with rebalancing: it only hides suggested peers";
+        let what = "not related to rebalancing: it only hides suggested peers";
         found.instead(&Raw { line: None, name: "avoid list".into(), values }, what);
     }
     found.export.channels = of("channels").filter_map(channel).collect();
@@ -138,7 +138,8 @@ pub(crate) fn resolve(all: &mut [&mut Found]) {
         }
         orders(&mut listed, &channels, max_ppm.unwrap_or(USUAL_PPM), defaults);
     } else if rebalances {
-        let why = "LNDg refills only the channels marked for it; import its channels too";
+        let why =
+            "LNDg only rebalances channels with auto-rebalancing enabled; import its channels too";
         listed.lost(&Raw::new(None, "(its channels)", ""), why);
         let fee_ratio = Some(number("AR-MaxCost%").unwrap_or(65).min(1_000) * 10_000);
         let max_ppm = Some(max_ppm.unwrap_or(USUAL_PPM));
@@ -198,7 +199,7 @@ fn orders(found: &mut Found, channels: &[Channel], most_ppm: u64, defaults: [Opt
     if sources.is_empty() && !targets.is_empty() {
         found.lost(
             &Raw::new(None, "(its sources)", ""),
-            "no exported channel may be one; add --from",
+            "no exported channel qualifies as a source; add --from",
         );
         sources.push((None, Vec::new()));
     }
@@ -229,18 +230,18 @@ fn setting(found: &mut Found, raw: &Raw, orders: &[Order]) {
             Some(_) => "each channel's own limit is lower",
             None => return,
         },
-        "AR-Enabled" if raw.on() => "a command runs once; start it from cron",
+        "AR-Enabled" if raw.on() => "a command runs once; schedule it with cron",
         "AR-Enabled" => return found.lost(raw, "rebalancing was disabled"),
-        "AR-Target%" | "AR-Variance" => "the search finds each payment's amount",
-        "AR-Time" => "a run ends when no route is worth another attempt",
+        "AR-Target%" | "AR-Variance" => "the amount of each payment is chosen automatically",
+        "AR-Time" => "a run ends when no usable route is left",
         "AR-Outbound%" | "AR-Inbound%" | "AR-MaxCost%" => "each channel's own value applies",
         "AR-WaitPeriod" => "liquidity estimates fade within 6 hours",
-        "AR-Autopilot" | "AR-APDays" => "no channel is marked or unmarked automatically",
+        "AR-Autopilot" | "AR-APDays" => "channels are not enabled or disabled automatically",
         "AR-Workers" => "up to four payments run in parallel",
         "LND-CleanPayments" | "LND-RetentionDays" => "DEBAL deletes its own failed payments",
         name if name.starts_with("AF-") => "fees are set by rules: `debal fees`, docs/fees.md",
         name if ["GUI-", "LND-"].iter().any(|start| name.starts_with(start)) => {
-            "it has nothing to do with rebalancing"
+            "not related to rebalancing"
         }
         _ => return found.unknown(raw),
     };

@@ -83,7 +83,7 @@ pub(crate) fn found(call: &Call, base: &Base) -> Option<Found> {
     for raw in &settings {
         match raw.name.as_str() {
             "lnddir" | "network" | "grpc" => place(&mut found, raw, base),
-            _ if !pays => found.instead(raw, "this call pays nothing"),
+            _ if !pays => found.instead(raw, "this call makes no payment"),
             "from" | "to" | "exclude" => channel(&mut found, (&mut order, &mut given), raw),
             _ => one(&mut found, (&mut order, &mut given), raw),
         }
@@ -152,7 +152,7 @@ fn one(found: &mut Found, (order, given): (&mut Order, &mut Given), raw: &Raw) {
             };
         }
         "show-all" | "show-only" | "outgoing" | "incoming" => {
-            return found.instead(raw, "it only changes a list");
+            return found.instead(raw, "it only affects the channel list");
         }
         name if OPTIONS.iter().any(|known| known.long == name) => {
             return number(found, (order, given), raw);
@@ -180,7 +180,7 @@ fn number(found: &mut Found, (order, given): (&mut Order, &mut Given), raw: &Raw
             *slot = Some(value);
             return found.instead(raw, what);
         }
-        _ if value == 0 => return found.instead(raw, "zero means that it is not set"),
+        _ if value == 0 => return found.instead(raw, "zero means unset"),
         "amount" => (&mut given.amount_sat, "--amount"),
         "min-amount" => (&mut order.min_payment_sat, "--min-payment"),
         "fee-limit" => (&mut order.max_fee_sat, "--max-fee"),
@@ -212,7 +212,7 @@ fn amount(found: &mut Found, order: &mut Order, given: &Given, line: usize) {
     let unbounded = given.amount_sat.is_none() && (given.random || part < 100);
     if unbounded || (computes && order.to.is_empty() && !given.random) {
         let raw = Raw::new(Some(line), "(its computed amount)", "");
-        found.lost(&raw, "it cannot be computed in the same way here; choose an --amount");
+        found.lost(&raw, "it cannot be computed the same way; set --amount");
     }
 }
 

@@ -111,7 +111,7 @@ pub(crate) fn called(call: &Call, base: &Base) -> Option<Found> {
         let config = settings.remove(at);
         match crate::source::regolancer_file(&base.path(config.text())) {
             Some(held) => {
-                found.instead(&config, "read with this line");
+                found.instead(&config, "imported together with this command line");
                 // The line overrides the file; the exclusions of both apply.
                 let given: Vec<String> = settings.iter().map(|raw| plain(&raw.name)).collect();
                 let stays = |name: &str| {
@@ -120,9 +120,10 @@ pub(crate) fn called(call: &Call, base: &Base) -> Option<Found> {
                 };
                 settings.extend(held.into_iter().filter(|raw| stays(&plain(&raw.name))));
             }
-            None => {
-                found.lost(&config, "cannot be read from here; write its full path in the line")
-            }
+            None => found.lost(
+                &config,
+                "the file cannot be read; use its absolute path in the command line",
+            ),
         }
     }
     if settings.is_empty() && found.settings.is_empty() {
@@ -153,17 +154,17 @@ fn translate(mut found: Found, mut order: Order, settings: &[Raw], base: &Base) 
     for raw in settings {
         let name = plain(&raw.name);
         match name.as_str() {
-            _ if !is_set(&raw) => found.instead(raw, "zero means that it is not set"),
+            _ if !is_set(&raw) => found.instead(raw, "zero means unset"),
             "connect" | "tlscert" | "macaroon-dir" | "macaroon-filename" | "network" => {
                 place(&mut found, raw, &name, base);
             }
             list if is_list(list) => ends(&mut found, &mut order, raw, list),
             "econ-ratio" | "lost-profit" if fixed.is_some() => {
-                found.instead(raw, "regolancer ignores it beside fee-limit-ppm");
+                found.instead(raw, "regolancer ignores it when fee-limit-ppm is set");
             }
             "pfrom" | "pto" if value("perc").is_some() => found.instead(raw, "perc overrides it"),
             "amount" if repeats.is_some_and(Raw::on) => {
-                found.instead(raw, "the search finds each amount; the run ends at --ceiling");
+                found.instead(raw, "amounts are chosen automatically; the run ends at --ceiling");
             }
             "pfrom" | "pto" | "perc" | "rel-amount-to" | "rel-amount-from" => {
                 level(&mut found, &mut order, raw, &name);
@@ -175,7 +176,7 @@ fn translate(mut found: Found, mut order: Order, settings: &[Raw], base: &Base) 
         let pays =
             |one: &Setting| matches!(&one.fate, Fate::Kept(becomes) if becomes.starts_with("--"));
         for setting in found.settings.iter_mut().filter(|one| pays(one)) {
-            setting.fate = Fate::Instead("this call pays nothing".to_owned());
+            setting.fate = Fate::Instead("this call makes no payment".to_owned());
         }
         return found;
     }
@@ -211,7 +212,7 @@ fn place(found: &mut Found, raw: &Raw, name: &str, base: &Base) {
         }
         _ if found.place.macaroon_path.is_none() => {
             // Without a directory the file lies where it usually does, by the network's name.
-            found.instead(raw, "without macaroon_dir, add --macaroon-path yourself");
+            found.instead(raw, "macaroon_dir is not set; add --macaroon-path");
         }
         _ => found.kept(raw, "lightning.macaroon_path"),
     }
@@ -305,11 +306,11 @@ fn rest(found: &mut Found, raw: &Raw, name: &str) {
         "allow-rapid-rebalance" => "a run makes as many payments as it needs",
         "fail-tolerance" => "a payment never costs more than --max-ppm",
         "allow-unbalance-from" | "allow-unbalance-to" => "regolancer itself ignores it",
-        "lost-profit" => "it is off",
+        "lost-profit" => "it is disabled",
         "node-cache-filename" | "node-cache-lifetime" | "node-cache-info" => "no cache is needed",
-        "timeout-rebalance" => "a run ends when no route is worth another attempt",
+        "timeout-rebalance" => "a run ends when no usable route is left",
         "timeout-attempt" => "a payment that is stuck for 60 s is cancelled",
-        "timeout-info" | "timeout-route" => "calls have timeouts of their own",
+        "timeout-info" | "timeout-route" => "each call has its own timeout",
         "stat" => "`debal profit --csv` lists the payments",
         "version" | "info" | "help" => "nothing to import",
         _ => return found.unknown(raw),

@@ -112,7 +112,7 @@ pub(crate) fn called(call: &Call, base: &Base) -> Option<Found> {
             }
         }
         "sling-go" | "sling-stop" => {
-            let text = "a command here runs once and ends; cron starts it again";
+            let text = "a command runs once; schedule it with cron";
             found.instead(&Raw::new(line, command, ""), text);
         }
         _ => found.instead(&Raw::new(line, command, ""), "nothing to import"),
@@ -148,7 +148,10 @@ fn job_of(found: &mut Found, settings: &[Raw], mut order: Order) {
         (Some(text), Some(_)) if text == "push" => false,
         (_, scid) => {
             let job = scid.cloned().unwrap_or_else(|| Raw::new(None, "a job", ""));
-            return found.instead(&job, "no command: it needs scid= and direction=pull or push");
+            return found.instead(
+                &job,
+                "no command was generated: scid= and direction=pull or push are required",
+            );
         }
     };
     let first = found.settings.len();
@@ -237,7 +240,7 @@ fn one(found: &mut Found, order: &mut Order, raw: &Raw, pulls: bool) {
 fn max_hops(found: &mut Found, raw: &Raw) -> Option<u64> {
     let hops = found.number(raw, "hops")? + 1;
     if hops >= HOPS {
-        found.instead(raw, format!("routes have at most {HOPS} channels"));
+        found.instead(raw, format!("routes have at most {HOPS} hops"));
         return None;
     }
     found.kept(raw, format!("--max-hops {hops}"));
@@ -278,12 +281,12 @@ pub(crate) fn options(lines: &[Raw]) -> Found {
                     found.wrong(raw, "a share such as 0.2");
                     continue;
                 }
-                "--floor or --ceiling of each job without a value of its own"
+                "--floor or --ceiling of each job that does not set its own"
             }
             "maxhops" => {
                 let Some(hops) = found.number(raw, "hops") else { continue };
                 found.shared.max_hops = Some(hops + 1).filter(|hops| *hops < HOPS);
-                "--max-hops of each job without a value of its own"
+                "--max-hops of each job that does not set its own"
             }
             "candidates-min-age" => {
                 let Some(blocks) = found.number(raw, "blocks") else { continue };
@@ -296,8 +299,8 @@ pub(crate) fn options(lines: &[Raw]) -> Found {
             "reset-liquidity-interval" => "liquidity estimates fade within 6 hours",
             "timeoutpay" => "a payment that is stuck for 60 s is cancelled",
             "max-htlc-count" => "a channel with an HTLC stuck for 10 minutes is skipped",
-            "inform-layers" => "liquidity estimates stay with `debal rebalance`",
-            "autogo" => "a command runs once; start it from cron",
+            "inform-layers" => "liquidity estimates are only used by `debal rebalance`",
+            "autogo" => "a command runs once; schedule it with cron",
             stats if stats.starts_with("stats-delete") => "`debal profit` lists the payments",
             "utf8" => "nothing to import",
             name => {

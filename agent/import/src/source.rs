@@ -23,7 +23,7 @@ pub(crate) fn file(path: &Path) -> Result<Vec<Found>, TextError> {
         let mut bytes = Vec::new();
         let read = std::io::Read::take(std::io::stdin(), MAX_BYTES + 1);
         let read = std::io::Read::read_to_end(&mut { read }, &mut bytes);
-        read.map_err(|error| TextError::whole(error.to_string(), "name a file"))?;
+        read.map_err(|error| TextError::whole(error.to_string(), "pass a file"))?;
         debal_text::decode(bytes, MAX_BYTES)?
     } else {
         debal_text::read(path, MAX_BYTES)?
@@ -68,7 +68,7 @@ fn json(text: &str) -> Result<Option<Value>, TextError> {
             Some((line, cause)) => (line, cause.to_owned()),
             None => (line, failed.error.to_string()),
         };
-        Err(TextError::at(line, problem, "mend the line"))
+        Err(TextError::at(line, problem, "correct the line"))
     })
 }
 
@@ -96,7 +96,7 @@ fn toml_settings(text: &str) -> Result<Vec<Raw>, TextError> {
         let line = text.get(..start).unwrap_or(text).matches('\n').count() + 1;
         let odd = text.lines().nth(line - 1).and_then(debal_text::odd_letter);
         let problem = odd.unwrap_or_else(|| error.message().to_owned());
-        TextError::at(line, problem, "mend the line")
+        TextError::at(line, problem, "correct the line")
     })?;
     let plain = |value: &DeValue<'_>| match value {
         DeValue::String(text) => text.to_string(),
@@ -144,12 +144,12 @@ fn table(text: &str) -> Vec<Raw> {
     rows.into_iter().filter_map(one).collect()
 }
 
-const LOOKED_FOR: &str = "it reads regolancer's TOML and JSON, LNDg's exports, sling's JSON, and \
-    scripts or crontabs that call one of these or rebalance-lnd";
+const LOOKED_FOR: &str = "supported are regolancer's TOML and JSON, LNDg's exports, sling's JSON, \
+                          and scripts or crontabs that call one of these or rebalance-lnd";
 
 fn text_of(text: &str, base: &Base) -> Result<Vec<Found>, TextError> {
     if text.trim().is_empty() {
-        return Err(TextError::whole("the file is empty", "name another one"));
+        return Err(TextError::whole("the file is empty", "pass another file"));
     }
     if let Some(value) = json(text)? {
         let found = match &value {
@@ -193,7 +193,7 @@ fn text_of(text: &str, base: &Base) -> Result<Vec<Found>, TextError> {
         return Ok(found);
     }
     if text.lines().any(|line| line.trim_start().starts_with("strategy")) {
-        let fix = "`debal charge-lnd -c FILE` takes them as they are";
+        let fix = "use them unchanged with `debal charge-lnd -c FILE`";
         return Err(TextError::whole("these are charge-lnd's rules", fix));
     }
     match settings {

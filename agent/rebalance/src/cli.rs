@@ -37,7 +37,7 @@ pub struct Args {
     /// Channels or peers that are never a target.
     #[arg(long, value_name = "PEER|CHANNEL")]
     pub not_to: Vec<String>,
-    /// Move this amount, such as 250,000 or 500k.
+    /// Amount to move in sat, such as 250,000 or 500k.
     #[arg(long, value_name = "SAT", value_parser = sat, conflicts_with_all = ["until", "to_half"])]
     pub amount: Option<u64>,
     /// Continue until the local balance is this share of the capacity, such as 0.4.
@@ -58,13 +58,13 @@ pub struct Args {
     /// Nodes or channels that no route may use; can be repeated.
     #[arg(long, value_name = "NODE|CHANNEL")]
     pub avoid: Vec<String>,
-    /// Show what would be tried and send nothing.
+    /// Show the routes that would be tried, without sending anything.
     #[arg(long)]
     pub dry_run: bool,
     /// Print JSON instead of text.
     #[arg(long)]
     pub json: bool,
-    /// Directory for open payments and liquidity estimates.
+    /// Directory for pending payments and liquidity estimates.
     #[arg(long, value_name = "DIR")]
     pub state_dir: Option<PathBuf>,
     /// The node.
@@ -72,8 +72,7 @@ pub struct Args {
     pub access: Access,
 }
 
-/// Move local balance from channels that have plenty to channels that have little, by circular
-/// payments.
+/// Move local balance between channels with circular payments.
 #[derive(Debug, Parser)]
 #[command(name = "debal rebalance", max_term_width = 80, long_about = None)]
 #[command(after_help = "  this node --FROM--> ... --> ... --TO--> this node\n\
@@ -85,22 +84,22 @@ pub struct Args {
 struct CommandLine {
     #[command(flatten)]
     args: Args,
-    /// No source goes below this local balance: a share such as 0.6, or an amount.
+    /// Minimum local balance of a source: a share such as 0.6, or an amount.
     #[arg(long, value_name = "LEVEL", value_parser = level, help_heading = "Further limits")]
     floor: Vec<Level>,
-    /// No target goes above this local balance: a share such as 0.4, or an amount.
+    /// Maximum local balance of a target: a share such as 0.4, or an amount.
     #[arg(long, value_name = "LEVEL", value_parser = level, help_heading = "Further limits")]
     ceiling: Vec<Level>,
-    /// Targets keep this much remote balance.
+    /// Minimum remote balance of a target.
     #[arg(long, value_name = "SAT", value_parser = amount::sat, help_heading = "Further limits")]
     min_inbound: Option<u64>,
-    /// Only channels on which you charge at most this rate are sources.
+    /// Use only sources on which your fee rate is at most this.
     #[arg(long, value_name = "PPM", value_parser = amount::ppm, help_heading = "Further limits")]
     max_source_rate: Option<u64>,
-    /// Only channels on which you charge at least this rate are targets.
+    /// Use only targets on which your fee rate is at least this.
     #[arg(long, value_name = "PPM", value_parser = amount::ppm, help_heading = "Further limits")]
     min_target_rate: Option<u64>,
-    /// Most channels in a route, your own two included (default: 8).
+    /// Maximum hops of a route, including your own two channels (default: 8).
     #[arg(long, value_name = "HOPS", help_heading = "Further limits")]
     #[arg(value_parser = clap::value_parser!(u8).range(2..=8))]
     max_hops: Option<u8>,
@@ -111,10 +110,10 @@ struct CommandLine {
     /// Subtract the source's own fee rate from the limit of --fee-ratio.
     #[arg(long, requires = "fee_ratio", help_heading = "Further limits")]
     lost_profit: bool,
-    /// Smallest payment, unless a smaller one completes the amount (default: 50,000).
+    /// Minimum payment, unless a smaller one completes the amount (default: 50,000).
     #[arg(long, value_name = "SAT", value_parser = sat, help_heading = "Further limits")]
     min_payment: Option<u64>,
-    /// Younger channels are neither source nor target.
+    /// Minimum age of source and target channels.
     #[arg(long, value_name = "BLOCKS", help_heading = "Further limits")]
     min_age: Option<u32>,
     /// Leave failed payments and cancelled invoices in the node's database.
@@ -148,7 +147,7 @@ fn fraction(text: &str) -> Option<f64> {
 fn share(text: &str) -> Result<u64, String> {
     let hundredths = fraction(text).map(|share| (share * 100.0).round());
     let inside = hundredths.filter(|share| (1.0..=99.0).contains(share));
-    inside.map(|share| share as u64).ok_or_else(|| "write a share such as 0.5, or 50%".to_owned())
+    inside.map(|share| share as u64).ok_or_else(|| "expected a share such as 0.5 or 50%".to_owned())
 }
 
 /// A local balance.
@@ -172,14 +171,14 @@ fn level(text: &str) -> Result<Level, String> {
     // `60` is more likely a percentage without its sign than 60 sat.
     let sat = amount::sat(text).ok().filter(|sat| *sat > 100).map(Level::Sat);
     let level = share(text).ok().map(Level::Percent).or(sat);
-    level.ok_or_else(|| "write a share such as 0.6 or 60%, or an amount such as 1M".to_owned())
+    level.ok_or_else(|| "expected a share such as 0.6 or 60%, or an amount such as 1M".to_owned())
 }
 
 /// A multiple between 0 and 10, in ppm.
 fn ratio(text: &str) -> Result<u64, String> {
     let inside = fraction(text).filter(|ratio| (0.0..=10.0).contains(ratio));
     let ppm = inside.map(|ratio| (ratio * 1e6).round() as u64);
-    ppm.ok_or_else(|| "write a ratio between 0 and 10, such as 0.5".to_owned())
+    ppm.ok_or_else(|| "expected a ratio between 0 and 10, such as 0.5".to_owned())
 }
 
 /// Whether a command line names a Lightning node; `debal rebalance` asks the agent otherwise.

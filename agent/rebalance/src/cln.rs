@@ -152,7 +152,8 @@ impl Node for ClnPayer {
     async fn info(&self) -> Result<Info> {
         let info = self.around.get_info().await?;
         let key = bytes(&info.node);
-        let key = key.ok_or_else(|| Error::Refused("the node's key is none".to_owned()))?;
+        let key = key
+            .ok_or_else(|| Error::Refused("the node returned an invalid public key".to_owned()))?;
         Ok(Info { key, name: info.alias, height: info.block_height })
     }
 
@@ -161,8 +162,8 @@ impl Node for ClnPayer {
         crate::sync::wait(synced).await?;
         self.holds.holders().await.map_err(|error| {
             let text = format!(
-                "nothing was paid: Core Lightning alone cannot check by which channel a payment \
-                 comes back. {error}. --dry-run works without"
+                "nothing was paid: Core Lightning needs the hold plugins to verify a payment's \
+                 incoming channel. {error}. --dry-run works without them"
             );
             Error::Refused(text)
         })
@@ -235,7 +236,7 @@ impl Node for ClnPayer {
     }
 
     async fn hold(&self, _: [u8; 32], _: u64) -> Result<[u8; 32]> {
-        Err(Error::Refused("here a payment is held by its channel".to_owned()))
+        Err(Error::Refused("Core Lightning can only hold a payment on a given channel".to_owned()))
     }
 
     async fn expect(&self, due: &Due) -> Result<[u8; 32]> {
@@ -253,7 +254,8 @@ impl Node for ClnPayer {
         };
         let secret = self.holds.hold(&leg, &hex(&proposed)).await?;
         let secret = secret.and_then(|secret| bytes(&secret));
-        let secret = secret.ok_or_else(|| Error::Refused("the hash was used before".to_owned()))?;
+        let secret =
+            secret.ok_or_else(|| Error::Refused("the payment hash was already used".to_owned()))?;
         let mut secrets = self.secrets.lock().unwrap_or_else(PoisonError::into_inner);
         secrets.insert(due.hash, secret);
         Ok(secret)
@@ -289,7 +291,7 @@ impl Node for ClnPayer {
                 }
             }
         }
-        Err(Error::Lost("Core Lightning does not say what became of the payment".to_owned()))
+        Err(Error::Lost("Core Lightning did not report the payment's outcome".to_owned()))
     }
 
     async fn arrival(&self, hash: [u8; 32]) -> Result<Arrival> {
@@ -307,7 +309,9 @@ impl Node for ClnPayer {
                         return Ok(Arrival { hash, secret, channel, msat, expiry });
                     }
                     HeldState::Claimed | HeldState::GivenBack => {
-                        return Err(Error::Refused("it ended before it came".to_owned()));
+                        return Err(Error::Refused(
+                            "the hold ended before the HTLC arrived".to_owned(),
+                        ));
                     }
                     HeldState::Unknown | HeldState::Waiting => {}
                 }
@@ -326,7 +330,7 @@ impl Node for ClnPayer {
             self.secrets.lock().unwrap_or_else(PoisonError::into_inner).remove(&hash);
             return Ok(());
         }
-        Err(Error::Refused("it went back".to_owned()))
+        Err(Error::Refused("the HTLC was failed back".to_owned()))
     }
 
     async fn cancel(&self, hash: [u8; 32]) -> Result<()> {
@@ -337,7 +341,7 @@ impl Node for ClnPayer {
             self.secrets.lock().unwrap_or_else(PoisonError::into_inner).remove(&hash);
             return Ok(());
         }
-        Err(Error::Refused("it is claimed".to_owned()))
+        Err(Error::Refused("the HTLC is already settled".to_owned()))
     }
 
     async fn standing(&self, hash: [u8; 32]) -> Result<Standing> {

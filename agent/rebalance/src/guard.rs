@@ -44,7 +44,7 @@ pub enum Refusal {
     #[error("it arrived on channel {}, which is not its target", debal_protocol::ChannelId(*.0))]
     Channel(u64),
     /// Too late.
-    #[error("it expires in {0} blocks, too soon to be claimed safely")]
+    #[error("it expires in {0} blocks, too soon to be settled safely")]
     Expiry(u32),
 }
 

@@ -20,7 +20,7 @@ const MAX_BYTES: u64 = 16 << 20;
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {
     /// The disk.
-    #[error("{}: {error}; --state-dir names another directory", path.display())]
+    #[error("{}: {error}; choose another directory with --state-dir", path.display())]
     Io {
         /// The file.
         path: PathBuf,
@@ -28,10 +28,10 @@ pub enum JournalError {
         error: std::io::Error,
     },
     /// Another run.
-    #[error("another `debal rebalance` works on this node; wait for it, or end it first")]
+    #[error("another `debal rebalance` is running on this node; wait for it or stop it")]
     Busy,
     /// Not one of our files.
-    #[error("{} has a line that is not ours: {line:?}; move the file away", path.display())]
+    #[error("{} has an invalid line: {line:?}; move the file aside", path.display())]
     Strange {
         /// The file.
         path: PathBuf,

@@ -89,7 +89,7 @@ impl LndPayer {
             }
             tokio::time::sleep(Duration::from_secs(1)).await;
         }
-        Err(Error::Lost("lnd does not say what became of the payment".to_owned()))
+        Err(Error::Lost("lnd did not report the payment's outcome".to_owned()))
     }
 }
 
@@ -307,7 +307,7 @@ impl Node for LndPayer {
             let (secret, expiry) = (*invoice.payment_address.expose(), one.expiry);
             return Ok(Arrival { hash, secret, channel, msat: one.amount_msat, expiry });
         }
-        Err(Error::Refused("the invoice ended before a payment came".to_owned()))
+        Err(Error::Refused("the invoice was closed before an HTLC arrived".to_owned()))
     }
 
     async fn settle(&self, preimage: [u8; 32]) -> Result<()> {

@@ -149,7 +149,7 @@ impl Names {
         let word = word.trim_matches(debal_text::is_space);
         let lower = debal_text::visible(word).to_lowercase();
         let gone = |message| Unresolved { miss: Miss::Gone, message };
-        let closed = || gone(format!("{word} is not an open channel here"));
+        let closed = || gone(format!("{word} is not an open channel of this node"));
         // An id or key is never looked up as an alias, which any peer could adopt.
         if is_channel_point(&lower) {
             let id = self.points.get(&lower).filter(|id| ids.contains(id));
@@ -167,7 +167,7 @@ impl Names {
         let key = lower.split_once('@').map_or(lower.as_str(), |(key, _)| key);
         if is_hex(key, 66) {
             let found = nodes.iter().find(|node| hex(node) == key).map(|node| Named::Node(*node));
-            return found.ok_or_else(|| gone(format!("node {key} has no open channel here")));
+            return found.ok_or_else(|| gone(format!("no open channel with node {key}")));
         }
         self.by_name(word, &lower, nodes).map(Named::Node)
     }
@@ -183,7 +183,7 @@ impl Names {
         if found.is_empty() {
             // The full alias of another node is not an abbreviation of a peer's.
             if self.nodes.keys().any(is_called) {
-                let message = format!("{word:?} has no open channel here");
+                let message = format!("no open channel with {word:?}");
                 return Err(Unresolved { miss: Miss::Gone, message });
             }
             found = matching(&|key| name(key).is_some_and(|name| name.starts_with(lower)));
@@ -199,7 +199,7 @@ impl Names {
                 } else {
                     format!("did you mean {}?", listed(&near).join(" or "))
                 };
-                (Miss::Unknown, format!("no channel or node is called {word:?}; {hint}"))
+                (Miss::Unknown, format!("no channel or node matches {word:?}; {hint}"))
             }
             several => {
                 let each = several.iter().map(|key| format!("\n  {} {}", hex(key), self.of(key)));

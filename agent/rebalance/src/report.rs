@@ -124,7 +124,7 @@ fn outcome(map: &crate::map::Map, names: &Names, one: &Try) -> String {
             }
         }
         Outcome::Refused(refusal) => format!("failed back: {refusal}"),
-        Outcome::Hangs => "stuck; the next run checks on it".to_owned(),
+        Outcome::Hangs => "stuck; the next run checks its status".to_owned(),
         Outcome::NotSent(why) => format!("not sent: {why}"),
     }
 }

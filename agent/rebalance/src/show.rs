@@ -73,7 +73,8 @@ pub fn report(report: &Report) -> String {
     let Report { wished_sat, moved_sat, fee_msat, ppm, htlcs, took_ms, .. } = report;
     let verb = if report.dry_run { "would move" } else { "moved" };
     if report.ended_before > 0 {
-        text += &format!("{} open payments of an earlier run were resolved\n", report.ended_before);
+        text +=
+            &format!("{} pending payments of an earlier run were resolved\n", report.ended_before);
     }
     if *wished_sat == 0 {
         return text + "nothing to do: every channel is at or near its target\n";

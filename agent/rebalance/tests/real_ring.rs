@@ -78,10 +78,10 @@ fn one_command_brings_a_ring_of_real_nodes_to_the_middle() {
     ask(&lab, 3, three, 0);
     ask(&lab, 2, two, 1_000_000);
     let (code, text) = ring("check", &[]);
-    assert!(code == 4 && text.contains("set 0 ppm there"), "{text}");
+    assert!(code == 4 && text.contains("set 0 ppm during"), "{text}");
     ask(&lab, 2, two, 0);
     let (code, text) = ring("check", &[]);
-    assert!(code == 0 && text.contains("all channels carry it"), "{text}");
+    assert!(code == 0 && text.contains("every channel can carry it"), "{text}");
     let (code, text) = ring("balance", &[]);
     assert!(code == 1 && text.replace("\n ", "").contains("--max-ppm 20"), "{text}");
     let (code, text) = ring("balance", &["--max-ppm", "20"]);

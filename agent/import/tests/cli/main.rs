@@ -80,7 +80,7 @@ fn one_file_in_any_encoding_says_the_same() {
         "fee_max_ppm = 300",
         "--amount 10000 --max-ppm 300",
         "--not-to 747526x1612x1",
-        "a smaller one",
+        "a minimal one",
     ] {
         assert!(plain.out.contains(words), "{words}: {}", plain.out);
     }

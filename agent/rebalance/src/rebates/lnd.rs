@@ -39,7 +39,7 @@ impl LndRebates {
                 ended => return Ok(ended),
             }
         }
-        Err(Error::Lost("lnd ended the stream before the payment".to_owned()))
+        Err(Error::Lost("lnd closed the stream before the payment completed".to_owned()))
     }
 }
 

@@ -64,7 +64,7 @@ pub(super) fn explain_sources(rows: &mut [Row], drains: bool) {
     if of_target.is_some() && !drains {
         return;
     }
-    let text = "no target channel needs more local balance; name one with --to and --amount";
+    let text = "no target channel needs more local balance; select one with --to and --amount";
     let reason = of_target.unwrap_or_else(|| plain("no_target", text));
     for row in rows.iter_mut().filter(|row| row.role == "pays" && row.moved_sat < row.wished_sat) {
         row.reason.get_or_insert_with(|| reason.clone());
@@ -138,7 +138,8 @@ impl<'a> Reasons<'a> {
     fn no_source(&self, sat: u64) -> Option<Reason> {
         let able = || self.now.wish.from.iter().filter(|end| end.most_sat >= sat);
         let Some(first) = able().next() else {
-            let text = "no source channel has balance to spare; name one with --from and --amount";
+            let text =
+                "no source channel has balance to spare; select one with --from and --amount";
             return Some(plain("no_source", text));
         };
         if able().any(|end| !self.now.barred.contains(&end.arc)) {
@@ -158,7 +159,8 @@ impl<'a> Reasons<'a> {
         }
         let smallest = last.policy.min_msat.div_ceil(1_000);
         if smallest > left {
-            let text = format!("{peer} forwards no HTLC below {} sat here", thousands(smallest));
+            let text =
+                format!("{peer} has a minimum HTLC of {} sat on this channel", thousands(smallest));
             return Some(plain("htlc_limit", text));
         }
         self.htlc_limit(std::iter::once(arc), self.now.wish.least_sat.min(left), &peer)
@@ -173,7 +175,7 @@ impl<'a> Reasons<'a> {
         }
         let limit = thousands(self.now.map.arc(arc)?.policy.max_msat / 1_000);
         let text = match largest {
-            0 => format!("{who} allows no further HTLC at the moment"),
+            0 => format!("{who} has no free HTLC slot"),
             _ => format!("{who} allows HTLCs of at most {limit} sat; use --min-payment {largest}"),
         };
         Some(plain("htlc_limit", text))
@@ -248,20 +250,24 @@ impl<'a> Reasons<'a> {
         }
         match self.ending.cut.filter(|_| !self.ending.given_up.contains(&arc)) {
             Some(Cut::Listed(count)) => {
-                let text =
-                    format!("a dry run lists only the first {count} payments; a run goes on");
+                let text = format!(
+                    "a dry run lists only the first {count} payments; a real run continues"
+                );
                 return plain("not_listed", text);
             }
             Some(Cut::Attempts(count)) => {
-                return plain("attempts", format!("a run ends after {count} HTLCs; run it again"));
+                return plain(
+                    "attempts",
+                    format!("reached the limit of {count} HTLCs per run; run it again"),
+                );
             }
             _ => {}
         }
         if left < self.now.wish.least_sat {
             return plain("small", format!("only {} sat are left to move", thousands(left)));
         }
-        let more =
-            next.map_or("try later".to_owned(), |ppm| format!("the next route needs {ppm} ppm"));
+        let more = next
+            .map_or("try again later".to_owned(), |ppm| format!("the next route needs {ppm} ppm"));
         let text = format!("routes within the fee limit have little liquidity left; {more}");
         Reason { code: "used_up", text, needs_ppm: next }
     }

@@ -49,7 +49,7 @@ pub struct Price {
 impl Price {
     pub(super) fn describe(&self, sat: u64) -> String {
         let [sat, fee, ppm] = [sat, self.fee_msat.div_ceil(1_000), self.ppm].map(thousands);
-        format!("{sat} sat around the ring cost {fee} sat ({ppm} ppm)")
+        format!("sending {sat} sat around the ring costs {fee} sat ({ppm} ppm)")
     }
 }
 
@@ -146,7 +146,7 @@ pub(super) async fn probe_within(
             Ok(Ok(End::Paid)) => Some(Found::Through),
             Ok(Err(error)) => return Err(Failure::failed("node", error.to_string())),
             Err(_) => {
-                let text = "the probe is stuck in the ring. It cannot be paid; try again later";
+                let text = "the probe is stuck in the ring. It cannot be settled; try again later";
                 return Err(Failure::failed("hangs", text));
             }
         };
@@ -256,7 +256,7 @@ pub(super) async fn move_within(
                 Some(Found::Stopped(last, text))
             }
             Outcome::Hangs => {
-                let text = "the payment is stuck in the ring; the next run checks on it first";
+                let text = "the payment is stuck in the ring; the next run checks its status first";
                 return Err(Failure::failed("hangs", text));
             }
             Outcome::NotSent(why) => return Err(Failure::failed("node", why)),

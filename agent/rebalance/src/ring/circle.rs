@@ -53,7 +53,7 @@ fn keys(read: &Read, ring: &RingFile) -> Result<(Vec<Key>, bool), Failure> {
             _ => {
                 let text = match one.word.len() {
                     66 => "no node with a public channel has this key".to_owned(),
-                    _ => format!("no node with a public channel is called {word}; use its key"),
+                    _ => format!("no node with a public channel is named {word}; use its key"),
                 };
                 return Err(Failure::invalid(format!("line {}: {text}", one.line)));
             }
@@ -73,7 +73,7 @@ fn keys(read: &Read, ring: &RingFile) -> Result<(Vec<Key>, bool), Failure> {
         None => keys.insert(0, read.info.key),
     }
     if keys.len() < 3 {
-        return Err(Failure::invalid("a ring has at least 3 members, your own node included"));
+        return Err(Failure::invalid("a ring needs at least 3 members, including your own node"));
     }
     Ok((keys, own.is_none()))
 }
@@ -130,8 +130,8 @@ impl Circle {
         let leaves = first.and_then(|link| read.map.arc(link.arc?)).map(|arc| arc.id);
         if let (Some(id), Some(link)) = (channel.filter(|id| Some(*id) != leaves), first) {
             let text = format!(
-                "OUTGOING_CHAN_ID: {} does not connect you with {}, who comes first; remove the line, \
-                 or name their channel",
+                "OUTGOING_CHAN_ID: {} is not a channel with the first member, {}; correct or \
+                 remove the line",
                 ChannelId(id),
                 Self::name(read, &link.to)
             );

@@ -18,12 +18,14 @@ const MAX_BYTES: u64 = 1 << 20;
 
 /// Balance a ring of fire: members whose channels form a circle.
 ///
-/// FILE is igniter.conf, or a list with one key or name a line in the order of the circle. Only you
-/// need DEBAL: one payment goes around all members and comes back to your node.
+/// FILE is igniter.conf, or a list with one key or alias per line, in ring order. Only you need
+/// DEBAL: one payment goes around all members and comes back to your node.
 #[derive(Debug, Parser)]
 #[command(name = "debal ring", max_term_width = 80)]
-#[command(after_help = "Exit codes: 0 done or ready, 1 failed, 2 wrong usage, 3 invalid input, 4 \
-    members have something to do first, 5 nothing moved.")]
+#[command(
+    after_help = "Exit codes: 0 done or ready, 1 failed, 2 wrong usage, 3 invalid input, 4 members \
+                  must act first, 5 nothing moved."
+)]
 struct Args {
     #[command(subcommand)]
     command: Command,
@@ -34,36 +36,37 @@ struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Say what each member has to do first, and whether the amount gets around. Moves nothing.
+    /// Check whether the ring can carry the amount, and list what members must fix. Moves nothing.
     Check {
         #[command(flatten)]
         ring: Ring,
-        /// Only read: send no HTLC to find out what the members' channels carry.
+        /// Do not send a probe to test the members' balances.
         #[arg(long)]
         no_probe: bool,
     },
-    /// Bring the whole ring to the middle by one payment: all channels move, or none.
+    /// Balance the whole ring with one circular payment.
     Balance {
         #[command(flatten)]
         ring: Ring,
-        /// Show what would be paid and send nothing.
+        /// Show what would be paid, without sending anything.
         #[arg(long)]
         dry_run: bool,
-        /// Where open payments are kept.
+        /// Directory for pending payments.
         #[arg(long, value_name = "DIR")]
         state_dir: Option<PathBuf>,
     },
-    /// Explain how the members' agents keep it balanced, and check their founding lines.
+    /// Show how to keep the ring balanced with the members' agents.
     Keep {
         #[command(flatten)]
         ring: Ring,
         /// The group's name.
         #[arg(long, value_name = "NAME")]
         name: Option<String>,
-        /// Found a version 1 network that begins then, in Unix milliseconds, instead of a group.
+        /// Create a version 1 network with this start time, in Unix milliseconds, instead of a
+        /// group.
         #[arg(long, value_name = "MS")]
         genesis_unix_ms: Option<u64>,
-        /// The lines that members sent: says who is missing.
+        /// File with the members' `debal member` lines; reports who is missing.
         #[arg(long, value_name = "FILE", requires_all = ["name", "genesis_unix_ms"])]
         lines: Option<PathBuf>,
     },
@@ -75,10 +78,10 @@ pub(super) struct Ring {
     /// igniter.conf or a list of members; `-` for standard input.
     #[arg(value_name = "FILE")]
     pub(super) file: PathBuf,
-    /// Move this much instead of what brings your channels to the middle.
+    /// Amount to move, instead of the amount that balances your channels.
     #[arg(long, value_name = "SAT", value_parser = crate::cli::sat)]
     pub(super) amount: Option<u64>,
-    /// Ignore AMOUNT of igniter.conf, and move what brings your channels to the middle.
+    /// Ignore AMOUNT in igniter.conf, and move the amount that balances your channels.
     #[arg(long, conflicts_with = "amount")]
     pub(super) to_middle: bool,
     #[command(flatten)]

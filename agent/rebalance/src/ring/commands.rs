@@ -83,7 +83,7 @@ impl Seen {
         (near && !self.asked).then(|| {
             show::wrapped(&format!(
                 "Nothing to move: your local balances are {out} % and {back} %, and a payment \
-                 would take a channel of the ring past its middle."
+                 would take a channel of the ring past 50 %."
             ))
         })
     }
@@ -101,10 +101,10 @@ impl Seen {
     fn not_ready(&self, ring: &Ring) -> Option<Shown> {
         let count = match self.waits() {
             0 => return None,
-            1 => "One member has",
-            _ => "Some members have",
+            1 => "One member needs",
+            _ => "Some members need",
         };
-        let then = next(&format!("{count} something to do first. Then:"), "check", ring, None);
+        let then = next(&format!("{count} to act first. Then run:"), "check", ring, None);
         let json = json!({"amount_sat": self.sat, "members": self.members, "ready": false});
         Some(Shown { code: 4, text: self.head() + &then, json })
     }
@@ -137,13 +137,13 @@ impl Seen {
         let limits = self.probe_limits();
         let less = widest_within(node, (&mut self.read, &self.circle), self.sat, limits).await?;
         if less == 0 {
-            return Ok((0, "No useful amount gets around at the moment.\n".to_owned()));
+            return Ok((0, "The ring cannot carry a useful amount at the moment.\n".to_owned()));
         }
         self.check_fees(less);
         if self.waits() > 0 {
             return Ok((less, self.remark.clone() + &next("Then:", "check", ring, Some(less))));
         }
-        let text = format!("The ring carries {} sat now:", thousands(less));
+        let text = format!("The ring can carry {} sat now:", thousands(less));
         Ok((less, self.offer(&text, ring, less)?))
     }
 }
@@ -199,7 +199,8 @@ pub(super) async fn check(
             json["carries_sat"] = json!(less);
             return Ok(Shown { code: 4, text: text + &then, json });
         }
-        carried = format!("A probe of {} sat got around: all channels carry it.\n", thousands(sat));
+        carried =
+            format!("A probe of {} sat succeeded: every channel can carry it.\n", thousands(sat));
     }
     let price = price(&seen.read, &seen.circle, sat)?;
     json["needs_ppm"] = json!(price.ppm);
@@ -233,7 +234,7 @@ pub(super) async fn balance(
         let price = price(&seen.read, &seen.circle, sat)?;
         limits.check_fee(&price, sat)?;
         let fee = thousands(price.fee_msat.div_ceil(1_000));
-        let text = format!("would move {} sat around for {fee} sat\n", thousands(sat));
+        let text = format!("would move {} sat around the ring for {fee} sat\n", thousands(sat));
         let json = json!({"dry_run": true, "would_move_sat": sat, "fee_msat": price.fee_msat});
         return Ok(Shown { code: 0, text: seen.head() + &text, json });
     };
@@ -272,7 +273,7 @@ fn moved_text(seen: &Seen, fee_msat: u64) -> Shown {
     if let Some((out, back)) = seen.circle.ends(&seen.read) {
         let part = |sat: u64, of: u64| sat.saturating_mul(100).checked_div(of).unwrap_or(0);
         text += &format!(
-            "your local balances are {} % and {} %, from {} % and {} %\n",
+            "your local balances are {} % and {} %, previously {} % and {} %\n",
             part(out.local_sat.saturating_sub(sat), out.capacity_sat),
             part(back.local_sat.saturating_add(sat), back.capacity_sat),
             show::share(out),

@@ -81,11 +81,11 @@ fn key(line: usize, row: &str) -> Result<Option<String>, Failure> {
     let long = |word: &&str| word.len() == KEY_DIGITS || NEARLY_KEY.contains(&word.len());
     let Some(word) = words.find(long) else { return Ok(None) };
     let fault = if let Some(odd) = word.chars().find(|c| !c.is_ascii_hexdigit()) {
-        format!("{odd:?} is no digit of a key")
+        format!("{odd:?} is not a hex digit")
     } else if word.len() != KEY_DIGITS {
         format!("this key has {} digits, not {KEY_DIGITS}", word.len())
     } else if !word.starts_with("02") && !word.starts_with("03") {
-        "a node's key begins with 02 or 03".to_owned()
+        "a public key starts with 02 or 03".to_owned()
     } else {
         return Ok(Some(word.to_lowercase()));
     };
@@ -187,7 +187,7 @@ fn checked(ring: RingFile) -> Result<RingFile, Failure> {
     }
     match ring.members.len() {
         0 | 1 => Err(Failure::invalid(
-            "a ring has at least 3 members: write one key or name a line, in the order of the circle",
+            "a ring needs at least 3 members: write one key or alias per line, in ring order",
         )),
         _ => Ok(ring),
     }
@@ -252,7 +252,7 @@ mod tests {
         let said = |text: &str| read(text).unwrap_err().message;
         let short = &hex("02")[1..];
         assert!(said(&format!("ada\n{short}")).contains("line 2: this key has 65 digits"));
-        assert!(said(&format!("a\n{}", hex("3a"))).contains("begins with 02 or 03"));
+        assert!(said(&format!("a\n{}", hex("3a"))).contains("starts with 02 or 03"));
         assert!(said("pub_keys=(\n _EDIT_ME_\n x\n)").contains("line 2: this is still the sample"));
         assert!(said("ada\nbob\nAda").contains("line 3: Ada is already on line 1"));
         assert!(said("ada").contains("at least 3"));

@@ -48,12 +48,12 @@ pub fn lines(text: &str) -> Result<Vec<String>, Failure> {
     let key = |(line, row): (usize, &str)| {
         let value = serde_json::from_str::<serde_json::Value>(row.trim()).ok();
         let value = value.filter(|value| value.get("vrf").is_some()).ok_or_else(|| {
-            let text = "this is not what `debal member` printed; each member's is one whole line";
+            let text = "expected one complete line of `debal member` output";
             Failure::invalid(format!("line {line}: {text}"))
         })?;
         let key = value.pointer("/lightning/key").and_then(serde_json::Value::as_str);
         key.map(str::to_lowercase).ok_or_else(|| {
-            let text = "this line names no Lightning node; its member has to add --htlc";
+            let text = "this line has no Lightning node; its member must add --htlc";
             Failure::invalid(format!("line {line}: {text}"))
         })
     };
@@ -106,9 +106,11 @@ pub(super) fn group_text(plan: &Plan, own: &str, cron: &str) -> String {
     format!(
         "If the members run DEBAL in a group, their agents keep the ring balanced.\n\n\
          1. Each member starts `debal agent` beside its node (docs/groups.md).\n\n\
-         2. You create the group, and send each member its own invitation:\n\n     \
-         debal group create {}\n{invitations}\n\
-         3. Each runs `debal group join INVITATION`; `debal group status` shows who has.\n\n\
+         2. You create the group, and send each member its own invitation:\n\n     debal group \
+         create {}\n\
+         {invitations}\n\
+         3. Each runs `debal group join INVITATION`; `debal group status` shows who has \
+         joined.\n\n\
          Until then, cron can balance the ring from your node:\n\n  0 4 * * 1  {cron}\n",
         debal_text::shell_word(&plan.network)
     )
@@ -128,27 +130,26 @@ pub(super) fn text_with(plan: &Plan, words: &str, cron: &str) -> String {
         members.iter().filter(|one| one.line == Some(false)).map(|one| one.name.as_str()).collect();
     if members.iter().all(|one| one.line == Some(true)) {
         return format!(
-            "All {} lines are there. Make the founding file and give it to everybody:\n\n  \
+            "All {} lines are present. Create the genesis file and send it to every member:\n\n  \
              debal genesis LINES \\\n    {founding}\n\n\
-             Each puts it into its data directory as genesis.json and runs `debal agent`.\n",
+             Each saves it as genesis.json in its data directory and runs `debal agent`.\n",
             members.len()
         );
     }
     if !missing.is_empty() {
         return format!(
-            "{} of {} lines are there. Missing: {}.\n",
+            "{} of {} lines are present. Missing: {}.\n",
             members.len() - missing.len(),
             members.len(),
             missing.join(", ")
         );
     }
     let mut text = format!(
-        "If all {} members run DEBAL, their agents keep the ring in the middle at no fee,\n\
-         and lead in turn. One founding, then nobody has to do anything:\n\n\
-         1. Each member names its node in debal-data/debal.toml (docs/lightning.md) and\n   \
-         sends you the line that this prints, with its own weight:\n\n     \
-         debal init\n     debal member --config debal-data/debal.toml --weight SAT \\\n       \
-         {founding}\n\n",
+        "If all {} members run DEBAL, their agents keep the ring balanced at no fee,\n\
+         and take turns as leader. The setup is needed only once:\n\n\
+         1. Each member sets its node in debal-data/debal.toml (docs/lightning.md) and\n   sends \
+         you the line that this prints, with its own weight:\n\n     debal init\n     debal \
+         member --config debal-data/debal.toml --weight SAT \\\n       {founding}\n\n",
         members.len()
     );
     for one in members {
@@ -156,11 +157,11 @@ pub(super) fn text_with(plan: &Plan, words: &str, cron: &str) -> String {
         text += &format!("     {name:<30} --weight {}\n", one.weight);
     }
     text += &format!(
-        "\n2. You save the lines in one file and see who is missing:\n\n     \
-         debal ring keep {words} --lines LINES \\\n       \
-         --name {network} --genesis-unix-ms {genesis_unix_ms}\n\n\
-         Until then, or if somebody runs no agent, cron does it from your node:\n\n  \
-         0 4 * * 1  {cron}\n"
+        "\n\
+         2. You save the lines in one file and see who is missing:\n\n     debal ring keep \
+         {words} --lines LINES \\\n       --name {network} --genesis-unix-ms {genesis_unix_ms}\n\n\
+         Until then, or if a member has no agent, run it from cron on your node:\n\n  0 4 * * 1  \
+         {cron}\n"
     );
     text
 }

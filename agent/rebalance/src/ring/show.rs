@@ -42,14 +42,14 @@ pub(super) fn share(channel: &Channel) -> u64 {
 pub(super) fn notes(read: &Read, circle: &Circle, members: &[Member]) -> String {
     let mut text = String::new();
     if circle.added {
-        text += "Your own node is not in the list; it closes the circle.\n";
+        text += "Your own node is not in the list; it was added to close the ring.\n";
     }
     if circle.limited {
         let arcs = circle.links.iter().filter_map(|link| Some((link, read.map.arc(link.arc?)?)));
         if let Some((link, arc)) = arcs.min_by_key(|(_, arc)| arc.capacity_sat) {
             let (from, to) = (Circle::name(read, &link.from), Circle::name(read, &link.to));
             text += &format!(
-                "The smallest channel sets the amount: {} to {}, {} sat.\n",
+                "The smallest channel limits the amount: {} to {}, {} sat.\n",
                 short(&from),
                 short(&to),
                 thousands(arc.capacity_sat)

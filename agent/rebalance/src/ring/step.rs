@@ -55,7 +55,7 @@ fn own(read: &Read, arc: &Arc, pays: bool, sat: u64) -> Option<Step> {
     }
     if can < sat {
         let verb = if pays { "send" } else { "receive" };
-        return step("balance", format!("can {verb} {} sat there now", thousands(can)));
+        return step("balance", format!("can only {verb} {} sat on it", thousands(can)));
     }
     if pays && arc.policy.max_msat / 1_000 < sat {
         let largest = thousands(arc.policy.max_msat / 1_000);
@@ -97,7 +97,7 @@ fn others(read: &Read, link: &Link, arc: &Arc, msat: u64) -> Option<Step> {
         return step("off", text);
     }
     if policy.ppm >= DEFENSIVE_PPM {
-        return step("defensive", "set 0 ppm there until it is done");
+        return step("defensive", "set 0 ppm during the rebalance");
     }
     if msat == 0 {
         return None;
@@ -107,7 +107,7 @@ fn others(read: &Read, link: &Link, arc: &Arc, msat: u64) -> Option<Step> {
         return step("largest", "channel too small: lower the amount");
     }
     if policy.max_msat < msat {
-        return step("largest", format!("allow HTLCs of {} sat there", thousands(sat)));
+        return step("largest", format!("allow HTLCs of {} sat", thousands(sat)));
     }
     if policy.min_msat > msat {
         let least = thousands(policy.min_msat.div_ceil(1_000));
@@ -180,7 +180,7 @@ pub(super) fn timelock(read: &Read, circle: &Circle, limit: u32) -> Option<(usiz
         Limits::cltv_for(blocks).map(|blocks| format!(" To accept it, add --max-cltv {blocks}."));
     let text = format!(
         "The members' CLTV deltas add up to {blocks} blocks, above the limit of {limit}; a stuck \
-         payment is locked that long. {name} requires {delta}; 40 to 144 are usual.{}",
+         payment would be locked that long. {name} requires {delta}; 40 to 144 are usual.{}",
         accept.unwrap_or_default()
     );
     Some((at, text))

@@ -52,7 +52,7 @@ async fn one_payment_brings_the_whole_ring_to_the_middle() {
     let network = ring([500, 0, 0, 0]);
     let all = "ada bob cyd me";
     let ready = checked(&network, all, None).await.unwrap();
-    assert!(ready.code == 0 && ready.text.contains("got around"), "{}", ready.text);
+    assert!(ready.code == 0 && ready.text.contains("succeeded"), "{}", ready.text);
     let state = tempfile::tempdir().unwrap();
     let paying = || Paying { state: Some(state.path().to_owned()), ..Paying::default() };
     let done = balance(&network, (&options(None), &members(all)), paying()).await.unwrap();
@@ -166,7 +166,7 @@ async fn a_ring_above_the_fee_limit_is_not_ready_and_the_advice_works() {
     let listed = igniter("AMOUNT=900000\nMAX_FEE=100");
     let dear = check(&ring([0, 100_000, 50, 0]), (&options(None), &listed), false).await.unwrap();
     assert!(dear.code == 4 && !dear.text.contains("ring balance"), "{}", dear.text);
-    assert!(dear.text.contains("cost 90,050 sat"), "{}", dear.text);
+    assert!(dear.text.contains("costs 90,050 sat"), "{}", dear.text);
     assert_eq!((step_of(&dear, "ada"), step_of(&dear, "bob")), ("charge at most 61 ppm", "ready"));
     let network = ring([0, 61, 50, 0]);
     let ready = check(&network, (&options(None), &listed), false).await.unwrap();
@@ -192,7 +192,7 @@ async fn the_largest_htlc_must_also_cover_the_later_fees() {
     let mut lines = lines([0, 50, 50, 0]);
     lines[1].policies[0].max_msat = 500_000_000;
     let low = checked(&Network::new(&lines), "ada bob cyd me", Some(500_000)).await.unwrap();
-    assert_eq!((low.code, step_of(&low, "ada")), (4, "allow HTLCs of 500,025 sat there"));
+    assert_eq!((low.code, step_of(&low, "ada")), (4, "allow HTLCs of 500,025 sat"));
     lines[1].policies[0].max_msat = 500_025_000;
     let raised = checked(&Network::new(&lines), "ada bob cyd me", Some(500_000)).await.unwrap();
     assert_eq!(raised.code, 0, "{}", raised.text);

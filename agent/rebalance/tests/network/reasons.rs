@@ -63,7 +63,7 @@ async fn a_policy_or_an_option_that_rules_a_channel_out_is_named() {
     let no_source = plan(&lines, &Ask { avoid: words("101x1x0"), ..half(300) }).await;
     assert!(reason(&no_source).text.contains("--avoid"), "{no_source:?}");
     lines[2].policies[0].min_msat = 1_000_000_000;
-    assert!(reason(&plan(&lines, &half(300)).await).text.contains("below 1,000,000 sat"));
+    assert!(reason(&plan(&lines, &half(300)).await).text.contains("minimum HTLC of 1,000,000 sat"));
     lines[2].policies[0].disabled = true;
     assert_eq!(reason(&plan(&lines, &half(300)).await).code, "disabled");
 }

@@ -278,7 +278,7 @@ byId("verify").addEventListener("click", async () => {
     const told = await ask({ op: "verify" });
     place.replaceChildren(panels.proof(told, roster, names));
   } catch (error) {
-    place.replaceChildren(el("p", { class: "alarm" }, `Not valid: ${error.message}`));
+    place.replaceChildren(el("p", { class: "alarm" }, `Invalid: ${error.message}`));
   }
 });
 async function saveCertificate() {

@@ -2,7 +2,7 @@
 
 import { ask } from "./agent.js";
 import { decide, say, sure } from "./panels.js";
-import { byId, counted, el, keep, number, price } from "./words.js";
+import { byId, counted, el, keep, number, price, sat } from "./words.js";
 
 /** The list as it is on the screen, and what to call when it has changed. */
 let shown = [];
@@ -10,8 +10,8 @@ let refresh = () => {};
 
 function cost({ about_ppm, amount_msat, cost_msat, gain_msat, price: text }) {
   if (cost_msat == null) return "";
-  const about = about_ppm == null || !amount_msat ? "" : `about ${price((amount_msat * about_ppm) / 1e6)} (${number(about_ppm)} ppm), `;
-  const gain = gain_msat ? `; earns about ${price(gain_msat)}` : "";
+  const about = about_ppm == null || !amount_msat ? "" : `about ${sat(Math.floor((amount_msat * about_ppm) / 1e6))} (${number(about_ppm)} ppm), `;
+  const gain = gain_msat ? `; earns about ${sat(gain_msat)}` : "";
   return `Costs ${text ?? `${about}at most ${price(cost_msat)}`}${gain}`;
 }
 

@@ -78,7 +78,7 @@ export function leader(status, roster, names) {
 /** What `debal verify` says, in words. */
 export function proof(told, roster, names) {
   const votes = `${names(told.leader)} was elected for epoch ${told.epoch} with ${percent(told.weight, told.total_weight)} % of the weight (${told.votes} votes).`;
-  const same = roster && told.roster ? (told.roster === roster.digest ? "The voters are the members that this node knows." : "The voters are not today's members: compare the roster of that epoch.") : "";
+  const same = roster && told.roster ? (told.roster === roster.digest ? "The voters match this node's roster." : "The voters differ from the current members: compare the roster of that epoch.") : "";
   const few = told.crash_faults_only ? "With fewer than 4 members this does not protect against a dishonest member." : "";
   return el("p", {}, el("b", {}, "Valid. "), [votes, same, few].filter(Boolean).join(" "));
 }

@@ -11,9 +11,9 @@ export function sat(msat) {
 }
 
 /** One fee in sat. Above 1 sat, three decimals would read like thousands. */
-export const decimal = msat => (msat / 1000 || 0).toLocaleString("en", { maximumFractionDigits: Math.abs(msat) < 1000 ? 3 : 1 });
+export const decimal = msat => (msat / 1000 || 0).toLocaleString("en", { roundingMode: "trunc", maximumFractionDigits: Math.abs(msat) < 1000 ? 3 : 1 });
 
-/** A price that is not paid yet is rounded up, as the agent does. */
+/** A maximum price is rounded up, as the agent does. */
 export const price = msat => `${number(Math.ceil(msat / 1000))} sat`;
 
 /** `1 channel`, `2 channels`. */

@@ -29,7 +29,7 @@ impl Socket {
         let path = self.0.display();
         let text = match error.kind() {
             ErrorKind::NotFound | ErrorKind::ConnectionRefused => {
-                format!("no agent answers at {path}; start it with `debal agent`")
+                format!("no agent is listening at {path}; start it with `debal agent`")
             }
             ErrorKind::PermissionDenied => {
                 format!("{path} belongs to another user; run this as the user who runs the agent")
@@ -76,7 +76,7 @@ impl Socket {
         })?;
         match answer.get_mut("error") {
             Some(error) => Err(serde_json::from_value(error.take())
-                .unwrap_or_else(|_| Refusal::new("failed", "the agent refused"))),
+                .unwrap_or_else(|_| Refusal::new("failed", "the agent rejected the request"))),
             None => Ok(answer["ok"].take()),
         }
     }

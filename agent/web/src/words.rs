@@ -224,7 +224,7 @@ pub fn event(event: &Value, names: &Names) -> Said {
         "request_changed" if event["requests"].as_bool() == Some(true) => {
             let why = match text("reason") {
                 "kappa" => "outbound liquidity is low",
-                "theta" => "a channel is low",
+                "theta" => "a channel is low on liquidity",
                 "tau" => "a channel will soon be depleted",
                 other => other,
             };

@@ -187,7 +187,7 @@ impl Shop {
                     .map(|question| tokio::spawn(Self::one(Arc::clone(&desk), question)));
                 let mut answers = Vec::new();
                 for answer in each.collect::<Vec<_>>() {
-                    let lost = |_| json!({ "error": Refusal::new("failed", "no answer") });
+                    let lost = |_| json!({ "error": Refusal::new("failed", "no response") });
                     answers.push(answer.await.unwrap_or_else(lost));
                 }
                 json_reply(StatusCode::OK, &json!(answers))
@@ -216,7 +216,7 @@ impl Shop {
 /// Reads a bounded body of JSON.
 async fn body<T: for<'a> Deserialize<'a>>(request: Request<Incoming>) -> Result<T, Reply> {
     let bytes = Limited::new(request.into_body(), REQUEST_MAX_BYTES).collect().await;
-    let text = format!("a request has at most {REQUEST_MAX_BYTES} bytes");
+    let text = format!("a request may have at most {REQUEST_MAX_BYTES} bytes");
     let too_long = |_| refuse(StatusCode::PAYLOAD_TOO_LARGE, "too_long", &text);
     let bytes = bytes.map_err(too_long)?.to_bytes();
     // What was sent may be a password: the error names the place, never the text.
@@ -257,7 +257,7 @@ fn plain(status: StatusCode, text: &'static str) -> Reply {
 fn json_reply(status: StatusCode, value: &Value) -> Reply {
     let text = value.to_string();
     if text.len() > ANSWER_MAX_BYTES {
-        return refuse(StatusCode::INTERNAL_SERVER_ERROR, "too_long", "the answer is too long");
+        return refuse(StatusCode::INTERNAL_SERVER_ERROR, "too_long", "the response is too large");
     }
     let mut reply = Response::new(Content::of(text));
     *reply.status_mut() = status;

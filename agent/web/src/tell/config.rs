@@ -62,7 +62,7 @@ pub struct Telegram {
 
 fn number_or_text<'de, D: serde::Deserializer<'de>>(from: D) -> Result<String, D::Error> {
     #[derive(Deserialize)]
-    #[serde(untagged, expecting = "a chat is a number or an @name")]
+    #[serde(untagged, expecting = "a chat must be a number or an @name")]
     enum Chat {
         Number(i64),
         Text(String),
@@ -164,7 +164,9 @@ impl TryFrom<String> for Quiet {
         };
         let ends = text.split_once('-').and_then(|(from, to)| Some((minute(from)?, minute(to)?)));
         let (from_min, to_min) = ends.ok_or_else(|| {
-            Fault::new(format!("quiet = {text:?}: write HH:MM-HH:MM, UTC, as 22:00-06:30"))
+            Fault::new(format!(
+                "quiet = {text:?}: expected HH:MM-HH:MM in UTC, such as 22:00-06:30"
+            ))
         })?;
         Ok(Self { from_min, to_min })
     }

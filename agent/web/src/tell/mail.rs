@@ -48,7 +48,8 @@ fn failed(error: impl std::fmt::Display) -> Fault {
 
 fn compose(to: &Mail, message: &Message, now_s: u64) -> Result<lettre::Message, Fault> {
     let address = |text: &String| {
-        let invalid = |_| Fault::new(format!("{text:?} is not a mail address; write NAME@HOST"));
+        let invalid =
+            |_| Fault::new(format!("{text:?} is not an email address; expected NAME@HOST"));
         text.parse::<Address>().map_err(invalid)
     };
     let from = address(&to.from)?;
@@ -76,7 +77,7 @@ async fn open(to: &Mail, proxy: Proxy<'_>) -> Result<AsyncSmtpConnection, Fault>
         Security::Tls => Box::new(Unbuffered(encrypt(host, stream).await?, peer)),
         Security::None if !local => {
             return Err(Fault::new(
-                "security = \"none\" is only for a mail server on this machine",
+                "security = \"none\" is only allowed for a mail server on this machine",
             ));
         }
         Security::Starttls | Security::None => Box::new(Unbuffered(stream, peer)),

@@ -106,7 +106,7 @@ fn budgets(status: &Value, found: &mut Vec<(String, Said)>) {
         let budget = status[format!("budget_{period}_msat")].as_u64().unwrap_or(0);
         if budget > 0 && budget.saturating_sub(spent) <= budget / BUDGET_REST {
             let text = format!(
-                "The {period}'s budget for rebalancing is used up: {} of {} (caps.fees_{period}_sat)",
+                "The {period}'s rebalancing budget is used up: {} of {} (caps.fees_{period}_sat)",
                 sat(spent),
                 sat(budget)
             );
@@ -128,7 +128,7 @@ fn legs(status: &Value, found: &mut Vec<(String, Said)>) {
         let channel = plain(leg["channel"].as_str().unwrap_or("-"));
         let text = format!(
             "{amount} on channel {channel} must be claimed by block {back_by}, in {left} blocks: \
-             keep agent and node running"
+             keep the agent and the node running"
         );
         let key = format!("leg {} {} {}", leg["cycle"], leg["hop"], weight.name());
         found.push((key, Said { weight, text }));
@@ -167,8 +167,7 @@ mod tests {
             texts(watch.look(&Ok(status), &Value::Null))
         };
         assert!(spent(90_000).is_empty());
-        let text =
-            "The day's budget for rebalancing is used up: 96 sat of 100 sat (caps.fees_day_sat)";
+        let text = "The day's rebalancing budget is used up: 96 sat of 100 sat (caps.fees_day_sat)";
         assert_eq!(spent(96_000), [text]);
         assert!(spent(99_000).is_empty());
     }

@@ -22,9 +22,9 @@ const HELP: [(&str, &str); 11] = [
     ("up, down, k, j", "move by a line"),
     ("page up, page down", "move by a page"),
     ("home, end, g, G", "go to the first or last line"),
-    ("left, right", "choose a column of the channels"),
-    ("a, d", "sort by it, ascending or descending"),
-    ("enter", "open a channel, and close it"),
+    ("left, right", "select a column"),
+    ("a, d", "sort by the column, ascending or descending"),
+    ("enter", "show or hide a channel's details"),
     ("m, F2", "menu"),
     ("y, n", "in Approvals: approve or decline"),
     ("r", "in Fee changes: revert the change"),
@@ -100,7 +100,7 @@ fn header(model: &Model) -> Vec<Line<'static>> {
     let money = &model.news.money;
     third.push(match (money["earned_msat"].as_u64(), money["spent_msat"].as_u64()) {
         (Some(earned), Some(spent)) => format!("30 days: +{} -{}", sat(earned), sat(spent)),
-        _ => format!("spent {} in a day", sat(number("fees_day_msat"))),
+        _ => format!("spent {} in 24 h", sat(number("fees_day_msat"))),
     });
     let saved_msat = status["cycles"]["saved_msat"].as_u64().filter(|msat| *msat > 0);
     third.extend(saved_msat.map(|msat| format!("group saved {}", sat(msat))));

@@ -42,7 +42,7 @@ enum Input {
 /// There is no terminal, or it went away.
 pub fn top(source: Arc<dyn Source>) -> io::Result<()> {
     if !io::stdout().is_terminal() || !io::stdin().is_terminal() {
-        let text = "this needs a terminal; `debal status` prints the same once";
+        let text = "this command needs a terminal; use `debal status` in scripts";
         return Err(io::Error::other(text));
     }
     let mut builder = tokio::runtime::Builder::new_multi_thread();

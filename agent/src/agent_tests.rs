@@ -33,7 +33,7 @@ async fn paid_twice_is_refused(agents: &[Agent]) {
     let both = futures::future::join_all(both).await;
     assert_eq!(both.iter().filter(|paid| paid.is_ok()).count(), 1, "{both:?}");
     let again = agents[0].service().run(op).await.unwrap_err();
-    assert!(again.message.contains("used before; its payment is settled"), "{again}");
+    assert!(again.message.contains("already used; its payment is settled"), "{again}");
     assert_eq!(local_msat(&agents[0], "1x2x3").await, before - 7_000);
 }
 

@@ -83,13 +83,16 @@ pub async fn attach(
     let settles = config.filter(|config| config.settle);
     let Some(timelocks) = founding.timelocks else {
         if settles.is_some() {
-            tracing::warn!("this network settles on its own ledger: lightning.settle does nothing");
+            tracing::warn!(
+                "lightning.settle has no effect: this network settles on the embedded ledger"
+            );
         }
         return Ok((Settlement::Ledger, None));
     };
     let Some(config) = settles else {
         tracing::info!(
-            "no money moves: this network settles over Lightning, and lightning.settle is off"
+            "cycles are disabled: this network settles over Lightning, but lightning.settle is \
+             false"
         );
         return Ok((Settlement::Htlc { timelocks, caps: HtlcCaps::default() }, None));
     };
@@ -99,7 +102,7 @@ pub async fn attach(
     let bound = founding.lightning.iter().find(|(node, _)| *node == member).map(|(_, key)| *key);
     if let Some(bound) = bound.filter(|bound| *bound != info.key) {
         return Err(ConfigError::Invalid(format!(
-            "lightning: the node that answers is {}, the founding file binds this member to {bound}",
+            "lightning: connected to node {}, but the genesis file binds this member to {bound}",
             info.key
         )));
     }
@@ -112,7 +115,7 @@ pub async fn attach(
     tracing::info!(
         node = %info.key, alias = info.alias, implementation = info.implementation,
         chain = info.chain, exposure_sat = exposure_msat.0 / 1_000,
-        "agreed cycles move money over this Lightning node"
+        "cycles settle over this Lightning node"
     );
     Ok((
         Settlement::Htlc { timelocks, caps },
@@ -134,18 +137,18 @@ pub fn proof(
         return None;
     }
     let kept = kept_binding(directory).and_then(|kept| {
-        let kept = kept.ok_or("it was never made")?;
+        let kept = kept.ok_or("no proof has been created")?;
         kept.verify(&member, &founding.network).map_err(|error| error.to_string())?;
         let same = kept.key == key;
-        same.then_some(kept).ok_or_else(|| "it is of another Lightning node".to_owned())
+        same.then_some(kept).ok_or_else(|| "the proof is for another Lightning node".to_owned())
     });
     let bytes = kept.and_then(|kept| serde_json::to_vec(&kept).map_err(|e| e.to_string()));
     let proof = bytes.and_then(|bytes| NodeProof::try_from(bytes).map_err(|e| e.to_string()));
     let warn = |error: &String| {
         tracing::warn!(
             %error,
-            "no member will know this node's channels: there is no proof that it is this member's; \
-             `debal member --htlc --config FILE` makes it"
+            "other members will ignore this node's channels until it proves that it belongs to \
+             this member; run `debal member --htlc --config FILE`"
         );
     };
     proof.inspect_err(warn).ok()
@@ -162,8 +165,8 @@ async fn alone(
             Ok(Occupied::Ours(replaced)) => return Ok(tokio::spawn(replaced)),
             Ok(Occupied::Taken(other)) => {
                 return Err(ConfigError::Invalid(format!(
-                    "another DEBAL agent ({other}) runs beside the Lightning node {}: a node takes \
-                     one; stop that one first",
+                    "another DEBAL agent ({other}) is using the Lightning node {}; only one is \
+                     allowed, so stop it first",
                     key.short()
                 )));
             }
@@ -210,7 +213,7 @@ async fn give_way(replaced: JoinHandle<String>, stop: watch::Sender<bool>) {
     // With this task the mark ends too.
     let _kept = AbortOnDrop(replaced.abort_handle());
     let Ok(other) = replaced.await else { return };
-    tracing::error!(other, "another agent has taken over the Lightning node: this one stops");
+    tracing::error!(other, "another agent has taken over the Lightning node; stopping");
     stop.send_replace(true);
 }
 

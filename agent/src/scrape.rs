@@ -46,7 +46,7 @@ async fn text(
         metrics.observe_durable(node.durable(), now.wall_ms);
     };
     if service.driver.look(observe).await.is_err() {
-        tracing::debug!("scraped while stopping: gauges are of the last scrape");
+        tracing::debug!("scraped during shutdown; gauges keep their previous values");
     }
     service.metrics.text().unwrap_or_default()
 }

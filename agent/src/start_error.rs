@@ -32,7 +32,7 @@ pub enum StartError {
         given: String,
     },
     /// There is no identity, or it is not private.
-    #[error("{source}; `debal init --data-dir {directory}` makes a new identity")]
+    #[error("{source}; `debal init --data-dir {directory}` creates a new identity")]
     Seed {
         /// The data directory.
         directory: PathBuf,
@@ -47,9 +47,8 @@ pub enum StartError {
     Journal(#[from] JournalError),
     /// The journal opens but does not fit this agent.
     #[error(
-        "the journal does not replay at record {position}: {reason}; copy the data directory \
-        aside and \
-         restore it from one consistent backup; do not edit it"
+        "cannot replay the journal at record {position}: {reason}; copy the data directory aside \
+         and restore it from one consistent backup; do not edit it"
     )]
     Replay {
         /// Record, counted from 1.

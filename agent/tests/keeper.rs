@@ -504,7 +504,7 @@ fn beside_a_real_node_the_learned_policy_advises_and_then_decides() {
     assert!((1..=2_000).contains(&advice["learned"]["value_ppm"].as_u64().unwrap()), "{advice}");
     let (_, text) = advised.ask(&why);
     println!("{text}");
-    assert!(text.contains("\nlearned    asks for ") && text.contains("(advice only)"), "{text}");
+    assert!(text.contains("\nlearned    requests ") && text.contains("(advice only)"), "{text}");
     drop(advised);
 
     let acting = Agent::start(&lightning, "mode = \"act\"\npolicy = \"learned\"");

@@ -408,7 +408,7 @@ fn a_node_that_has_spent_its_balance_buys_more_whatever_is_killed() {
         agents.wait_for("agent started", started + 2);
         mine_until(&lab, &agents, next, times);
     }
-    assert!(ask(&["drain"]).contains("nothing is open"));
+    assert!(ask(&["drain"]).contains("nothing is pending"));
     let listed: Value = serde_json::from_str(&ask(&["swaps", "--json"])).unwrap();
     let sat = listed["swaps"][0]["amount_sat"].as_u64().unwrap();
     assert!(sat > 300_000, "{listed}");

@@ -62,7 +62,7 @@ pub struct Network {
     /// Name of the network.
     #[arg(long, value_name = "NAME")]
     pub network: String,
-    /// When epoch 0 begins, Unix milliseconds.
+    /// Start of epoch 0, in Unix milliseconds.
     #[arg(long, value_name = "MS")]
     pub genesis_unix_ms: u64,
     /// Length of an epoch.
@@ -71,13 +71,13 @@ pub struct Network {
     /// Election weight: your public capacity.
     #[arg(long, value_name = "SAT", default_value_t = 1, value_parser = debal_text::amount::sat)]
     pub weight: u64,
-    /// Cycles move money over the members' Lightning nodes, not on the embedded ledger.
+    /// Settle cycles over the members' Lightning nodes instead of the embedded ledger.
     #[arg(long)]
     pub htlc: bool,
-    /// Over Lightning: blocks until the last leg of a cycle expires.
+    /// With --htlc: blocks until the last HTLC of a cycle expires.
     #[arg(long, value_name = "BLOCKS", requires = "htlc")]
     pub last_blocks: Option<u32>,
-    /// Over Lightning: CLTV delta between legs, which limits how long a member may be offline.
+    /// With --htlc: CLTV delta between hops, which limits how long a member may be offline.
     #[arg(long, value_name = "BLOCKS", requires = "htlc")]
     pub gap_blocks: Option<u32>,
 }
@@ -85,13 +85,13 @@ pub struct Network {
 /// Whose Lightning node signs for a member.
 #[derive(Clone, Debug, Default, Args)]
 pub struct Founder {
-    /// Over Lightning: the agent's configuration; its node signs.
+    /// With --htlc: the agent's configuration file, whose node signs the line.
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
-    /// Over Lightning: the node's key, where no configuration names it.
+    /// With --htlc: the node's public key, if there is no --config.
     #[arg(long, value_name = "KEY", requires = "node_signature")]
     pub lightning_key: Option<String>,
-    /// What the node's `signmessage` printed; without it this command shows the text to sign.
+    /// Output of the node's `signmessage`; omit it to see the text to sign.
     #[arg(long, value_name = "SIGNATURE", requires = "lightning_key")]
     pub node_signature: Option<String>,
 }
@@ -146,7 +146,7 @@ pub enum Command {
         /// The new data directory.
         #[arg(long, value_name = "DIR", default_value = super::DATA_DIR, env = "DEBAL_DATA_DIR")]
         data_dir: PathBuf,
-        /// Write every key into the configuration file, not only the usual ones.
+        /// Write all keys to the configuration file, not only the common ones.
         #[arg(long)]
         full: bool,
     },
@@ -164,10 +164,10 @@ pub enum Command {
     },
     /// Create a network's genesis file from its members' lines.
     Genesis {
-        /// Files with the lines that `debal member` printed, one a line; `-` for standard input.
+        /// Files with one `debal member` line per member; `-` for standard input.
         #[arg(required = true, value_name = "FILE")]
         lines: Vec<PathBuf>,
-        /// The founding file to make; it must not exist.
+        /// The genesis file to create; it must not exist.
         #[arg(long, value_name = "FILE", default_value = "genesis.json")]
         out: PathBuf,
         /// What is founded, as every member signed it.
@@ -176,7 +176,7 @@ pub enum Command {
     },
     /// Run the agent until a signal or `debal stop`.
     Agent {
-        /// The configuration file; debal.toml here or in debal-data if there is one.
+        /// The configuration file [default: debal.toml here or in debal-data].
         #[arg(long, value_name = "FILE")]
         config: Option<PathBuf>,
         /// Override one key of the configuration; may be repeated.
@@ -199,11 +199,11 @@ pub enum Command {
     Rebates(super::cycles::RebatesArgs),
     /// Print the command that bakes a minimal macaroon or rune.
     Permissions {
-        /// What it may do: observe, fees, settle or rebalance (moves money), group (all that a
-        /// member needs; can pay invoices), join (version 1 networks); several are one credential.
+        /// Tasks to allow, combined into one credential: observe, fees, settle or rebalance (moves
+        /// funds), group (all that a member needs; can pay invoices), join (version 1 networks).
         #[arg(required = true, value_name = "TASK", value_parser = parse_task)]
         tasks: Vec<Tasks>,
-        /// Add what swaps need: a key to the on-chain wallet.
+        /// Also allow swaps, which gives access to the on-chain wallet.
         #[arg(long)]
         swaps: bool,
     },
@@ -215,19 +215,19 @@ pub enum Command {
     /// Move balance between channels with circular payments.
     // These are the options on the embedded ledger; `super::rebalance` handles Lightning nodes.
     Rebalance {
-        /// Channel that loses outbound.
+        /// Source channel, which loses local balance.
         #[arg(long, value_name = "CHANNEL")]
         from: String,
-        /// Channel that gains outbound.
+        /// Target channel, which gains local balance.
         #[arg(long, value_name = "CHANNEL")]
         to: String,
-        /// How much arrives.
+        /// Amount to move.
         #[arg(long, value_name = "SAT", value_parser = debal_text::amount::sat)]
         amount: u64,
-        /// Highest fee rate.
+        /// Maximum fee rate.
         #[arg(long, visible_alias = "max-ppm", value_name = "PPM", value_parser = parse_ppm)]
         max_fee_ppm: Option<u32>,
-        /// Use only routes that succeed with at least this probability, as far as is known.
+        /// Use only routes with at least this estimated probability of success.
         #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u32).range(1..=100))]
         min_success: Option<u32>,
         #[command(flatten)]
@@ -266,7 +266,7 @@ pub enum Command {
     },
     /// Print the certificate of a leader, for `debal verify`.
     Certificate {
-        /// The epoch; the newest certified one if absent.
+        /// The epoch [default: the latest certified one].
         #[arg(long)]
         epoch: Option<u64>,
         #[command(flatten)]
@@ -277,7 +277,7 @@ pub enum Command {
         /// Exact amount.
         #[arg(long, value_name = "SAT", value_parser = debal_text::amount::sat)]
         amount: u64,
-        /// How long it may be paid.
+        /// Time until the invoice expires.
         #[arg(long, value_name = "S", default_value_t = 3_600)]
         expiry: u64,
         #[command(flatten)]
@@ -287,13 +287,13 @@ pub enum Command {
     Pay {
         /// The invoice: the line that `debal invoice` printed.
         invoice: String,
-        /// Routes to try.
+        /// Maximum number of routes to try.
         #[arg(long)]
         attempts: Option<u32>,
-        /// Highest fee.
+        /// Maximum fee.
         #[arg(long, value_name = "SAT", value_parser = debal_text::amount::sat)]
         max_fee: Option<u64>,
-        /// Use only routes that succeed with at least this probability, as far as is known.
+        /// Use only routes with at least this estimated probability of success.
         #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u32).range(1..=100))]
         min_success: Option<u32>,
         #[command(flatten)]
@@ -329,7 +329,7 @@ pub enum Command {
     },
     /// Admit a channel peer; it can vote about 9 epochs later.
     Sponsor {
-        /// The line that `debal member` printed on the newcomer's side, in quotes.
+        /// The new member's `debal member` line, in quotes.
         entry: String,
         #[command(flatten)]
         target: Target,
@@ -357,9 +357,9 @@ pub enum Command {
         #[command(flatten)]
         target: Target,
     },
-    /// Start nothing new, and wait for open HTLCs and swaps to end.
+    /// Start no new work, and wait for pending HTLCs and swaps.
     Drain {
-        /// Allow them again.
+        /// Resume normal operation.
         #[arg(long)]
         off: bool,
         #[command(flatten)]
@@ -377,7 +377,7 @@ pub enum Command {
         fish: debal completions fish > ~/.config/fish/completions/debal.fish"
     )]
     Completions {
-        /// Which shell.
+        /// The shell.
         shell: clap_complete::Shell,
     },
     /// Write a manual page for each command.
@@ -388,28 +388,28 @@ pub enum Command {
     },
 }
 
-/// Channels of the ledger. Of a new one, one side expects, then the other opens.
+/// Channels of the embedded ledger. To open one, one side runs `expect`, then the other `open`.
 #[derive(Debug, Subcommand)]
 pub enum ChannelAction {
     /// Agree in advance to a channel that the peer will open.
     Expect(NewChannel),
     /// Open a channel that the peer expects.
     Open(NewChannel),
-    /// List channels, and those that are not open yet.
+    /// List open and pending channels.
     List {
         #[command(flatten)]
         target: Target,
     },
-    /// Withdraw what was agreed or proposed and has not opened.
+    /// Cancel a channel that has not opened yet.
     Cancel(OneChannel),
-    /// Close a channel together with its peer; what each had in it is settled outside.
+    /// Close a channel cooperatively; the final balances are settled outside DEBAL.
     Close(OneChannel),
 }
 
 /// A channel that is there.
 #[derive(Debug, Args)]
 pub struct OneChannel {
-    /// Its name: 800000x4x0, 800000:4:0 or lnd's number.
+    /// The channel id: 800000x4x0, 800000:4:0 or lnd's number.
     pub channel: String,
     #[command(flatten)]
     pub target: Target,
@@ -418,21 +418,21 @@ pub struct OneChannel {
 /// A new channel as this end sees it. Both ends must name the same channel and capacity.
 #[derive(Debug, Args)]
 pub struct NewChannel {
-    /// Its name: 800000x4x0, 800000:4:0 or lnd's number.
+    /// The channel id: 800000x4x0, 800000:4:0 or lnd's number.
     pub channel: String,
-    /// The other end's identity, hex.
+    /// The peer's identity, in hex.
     #[arg(long, value_name = "NODE")]
     pub peer: String,
     /// Capacity.
     #[arg(long, value_name = "SAT", value_parser = debal_text::amount::sat)]
     pub capacity: u64,
-    /// What this end starts with; the peer has the rest.
+    /// Initial local balance; the peer has the rest.
     #[arg(long, value_name = "SAT", value_parser = debal_text::amount::sat)]
     pub local: u64,
-    /// This end's fixed fee per payment.
+    /// Our base fee.
     #[arg(long, value_name = "MSAT", default_value_t = 1_000, value_parser = parse_base_fee)]
     pub base_fee_msat: u32,
-    /// This end's fee rate.
+    /// Our fee rate.
     #[arg(long, value_name = "PPM", default_value_t = 100, value_parser = parse_ppm)]
     pub fee_ppm: u32,
     #[command(flatten)]

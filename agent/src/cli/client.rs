@@ -28,13 +28,14 @@ pub fn ask(target: &Target, op: &impl Serialize) -> Result<Value, Failure> {
     let mut request = serde_json::to_value(op).map_err(|e| Failure::failed(e.to_string()))?;
     request["id"] = json!(1);
     let lost = |error: std::io::Error| {
-        Failure::failed(format!("the agent went away: {error}; see its log, then `debal status`"))
+        Failure::failed(format!(
+            "lost the connection to the agent: {error}; check its log and `debal status`"
+        ))
     };
     stream.write_all(format!("{request}\n").as_bytes()).map_err(lost)?;
     let line = read_line(&mut stream).map_err(lost)?;
-    let mut answer: Value = serde_json::from_slice(&line).map_err(|error| {
-        Failure::failed(format!("the agent's answer is not understood: {error}"))
-    })?;
+    let mut answer: Value = serde_json::from_slice(&line)
+        .map_err(|error| Failure::failed(format!("invalid response from the agent: {error}")))?;
     if let Some(error) = answer.get("error") {
         let text = |name: &str| error[name].as_str().unwrap_or("unknown").to_owned();
         return Err(Failure::of_kind(&text("kind"), text("message")));
@@ -76,7 +77,7 @@ fn read_line(stream: &mut UnixStream) -> std::io::Result<Vec<u8>> {
             return Ok(line);
         }
         if line.len() > ANSWER_MAX_BYTES {
-            return Err(std::io::Error::other("the answer is too long"));
+            return Err(std::io::Error::other("the response is too large"));
         }
     }
 }
@@ -94,7 +95,8 @@ pub fn directory_of(target: &Target) -> Result<PathBuf, Failure> {
         let holding = |name: &str| usual.iter().find(|path| path.join(name).exists()).cloned();
         let found =
             holding(crate::init::CONFIG_NAME).or_else(|| holding(crate::history::FILE_NAME));
-        return found.ok_or_else(|| Failure::failed("name the data directory with --data-dir DIR"));
+        return found
+            .ok_or_else(|| Failure::failed("specify the data directory with --data-dir DIR"));
     }
     Ok(socket_of(target)?.parent().unwrap_or(Path::new("")).to_owned())
 }
@@ -118,7 +120,8 @@ pub fn socket_of(target: &Target) -> Result<PathBuf, Failure> {
     let usual = usual.map(|directory| Path::new(directory).join(SOCKET_NAME));
     let found = named.or_else(|| usual.into_iter().find(|path| path.exists()));
     found.ok_or_else(|| {
-        let text = "no agent runs in this directory; name its data directory with --data-dir DIR";
+        let text =
+            "no agent is running in this directory; specify its data directory with --data-dir DIR";
         Failure::failed(text)
     })
 }
@@ -127,7 +130,7 @@ fn no_agent(path: &Path, error: &std::io::Error) -> Failure {
     let path = path.display();
     match error.kind() {
         ErrorKind::NotFound | ErrorKind::ConnectionRefused => Failure::failed(format!(
-            "no agent answers at {path}; start it with `debal agent`, or name another --data-dir"
+            "no agent is listening at {path}; start it with `debal agent`, or check --data-dir"
         )),
         ErrorKind::PermissionDenied => Failure::failed(format!(
             "{path} belongs to another user; run this as the user who runs the agent"

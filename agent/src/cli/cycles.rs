@@ -56,7 +56,7 @@ pub(super) fn rebates(
         [] => "No rebates are open.\n".to_owned(),
         _ => format!("{shown}\nAmounts are in sat. "),
     };
-    let text = format!("{accounts}Credit limits: {member} sat per member, {total} sat in all.\n");
+    let text = format!("{accounts}Credit limits: {member} sat per member, {total} sat in total.\n");
     Ok(Shown::new(answer, text))
 }
 
@@ -85,7 +85,7 @@ pub(super) fn privacy(privacy: &Value) -> String {
     if credit.is_object() {
         let [member, total] =
             ["per_member_sat", "total_sat"].map(|it| thousands(number(credit, it)));
-        out += &format!("Credit left: {member} sat per member, {total} sat in all\n");
+        out += &format!("Credit left: {member} sat per member, {total} sat in total\n");
         for it in list(credit, "reduced") {
             let (name, left) = (words::plain(text(it, "alias")), thousands(number(it, "sat")));
             out += &format!("  for {name}: {left} sat\n");

@@ -43,7 +43,7 @@ pub(super) fn run(
     let has_moved = crate::group::has_left_network(&config.data_dir);
     if liquidity.swaps.enabled && alone::is_meant(&config) && !has_moved {
         return Err(Failure::invalid(
-            "swaps.enabled: members of a version 1 network swap, and this agent is in no network",
+            "swaps.enabled: swaps require a version 1 network, and this agent is not in one",
         ));
     }
     if check {
@@ -56,7 +56,7 @@ pub(super) fn run(
         .worker_threads(WORKERS)
         .enable_all()
         .build()
-        .map_err(|error| Failure::failed(format!("no runtime: {error}")))?;
+        .map_err(|error| Failure::failed(format!("cannot start the async runtime: {error}")))?;
     if let Some(doctor) = crate::doctor::Doctor::new(&config, liquidity.swaps.enabled) {
         runtime.spawn(doctor.log_findings());
     }
@@ -111,7 +111,8 @@ fn checked(config: &AgentConfig, changes: &str) -> Result<Shown, Failure> {
         }
         let mode = config.keeping.map_or(debal_keeper::Mode::Observe, |it| it.terms.mode).name();
         let json = json!({ "network": null, "mode": mode, "data_dir": config.data_dir });
-        let text = format!("{changes}in no network, one Lightning node, {mode}: good\n");
+        let text =
+            format!("{changes}configuration is valid: standalone Lightning node, {mode} mode\n");
         return Ok(Shown::new(json, text));
     }
     let founding = Founding::load(&config.genesis).map_err(|e| Failure::invalid(e.to_string()))?;
@@ -123,7 +124,7 @@ fn checked(config: &AgentConfig, changes: &str) -> Result<Shown, Failure> {
         "data_dir": config.data_dir,
     });
     let text = format!(
-        "{changes}network {} with {} members: good\n",
+        "{changes}configuration is valid: network {} with {} members\n",
         founding.name,
         founding.members.len()
     );
@@ -142,8 +143,9 @@ fn start_log(filter: &str) -> Result<(), Failure> {
     let plain = !filter.contains([',', '=']);
     let quiet =
         if plain { ",libp2p_swarm=warn,libp2p_kad=error,libp2p_gossipsub=error" } else { "" };
-    let filter = EnvFilter::try_new(format!("{filter}{quiet}"))
-        .map_err(|error| Failure::invalid(format!("log: {filter:?} is no filter: {error}")))?;
+    let filter = EnvFilter::try_new(format!("{filter}{quiet}")).map_err(|error| {
+        Failure::invalid(format!("log: {filter:?} is not a valid filter: {error}"))
+    })?;
     let colour = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
     let log = tracing_subscriber::fmt().with_env_filter(filter).with_ansi(colour);
     // In tests of several commands in one process the first log stays.

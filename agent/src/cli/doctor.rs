@@ -34,7 +34,8 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
     })?;
     doctor.lnd_conf = args.lnd_conf;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| Failure::failed(format!("no runtime: {error}")))?;
+    let runtime = runtime
+        .map_err(|error| Failure::failed(format!("cannot start the async runtime: {error}")))?;
     let findings = runtime.block_on(doctor.examine());
     let ok = findings.iter().all(|finding| finding.severity != Severity::Error);
     let text = findings.iter().map(row).collect();

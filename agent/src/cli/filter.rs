@@ -29,7 +29,7 @@ pub enum Books {
         /// Only payments of this direction.
         #[arg(long, value_parser = ["sent", "received", "forwarded"])]
         direction: Option<String>,
-        /// Only payments that failed.
+        /// Only failed payments.
         #[arg(long)]
         failed: bool,
         /// Only payments of at least this amount.
@@ -42,7 +42,7 @@ pub enum Books {
     Forwards(Moves),
     /// List cycles and circular payments, with both channels.
     Cycles {
-        /// Only members' cycles, or only own circular payments.
+        /// Only group cycles, or only this node's circular payments.
         #[arg(long, value_parser = ["cycle", "rebalance"])]
         kind: Option<String>,
         #[command(flatten)]
@@ -66,7 +66,7 @@ pub enum Books {
 /// Which part of the history.
 #[derive(Debug, Args)]
 pub struct Since {
-    /// How far back.
+    /// Number of days to include.
     #[arg(long, value_name = "N", default_value_t = 30, value_parser = clap::value_parser!(u32).range(1..=3_650))]
     pub days: u32,
     /// Print CSV, with full ids and amounts in msat.
@@ -84,10 +84,10 @@ pub struct Since {
 /// Which rows of a list.
 #[derive(Debug, Args)]
 pub struct Rows {
-    /// From this day on, UTC: 2026-01-01.
+    /// First day to include, in UTC: 2026-01-01.
     #[arg(long = "since", value_name = "DAY", value_parser = day_ms, conflicts_with = "days")]
     pub first_day_ms: Option<u64>,
-    /// Up to and including this day, UTC.
+    /// Last day to include, in UTC.
     #[arg(long = "until", value_name = "DAY", value_parser = day_ms)]
     pub last_day_ms: Option<u64>,
     /// Only the newest rows.
@@ -118,7 +118,9 @@ fn day_ms(text: &str) -> Result<u64, String> {
         let date = Date::from_calendar_date(year.parse().ok()?, month, day.parse().ok()?).ok()?;
         u64::try_from(date.midnight().as_utc().unix_timestamp()).ok()
     };
-    start_s().map(|s| s * 1_000).ok_or_else(|| "no such day; write it as 2026-01-31".to_owned())
+    start_s()
+        .map(|s| s * 1_000)
+        .ok_or_else(|| "invalid date; expected a date such as 2026-01-31".to_owned())
 }
 
 impl Since {

@@ -44,14 +44,17 @@ impl Network {
 pub fn member(directory: &Path, network: &Network, founder: &Founder) -> Result<Shown, Failure> {
     let identity = SeedFile::in_directory(directory)
         .open()
-        .map_err(|error| Failure::failed(format!("{error}; `debal init` makes an identity")))?;
+        .map_err(|error| Failure::failed(format!("{error}; `debal init` creates an identity")))?;
     let id = settled_id(&network.network, &network.timetable(), network.timelocks()?);
     let mut entry = FounderEntry::from(member_entry(&identity, &id, network.weight));
     if network.htlc {
         let binding = bound(&identity, &id, founder)?;
         // Who joins later shows it to the members.
         keep_binding(directory, &binding).map_err(|error| {
-            Failure::failed(format!("the binding was not kept in {}: {error}", directory.display()))
+            Failure::failed(format!(
+                "cannot save the node's signature in {}: {error}",
+                directory.display()
+            ))
         })?;
         entry.lightning = Some(binding);
     }
@@ -69,7 +72,7 @@ fn bound(identity: &Identity, network: &Digest, founder: &Founder) -> Result<Key
         (Some(key), Some(signature)) => {
             let key = key.parse().map_err(|error| {
                 Failure::invalid(format!(
-                    "--lightning-key: {error}; it is the node's 66 hex digits"
+                    "--lightning-key: {error}; expected the node's public key of 66 hex digits"
                 ))
             })?;
             (key, signature.trim().to_owned())
@@ -78,11 +81,12 @@ fn bound(identity: &Identity, network: &Digest, founder: &Founder) -> Result<Key
             Some(config) => signed_by_node(config, &text)?,
             None => {
                 return Err(Failure::invalid(format!(
-                    "a network that settles over Lightning needs the signature of this member's node. Name its \
-                     configuration with --config, or let the node sign this text:\n  \
-                     lncli signmessage --msg \"{text}\"\n  \
-                     lightning-cli signmessage \"{text}\"\n\
-                     and pass --lightning-key KEY --node-signature SIGNATURE (Core Lightning: zbase)"
+                    "a network that settles over Lightning needs the signature of this member's \
+                     node. Pass the agent's configuration with --config, or sign this text with \
+                     the node:\n  lncli signmessage --msg \"{text}\"\n  lightning-cli signmessage \
+                     \"{text}\"\n\
+                     and pass --lightning-key KEY --node-signature SIGNATURE (Core Lightning: \
+                     zbase)"
                 )));
             }
         },
@@ -101,7 +105,7 @@ fn signed_by_node(
     let loaded = AgentConfig::load(sources).map_err(|e| Failure::invalid(e.to_string()))?;
     let Some(access) = loaded.lightning else {
         let text =
-            format!("{}: no Lightning node is named (lightning.grpc, ...)", config.display());
+            format!("{}: no Lightning node is configured (lightning.grpc, ...)", config.display());
         return Err(Failure::invalid(text));
     };
     let failed = |error: &dyn std::fmt::Display| Failure::failed(error.to_string());
@@ -122,7 +126,7 @@ pub fn genesis(network: &Network, lines: &[PathBuf], out: &Path) -> Result<Shown
         for (number, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
             let entry: FounderEntry = serde_json::from_str(line.trim()).map_err(|error| {
                 Failure::invalid(format!(
-                    "{}:{}: {error}; each line is what `debal member` printed",
+                    "{}:{}: {error}; each line must be the output of `debal member`",
                     path.display(),
                     number + 1
                 ))

@@ -72,7 +72,7 @@ pub fn status(status: &Value) -> String {
         out += &indented(12, label, &text);
     }
     match status["channels"].as_array().map_or(0, Vec::len) {
-        0 => out + "\nNo channels seen yet.\n",
+        0 => out + "\nNo channels yet.\n",
         _ => format!("{out}{}\n", channel_table(status)),
     }
 }
@@ -158,8 +158,8 @@ fn advice(advice: &Value) -> String {
     let one = |policy: &str| {
         let request = &advice[policy];
         let asks = match request["amount_msat"].as_u64() {
-            Some(msat) => format!("asks for {} sat, worth {} ppm", sat(msat), request["value_ppm"]),
-            None => "asks for nothing".to_owned(),
+            Some(msat) => format!("requests {} sat, worth {} ppm", sat(msat), request["value_ppm"]),
+            None => "requests nothing".to_owned(),
         };
         let role = if advice["decided_by"] == policy { "in use" } else { "advice only" };
         wrapped(policy, &format!("{asks} ({role})"))

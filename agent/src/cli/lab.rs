@@ -28,8 +28,8 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> ExitCode {
         }
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
             eprintln!(
-                "training and benchmarks are a program of their own, {LAB}, and it is not here: \
-                 run `{build}` in the source and put it beside {}",
+                "training and benchmarks need the separate program {LAB}, which was not found: run \
+                 `{build}` in the source tree and install it next to {}",
                 own.display()
             );
             ExitCode::from(1)

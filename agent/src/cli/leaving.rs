@@ -24,7 +24,9 @@ pub fn stop(target: &Target) -> Result<Shown, Failure> {
     while client::runs(target).unwrap_or(false) {
         if waited >= STOP_MAX {
             let seconds = STOP_MAX.as_secs();
-            let text = format!("asked to stop, but still running after {seconds} s; see its log");
+            let text = format!(
+                "the agent is still running {seconds} s after the stop request; see its log"
+            );
             return Err(Failure::failed(text));
         }
         std::thread::sleep(LOOK_EVERY);
@@ -34,7 +36,7 @@ pub fn stop(target: &Target) -> Result<Shown, Failure> {
     let legs = show::legs(&json!({ "legs": status["legs"] })) + &swaps::open(&status);
     if !legs.is_empty() {
         text += &legs;
-        text += "Away for longer, this node can lose what it has to claim. Next time run `debal \
+        text += "If the agent stays offline longer, it can lose these funds. Next time, run `debal \
                  drain` first.\n";
     }
     Ok(Shown::new(answer, text))
@@ -44,7 +46,7 @@ pub fn stop(target: &Target) -> Result<Shown, Failure> {
 pub fn drain(target: &Target, off: bool) -> Result<Shown, Failure> {
     client::ask(target, &Op::Drain { on: !off })?;
     if off {
-        let text = "cycles and payments begin again\n".to_owned();
+        let text = "cycles and payments resumed\n".to_owned();
         return Ok(Shown::new(json!({ "draining": false }), text));
     }
     let shown = std::io::stderr().is_terminal();
@@ -53,8 +55,8 @@ pub fn drain(target: &Target, off: bool) -> Result<Shown, Failure> {
         let open =
             audit["open_transfers"].as_array().map_or(0, Vec::len) + swaps::unfinished(&audit);
         if open == 0 {
-            let text = "nothing is open, and nothing new begins: `debal stop` ends the agent, \
-                        `debal drain --off` goes on\n";
+            let text = "drained: nothing is pending. Run `debal stop` to stop the agent, or `debal \
+                        drain --off` to resume\n";
             return Ok(Shown::new(json!({ "draining": true, "open": 0 }), text.to_owned()));
         }
         if shown {

@@ -46,7 +46,7 @@ pub(super) fn pages(directory: &Path) -> Result<Shown, Failure> {
         .and_then(|()| clap_mangen::generate_to(commands(), directory));
     written.map_err(|error| Failure::failed(format!("{}: {error}", directory.display())))?;
     let first = directory.join("debal.1");
-    let text = format!("one page for each command; to read the first: man {}\n", first.display());
+    let text = format!("wrote one page per command; start with: man {}\n", first.display());
     Ok(Shown::new(json!({ "directory": directory, "first": first }), text))
 }
 

@@ -18,7 +18,7 @@ pub fn channel(action: ChannelAction) -> Result<Shown, Failure> {
             return Ok(Shown::new(listed, text));
         }
         ChannelAction::Cancel(OneChannel { channel, target }) => {
-            let text = format!("channel {channel} will not open\n");
+            let text = format!("channel {channel} was cancelled\n");
             let answer = client::ask(&target, &Op::CancelChannel { channel })?;
             return Ok(Shown::new(answer, text));
         }
@@ -38,8 +38,8 @@ pub fn channel(action: ChannelAction) -> Result<Shown, Failure> {
     let agreed = client::ask(&target, &Op::ExpectChannel(fields))?;
     let status = client::ask(&target, &Op::Status)?;
     let text = format!(
-        "agreed to {channel}. Now the peer types:\n\
-         debal channel open {channel} --peer {} --capacity {capacity} --local {}\n",
+        "agreed to {channel}. The peer must now run:\ndebal channel open {channel} --peer {} \
+         --capacity {capacity} --local {}\n",
         status["node"].as_str().unwrap_or("NODE"),
         capacity.saturating_sub(local)
     );
@@ -73,14 +73,14 @@ pub fn roster(target: &Target) -> Result<Shown, Failure> {
 pub fn sponsor(entry: &str, target: &Target) -> Result<Shown, Failure> {
     let line: FounderEntry = serde_json::from_str(entry).map_err(|error| {
         Failure::invalid(format!(
-            "no member entry: {error}; pass the line that `debal member` printed, in quotes"
+            "invalid member entry: {error}; pass the line that `debal member` printed, in quotes"
         ))
     })?;
     if let Some(lightning) = line.lightning.clone() {
         client::ask(target, &Op::Bind { node: line.node.clone(), lightning })?;
     }
     let answer = client::ask(target, &Op::Sponsor { entry: line.entry() })?;
-    let text = "sponsored; it can lead and vote about 9 epochs from now, see `debal roster`\n";
+    let text = "member admitted; it can lead and vote in about 9 epochs, see `debal roster`\n";
     Ok(Shown::new(answer, text.to_owned()))
 }
 
@@ -88,6 +88,6 @@ pub fn sponsor(entry: &str, target: &Target) -> Result<Shown, Failure> {
 pub fn leave(target: &Target) -> Result<Shown, Failure> {
     let answer = client::ask(target, &Op::Leave)?;
     let text =
-        "leaving; the roster is without this node about 2 epochs from now, see `debal roster`\n";
+        "leaving; this node is removed from the roster in about 2 epochs, see `debal roster`\n";
     Ok(Shown::new(answer, text.to_owned()))
 }

@@ -215,7 +215,8 @@ fn dispatch(cli: Cli) -> Result<Shown, Failure> {
         Command::Pay { invoice, attempts, max_fee, min_success, target } => {
             let invoice: Invoice = serde_json::from_str(&invoice).map_err(|error| {
                 Failure::invalid(format!(
-                    "no invoice: {error}; pass the line that `debal invoice` printed, in quotes"
+                    "invalid invoice: {error}; pass the line that `debal invoice` printed, in \
+                     quotes"
                 ))
             })?;
             let amount_msat = invoice.amount_msat;
@@ -316,10 +317,10 @@ fn make(directory: &Path, full: bool) -> Result<Shown, Failure> {
         "config": config,
     });
     let text = format!(
-        "identity  {node}\nconfig    {0}\n\n\
-         Next, name your node in the configuration (lnddir or cln_rpc), then run:\n\n  \
-         debal doctor --config {0}\n  \
-         debal agent --web --config {0}\n\n\
+        "identity  {node}\n\
+         config    {0}\n\n\
+         Next, set your node in the configuration (lnddir or cln_rpc), then run:\n\n  debal \
+         doctor --config {0}\n  debal agent --web --config {0}\n\n\
          To rebalance together with other nodes, see `debal group --help`.\n",
         config.display(),
     );

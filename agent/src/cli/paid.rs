@@ -90,7 +90,7 @@ pub fn channels(records: &Records, target: &Target, word: &str) -> Result<Vec<Ch
             let id = why.and_then(|why| why["channel"]["channel"].as_str()?.parse().ok());
             id.map(|id| vec![id]).ok_or_else(|| {
                 Failure::usage(if known.is_empty() {
-                    format!("no peer is called {word:?}; use a short channel id such as 800000x4x0")
+                    format!("no peer is named {word:?}; use a short channel id such as 800000x4x0")
                 } else {
                     unknown.message
                 })

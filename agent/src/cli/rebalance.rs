@@ -22,7 +22,8 @@ pub(super) fn command() -> Command {
         .value_name("PERCENT")
         .help("Embedded ledger only: use routes with at least this probability of success");
     let command = debal_rebalance::cli::command().mut_arg("max_ppm", |arg| {
-        let help = "Highest fee rate. Required without an agent; with one, caps.fee_max_ppm is the default";
+        let help = "Maximum fee rate. Required without an agent; with one, caps.fee_max_ppm is the \
+                    default";
         arg.required(false).help(help)
     });
     let about = command.get_about().cloned().unwrap_or_default();
@@ -73,7 +74,7 @@ pub(super) fn run(mut words: Vec<String>) -> Option<Result<ExitCode, Failure>> {
             return Some(Ok(ExitCode::from(2)));
         }
         let mut failure = client::ask(&target, &crate::api::Op::Status).err()?;
-        failure.message += ". Without an agent, name the node by --lnddir or --cln-rpc";
+        failure.message += ". Without an agent, specify the node with --lnddir or --cln-rpc";
         return Some(Err(failure));
     }
     match through_agent(&target, words) {
@@ -103,7 +104,9 @@ fn through_agent(target: &Target, mut words: Vec<String>) -> Result<ExitCode, Fa
     };
     let mut grant = begin(true)?;
     if has(&words, &["--state-dir"]) {
-        return Err(Failure::usage("--state-dir needs a connection option: the agent has its own"));
+        return Err(Failure::usage(
+            "--state-dir requires a connection option; the agent uses its own state",
+        ));
     }
     if !has(&words, &["--dry-run"]) {
         // Files that root creates there would lock the agent out of its own payment journal.

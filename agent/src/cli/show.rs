@@ -102,7 +102,7 @@ pub fn status(status: &Value) -> String {
     }
     // Only the ledger, which has no chain, routes by this estimate.
     if status["height"].is_null() {
-        let _ = writeln!(out, "routes       rated by the {}", text(status, "payments_scored_by"));
+        let _ = writeln!(out, "routes       scored by the {}", text(status, "payments_scored_by"));
     }
     let channels = status["channels"].as_array().map_or(&[][..], Vec::as_slice);
     if channels.is_empty() {
@@ -165,7 +165,7 @@ pub fn channels(listed: &Value) -> String {
     };
     if !of("openings").is_empty() {
         let mut rows =
-            table(&["not open yet", "peer", "capacity sat", "outbound sat", "waits for"]);
+            table(&["not open yet", "peer", "capacity sat", "outbound sat", "waiting for"]);
         for opening in of("openings") {
             rows.add_row(vec![
                 Cell::new(text(opening, "channel")),
@@ -187,7 +187,8 @@ pub fn channels(listed: &Value) -> String {
 #[must_use]
 pub fn closed(closed: &Value) -> String {
     format!(
-        "channel {} is closed: {} sat were ours, {} sat the peer's; settle them between you\n",
+        "channel {} is closed: local balance {} sat, remote balance {} sat; settle them with the \
+         peer\n",
         text(closed, "channel"),
         sat(number(closed, "local_msat")),
         sat(number(closed, "remote_msat"))
@@ -198,7 +199,7 @@ pub fn closed(closed: &Value) -> String {
 fn need(request: &str) -> String {
     let why = match request {
         "none" => return "needs no liquidity".to_owned(),
-        "kappa" => "too little outbound over all channels",
+        "kappa" => "total outbound liquidity is low",
         "theta" => "a channel is nearly empty or full",
         "tau" => "a channel will soon be empty",
         other => return format!("needs liquidity: {other}"),
@@ -301,8 +302,8 @@ pub fn paid(paid: &Value, amount_msat: u64) -> String {
         );
     }
     if text(paid, "waits_for") == "summaries" {
-        return "failed: this node does not know the others' channels yet; they are published when \
-                the next epoch begins. Nothing moved; try again then\n"
+        return "failed: the channel graph is empty until the next epoch begins. Nothing was sent; \
+                try again then\n"
             .to_owned();
     }
     let tried = count(&paid["attempts"], "route");
@@ -318,7 +319,7 @@ pub fn privacy(privacy: &Value) -> String {
     let published = &privacy["published"];
     let mut out = String::new();
     if published.is_null() {
-        out.push_str("Nothing was published yet: no summary left this node since its start.\n");
+        out.push_str("No summary has been published since the agent started.\n");
         return out;
     }
     let bits = number(published, "bits");
@@ -328,7 +329,7 @@ pub fn privacy(privacy: &Value) -> String {
         _ => format!("balances in {buckets} steps"),
     };
     let _ =
-        writeln!(out, "Every member reads this (summary {}, {ratios}):", number(published, "seq"));
+        writeln!(out, "Published to all members (summary {}, {ratios}):", number(published, "seq"));
     let heads = ["channel", "private outbound", "public step", "public send", "public receive"];
     let mut rows = table(&heads);
     let private = privacy["private"].as_array().map_or(&[][..], Vec::as_slice);

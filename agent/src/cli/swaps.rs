@@ -56,7 +56,8 @@ pub(super) fn run(action: Option<Action>, target: &Target, csv: bool) -> Result<
     let sources = Sources { file, environment: std::env::vars().collect(), flags: Vec::new() };
     let config = AgentConfig::load(sources).map_err(|error| Failure::invalid(error.to_string()))?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| Failure::failed(format!("no runtime: {error}")))?;
+    let runtime = runtime
+        .map_err(|error| Failure::failed(format!("cannot start the async runtime: {error}")))?;
     runtime.block_on(recover(&config, preimage.map(Secret::new)))
 }
 
@@ -73,7 +74,7 @@ async fn recover(config: &AgentConfig, preimage: Option<Secret>) -> Result<Shown
             eprint!("\r{line:<40}\r");
         }
     };
-    let report = recovery.run(preimage, |left| show(&format!("{left} blocks left to read"))).await;
+    let report = recovery.run(preimage, |left| show(&format!("{left} blocks left to scan"))).await;
     show("");
     let Report { recovered, rows, error } = report.map_err(|e| Failure::failed(e.to_string()))?;
     let error = error.map(|error| error.to_string());
@@ -88,7 +89,7 @@ async fn recover(config: &AgentConfig, preimage: Option<Secret>) -> Result<Shown
     if rows.iter().any(|row| row.outcome.is_none()) {
         out += "Start the agent to finish open swaps, or run this command again later.\n";
     }
-    out.extend(error.iter().map(|error| wrapped(&format!("A swap is held up: {error}"), 2)));
+    out.extend(error.iter().map(|error| wrapped(&format!("A swap is blocked: {error}"), 2)));
     Ok(Shown { code: error.is_some().into(), ..Shown::new(json, out) })
 }
 
@@ -110,7 +111,7 @@ fn list(target: &Target, csv: bool) -> Result<Shown, Failure> {
         return Ok(Shown::new(json, super::csv::write(&FIELDS, lines)));
     }
     let mut out = match rows {
-        [] if status["swaps"].is_null() => "Swaps are off (swaps.enabled).\n".to_owned(),
+        [] if status["swaps"].is_null() => "Swaps are disabled (swaps.enabled).\n".to_owned(),
         [] => "No swaps yet.\n".to_owned(),
         _ => newest(rows),
     };
@@ -136,7 +137,7 @@ fn newest(rows: &[Value]) -> String {
         ]);
     }
     let fees = rows.iter().map(|row| number(row, "fee_sat")).fold(0, u64::saturating_add);
-    format!("{shown}\n{} in all, {} sat to miners\n", rows.len(), thousands(fees))
+    format!("{shown}\n{} in total, {} sat in on-chain fees\n", rows.len(), thousands(fees))
 }
 
 /// How many swaps of an audit have not ended.
@@ -147,13 +148,15 @@ pub(super) fn unfinished(audit: &Value) -> usize {
 /// A line for each open swap of a status.
 pub(super) fn open(status: &Value) -> String {
     let line = |row: &Value| {
-        let by = row["back_by"].as_u64().map(|block| format!("; be back by block {block}"));
+        let by = row["back_by"]
+            .as_u64()
+            .map(|block| format!("; the agent must be online by block {block}"));
         let (sat, by) = (thousands(number(row, "amount_sat")), by.unwrap_or_default());
         let (channel, stage) = (text(row, "channel"), text(row, "stage"));
         let alert = row["alert"].as_str().map(|alert| wrapped(alert, 2)).unwrap_or_default();
         format!("swap         {sat} sat on {channel}, {stage}{by}\n{alert}")
     };
     let held_up = status["swaps"]["error"].as_str();
-    let held_up = held_up.map(|error| wrapped(&format!("A swap is held up: {error}"), 2));
+    let held_up = held_up.map(|error| wrapped(&format!("A swap is blocked: {error}"), 2));
     each(&status["swaps"]["open"]).iter().map(line).chain(held_up).collect()
 }

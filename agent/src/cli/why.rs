@@ -65,7 +65,7 @@ pub(super) fn forecast_lines(out: &mut String, why: &Value) {
 fn carries_line(out: &mut String, carries: &Value) {
     let Some(chances) = carries["chances_ppm"].as_array() else { return };
     let by = text(carries, "by");
-    let _ = writeln!(out, "payers     expect a payment to pass, by the {by}:");
+    let _ = writeln!(out, "payers     estimated success probability, by the {by}:");
     for row in chances {
         let [share, out_way, in_way] =
             [0, 1, 2].map(|column| row[column].as_u64().unwrap_or(0) / 10_000);
@@ -87,7 +87,7 @@ fn decision_line(out: &mut String, decision: &Value) {
     let _ = match number(decision, "bid_ppm") {
         0 => writeln!(
             out,
-            "decision   lets others move it between {} and {} outbound ({by})",
+            "decision   available to cycles between {} and {} outbound ({by})",
             share(target.saturating_sub(band)),
             share(target.saturating_add(band))
         ),
@@ -120,7 +120,7 @@ fn fee_lines(out: &mut String, fees: &Value) {
     );
     let _ = writeln!(
         out,
-        "rebalance  worth {} ppm; highest fee {} ppm, price for others {} ppm",
+        "rebalance  worth {} ppm; fee limit {} ppm, price for others {} ppm",
         fees["worth_ppm"], fees["fee_max_ppm"], fees["price_ppm"]
     );
 }

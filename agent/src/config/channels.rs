@@ -24,34 +24,35 @@ const fn key(key: &'static str, kind: Kind, unit: &'static str, reason: &'static
 
 /// The keys of one channel or peer.
 pub(super) const KEYS: &[Knob] = &[
-    key("managed", Kind::Switch, "", "`false`: neither a source nor a target."),
-    key("never_source", Kind::Switch, "", "No rebalance lowers its local balance."),
-    key("never_target", Kind::Switch, "", "No rebalance raises its local balance."),
+    key("managed", Kind::Switch, "", "`false`: never used as a source or a target."),
+    key("never_source", Kind::Switch, "", "Never use it as the source of a rebalance."),
+    key("never_target", Kind::Switch, "", "Never use it as the target of a rebalance."),
     key("share", Kind::Switch, "", "`false`: not published to a group, and not offered to cycles."),
     key(
         "target",
         SHARE,
         "share",
-        "Local balance that it is refilled to, within the fee limits, even if no demand pays for it.",
+        "Target local balance. It is restored within the fee limits, even if expected earnings do \
+         not cover the cost.",
     ),
     key(
         "target_sat",
         Kind::Whole { min: 0, max: 1_000_000_000_000 },
         "sat",
-        "The same as an amount.",
+        "The same target as an amount.",
     ),
     key(
         "floor",
         SHARE,
         "share",
-        "It is no source below this local balance. Not set: its own target, else `rebalancing.floor`.",
+        "Minimum local balance as a source. Not set: its own target, else `rebalancing.floor`.",
     ),
     key(
         "fee_max_ppm",
         Kind::Whole { min: 0, max: 1_000_000 },
         "ppm",
-        "Highest fee for refilling it. Replaces `caps.fee_max_ppm` for circular payments; for \
-         cycles, swaps and `--max-ppm` the lower one applies.",
+        "Maximum fee rate for rebalancing into it. Replaces `caps.fee_max_ppm` for circular \
+         payments; for cycles, swaps and `--max-ppm` the lower one applies.",
     ),
     key(
         "fee_ratio",

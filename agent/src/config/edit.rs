@@ -87,9 +87,8 @@ impl SettingsFile {
         let mut text = raw::read(path)?;
         let mut expected = tables(path, &text)?;
         for (key, value) in changes {
-            let knob = channels::find(subject, key, &Place::Flag).map_err(|_| {
-                EditError::Invalid(format!("a channel has no setting called {key:?}"))
-            })?;
+            let knob = channels::find(subject, key, &Place::Flag)
+                .map_err(|_| EditError::Invalid(format!("unknown channel setting {key:?}")))?;
             if in_force.get(knob.key).is_some_and(|(_, place)| *place == Place::Flag) {
                 return Err(EditError::Overridden(knob.key));
             }
@@ -276,7 +275,7 @@ mod tests {
             (table, None, ("target", Some("")), "target must be"),
             (table, None, ("fee_max_ppm", Some("1\n[caps]")), "fee_max_ppm must be"),
             (table, None, ("target_sat", Some("5")), "both target and target_sat"),
-            (table, None, ("caps.fees_day_sat", Some("5")), "no setting called"),
+            (table, None, ("caps.fees_day_sat", Some("5")), "unknown channel setting"),
             (table, flag, ("managed", Some("false")), "--set flag"),
             (inline, None, ("floor", None), "by hand"),
             (inline, None, ("managed", Some("false")), "by hand"),

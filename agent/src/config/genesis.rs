@@ -152,7 +152,10 @@ pub struct Founding {
 #[derive(Debug, thiserror::Error)]
 pub enum GenesisError {
     /// The file cannot be read.
-    #[error("{path}: {source}; every member needs the same genesis file, ask the one who made it")]
+    #[error(
+        "{path}: {source}; every member needs the same genesis file, get it from the network's \
+         founder"
+    )]
     Io {
         /// The file.
         path: PathBuf,
@@ -255,7 +258,7 @@ impl Founding {
             return Err(content("epoch_ms must be 1000 to 86400000"));
         }
         if file.members.is_empty() || file.members.len() > ROSTER_MAX {
-            return Err(content("a network has 1 to 256 founding members"));
+            return Err(content("a network must have 1 to 256 founding members"));
         }
         let timetable = Timetable { genesis_ms: file.genesis_unix_ms, epoch_ms: file.epoch_ms };
         let timelocks = match file.settlement.map(SettlementEntry::timelocks) {
@@ -264,8 +267,8 @@ impl Founding {
             Some(None) => {
                 let (least, most) = (Timelocks::MIN_BLOCKS, Timelocks::MAX_BLOCKS);
                 return Err(content(&format!(
-                    "settlement: last_blocks and gap_blocks must be {least} to {most}: less leaves \
-                     no time to come back and claim"
+                    "settlement: last_blocks and gap_blocks must be {least} to {most}, so that an \
+                     offline agent has time to claim its HTLCs"
                 )));
             }
         };
@@ -347,7 +350,7 @@ pub fn binding(entry: &MemberEntry, network: &Digest) -> Result<Binding, String>
     }
     let binding = Binding { node, vrf, signature };
     binding.verify(network).map_err(|error: SignatureError| {
-        format!("{error}: the VRF key was signed for another network, name or timetable")
+        format!("{error}: the VRF key was signed for another network, name or epoch schedule")
     })?;
     Ok(binding)
 }

@@ -33,7 +33,7 @@ pub(super) fn keeping(
         return wrong("observe, suggest or act");
     }
     let Some(lightning) = lightning else {
-        let expected = "unset without a Lightning node; lightning.lnddir names one";
+        let expected = "unset without a Lightning node; configure one with lightning.lnddir";
         return if named.is_some() { wrong(expected) } else { Ok(None) };
     };
     if matches!(lightning.node, NodeAccess::Ldk { .. }) && (lightning.settle || named.is_none()) {

@@ -28,32 +28,32 @@ pub const KNOBS: &[Knob] = &[
         Kind::Path,
         "",
         "\".\"",
-        "Identity, journal, history and control socket live here. One agent per directory. \
-        Default: where the configuration file is.",
+        "Directory for the identity, journal, history and control socket. One agent per directory. \
+         Default: the directory of the configuration file.",
     ),
     knob(
         "genesis",
         Kind::Path,
         "",
         "\"genesis.json\"",
-        "The network's genesis file: name, timetable and first members. Identical on every \
-        member.",
+        "Version 1 networks: the genesis file, with name, epoch schedule and founding members. \
+         Identical on every member.",
     ),
     knob(
         "listen",
         Kind::List,
         "",
         "[\"/ip4/127.0.0.1/tcp/0\"]",
-        "Addresses to listen on; port 0 takes a free one. In a group, TCP is used only if this is \
-        set.",
+        "Addresses to listen on; port 0 picks a free port. In a group, TCP is used only if this is \
+         set.",
     ),
     knob(
         "announce",
         Kind::List,
         "",
         "[]",
-        "Addresses at which a group's members reach this one, if not those of the node and of \
-        `listen`: `host:port` of the node, or a multiaddr of the agent behind a forwarded port.",
+        "Addresses to advertise to group members, instead of those of the node and of `listen`: \
+         `host:port` of the node, or a multiaddr of the agent behind a forwarded port.",
     ),
     knob(
         "loopback",
@@ -77,52 +77,60 @@ pub const KNOBS: &[Knob] = &[
         Kind::Text,
         "",
         "\"info\"",
-        "What to log: error, warn, info, debug, trace, or a filter per module.",
+        "Log level: error, warn, info, debug, trace, or a filter per module.",
     ),
     knob(
         "metrics_listen",
         Kind::Text,
         "",
         "",
-        "host:port of the Prometheus endpoint. Not set: none. It shows balances; do not publish \
-        it.",
+        "host:port of the Prometheus endpoint. Not set: disabled. It exposes balances, so keep it \
+         private.",
     ),
     knob(
         "policy.kappa",
         SHARE,
         "share",
         "0.1",
-        "Ask others for liquidity when outbound / capacity over all channels is below this.",
+        "Version 1 networks: request liquidity when outbound / capacity over all channels is below \
+         this.",
     ),
     knob(
         "policy.theta",
         SHARE,
         "share",
         "0.2",
-        "Ask others for liquidity when min(out, in) / capacity of a channel is below this.",
+        "Version 1 networks: request liquidity when min(out, in) / capacity of a channel is below \
+         this.",
     ),
     knob(
         "policy.tau_s",
         whole(0, 604_800),
         "s",
         "7200",
-        "Ask others for liquidity when a channel is predicted to be empty within this time.",
+        "Version 1 networks: request liquidity when a channel is forecast to be depleted within \
+         this time.",
     ),
-    knob("policy.target", SHARE, "share", "0.5", "Outbound share a channel should have."),
+    knob(
+        "policy.target",
+        SHARE,
+        "share",
+        "0.5",
+        "Target local balance of a channel, as a share of its capacity.",
+    ),
     knob(
         "policy.dead_band",
         SHARE,
         "share",
         "0.05",
-        "Distance from the target within which a channel is left as it is: moving so little is not \
-        worth an HTLC.",
+        "Tolerance around the target within which a channel is not rebalanced.",
     ),
     knob(
         "policy.lend_band",
         SHARE,
         "share",
         "0.2",
-        "Distance from the target up to which others may move a channel.",
+        "How far other members' cycles may move a channel from its target.",
     ),
     knob(
         "policy.price_ppm",
@@ -139,104 +147,106 @@ pub const KNOBS: &[Knob] = &[
         "Version 1 networks: precision of published balances; 4 bits are 16 steps. Fewer bits: \
         more privacy, worse plans. A group publishes 20 steps.",
     ),
-    knob("caps.cycle_min_sat", SAT, "sat", "1000", "Smallest amount accepted in a cycle."),
-    knob("caps.cycle_max_sat", SAT, "sat", "10000000", "Largest amount accepted in a cycle."),
+    knob("caps.cycle_min_sat", SAT, "sat", "1000", "Minimum amount accepted in a cycle."),
+    knob("caps.cycle_max_sat", SAT, "sat", "10000000", "Maximum amount accepted in a cycle."),
     knob(
         "caps.exposure_sat",
         SAT,
         "sat",
         "20000000",
-        "Most that may be locked in cycles with one peer, both directions together.",
+        "Maximum amount locked in cycles with one peer, both directions together.",
     ),
     knob(
         "caps.cycles_per_plan",
         whole(0, 48),
         "cycles",
         "32",
-        "Most cycles accepted from one plan.",
+        "Maximum number of cycles accepted from one plan.",
     ),
     knob(
         "caps.fees_hour_sat",
         SAT,
         "sat",
         "1000",
-        "Most that cycles, circular payments and manual rebalances may cost in an hour.",
+        "Hourly fee budget for cycles, circular payments and manual rebalances.",
     ),
-    knob("caps.fees_day_sat", SAT, "sat", "5000", "The same for 24 hours."),
+    knob("caps.fees_day_sat", SAT, "sat", "5000", "The same budget for 24 hours."),
     knob(
         "caps.fee_max_ppm",
         whole(0, 1_000_000),
         "ppm",
         "1000",
-        "Highest fee rate of a cycle or circular payment.",
+        "Maximum fee rate of a cycle or circular payment.",
     ),
     knob(
         "caps.pair_cooldown_s",
         whole(0, 3_600),
         "s",
         "600",
-        "Version 1 networks: for this long after a cycle, no other may move liquidity back between \
-        the same two channels; prevents paying fees to move it back and forth. 0: no such rule.",
+        "Version 1 networks: cooldown after a cycle before another may move liquidity back between \
+         the same two channels, which would waste fees. 0 disables it.",
     ),
     knob(
         "deadlines.gap_ms",
         whole(10, 86_400_000),
         "ms",
         "3000",
-        "Time between the deadlines of adjacent hops: how long a crashed peer has to restart. \
-        Unset, it is 15000 where cycles settle on lnd or Core Lightning.",
+        "Version 1 networks: time between the deadlines of adjacent hops, which is how long a \
+         crashed peer has to restart. Not set: 15000 where cycles settle on lnd or Core Lightning.",
     ),
     knob(
         "deadlines.last_hop_ms",
         whole(10, 86_400_000),
         "ms",
         "10000",
-        "Time the last hop has from the start of a transfer. \
-        Unset, it is 60000 where cycles settle on lnd or Core Lightning.",
+        "Version 1 networks: timeout of the last hop, from the start of a transfer. Not set: 60000 \
+         where cycles settle on lnd or Core Lightning.",
     ),
     knob(
         "deadlines.accept_ttl_ms",
         whole(10, 86_400_000),
         "ms",
         "5000",
-        "How long amounts stay reserved for a cycle that does not begin. \
-        Unset, it is 30000 where cycles settle on lnd or Core Lightning.",
+        "Version 1 networks: how long amounts stay reserved for a cycle that has not started. Not \
+         set: 30000 where cycles settle on lnd or Core Lightning.",
     ),
     knob(
         "deadlines.reveal_margin_ms",
         whole(1, 86_400_000),
         "ms",
         "1000",
-        "How long before its deadline an HTLC to this node is failed back instead of claimed.",
+        "Version 1 networks: how long before its deadline an HTLC to this node is failed back \
+         instead of claimed.",
     ),
     knob(
         "deadlines.retry_ms",
         whole(10, 60_000),
         "ms",
         "1000",
-        "Pause before an unanswered message is sent again.",
+        "Version 1 networks: delay before an unanswered message is resent.",
     ),
     knob(
         "payments.attempts",
         whole(1, 20),
         "routes",
         "1",
-        "Routes tried per payment when the request names no number.",
+        "Embedded ledger: default number of routes to try per payment.",
     ),
     knob(
         "payments.scores",
         Kind::Text,
         "",
         "\"model\"",
-        "How the success of routes is estimated: model (a trained network, from what members \
-        publish and how your own payments went) or prior (every balance equally likely).",
+        "Embedded ledger: routes are scored by model (a trained network, from \
+         what members publish and the results of your own payments) or prior (every balance \
+         equally likely).",
     ),
     knob(
         "rebalancing.enabled",
         Kind::Switch,
         "",
         "true",
-        "Take part in rebalancing from the start; `debal status` shows it.",
+        "Enable rebalancing at startup; `debal status` shows the current state.",
     ),
     knob(
         "rebalancing.mode",
@@ -244,53 +254,54 @@ pub const KNOBS: &[Knob] = &[
         "",
         "",
         "observe (shows what it would do; nothing moves), suggest (free group cycles run, and \
-        everything that costs or changes a fee awaits approval) or act (unattended, within the \
-        budget). Not set: observe, except that lightning.settle runs cycles and swaps.enabled runs \
-        swaps.",
+         everything that costs or changes a fee awaits approval) or act (unattended, within the \
+         budget). Not set: observe, except that group members and lightning.settle run cycles, and \
+         swaps.enabled runs swaps.",
     ),
     knob(
         "rebalancing.budget_day_sat",
         SAT,
         "sat",
         "",
-        "Most that cycles, circular payments, manual rebalances and swaps together may cost in 24 \
-        hours. Not set: caps.fees_day_sat, plus swaps.fees_day_sat if swaps are enabled.",
+        "Total 24-hour budget for cycles, circular payments, manual rebalances and swaps. Not set: \
+         caps.fees_day_sat, plus swaps.fees_day_sat if swaps are enabled.",
     ),
     knob(
         "rebalancing.enforce_target",
         Kind::Switch,
         "",
         "false",
-        "Refill every channel to policy.target within the fee limits, even if no demand pays for it.",
+        "Rebalance every channel to policy.target within the fee limits, even if expected earnings \
+         do not cover the cost.",
     ),
     knob(
         "rebalancing.fee_ratio",
         Kind::Share { min_ppm: 0, max_ppm: 10_000_000 },
         "times",
         "",
-        "Highest fee for refilling a channel, as a multiple of that channel's own fee rate.",
+        "Maximum fee rate of a rebalance, as a multiple of the target channel's own fee rate.",
     ),
     knob(
         "rebalancing.min_payment_sat",
         whole(1, 1_000_000_000_000),
         "sat",
         "50000",
-        "Smallest circular payment, and the smallest shortfall that is paid for.",
+        "Minimum amount of a circular payment; smaller deficits get no paid rebalance.",
     ),
     knob(
         "rebalancing.min_age_blocks",
         whole(0, 1_000_000),
         "blocks",
         "0",
-        "Younger channels are neither a source nor a target.",
+        "Minimum age of source and target channels.",
     ),
     knob(
         "rebalancing.policy",
         Kind::Text,
         "",
         "\"rule\"",
-        "What decides when and how much a channel asks for: `rule` or `learned`. All limits apply \
-        to both, and `debal why` shows both. `debal init` writes `learned`.",
+        "Policy that decides when and by how much a channel is rebalanced: `rule` or `learned`. \
+         All limits apply to both, and `debal why` shows both. `debal init` writes `learned`.",
     ),
     knob(
         "rebalancing.model",
@@ -298,29 +309,29 @@ pub const KNOBS: &[Knob] = &[
         "",
         "",
         "A policy from `debal learn train --what needs`, instead of the built-in one. If the file \
-        cannot be used, the agent warns and the rule decides.",
+         cannot be used, the agent warns and falls back to the rule.",
     ),
     knob(
         "rebalancing.floor",
         SHARE,
         "share",
         "0.5",
-        "No circular payment takes its source channel below this local balance.",
+        "Minimum local balance of the source channel of a circular payment.",
     ),
     knob(
         "rebalancing.fees_peer_sat",
         SAT,
         "sat",
         "2000",
-        "Most that circular payments into one peer's channels may cost in 24 hours.",
+        "24-hour fee budget for circular payments into one peer's channels.",
     ),
     knob(
         "rebalancing.cooldown_h",
         whole(0, 720),
         "h",
         "24",
-        "For this long after a rebalance, none is made in the opposite direction between the same \
-        two channels.",
+        "Cooldown after a rebalance before one in the opposite direction between the same two \
+         channels.",
     ),
     knob(
         "rebalancing.interval_s",
@@ -334,45 +345,46 @@ pub const KNOBS: &[Knob] = &[
         Kind::Text,
         "",
         "\"margin\"",
-        "Rule by which a channel asks for liquidity and lets others use it (thresholds, if not set \
-        and `lightning.settle` is on): margin (keep the \
-        balance where the forecast calls it safe), thrifty (the same, later and for less), \
-        analytic (by the fees at stake), model (a trained network), thresholds (theta and the \
-        target, with the forecast for tau) or off (thresholds, no forecast). Fee rules, where set, \
-        come first.",
+        "Version 1 networks: strategy by which a channel requests and offers liquidity \
+         (thresholds, if not set and `lightning.settle` is on): margin (keep the balance in the \
+         range that is forecast to be safe), thrifty (the same, but later and at lower fees), \
+         analytic (by the fees at stake), model (a trained network), thresholds (theta and the \
+         target, with the forecast for tau) or off (thresholds, no forecast). Fee rules take \
+         precedence.",
     ),
     knob(
         "learning.watch_epochs",
         whole(1, 1_000),
         "epochs",
         "12",
-        "Epochs of observation before forecasts control a channel.",
+        "Version 1 networks: epochs of observation before forecasts control a channel.",
     ),
     knob(
         "plan.mode",
         Kind::Text,
         "",
         "\"leader\"",
-        "What this node publishes for the leader's plan: `leader` rounded amounts; `market` \
-        amounts agreed with its neighbours in price rounds, and no balances; `hybrid` the same, \
-        starting at the newest plan's prices. Members may differ; \
-        docs/benchmarks/price-rounds.md compares them.",
+        "Version 1 networks: what this node publishes for the leader's plan: `leader` rounded \
+         amounts; `market` amounts agreed with its neighbours in price rounds, and no balances; \
+         `hybrid` the same, starting at the newest plan's prices. Members may differ; \
+         docs/benchmarks/price-rounds.md compares them.",
     ),
     knob(
         "plan.rounds",
         whole(2, 64),
         "rounds",
         "10",
-        "Price rounds before an epoch, in the last quarter of the one before; the first only shows \
-        what can move. Each is one message to every neighbour.",
+        "Version 1 networks: number of price rounds, held in the last quarter of the preceding \
+         epoch; the first only announces available amounts. Each round sends one message to every \
+         neighbour.",
     ),
     knob(
         "fees.rules",
         Kind::Path,
         "",
         "",
-        "Rule file for the fees of this node's channels (docs/fees.md). Not set: fees stay as they \
-        are.",
+        "Rule file for the fees of this node's channels (docs/fees.md). Not set: fees are not \
+         changed.",
     ),
     knob(
         "fees.interval_s",
@@ -386,7 +398,7 @@ pub const KNOBS: &[Knob] = &[
         whole(1, 8_760),
         "h",
         "168",
-        "Time over which a refill's expected fee income is counted.",
+        "Time over which a rebalance's expected fee income is counted.",
     ),
     knob(
         "fees.demand_days",
@@ -400,21 +412,22 @@ pub const KNOBS: &[Knob] = &[
         SHARE,
         "share",
         "0.2",
-        "Smallest gain for which liquidity is moved, as a share of what the move is worth.",
+        "Minimum profit of a rebalance, as a share of its value.",
     ),
     knob(
         "planner.max_hops",
         whole(2, 8),
         "hops",
         "6",
-        "Longest cycle planned when this node leads: longer ones fail more often.",
+        "Version 1 networks: maximum hops of a cycle planned by this node as leader; longer cycles \
+         fail more often.",
     ),
     knob(
         "planner.min_amount_sat",
         SAT,
         "sat",
         "1000",
-        "Smallest cycle planned when this node leads.",
+        "Version 1 networks: minimum amount of a cycle planned by this node as leader.",
     ),
     knob(
         "history.keep_days",
@@ -429,8 +442,8 @@ pub const KNOBS: &[Knob] = &[
         Kind::Text,
         "",
         "",
-        "host:port of the dashboard (docs/web.md). Not set: none; `debal agent --web` serves it \
-        at 127.0.0.1:8088.",
+        "host:port of the dashboard (docs/web.md). Not set: disabled; `debal agent --web` serves \
+         it at 127.0.0.1:8088.",
     ),
     knob(
         "web.hosts",
@@ -451,19 +464,26 @@ pub const KNOBS: &[Knob] = &[
         Kind::Switch,
         "",
         "false",
-        "Settle cycles over the channels of this Lightning node (docs/lightning.md). Off: no \
-        payment is made and none is held.",
+        "Version 1 networks: settle cycles with HTLCs over this node's channels \
+         (docs/lightning.md). Not needed in a group or for circular payments.",
     ),
     knob(
         "lightning.find_peers",
         Kind::Switch,
         "",
         "false",
-        "Find channel peers that run DEBAL and connect to them, without `bootstrap`. Off, because \
-        every channel peer learns that you run it, and agents connect without Tor.",
+        "Version 1 networks: find channel peers that run DEBAL and connect to them, without \
+         `bootstrap`. Disabled by default, because every channel peer learns that you run it, and \
+         agents connect without Tor.",
     ),
-    knob("lightning.grpc", Kind::Text, "", "", "lnd beside this agent: host:port of its gRPC."),
-    knob("lightning.rest", Kind::Text, "", "", "host:port of lnd's REST, where gRPC is closed."),
+    knob("lightning.grpc", Kind::Text, "", "", "host:port of lnd's gRPC interface."),
+    knob(
+        "lightning.rest",
+        Kind::Text,
+        "",
+        "",
+        "host:port of lnd's REST interface, if gRPC is not available.",
+    ),
     knob(
         "lightning.lnddir",
         Kind::Path,
@@ -476,9 +496,15 @@ pub const KNOBS: &[Knob] = &[
         Kind::Text,
         "",
         "\"mainnet\"",
-        "The chain whose macaroon is taken from lnd's directory.",
+        "The bitcoin network, which selects the macaroon in lnd's directory.",
     ),
-    knob("lightning.cert_path", Kind::Path, "", "", "lnd's certificate, if it lies elsewhere."),
+    knob(
+        "lightning.cert_path",
+        Kind::Path,
+        "",
+        "",
+        "lnd's TLS certificate, if it is not in lnd's directory.",
+    ),
     knob(
         "lightning.public_certificate",
         Kind::Switch,
@@ -506,7 +532,7 @@ pub const KNOBS: &[Knob] = &[
         Kind::Text,
         "",
         "",
-        "A node of a test cluster beside this agent, host:port; `sim-cluster` sets it.",
+        "host:port of an LDK node in a test cluster; `sim-cluster` sets it.",
     ),
     knob("lightning.ldk_token", Kind::Path, "", "", "The file with that node's token."),
     knob(
@@ -514,48 +540,51 @@ pub const KNOBS: &[Knob] = &[
         SAT,
         "sat",
         "500000",
-        "Most that may be locked with one peer. An agent that is offline too long can lose it.",
+        "Version 1 networks: maximum amount locked with one peer. An agent that is offline too \
+         long can lose it.",
     ),
     knob(
         "lightning.exposure_share",
         SHARE,
         "share",
         "0.01",
-        "Most that may be locked with one peer, as a share of the node's capacity; the smaller of \
-        the two limits applies.",
+        "Version 1 networks: maximum amount locked with one peer, as a share of the node's \
+         capacity; the smaller of the two limits applies.",
     ),
     knob(
         "lightning.sat_blocks",
         whole(0, 1_000_000_000_000),
         "sat x blocks",
         "500000000",
-        "Most that may be locked with one peer, times the blocks it can stay locked: 500,000 sat \
-        for a week.",
+        "Version 1 networks: maximum amount locked with one peer, multiplied by the blocks it can \
+         stay locked; the default is 500,000 sat for a week.",
     ),
     knob(
         "lightning.leg_min_sat",
         SAT,
         "sat",
         "10000",
-        "Smallest leg: ten times the cost of claiming it on-chain at 3 sat/vB. Unless you set it, \
-        it rises with the node's fee estimate.",
+        "Version 1 networks: minimum HTLC of a cycle; the default is ten times the cost of \
+         claiming it on-chain at 3 sat/vB. Unless you set it, it rises with the node's fee \
+         estimate.",
     ),
     knob(
         "group.credit_member_sat",
         SAT,
         "sat",
         "2000",
-        "Most that one member may owe this node in rebates, cycles in flight included. A member \
-         that never pays costs this much.",
+        "Credit limit per member: the rebates it may owe this node, including cycles in flight. \
+         This is the maximum loss to a member that never pays.",
     ),
-    knob("group.credit_total_sat", SAT, "sat", "10000", "The same for all members together."),
+    knob("group.credit_total_sat", SAT, "sat", "10000", "Credit limit for all members together."),
     knob(
         "swaps.enabled",
         Kind::Switch,
         "",
         "false",
-        "Buy local balance from a member with on-chain funds where that is the best quote, and \
-        sell it likewise. Off, because it spends from the node's wallet and pays miners.",
+        "Version 1 networks: buy local balance from a member with on-chain funds where that is the \
+         best quote, and sell it likewise. Disabled by default, because it spends from the node's \
+         wallet and pays on-chain fees.",
     ),
     knob(
         "swaps.below",
@@ -569,22 +598,29 @@ pub const KNOBS: &[Knob] = &[
         SAT,
         "sat",
         "500000",
-        "Most in open swaps with one peer: what it could take if this agent were offline for \
-        days.",
+        "Maximum amount in open swaps with one peer. It can be lost if this agent is offline for \
+         days.",
     ),
     knob(
         "swaps.max_fee_ppm",
         whole(0, 100_000),
         "ppm",
         "2500",
-        "Most that a swap's two transactions may cost. Keep it below what the balance earns you.",
+        "Maximum on-chain fee of a swap's two transactions. Keep it below what the balance earns \
+         you.",
     ),
     knob(
         "swaps.fees_day_sat",
         SAT,
         "sat",
         "5000",
-        "Most that swaps may cost in 24 hours, and in 144 blocks.",
+        "Fee budget for swaps per 24 hours, and per 144 blocks.",
     ),
-    knob("swaps.keep_sat", SAT, "sat", "200000", "Coins left in the wallet, for closing channels."),
+    knob(
+        "swaps.keep_sat",
+        SAT,
+        "sat",
+        "200000",
+        "On-chain reserve that swaps leave in the wallet for closing channels.",
+    ),
 ];

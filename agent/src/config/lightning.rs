@@ -87,7 +87,8 @@ pub(super) fn lightning(read: &Reader) -> Result<Option<LightningConfig>, Config
         return Err(read.wrong(key, expected));
     }
     let Some(node) = node else {
-        let expected = "false without a node; name one by lightning.grpc or lightning.cln_rpc";
+        let expected =
+            "false without a node; configure one with lightning.grpc or lightning.cln_rpc";
         return if settle { Err(read.wrong("lightning.settle", expected)) } else { Ok(None) };
     };
     let caps = HtlcCaps {

@@ -219,7 +219,7 @@ impl<'a> Reader<'a> {
             (Kind::List, DeValue::Array(items)) => {
                 let texts = items.iter().map(|item| match item.get_ref() {
                     DeValue::String(text) => Ok(text.to_string()),
-                    _ => Err(wrong("an element that is no text".to_owned())),
+                    _ => Err(wrong("an element that is not a string".to_owned())),
                 });
                 texts.collect::<Result<_, _>>().map(Value::List)
             }
@@ -268,7 +268,7 @@ impl<'a> Reader<'a> {
                 }
             }
         }
-        let missing = || wrong(knob, place.clone(), "one of the two missing".to_owned());
+        let missing = || wrong(knob, place.clone(), "an entry without node or address".to_owned());
         Ok(Peer { node: node.ok_or_else(missing)?, address: address.ok_or_else(missing)? })
     }
 }
@@ -279,10 +279,10 @@ fn is_table(key: &str) -> bool {
 
 fn kind_of(value: &DeValue<'_>) -> &'static str {
     match value {
-        DeValue::String(_) => "a text",
+        DeValue::String(_) => "a string",
         DeValue::Integer(_) => "a whole number",
         DeValue::Float(_) => "a decimal",
-        DeValue::Boolean(_) => "a switch",
+        DeValue::Boolean(_) => "a boolean",
         DeValue::Datetime(_) => "a date",
         DeValue::Array(_) => "a list",
         DeValue::Table(_) => "a table",

@@ -168,7 +168,7 @@ pub fn document() -> String {
          Generated from the table in `agent/src/config/knobs.rs`; a test keeps the two equal.\n\n\
          Precedence: flag (`--set KEY=VALUE`), then environment, then file, then default. An\n\
          unknown key is refused with file, line, column and the nearest valid name.\n\n\
-         | Key | Environment | Range | Unit | Default | What for |\n\
+         | Key | Environment | Range | Unit | Default | Description |\n\
          |---|---|---|---|---|---|\n",
     );
     for knob in KNOBS {
@@ -213,6 +213,6 @@ A running agent reloads these tables when the file changes, and with them `budge
 file is invalid, it keeps the old values and warns. Every other key needs a restart.
 The [dashboard](web.md#channel-settings) can edit a channel's table.
 
-| Key | Range | Unit | What for |
+| Key | Range | Unit | Description |
 |---|---|---|---|
 "#;

@@ -40,7 +40,7 @@ fn values_of_another_kind_or_range_are_refused_with_the_range() {
     );
     assert_eq!(
         error_of("loopback = \"yes\"\n"),
-        "debal.toml:1:12: loopback must be true or false, found a text"
+        "debal.toml:1:12: loopback must be true or false, found a string"
     );
 }
 
@@ -228,7 +228,7 @@ fn a_member_of_another_network_is_named_by_file_and_index() {
 #[test]
 fn a_founding_file_that_does_not_exist_says_what_to_do() {
     let error = Founding::load(&PathBuf::from("nowhere/genesis.json")).unwrap_err().to_string();
-    assert!(error.contains("ask the one who made it"), "{error}");
+    assert!(error.contains("get it from the network's founder"), "{error}");
 }
 
 #[test]

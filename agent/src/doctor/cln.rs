@@ -74,14 +74,14 @@ fn settings(cltv_delta: u32, retention_s: Option<u64>) -> Vec<Finding> {
             Check::Settings,
             Severity::Warning,
             format!(
-                "cltv-delta={cltv_delta}: the agent refuses cycles whose HTLCs expire too early \
-                 for it, with default timelocks all that this node would open"
+                "cltv-delta={cltv_delta}: the agent refuses cycles whose HTLCs expire too soon for \
+                 this delta; with default timelocks, that is every cycle this node would open"
             ),
             format!("Set cltv-delta to at most {CLTV_DELTA_MAX}"),
         ));
     }
     if findings.is_empty() {
-        findings.push(Finding::ok(Check::Settings, "No unsafe setting"));
+        findings.push(Finding::ok(Check::Settings, "No unsafe settings"));
     }
     findings
 }

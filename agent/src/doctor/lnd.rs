@@ -94,7 +94,8 @@ fn permissions(doctor: &Doctor, macaroon: &Macaroon) -> Finding {
         return Finding::new(Check::Permissions, Severity::Warning, text, fix);
     }
     if grants.iter().any(|grant| grant.entity != "uri" && grant.action == "write") {
-        let text = "The macaroon allows more than the agent needs; if it leaks, so do the funds";
+        let text = "The macaroon has more permissions than the agent needs; if it leaks, funds can \
+                    be stolen";
         return Finding::new(Check::Permissions, Severity::Warning, text, fix);
     }
     Finding::ok(Check::Permissions, format!("The macaroon covers: {tasks}"))
@@ -140,7 +141,7 @@ fn conf_file(doctor: &Doctor, place: &Place, version: Version) -> Vec<Finding> {
         Ok(text) => {
             let mut findings = settings(doctor, &text, version);
             if findings.is_empty() {
-                let text = format!("No unsafe setting in {shown} (lnd's flags are not checked)");
+                let text = format!("No unsafe settings in {shown} (lnd's flags are not checked)");
                 findings.push(Finding::ok(Check::Settings, text));
             }
             findings

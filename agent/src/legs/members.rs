@@ -71,11 +71,11 @@ pub async fn learn(members: Members, driver: DriverHandle, network: Digest) {
             match checked {
                 Ok(key) => {
                     let member = node.short();
-                    tracing::info!(%member, node = %key, "a member's Lightning node");
+                    tracing::info!(%member, node = %key, "verified a member's Lightning node");
                     members.insert(node, key);
                 }
                 Err(error) => {
-                    tracing::warn!(member = %node.short(), %error, "no proof of a Lightning node");
+                    tracing::warn!(member = %node.short(), %error, "invalid Lightning node proof");
                 }
             }
             seen.insert(node, proof);

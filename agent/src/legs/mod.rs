@@ -144,7 +144,7 @@ impl Carrier {
             Ok(found) => found,
             Err(error) if error.is_passing() => return Err(error),
             Err(error) => {
-                tracing::warn!(%error, "legs that a lost journal knew cannot be looked for");
+                tracing::warn!(%error, "cannot check for HTLCs that are missing from the journal");
                 return Ok(true);
             }
         };

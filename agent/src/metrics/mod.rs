@@ -116,29 +116,37 @@ impl Gauges {
         );
         registry.register(
             "round_leader_epoch",
-            "Newest epoch that has a leader",
+            "Latest epoch that has a leader",
             self.round_leader.clone(),
         );
         registry.register("gossip_peers", "Members connected", self.gossip_peers.clone());
         for (name, help, gauge) in [
-            ("price_ppm", "This node's price after the newest price rounds", &self.price_ppm),
-            ("price_rounds", "Rounds it quoted in before the newest epoch", &self.price_rounds),
-            ("price_neighbours", "Neighbours that quoted to it", &self.price_neighbours),
+            ("price_ppm", "This node's price after the latest price rounds", &self.price_ppm),
+            (
+                "price_rounds",
+                "Price rounds this node quoted in before the latest epoch",
+                &self.price_rounds,
+            ),
+            ("price_neighbours", "Neighbours that sent this node a quote", &self.price_neighbours),
             ("legs_open", "HTLCs of cycles open at the Lightning node", &self.legs_open),
             (
                 "legs_incoming_msat",
-                "Amount of those that this node has to claim",
+                "Amount of open cycle HTLCs that this node has to claim",
                 &self.legs_incoming_msat,
             ),
             (
                 "legs_back_by_height",
-                "Block before which a stopped agent must run again; 0: nothing is open",
+                "Block by which the agent must be online; 0 if nothing is open",
                 &self.legs_back_by_height,
             ),
         ] {
             registry.register(name, help, gauge.clone());
         }
-        registry.register("backend_up", "Whether the backend answers", self.backend_up.clone());
+        registry.register(
+            "backend_up",
+            "Whether the backend is responding",
+            self.backend_up.clone(),
+        );
     }
 }
 
@@ -184,7 +192,7 @@ impl Metrics {
 
     fn register(&self, registry: &mut Registry) {
         let families = [
-            ("rebalance_attempts", "Cycles and circular payments ended here", &self.attempts),
+            ("rebalance_attempts", "Finished cycles and circular payments", &self.attempts),
             ("rounds", "Completed epochs", &self.rounds),
             ("messages", "Protocol messages, by kind and direction", &self.messages),
             ("rejects", "Messages refused", &self.rejects),

@@ -33,9 +33,9 @@ fn wrong_usage_is_exit_code_two() {
     refused(&["dance"], 2, "dance");
     refused(&["run", "--duration", "0"], 2, "not between 1 and 86400");
     refused(&["run", "--nodes", "1"], 2, "1 is not in 2..=100");
-    refused(&["run", "--nodes", "13"], 2, "has 12 nodes, not 13");
+    refused(&["run", "--nodes", "13"], 2, "has 12 nodes, fewer than 13");
     refused(&["run", "--backend", "cln"], 2, "--backend cln");
-    refused(&["run", "--backend", "ledger", "--knowing-arm"], 2, "every arm hear");
+    refused(&["run", "--backend", "ledger", "--knowing-arm"], 2, "summaries in every arm");
     refused(&["run", "--members", "13"], 2, "there are 12 nodes");
     refused(&["chaos", "--minutes", "0"], 2, "not between 0.01 and 1440");
     refused(&["run", "--nodes", "2", "--demand", "drift"], 2, "at least 3 nodes");

@@ -267,7 +267,7 @@ fn moved(world: &World) -> Result<bool, String> {
 /// Runs one case; whether its cycle committed, or what went wrong.
 fn one(case: Case) -> Result<bool, String> {
     let mut world =
-        world_of(case.nodes, case.lightning).ok_or("the founding contradicts itself")?;
+        world_of(case.nodes, case.lightning).ok_or("the genesis parameters are inconsistent")?;
     world.set_trap(case.host, case.trap, case.down_ms);
     until_planned(&mut world);
     world.run_until(world.now_ms + case.down_ms + 40_000);

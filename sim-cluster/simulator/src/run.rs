@@ -98,7 +98,7 @@ pub(crate) fn run_with_flaw(
 }
 
 fn impossible(scenario: &Scenario) -> Outcome {
-    let what = "the founding contradicts itself".to_owned();
+    let what = "the genesis parameters are inconsistent".to_owned();
     Outcome {
         seed: scenario.seed,
         violations: vec![Violation { at_ms: 0, rule: "S0".to_owned(), what }],

@@ -32,7 +32,7 @@ struct AddedToRun {
 
 #[derive(Debug, Args)]
 struct AddedToChaos {
-    /// Disturb a group and its LDK nodes, instead of a version 1 network
+    /// Inject faults into a group and its LDK nodes, instead of a version 1 network
     #[arg(long, conflicts_with_all = ["backend", "plan_mode", "plan_rounds"])]
     group: bool,
     /// Nodes that run an agent [default: two thirds]

@@ -8,16 +8,16 @@ use std::path::PathBuf;
 /// Experiments on one node.
 #[derive(Clone, Debug, Subcommand)]
 pub enum AloneCommand {
-    /// How near do `debal rebalance` and today's tools come to the optimum, on 13 nodes?
+    /// How close do `debal rebalance` and other tools come to the optimum, on 13 nodes?
     B7 {
-        /// Networks drawn beside the three on which the real tools ran
+        /// Random networks in addition to the three on which the real tools ran
         #[arg(long, value_name = "N", default_value_t = 100, value_parser = value_parser!(u64).range(1..=10_000))]
         seeds: u64,
         /// What is written
         #[command(flatten)]
         output: OutputOptions,
     },
-    /// How many HTLCs and which fees does it take them to refill a channel on a public graph?
+    /// How many HTLCs and how much in fees does one rebalance take on a public graph?
     B8 {
         /// Graph file: lngraph or lnd describegraph, gzip or plain [default: the shipped 12 nodes]
         #[arg(long, value_name = "FILE")]
@@ -25,7 +25,7 @@ pub enum AloneCommand {
         /// How balances are drawn
         #[arg(long, value_enum, default_value_t = StartingBalances::Uniform)]
         balances: StartingBalances,
-        /// Channels that are to be refilled
+        /// Number of target channels
         #[arg(long, value_name = "N", default_value_t = 1_000, value_parser = value_parser!(u32).range(1..=100_000))]
         wishes: u32,
         /// Only rows whose name contains one of these (separated by commas)
@@ -43,7 +43,7 @@ pub enum AloneCommand {
         /// Days measured, after a week of history
         #[arg(long, value_name = "N", default_value_t = 30, value_parser = value_parser!(u64).range(1..=365))]
         days: u64,
-        /// Hours between two looks at the node
+        /// Polling interval in hours
         #[arg(long, value_name = "HOURS", default_value_t = 6, value_parser = value_parser!(u64).range(1..=24))]
         every: u64,
         /// Draw another network for each seed, not only other payments and balances

@@ -43,14 +43,13 @@ pub fn plan(options: &ChaosOptions) -> Result<ChaosPlan, ClusterError> {
     let graph = network(net)?;
     let backend = Backend::named(&net.backend)?;
     if backend == Backend::Lnd {
-        let text = "chaos breaks agents on their ledger or over LDK nodes: give --backend ledger \
-                    or --backend ldk";
+        let text = "chaos requires --backend ledger or --backend ldk";
         return Err(ClusterError::Usage(text.to_owned()));
     }
     if graph.nodes.len() > MAX_AGENTS {
         let text = format!(
-            "chaos puts a proxy between every two agents and takes at most {MAX_AGENTS}, not {}; \
-             cut a piece with --nodes",
+            "chaos puts a proxy between every pair of agents and supports at most {MAX_AGENTS}, \
+             not {}; select a subgraph with --nodes",
             graph.nodes.len()
         );
         return Err(ClusterError::Usage(text));
@@ -104,7 +103,7 @@ pub(super) async fn run(options: &ChaosOptions, network: Network) -> Result<(), 
     let (report, swaps, group) = report.map_err(|error| kept(error, &plan.directory))?;
     let written = Written { report: &report, swaps: swaps.as_ref(), group: group.as_ref() };
     let text = serde_json::to_string_pretty(&written)
-        .map_err(|e| ClusterError::Failed(format!("writing the report: {e}")))?;
+        .map_err(|e| ClusterError::Failed(format!("cannot write the report: {e}")))?;
     let path = options.out.join(JSON_NAME);
     std::fs::write(&path, format!("{text}\n")).map_err(|e| ClusterError::io("write", &path, &e))?;
     if options.json {
@@ -170,7 +169,7 @@ fn legs(chaos: &LegChaos) -> String {
     let Outcomes { cycles_committed, cycles_rolled_back, partial_cycles } = chaos.outcomes;
     format!(
         "legs        {hits} kills hit a leg that was held or in flight ({agents} agents, {nodes} \
-         Lightning nodes), while {blocks} blocks came\n\
+         Lightning nodes), during {blocks} blocks\n\
          cycles      {cycles_committed} committed, {cycles_rolled_back} rolled back, \
          {partial_cycles} partial\n\
          Lightning   {lost} channels lost, {unexplained} msat unexplained\n",

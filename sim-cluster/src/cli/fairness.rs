@@ -40,7 +40,7 @@ pub fn run(options: &FairnessOptions) -> Result<(), ClusterError> {
         return Ok(());
     }
     let text = format!("leadership is not fair with {}: one run in a hundred", unfair.join(", "));
-    Err(ClusterError::Failed(format!("{text} may say so by chance; try another --seed")))
+    Err(ClusterError::Failed(format!("{text} fails this test by chance; try another --seed")))
 }
 
 fn cases(options: &FairnessOptions) -> Vec<Case> {

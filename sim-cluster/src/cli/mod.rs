@@ -97,5 +97,5 @@ fn until_interrupted(
 }
 
 fn interrupted() -> ClusterError {
-    ClusterError::Failed("interrupted; every agent was ended".to_owned())
+    ClusterError::Failed("interrupted; all agents were stopped".to_owned())
 }

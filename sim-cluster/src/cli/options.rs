@@ -29,7 +29,7 @@ pub enum Command {
         share.default_value("0.45").default_value_if("backend", "ledger", "0.05")
     }))]
     Run(RunOptions),
-    /// Kill, pause and partition real agents under load, then check that nothing is missing
+    /// Kill, pause and partition real agents under load, then check that no funds are missing
     Chaos(ChaosOptions),
     /// Search the protocol for faults by seed, in virtual time (`simulate --help` lists its
     /// options)
@@ -39,11 +39,11 @@ pub enum Command {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<std::ffi::OsString>,
     },
-    /// Measure atomic rings: latency one by one, rate many at once, beside the disk's flush time
+    /// Measure the latency and throughput of atomic rings, and the disk's flush time
     Rings(RingsOptions),
-    /// Count leaderships over many simulated epochs against the shares the weights promise
+    /// Compare how often each member leads with its weight, over many simulated epochs
     Fairness(FairnessOptions),
-    /// Run the same payments with models off, then on, on pieces of a network, and compare
+    /// Run the same payments with models off, then on, on subgraphs of a network, and compare
     Models(ModelsOptions),
     /// Measure rebalancing (b1 to b4, b6), the election (b5), one node (b7 to b9), a group (b10)
     Bench {
@@ -51,37 +51,37 @@ pub enum Command {
         #[command(subcommand)]
         command: BenchCommand,
     },
-    /// Show an earlier run again: print its table and write its page anew
+    /// Print the table of an earlier run and regenerate its report
     Report(ReportOptions),
 }
 
 /// Which network, whatever is done with it.
 #[derive(Clone, Debug, Args)]
 pub struct NetworkOptions {
-    /// Topology file: lngraph or lnd describegraph JSON, gzip or plain
-    /// [default: a shipped 12-node piece of the mainnet graph of 2026-02-03]
+    /// Topology file: lngraph or lnd describegraph JSON, gzip or plain [default: a shipped 12-node
+    /// subgraph of the mainnet graph of 2026-02-03]
     #[arg(long, value_name = "FILE")]
     pub topology: Option<PathBuf>,
-    /// Cut a connected piece of N nodes out of the topology, by seed
+    /// Use a connected subgraph of N nodes, chosen by the seed
     #[arg(long, value_name = "N", value_parser = RangedU64ValueParser::<usize>::new().range(2..=100))]
     pub nodes: Option<usize>,
-    /// Seed of everything drawn: identities, balances, demand, faults
+    /// Random seed for identities, balances, demand and faults
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub seed: u64,
-    /// Length of an epoch, milliseconds [default: 5000, beyond 16 nodes 300 for each]
+    /// Length of an epoch in milliseconds [default: 5000, or 300 per node above 16 nodes]
     #[arg(long, value_name = "MS", value_parser = RangedU64ValueParser::<u64>::new().range(200..=600_000))]
     pub epoch_ms: Option<u64>,
     /// Distribution of starting balances
     #[arg(long, value_enum, default_value_t = StartingBalances::Uniform)]
     pub balances: StartingBalances,
-    /// How members' offers to plans come about: leader, market or hybrid (their plan.mode)
+    /// How members compute their offers: leader, market or hybrid (plan.mode)
     #[arg(long, value_name = "MODE", default_value = "leader", value_parser = plan_mode)]
     pub plan_mode: PlanMode,
     /// Price rounds before an epoch (their plan.rounds)
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u8).range(2..=64))]
     pub plan_rounds: u8,
-    /// What moves the money: Lightning nodes beside the agents, on a chain of their own (`ldk`, or
-    /// `lnd`, which tests/lnd/build.sh makes), or the agents' `ledger`
+    /// Settlement backend: Lightning nodes on a private chain (`ldk`, or `lnd` as built by
+    /// tests/lnd/build.sh), or the embedded `ledger`
     #[arg(long, value_name = "NAME", default_value = "ledger")]
     pub backend: String,
 }
@@ -121,23 +121,23 @@ pub struct RunOptions {
     // within an epoch, and every plan comes too late.
     #[arg(default_value_if("backend", "lnd", "2"))]
     pub payments_per_second: f64,
-    /// Factor on every amount: more load, more depleted channels
+    /// Multiplier for all amounts; higher values deplete more channels
     #[arg(long, value_name = "FACTOR", default_value_t = 1.0, value_parser = factor)]
     pub load: f64,
-    /// Who pays whom
+    /// How senders and recipients are chosen
     #[arg(long, value_enum, default_value_t = Pattern::Drift)]
     pub demand: Pattern,
-    /// Share of payments that go one way, as from customers to shops, which no cycles can serve for
-    /// ever; on the ledger 0.05 unless given
+    /// Share of one-directional payments, as from customers to shops, which cycles cannot sustain;
+    /// on the ledger 0.05 unless given
     #[arg(long, value_name = "SHARE", default_value_t = 0.05, value_parser = fraction)]
     pub dag_share: f64,
     /// Rebalance without on-chain swaps, which is the default of `run`
     #[arg(long)]
     pub no_swaps: bool,
-    /// Version 1: add an arm in which payers get the summaries as hints and nobody rebalances
+    /// Version 1: add an arm in which payers get the summaries as hints and rebalancing is off
     #[arg(long)]
     pub knowing_arm: bool,
-    /// Routes a payment may try
+    /// Maximum routes per payment
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=20))]
     pub attempts: u32,
     /// Forecasts, and who decides by them.
@@ -167,17 +167,17 @@ impl RunOptions {
 /// Options of `models`.
 #[derive(Clone, Debug, Args)]
 pub struct ModelsOptions {
-    /// Pieces of the network, cut by the seeds from --seed on; without --topology always the
+    /// Number of subgraphs, chosen by the seeds from --seed on; without --topology always the
     /// shipped one
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=100))]
     pub pieces: u64,
-    /// Balances and demands drawn for every piece
+    /// Random balances and demands per subgraph
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=100))]
     pub draws: u64,
-    /// What the agents decide by when models are off
+    /// The agents' policy when models are off
     #[arg(long, value_enum, value_name = "POLICY", default_value_t = Decides::Off)]
     pub against: Decides,
-    /// Who scores channels when models are off
+    /// The route scorer when models are off
     #[arg(long, value_enum, value_name = "SCORES", default_value_t = Scores::Prior)]
     pub against_scores: Scores,
     /// A run.
@@ -219,17 +219,17 @@ pub struct RingsOptions {
     /// Members of the ring
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = RangedU64ValueParser::<usize>::new().range(3..=20))]
     pub size: usize,
-    /// Rings measured one by one
+    /// Rings measured sequentially
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     pub rounds: u32,
-    /// What moves the money: the agents' `ledger`, or `ldk` or `lnd`: legs over Lightning nodes,
-    /// beside a circular payment of their own
+    /// Settlement backend: the embedded `ledger`, or `ldk` or `lnd`, which are compared with an
+    /// ordinary circular payment
     #[arg(long, value_name = "NAME", default_value = "ledger")]
     pub backend: String,
-    /// Rings started at once
+    /// Rings started concurrently
     #[arg(long, value_name = "N", default_value_t = 40, value_parser = clap::value_parser!(u32).range(1..=50))]
     pub at_once: u32,
-    /// Directory the agents live in while measured; its disk is the one measured
+    /// Data directory of the agents; its disk is the one measured
     #[arg(long, value_name = "DIR", default_value = "cluster-rings")]
     pub out: PathBuf,
     /// Print the figures as JSON
@@ -246,7 +246,7 @@ pub struct FairnessOptions {
     /// Members of the roster
     #[arg(long, value_name = "N", default_value_t = 32, value_parser = RangedU64ValueParser::<usize>::new().range(4..=256))]
     pub members: usize,
-    /// Seed of the draws
+    /// Random seed
     #[arg(long, value_name = "N", default_value_t = 1)]
     pub seed: u64,
     /// Print the figures as JSON
@@ -259,7 +259,7 @@ pub struct FairnessOptions {
 pub enum BenchCommand {
     /// How much of the skew that any circulation could remove does each method remove?
     B1(BenchOptions),
-    /// How many more payments arrive with each method, and how much does it move for that?
+    /// How many more payments succeed with each method, and how much does it move?
     B2 {
         /// Graph, seeds, output
         #[command(flatten)]
@@ -268,9 +268,9 @@ pub enum BenchCommand {
         #[command(flatten)]
         demand: DemandOptions,
     },
-    /// What does one relay node end with? RebEL's environment; learns two policies a seed
+    /// What does one relay node earn in RebEL's environment? Trains two policies per seed
     B3(BenchOptions),
-    /// Which arcs carry an amount: how many first attempts arrive by what each method knows?
+    /// How many first attempts succeed with each method's liquidity estimates?
     B4 {
         /// Graph, seeds, output
         #[command(flatten)]
@@ -279,9 +279,9 @@ pub enum BenchCommand {
         #[command(flatten)]
         paths: PathOptions,
     },
-    /// How often and how soon does a network have a leader, are turns fair, does lying pay?
+    /// How reliably and quickly is a leader elected, is it fair, and does cheating pay?
     B5(ElectionOptions),
-    /// What does rebalancing change for payers who look for other routes, as LDK's do?
+    /// What does rebalancing change for senders that retry on other routes, as LDK does?
     B6(PayersOptions),
     /// One node alone
     #[command(flatten)]
@@ -294,7 +294,7 @@ pub struct PayersOptions {
     /// Graph file: lngraph or lnd describegraph, gzip or plain [default: the shipped 12 nodes]
     #[arg(long, value_name = "FILE")]
     pub graph: Option<PathBuf>,
-    /// Cut a connected piece of N nodes out of the graph, another for each seed
+    /// Use a connected subgraph of N nodes, a different one for each seed
     #[arg(long, value_name = "N", value_parser = RangedU64ValueParser::<usize>::new().range(3..=1_000))]
     pub nodes: Option<usize>,
     /// Seeds measured, from 1 on
@@ -303,10 +303,10 @@ pub struct PayersOptions {
     /// How starting balances are drawn
     #[arg(long, value_enum, default_value_t = StartingBalances::Uniform)]
     pub balances: StartingBalances,
-    /// Factor on every amount
+    /// Multiplier for all amounts
     #[arg(long, value_name = "FACTOR", default_value_t = 1.0, value_parser = factor)]
     pub load: f64,
-    /// Per cent of the payments that only ever flow one way (the DAG share)
+    /// Percentage of one-directional payments (the DAG share)
     #[arg(long, value_name = "PERCENT", default_value_t = 5, value_parser = clap::value_parser!(u8).range(0..=100))]
     pub dag: u8,
     /// Only rows whose name contains one of these (separated by commas)
@@ -320,16 +320,16 @@ pub struct PayersOptions {
 /// What is asked in `bench b4`.
 #[derive(Clone, Debug, Args)]
 pub struct PathOptions {
-    /// Payments before it is asked [default: 4.76 a channel, 120,000 on the core of 2021]
+    /// Warm-up payments [default: 4.76 per channel, 120,000 on the core of 2021]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(100..=10_000_000))]
     pub payments: Option<u32>,
-    /// Random pairs of nodes that pay
+    /// Random pairs of sender and recipient
     #[arg(long, value_name = "N", default_value_t = 1_500, value_parser = clap::value_parser!(u32).range(10..=100_000))]
     pub pairs: u32,
-    /// Per cent of the payments that only ever flow one way (the DAG share)
+    /// Percentage of one-directional payments (the DAG share)
     #[arg(long, value_name = "PERCENT", default_value_t = 0, value_parser = clap::value_parser!(u8).range(0..=100))]
     pub dag: u8,
-    /// How balances are before the first payment
+    /// Distribution of balances before the first payment
     #[arg(long, value_enum, default_value_t = StartingBalances::Half)]
     pub start: StartingBalances,
     /// Model file instead of the shipped one
@@ -343,7 +343,7 @@ pub struct DemandOptions {
     /// Payments of a run; the second half is measured
     #[arg(long, value_name = "N", default_value_t = 200_000, value_parser = clap::value_parser!(u32).range(100..=10_000_000))]
     pub payments: u32,
-    /// Per cent of the payments that only ever flow one way (the DAG share)
+    /// Percentage of one-directional payments (the DAG share)
     #[arg(long, value_name = "PERCENT", default_value_t = 0, value_parser = clap::value_parser!(u8).range(0..=100))]
     pub dag: u8,
     /// Routes tried for a payment
@@ -392,16 +392,17 @@ pub struct BenchOptions {
 /// Options of `bench b5`.
 #[derive(Clone, Debug, Args)]
 pub struct ElectionOptions {
-    /// Members of the roster, separated by commas; above 256 only who leads how often is measured
+    /// Members of the roster, separated by commas; above 256 only the leader distribution is
+    /// measured
     #[arg(long, value_name = "N", value_delimiter = ',', default_value = "50", value_parser = RangedU64ValueParser::<usize>::new().range(4..=10_000))]
     pub nodes: Vec<usize>,
     /// Seeds measured, from 1 on
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=1_000))]
     pub seeds: u64,
-    /// Epochs of a living network, a seed
+    /// Simulated epochs per seed
     #[arg(long, value_name = "N", default_value_t = 200, value_parser = clap::value_parser!(u64).range(3..=1_000_000))]
     pub epochs: u64,
-    /// Real curves instead of keyed hashes (slow: to see what a step costs)
+    /// Use real curves instead of keyed hashes (slow; measures the cost of a step)
     #[arg(long)]
     pub curves: bool,
     /// Only rows whose name contains one of these (separated by commas)
@@ -421,7 +422,7 @@ pub struct OutputOptions {
     /// Write every figure as CSV
     #[arg(long, value_name = "FILE")]
     pub csv: Option<PathBuf>,
-    /// Write one self-contained page
+    /// Write a self-contained HTML report
     #[arg(long, value_name = "FILE")]
     pub html: Option<PathBuf>,
     /// Write the plots as SVG files

@@ -40,8 +40,8 @@ pub fn network(options: &NetworkOptions) -> Result<Graph, ClusterError> {
     };
     if graph.nodes.len() > MAX_AGENTS {
         let text = format!(
-            "the topology has {} nodes and each becomes a process; cut a piece with --nodes N (at \
-             most {MAX_AGENTS})",
+            "the topology has {} nodes and each becomes a process; select a subgraph with --nodes \
+             N (at most {MAX_AGENTS})",
             graph.nodes.len()
         );
         return Err(ClusterError::Usage(text));
@@ -74,7 +74,7 @@ fn piece(whole: &Graph, nodes: usize, seed: u64) -> Result<Graph, String> {
 pub fn plan(options: &RunOptions) -> Result<(RunPlan, SettingsReport), ClusterError> {
     let graph = network(&options.network)?;
     if options.knowing_arm && Backend::named(&options.network.backend)? == Backend::Ledger {
-        let text = "--knowing-arm: on the ledger the payers of every arm hear the summaries";
+        let text = "--knowing-arm: on the ledger, senders already use the summaries in every arm";
         return Err(ClusterError::Usage(text.to_owned()));
     }
     plan_on(options, graph)
@@ -158,7 +158,7 @@ pub(super) async fn run(options: &RunOptions, network: Network) -> Result<(), Cl
         if members.is_some() { Page::with_arms(&plan, &ARM_NAMES) } else { Page::new(&plan) };
     match super::browser::serve(&page).await {
         Ok(link) => eprintln!("watch it live: {link}"),
-        Err(error) => eprintln!("warning: this run has no page: {error}"),
+        Err(error) => eprintln!("warning: the dashboard is not available: {error}"),
     }
     let progress = Progress::standard().with_page(page.clone());
     progress.stage(&format!(
@@ -205,7 +205,7 @@ async fn conclude(
         print!("{}", shown.json()?);
     } else {
         println!("{}", shown.table());
-        println!("\n{} (for people), {} (for programs)", html.display(), json.display());
+        println!("\n{} (HTML), {} (JSON)", html.display(), json.display());
     }
     let lost_msat = report.audit.lost_msat;
     page.finish(&format!("finished, {lost_msat} msat lost; see {}", html.display())).await;

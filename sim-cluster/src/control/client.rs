@@ -31,7 +31,7 @@ pub enum ControlError {
     #[error("control socket: {0}")]
     Closed(String),
     /// No answer in time.
-    #[error("no answer to {op} within {limit_ms} ms")]
+    #[error("no response to {op} within {limit_ms} ms")]
     Timeout {
         /// The operation.
         op: String,
@@ -49,7 +49,7 @@ pub enum ControlError {
         message: String,
     },
     /// The answer is not what the contract says.
-    #[error("answer to {op} is malformed: {problem}")]
+    #[error("the response to {op} is malformed: {problem}")]
     Malformed {
         /// The operation.
         op: String,
@@ -120,7 +120,7 @@ impl Client {
         let (answer, answered) = oneshot::channel();
         self.register(id, answer)?;
         let exchange = async {
-            let gone = || ControlError::Closed(format!("the connection ended before {op}"));
+            let gone = || ControlError::Closed(format!("the connection closed before {op}"));
             self.queue.send(format!("{request}\n")).await.map_err(|_| gone())?;
             answered.await.map_err(|_| gone())
         };
@@ -142,7 +142,7 @@ impl Client {
                 map.insert(id, answer);
                 Ok(())
             }
-            None => Err(ControlError::Closed("the connection has ended".to_owned())),
+            None => Err(ControlError::Closed("the connection is closed".to_owned())),
         }
     }
 

@@ -42,8 +42,8 @@ fn parse(file: &str, text: &str) -> Result<Vec<u64>, InputError> {
     });
     let Some((index, column, rate)) = found else {
         let names: Vec<&str> = COLUMNS.iter().map(|(name, _)| *name).collect();
-        let problem = "the header has no column of amounts";
-        let fix = format!("name one of: {}", names.join(", "));
+        let problem = "the header has no amount column";
+        let fix = format!("name it one of: {}", names.join(", "));
         return Err(InputError::new(file, "line 1", problem, fix));
     };
     let mut amounts = Vec::new();
@@ -57,13 +57,8 @@ fn parse(file: &str, text: &str) -> Result<Vec<u64>, InputError> {
         let value = field.parse::<f64>().ok().filter(|value| value.is_finite() && *value >= 0.0);
         let Some(value) = value else {
             let field: String = field.chars().take(40).collect();
-            let problem = format!("{field:?} is no amount");
-            return Err(InputError::new(
-                file,
-                place(),
-                problem,
-                "write a number that is not negative",
-            ));
+            let problem = format!("{field:?} is not an amount");
+            return Err(InputError::new(file, place(), problem, "write a non-negative number"));
         };
         // Saturates at u64::MAX, far above any bound an amount must meet later.
         #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]

@@ -154,5 +154,5 @@ pub fn leadership(report: &Report) -> Result<String, DrawingError> {
         }
         area.present()?;
     }
-    Ok(inline(&svg, "Epochs led by each node, and what its capacity would suggest"))
+    Ok(inline(&svg, "Epochs led by each node, and its share of the capacity"))
 }

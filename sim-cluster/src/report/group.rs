@@ -119,8 +119,8 @@ impl GroupReport {
             (
                 "liquidity restored, sat",
                 each(|it| signed_sat(it.restored_msat)),
-                "how much less the members' channels lacked to half their capacity than in the \
-                 off arm, averaged over the run",
+                "reduction of the members' shortfall from half capacity, compared with the off arm \
+                 and averaged over the run",
             ),
             (
                 "rebalanced, sat",
@@ -185,8 +185,10 @@ impl GroupReport {
             column.set_cell_alignment(CellAlignment::Right);
         }
         format!(
-            "{table}\n\n{members} members among {nodes} nodes, {payments} payments per arm, \
-             {epochs} epochs, {wall_s:.0} s in all\n{checks} checks, {violations} failed",
+            "{table}\n\n\
+             {members} members among {nodes} nodes, {payments} payments per arm, {epochs} epochs, \
+             {wall_s:.0} s in total\n\
+             {checks} checks, {violations} failed",
             members = self.group.members.len(),
             nodes = report.topology.nodes,
             payments = number(report.arms.on.payments),

@@ -75,12 +75,12 @@ fn group_numbers(
     let members: Vec<String> = members.map(|node| escape(&node.alias)).collect();
     write!(
         page,
-        "<p>{nodes} LDK nodes ran a piece of a real Lightning graph with {channels} channels, \
+        "<p>{nodes} LDK nodes ran a subgraph of a real Lightning graph with {channels} channels, \
          {count} of them with an agent: {members}. The same {payments} payments were sent three \
          times from the same balances: with rebalancing off, with each member rebalancing alone, \
-         and with the members together in a group.</p>\
-         <table><thead><tr><th></th><th class=\"off\">off</th><th class=\"alone\">alone</th>\
-         <th class=\"on\">together</th><th class=\"wide\">what it is</th></tr></thead><tbody>",
+         and with the members together in a group.</p><table><thead><tr><th></th><th \
+         class=\"off\">off</th><th class=\"alone\">alone</th><th class=\"on\">together</th><th \
+         class=\"wide\">description</th></tr></thead><tbody>",
         nodes = report.topology.nodes,
         channels = report.topology.channels,
         count = members.len(),
@@ -108,7 +108,7 @@ fn verdict(page: &mut String, report: &Report) -> Result<(), DrawingError> {
     let (off, on) = (&report.arms.off, &report.arms.on);
     write!(
         page,
-        "<p>{nodes} agents, one process each, ran on a piece of a real Lightning graph with \
+        "<p>{nodes} agents, one process each, ran on a subgraph of a real Lightning graph with \
          {channels} channels. The same {payments} payments were sent twice over the same starting \
          balances: first with rebalancing off, then with it on.</p>",
         nodes = report.topology.nodes,
@@ -126,10 +126,10 @@ fn verdict(page: &mut String, report: &Report) -> Result<(), DrawingError> {
     };
     write!(
         page,
-        "<p class=\"verdict\"><span class=\"on\">{with} of the payments arrived with \
+        "<p class=\"verdict\"><span class=\"on\">{with} of the payments succeeded with \
          rebalancing, {with_once} at the first attempt</span>; <span class=\"off\">{without} and \
-         {without_once} without</span>. The imbalance went from \
-         {before} to {after} with it and to {after_off} without it (lower is better). {money}.</p>",
+         {without_once} without</span>. The imbalance went from {before} to {after} with it and to \
+         {after_off} without it (lower is better). {money}.</p>",
         with = percent(on.success_ratio),
         without = percent(off.success_ratio),
         with_once = percent(on.at_once_ratio),
@@ -146,9 +146,10 @@ fn gain(page: &mut String, report: &Report, gain: &GainReport) -> Result<(), Dra
     let how = if gain.knowing_arm.is_some() { "measured" } else { "computed" };
     write!(
         page,
-        "<p>Payers who knew every balance would have delivered {}, with or without cycles. Of the \
-         difference between the arms, knowing made {knowing:+.1} points ({how}) and rebalancing \
-         {rebalancing:+.1}. Drained channels at the end: {} with rebalancing, {} without.</p>",
+        "<p>Senders with full knowledge of balances would have delivered {}, with or without \
+         cycles. Of the difference between the arms, balance information accounts for \
+         {knowing:+.1} points ({how}) and rebalancing for {rebalancing:+.1}. Drained channels at \
+         the end: {} with rebalancing, {} without.</p>",
         percent(gain.ideal_ratio),
         gain.drained_on,
         gain.drained_off,
@@ -157,9 +158,9 @@ fn gain(page: &mut String, report: &Report, gain: &GainReport) -> Result<(), Dra
     if let Some(swaps) = swaps.filter(|swaps| swaps.fees_sat > 0) {
         write!(
             page,
-            "<p>What cycles cannot bring, members bought from each other for coins on the chain: \
-             {} swaps moved {} sat and drew {} sat from wallets. Miners got {} sat for them; all \
-             forwarding in that arm earned {} sat.</p>",
+            "<p>Where cycles could not help, members bought local balance from each other with \
+             on-chain funds: {} swaps moved {} sat and drew {} sat from wallets. On-chain fees \
+             were {} sat; all forwarding in that arm earned {} sat.</p>",
             swaps.done,
             number(swaps.moved_sat),
             number(swaps.drawn_sat),
@@ -173,8 +174,8 @@ fn gain(page: &mut String, report: &Report, gain: &GainReport) -> Result<(), Dra
 fn numbers(page: &mut String, report: &Report) -> Result<(), DrawingError> {
     let (off, on) = (&report.arms.off, &report.arms.on);
     page.push_str(
-        "<h2>The comparison</h2><table><thead><tr><th></th><th class=\"off\">off</th>\
-         <th class=\"on\">on</th><th class=\"wide\">what it is</th></tr></thead><tbody>",
+        "<h2>The comparison</h2><table><thead><tr><th></th><th class=\"off\">off</th><th \
+         class=\"on\">on</th><th class=\"wide\">description</th></tr></thead><tbody>",
     );
     let arm = |get: fn(&ArmReport) -> String| (get(off), get(on));
     for (name, (off, on), meaning) in [
@@ -192,9 +193,9 @@ fn numbers(page: &mut String, report: &Report) -> Result<(), DrawingError> {
         (
             "failed attempts",
             arm(|a| number(a.failed_attempts)),
-            "routes and parts that a channel on the way refused; lower is better",
+            "routes and parts that failed at a hop; lower is better",
         ),
-        ("price, ppm", arm(ppm), "fees paid for a million delivered; lower is better"),
+        ("price, ppm", arm(ppm), "fees paid per million delivered; lower is better"),
         (
             "as payers expected",
             arm(|a| percent(a.expected_ratio)),
@@ -204,9 +205,9 @@ fn numbers(page: &mut String, report: &Report) -> Result<(), DrawingError> {
         (
             "volume share",
             arm(|a| share(a.volume_msat, a.demand_msat)),
-            "delivered / asked for; large payments weigh more",
+            "delivered / requested; large payments weigh more",
         ),
-        ("fees paid, sat", arm(|a| sat(a.fees_msat)), "what payers paid to the nodes on the way"),
+        ("fees paid, sat", arm(|a| sat(a.fees_msat)), "routing fees paid by senders"),
         (
             "imbalance before",
             arm(|a| gini(a.imbalance_before)),
@@ -250,7 +251,8 @@ fn working(report: &Report) -> Vec<(&'static str, String, &'static str)> {
         (
             "epochs with a leader / without",
             format!("{} / {}", elections.certified, elections.skipped),
-            "every epoch the agents elect a leader by a verifiable lottery; an epoch without one only waits for the next",
+            "the agents elect each epoch's leader by a verifiable lottery; an epoch without one \
+             has no cycles",
         ),
         (
             "election, median / 99 %, ms",
@@ -261,22 +263,22 @@ fn working(report: &Report) -> Vec<(&'static str, String, &'static str)> {
         (
             "cycles committed",
             number(cycles.committed),
-            "all hops settled: money moved around the circle, nobody's total changed but for agreed fees",
+            "all hops settled; each member's total changed only by the agreed fees",
         ),
         (
             "cycles rolled back / refused",
             format!("{} / {}", cycles.rolled_back, cycles.refused),
-            "undone to the last msat / declined by a member before anything moved",
+            "fully reverted / declined by a member before anything moved",
         ),
         (
             "refused because",
             reasons(&cycles.refusals),
-            "what members said who declined, by name, and how often",
+            "the members' reasons for declining, with counts",
         ),
         (
             "commit, median / 99 %, ms",
             format!("{} / {}", dash(cycles.commit_p50_ms), dash(cycles.commit_p99_ms)),
-            "from a cycle's start until its last lock was gone",
+            "from a cycle's start until its last HTLC resolved",
         ),
         (
             "moved by cycles, sat",
@@ -371,11 +373,11 @@ fn networks(page: &mut String, report: &Report) -> Result<(), DrawingError> {
 fn leaders(page: &mut String, report: &Report) -> Result<(), DrawingError> {
     write!(
         page,
-        "<h2>Who led</h2><figure>{}<figcaption>Epochs led by each node with rebalancing on. The \
+        "<h2>Leaders</h2><figure>{}<figcaption>Epochs led by each node with rebalancing on. The \
          mark is what the node's share of all channel capacity would give in a lottery without \
-         rotation; a node that has just led pauses, so large nodes lead less often than their \
-         mark. A leader proposes; every member checks; it can waste an epoch, never move \
-         money.</figcaption></figure>",
+         rotation; a node that has just led has a cooldown, so large nodes lead less often than \
+         their mark. Every member checks the leader's plan, so a leader can waste an epoch but \
+         cannot move funds.</figcaption></figure>",
         leadership(report)?
     )?;
     Ok(())
@@ -386,7 +388,7 @@ fn settings(page: &mut String, report: &Report) -> Result<(), DrawingError> {
     let name = |value: serde_json::Result<serde_json::Value>| {
         value.ok().and_then(|v| v.as_str().map(str::to_owned)).unwrap_or_default()
     };
-    page.push_str("<h2>How it was set up</h2><table><tbody>");
+    page.push_str("<h2>Setup</h2><table><tbody>");
     for (key, value) in [
         ("network", report.topology.source.clone()),
         ("capacity", format!("{} sat", sat(report.topology.capacity_msat))),
@@ -405,7 +407,7 @@ fn settings(page: &mut String, report: &Report) -> Result<(), DrawingError> {
         (
             "payments",
             format!(
-                "{} a second for {} s per arm, up to {} route(s) each",
+                "{} per second for {} s per arm, up to {} route(s) each",
                 set.payments_per_second, set.duration_s, set.attempts
             ),
         ),

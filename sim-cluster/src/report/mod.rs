@@ -62,7 +62,7 @@ impl Shown<'_> {
     pub(crate) fn write_page(self, directory: &Path) -> Result<PathBuf, ClusterError> {
         let html = directory.join(HTML_NAME);
         let page = html::page_with(self.report, self.group);
-        let page = page.map_err(|e| ClusterError::Failed(format!("drawing: {e}")))?;
+        let page = page.map_err(|e| ClusterError::Failed(format!("cannot draw a figure: {e}")))?;
         std::fs::write(&html, page).map_err(|e| ClusterError::io("write", &html, &e))?;
         Ok(html)
     }
@@ -72,7 +72,7 @@ impl Shown<'_> {
             Some(group) => group.merged(self.report).map(|value| format!("{value:#}")),
             None => serde_json::to_string_pretty(self.report),
         };
-        Ok(text.map_err(|e| ClusterError::Failed(format!("writing the report: {e}")))? + "\n")
+        Ok(text.map_err(|e| ClusterError::Failed(format!("cannot write the report: {e}")))? + "\n")
     }
 
     pub(crate) fn table(self) -> String {

@@ -60,14 +60,14 @@ fn gain_rows(report: &Report) -> Vec<[String; 3]> {
     let row = |name: &str, off: String, on: String| [name.to_owned(), off, on];
     let mut rows = vec![
         row("channels drained after", number(gain.drained_off), number(gain.drained_on)),
-        row("success if payers knew everything", percent(gain.ideal_ratio), String::new()),
+        row("success with known balances", percent(gain.ideal_ratio), String::new()),
     ];
     if let Some(arm) = &gain.knowing_arm {
         rows.push(row("success with summaries alone", percent(arm.success_ratio), String::new()));
         rows.push(row("failed attempts with them", number(arm.failed_attempts), String::new()));
     }
     let points = format!("{knowing:+.1} / {rebalancing:+.1}");
-    rows.push(row("points by knowing / rebalancing", String::new(), points));
+    rows.push(row("points by hints / rebalancing", String::new(), points));
     rows
 }
 
@@ -113,12 +113,12 @@ fn run_rows(report: &Report) -> Vec<[String; 3]> {
             row("swaps done / rolled back", pair(number(swaps.done), number(swaps.rolled_back))),
             row("moved by swaps, sat", number(swaps.moved_sat)),
             row("drawn from wallets, sat", number(swaps.drawn_sat)),
-            row("paid to miners for swaps, sat", number(swaps.fees_sat)),
+            row("on-chain fees of swaps, sat", number(swaps.fees_sat)),
             row("Lightning: channels open after, s", format!("{:.1}", lightning.opened_s)),
             row("Lightning: memory per node, MiB", rounded(lightning.memory_mib_per_node)),
             row("fees between nodes, both arms, msat", number(lightning.fees_msat)),
-            row("fees on the chain, both arms, sat", number(lightning.chain_fees_sat)),
-            row("channels closed by force", number(lightning.forced_closes)),
+            row("on-chain fees, both arms, sat", number(lightning.chain_fees_sat)),
+            row("channels force-closed", number(lightning.forced_closes)),
         ]);
     }
     rows

@@ -220,7 +220,7 @@ async fn until(
             return Ok(());
         }
         if Instant::now() > deadline || matches!(state.outgoing, Outgoing::Failed { .. }) {
-            return Err(wrong(format!("a leg stands at {state:?}")));
+            return Err(wrong(format!("a leg is in state {state:?}")));
         }
         let told = async {
             loop {

@@ -18,7 +18,7 @@ pub const COLUMNS: [Column; 4] = [
 
 /// What is drawn: metric and title.
 pub const PLOTS: [(&str, &str); 2] =
-    [("fortune", "Final fortune, from 2,000"), ("success", "Share of payments that pass")];
+    [("fortune", "Final fortune, from 2,000"), ("success", "Share of payments that succeed")];
 
 /// Measures every method on `seeds` tapes; `words` choose rows by parts of their names.
 ///
@@ -53,7 +53,7 @@ fn report(seeds: u64, rows: Vec<debal_train::Row>, words: &[String]) -> Result<R
         })
         .collect();
     if rows.is_empty() {
-        return Err(BenchError::Usage(format!("no method is called {}", words.join(" or "))));
+        return Err(BenchError::Usage(format!("no method is named {}", words.join(" or "))));
     }
     Ok(Report {
         experiment: "b3".to_owned(),

@@ -17,19 +17,19 @@ pub enum BenchError {
     #[error("{0}")]
     Usage(String),
     /// The exact solver refused the problem.
-    #[error("the exact optimum: {0}")]
+    #[error("cannot compute the exact optimum: {0}")]
     Optimum(#[from] CirculationError),
     /// The exact solver's answer is not proven.
-    #[error("the certificate of the optimum: {0}")]
+    #[error("invalid certificate of the optimum: {0}")]
     Certificate(#[from] CertificateError),
     /// The price rounds refused the problem.
-    #[error("the price rounds: {0}")]
+    #[error("the price rounds failed: {0}")]
     Prices(#[from] PriceError),
     /// What the rounds came to could not be settled.
-    #[error("settling: {0}")]
+    #[error("settlement failed: {0}")]
     Settle(#[from] SettleError),
     /// Cutting cycles failed.
-    #[error("cutting cycles: {0}")]
+    #[error("cycle decomposition failed: {0}")]
     Cycles(#[from] CycleError),
     /// A method moved what it must not.
     #[error("{method} broke a rule: {rule}")]
@@ -40,7 +40,7 @@ pub enum BenchError {
         rule: String,
     },
     /// A plot or a file could not be written.
-    #[error("writing: {0}")]
+    #[error("cannot write the output: {0}")]
     Write(String),
 }
 

@@ -167,7 +167,7 @@ pub fn named(
         all.retain(|method| words.iter().any(|word| method.name().contains(word.as_str())));
     }
     if all.is_empty() {
-        return Err(BenchError::Usage(format!("no method is called like {}", words.join(", "))));
+        return Err(BenchError::Usage(format!("no method matches {}", words.join(", "))));
     }
     Ok(all)
 }

@@ -81,7 +81,7 @@ pub trait Method: Send + Sync {
 pub fn check(method: &dyn Method, state: &State, outcome: &Outcome) -> Result<(), BenchError> {
     let broken = |rule: String| BenchError::Broken { method: method.name(), rule };
     if outcome.held_msat.len() != state.channels.len() {
-        return Err(broken(format!("{} balances answered", outcome.held_msat.len())));
+        return Err(broken(format!("returned {} balances", outcome.held_msat.len())));
     }
     let mut gained = vec![0i128; state.nodes as usize];
     for (index, (channel, &after)) in state.channels.iter().zip(&outcome.held_msat).enumerate() {

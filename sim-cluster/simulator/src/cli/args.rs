@@ -3,16 +3,15 @@
 //! Unknown words must never be ignored.
 
 /// What `--help` prints.
-pub const HELP: &str = "\
-simulate: the protocol core under virtual time, faults and an observer
+pub const HELP: &str = "simulate: the protocol core under virtual time, faults and an observer
 
   --seeds N        seeds to run (default 50)
   --from S         first seed (default 0)
   --nodes N        fix the number of members, 3 to 8
-  --threads T      seeds run at once (default: one per core); changes no result
-  --repeat FILE    run one .scn file and draw its failure
-  --story          with --repeat: draw everything that happened, not only its end
-  --mutant NAME    plant one bug, or `all`, and hunt it for 500 seeds
+  --threads T      parallel seeds (default: one per core); results do not depend on it
+  --repeat FILE    run one .scn file and show its failure
+  --story          with --repeat: show all events, not only the last ones
+  --mutant NAME    inject one bug, or `all`, and search 500 seeds for it
   --crash-points   run the exhaustive crash-point suite for rings of 2 to 4
   --settlement S   how cycles move money: ledger (default); htlc, over model Lightning nodes;
                    forwarded, as in a group, with dishonest members
@@ -23,7 +22,7 @@ simulate: the protocol core under virtual time, faults and an observer
   --marks          print every coverage mark
   --json           print the result as JSON
 
-exit codes: 0 all held, 1 something did not, 2 usage, 3 unreadable file";
+exit codes: 0 all checks passed, 1 a check failed, 2 usage, 3 unreadable file";
 
 /// What was asked for.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -110,7 +109,11 @@ pub fn parse(words: impl IntoIterator<Item = String>) -> Result<Args, String> {
                 args.lightning = match value()?.as_str() {
                     "ledger" => false,
                     "htlc" => true,
-                    other => return Err(format!("--settlement is ledger or htlc, not {other:?}")),
+                    other => {
+                        return Err(format!(
+                            "--settlement must be ledger, htlc or forwarded, not {other:?}"
+                        ));
+                    }
                 }
             }
             "--marks" => args.marks = true,
@@ -149,7 +152,7 @@ mod tests {
         assert_eq!(read("--seed 1"), Err("unknown option --seed".into()));
         assert_eq!(read("--nodes 9"), Err("--nodes must be 3 to 8, not 9".into()));
         assert_eq!(read("--threads 0"), Err("--threads must be 1 to 256, not 0".into()));
-        let wanted = "--settlement is ledger or htlc, not \"lnd\"";
+        let wanted = "--settlement must be ledger, htlc or forwarded, not \"lnd\"";
         assert_eq!(read("--settlement lnd"), Err(wanted.into()));
         assert_eq!(read("--repeat"), Err("--repeat needs a value".into()));
     }

@@ -200,7 +200,7 @@ fn hunt_mutants(name: &str, args: &Args) -> ExitCode {
         all.iter().filter(|(known, _, _)| name == "all" || *known == name).collect();
     if chosen.is_empty() {
         let known: Vec<&str> = all.iter().map(|(known, _, _)| *known).collect();
-        eprintln!("simulate: no bug {name:?}; there are: all {}", known.join(" "));
+        eprintln!("simulate: unknown bug {name:?}; choose from: all {}", known.join(" "));
         return ExitCode::from(USAGE);
     }
     let mut missed = 0;

@@ -121,7 +121,7 @@ fn hunt_mutants<M: Copy>(suite: &Suite<M>, name: &str, args: &Args) -> ExitCode 
     let chosen: Vec<_> = suite.mutants.iter().filter(|it| name == "all" || it.0 == name).collect();
     if chosen.is_empty() {
         let known = suite.mutants.iter().map(|(known, _)| *known).collect::<Vec<_>>().join(" ");
-        eprintln!("simulate: no bug {name:?}; there are: all {known}");
+        eprintln!("simulate: unknown bug {name:?}; choose from: all {known}");
         return ExitCode::from(USAGE);
     }
     if !suite.planted {

@@ -81,7 +81,7 @@ pub const COLUMNS: [Column; 7] = [
 
 /// The plots: metric and title.
 pub const PLOTS: [(&str, &str); 2] = [
-    ("success", "Payments that arrive, second half"),
+    ("success", "Payments delivered, second half"),
     ("moved_sat", "Moved by rebalancing, sat over all hops"),
 ];
 

@@ -71,8 +71,8 @@ pub const COLUMNS: [Column; 8] = [
 
 /// The plots: metric and title.
 pub const PLOTS: [(&str, &str); 4] = [
-    ("success_50k", "First attempts of 50,000 sat that arrive"),
-    ("success_200k", "First attempts of 200,000 sat that arrive"),
+    ("success_50k", "First attempts of 50,000 sat that succeed"),
+    ("success_200k", "First attempts of 200,000 sat that succeed"),
     ("auc_50k", "Ranking of arcs, 50,000 sat (AUC)"),
     ("auc_200k", "Ranking of arcs, 200,000 sat (AUC)"),
 ];
@@ -87,7 +87,7 @@ pub fn rows(words: &[String]) -> Result<Vec<Knows>, BenchError> {
         all.retain(|knows| words.iter().any(|word| knows.name().contains(word.as_str())));
     }
     if all.is_empty() {
-        return Err(BenchError::Usage(format!("no row is called like {}", words.join(", "))));
+        return Err(BenchError::Usage(format!("no row matches {}", words.join(", "))));
     }
     Ok(all)
 }
@@ -240,7 +240,7 @@ pub fn run(
     watch: &mut dyn FnMut(&str),
 ) -> Result<Report, BenchError> {
     let read = |bytes: &[u8]| match Scorer::from_bytes(bytes) {
-        Scorer::Prior { why } => Err(BenchError::Usage(format!("the model: {why}"))),
+        Scorer::Prior { why } => Err(BenchError::Usage(format!("invalid model: {why}"))),
         scorer => Ok(scorer),
     };
     let model = match &options.model {

@@ -36,7 +36,7 @@ impl Members {
     /// # Errors
     /// Keys that the curves refuse (none exists).
     pub fn new(weights: Vec<u64>, seed: u64, curves: bool) -> Result<Self, BenchError> {
-        let failed = |e: VrfError| BenchError::Usage(format!("a key: {e}"));
+        let failed = |e: VrfError| BenchError::Usage(format!("cannot create a key: {e}"));
         let suites = (0..weights.len()).map(|index| suite_of(seed, index, curves).map_err(failed));
         Ok(Self { suites: suites.collect::<Result<_, _>>()?, weights })
     }

@@ -110,7 +110,9 @@ pub fn run(options: &Options, watch: &mut dyn FnMut(&str)) -> Result<Vec<Part>, 
     let mut parts = Vec::new();
     for &count in &options.members {
         if count < 4 {
-            return Err(BenchError::Usage(format!("{count} members: an election has 4 or more")));
+            return Err(BenchError::Usage(format!(
+                "{count} members: an election needs at least 4"
+            )));
         }
         let graph = format!("{count} members");
         let mut part = |state: &str, rows: Vec<Row>, columns, plots| {
@@ -130,7 +132,7 @@ pub fn run(options: &Options, watch: &mut dyn FnMut(&str)) -> Result<Vec<Part>, 
         }
     }
     if parts.is_empty() {
-        return Err(BenchError::Usage(format!("no row is called {}", options.words.join(" or "))));
+        return Err(BenchError::Usage(format!("no row is named {}", options.words.join(" or "))));
     }
     Ok(parts)
 }

@@ -31,7 +31,9 @@ pub fn train(given: &Train, command: &str, err: &mut dyn Write) -> Result<Shown,
         _ => State::new(given.seed, given.local),
     };
     if state.local != given.local {
-        return Err(Error::Usage("the checkpoint is of the other kind of --local".to_owned()));
+        return Err(Error::Usage(
+            "the checkpoint was created with a different --local setting".to_owned(),
+        ));
     }
     let mut effort = match given.profile {
         Profile::Full => FULL,

@@ -5,7 +5,7 @@
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use std::path::PathBuf;
 
-/// Train, evaluate and export what a node has learned.
+/// Train, evaluate and export the models.
 #[derive(Debug, Parser)]
 #[command(name = "debal learn", version, max_term_width = 100)]
 #[command(after_help = "Exit codes: 0 done, 1 failed, 2 wrong usage, 3 invalid input.")]
@@ -21,13 +21,13 @@ pub struct Line {
 /// The commands.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Train a model; stops when nothing gets better.
+    /// Train a model until it stops improving.
     Train(Train),
-    /// Compare a model with every baseline on what it was not trained on.
+    /// Compare a model with every baseline on held-out data.
     Evaluate(Evaluate),
-    /// Write the best model of a checkpoint.
+    /// Export the best model of a checkpoint.
     Export {
-        /// Checkpoint of a training.
+        /// The training checkpoint.
         #[arg(long, value_name = "FILE")]
         checkpoint: PathBuf,
         /// Model file to write.
@@ -49,16 +49,16 @@ pub enum What {
     Balances,
     /// Learned price rounds.
     Rounds,
-    /// When and how much liquidity a channel of a Lightning node asks for.
+    /// When a channel of a Lightning node requests liquidity, and how much.
     Needs,
 }
 
 /// How long it may take.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Profile {
-    /// As shipped models are made: under 15 minutes on two cores.
+    /// As for the shipped models: under 15 minutes on two cores.
     Full,
-    /// Two minutes or less: shows that the loop learns.
+    /// A smoke test of two minutes or less.
     Ci,
 }
 
@@ -68,13 +68,13 @@ pub struct Train {
     /// What to train.
     #[arg(long, value_enum)]
     pub what: What,
-    /// Seed of everything.
+    /// Random seed.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
     /// How long it may take.
     #[arg(long, value_enum, default_value = "full")]
     pub profile: Profile,
-    /// Most generations (for `arcs` and `balances`, steps), instead of the profile's.
+    /// Maximum generations (for `arcs` and `balances`, steps), instead of the profile's.
     #[arg(long, value_name = "N")]
     pub generations: Option<usize>,
     /// Rounds of the schedule (`--what rounds`).
@@ -83,13 +83,13 @@ pub struct Train {
     /// For `arcs`: no messages between channels, the ablation of B4.
     #[arg(long)]
     pub local: bool,
-    /// Model file to write; a .toml of the same name says how it was made.
+    /// Model file to write; a .toml of the same name records how it was trained.
     #[arg(long, value_name = "FILE")]
     pub out: PathBuf,
-    /// Where the search is kept after every check.
+    /// Checkpoint file, written after every validation.
     #[arg(long, value_name = "FILE")]
     pub checkpoint: Option<PathBuf>,
-    /// Go on from the checkpoint.
+    /// Resume from the checkpoint.
     #[arg(long, requires = "checkpoint")]
     pub resume: bool,
 }
@@ -100,10 +100,10 @@ pub struct Evaluate {
     /// What to evaluate.
     #[arg(long, value_enum)]
     pub what: What,
-    /// Model file; the one built in if none is given.
+    /// Model file [default: the built-in model].
     #[arg(long, value_name = "FILE")]
     pub model: Option<PathBuf>,
-    /// Samples of every metric.
+    /// Samples per metric.
     #[arg(long, default_value_t = 10)]
     pub seeds: usize,
     /// Recorded forwards to forecast, too (`unix_ms,chan_in,chan_out,in_msat,out_msat`).

@@ -96,7 +96,7 @@ pub fn read_arcs(path: &Path) -> Result<training::State, Error> {
     let read: ArcsCheckpoint =
         serde_json::from_slice(&bytes).map_err(|error| wrong(error.to_string()))?;
     if read.kind != Kind::Arcs.name() || !read.training.is_whole() {
-        return Err(wrong("no whole training of arcs".to_owned()));
+        return Err(wrong("not a complete checkpoint of --what arcs".to_owned()));
     }
     Ok(read.training)
 }
@@ -118,9 +118,9 @@ pub fn read_any_checkpoint(path: &Path) -> Result<(Kind, State), Error> {
     let read: Checkpoint =
         serde_json::from_slice(&bytes).map_err(|error| wrong(error.to_string()))?;
     let kind = Kind::ALL.into_iter().find(|kind| kind.name() == read.kind);
-    let kind = kind.ok_or_else(|| wrong(format!("a search for {}", read.kind)))?;
+    let kind = kind.ok_or_else(|| wrong(format!("this is a checkpoint of {}", read.kind)))?;
     if !read.state.is_whole() {
-        return Err(wrong("its parts are of different sizes".to_owned()));
+        return Err(wrong("its parts have inconsistent sizes".to_owned()));
     }
     Ok((kind, read.state))
 }
@@ -129,7 +129,8 @@ pub fn read_any_checkpoint(path: &Path) -> Result<(Kind, State), Error> {
 pub fn read_checkpoint(path: &Path, kind: Kind, width: usize) -> Result<State, Error> {
     let (found, state) = read_any_checkpoint(path)?;
     if found != kind || state.mean.len() != width {
-        let why = format!("a search for {} with {} values", found.name(), state.mean.len());
+        let why =
+            format!("this is a checkpoint of {} with {} values", found.name(), state.mean.len());
         return Err(Error::Content { path: path.display().to_string(), why });
     }
     Ok(state)
@@ -145,12 +146,13 @@ pub fn model(kind: Kind, state: &State) -> Result<ModelFile, Error> {
         Kind::Policy => &node::training::SIZES,
         Kind::Forecast => &ttd::training::SIZES,
         Kind::Rounds => {
-            let tensors = rounds::tensors(&state.best)
-                .ok_or_else(|| Error::Usage("no schedule has so many numbers".to_owned()))?;
+            let tensors = rounds::tensors(&state.best).ok_or_else(|| {
+                Error::Usage("the checkpoint's size matches no schedule".to_owned())
+            })?;
             return Ok(ModelFile { kind, name, version: 1, tensors });
         }
         Kind::Arcs => {
-            return Err(Error::Usage(format!("{} has no search here", kind.name())));
+            return Err(Error::Usage(format!("{} has no checkpoint of this kind", kind.name())));
         }
     };
     let net =

@@ -32,7 +32,7 @@ fn a_stopped_training_resumed_is_the_same_training() {
     let wrong = format!("train --what policy --out {exported} --checkpoint {kept} --resume");
     let (code, _, err) = learn(&wrong);
     assert_eq!(code, 3);
-    assert!(err.contains("a search for forecast"), "{err}");
+    assert!(err.contains("a checkpoint of forecast"), "{err}");
 }
 
 #[test]

@@ -121,8 +121,9 @@ pub fn train(
     watch: &mut Watch<'_>,
     save: &mut dyn FnMut(&State) -> Result<(), Error>,
 ) -> Result<State, Error> {
-    let rounds = rounds_of(state.mean.len())
-        .ok_or_else(|| Error::Usage("the search is for no number of rounds".to_owned()))?;
+    let rounds = rounds_of(state.mean.len()).ok_or_else(|| {
+        Error::Usage("the checkpoint's size matches no number of rounds".to_owned())
+    })?;
     watch(&Progress { stage: "graphs", done: 0, total: effort.cases, note: String::new() });
     let train = drawn(effort.cases, effort.nodes, TRAIN_SEEDS + 1_000 * state.seed)?;
     let checks = drawn(effort.checks, effort.nodes, CHECK_SEEDS + 1_000 * state.seed)?;

@@ -39,7 +39,7 @@ pub fn read(path: &Path) -> Result<Paths, Error> {
     }
     parse(&text).ok_or_else(|| Error::Content {
         path: name,
-        why: "not lines of unix_ms,chan_in,chan_out,in_msat,out_msat in time order".to_owned(),
+        why: "expected lines of unix_ms,chan_in,chan_out,in_msat,out_msat in time order".to_owned(),
     })
 }
 

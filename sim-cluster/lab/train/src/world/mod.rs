@@ -70,7 +70,7 @@ impl State {
             channels.push(Channel { ends, capacity_msat, held_msat });
         }
         if channels.is_empty() {
-            let text = "the graph has no channel that is enabled both ways";
+            let text = "the graph has no channel that is enabled in both directions";
             return Err(WorldError::Usage(text.to_owned()));
         }
         Ok(Self { nodes, channels })

@@ -28,7 +28,7 @@ pub fn regime(source: &GraphSource, seed: u64) -> Result<State, WorldError> {
     let whole = State::draw(&source.graph(seed)?, StartingBalances::Half, seed)?;
     let state = core(&whole, CORE, MOST_MSAT, seed);
     if state.nodes < 3 {
-        return Err(WorldError::Usage(format!("no node has {CORE} channels to such nodes")));
+        return Err(WorldError::Usage(format!("the graph has no {CORE}-core of at least 3 nodes")));
     }
     Ok(state)
 }

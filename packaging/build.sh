@@ -1,14 +1,14 @@
 #!/bin/sh
-# Builds what people install, a Debian package and a tarball for each target:
+# Builds a Debian package and a tarball for each target:
 #
 #   packaging/build.sh                                # static programs for x86-64 and arm64
 #   packaging/build.sh aarch64-unknown-linux-musl     # only this one
 #   packaging/build.sh host                           # for this machine's system, not static
 #
-# They lie in target/packages. `host` needs Rust, a C compiler and dpkg-deb. A static target also needs
+# The output is in target/packages. `host` needs Rust, a C compiler and dpkg-deb. A static target also needs
 # its standard library (rustup target add TARGET) and a C compiler for musl: Debian's musl-tools for this
-# machine's own kind of processor; for the other kind, or for both, cargo-zigbuild with ziglang
-# (cargo install --locked cargo-zigbuild; pip install ziglang). What is missing is said before anything
+# machine's own architecture; for the other one, or for both, cargo-zigbuild with ziglang
+# (cargo install --locked cargo-zigbuild; pip install ziglang). Missing tools are reported before anything
 # is built.
 set -eu
 cd "$(dirname "$0")/.."
@@ -119,12 +119,12 @@ for target in "$@"; do
   $(builder "$target") --release --locked -p debal -p debal-hold
   program=$(programs "$target")/debal
   bytes=$(stat -c %s "$program")
-  say "$target: debal has $bytes bytes"
-  [ "$bytes" -lt "$SIZE_MAX_BYTES" ] || { say "that is over $SIZE_MAX_BYTES"; exit 1; }
+  say "$target: debal is $bytes bytes"
+  [ "$bytes" -lt "$SIZE_MAX_BYTES" ] || { say "that exceeds the limit of $SIZE_MAX_BYTES bytes"; exit 1; }
   # Manual and completions are the same for all: the first that runs here writes them.
   if [ -z "$speaker" ] && "$program" --version >/dev/null 2>&1; then speaker=$program; fi
 done
-[ -n "$speaker" ] || { say "none of these runs on $machine, so none can write the manual; add host"; exit 1; }
+[ -n "$speaker" ] || { say "cannot generate the manual: no target runs on $machine; add the target host"; exit 1; }
 mkdir "$work/texts"
 "$speaker" manual --out "$work/texts/man" >/dev/null
 "$speaker" completions bash > "$work/texts/debal.bash"

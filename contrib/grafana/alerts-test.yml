@@ -25,8 +25,8 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: debal, instance: a }
             exp_annotations:
-              summary: "a: the agent does not answer"
-              description: "While payments are in flight an agent that stays away too long can lose their amounts. Start it again; `debal status` names the block by which it must be back."
+              summary: "a: the agent is not responding"
+              description: "An agent that is offline for too long can lose its in-flight HTLCs. Restart it; `debal status` shows the block by which it must be online."
       - eval_time: 150m
         alertname: DebalNoLeader
         exp_alerts:

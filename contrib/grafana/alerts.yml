@@ -11,27 +11,27 @@ groups:
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }}: the agent does not answer"
-          description: "While payments are in flight an agent that stays away too long can lose their amounts. Start it again; `debal status` names the block by which it must be back."
+          summary: "{{ $labels.instance }}: the agent is not responding"
+          description: "An agent that is offline for too long can lose its in-flight HTLCs. Restart it; `debal status` shows the block by which it must be online."
       - alert: DebalHtlcOld
         expr: debal_htlc_oldest_age_seconds > 6 * 3600
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.instance }}: an HTLC has been open for {{ $value | humanizeDuration }}"
-          description: "It should have been resolved within minutes. Keep agent and node running, and see `debal status`."
+          description: "It should have been resolved within minutes. Keep the agent and the node running, and see `debal status`."
       - alert: DebalSwapNotSwept
         expr: debal_swaps_at_risk_sat > 0
         for: 24h
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }}: coins of swaps have waited a day for their sweep; see `debal status`"
+          summary: "{{ $labels.instance }}: swap funds have not been swept for a day; see `debal status`"
       - alert: DebalNodeAway
         expr: debal_backend_up == 0
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.instance }}: the {{ $labels.kind }} node does not answer its agent"
+          summary: "{{ $labels.instance }}: the {{ $labels.kind }} node is not responding to its agent"
       - alert: DebalAlone
         expr: debal_gossip_peers == 0
         for: 15m
@@ -49,7 +49,7 @@ groups:
         for: 10m
         labels: { severity: info }
         annotations:
-          summary: "{{ $labels.instance }}: today's budget for rebalancing is spent"
+          summary: "{{ $labels.instance }}: the daily rebalancing budget is used up"
       - alert: DebalFeesStuck
         expr: debal_fees_last_pass_age_seconds > 2 * 3600 unless debal_fees_last_pass_age_seconds < 2 * debal_fees_interval_seconds
         for: 5m
@@ -61,4 +61,4 @@ groups:
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }}: the rules for {{ $value }} channels are in error; `debal fees lint` says why"
+          summary: "{{ $labels.instance }}: the rules for {{ $value }} channels have errors; run `debal fees lint`"

@@ -51,12 +51,14 @@ function plan(why) {
   if (why?.want === "send") return why.send_msat ? `Rebalance up to ${sat(why.send_msat)} out` : "Has surplus local balance";
   if (why?.want !== "nothing") return "";
   if (why.reason && !["none", "paused"].includes(why.blocked_by)) return why.explanation[0].toUpperCase() + why.explanation.slice(1);
+  if (why.reason === "no_demand") return "Too little demand to pay for a rebalance";
   return why.send_msat ? `Source for up to ${sat(why.send_msat)}` : "No rebalance needed";
 }
 
 function standing(channel) {
   if (channel.frozen) return "frozen";
-  return channel.peer_up === false ? "offline" : "";
+  if (channel.peer_up !== false) return "";
+  return channel.active ? "agent offline" : "offline";
 }
 
 function show(row, channel) {

@@ -70,6 +70,15 @@ impl Names {
             Some((channel["peer"].as_str()?.to_owned(), name)).filter(|(_, name)| !name.is_empty())
         });
         let mut names: BTreeMap<String, String> = known.collect();
+        for member in status["group"]["members"].as_array().into_iter().flatten() {
+            let alias = member["alias"].as_str().map(plain).unwrap_or_default();
+            let name = if member["me"] == true { "this node".to_owned() } else { alias };
+            if !name.is_empty() {
+                // Elections name a member by its agent's identity, cycles by its node's key.
+                let ids = ["identity", "key"].into_iter().filter_map(|id| member[id].as_str());
+                names.extend(ids.map(|id| (id.to_owned(), name.clone())));
+            }
+        }
         if let Some(own) = status["node"].as_str() {
             names.insert(own.to_owned(), "this node".to_owned());
         }
@@ -327,6 +336,14 @@ mod tests {
     fn amounts_and_times_are_said_as_people_say_them() {
         assert_eq!([0, 999, 1_234_567_890].map(sat), ["0 sat", "999 msat", "1,234,567 sat"]);
         assert_eq!([40, 600, 10_800, 259_200].map(span), ["40 s", "10 min", "3 h", "3 days"]);
+    }
+
+    #[test]
+    fn a_groups_leader_is_named_by_its_alias() {
+        let members = json!([{ "identity": "cc".repeat(32), "key": "02", "alias": "carol" }]);
+        let names = Names::of(&json!({ "group": { "members": members } }));
+        let led = json!({ "kind": "epoch_certified", "epoch": 7, "leader": "cc".repeat(32) });
+        assert_eq!(event(&led, &names).text, "carol leads epoch 7");
     }
 
     #[test]

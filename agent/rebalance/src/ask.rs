@@ -130,7 +130,15 @@ pub struct Read {
 impl Read {
     /// Puts what was read together; HTLCs that are still there keep the time they were first seen.
     #[must_use]
-    pub fn new(
+    pub fn new(node: (Info, Vec<Channel>, &Graph), known: (Beliefs, &[Seen]), now_s: u64) -> Self {
+        let map = Map::new(node.0.key, &node.2.edges);
+        let model = ModelGraph::new(&map);
+        Self::indexed((map, &model), node, known, now_s)
+    }
+
+    /// The same for a graph that is already indexed.
+    pub(crate) fn indexed(
+        (map, model): (Map, &ModelGraph),
         (info, channels, graph): (Info, Vec<Channel>, &Graph),
         (mut beliefs, before): (Beliefs, &[Seen]),
         now_s: u64,
@@ -144,7 +152,6 @@ impl Read {
             Seen { channel, sat, expiry, since_s }
         });
         let seen = seen.collect();
-        let map = Map::new(info.key, &graph.edges);
         let balance = |it: &Channel| {
             (
                 Way { id: it.id, capacity_sat: it.capacity_sat, back: it.peer < info.key },
@@ -152,7 +159,7 @@ impl Read {
             )
         };
         let own: Vec<(Way, u64)> = channels.iter().map(balance).collect();
-        beliefs.estimate(&ModelGraph::new(&map), Prior::Model, &own, now_s);
+        beliefs.estimate(model, Prior::Model, &own, now_s);
         let names = Names::new(&graph.names, &channels);
         Self { info, channels, map, names, beliefs, seen, now_s }
     }

@@ -42,6 +42,7 @@ pub mod node;
 mod options;
 pub mod packing;
 pub mod pay;
+mod quoter;
 pub mod rebates;
 pub mod report;
 pub mod ring;
@@ -55,4 +56,5 @@ pub mod suggest;
 mod sync;
 
 pub use options::Options;
+pub use quoter::Quoter;
 pub use stop::Stop;

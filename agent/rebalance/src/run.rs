@@ -39,7 +39,7 @@ pub struct Terms {
     pub weights: Weights,
 }
 
-fn node_failed(error: Error) -> Failure {
+pub(crate) fn node_failed(error: Error) -> Failure {
     Failure::failed("node", error.to_string())
 }
 
@@ -105,7 +105,7 @@ fn bytes(hex: &str) -> Option<[u8; 32]> {
 }
 
 /// Where one node's state is.
-fn place_of(state: &Path, info: &crate::node::Info) -> PathBuf {
+pub(crate) fn place_of(state: &Path, info: &crate::node::Info) -> PathBuf {
     let short: String = hex(&info.key).chars().take(16).collect();
     state.join("rebalance").join(short)
 }
@@ -213,45 +213,61 @@ async fn attempt(
 ) -> Result<(Report, Read, Vec<Try>), Failure> {
     let began = Instant::now();
     let stop = options.stop.clone().unwrap_or_default();
-    let (mut journal, ended_before, read) = tokio::select! {
+    let (mut journal, ended_before, mut read) = tokio::select! {
         prepared = prepare(node, (ask, terms, options), now_s) => prepared?,
         () = stop.after(Duration::ZERO) => {
             return Err(Failure::failed("interrupted", "stopped before the first payment"));
         }
     };
+    let (report, tries) =
+        search(node, (&mut journal, &mut read), (ask, terms, options), tell, note).await?;
+    let took_ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
+    Ok((Report { ended_before, took_ms, ..report }, read, tries))
+}
+
+/// Pays or plans on what was read of the node.
+pub(crate) async fn search(
+    node: &dyn Node,
+    (journal, read): (&mut Journal, &mut Read),
+    (ask, terms, options): (&Ask, &Terms, &Options),
+    tell: &mut dyn FnMut(&Map, &Names, &Try),
+    note: &mut dyn FnMut(&str),
+) -> Result<(Report, Vec<Try>), Failure> {
     let places = read.places_with(ask, options, note)?;
     let avoided = read.avoided(&ask.avoid, note)?;
     let mut wish = read.wish(ask, &places);
     wish.least_sat = options.min_payment_sat().unwrap_or(wish.least_sat);
+    let fees = FeeLimits::new(read, &places, options);
     let start = Start {
-        map: read.map.clone(),
+        // Lent to the session, because a copy of the public graph costs more than a search.
+        map: std::mem::take(&mut read.map),
         beliefs: read.beliefs.clone(),
         wish,
         budget: terms.budget,
         barred: avoided.clone(),
         weights: terms.weights,
-        now_s,
+        now_s: read.now_s,
         height: read.info.height,
     };
     let rules = Rules {
-        fees: FeeLimits::new(&read, &places, options),
+        fees,
         lowest_sat: options.min_payment_sat().is_none().then_some(LOWEST_SAT),
         stop: options.stop.clone(),
         keep_failed: options.keep_failed,
         records_moves: options.records_moves,
     };
     let mut each = |map: &Map, one: &Try| tell(map, &read.names, one);
-    let mut session = Session::new(node, &mut journal, &mut each, start).with_rules(rules.clone());
+    let mut session = Session::new(node, journal, &mut each, start).with_rules(rules.clone());
     let cut = drive(&mut session, terms.dry_run).await.map_err(journal_failed)?;
     let (ended_s, given_up) = (session.now_s(), session.given_up().clone());
     let (now, tries, broke) = session.finish();
     journal.learn(&now.beliefs, &read.seen, ended_s).map_err(journal_failed)?;
-    let took_ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
     let Rules { fees, lowest_sat, .. } = rules;
     let requested_sat = ask.requested_sat(&places, options);
     let ending = Ending { requested_sat, broke, cut, given_up, avoided, fees, lowest_sat };
-    let report = describe((&read, ask), &places, (&now, &tries), &ending);
-    Ok((Report { dry_run: terms.dry_run, ended_before, took_ms, ..report }, read, tries))
+    let report = describe((read, ask), &places, (&now, &tries), &ending);
+    read.map = now.map;
+    Ok((Report { dry_run: terms.dry_run, ..report }, tries))
 }
 
 /// Pays or plans until the session is done, and tells whether it ended early.

@@ -9,7 +9,7 @@ use crate::fees::{Approvals, FILE_NAME, Report};
 use debal_fees::{NodeState, Options, Rules};
 use debal_fees_cli::read_rule_file;
 use debal_fees_history::{FeeHistory, ForwardRow};
-use debal_fees_manager::{FeeNode, Listener, Manager, ManagerError, Pace};
+use debal_fees_manager::{FeeNode, Listener, Manager, ManagerError, Pace, RecentForwards};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -47,6 +47,7 @@ pub struct FeeRules<'a> {
     listener: Listener,
     forwards: Vec<ForwardRow>,
     told_s: i64,
+    recent: RecentForwards,
 }
 
 impl<'a> FeeRules<'a> {
@@ -69,6 +70,7 @@ impl<'a> FeeRules<'a> {
             listener,
             forwards: Vec::new(),
             told_s: 0,
+            recent: RecentForwards::default(),
         }
     }
 
@@ -125,6 +127,7 @@ impl<'a> FeeRules<'a> {
         let (rules, digest) = self.read_rules()?;
         let history = FeeHistory::open(&self.history).map_err(|error| error.to_string())?;
         let mut manager = Manager::new(self.node, history, Pace::DAEMON);
+        *manager.recent_forwards() = std::mem::take(&mut self.recent);
         let said = self.listener.take(&mut manager, now_s, true);
         let said = said
             .unwrap_or_else(|error| vec![format!("failed forwards were not recorded: {error}")]);
@@ -137,6 +140,7 @@ impl<'a> FeeRules<'a> {
         needs.forwards_s = needs.forwards_s.max(demand_s);
         needs.failed_s = needs.failed_s.max(demand_s);
         let state = manager.snapshot(now_s, &needs).await.map_err(|error| error.to_string())?;
+        self.recent = std::mem::take(manager.recent_forwards());
         self.fee_rates.update(&state);
         let since_s = self.told_s.max(now_s.saturating_sub(demand_s.max(FORECAST_S)));
         self.forwards = manager.history().forwards_since(since_s).unwrap_or_default();

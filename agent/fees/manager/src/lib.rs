@@ -20,6 +20,7 @@ mod metrics;
 mod node;
 mod pace;
 mod policy;
+mod recent;
 mod recover;
 mod snapshot;
 mod undo;
@@ -35,6 +36,7 @@ pub use metrics::FeeMetrics;
 pub use node::{Failures, FeeNode, Page, Place, Target};
 pub use pace::Pace;
 pub use policy::{changed, recorded, wanted};
+pub use recent::RecentForwards;
 pub use undo::{Candidate, Undone};
 
 use debal_fees_history::{FeeHistory, Part};
@@ -58,6 +60,7 @@ pub struct Manager<'a> {
     /// The least time lock that the node takes, blocks, and the largest HTLC that each channel can
     /// carry, msat, by the last look.
     limits: (i64, BTreeMap<u64, i64>),
+    recent: RecentForwards,
 }
 
 impl std::fmt::Debug for Manager<'_> {
@@ -80,6 +83,7 @@ impl<'a> Manager<'a> {
             remarks: Vec::new(),
             unpriced: BTreeMap::new(),
             limits: (0, BTreeMap::new()),
+            recent: RecentForwards::EMPTY,
         }
     }
 
@@ -106,6 +110,11 @@ impl<'a> Manager<'a> {
             left += u64::from(self.pace.per_day.saturating_sub(sent));
         }
         Ok(left)
+    }
+
+    /// The cache of forwards, which a daemon passes on from one pass's manager to the next.
+    pub const fn recent_forwards(&mut self) -> &mut RecentForwards {
+        &mut self.recent
     }
 
     /// The history, for what happened outside of a run.

@@ -9,8 +9,8 @@ use crate::learn::tried;
 use crate::node::Place;
 use crate::policy::{changed, opening};
 use debal_fees::Needs;
-use debal_fees::state::{Channel, Forward, NodeState, Transaction};
-use debal_fees_history::{FailedForward, ForwardRow, OpeningRow, Owner, Policy, SampleRow};
+use debal_fees::state::{Channel, NodeState, Transaction};
+use debal_fees_history::{FailedForward, OpeningRow, Owner, Policy, SampleRow};
 use debal_fees_learn::DAY_S;
 use std::collections::BTreeMap;
 
@@ -52,8 +52,7 @@ impl Manager<'_> {
         }
         if needs.forwards_s > 0 {
             self.take_forwards(now_s, needs.forwards_s).await?;
-            let kept = self.history.forwards_since(now_s.saturating_sub(needs.forwards_s))?;
-            state.node.forwards = kept.iter().map(seen_by_rules).collect();
+            state.node.forwards = self.recent.last(&self.history, needs.forwards_s, now_s)?;
         }
         // A node that keeps its failures has told them already; of others the history has heard.
         if needs.failed_s > 0 && state.node.failed_forwards.is_empty() {
@@ -94,6 +93,9 @@ impl Manager<'_> {
         place.from_s = place.from_s.max(0);
         loop {
             let page = self.node.forwards_page(place, now_s).await?;
+            if let Some(oldest_ns) = page.forwards.iter().map(|it| it.timestamp_ns).min() {
+                self.recent.invalidate_from(oldest_ns.div_euclid(1_000_000_000));
+            }
             // What was read is kept, whatever becomes of the next page.
             self.history.add_forwards(&page.forwards)?;
             if let Some(after) = page.next.after {
@@ -226,16 +228,5 @@ fn failure_seen_by_rules(failed: &FailedForward) -> debal_fees::state::FailedFor
         timestamp: failed.timestamp_ns.div_euclid(1_000_000_000),
         chan_id_out: failed.channel_out,
         amt_msat: failed.amount_msat,
-    }
-}
-
-fn seen_by_rules(forward: &ForwardRow) -> Forward {
-    Forward {
-        timestamp: forward.timestamp_ns.div_euclid(1_000_000_000),
-        chan_id_in: forward.channel_in,
-        chan_id_out: forward.channel_out,
-        amt_in_sat: forward.in_msat / 1_000,
-        amt_out_sat: forward.out_msat / 1_000,
-        fee_msat: Some(forward.fee_msat),
     }
 }

@@ -6,6 +6,7 @@ use crate::config::{Config, Prefer, Transport};
 use crate::error::{Error, Result};
 use crate::failure::Failure;
 use crate::grpc::{Grpc, GrpcStream};
+use crate::json::Reply;
 use crate::macaroon::Macaroon;
 use crate::permission::{self, AllowList, Audit, Method, audit};
 use crate::rest::{Rest, RestStream};
@@ -152,15 +153,14 @@ impl Lnd {
     }
 
     /// One call: a typed request, a typed answer.
-    pub(crate) async fn call<A: prost::Message + Default>(
+    pub(crate) async fn call<A: prost::Message + Default + 'static>(
         &self,
         name: &str,
         request: &impl prost::Message,
     ) -> Result<A> {
         let method = self.list.find(name)?;
         let answer = self.call_encoded(method, request.encode_to_vec()).await?;
-        A::decode(answer.as_slice())
-            .map_err(|error| Failure::Malformed(error.to_string()).into_error(method))
+        answer.decode().map_err(|why| Failure::Malformed(why).into_error(method))
     }
 
     /// Opens a stream.
@@ -174,7 +174,7 @@ impl Lnd {
         &self,
         method: &'static Method,
         request: Vec<u8>,
-    ) -> BoxFuture<'_, Result<Vec<u8>>> {
+    ) -> BoxFuture<'_, Result<Reply>> {
         Box::pin(async move {
             let answer = self.exchange(method, |transport| self.unary(transport, method, &request));
             answer.await.map_err(|failure| failure.into_error(method))
@@ -199,10 +199,10 @@ impl Lnd {
         transport: Transport,
         method: &'static Method,
         request: &[u8],
-    ) -> std::result::Result<Vec<u8>, Failure> {
+    ) -> std::result::Result<Reply, Failure> {
         match (transport, &self.grpc, &self.rest) {
             (Transport::Grpc, Some(grpc), _) => {
-                grpc.unary(method.name, &self.macaroon, request).await
+                grpc.unary(method.name, &self.macaroon, request).await.map(Reply::Encoded)
             }
             (Transport::Rest, _, Some(rest)) => {
                 rest.unary(method.name, &self.macaroon, request).await

@@ -63,7 +63,7 @@ impl Coins {
         Lnd::calling(config, AllowList(&METHODS)).map(|lnd| Self { lnd })
     }
 
-    async fn call<A: prost::Message + Default>(
+    async fn call<A: prost::Message + Default + 'static>(
         &self,
         name: &'static str,
         request: &impl prost::Message,

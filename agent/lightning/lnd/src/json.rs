@@ -2,7 +2,7 @@
 //!
 //! Nothing here may guess a shape: what the descriptors do not name is skipped in answers.
 
-mod forwards;
+mod direct;
 
 use crate::error::{Error, Result};
 use crate::permission::Route;
@@ -11,6 +11,7 @@ use prost_reflect::{
     DescriptorPool, DeserializeOptions, DynamicMessage, Kind, MessageDescriptor,
     ReflectMessage as _, SerializeOptions,
 };
+use std::any::Any;
 use std::sync::LazyLock;
 
 static POOL: LazyLock<std::result::Result<DescriptorPool, String>> = LazyLock::new(|| {
@@ -22,6 +23,27 @@ static POOL: LazyLock<std::result::Result<DescriptorPool, String>> = LazyLock::n
 pub(crate) struct Shapes {
     request: MessageDescriptor,
     answer: MessageDescriptor,
+}
+
+/// The response to a unary call.
+pub(crate) enum Reply {
+    /// As protobuf.
+    Encoded(Vec<u8>),
+    /// As the generated type of the method's response.
+    Decoded(Box<dyn Any + Send>),
+}
+
+impl Reply {
+    pub(crate) fn decode<A: prost::Message + Default + 'static>(
+        self,
+    ) -> std::result::Result<A, String> {
+        match self {
+            Self::Encoded(bytes) => A::decode(bytes.as_slice()).map_err(|error| error.to_string()),
+            Self::Decoded(message) => {
+                message.downcast().map(|it| *it).map_err(|_| "unexpected message type".to_owned())
+            }
+        }
+    }
 }
 
 /// What goes over HTTP.
@@ -69,13 +91,16 @@ impl Shapes {
         }
     }
 
+    /// Reads the JSON response to a unary call.
+    pub(crate) fn reply(&self, json: &[u8]) -> std::result::Result<Reply, String> {
+        match direct::read(self.answer.full_name(), json) {
+            Some(message) => Ok(Reply::Decoded(message)),
+            None => self.answer(json).map(Reply::Encoded),
+        }
+    }
+
     /// Reads a JSON answer into the encoded message.
     pub(crate) fn answer(&self, json: &[u8]) -> std::result::Result<Vec<u8>, String> {
-        if self.answer.full_name() == forwards::MESSAGE
-            && let Some(encoded) = forwards::read(json)
-        {
-            return Ok(encoded);
-        }
         let mut reader = serde_json::Deserializer::from_slice(json);
         let options = DeserializeOptions::new().deny_unknown_fields(false);
         let message =
@@ -180,8 +205,8 @@ mod tests {
             let half = sample.get(..cut).unwrap_or(sample);
             let names = crate::permission::allow_list();
             for shapes in names.map(|name| Shapes::of(name).unwrap()) {
-                let _ = shapes.answer(text.as_bytes());
-                let _ = shapes.answer(format!("{half}{text}").as_bytes());
+                let _ = shapes.reply(text.as_bytes());
+                let _ = shapes.reply(format!("{half}{text}").as_bytes());
             }
         }
     }

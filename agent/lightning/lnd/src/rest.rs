@@ -5,7 +5,7 @@
 
 use crate::body::{self, Source};
 use crate::failure::{Failure, code};
-use crate::json::Shapes;
+use crate::json::{Reply, Shapes};
 use crate::macaroon::Macaroon;
 use crate::permission::{self, AllowList, Method};
 use crate::tls::Dial;
@@ -47,7 +47,7 @@ impl Rest {
         name: &str,
         macaroon: &Macaroon,
         request: &[u8],
-    ) -> Result<Vec<u8>, Failure> {
+    ) -> Result<Reply, Failure> {
         let method = self.list.find(name)?;
         let shapes = Shapes::of(name)?;
         let deadline = self.deadline * method.patience;
@@ -69,7 +69,7 @@ impl Rest {
                 return Err(Failure::Lost(format!("no response within {waited} ms")));
             }
         };
-        shapes.answer(&json).map_err(Failure::Malformed)
+        shapes.reply(&json).map_err(Failure::Malformed)
     }
 
     /// One request, a stream of answers, on a connection of its own.

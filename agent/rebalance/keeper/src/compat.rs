@@ -5,6 +5,7 @@ use crate::desk::{Desk, NotOpen, Picture};
 use crate::judge::{Survey, Verdict};
 use crate::keeper::{Done, Eyes, Keeper, Trouble};
 use crate::look::Look;
+use crate::quote::RouteSearch;
 use crate::terms::{Mode, Terms, part};
 use debal_fees::worth::Worth;
 use debal_fees::{NodeState, Rules};
@@ -303,7 +304,8 @@ impl Sight<'_> {
         let (survey, Some(wish)) = (self.survey(), verdict.wish) else { return Ok(Vec::new()) };
         let need =
             survey.policy.need(&survey.state_of(to), Origin::Demand, wish.sat, wish.gain_msat);
-        let quotes = survey.circular_quotes(&need, state).await?;
+        let quotes =
+            survey.circular_quotes(&need, &mut RouteSearch::default(), state.as_deref()).await?;
         Ok(Refill::circular(&survey.decide(to, &need, quotes, verdict)))
     }
 }

@@ -344,6 +344,9 @@ pub fn rename(state: &mut NodeState, known: &BTreeSet<u64>) {
         .filter_map(|channel| Some((channel.chan_id, channel.switches.confirmed_id?)))
         .filter(|(_, now)| known.contains(now))
         .collect();
+    if renamed.is_empty() {
+        return;
+    }
     let of = |id: u64| renamed.iter().find(|(old, _)| *old == id).map_or(id, |(_, now)| *now);
     for channel in &mut state.channels {
         channel.chan_id = of(channel.chan_id);

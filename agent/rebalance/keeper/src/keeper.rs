@@ -4,7 +4,7 @@ use crate::book::{BookError, Pending};
 use crate::desk::{Desk, Picture};
 use crate::group::{Bidding, GroupOffers, GroupTerms};
 use crate::judge::{Survey, Verdict, plain, rename};
-use crate::look::{LONG_S, Look};
+use crate::look::{GraphCache, LONG_S, Look};
 use async_trait::async_trait;
 use debal_fees::{NodeState, Rules};
 use debal_liquidity::{
@@ -105,8 +105,7 @@ pub struct Keeper<'a> {
 /// What a pass leaves for the next one.
 #[derive(Debug, Default)]
 pub struct Last {
-    /// The public graph, and when it was read.
-    graph: Option<(u64, Graph)>,
+    graph: GraphCache,
     /// When a channel was last priced and no refill was found.
     in_vain: BTreeMap<u64, u64>,
     bidding: Bidding,
@@ -136,10 +135,7 @@ impl Keeper<'_> {
         now_s: u64,
     ) -> Result<Vec<Proposal>, Trouble> {
         self.close_interrupted(now_s)?;
-        let kept = self.last.graph.take();
-        let kept = kept.filter(|(at_s, _)| at_s.saturating_add(self.graph_s) > now_s);
-        let (read_s, graph) = kept.map_or((now_s, None), |(at_s, graph)| (at_s, Some(graph)));
-        let look = Look::at(self.node, graph, now_s).await;
+        let look = self.last.graph.look(self.node, self.graph_s, now_s).await;
         let look = look.map_err(|error| Trouble::Node(error.to_string()))?;
         let (rules, mut state) = eyes.state(now_s).await.map_err(Trouble::Eyes)?;
         rename(&mut state, &look.channels.iter().map(|channel| channel.id).collect());
@@ -168,7 +164,7 @@ impl Keeper<'_> {
             self.last.bidding.begin(terms, &needs.keys().copied().collect(), now_s);
         }
         let proposals = self.choose_all(&survey, eyes, group.as_ref(), &mut assessed).await?;
-        let version = group.as_ref().map(|_| (look.graph.edges.len(), read_s));
+        let version = group.as_ref().map(|_| (look.graph.edges.len(), self.last.graph.read_s));
         let fresh = std::mem::replace(&mut self.last.shared_graph, version) != version;
         if let Some(terms) = &group {
             let offers = self.last.bidding.offers(&survey, terms, &needs);
@@ -177,7 +173,7 @@ impl Keeper<'_> {
         let channels = assessed.into_iter().map(|it| (it.channel.clone(), it.verdict)).collect();
         let picture = Picture { info: look.info.clone(), channels, hanging, at_s: now_s };
         desk.publish(picture, proposals.clone(), advice)?;
-        self.last.graph = Some((read_s, look.graph));
+        self.last.graph.keep(look);
         Ok(proposals)
     }
 
@@ -192,7 +188,7 @@ impl Keeper<'_> {
         let needy = assessed.iter_mut().filter_map(|it| Some((it.need.take()?, it)));
         let mut needy: Vec<(Need, &mut Assessed<'_>)> = needy.collect();
         // Those that found nothing queue behind the others, which would else never have a turn.
-        let Last { in_vain, bidding, .. } = &mut self.last;
+        let Last { in_vain, bidding, graph, .. } = &mut self.last;
         // Those that the group has left unserved, and that have a route, go first.
         let falls_back = |id: &u64| group.is_some_and(|it| it.planned.contains(id));
         in_vain.retain(|id, _| !(falls_back(id) && bidding.has_route(*id)));
@@ -223,8 +219,9 @@ impl Keeper<'_> {
                     continue;
                 }
                 searches += 1;
-                let routes = survey.circular_quotes(&need, self.state.clone()).await;
-                answers.splice(0..0, routes.map_err(Trouble::Node)?);
+                let routes =
+                    survey.circular_quotes(&need, &mut graph.search, self.state.as_deref());
+                answers.splice(0..0, routes.await.map_err(Trouble::Node)?);
             }
             if answers.is_empty() {
                 let text = "the node has no public graph".to_owned();

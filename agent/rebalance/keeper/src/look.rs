@@ -2,8 +2,10 @@
 //!
 //! Plans are made over [`Still`]: whatever a plan does, no HTLC can leave by it.
 
+use crate::quote::RouteSearch;
 use async_trait::async_trait;
 use debal_rebalance::ask::HANGS_S;
+use debal_rebalance::map::Key;
 use debal_rebalance::node::{
     Arrival, Channel, ChannelAliases, Due, End, Error, Graph, Info, Node, Payment, Result, Standing,
 };
@@ -29,28 +31,90 @@ impl Look {
     /// # Errors
     /// The node's.
     pub async fn at(node: &dyn Node, known: Option<Graph>, now_s: u64) -> Result<Self> {
-        let info = node.info().await?;
-        let mut channels = node.channels().await?;
-        let listed = |graph: &Graph| {
-            let ids: BTreeSet<u64> = graph.edges.iter().map(|edge| edge.id).collect();
-            channels.iter().all(|channel| ids.contains(&channel.id))
-        };
-        let graph = match known.filter(listed) {
-            Some(graph) => graph,
-            None => node.graph().await?,
-        };
-        let names: BTreeMap<_, _> = graph.names.iter().map(|(key, name)| (key, name)).collect();
-        for channel in channels.iter_mut().filter(|channel| channel.name.is_empty()) {
-            channel.name =
-                names.get(&channel.peer).map_or_else(String::new, |name| (*name).clone());
+        Ok(Self::reusing(node, known, &BTreeSet::new(), now_s).await?.0)
+    }
+
+    /// The same, and whether the graph was read anew. Channels in `unlisted` are no reason for that.
+    async fn reusing(
+        node: &dyn Node,
+        known: Option<Graph>,
+        unlisted: &BTreeSet<u64>,
+        now_s: u64,
+    ) -> Result<(Self, bool)> {
+        let (info, channels) = (node.info().await?, node.channels().await?);
+        let mut fresh = known.is_none();
+        let mut look = Self { info, channels, graph: known.unwrap_or_default(), now_s };
+        fresh = fresh || !look.unlisted().is_subset(unlisted);
+        if fresh {
+            // Two graphs at once would raise the peak of memory.
+            look.graph = Graph::default();
+            look.graph = node.graph().await?;
         }
-        Ok(Self { info, channels, graph, now_s })
+        look.name_peers();
+        Ok((look, fresh))
+    }
+
+    /// Our channels that the graph lacks.
+    fn unlisted(&self) -> BTreeSet<u64> {
+        let mut missing: BTreeSet<u64> = self.channels.iter().map(|channel| channel.id).collect();
+        for edge in self.graph.edges.iter().filter(|edge| edge.ends.contains(&self.info.key)) {
+            missing.remove(&edge.id);
+        }
+        missing
+    }
+
+    /// Takes from the graph the aliases that the list of channels lacks.
+    fn name_peers(&mut self) {
+        let mut unnamed: BTreeMap<Key, Vec<&mut String>> = BTreeMap::new();
+        for channel in self.channels.iter_mut().filter(|channel| channel.name.is_empty()) {
+            unnamed.entry(channel.peer).or_default().push(&mut channel.name);
+        }
+        for (key, alias) in &self.graph.names {
+            unnamed.get_mut(key).into_iter().flatten().for_each(|name| alias.clone_into(name));
+        }
     }
 
     /// The channel with this id.
     #[must_use]
     pub fn channel(&self, id: u64) -> Option<&Channel> {
         self.channels.iter().find(|channel| channel.id == id)
+    }
+}
+
+/// The public graph between passes, with the route search on it.
+#[derive(Debug, Default)]
+pub(crate) struct GraphCache {
+    graph: Option<Graph>,
+    /// When it was read, in Unix seconds.
+    pub(crate) read_s: u64,
+    /// Our channels that it lacked then. A node may never list one, such as a pruned channel.
+    unlisted: BTreeSet<u64>,
+    pub(crate) search: RouteSearch,
+}
+
+impl GraphCache {
+    /// Reads the node. The graph is read again after `max_age_s`, and for a new channel.
+    pub(crate) async fn look(
+        &mut self,
+        node: &dyn Node,
+        max_age_s: u64,
+        now_s: u64,
+    ) -> Result<Look> {
+        let known = self.graph.take().filter(|_| self.read_s.saturating_add(max_age_s) > now_s);
+        if known.is_none() {
+            self.search = RouteSearch::default();
+        }
+        let (look, fresh) = Look::reusing(node, known, &self.unlisted, now_s).await?;
+        if fresh {
+            *self = Self { read_s: now_s, unlisted: look.unlisted(), ..Self::default() };
+        }
+        self.search.begin_pass();
+        Ok(look)
+    }
+
+    /// Takes the graph back at the end of a pass.
+    pub(crate) fn keep(&mut self, look: Look) {
+        self.graph = Some(look.graph);
     }
 }
 

@@ -4,14 +4,40 @@
 
 use crate::circular::search_options;
 use crate::judge::{Survey, percent, plain, signed};
-use crate::look::Still;
+use crate::look::{Look, Still};
 use debal_liquidity::{Method, Need, Policy, Quote, Reason, Source};
 use debal_protocol::ChannelId;
+use debal_rebalance::Quoter;
 use debal_rebalance::ask::{Aim, Ask};
 use debal_rebalance::report::{Payment, Report, ppm};
-use debal_rebalance::run::{self, rebalance_with};
 use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::path::Path;
+
+/// The route search of the passes that use one graph.
+#[derive(Debug, Default)]
+pub(crate) struct RouteSearch {
+    quoter: Option<Quoter>,
+    /// Whether the quoter has the balances of the current pass.
+    current: bool,
+}
+
+impl RouteSearch {
+    pub(crate) const fn begin_pass(&mut self) {
+        self.current = false;
+    }
+
+    /// Prepared on first use, since most passes search for no route.
+    fn quoter(&mut self, look: &Look, state: Option<&Path>) -> &mut Quoter {
+        let node = || (look.info.clone(), look.channels.clone(), &look.graph);
+        let quoter = match self.quoter.take() {
+            Some(quoter) if self.current => quoter,
+            Some(quoter) => quoter.updated(node(), state, look.now_s),
+            None => Quoter::new(node(), state, look.now_s),
+        };
+        self.current = true;
+        self.quoter.insert(quoter)
+    }
+}
 
 /// What one channel pays for another's refill.
 struct Part {
@@ -54,7 +80,8 @@ impl Survey<'_> {
     pub(crate) async fn circular_quotes(
         &self,
         need: &Need,
-        state: Option<PathBuf>,
+        search: &mut RouteSearch,
+        state: Option<&Path>,
     ) -> Result<Vec<Result<Quote, Reason>>, String> {
         let sources = self.sources(need.channel);
         if sources.is_empty() {
@@ -69,9 +96,8 @@ impl Survey<'_> {
             max_ppm: self.policy.max_price_ppm(need, Method::Circular, need.value_ppm()),
         };
         let node = Still { look: self.look, most: sources };
-        let terms = run::Terms { dry_run: true, state, ..run::Terms::default() };
-        let (options, now_s) = (search_options(&self.policy), self.look.now_s);
-        let plan = rebalance_with(&node, &ask, &terms, &options, now_s, &mut |_, _, _| {}).await;
+        let options = search_options(&self.policy);
+        let plan = search.quoter(self.look, state).dry_run(&node, &ask, &options).await;
         let plan = plan.map_err(|failure| failure.message)?;
         if plan.moved_sat == 0 {
             return Ok(vec![Err(self.no_route(need, &plan))]);

@@ -1,0 +1,72 @@
+//! Many dry runs on one reading of the node.
+//!
+//! On the public graph, indexing it and running the GNN take several times longer than a search.
+//! So the index is built once per graph, and the GNN runs once per set of balances.
+
+use crate::ask::{Ask, Read};
+use crate::belief::ModelGraph;
+use crate::failure::Failure;
+use crate::journal::{Journal, learned};
+use crate::map::Map;
+use crate::node::{Channel, Graph, Info, Node};
+use crate::options::Options;
+use crate::report::Report;
+use crate::run::{Terms, node_failed, place_of, search};
+use std::path::Path;
+
+/// Plans circular payments, and sends none.
+#[derive(Debug)]
+pub struct Quoter {
+    read: Read,
+    model: ModelGraph,
+}
+
+impl Quoter {
+    /// Indexes a graph. `state` is the directory with the results of earlier payments.
+    #[must_use]
+    pub fn new(node: (Info, Vec<Channel>, &Graph), state: Option<&Path>, now_s: u64) -> Self {
+        let map = Map::new(node.0.key, &node.2.edges);
+        let model = ModelGraph::new(&map);
+        Self::indexed((map, model), node, state, now_s)
+    }
+
+    /// Takes new balances and payment results. The graph must be the one given to [`Self::new`].
+    #[must_use]
+    pub fn updated(
+        self,
+        node: (Info, Vec<Channel>, &Graph),
+        state: Option<&Path>,
+        now_s: u64,
+    ) -> Self {
+        Self::indexed((self.read.map, self.model), node, state, now_s)
+    }
+
+    fn indexed(
+        (map, model): (Map, ModelGraph),
+        node: (Info, Vec<Channel>, &Graph),
+        state: Option<&Path>,
+        now_s: u64,
+    ) -> Self {
+        let (beliefs, seen) =
+            state.map(|state| learned(&place_of(state, &node.0))).unwrap_or_default();
+        Self { read: Read::indexed((map, &model), node, (beliefs, &seen), now_s), model }
+    }
+
+    /// A dry run without a fee budget. Only the channels are read from `node`, for their limits.
+    ///
+    /// # Errors
+    /// As [`crate::run::rebalance_with`].
+    pub async fn dry_run(
+        &mut self,
+        node: &dyn Node,
+        ask: &Ask,
+        options: &Options,
+    ) -> Result<Report, Failure> {
+        self.read.channels = node.channels().await.map_err(node_failed)?;
+        let terms = Terms { dry_run: true, ..Terms::default() };
+        let state = (&mut Journal::default(), &mut self.read);
+        let found =
+            search(node, state, (ask, &terms, options), &mut |_, _, _| {}, &mut |_| {}).await;
+        found.map(|(report, _)| report)
+    }
+}

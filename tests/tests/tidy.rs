@@ -164,7 +164,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("agent/liquidity", ""),
     ("agent/rebalance", "access fees learn liquidity protocol lnd cln text"),
     ("agent/rebalance/joint", "cycles learn planner protocol rebalance"),
-    ("agent/rebalance/keeper", "cycles fees learn liquidity protocol rebalance"),
+    ("agent/rebalance/keeper", "cycles fees learn liquidity protocol rebalance text"),
     ("agent/lightning", "protocol crypto"),
     ("agent/lightning/htlc", "protocol crypto"),
     ("sim-cluster/nodes/ldk", "crypto htlc ldk-client ldk-parts protocol"),

@@ -247,16 +247,8 @@ fn line(entry: &Line) -> String {
     format!("{text}\n")
 }
 
-/// Writes a file beside the old one and takes its place: there is always a whole one.
 fn replace(path: &Path, text: &str) -> Result<(), JournalError> {
-    let beside = path.with_extension("new");
-    let write = || {
-        let mut file = File::create(&beside)?;
-        file.write_all(text.as_bytes())?;
-        file.sync_all()?;
-        std::fs::rename(&beside, path)
-    };
-    write().map_err(failed(path))
+    debal_text::replace(path, text.as_bytes()).map_err(failed(path))
 }
 
 fn read(path: &Path) -> Result<BTreeMap<String, Line>, JournalError> {

@@ -4,14 +4,18 @@
 //! shells write: byte-order marks, UTF-16, any line end, gzip, tables with any separator, digits of
 //! other scripts. It must never guess: what has two readings, or none, is refused with its line,
 //! its cause and what to do. Nothing is unpacked or parsed before its size is bounded.
+//!
+//! It also has the two writers that programs share: [`csv`], and [`replace`] for state files.
 
 pub mod amount;
 #[cfg(feature = "commands")]
 mod command;
+pub mod csv;
 mod decode;
 mod json;
 mod lines;
 mod number;
+mod replace;
 mod shown;
 mod table;
 
@@ -21,6 +25,7 @@ pub use decode::{bytes, decode, read};
 pub use json::{NotJson, json};
 pub use lines::{stderr, wrapped};
 pub use number::{ascii_digits, is_space, whole};
+pub use replace::replace;
 pub use shown::{odd_letter, shell_word, visible};
 pub use table::{Columns, Row, rows};
 

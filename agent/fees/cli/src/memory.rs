@@ -10,6 +10,7 @@ use comfy_table::{Cell, CellAlignment, Table, presets};
 use debal_fees::scid;
 use debal_fees_history::{Earning, FeeHistory};
 use debal_fees_learn::DAY_S;
+use debal_text::csv::Field;
 use serde_json::json;
 use std::path::Path;
 
@@ -140,14 +141,13 @@ pub fn report(
 }
 
 fn csv(earned: &[Earning]) -> String {
-    let mut text = "channel,scid,out_count,out_msat,fee_msat,in_count,in_msat\n".to_owned();
-    for row in earned {
-        let Earning { channel, out_count, out_msat, fee_msat, in_count, in_msat } = row;
-        let name = scid::show(*channel);
-        text +=
-            &format!("{channel},{name},{out_count},{out_msat},{fee_msat},{in_count},{in_msat}\n");
-    }
-    text
+    let header = ["channel", "scid", "out_count", "out_msat", "fee_msat", "in_count", "in_msat"];
+    let row = |row: &Earning| {
+        let ids = [Field::Number(row.channel.to_string()), Field::Text(scid::show(row.channel))];
+        let sums = [row.out_count, row.out_msat, row.fee_msat, row.in_count, row.in_msat];
+        ids.into_iter().chain(sums.map(|sum| Field::Number(sum.to_string()))).collect()
+    };
+    debal_text::csv::write(&header, earned.iter().map(row))
 }
 
 fn columns(earned: &[Earning], days: u32) -> String {

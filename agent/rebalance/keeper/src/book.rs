@@ -6,7 +6,7 @@ use debal_liquidity::Proposal;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fs::File;
-use std::io::{Read, Write};
+use std::io::Read;
 use std::path::{Path, PathBuf};
 
 pub use crate::compat::{Left, Refill};
@@ -137,16 +137,8 @@ impl Book {
         if text == self.written {
             return Ok(());
         }
-        let beside = path.with_extension("new");
-        let write = || {
-            let mut file = File::create(&beside)?;
-            file.write_all(text.as_bytes())?;
-            file.sync_all()?;
-            std::fs::rename(&beside, path)?;
-            // The name itself is on disk only once its directory is.
-            path.parent().map_or(Ok(()), |parent| File::open(parent)?.sync_all())
-        };
-        write().map_err(|error| BookError::Io { path: path.clone(), error })?;
+        let replaced = debal_text::replace(path, text.as_bytes());
+        replaced.map_err(|error| BookError::Io { path: path.clone(), error })?;
         self.written = text;
         Ok(())
     }

@@ -1,0 +1,59 @@
+//! Writes CSV, for every command that prints it.
+
+/// One value of a row.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Field {
+    /// Written as it is, also with a minus sign.
+    Number(String),
+    /// Never becomes a formula in a spreadsheet.
+    Text(String),
+}
+
+impl Field {
+    fn escaped(self) -> String {
+        match self {
+            Self::Text(text) if text.starts_with(['=', '+', '-', '@', '\t', '\r']) => {
+                format!("'{text}")
+            }
+            Self::Text(text) | Self::Number(text) => text,
+        }
+    }
+}
+
+/// A header and its rows.
+pub fn write(header: &[&str], rows: impl Iterator<Item = Vec<Field>>) -> String {
+    let (mut writer, mut out) = (csv_core::Writer::new(), Vec::new());
+    let header = header.iter().map(|name| Field::Text((*name).to_owned())).collect();
+    for row in std::iter::once(header).chain(rows) {
+        for (index, text) in row.into_iter().map(Field::escaped).enumerate() {
+            if index > 0 {
+                append(&mut out, 2, |room| writer.delimiter(room).1);
+            }
+            append(&mut out, 2 + 2 * text.len(), |room| writer.field(text.as_bytes(), room).2);
+        }
+        append(&mut out, 4, |room| writer.terminator(room).1);
+    }
+    String::from_utf8(out).unwrap_or_default()
+}
+
+/// Gives `write` room for the most that it can write, and keeps the bytes that it reports.
+fn append(out: &mut Vec<u8>, most: usize, write: impl FnOnce(&mut [u8]) -> usize) {
+    let start = out.len();
+    out.resize(start + most, 0);
+    let written = write(&mut out[start..]);
+    out.truncate(start + written);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_stays_text_in_a_spreadsheet() {
+        let mut row = ["=1+1", "a \"b\", c", ""].map(|text| Field::Text(text.into())).to_vec();
+        row.push(Field::Number("-5".into()));
+        let text = write(&["a", "b", "c", "d"], [row].into_iter());
+        assert_eq!(text, "a,b,c,d\n'=1+1,\"a \"\"b\"\", c\",,-5\n");
+    }
+}

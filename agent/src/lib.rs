@@ -21,12 +21,12 @@ mod group;
 mod history;
 pub mod init;
 pub mod keeping;
+mod ledger;
 pub mod legs;
 pub mod lightning;
 pub mod manager;
 pub mod metrics;
 mod names;
-pub mod payments;
 mod records;
 pub mod ring;
 mod scrape;
@@ -37,6 +37,8 @@ pub mod steering;
 mod swaps;
 pub mod web;
 mod worth;
+
+pub use ledger::payments;
 
 #[cfg(test)]
 mod agent_tests;

@@ -4,8 +4,6 @@
 
 mod alone;
 mod bans;
-mod budget;
-mod channels;
 mod dashboard;
 mod extension;
 pub mod kept;
@@ -15,11 +13,12 @@ mod ops;
 pub mod render;
 mod serve;
 
+pub use crate::ledger::api::{Commands, reserve_msat};
 pub use alone::Lone;
 pub(crate) use bans::Bans;
-pub use channels::Commands;
 pub(crate) use extension::{Extension, Extensions};
 pub use op::{ApiError, Op, OpenFields, PolicyFields, Request};
-pub use ops::{Service, reserve_msat, rss_bytes};
+pub use ops::{Service, rss_bytes};
+pub(crate) use ops::{channel_id, no_channel, port_error};
 pub(crate) use serve::serve_with;
 pub use serve::{Answers, LINE_MAX_BYTES, SOCKET_NAME, bind, serve};

@@ -3,8 +3,7 @@
 //! Thin: it reads words, asks the driver or the payer, and renders the answer. It must never decide
 //! anything about money.
 
-use super::channels::Commands;
-use super::op::{ApiError, Op, OpenFields, PolicyFields};
+use super::op::{ApiError, Op};
 use super::serve::Answers;
 use super::{kept, render};
 use crate::config::genesis;
@@ -12,22 +11,20 @@ use crate::driver::DriverHandle;
 use crate::driver::feed::GossipTrace;
 use crate::fees::OwnNode;
 use crate::keeping::Keeping;
+use crate::ledger::api::{Commands, pay_error};
 use crate::legs::Members;
 use crate::metrics::Metrics;
-use crate::payments::{Limits, PayError, Payer};
+use crate::payments::Payer;
 use crate::steering::Board;
 use async_trait::async_trait;
-use debal_backends::Error as BackendError;
 use debal_backends::ledger::PortError;
 use debal_htlc::KeyBinding;
 use debal_net::NetHandle;
-use debal_protocol::channel::ChannelTerms;
 use debal_protocol::config::Caps;
 use debal_protocol::effect::{Answer, OperatorError};
-use debal_protocol::input::{OpenChannel, Operator};
+use debal_protocol::input::Operator;
 use debal_protocol::status::Status;
-use debal_protocol::summary::ForwardPolicy;
-use debal_protocol::{ChannelId, Digest, Epoch, Msat, NodeId};
+use debal_protocol::{ChannelId, Digest, Epoch, NodeId};
 use debal_web::Door;
 use debal_web::tell::Teller;
 use serde_json::{Value, json};
@@ -44,8 +41,6 @@ const EVENTS_WAIT: Duration = Duration::from_secs(1);
 /// channels are read every few seconds.
 const BIND_LOOKS: u32 = 60;
 const BIND_LOOK_EVERY: Duration = Duration::from_millis(200);
-/// Smallest reserve of a channel, unless a tenth of its capacity is less.
-const RESERVE_FLOOR_MSAT: Msat = Msat(1_000_000);
 
 /// Everything an operation can reach.
 pub struct Service {
@@ -83,14 +78,6 @@ pub struct Service {
     pub stop: watch::Sender<bool>,
 }
 
-/// What each end of a channel keeps for ever: one percent of the capacity and at least 1,000 sat,
-/// but never more than a tenth. A function of the capacity alone, so that both ends compute the
-/// same.
-#[must_use]
-pub fn reserve_msat(capacity: Msat) -> Msat {
-    capacity.ppm(10_000).max(RESERVE_FLOOR_MSAT).min(capacity.ppm(100_000))
-}
-
 impl Service {
     /// Carries out one operation.
     ///
@@ -104,15 +91,7 @@ impl Service {
             | Op::Channels
             | Op::CancelChannel { .. }
             | Op::CloseChannel { .. } => self.on_channels(op).await,
-            Op::SetPolicy { channel, policy } => {
-                let request = Operator::SetPolicy {
-                    channel: channel_id(&channel)?,
-                    policy: forward_policy(policy)?,
-                };
-                self.operator(request).await?;
-                self.metrics.policy_change("operator");
-                Ok(json!({}))
-            }
+            Op::SetPolicy { channel, policy } => self.set_policy(&channel, policy).await,
             Op::SetRebalancing { enabled } => {
                 self.pause_keeping(!enabled);
                 self.operator(Operator::SetRebalancing(enabled)).await.map(|_| json!({}))
@@ -213,49 +192,14 @@ impl Service {
         }
     }
 
-    async fn pay(&self, op: Op) -> Result<Value, ApiError> {
-        let (paid, budget) = match op {
-            Op::Invoice { amount_msat, expiry_ms } => {
-                let invoice = self.payer.invoice(Msat(amount_msat), expiry_ms).await;
-                return Ok(json!(invoice.map_err(pay_error)?));
-            }
-            Op::Pay { invoice, attempts, max_fee_msat, min_success_ppm } => {
-                let max_fee_msat = max_fee_msat.map(Msat);
-                let limits = Limits { attempts, max_fee_msat, min_success_ppm };
-                (self.payer.pay(&invoice, limits).await.map_err(pay_error)?, None)
-            }
-            Op::Rebalance { from, to, amount_msat, max_fee_ppm, min_success_ppm } => {
-                let (from, to) = (channel_id(&from)?, channel_id(&to)?);
-                let max_fee_msat = max_fee_ppm.map(|ppm| Msat(amount_msat).ppm(ppm));
-                let limits = Limits { attempts: None, max_fee_msat, min_success_ppm };
-                self.rebalance((from, to), Msat(amount_msat), limits).await?
-            }
-            _ => return Err(ApiError::new("bad_request", "no such operation")),
-        };
-        let mut paid = json!(paid);
-        if let Some(short) = budget {
-            paid["budget"] = json!(short);
-        }
-        // Others publish their channels when an epoch begins: a node that just started knows none.
-        if paid["reason"] == "no_route" && self.knows_nobody().await? {
-            paid["waits_for"] = json!("summaries");
-        }
-        Ok(paid)
-    }
-
-    async fn knows_nobody(&self) -> Result<bool, ApiError> {
-        let own = self.node;
-        self.look(move |node, _| node.summaries().iter().all(|(node, _)| *node == own)).await
-    }
-
-    pub(super) async fn look<T: Send + 'static>(
+    pub(crate) async fn look<T: Send + 'static>(
         &self,
         read: impl FnOnce(&debal_protocol::Node, debal_protocol::Now) -> T + Send + 'static,
     ) -> Result<T, ApiError> {
         self.driver.look(read).await.map_err(port_error)
     }
 
-    pub(super) async fn operator(&self, request: Operator) -> Result<Answer, ApiError> {
+    pub(crate) async fn operator(&self, request: Operator) -> Result<Answer, ApiError> {
         self.driver.operator(request).await.map_err(port_error)
     }
 
@@ -389,51 +333,18 @@ impl Service {
             "received": list(&self.trace.received),
         })
     }
-
-    pub(super) fn opening(&self, fields: &OpenFields) -> Result<OpenChannel, ApiError> {
-        let channel = channel_id(&fields.channel)?;
-        let peer: NodeId =
-            fields.peer.parse().map_err(|error| ApiError::invalid(format!("peer: {error}")))?;
-        if peer == self.node {
-            return Err(ApiError::invalid("peer is this node itself"));
-        }
-        let capacity_msat = Msat(fields.capacity_msat);
-        let remote = capacity_msat
-            .checked_sub(Msat(fields.local_msat))
-            .ok_or_else(|| ApiError::invalid("local_msat is above capacity_msat"))?;
-        let we_are_low = self.node < peer;
-        let (low, high) = if we_are_low { (self.node, peer) } else { (peer, self.node) };
-        let reserve_msat = reserve_msat(capacity_msat);
-        let network = self.network;
-        let terms = ChannelTerms { network, channel, low, high, capacity_msat, reserve_msat };
-        let low_msat = if we_are_low { Msat(fields.local_msat) } else { remote };
-        Ok(OpenChannel { terms, low_msat, policy: forward_policy(fields.policy)? })
-    }
 }
 
-pub(super) fn channel_id(text: &str) -> Result<ChannelId, ApiError> {
+pub(crate) fn channel_id(text: &str) -> Result<ChannelId, ApiError> {
     text.parse().map_err(|error| ApiError::invalid(format!("{error}")))
 }
 
-fn forward_policy(fields: PolicyFields) -> Result<ForwardPolicy, ApiError> {
-    if fields.min_msat > fields.max_msat {
-        return Err(ApiError::invalid("policy: min_msat is above max_msat"));
-    }
-    Ok(ForwardPolicy {
-        base_msat: fields.base_msat,
-        ppm: fields.ppm,
-        min_msat: Msat(fields.min_msat),
-        max_msat: Msat(fields.max_msat).min(Msat::MAX),
-        disabled: fields.disabled,
-    })
-}
-
-pub(super) fn no_channel(channel: ChannelId) -> ApiError {
+pub(crate) fn no_channel(channel: ChannelId) -> ApiError {
     let text = format!("there is no channel {channel} here; `debal status` lists all");
     ApiError::new("not_found", text)
 }
 
-pub(super) fn port_error(error: PortError) -> ApiError {
+pub(crate) fn port_error(error: PortError) -> ApiError {
     match error {
         PortError::Busy => ApiError::new("busy", error.to_string()),
         PortError::Stopped => ApiError::new("stopped", error.to_string()),
@@ -442,18 +353,6 @@ pub(super) fn port_error(error: PortError) -> ApiError {
         PortError::Refused(OperatorError::Invalid(text)) => ApiError::invalid(text),
         PortError::Refused(refused) => ApiError::new("refused", refused.to_string()),
     }
-}
-
-pub(super) fn pay_error(error: PayError) -> ApiError {
-    let kind = match &error {
-        PayError::Invalid(_) => "invalid",
-        PayError::Lost | PayError::Backend(BackendError::Ambiguous) => "ambiguous",
-        PayError::Backend(BackendError::Unavailable(_)) => "stopped",
-        PayError::Backend(BackendError::UnknownChannel(channel)) => return no_channel(*channel),
-        PayError::Backend(BackendError::Invalid(_)) => "invalid",
-        PayError::Backend(_) => "refused",
-    };
-    ApiError::new(kind, error.to_string())
 }
 
 #[async_trait]
@@ -488,16 +387,4 @@ fn prices_told(status: &Status) -> Vec<&'static str> {
          that is all a channel would move, it is its distance from the target",
         "a channel whose peer sends no quotes is offered in buckets of policy.summary_bits",
     ]
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_reserve_depends_on_the_capacity_alone() {
-        assert_eq!(reserve_msat(Msat(1_000_000_000_000)), Msat(10_000_000_000));
-        assert_eq!(reserve_msat(Msat(50_000_000)), Msat(1_000_000));
-        assert_eq!(reserve_msat(Msat(5_000_000)), Msat(500_000));
-    }
 }

@@ -2,12 +2,16 @@
 
 use super::*;
 use crate::api::Op;
+use crate::config::FeesConfig;
 use crate::world::{World, ask, event_of, local_msat, open};
 use debal_fees::state::Forward;
 use debal_fees::{NodeState, Options, Rules};
+use debal_fees_history::FeeHistory;
 use debal_protocol::ChannelId;
+use debal_protocol::config::Liquidity;
 use debal_protocol::steer::Steer;
 use serde_json::json;
+use std::path::Path;
 use std::time::Duration;
 
 const NOW_S: i64 = 1_720_000_000;

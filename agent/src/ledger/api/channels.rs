@@ -3,23 +3,32 @@
 //! Where cycles move over a Lightning node, its channels are that node's own: then nothing here
 //! changes one, and every refusal names the node's command.
 
-use super::op::{ApiError, Op, OpenFields};
-use super::ops::{Service, channel_id, port_error};
-use super::render;
+use crate::api::{ApiError, Op, OpenFields, PolicyFields, Service, channel_id, port_error, render};
 use crate::config::{LightningConfig, NodeAccess};
 use debal_backends::ledger::PortError;
-use debal_protocol::channel::Side;
+use debal_protocol::channel::{ChannelTerms, Side};
 use debal_protocol::durable::Opening;
 use debal_protocol::effect::OperatorError;
 use debal_protocol::htlc::Settlement;
-use debal_protocol::input::Operator;
+use debal_protocol::input::{OpenChannel, Operator};
 use debal_protocol::message::Refusal;
-use debal_protocol::{ChannelId, NodeId};
+use debal_protocol::summary::ForwardPolicy;
+use debal_protocol::{ChannelId, Msat, NodeId};
 use serde_json::{Value, json};
 use std::time::Duration;
 
 /// A peer that is connected answers within a second.
 const OPEN_MAX: Duration = Duration::from_secs(15);
+/// Smallest reserve of a channel, unless a tenth of its capacity is less.
+const RESERVE_FLOOR_MSAT: Msat = Msat(1_000_000);
+
+/// What each end of a channel keeps for ever: one percent of the capacity and at least 1,000 sat,
+/// but never more than a tenth. A function of the capacity alone, so that both ends compute the
+/// same.
+#[must_use]
+pub fn reserve_msat(capacity: Msat) -> Msat {
+    capacity.ppm(10_000).max(RESERVE_FLOOR_MSAT).min(capacity.ppm(100_000))
+}
 
 /// The commands of a Lightning node about its own channels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,7 +77,7 @@ impl Commands {
 
 impl Service {
     /// Everything that is asked about channels as such.
-    pub(super) async fn on_channels(&self, op: Op) -> Result<Value, ApiError> {
+    pub(crate) async fn on_channels(&self, op: Op) -> Result<Value, ApiError> {
         match (op, self.elsewhere) {
             (Op::Channels, elsewhere) => self.list_channels(elsewhere).await,
             (Op::ExpectChannel(_) | Op::OpenChannel(_), Some(node)) => {
@@ -140,6 +149,50 @@ impl Service {
         }
         Ok(listed)
     }
+
+    pub(crate) async fn set_policy(
+        &self,
+        channel: &str,
+        policy: PolicyFields,
+    ) -> Result<Value, ApiError> {
+        let (channel, policy) = (channel_id(channel)?, forward_policy(policy)?);
+        self.operator(Operator::SetPolicy { channel, policy }).await?;
+        self.metrics.policy_change("operator");
+        Ok(json!({}))
+    }
+
+    fn opening(&self, fields: &OpenFields) -> Result<OpenChannel, ApiError> {
+        let channel = channel_id(&fields.channel)?;
+        let peer: NodeId =
+            fields.peer.parse().map_err(|error| ApiError::invalid(format!("peer: {error}")))?;
+        if peer == self.node {
+            return Err(ApiError::invalid("peer is this node itself"));
+        }
+        let capacity_msat = Msat(fields.capacity_msat);
+        let remote = capacity_msat
+            .checked_sub(Msat(fields.local_msat))
+            .ok_or_else(|| ApiError::invalid("local_msat is above capacity_msat"))?;
+        let we_are_low = self.node < peer;
+        let (low, high) = if we_are_low { (self.node, peer) } else { (peer, self.node) };
+        let reserve_msat = reserve_msat(capacity_msat);
+        let network = self.network;
+        let terms = ChannelTerms { network, channel, low, high, capacity_msat, reserve_msat };
+        let low_msat = if we_are_low { Msat(fields.local_msat) } else { remote };
+        Ok(OpenChannel { terms, low_msat, policy: forward_policy(fields.policy)? })
+    }
+}
+
+fn forward_policy(fields: PolicyFields) -> Result<ForwardPolicy, ApiError> {
+    if fields.min_msat > fields.max_msat {
+        return Err(ApiError::invalid("policy: min_msat is above max_msat"));
+    }
+    Ok(ForwardPolicy {
+        base_msat: fields.base_msat,
+        ppm: fields.ppm,
+        min_msat: Msat(fields.min_msat),
+        max_msat: Msat(fields.max_msat).min(Msat::MAX),
+        disabled: fields.disabled,
+    })
 }
 
 fn on_its_way(channel: ChannelId, opening: &Opening, own: NodeId) -> Value {
@@ -202,7 +255,13 @@ fn not_opened(fields: &OpenFields) -> ApiError {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::PolicyFields;
+
+    #[test]
+    fn the_reserve_depends_on_the_capacity_alone() {
+        assert_eq!(reserve_msat(Msat(1_000_000_000_000)), Msat(10_000_000_000));
+        assert_eq!(reserve_msat(Msat(50_000_000)), Msat(1_000_000));
+        assert_eq!(reserve_msat(Msat(5_000_000)), Msat(500_000));
+    }
 
     #[test]
     fn whoever_waits_for_a_channel_learns_what_its_peer_has_to_type() {

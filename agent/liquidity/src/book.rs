@@ -3,6 +3,10 @@
 //! A rebalance goes from proposed to approved to reserved to finished. A reservation counts against
 //! the budget in full until it is finished, however long that takes and across restarts.
 
+mod approvals;
+
+pub use approvals::{FeeChange, FeeChangeState};
+
 use crate::budget::{Limit, Limits, Remaining, Spent};
 use crate::policy::{Mode, Policy};
 use crate::quote::{Method, Proposal};
@@ -108,6 +112,9 @@ pub struct Book {
     entries: Vec<Entry>,
     pairs: Vec<Pair>,
     proposals: Vec<Proposal>,
+    /// At most one per channel.
+    fee_changes: Vec<FeeChange>,
+    fee_changes_made: u64,
     #[serde(skip)]
     cycle_fees: Spent,
     /// Unix seconds and fee.
@@ -131,14 +138,6 @@ impl Entry {
 
     fn within(&self, span_s: u64, now_s: u64) -> bool {
         self.open.is_some() || self.at_s.saturating_add(span_s) > now_s
-    }
-}
-
-impl Proposal {
-    /// When it leaves the approval queue, in Unix seconds.
-    #[must_use]
-    pub const fn expires_s(&self) -> u64 {
-        self.made_s.saturating_add(PROPOSAL_TTL_S)
     }
 }
 
@@ -389,64 +388,5 @@ impl Book {
             pair.at_s.saturating_add(span_s).saturating_sub(now_s)
         };
         self.pairs.iter().filter(|pair| pair.method == method).map(left).max().unwrap_or(0)
-    }
-}
-
-/// The approval queue.
-impl Book {
-    /// Updates the queue with what a pass has chosen. A waiting proposal stays as the operator saw
-    /// it until it expires, is no longer chosen, or is much larger than the need has become.
-    pub fn propose(&mut self, chosen: &[Proposal], policy: &Policy, now_s: u64) {
-        self.proposals.retain(|old| {
-            let smallest_sat = old.quote.amount_sat - old.quote.amount_sat / 4;
-            let current = |new: &Proposal| old.is_like(new) && new.quote.amount_sat >= smallest_sat;
-            let wanted = old.approved || chosen.iter().any(current);
-            wanted && policy.needs_approval(&old.quote) && old.expires_s() > now_s
-        });
-        for new in chosen.iter().filter(|new| policy.needs_approval(&new.quote)) {
-            let replaces = |old: &Proposal| {
-                let other_method = old.quote.method != new.quote.method;
-                old.is_like(new) || (other_method && old.need.channel == new.need.channel)
-            };
-            if !self.proposals.iter().any(replaces) {
-                self.next = self.next.saturating_add(1);
-                self.proposals.push(Proposal { id: format!("r{}", self.next), ..new.clone() });
-            }
-        }
-    }
-
-    /// Puts a proposal of an older file format back into the queue, under its own name.
-    pub fn restore(&mut self, proposal: Proposal) {
-        self.withdraw(&proposal.id);
-        self.proposals.push(proposal);
-    }
-
-    /// Removes a proposal from the queue.
-    pub fn withdraw(&mut self, id: &str) {
-        self.proposals.retain(|proposal| proposal.id != id);
-    }
-
-    /// The proposals that await approval.
-    pub fn waiting(&self) -> impl Iterator<Item = &Proposal> {
-        self.proposals.iter().filter(|proposal| !proposal.approved)
-    }
-
-    /// The approved proposals that have not begun, oldest first.
-    pub fn approved(&self) -> impl Iterator<Item = &Proposal> {
-        self.proposals.iter().filter(|proposal| proposal.approved)
-    }
-
-    /// Approves or declines a proposal; `None` if none of that name is waiting.
-    pub fn decide(&mut self, id: &str, approve: bool, now_s: u64) -> Option<Proposal> {
-        let waits = |it: &&mut Proposal| it.id == id && !it.approved && it.expires_s() > now_s;
-        let proposal = self.proposals.iter_mut().find(waits)?;
-        proposal.approved = approve;
-        let proposal = proposal.clone();
-        if !approve {
-            let pair = (proposal.quote.source_id(), proposal.need.channel);
-            self.note(proposal.quote.method, pair, PairEvent::Declined, now_s);
-            self.withdraw(id);
-        }
-        Some(proposal)
     }
 }

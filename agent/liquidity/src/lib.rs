@@ -26,7 +26,7 @@ mod settings;
 mod tests;
 
 pub use amount::thousands;
-pub use book::{Book, Outcome, PROPOSAL_TTL_S, Reservation};
+pub use book::{Book, FeeChange, FeeChangeState, Outcome, PROPOSAL_TTL_S, Reservation};
 pub use budget::{Limit, Limits, Remaining, Spent};
 pub use choice::choose;
 pub use need::{ChannelState, Deficit, Need, Origin};

@@ -1,71 +1,28 @@
-//! Fee changes that wait for the operator's word, and those that an observer would make.
-//!
-//! A word must be on disk before it is answered, and a name must never stand for two changes.
+//! Puts the changes of the fee rules into the book's approval queue, and reads the approved ones.
 
 use super::report;
 use debal_fees_manager::{Applied, ChannelRun, Outcome, Proposal};
-use debal_keeper::Mode;
-use debal_keeper::book::OPEN_S;
+use debal_keeper::{Desk, Mode};
+use debal_liquidity::{FeeChange, FeeChangeState};
 use debal_protocol::ChannelId;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::{Value, json};
-use std::fs::File;
-use std::io::{self, Write};
-use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
-use tokio::sync::Notify;
+use std::collections::BTreeMap;
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
 
-const FILE_NAME: &str = "fee-approvals.json";
-/// A channel rests so long after a change was declined, as after a refill.
-const DECLINED_S: u64 = 86_400;
+/// Where earlier versions kept a queue of their own.
+const OLD_FILE_NAME: &str = "fee-approvals.json";
 
-#[derive(Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-enum State {
-    Waiting,
-    Approved,
-    Declined,
-}
-
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Suggestion {
-    id: String,
-    proposal: Proposal,
-    what: String,
-    why: String,
-    /// The rule file that asked for it: with other rules it is void.
-    digest: String,
-    state: State,
-    until_s: u64,
-}
-
-#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Stored {
-    /// Suggestions ever made.
-    count: u64,
-    /// At most one a channel.
-    open: Vec<Suggestion>,
-}
-
-/// Between the operator and the passes of the fee rules.
+/// The fee changes in the approval queue.
 pub struct Approvals {
     mode: Mode,
-    path: PathBuf,
-    stored: Mutex<Stored>,
-    wake: Notify,
+    desk: Arc<Desk>,
 }
 
-impl Suggestion {
-    fn holds(&self, digest: &str, now_s: u64) -> bool {
-        self.digest == digest && now_s < self.until_s
-    }
-
-    fn outlives(&self, applied: &Applied) -> bool {
-        let open =
-            |run: &ChannelRun| run.waits_for_approval() || run.outcome == Outcome::NotReached;
-        self.state == State::Declined
-            || applied.channels.iter().any(|run| open(run) && self.proposal.fits(run))
-    }
+fn proposal(change: &FeeChange) -> Option<Proposal> {
+    Proposal::deserialize(&change.proposal).ok()
 }
 
 fn why(run: &ChannelRun) -> String {
@@ -74,140 +31,124 @@ fn why(run: &ChannelRun) -> String {
     run.notes.iter().fold(rule, |text, note| format!("{text}; {note}"))
 }
 
+/// The old file's queue, and how many changes it ever had.
+fn read_old(path: &Path) -> io::Result<(Vec<FeeChange>, u64)> {
+    #[derive(Deserialize)]
+    struct Old {
+        count: u64,
+        open: Vec<serde_json::Map<String, Value>>,
+    }
+    let Old { count, open } = serde_json::from_slice(&std::fs::read(path)?)?;
+    let changes = open.into_iter().map(|mut fields| {
+        let channel = fields.get("proposal").map(|proposal| proposal["chan_id"].clone());
+        fields.insert("channel".to_owned(), channel.unwrap_or_default());
+        serde_json::from_value(Value::Object(fields))
+    });
+    Ok((changes.collect::<Result<_, _>>()?, count))
+}
+
 impl Approvals {
-    /// Reads what an earlier run left in a data directory.
-    pub fn open(directory: &Path, mode: Mode, has_rules: bool) -> Result<Self, String> {
-        let path = directory.join(FILE_NAME);
-        let read = std::fs::read(&path).and_then(|bytes| Ok(serde_json::from_slice(&bytes)?));
-        let mut stored = match read {
-            Ok(stored) => stored,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Stored::default(),
-            Err(error) => {
-                let path = path.display();
-                return Err(format!(
-                    "{path}: {error}; remove it, and the changes are proposed again"
-                ));
-            }
+    /// Moves the queue of an earlier version into the book, and drops what the mode rules out.
+    pub fn open(directory: &Path, desk: Arc<Desk>, has_rules: bool) -> Result<Self, String> {
+        let (path, mode) = (directory.join(OLD_FILE_NAME), desk.terms().mode);
+        let (old, made) = match read_old(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Default::default(),
+            read => read.map_err(|error| {
+                format!(
+                    "{}: {error}; remove it, and the changes are proposed again",
+                    path.display()
+                )
+            })?,
         };
-        if mode != Mode::Suggest || !has_rules {
-            stored.open.clear();
-        }
-        Ok(Self { mode, path, stored: Mutex::new(stored), wake: Notify::new() })
+        let imported = desk.update(|book| {
+            book.import_fee_changes(old, made);
+            book.retain_fee_changes(0, |_| mode == Mode::Suggest && has_rules);
+        });
+        imported.map_err(|error| error.to_string())?;
+        // A file that stays behind is ignored at the next start.
+        let _ = std::fs::remove_file(&path);
+        Ok(Self { mode, desk })
     }
 
-    fn stored(&self) -> MutexGuard<'_, Stored> {
-        // It is only ever replaced whole.
-        self.stored.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// A change counts only once it is on disk.
-    fn change<T>(&self, act: impl FnOnce(&mut Stored) -> T) -> Result<T, String> {
-        let mut stored = self.stored();
-        let mut next = stored.clone();
-        let result = act(&mut next);
-        if next != *stored {
-            self.save(&next).map_err(|error| format!("{}: {error}", self.path.display()))?;
-            *stored = next;
-        }
-        Ok(result)
-    }
-
-    fn save(&self, stored: &Stored) -> io::Result<()> {
-        let beside = self.path.with_extension("new");
-        let mut file = File::create(&beside)?;
-        file.write_all(&serde_json::to_vec(stored)?)?;
-        file.sync_all()?;
-        std::fs::rename(&beside, &self.path)?;
-        // The name itself is on disk only once its directory is.
-        File::open(self.path.with_file_name("."))?.sync_all()
-    }
-
-    /// What a pass of these rules may send; nothing to go by where nobody is asked.
+    /// What a pass of these rules may send; `None` if it needs no approval.
     pub fn approved(&self, digest: &str, now_s: u64) -> Option<Vec<Proposal>> {
-        let stored = self.stored();
-        let approved = stored
-            .open
-            .iter()
-            .filter(|one| one.state == State::Approved && one.holds(digest, now_s));
-        (self.mode != Mode::Act).then(|| approved.map(|one| one.proposal).collect())
+        let approved = self.desk.book(|book| {
+            let approved = book.read().fee_changes(FeeChangeState::Approved, now_s);
+            approved.filter(|change| change.digest == digest).filter_map(proposal).collect()
+        });
+        (self.mode != Mode::Act).then_some(approved)
     }
 
-    /// Takes in what a pass made and what it held back; returns the new suggestions in words.
+    /// Queues what a pass held back, and returns a sentence for each new proposal.
     pub fn after(
         &self,
         applied: &Applied,
         digest: &str,
         now_s: u64,
     ) -> Result<Vec<String>, String> {
-        self.change(|stored| {
-            stored.open.retain(|one| one.holds(digest, now_s) && one.outlives(applied));
+        let open =
+            |run: &&ChannelRun| run.waits_for_approval() || run.outcome == Outcome::NotReached;
+        let open: BTreeMap<u64, &ChannelRun> =
+            applied.channels.iter().filter(open).map(|run| (run.chan_id, run)).collect();
+        let stands = |change: &FeeChange| {
+            let wanted = open.get(&change.channel).zip(proposal(change));
+            let wanted = wanted.is_some_and(|(run, proposal)| proposal.fits(run));
+            change.digest == digest && (wanted || change.state == FeeChangeState::Declined)
+        };
+        let news = self.desk.update(|book| {
+            book.retain_fee_changes(now_s, stands);
             let mut news = Vec::new();
             for run in applied.channels.iter().filter(|run| run.waits_for_approval()) {
-                if stored.open.iter().any(|one| one.proposal.chan_id == run.chan_id) {
+                if book.has_fee_change(run.chan_id) {
                     continue;
                 }
-                stored.count = stored.count.saturating_add(1);
-                let (id, change) = (format!("f{}", stored.count), report::change(run));
+                let (mut change, text) = (FeeChange::default(), report::change(run));
+                (change.channel, change.proposal) = (run.chan_id, json!(Proposal::from(run)));
+                (change.what, change.why) = (format!("Change {text}"), why(run));
+                digest.clone_into(&mut change.digest);
+                let id = book.propose_fee_change(change, now_s);
                 news.push(match self.mode {
-                    Mode::Suggest => format!("`debal approve {id}` changes {change}"),
-                    _ => format!("Would change {change}"),
-                });
-                stored.open.push(Suggestion {
-                    id,
-                    proposal: run.into(),
-                    what: format!("Change {change}"),
-                    why: why(run),
-                    digest: digest.to_owned(),
-                    state: State::Waiting,
-                    until_s: now_s.saturating_add(OPEN_S),
+                    Mode::Suggest => format!("`debal approve {id}` changes {text}"),
+                    _ => format!("Would change {text}"),
                 });
             }
             news
-        })
+        });
+        news.map_err(|error| error.to_string())
     }
 
-    /// The operator's word; returns the change in words, or nothing if none of that name waits.
-    pub fn decide(&self, id: &str, yes: bool, now_s: u64) -> Result<Option<String>, String> {
+    /// Approves or declines a change, and describes it; `None` if none of that name is waiting.
+    pub fn decide(&self, id: &str, approve: bool, now_s: u64) -> Result<Option<String>, String> {
         if self.mode != Mode::Suggest {
             return Ok(None);
         }
-        let what = self.change(|stored| {
-            let one = stored.open.iter_mut().find(|one| one.id == id);
-            let one = one.filter(|one| one.state == State::Waiting && now_s < one.until_s)?;
-            let (state, for_s) =
-                if yes { (State::Approved, OPEN_S) } else { (State::Declined, DECLINED_S) };
-            (one.state, one.until_s) = (state, now_s.saturating_add(for_s));
-            Some(one.what.clone())
-        })?;
-        if yes && what.is_some() {
-            self.wake.notify_one();
+        let decided = self.desk.update(|book| {
+            book.decide_fee_change(id, approve, now_s).map(|change| change.what.clone())
+        });
+        let what = decided.map_err(|error| error.to_string())?;
+        if approve && what.is_some() {
+            self.desk.wake();
         }
         Ok(what)
     }
 
-    /// Waits until a change is approved.
-    pub async fn decided(&self) {
-        self.wake.notified().await;
-    }
-
-    /// What nobody has decided on, in the shape of the refills that wait.
+    /// The undecided changes, in the shape that waiting rebalances have.
     pub fn listed(&self, now_s: u64) -> Vec<Value> {
-        let stored = self.stored();
-        let waiting =
-            stored.open.iter().filter(|one| one.state == State::Waiting && now_s < one.until_s);
-        let shown = |one: &Suggestion| {
+        let shown = |change: &FeeChange| {
             json!({
-                "id": one.id,
+                "id": change.id,
                 "kind": "fee",
-                "what": one.what,
-                "why": one.why,
-                "channel": ChannelId(one.proposal.chan_id).to_string(),
-                "old": one.proposal.old,
-                "new": one.proposal.new,
-                "expires_unix_ms": one.until_s.saturating_mul(1_000),
+                "what": change.what,
+                "why": change.why,
+                "channel": ChannelId(change.channel).to_string(),
+                "old": change.proposal["old"],
+                "new": change.proposal["new"],
+                "expires_unix_ms": change.until_s.saturating_mul(1_000),
             })
         };
-        waiting.map(shown).collect()
+        self.desk.book(|book| {
+            book.read().fee_changes(FeeChangeState::Waiting, now_s).map(shown).collect()
+        })
     }
 }
 
@@ -215,22 +156,48 @@ impl Approvals {
 mod tests {
     use super::*;
     use debal_fees_history::Policy;
+    use debal_keeper::book::OPEN_S;
+    use debal_keeper::{Book, Terms};
+
+    fn open(directory: &Path, mode: Mode) -> Approvals {
+        let terms = Terms {
+            mode,
+            target_ppm: 0,
+            band_ppm: 0,
+            floor_ppm: 0,
+            fee_max_ppm: 0,
+            hour_msat: 0,
+            day_msat: 0,
+            peer_msat: 0,
+            cooldown_s: 0,
+            demand_days: 1,
+            horizon_h: 1,
+            margin_ppm: 0,
+        };
+        let desk = Desk::new(terms, Book::open(directory).unwrap());
+        Approvals::open(directory, Arc::new(desk), true).unwrap()
+    }
 
     #[test]
-    fn an_approval_outlives_a_restart_but_not_its_time_its_rules_or_its_mode() {
+    fn an_old_queue_is_imported_once_and_an_approval_outlives_only_restarts() {
         let directory = tempfile::tempdir().unwrap();
-        let open = |mode| Approvals::open(directory.path(), mode, true).unwrap();
-        let old = Policy::default();
+        let (file, old) = (directory.path().join(OLD_FILE_NAME), Policy::default());
+        let open = |mode| open(directory.path(), mode);
         let proposal = Proposal { chan_id: 1, old, new: Policy { fee_ppm: 9, ..old } };
-        let [id, what, why, digest] = ["f1", "what", "why", "rules"].map(str::to_owned);
-        let one =
-            Suggestion { id, proposal, what, why, digest, state: State::Waiting, until_s: 100 };
-        open(Mode::Suggest).change(|stored| stored.open.push(one)).unwrap();
-        assert_eq!(open(Mode::Suggest).decide("f1", true, 100), Ok(None));
-        assert_eq!(open(Mode::Suggest).decide("f1", true, 0), Ok(Some("what".to_owned())));
+        let queue = json!({ "count": 7, "open": [{ "id": "f7", "proposal": proposal, "what": "what",
+            "why": "why", "digest": "rules", "state": "waiting", "until_s": 100 }] });
+        std::fs::write(&file, queue.to_string()).unwrap();
+        assert_eq!(open(Mode::Suggest).listed(0)[0]["new"]["fee_ppm"], 9);
+        assert!(!file.exists());
+        assert_eq!(open(Mode::Suggest).decide("f7", true, 100), Ok(None));
+        assert_eq!(open(Mode::Suggest).decide("f7", true, 0), Ok(Some("what".to_owned())));
+        // As after a crash between the import and the removal.
+        std::fs::write(&file, queue.to_string()).unwrap();
         assert_eq!(open(Mode::Suggest).approved("rules", 1), Some(vec![proposal]));
         assert_eq!(open(Mode::Suggest).approved("rules", OPEN_S), Some(Vec::new()));
         assert_eq!(open(Mode::Suggest).approved("other rules", 1), Some(Vec::new()));
         assert_eq!(open(Mode::Observe).approved("rules", 1), Some(Vec::new()));
+        let next = open(Mode::Suggest).desk.update(|it| it.propose_fee_change(<_>::default(), 0));
+        assert_eq!(next.unwrap(), "f8");
     }
 }

@@ -206,7 +206,7 @@ impl Keeping {
         let missing = MissingPermissions::of(&node, mode, has_rules);
         missing.warnings().for_each(|text| report(&setup.feed, "permission_missing", text));
         let approvals =
-            Arc::new(Approvals::open(&setup.directory, mode, has_rules).map_err(invalid)?);
+            Arc::new(Approvals::open(&setup.directory, desk.clone(), has_rules).map_err(invalid)?);
         let fee_metrics = FeeMetrics::default();
         if has_rules {
             metrics.with_registry(|registry| fee_metrics.register(registry, setup.config.every));
@@ -310,7 +310,7 @@ impl Keeping {
         &self.place
     }
 
-    /// The approval queue of fee changes.
+    /// The fee changes in the approval queue.
     pub(crate) fn fees(&self) -> &Approvals {
         &self.shared.approvals
     }

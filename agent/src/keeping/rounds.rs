@@ -82,7 +82,6 @@ impl<'a> Rounds<'a> {
             self.may_have_paid = tokio::select! {
                 () = tokio::time::sleep(pause) => false,
                 () = desk.decided() => true,
-                () = self.shared.approvals.decided() => true,
                 _ = self.stopping.wait_for(|stop| *stop) => false,
             };
         }

@@ -74,6 +74,8 @@ pub struct Book {
     stored: Stored,
     /// The file's content.
     written: String,
+    /// Whether the pending HTLCs may differ from those in the file.
+    unsaved: bool,
     /// The queue's circular payments, for the methods that lend out a [`Refill`].
     pub(crate) refills: Vec<Refill>,
 }
@@ -100,7 +102,8 @@ impl Book {
             stored.book.restore(Proposal::from(&refill));
         }
         let written = serde_json::to_string(&stored).unwrap_or_default();
-        Ok(Self { path: Some(path), refills: Refill::queue(&stored.book), stored, written })
+        let refills = Refill::queue(&stored.book);
+        Ok(Self { path: Some(path), refills, stored, written, unsaved: false })
     }
 
     /// A copy that is kept in memory only.
@@ -125,7 +128,10 @@ impl Book {
     ) -> Result<T, BookError> {
         let before = self.stored.book.clone();
         let result = change(&mut self.stored.book);
-        self.save().inspect_err(|_| self.stored.book = before)?;
+        // Most updates change nothing, and a large node's queue is slow to serialise.
+        if self.unsaved || self.stored.book != before {
+            self.save().inspect_err(|_| self.stored.book = before)?;
+        }
         self.refills = Refill::queue(&self.stored.book);
         Ok(result)
     }
@@ -134,12 +140,13 @@ impl Book {
     fn save(&mut self) -> Result<(), BookError> {
         let Some(path) = &self.path else { return Ok(()) };
         let text = serde_json::to_string(&self.stored).unwrap_or_default();
-        if text == self.written {
+        self.unsaved = text != self.written;
+        if !self.unsaved {
             return Ok(());
         }
         let replaced = debal_text::replace(path, text.as_bytes());
         replaced.map_err(|error| BookError::Io { path: path.clone(), error })?;
-        self.written = text;
+        (self.written, self.unsaved) = (text, false);
         Ok(())
     }
 
@@ -170,7 +177,7 @@ impl Book {
         let new: Vec<Pending> =
             self.hanging(longer_s, now_s).filter(|one| !one.told).copied().collect();
         for one in self.stored.pending.iter_mut().filter(|one| new.contains(one)) {
-            one.told = true;
+            (one.told, self.unsaved) = (true, true);
         }
         new
     }

@@ -1,0 +1,167 @@
+//! The approval queue: rebalances of every method, and fee changes.
+//!
+//! An id never names two proposals, so an approval applies only to what the operator saw.
+
+use super::{Book, DAY_S, PROPOSAL_TTL_S, PairEvent};
+use crate::policy::Policy;
+use crate::quote::Proposal;
+use serde::{Deserialize, Serialize};
+
+/// The operator's decision on a [`FeeChange`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum FeeChangeState {
+    /// There is none yet.
+    #[default]
+    Waiting,
+    /// The next pass of the fee rules may apply it.
+    Approved,
+    /// Nothing is proposed for its channel until it expires.
+    Declined,
+}
+
+/// A policy update that the fee rules propose.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FeeChange {
+    /// Its name in the approval queue.
+    pub id: String,
+    /// The channel.
+    pub channel: u64,
+    /// The old and the new policy, which only the fee manager reads.
+    pub proposal: serde_json::Value,
+    /// What it does, for people.
+    pub what: String,
+    /// The justification, for people.
+    pub why: String,
+    /// The digest of the rules that proposed it.
+    pub digest: String,
+    /// The operator's decision.
+    pub state: FeeChangeState,
+    /// When it expires, in Unix seconds.
+    pub until_s: u64,
+}
+
+impl Proposal {
+    /// When it leaves the approval queue, in Unix seconds.
+    #[must_use]
+    pub const fn expires_s(&self) -> u64 {
+        self.made_s.saturating_add(PROPOSAL_TTL_S)
+    }
+}
+
+/// Rebalances.
+impl Book {
+    /// Updates the queue with what a pass has chosen. A waiting proposal stays as the operator saw
+    /// it until it expires, is no longer chosen, or is much larger than the need has become.
+    pub fn propose(&mut self, chosen: &[Proposal], policy: &Policy, now_s: u64) {
+        self.proposals.retain(|old| {
+            let smallest_sat = old.quote.amount_sat - old.quote.amount_sat / 4;
+            let current = |new: &Proposal| old.is_like(new) && new.quote.amount_sat >= smallest_sat;
+            let wanted = old.approved || chosen.iter().any(current);
+            wanted && policy.needs_approval(&old.quote) && old.expires_s() > now_s
+        });
+        for new in chosen.iter().filter(|new| policy.needs_approval(&new.quote)) {
+            let replaces = |old: &Proposal| {
+                let other_method = old.quote.method != new.quote.method;
+                old.is_like(new) || (other_method && old.need.channel == new.need.channel)
+            };
+            if !self.proposals.iter().any(replaces) {
+                self.next = self.next.saturating_add(1);
+                self.proposals.push(Proposal { id: format!("r{}", self.next), ..new.clone() });
+            }
+        }
+    }
+
+    /// Puts a proposal of an older file format back into the queue, under its own name.
+    pub fn restore(&mut self, proposal: Proposal) {
+        self.withdraw(&proposal.id);
+        self.proposals.push(proposal);
+    }
+
+    /// Removes a proposal from the queue.
+    pub fn withdraw(&mut self, id: &str) {
+        self.proposals.retain(|proposal| proposal.id != id);
+    }
+
+    /// The proposals that await approval.
+    pub fn waiting(&self) -> impl Iterator<Item = &Proposal> {
+        self.proposals.iter().filter(|proposal| !proposal.approved)
+    }
+
+    /// The approved proposals that have not begun, oldest first.
+    pub fn approved(&self) -> impl Iterator<Item = &Proposal> {
+        self.proposals.iter().filter(|proposal| proposal.approved)
+    }
+
+    /// Approves or declines a proposal; `None` if none of that name is waiting.
+    pub fn decide(&mut self, id: &str, approve: bool, now_s: u64) -> Option<Proposal> {
+        let waits = |it: &&mut Proposal| it.id == id && !it.approved && it.expires_s() > now_s;
+        let proposal = self.proposals.iter_mut().find(waits)?;
+        proposal.approved = approve;
+        let proposal = proposal.clone();
+        if !approve {
+            let pair = (proposal.quote.source_id(), proposal.need.channel);
+            self.note(proposal.quote.method, pair, PairEvent::Declined, now_s);
+            self.withdraw(id);
+        }
+        Some(proposal)
+    }
+}
+
+/// Fee changes.
+impl Book {
+    /// The fee changes in a state that have not expired.
+    pub fn fee_changes(
+        &self,
+        state: FeeChangeState,
+        now_s: u64,
+    ) -> impl Iterator<Item = &FeeChange> {
+        self.fee_changes.iter().filter(move |it| it.state == state && now_s < it.until_s)
+    }
+
+    /// Removes the fee changes that have expired, and those that `stands` rejects.
+    pub fn retain_fee_changes(&mut self, now_s: u64, stands: impl Fn(&FeeChange) -> bool) {
+        self.fee_changes.retain(|it| now_s < it.until_s && stands(it));
+    }
+
+    /// Whether the queue has a fee change for a channel, decided or not.
+    #[must_use]
+    pub fn has_fee_change(&self, channel: u64) -> bool {
+        self.fee_changes.iter().any(|it| it.channel == channel)
+    }
+
+    /// Queues a fee change in place of its channel's earlier one, and returns its id.
+    pub fn propose_fee_change(&mut self, change: FeeChange, now_s: u64) -> String {
+        self.fee_changes.retain(|old| old.channel != change.channel);
+        self.fee_changes_made = self.fee_changes_made.saturating_add(1);
+        let (id, state) = (format!("f{}", self.fee_changes_made), FeeChangeState::Waiting);
+        let until_s = now_s.saturating_add(PROPOSAL_TTL_S);
+        self.fee_changes.push(FeeChange { id: id.clone(), state, until_s, ..change });
+        id
+    }
+
+    /// Approves or declines a fee change; `None` if none of that name is waiting.
+    pub fn decide_fee_change(&mut self, id: &str, approve: bool, now_s: u64) -> Option<&FeeChange> {
+        let change = self.fee_changes.iter_mut().find(|it| it.id == id)?;
+        if change.state != FeeChangeState::Waiting || change.until_s <= now_s {
+            return None;
+        }
+        let (state, span_s) = if approve {
+            (FeeChangeState::Approved, PROPOSAL_TTL_S)
+        } else {
+            (FeeChangeState::Declined, DAY_S)
+        };
+        (change.state, change.until_s) = (state, now_s.saturating_add(span_s));
+        Some(change)
+    }
+
+    /// Takes over the queue of an older file format, in which `made` changes were ever proposed.
+    /// Importing it again changes nothing.
+    pub fn import_fee_changes(&mut self, changes: Vec<FeeChange>, made: u64) {
+        if made > self.fee_changes_made {
+            (self.fee_changes, self.fee_changes_made) = (changes, made);
+        }
+    }
+}

@@ -40,7 +40,17 @@ pub fn thousands(number: u64) -> String {
     text
 }
 
-/// A fee for people: rounded up to whole sat, with the unit.
+/// A fee for people, with its unit. It is rounded down to whole sat, as lnd does, so that every
+/// view shows the same figure. Below 1 sat it is in msat.
+#[must_use]
+pub fn fee_text(msat: u64) -> String {
+    match msat {
+        1..1_000 => format!("{msat} msat"),
+        _ => format!("{} sat", thousands(msat / 1_000)),
+    }
+}
+
+/// A maximum price for people: rounded up, so that it is never exceeded.
 pub(crate) fn sat_up(msat: u64) -> String {
     format!("{} sat", thousands(msat.div_ceil(1_000)))
 }

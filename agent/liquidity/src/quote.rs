@@ -1,6 +1,6 @@
 //! What a method offers for a need, and the proposal that results from accepting it.
 
-use crate::amount::{WHOLE_PPM, part, rate_ppm, sat_up, thousands};
+use crate::amount::{WHOLE_PPM, fee_text, part, rate_ppm, sat_up, thousands};
 use crate::need::Need;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -172,7 +172,7 @@ impl Proposal {
         if max_cost_msat == 0 {
             return "nothing".to_owned();
         }
-        let (cost, ppm, most) = (sat_up(cost_msat), self.quote.cost_ppm(), sat_up(max_cost_msat));
+        let (cost, ppm, most) = (fee_text(cost_msat), self.quote.cost_ppm(), sat_up(max_cost_msat));
         format!("about {cost} ({ppm} ppm), at most {most}")
     }
 

@@ -1,6 +1,6 @@
 //! Why a channel is not refilled: a stable code, a sentence, and the change that would help.
 
-use crate::amount::{sat_up, scale, thousands};
+use crate::amount::{fee_text, scale, thousands};
 use crate::budget::Remaining;
 use crate::quote::Method;
 use crate::settings::Exclusion;
@@ -119,7 +119,7 @@ pub enum Reason {
         required_ppm: u64,
     },
     /// The budget is used up.
-    #[error("{} budget of {} has {} left", .0.limit.names().2, sat_up(.0.limit_msat), sat_up(.0.msat))]
+    #[error("{} budget of {} has {} left", .0.limit.names().2, fee_text(.0.limit_msat), fee_text(.0.msat))]
     Budget(Remaining),
     /// The mode does not allow it.
     #[error("the mode does not allow a {0} without approval")]

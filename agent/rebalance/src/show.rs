@@ -80,10 +80,10 @@ pub fn report(report: &Report) -> String {
         return text + "nothing to do: every channel is at or near its target\n";
     }
     let sum = format!(
-        "{verb} {} of {} sat for {} sat ({ppm} ppm), {htlcs} HTLCs, {}.{} s\n",
+        "{verb} {} of {} sat for {} ({ppm} ppm), {htlcs} HTLCs, {}.{} s\n",
         thousands(*moved_sat),
         thousands(*wished_sat),
-        thousands(fee_msat.div_ceil(1_000)),
+        debal_liquidity::fee_text(*fee_msat),
         took_ms / 1_000,
         took_ms % 1_000 / 100,
     );

@@ -3,6 +3,7 @@
 //! Nothing here may colour, move the cursor or guess the terminal: output may go to a file.
 
 pub use super::why::why;
+pub(super) use debal_liquidity::fee_text as fee;
 pub use debal_liquidity::thousands;
 
 use comfy_table::{Cell, CellAlignment, ContentArrangement, Table, presets};
@@ -21,14 +22,6 @@ pub(super) fn number(value: &Value, field: &str) -> u64 {
 /// An amount in sat, rounded down.
 pub(super) fn sat(msat: u64) -> String {
     thousands(msat / 1_000)
-}
-
-/// A fee: below one sat in msat.
-pub(super) fn fee(msat: u64) -> String {
-    if msat > 0 && msat < 1_000 {
-        return format!("{msat} msat");
-    }
-    format!("{} sat", sat(msat))
 }
 
 /// An identity, shortened.

@@ -5,7 +5,7 @@ use crate::judge::channel_state;
 use crate::keeper::{Done, Keeper, Trouble};
 use crate::look::{Floored, LONG_S};
 use crate::terms::Mode;
-use debal_liquidity::{Method, Outcome, Policy, Proposal, Reason, Reservation, thousands};
+use debal_liquidity::{Method, Outcome, Policy, Proposal, Reason, Reservation, fee_text};
 use debal_protocol::ChannelId;
 use debal_rebalance::Options;
 use debal_rebalance::ask::{Aim, Ask};
@@ -72,9 +72,9 @@ impl Keeper<'_> {
             }
             None => {
                 let what = moved.what().replacen("Move", "Moved", 1);
-                let fee = thousands(done.fee_msat.div_ceil(1_000));
+                let fee = fee_text(done.fee_msat);
                 let ppm = ppm(done.fee_msat, moved.quote.amount_sat);
-                self.report("refill", format!("{what} for {fee} sat ({ppm} ppm)"));
+                self.report("refill", format!("{what} for {fee} ({ppm} ppm)"));
             }
         }
         Ok(done)

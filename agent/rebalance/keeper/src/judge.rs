@@ -12,7 +12,8 @@ use debal_fees::worth::{Demand, Move, Valuation, Worth};
 use debal_fees::{Rules, state};
 use debal_learn::needs::{NeedModel, Observation, RECENT_DAYS};
 use debal_liquidity::{
-    Book, ChannelState, Method, Need, Origin, Policy, Proposal, Quote, Reason, choose, thousands,
+    Book, ChannelState, Method, Need, Origin, Policy, Proposal, Quote, Reason, choose, fee_text,
+    thousands,
 };
 use debal_rebalance::node::Channel;
 use std::collections::{BTreeMap, BTreeSet};
@@ -82,8 +83,7 @@ impl Verdict {
         }
         let mut text = format!("{} for {}", proposal.what(), proposal.price());
         if proposal.gain_msat > 0 {
-            text +=
-                &format!("; it earns about {} sat", thousands(proposal.gain_msat.div_ceil(1_000)));
+            text += &format!("; it earns about {}", fee_text(proposal.gain_msat));
         }
         match mode {
             Mode::Observe => {
@@ -312,12 +312,11 @@ impl<'a> Survey<'a> {
             );
         }
         let demand = thousands(verdict.demand.out_msat_per_day / 1_000);
-        let (gain, days) =
-            (thousands(proposal.gain_msat.div_ceil(1_000)), self.terms.horizon_h / 24);
+        let (gain, days) = (fee_text(proposal.gain_msat), self.terms.horizon_h / 24);
         let value = if self.advisor.decides() {
-            format!("The learned policy values the rebalance at {gain} sat")
+            format!("The learned policy values the rebalance at {gain}")
         } else {
-            format!("The rebalance earns about {gain} sat within {days} days")
+            format!("The rebalance earns about {gain} within {days} days")
         };
         format!("{balance}; demand is {demand} sat a day. {value}")
     }

@@ -48,8 +48,9 @@ pub struct Price {
 
 impl Price {
     pub(super) fn describe(&self, sat: u64) -> String {
-        let [sat, fee, ppm] = [sat, self.fee_msat.div_ceil(1_000), self.ppm].map(thousands);
-        format!("sending {sat} sat around the ring costs {fee} sat ({ppm} ppm)")
+        let [sat, ppm] = [sat, self.ppm].map(thousands);
+        let fee = debal_liquidity::fee_text(self.fee_msat);
+        format!("sending {sat} sat around the ring costs {fee} ({ppm} ppm)")
     }
 }
 

@@ -233,8 +233,8 @@ pub(super) async fn balance(
     let Some(mut journal) = journal else {
         let price = price(&seen.read, &seen.circle, sat)?;
         limits.check_fee(&price, sat)?;
-        let fee = thousands(price.fee_msat.div_ceil(1_000));
-        let text = format!("would move {} sat around the ring for {fee} sat\n", thousands(sat));
+        let fee = debal_liquidity::fee_text(price.fee_msat);
+        let text = format!("would move {} sat around the ring for {fee}\n", thousands(sat));
         let json = json!({"dry_run": true, "would_move_sat": sat, "fee_msat": price.fee_msat});
         return Ok(Shown { code: 0, text: seen.head() + &text, json });
     };
@@ -265,10 +265,10 @@ pub(super) async fn balance(
 fn moved_text(seen: &Seen, fee_msat: u64) -> Shown {
     let sat = seen.sat;
     let mut text = format!(
-        "moved {} sat on all {} channels of the ring for {} sat\n",
+        "moved {} sat on all {} channels of the ring for {}\n",
         thousands(sat),
         seen.circle.links.len(),
-        thousands(fee_msat.div_ceil(1_000))
+        debal_liquidity::fee_text(fee_msat)
     );
     if let Some((out, back)) = seen.circle.ends(&seen.read) {
         let part = |sat: u64, of: u64| sat.saturating_mul(100).checked_div(of).unwrap_or(0);

@@ -166,7 +166,7 @@ async fn a_ring_above_the_fee_limit_is_not_ready_and_the_advice_works() {
     let listed = igniter("AMOUNT=900000\nMAX_FEE=100");
     let dear = check(&ring([0, 100_000, 50, 0]), (&options(None), &listed), false).await.unwrap();
     assert!(dear.code == 4 && !dear.text.contains("ring balance"), "{}", dear.text);
-    assert!(dear.text.contains("costs 90,050 sat"), "{}", dear.text);
+    assert!(dear.text.contains("costs 90,049 sat"), "{}", dear.text);
     assert_eq!((step_of(&dear, "ada"), step_of(&dear, "bob")), ("charge at most 61 ppm", "ready"));
     let network = ring([0, 61, 50, 0]);
     let ready = check(&network, (&options(None), &listed), false).await.unwrap();

@@ -56,7 +56,7 @@ pub enum ManagerError {
     #[error("{0}")]
     Io(#[from] std::io::Error),
     /// Nothing is known of that node.
-    #[error("no summary of node {0} is known here yet; it publishes one each epoch")]
+    #[error("no summary of node {0} has been received yet; it publishes one each epoch")]
     UnknownNode(NodeId),
     /// Not started, or stopped already.
     #[error("the manager is not running; call start() first")]

@@ -33,7 +33,9 @@ pub enum Reason {
         spare_sat: Option<u64>,
     },
     /// Nothing was forwarded out of it.
-    #[error("local balance is {local_percent} %, but nothing was sent out in {days} days")]
+    #[error(
+        "local balance is {local_percent} %, but there were no outgoing forwards in {days} days"
+    )]
     NoForwards {
         /// Its balance.
         local_percent: u64,
@@ -41,7 +43,7 @@ pub enum Reason {
         days: u32,
     },
     /// The forwards may have been chance.
-    #[error("local balance is {local_percent} %, but too few payments drain it to count on more")]
+    #[error("local balance is {local_percent} %, but there are too few forwards to predict demand")]
     IrregularDemand {
         /// Its balance.
         local_percent: u64,
@@ -55,7 +57,7 @@ pub enum Reason {
         days: u32,
     },
     /// The learned policy asks for nothing, although the rule would.
-    #[error("local balance is {local_percent} %, but the learned policy asks for nothing yet")]
+    #[error("local balance is {local_percent} %, but the learned policy requests no rebalance yet")]
     NotRequested {
         /// Its balance.
         local_percent: u64,

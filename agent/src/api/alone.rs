@@ -103,7 +103,7 @@ impl Answers for Lone {
             }
             Op::Privacy => {
                 let privacy = self.keeping.group_cycles().and_then(|cycles| cycles.privacy());
-                let text = "this agent is in no group, and publishes nothing";
+                let text = "this agent is not in a group, and publishes nothing";
                 privacy.ok_or_else(|| ApiError::new("unsupported", text))
             }
             Op::Stop => {

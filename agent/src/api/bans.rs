@@ -56,7 +56,10 @@ fn named(bans: &[Ban], name: &str) -> Result<Ban, ApiError> {
             "not_found",
             "no such ban; give at least 8 characters of a member id or node key from `debal bans`",
         )),
-        _ => Err(ApiError::new("invalid", "several banned peers begin so; give more characters")),
+        _ => Err(ApiError::new(
+            "invalid",
+            "several banned peers match this prefix; give more characters",
+        )),
     }
 }
 

@@ -173,7 +173,7 @@ impl Common<'_> {
                 Ok(json!(keeping()?.manual().pay(pair, amount_msat, max_fee_ppm).await?))
             }
             _ => {
-                let text = "this agent is not in a group; see docs/agent.md to create or join one";
+                let text = "this agent is not in a group; see `debal group --help`";
                 Err(ApiError::new("unsupported", text))
             }
         }

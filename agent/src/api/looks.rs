@@ -49,8 +49,7 @@ impl Service {
     pub(super) async fn verify(&self, epoch: Option<u64>) -> Result {
         let epoch = epoch.map(Epoch);
         let file = self.look(move |node, _| node.certificate_file(epoch)).await?;
-        let file =
-            file.ok_or_else(|| ApiError::new("not_found", "no certificate is known here"))?;
+        let file = file.ok_or_else(|| ApiError::new("not_found", "no certificate is available"))?;
         let verified = verify_file(file.as_bytes());
         verified.map(|it| certificate(&it)).map_err(|error| ApiError::invalid(error.to_string()))
     }

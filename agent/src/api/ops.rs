@@ -282,7 +282,10 @@ impl Service {
         let epoch = epoch.map(Epoch);
         let file = self.look(move |node, _| node.certificate_file(epoch)).await?;
         let file = file.ok_or_else(|| {
-            ApiError::new("not_found", "no certificate of that epoch is known here; see status")
+            ApiError::new(
+                "not_found",
+                "no certificate is available for that epoch; see `debal status`",
+            )
         })?;
         Ok(json!({ "file": file }))
     }
@@ -340,7 +343,7 @@ pub(crate) fn channel_id(text: &str) -> Result<ChannelId, ApiError> {
 }
 
 pub(crate) fn no_channel(channel: ChannelId) -> ApiError {
-    let text = format!("there is no channel {channel} here; `debal status` lists all");
+    let text = format!("unknown channel {channel}; `debal status` lists all");
     ApiError::new("not_found", text)
 }
 
@@ -382,9 +385,8 @@ fn prices_told(status: &Status) -> Vec<&'static str> {
     }
     vec![
         "a neighbour learns, each round, this node's price and, of channels shared with it, the \
-         exact amounts it would move, so its target, its urgency and its price for lending",
-        "every member learns what the rounds came to, in 256ths of a capacity, and no ratio; where \
-         that is all a channel would move, it is its distance from the target",
+         exact amounts it would move, so its target, its urgency and its price as a source",
+        "every member learns the agreed amounts, in 256ths of a capacity, but no balance ratio; an amount that covers a channel's whole need reveals its distance from the target",
         "a channel whose peer sends no quotes is offered in buckets of policy.summary_bits",
     ]
 }

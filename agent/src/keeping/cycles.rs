@@ -266,7 +266,7 @@ impl CycleQuotes {
             if known { self.flow_sat(core, end).min(need.amount_sat) } else { need.amount_sat };
         if amount_sat < self.cycles.group.min_cycle_sat.max(1) {
             return none(
-                "no circle of members with enough funds to spare passes through this channel",
+                "no cycle of members with enough spare liquidity passes through this channel",
             );
         }
         self.asked.insert(need.channel);
@@ -276,7 +276,7 @@ impl CycleQuotes {
             *waiting = (core.epoch, refilled_ms);
         }
         if core.epoch.saturating_sub(waiting.0) >= PATIENCE_EPOCHS {
-            return none("none has refilled it for 12 epochs");
+            return none("none has rebalanced it for 12 epochs");
         }
         let cost_msat = amount_sat.saturating_mul(self.price_ppm(core.node)) / 1_000;
         let max_msat = amount_sat.saturating_mul(need.fee_limit_ppm) / 1_000;

@@ -280,7 +280,7 @@ impl Manual {
         let mut log = |map: &Map, _: &Names, one: &Try| {
             let paid = place.as_ref().zip(moves::of(map, one));
             if let Some(Err(error)) = paid.map(|(place, paid)| moves::write(place, &paid)) {
-                tracing::warn!(%error, "a manual payment is missing from the books");
+                tracing::warn!(%error, "failed to record a manual payment");
             }
         };
         let report = rebalance_with(&*node, ask, &terms, &options, now_s(), &mut log).await;

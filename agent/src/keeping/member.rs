@@ -125,7 +125,7 @@ fn set_aside_ledger_fees(directory: &Path, id: NodeId) {
     for suffix in ["-wal", "-shm", ""] {
         let [from, to] = ["", "ledger-"].map(|it| directory.join(format!("{it}{name}{suffix}")));
         if let Some(error) = std::fs::rename(&from, to).err().filter(|_| from.exists()) {
-            tracing::warn!(%error, file = %from.display(), "the ledger's fee history stays in the way");
+            tracing::warn!(%error, file = %from.display(), "cannot move the ledger's fee history aside");
         }
     }
 }

@@ -432,7 +432,7 @@ pub(crate) fn report(feed: &Feed, kind: &'static str, text: String) {
 }
 
 fn node_away(why: &str) -> News {
-    News { kind: "node_away", text: format!("The Lightning node cannot be looked after: {why}") }
+    News { kind: "node_away", text: format!("The Lightning node cannot be managed: {why}") }
 }
 
 pub(crate) fn now_s() -> u64 {

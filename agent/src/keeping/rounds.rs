@@ -63,7 +63,7 @@ impl<'a> Rounds<'a> {
 
     pub(super) async fn run(&mut self, every: Duration) {
         if let Err(trouble) = self.keeper.end_open().await {
-            tracing::warn!(%trouble, "payments of an earlier run are not ended yet");
+            tracing::warn!(%trouble, "payments of an earlier run are still pending");
         }
         let desk = Arc::clone(&self.keeper.desk);
         while !self.is_stopping() {
@@ -191,7 +191,7 @@ impl<'a> Rounds<'a> {
         };
         if let Err(reason) = started {
             desk.update(|book| book.withdraw(&proposal.id))?;
-            self.report("refill_failed", format!("{}: not done, {reason}", proposal.what()));
+            self.report("refill_failed", format!("{}: failed, {reason}", proposal.what()));
         }
         Ok(true)
     }
@@ -219,7 +219,7 @@ impl<'a> Rounds<'a> {
         let Some(text) = short.flatten() else { return };
         // In a group the verdict alternates with the group's turn, which is not a new shortage.
         if self.short_s.replace(now_s()).is_none_or(|at_s| now_s() > at_s + SHORTAGE_GAP_S) {
-            self.report("budget_spent", format!("A refill waits: {text}"));
+            self.report("budget_spent", format!("A rebalance is on hold: {text}"));
         }
     }
 

@@ -38,7 +38,7 @@ impl NamedPolicy {
         let by = match &decider {
             Decider::Model { name, version, .. } => format!("model {name} v{version}"),
             Decider::Rule { why } => {
-                tracing::warn!(%why, "the margin rule decides in place of the model");
+                tracing::warn!(%why, "falling back from the model to the margin rule");
                 format!("margin rule ({why})")
             }
         };

@@ -194,7 +194,7 @@ impl Purchases {
         let (kind, result) = match outcome {
             Outcome::Done if cost_msat > known_msat => ("swap_onchain", "is complete"),
             Outcome::Done => ("swap_ended", "is complete"),
-            Outcome::Lost => ("swap_ended", "was lost: the peer took the on-chain funds back"),
+            Outcome::Lost => ("swap_ended", "was lost: the peer claimed the on-chain refund"),
             _ if cost_msat > 0 => ("swap_onchain", "failed, and its on-chain funds were refunded"),
             _ => ("swap_ended", "was cancelled"),
         };

@@ -196,7 +196,7 @@ async fn failed_forwards_reach_the_history_over_a_cut_and_a_kill() {
     assert_eq!(daemon.ended().await.0, None);
     let daemon = Daemon::start(&operator, &[]);
     let said = daemon.says("resubscribed to failed forwards").await;
-    assert!(said.contains("is unknown") || said.contains("nothing was missed"), "{said}");
+    assert!(said.contains("are lost") || said.contains("nothing was missed"), "{said}");
     daemon.signal("TERM");
     assert_eq!(daemon.ended().await.0, Some(0));
     assert_eq!(failed().await["forwards_7d"], 3, "told again, counted once");

@@ -11,7 +11,7 @@ pub enum HistoryError {
     /// The file is not a database, or is damaged.
     #[error(
         "the fee history {} is damaged ({reason}); move it and its -wal and -shm files aside and \
-         start again. A new one knows no old policies: nothing older can be rolled back",
+         start again. Earlier changes can then no longer be rolled back",
         .path.display()
     )]
     Corrupt {
@@ -22,7 +22,7 @@ pub enum HistoryError {
     },
     /// It was written by a newer version of this program.
     #[error(
-        "the fee history {} has schema {found}, this program knows up to {known}; run the newer \
+        "the fee history {} has schema {found}, but this version supports up to {known}; run the newer \
          version", .path.display()
     )]
     Newer {
@@ -36,7 +36,7 @@ pub enum HistoryError {
     /// It was written by an older version of this program, and is open for reading only.
     #[error(
         "the fee history {} has schema {found}, this program reads {known}; a run of `debal fees \
-         apply` or `daemon` brings it up to date", .path.display()
+         apply` or `daemon` upgrades it", .path.display()
     )]
     Older {
         /// The file.

@@ -45,7 +45,7 @@ pub enum ManagerError {
     #[error(transparent)]
     Node(#[from] NodeError),
     /// The circuit breaker is another node's; nothing was sent.
-    #[error("the circuit breaker guards {guarded}, not this node")]
+    #[error("the circuit breaker is attached to {guarded}, not to this node")]
     OtherNode {
         /// The key of the node it guards.
         guarded: String,

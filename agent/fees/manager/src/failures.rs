@@ -156,8 +156,7 @@ fn opened(history: &FeeHistory, now_s: i64) -> Result<String, ManagerError> {
         Some(missed_s) => {
             let minutes = missed_s.div_euclid(60);
             return Ok(format!(
-                "resubscribed to failed forwards; what failed in {minutes} min {} s without \
-                 the stream is unknown: the node does not replay it",
+                "resubscribed to failed forwards; failures during the gap of {minutes} min {} s are lost",
                 missed_s.rem_euclid(60)
             ));
         }

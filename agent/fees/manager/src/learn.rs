@@ -123,7 +123,7 @@ fn words(present_ppm: u32, choice: &Choice, forwards: usize, usable_s: i64) -> S
     let sat = |msat: f64| msat / 1_000.0;
     format!(
         "learned: {does} {} ppm; at {present_ppm} ppm elasticity {:.2} (posterior mean) from \
-         {forwards} forwards in {:.1} usable days; believed {:.1} sat a day, {:.1} at \
+         {forwards} forwards in {:.1} usable days; expected {:.1} sat a day, {:.1} at \
          {present_ppm} ppm",
         choice.fee_ppm,
         choice.elasticity,

@@ -118,12 +118,14 @@ fn keep(node: &Node, decision: &mut Decision, channel: &Channel) {
     if broken {
         update.base_fee_msat = 0;
         let was = now.base_fee_msat;
-        let note = format!("its base fee was set below zero, which others see as {was} msat: 0");
+        let note = format!("its base fee was negative, which peers read as {was} msat; set to 0");
         decision.notes.push(note);
     }
     let least = i128::from(node.time_lock_delta_range.0);
     if asked.time_lock_delta.is_none() && update.time_lock_delta < least {
         let was = std::mem::replace(&mut update.time_lock_delta, least);
-        decision.notes.push(format!("time_lock_delta {was} is refused by this node now: {least}"));
+        decision.notes.push(format!(
+            "time_lock_delta {was} is no longer accepted by this node; set to {least}"
+        ));
     }
 }

@@ -42,7 +42,7 @@ impl Collector for LastPass {
         let Some(ended) = *self.0.lock().unwrap_or_else(PoisonError::into_inner) else {
             return Ok(());
         };
-        let (name, help) = ("last_pass_age_seconds", "Since the last pass that ended.");
+        let (name, help) = ("last_pass_age_seconds", "Time since the last completed pass.");
         let age = ConstGauge::new(signed(ended.elapsed().as_secs()));
         age.encode(encoder.encode_descriptor(name, help, None, MetricType::Gauge)?)
     }
@@ -58,7 +58,7 @@ impl FeeMetrics {
         let registry = registry.sub_registry_with_prefix("fees");
         for (name, help, family, label, values) in [
             ("passes", "Passes over the node", &self.passes, "end", ["done", "failed"]),
-            ("changes", "Changes in force", &self.changes, "origin", ["rules", "learning"]),
+            ("changes", "Changes applied", &self.changes, "origin", ["rules", "learning"]),
         ] {
             // Prometheus sees no increase in a series that begins above zero.
             for value in values {
@@ -69,23 +69,23 @@ impl FeeMetrics {
         for (name, help, counter) in [
             ("decisions", "Channels decided", &self.decisions),
             ("refusals", "Changes the node rejected", &self.refusals),
-            ("held_back", "Changes put off", &self.held_back),
+            ("held_back", "Changes deferred", &self.held_back),
             ("rollbacks", "Changes reverted because they lowered revenue", &self.rollbacks),
             ("bad_rules", "Rule files that could not be read", &self.bad_rules),
-            ("failed_forwards", "Failed forwards heard", &self.failed_forwards),
+            ("failed_forwards", "Failed forwards recorded", &self.failed_forwards),
         ] {
             registry.register(name, help, counter.clone());
         }
         for (name, help, gauge) in [
-            ("rule_errors", "Channels whose rules are in error", &self.rule_errors),
-            ("budget_left", "Changes that may still be made today", &self.budget_left),
-            ("node_reachable", "Whether the node answered", &self.node_reachable),
+            ("rule_errors", "Channels whose rules have errors", &self.rule_errors),
+            ("budget_left", "Fee changes left in today's limit", &self.budget_left),
+            ("node_reachable", "Whether the node is responding", &self.node_reachable),
             ("listening", "Whether the subscription to failed forwards is active", &self.listening),
         ] {
             registry.register(name, help, gauge.clone());
         }
         let every = ConstGauge::new(signed(every.as_secs()));
-        registry.register("interval_seconds", "Between two passes", every);
+        registry.register("interval_seconds", "Interval between passes", every);
         registry.register_collector(Box::new(self.last_pass.clone()));
     }
 

@@ -45,7 +45,7 @@ impl Manager<'_> {
             };
             self.history.ended(change.id, state, now_s, reason)?;
             let channel = debal_fees::scid::show(change.channel);
-            tracing::info!(%channel, "a fee change left open: {}", reason.unwrap_or("in force"));
+            tracing::info!(%channel, "unresolved fee change: {}", reason.unwrap_or("in force"));
             resolved.push((change, found));
         }
         Ok(resolved)
@@ -60,13 +60,15 @@ pub(crate) async fn resolve(
     old: &Policy,
     new: &Policy,
 ) -> Result<Found, NodeError> {
-    let mut seen = Found::NotInForce("the channel has no policy of ours");
+    let mut seen = Found::NotInForce("we have no policy on the channel");
     for read in 0..READS {
         if read > 0 {
             tokio::time::sleep(PAUSE).await;
         }
         seen = match node.policy(chan_id).await {
-            Err(NodeError::Missing(_)) => return Ok(Found::NotInForce("the channel is gone")),
+            Err(NodeError::Missing(_)) => {
+                return Ok(Found::NotInForce("the channel no longer exists"));
+            }
             Err(error) if error.ends_run() => return Err(error),
             // What is wrong with one channel holds up no other; the next look at it shows the rest.
             Err(_) => Found::NotInForce("the node does not show the channel's policy"),

@@ -297,7 +297,7 @@ async fn limits_at_the_circuit_breaker_change_as_fees_do() {
     let other = debal_breaker::Breaker::new(&stranger.address()).unwrap();
     let mut manager = world.manager().with_breaker(Some(other));
     let error = manager.apply(&compiled(clear), "digest", false, NOW_S).await.unwrap_err();
-    assert!(error.to_string().contains("guards 02ff, not this node"), "{error}");
+    assert!(error.to_string().contains("attached to 02ff, not to this node"), "{error}");
     assert_eq!(stranger.calls(), ["GetInfo"]);
 }
 

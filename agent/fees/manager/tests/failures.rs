@@ -119,7 +119,7 @@ async fn what_nobody_heard_is_said_when_the_stream_is_back() {
     let mut listener = Listener::new(queue);
     tell.send(Heard::Open).await.unwrap();
     let said = listener.take(&mut manager, NOW_S + 600 + 7_230, true).unwrap();
-    assert!(said[0].contains("in 120 min 30 s without the stream is unknown"), "{said:?}");
+    assert!(said[0].contains("the gap of 120 min 30 s are lost"), "{said:?}");
     let lost = Heard::Lost { why: "it has none".to_owned(), again: None };
     tell.send(lost).await.unwrap();
     let said = listener.take(&mut manager, NOW_S + 9_000, true).unwrap();

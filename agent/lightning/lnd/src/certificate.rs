@@ -44,8 +44,9 @@ impl Certificate {
         let der = CertificateDer::from_pem_slice(pem)
             .map_err(|error| CertificateProblem::Unreadable(error.to_string()))?;
         let validity = validity(&der);
-        let (from_s, until_s) = validity
-            .ok_or_else(|| CertificateProblem::Unreadable("it has no readable validity".into()))?;
+        let (from_s, until_s) = validity.ok_or_else(|| {
+            CertificateProblem::Unreadable("its validity period cannot be read".into())
+        })?;
         Ok(Self { der, from_s, until_s, authorities: None, source: None })
     }
 
@@ -58,7 +59,7 @@ impl Certificate {
         let named = std::env::var_os("SSL_CERT_FILE").map(PathBuf::from);
         let usual = AUTHORITIES.iter().map(PathBuf::from);
         let found = named.into_iter().chain(usual).find(|path| path.is_file());
-        let none = || CertificateProblem::Unreadable("the system lists no authorities".into());
+        let none = || CertificateProblem::Unreadable("the system has no CA certificates".into());
         Self::signed_by(&found.ok_or_else(none)?)
     }
 
@@ -72,7 +73,7 @@ impl Certificate {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(listed);
         if roots.is_empty() {
-            let why = format!("{}: it lists no authority", authorities.display());
+            let why = format!("{}: it contains no CA certificate", authorities.display());
             return Err(CertificateProblem::Unreadable(why));
         }
         let (der, authorities) = (CertificateDer::from(Vec::new()), Some(Arc::new(roots)));

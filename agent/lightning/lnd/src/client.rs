@@ -78,7 +78,7 @@ impl Lnd {
         let grpc = grpc.map(|dial| Grpc::new(dial, limits.answer).calling(list));
         let rest = rest.map(|dial| Rest::new(dial, limits.answer).calling(list));
         let preferred = match (prefer, &grpc, &rest) {
-            (_, None, None) => return Err(Error::Invalid("no address of the node".into())),
+            (_, None, None) => return Err(Error::Invalid("no node address is configured".into())),
             (Prefer::Grpc, Some(_), _) | (_, _, None) => Transport::Grpc,
             (Prefer::Rest, _, Some(_)) | (_, None, _) => Transport::Rest,
         };

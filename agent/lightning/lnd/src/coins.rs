@@ -30,14 +30,18 @@ const MAX_PAGES: u32 = 1_000;
 
 static METHODS: [Method; 12] = [
     read(ESTIMATE, Get("/v2/wallet/estimatefee/{conf_target}"), OnchainRead, "price of a swap"),
-    read(BALANCE, Get("/v1/balance/blockchain"), OnchainRead, "coins for swaps"),
+    read(BALANCE, Get("/v1/balance/blockchain"), OnchainRead, "UTXOs for swaps"),
     write(ADDRESS, "/v2/wallet/address/next", "addresses for sweeps"),
     large(write(FUND, "/v2/wallet/psbt/fund", "select UTXOs for a swap"), 8 * MIB, 2),
     large(write(SIGN, "/v2/wallet/psbt/finalize", "sign its funding"), 8 * MIB, 2),
     write(RELEASE, "/v2/wallet/utxos/release", "release unused UTXOs"),
     write(PUBLISH, "/v2/wallet/tx", "publish fundings and sweeps"),
     read(BLOCK_HASH, Get("/v2/chainkit/blockhash"), OnchainRead, "find a block"),
-    large(read(BLOCK, Get("/v2/chainkit/block"), OnchainRead, "see coins confirm"), 8 * MIB, 4),
+    large(
+        read(BLOCK, Get("/v2/chainkit/block"), OnchainRead, "watch for confirmations"),
+        8 * MIB,
+        4,
+    ),
     write(ADD_INVOICE, "/v2/invoices/hodl", "store a swap's recovery note"),
     write(CANCEL_INVOICE, "/v2/invoices/cancel", "remove a swap's recovery note"),
     large(read(LIST_INVOICES, Get("/v1/invoices"), InvoicesRead, "recover swaps"), 64 * MIB, 2),

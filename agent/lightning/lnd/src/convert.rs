@@ -34,7 +34,9 @@ impl Reading {
 
     /// Anything with a text form.
     pub(crate) fn parsed<T: std::str::FromStr>(self, value: &str, what: &str) -> Result<T> {
-        value.parse().map_err(|_| self.wrong(format!("{:?} is no {what}", text(value, 80))))
+        value
+            .parse()
+            .map_err(|_| self.wrong(format!("{:?} is not a valid {what}", text(value, 80))))
     }
 }
 

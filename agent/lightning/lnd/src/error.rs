@@ -145,7 +145,7 @@ impl std::fmt::Display for Refusal {
 pub enum CertificateProblem {
     /// The node shows another certificate than the pinned one.
     #[error(
-        "it is not the pinned certificate; if the node made a new one, copy its tls.cert again (with \
+        "it is not the pinned certificate; if the node generated a new one, copy its tls.cert again (with \
          tlsencryptkey, a locked wallet shows another one until it is unlocked)"
     )]
     Different,

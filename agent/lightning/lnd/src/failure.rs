@@ -83,7 +83,7 @@ impl Failure {
         match self {
             Self::NotSent(reason) | Self::Lost(reason) | Self::Malformed(reason) => reason.clone(),
             Self::Certificate(problem) => problem.to_string(),
-            Self::TooLarge => "the answer is too large".into(),
+            Self::TooLarge => "the response is too large".into(),
             Self::Answered { code, message } => format!("{message} (code {code})"),
             Self::Refused(error) => error.to_string(),
         }
@@ -100,7 +100,7 @@ impl Failure {
                 Error::Ambiguous { method: name, reason }
             }
             Self::TooLarge if write => {
-                Error::Ambiguous { method: name, reason: "the answer is too large".into() }
+                Error::Ambiguous { method: name, reason: "the response is too large".into() }
             }
             Self::Lost(reason) => Error::Unavailable { reason },
             Self::Malformed(what) => Error::Protocol { method: name, what },

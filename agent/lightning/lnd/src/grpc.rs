@@ -199,7 +199,7 @@ fn checked(response: Response<Incoming>) -> Result<Response<Incoming>, Failure> 
     }
     Err(match response.status().as_u16() {
         404 => Failure::answered(code::UNIMPLEMENTED, "no gRPC at this address"),
-        status => Failure::Lost(format!("not a gRPC answer (HTTP status {status})")),
+        status => Failure::Lost(format!("not a gRPC response (HTTP status {status})")),
     })
 }
 
@@ -234,7 +234,7 @@ fn percent_decoded(text: &[u8]) -> String {
 fn declared(buffer: &[u8], limit_bytes: usize) -> Result<Option<usize>, Failure> {
     let Some([flag, length @ ..]) = buffer.first_chunk::<PREFIX>() else { return Ok(None) };
     if *flag != 0 {
-        return Err(Failure::Malformed("a compressed frame that was not asked for".into()));
+        return Err(Failure::Malformed("unexpected compressed frame".into()));
     }
     let length = u32::from_be_bytes(*length) as usize;
     if length > limit_bytes {
@@ -268,11 +268,11 @@ async fn read_unary(response: Response<Incoming>, limit: usize) -> Result<Vec<u8
         return Err(failure);
     }
     if !trailers.contains_key("grpc-status") {
-        return Err(Failure::Lost("the answer ended without a status".into()));
+        return Err(Failure::Lost("the response ended without a status".into()));
     }
     match declared(&buffer, limit)? {
         Some(length) if buffer.len() == PREFIX + length => Ok(buffer.split_off(PREFIX)),
-        _ => Err(Failure::Malformed("the answer is not one message".into())),
+        _ => Err(Failure::Malformed("expected exactly one message".into())),
     }
 }
 

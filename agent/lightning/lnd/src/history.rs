@@ -120,7 +120,7 @@ impl ForwardPages<'_> {
         }
         if answer.last_offset_index <= self.query.offset {
             self.finished = true;
-            return Err(Reading(FORWARDING_HISTORY).wrong("a page that does not advance"));
+            return Err(Reading(FORWARDING_HISTORY).wrong("pagination did not advance"));
         }
         self.read = self.read.saturating_add(answer.forwarding_events.len() as u64);
         if self.read > self.query.most {

@@ -68,7 +68,7 @@ impl Shapes {
     /// The HTTP form of an encoded request.
     pub(crate) fn http(&self, route: Route, request: &[u8]) -> Result<HttpCall> {
         let broken = |error: &dyn std::fmt::Display| {
-            Error::Invalid(format!("a request that is not its own message: {error}"))
+            Error::Invalid(format!("cannot encode the request: {error}"))
         };
         let message = DynamicMessage::decode(self.request.clone(), request)
             .map_err(|error| broken(&error))?;
@@ -131,7 +131,7 @@ fn target(path: &str, request: &serde_json::Value) -> std::result::Result<String
         };
         let plain = |c: char| c.is_ascii_alphanumeric() || "-_.:=".contains(c);
         if !value.chars().all(plain) {
-            return Err(format!("{name} holds characters that no request needs"));
+            return Err(format!("{name} contains invalid characters"));
         }
         let place = format!("{{{name}}}");
         if filled.contains(&place) {
@@ -142,7 +142,7 @@ fn target(path: &str, request: &serde_json::Value) -> std::result::Result<String
         }
     }
     if filled.contains('{') {
-        return Err(format!("the request lacks what {path} needs"));
+        return Err(format!("the request lacks a parameter of {path}"));
     }
     Ok(filled + &query)
 }

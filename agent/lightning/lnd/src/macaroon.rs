@@ -85,7 +85,7 @@ impl Macaroon {
     /// # Errors
     /// [`Error::Invalid`] if it is not a version 2 macaroon as LND bakes them.
     pub fn grants(&self) -> Result<Vec<Grant>> {
-        let unreadable = || Error::Invalid("the macaroon is not one that LND baked".into());
+        let unreadable = || Error::Invalid("not a valid LND macaroon".into());
         let identifier = identifier(&self.bytes).ok_or_else(unreadable)?;
         operations(identifier).ok_or_else(unreadable)
     }

@@ -38,7 +38,7 @@ macro_rules! hex_text {
 
             fn from_str(value: &str) -> Result<Self> {
                 let bytes = read_hex::<$bytes>(value).map(Self);
-                let wrong = || format!("{:?} is no {}", text(value, 80), $what);
+                let wrong = || format!("{:?} is not a valid {}", text(value, 80), $what);
                 bytes.ok_or_else(|| Self::Err::Invalid(wrong()))
             }
         }
@@ -141,7 +141,7 @@ impl Identity {
         let reading = Reading(permission::GET_INFO);
         let version_text = text(&raw.version, 120);
         let version = Version::parse(&version_text)
-            .ok_or_else(|| reading.wrong(format!("{version_text:?} is no version")))?;
+            .ok_or_else(|| reading.wrong(format!("{version_text:?} is not a valid version")))?;
         let network = raw.chains.first().map(|chain| text(&chain.network, 32));
         Ok(Self {
             node: reading.parsed(&raw.identity_pubkey, "node key")?,

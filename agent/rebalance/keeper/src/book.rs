@@ -30,7 +30,7 @@ pub enum BookError {
         error: std::io::Error,
     },
     /// It is damaged. Budgets would begin anew without it, so nothing is paid.
-    #[error("{} is damaged ({reason}); move it away if you know what was spent", path.display())]
+    #[error("{} is damaged ({reason}); moving it aside resets the record of what was spent", path.display())]
     Damaged {
         /// The file.
         path: PathBuf,

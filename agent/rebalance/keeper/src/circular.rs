@@ -44,7 +44,7 @@ impl Keeper<'_> {
     pub async fn pay_circular(&mut self, proposal: &Proposal, now_s: u64) -> Result<Done, Trouble> {
         let policy = self.desk.policy();
         if policy.mode == Mode::Observe {
-            return Err(Trouble::Node("nothing is paid in observe".to_owned()));
+            return Err(Trouble::Node("no payments are made in observe mode".to_owned()));
         }
         self.close_interrupted(now_s)?;
         let failed = |error: debal_rebalance::node::Error| Trouble::Node(error.to_string());
@@ -68,7 +68,7 @@ impl Keeper<'_> {
         moved.quote.amount_sat = done.moved_msat / 1_000;
         match &done.why {
             Some(why) => {
-                self.report("refill_failed", format!("{}: not done, {why}", proposal.what()))
+                self.report("refill_failed", format!("{}: failed, {why}", proposal.what()))
             }
             None => {
                 let what = moved.what().replacen("Move", "Moved", 1);

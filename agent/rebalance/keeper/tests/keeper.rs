@@ -188,7 +188,7 @@ async fn observing_says_what_it_would_do_and_pays_nothing() {
     assert!(!found.is_empty());
     assert!(found.iter().all(|one| one.gain_msat > one.cost_msat()), "{found:?}");
     let refused = keeper.refill(&found[0], NOW).await.unwrap_err();
-    assert!(refused.to_string().contains("nothing is paid in observe"), "{refused}");
+    assert!(refused.to_string().contains("no payments are made in observe mode"), "{refused}");
     assert_eq!((world.network.attempts(), world.locals().await), (0, before));
     let told = keeper.desk.approvals();
     assert_eq!(

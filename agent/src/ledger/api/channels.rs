@@ -124,7 +124,7 @@ impl Service {
             Err(PortError::Refused(OperatorError::Refused(reason))) => {
                 let text = match reason {
                     Refusal::Expired => {
-                        "the peer does not answer; its agent may be too old to close channels"
+                        "the peer is not responding; its agent may be too old to close channels"
                     }
                     _ => "it has payments or cycles in flight; try again when they have resolved",
                 };
@@ -224,13 +224,12 @@ fn refused(fields: &OpenFields, reason: Refusal) -> ApiError {
     let (channel, types) = (&fields.channel, what_the_peer_types(fields));
     let text = match reason {
         Refusal::AmountOutOfRange => format!(
-            "the peer agreed to {channel} with another capacity or other balances. It runs {types}; \
-             then open it again"
+            "the peer agreed to {channel} with a different capacity or balance. It must run {types}; then open it again"
         ),
         Refusal::Disabled => format!("the proposal of {channel} was withdrawn"),
         Refusal::UnknownChannel => {
             format!(
-                "the peer has not agreed to {channel}. First it runs {types}; then open it again"
+                "the peer has not agreed to {channel}. It must first run {types}; then open it again"
             )
         }
         other => format!("refused: {other:?}"),
@@ -242,8 +241,8 @@ fn refused(fields: &OpenFields, reason: Refusal) -> ApiError {
 fn not_opened(fields: &OpenFields) -> ApiError {
     let OpenFields { channel, peer, .. } = fields;
     let text = format!(
-        "the peer has not answered to {channel} within {} s. Is it connected (`debal status`), and \
-         did it run {}? The proposal stays until {} is there; `debal channel cancel {channel}` \
+        "the peer has not responded to {channel} within {} s. Is it connected (`debal status`), and \
+         did it run {}? The proposal stays pending until {} is online; `debal channel cancel {channel}` \
          withdraws it",
         OPEN_MAX.as_secs(),
         what_the_peer_types(fields),

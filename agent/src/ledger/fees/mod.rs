@@ -162,7 +162,7 @@ async fn rest(fees: &mut Fees, database: &Path, every: Duration) -> Result<(), N
         match kept {
             Ok(()) => {}
             Err(ManagerError::Node(error @ NodeError::Unavailable(_))) => return Err(error),
-            Err(error) => tracing::warn!(%error, "forwards not kept for the fee rules"),
+            Err(error) => tracing::warn!(%error, "failed to record forwards for the fee rules"),
         }
     }
     Ok(())
@@ -181,7 +181,7 @@ pub fn start(directory: &Path, mut fees: Fees) -> Result<(), HistoryError> {
     let work = move || {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build();
         let Ok(runtime) = runtime else {
-            tracing::warn!("no fees are set: no runtime");
+            tracing::warn!("fee rules are disabled: cannot start the async runtime");
             return;
         };
         runtime.block_on(async {

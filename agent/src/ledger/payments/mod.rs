@@ -261,7 +261,7 @@ impl Payer {
                 self.metrics.circular(false, 0, 0);
                 // Nothing was locked any more; the receive need not wait for its expiry.
                 if let Err(error) = self.sender.backend().cancel(hash).await {
-                    tracing::warn!(%error, "own receive not cancelled; it expires by itself");
+                    tracing::warn!(%error, "failed to cancel our own invoice; it will expire");
                 }
             }
             Err(_) => {}

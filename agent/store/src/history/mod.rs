@@ -45,7 +45,7 @@ pub enum HistoryError {
     },
     /// The file was written by a newer version of this program.
     #[error(
-        "the history database {} has schema {found}, this program knows up to {known}; run the \
+        "the history database {} has schema {found}, but this version supports up to {known}; run the \
          newer version or move the file aside", .path.display()
     )]
     Newer {

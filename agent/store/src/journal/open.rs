@@ -179,7 +179,7 @@ fn read_segment(
     });
     if let Some(cut) = &cut {
         tracing::warn!(file = name, offset = cut.offset, bytes = cut.bytes, reason = %cut.reason,
-            "cutting the journal's unflushed tail");
+            "truncating the journal's unflushed tail");
         storage.truncate(&name, cut.offset).map_err(JournalError::io(&name, "cut"))?;
     }
     storage.sync(&name).map_err(JournalError::io(&name, "flush"))?;

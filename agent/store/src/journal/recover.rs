@@ -201,7 +201,7 @@ fn bad_header(name: &str, reason: &'static str) -> JournalError {
 fn header_error(name: &str, fault: HeaderFault) -> JournalError {
     match fault {
         HeaderFault::TooShort => bad_header(name, "the file is too short"),
-        HeaderFault::Magic => bad_header(name, "it does not start like a journal"),
+        HeaderFault::Magic => bad_header(name, "it has no journal header"),
         HeaderFault::Checksum => bad_header(name, "header checksum"),
         HeaderFault::Version(found) => JournalError::UnsupportedVersion {
             file: name.to_owned(),

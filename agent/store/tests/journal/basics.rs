@@ -163,7 +163,7 @@ fn a_file_of_something_else_is_refused() {
     disk.write(FIRST, 0, &[b'x'; 500]).unwrap();
     let error = refusal(&disk);
     assert!(matches!(&error, JournalError::BadHeader { reason, .. }
-        if *reason == "it does not start like a journal"));
+        if *reason == "it has no journal header"));
     assert!(error.to_string().contains("do not edit or delete it"), "{error}");
 }
 

@@ -69,7 +69,7 @@ impl ClnNode {
             Err(error) if error.ends_run() => return Err(error),
             Err(error) => error,
         };
-        let text = format!("{what} is passed over: {error}");
+        let text = format!("{what} is skipped: {error}");
         let mut remarks = self.remarks.lock().unwrap_or_else(PoisonError::into_inner);
         if remarks.len() < REMARKS_MAX && !remarks.contains(&text) {
             remarks.push(text);
@@ -141,7 +141,7 @@ impl ClnNode {
     }
 
     async fn alternatives(&self, peer: &str) -> Result<Option<Vec<Alternative>>, NodeError> {
-        let what = format!("what leads to {peer}");
+        let what = format!("the channels of {peer}");
         let halves = self.of_one(&what, self.cln.channels_into(peer).await).await?;
         let Some(halves) = halves else { return Ok(None) };
         let others = halves.iter().filter(|half| half.source != self.own);
@@ -367,7 +367,7 @@ impl FeeNode for ClnNode {
         for (name, asked, applied) in limits {
             if let Some(asked) = asked.filter(|asked| *asked != applied) {
                 return Err(NodeError::Adjusted(format!(
-                    "the peer's limit made {name} {applied} instead of {asked}; the rest is in force"
+                    "the peer's limit made {name} {applied} instead of {asked}; the rest was applied"
                 )));
             }
         }

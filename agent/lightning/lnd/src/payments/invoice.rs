@@ -122,7 +122,7 @@ impl Payments {
     /// answer [`Payments::lookup_invoice`] finds it. Those of any read.
     pub async fn add_hold_invoice(&self, invoice: &HoldInvoice) -> Result<PaymentAddress> {
         let value_msat = i64::try_from(invoice.value_msat)
-            .map_err(|_| Error::Invalid("more than there is".into()))?;
+            .map_err(|_| Error::Invalid("the amount is out of range".into()))?;
         if invoice.memo.len() > MAX_MEMO {
             return Err(Error::Invalid("a memo has at most 1,024 bytes".into()));
         }

@@ -43,11 +43,7 @@ use Route::{Get, Post};
 /// Every method of [`super::Payments`], in the order of a bake line.
 static METHODS: [Method; 14] = [
     read(GET_INFO, Get("/v1/getinfo"), InfoRead, "own key, version, height"),
-    large(
-        read(LIST_CHANNELS, Get("/v1/channels"), OffchainRead, "what channels can carry"),
-        64 * MIB,
-        4,
-    ),
+    large(read(LIST_CHANNELS, Get("/v1/channels"), OffchainRead, "channel balances"), 64 * MIB, 4),
     large(
         read(DESCRIBE_GRAPH, Get("/v1/graph"), InfoRead, "routes for circular payments"),
         128 * MIB,
@@ -66,17 +62,17 @@ static METHODS: [Method; 14] = [
         InvoicesRead,
         "subscribe to a hold invoice",
     ),
-    repeatable(SETTLE_INVOICE, "/v2/invoices/settle", "claim a held payment"),
+    repeatable(SETTLE_INVOICE, "/v2/invoices/settle", "settle a hold invoice"),
     repeatable(CANCEL_INVOICE, "/v2/invoices/cancel", "cancel a hold invoice"),
     Method {
         patience: UNTIL_ENDED,
-        ..write(SEND_TO_ROUTE, "/v2/router/route/send", "pay over given channels")
+        ..write(SEND_TO_ROUTE, "/v2/router/route/send", "send to a route")
     },
     read(TRACK_PAYMENT, Get("/v2/router/track/{payment_hash}"), OffchainRead, "track a payment"),
     read(ESTIMATE_FEE, Get("/v2/wallet/estimatefee/{conf_target}"), OnchainRead, "smallest leg"),
     Method {
         kind: Kind::Repeatable,
-        ..read(SIGN_MESSAGE, Post("/v1/signmessage"), MessageWrite, "prove who the node is")
+        ..read(SIGN_MESSAGE, Post("/v1/signmessage"), MessageWrite, "sign with the node key")
     },
     cleanup(DELETE_PAYMENT, "/v1/payment", Permission::OffchainWrite),
     cleanup(DELETE_INVOICE, "/v1/invoices", Permission::InvoicesWrite),

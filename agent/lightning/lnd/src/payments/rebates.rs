@@ -34,12 +34,12 @@ static METHODS: [Method; 8] = [
         64 * MIB,
         4,
     ),
-    repeatable(ADD_INVOICE, "/v1/invoices", "bill a rebate"),
+    repeatable(ADD_INVOICE, "/v1/invoices", "add a rebate invoice"),
     read(LOOKUP_INVOICE, Get("/v1/invoice/{r_hash_str}"), InvoicesRead, "whether it was paid"),
     repeatable(CANCEL_INVOICE, "/v2/invoices/cancel", "cancel a rebate invoice"),
     read(DECODE_INVOICE, Get("/v1/payreq/{pay_req}"), OffchainRead, "check a rebate invoice"),
     write(SEND_PAYMENT, "/v2/router/send", "pay a rebate"),
-    read(TRACK_PAYMENT, Get("/v2/router/track/{payment_hash}"), OffchainRead, "follow a payment"),
+    read(TRACK_PAYMENT, Get("/v2/router/track/{payment_hash}"), OffchainRead, "track a payment"),
 ];
 
 pub(crate) const REBATES: AllowList = AllowList(&METHODS);

@@ -80,7 +80,7 @@ impl Route {
     /// LND's form: each hop says what its node passes on.
     fn request(&self, hash: PaymentHash) -> Result<routerrpc::SendToRouteRequest> {
         let msat = |amount: u64| {
-            i64::try_from(amount).map_err(|_| Error::Invalid("more than there is".into()))
+            i64::try_from(amount).map_err(|_| Error::Invalid("the amount is out of range".into()))
         };
         let (Some(first), Some(last)) = (self.hops.first(), self.hops.last()) else {
             return Err(Error::Invalid("a route without hops".into()));
@@ -236,7 +236,7 @@ impl Payments {
         };
         let unread = |what: &str| Error::Ambiguous {
             method: SEND_TO_ROUTE,
-            reason: format!("it answered {what}"),
+            reason: format!("unexpected payment status: {what}"),
         };
         match answer.status() {
             lnrpc::htlc_attempt::HtlcStatus::Succeeded => Preimage::read(&answer.preimage)
@@ -245,7 +245,7 @@ impl Payments {
             lnrpc::htlc_attempt::HtlcStatus::Failed => {
                 Ok(Outcome::Failed(RouteFailure::read(answer.failure.as_ref())))
             }
-            lnrpc::htlc_attempt::HtlcStatus::InFlight => Err(unread("that it is in flight")),
+            lnrpc::htlc_attempt::HtlcStatus::InFlight => Err(unread("in flight")),
         }
     }
 }

@@ -1,0 +1,124 @@
+//! lnd's types and errors as the fee manager's.
+
+use crate::error::NodeError;
+use debal_fees::state::{Constraints, Funds, PendingHtlc, Policy};
+use debal_fees_history::{FailedForward, ForwardRow};
+use debal_lnd::{Error, HtlcEvent, HtlcEventKind, HtlcKind, HtlcLimits, Version};
+
+/// LND's words for forwards that found too little in a channel, or too large an HTLC for it. What
+/// failed for its fee or its expiry lacked nothing, and comes without such a word.
+const MISSED: [&str; 3] = ["INSUFFICIENT_BALANCE", "HTLC_ADD_FAILED", "HTLC_EXCEEDS_MAX"];
+
+/// The id by which the graph has a channel. A public channel that was used before it was confirmed
+/// moves to its real id then; a private one keeps its alias.
+pub(super) fn graph_id(channel: &debal_lnd::Channel) -> u64 {
+    channel.confirmed_id.filter(|_| !channel.private).unwrap_or(channel.channel_id)
+}
+
+/// The time locks that a version accepts; the most is `max-cltv-expiry`, which no call tells.
+pub(super) fn time_lock_range(version: Version) -> (i64, i64) {
+    let least = if version >= Version::new(0, 21, 0) { 24 } else { 18 };
+    let bounded = version >= Version::new(0, 20, 2) && version != Version::new(0, 21, 0);
+    (least, if bounded { 2_016 } else { 65_535 })
+}
+
+pub(super) fn policy(policy: &debal_lnd::Policy) -> Policy {
+    Policy {
+        base_fee_msat: signed(policy.base_fee_msat),
+        fee_ppm: signed(policy.fee_rate_ppm),
+        inbound_base_fee_msat: i64::from(policy.inbound.base_msat),
+        inbound_fee_ppm: i64::from(policy.inbound.rate_ppm),
+        time_lock_delta: i64::from(policy.time_lock_delta),
+        min_htlc_msat: signed(policy.min_htlc_msat),
+        max_htlc_msat: signed(policy.max_htlc_msat),
+        disabled: policy.disabled,
+    }
+}
+
+pub(super) fn funds(channel: &debal_lnd::Channel) -> Funds {
+    let pending = channel.pending.iter().map(|htlc| PendingHtlc {
+        incoming: htlc.incoming,
+        amount_sat: signed(htlc.amount_sat),
+        expiration_height: i64::from(htlc.expiry_height),
+    });
+    Funds {
+        capacity: signed(channel.balance.capacity_sat),
+        local_balance: signed(channel.balance.local_sat),
+        remote_balance: signed(channel.balance.remote_sat),
+        commit_fee: signed(channel.balance.commit_fee_sat),
+        pending_htlcs: pending.collect(),
+    }
+}
+
+pub(super) fn constraints(limits: &HtlcLimits) -> Constraints {
+    Constraints {
+        chan_reserve_sat: signed(limits.reserve_sat),
+        min_htlc_msat: signed(limits.min_htlc_msat),
+        max_pending_amt_msat: signed(limits.max_pending_msat),
+    }
+}
+
+/// Amounts of a real node are far below 2^63.
+pub(super) fn signed(value: u64) -> i64 {
+    i64::try_from(value).unwrap_or(i64::MAX)
+}
+
+pub(super) fn row(forward: &debal_lnd::Forward) -> ForwardRow {
+    ForwardRow {
+        timestamp_ns: signed(forward.settled_ns),
+        channel_in: forward.channel_in,
+        channel_out: forward.channel_out,
+        in_msat: signed(forward.amount_in_msat),
+        out_msat: signed(forward.amount_out_msat),
+        fee_msat: signed(forward.fee_msat),
+    }
+}
+
+/// A forward that one of our channels could not carry; our own payments are no forwards.
+pub(super) fn missed(event: HtlcEvent) -> Option<FailedForward> {
+    let HtlcEventKind::LinkFailed(failure) = event.event else { return None };
+    let forwarded = event.kind == HtlcKind::Forward && event.channel_out != 0;
+    let missed = forwarded && MISSED.contains(&failure.detail.as_str());
+    missed.then(|| FailedForward {
+        timestamp_ns: signed(event.at_ns),
+        channel_in: event.channel_in,
+        channel_out: event.channel_out,
+        htlc_in: event.htlc_in,
+        amount_msat: signed(failure.amount_out_msat),
+        offered_msat: signed(failure.amount_in_msat.saturating_sub(failure.amount_out_msat)),
+        reason: failure.detail,
+    })
+}
+
+impl From<Error> for NodeError {
+    fn from(error: Error) -> Self {
+        let why = error.to_string();
+        match error {
+            Error::Unavailable { reason } => Self::Unavailable(reason),
+            Error::Locked { .. } | Error::Starting { .. } | Error::Certificate(_) => {
+                Self::Unavailable(why)
+            }
+            Error::Denied { method, reason, .. } if method.contains("/UpdateChan") => {
+                Self::Denied(format!(
+                    "this macaroon does not allow fee changes ({reason}); see `debal fees permissions`"
+                ))
+            }
+            Error::Denied { .. } | Error::NotAllowed { .. } => Self::Denied(why),
+            Error::NotFound { reason } => Self::Missing(reason),
+            Error::Ambiguous { .. } => Self::Unknown(why),
+            Error::Refused { .. } | Error::Unsupported { .. } | Error::Invalid(_) => {
+                Self::Refused(why)
+            }
+            _ => Self::Broken(why),
+        }
+    }
+}
+
+/// An error of the stream of failed forwards. Every LND has it: a refusal is one of the moment, as
+/// when the node stops in order.
+pub(super) fn cut(error: Error) -> NodeError {
+    match NodeError::from(error) {
+        NodeError::Refused(why) => NodeError::Unavailable(why),
+        error => error,
+    }
+}

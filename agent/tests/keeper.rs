@@ -5,9 +5,11 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+#[path = "keeper/real.rs"]
+mod real;
+
 use debal::manager::{ChannelId, Manager, Msat, RebalanceError};
 use debal_lnd_fake::{Fake, chan_id, lopsided};
-use debal_lnd_lab as lab;
 use debal_settle::permission::{Task, bake_macaroon};
 use debal_web::{Activity, Ask, Request, Socket, Source};
 use serde_json::Value;
@@ -386,148 +388,4 @@ fn the_library_manager_rebalances_a_lightning_node_all_or_nothing() {
     let paid = manager.rebalance(from, to, Msat(100_000_000)).unwrap();
     assert!(paid.fee_msat > 0 && local_sat(&fake, 2) == before + 100_000, "{paid:?}");
     manager.stop().unwrap();
-}
-
-/// What node 0 of a ring says of itself to an agent, with exactly the rights of these tasks.
-fn real(lab: &lab::Lab, place: &Path, tasks: &[Task]) -> String {
-    let file = place.join(format!("{}.macaroon", tasks.len()));
-    let line = bake_macaroon(tasks);
-    let save = format!("--save_to={}", file.display());
-    let rights = line.split(' ').filter(|word| word.starts_with("uri:"));
-    let bake: Vec<&str> = ["bakemacaroon", &save].into_iter().chain(rights).collect();
-    lab.try_cli(0, &bake).expect("lnd bakes the macaroon");
-    let (directory, port) = lab.place(0);
-    format!(
-        "grpc = \"127.0.0.1:{port}\"\nnetwork = \"regtest\"\nlnddir = \"{}\"\n\
-         macaroon_path = \"{}\"",
-        directory.display(),
-        file.display()
-    )
-}
-
-/// Node 2 pays node 1 through node 0, which drains node 0's channel to node 1.
-fn forward(lab: &lab::Lab, sat: u64) {
-    let info = lab.try_cli(1, &["getinfo"]).unwrap();
-    let to = format!("--dest={}", info["identity_pubkey"].as_str().unwrap());
-    let amount = format!("--amt={sat}");
-    let pay = ["sendpayment", "--keysend", "--force", "--json", "--max_parts=1", "--timeout=30s"];
-    let words = [&pay[..], &["--fee_limit=5000", &to, &amount]].concat();
-    let started = Instant::now();
-    loop {
-        // Node 2 may not know node 0's fees yet.
-        let paid = lab.try_cli(2, &words);
-        if paid.is_some_and(|paid| paid["status"] == "SUCCEEDED") {
-            return;
-        }
-        assert!(started.elapsed() < LIMIT, "no way through node 0");
-        std::thread::sleep(Duration::from_millis(500));
-    }
-}
-
-/// Payments that node 0 tried, and invoices that it made.
-fn touched(lab: &lab::Lab) -> usize {
-    let count = |words: &[&str], field: &str| {
-        lab.try_cli(0, words).unwrap()[field].as_array().map_or(0, Vec::len)
-    };
-    count(&["listpayments", "--include_incomplete"], "payments")
-        + count(&["listinvoices"], "invoices")
-}
-
-#[test]
-fn beside_a_real_node_it_observes_with_a_read_only_macaroon_and_acts_when_told() {
-    let Some(programs) = lab::programs() else {
-        println!("skipped: no lnd here; tests/lnd/build.sh makes one, if there is Go");
-        return;
-    };
-    let (lab, place) = (lab::Lab::ring(&programs, 3), tempfile::tempdir().unwrap());
-    let fees = ["updatechanpolicy", "--base_fee_msat=0", "--fee_rate_ppm=2000"];
-    lab.try_cli(0, &[&fees[..], &["--time_lock_delta=80"]].concat()).unwrap();
-    forward(&lab, 350_000);
-    forward(&lab, 350_000);
-    lab.pay_next(1, 400_000);
-
-    let lightning = real(&lab, place.path(), &[Task::Observe]);
-    let watching = Agent::start(&lightning, "");
-    let told = watching.until(&["approvals"], |told| !told["would"][0].is_null());
-    let would = told["would"][0].clone();
-    std::thread::sleep(Duration::from_secs(3));
-    assert_eq!(touched(&lab), 0, "an observer pays nothing and asks for no payment");
-    drop(watching);
-
-    let local = |status: &Value| {
-        let channels = status["channels"].as_array().into_iter().flatten();
-        let found = channels.into_iter().find(|channel| channel["channel"] == would["to"]);
-        found.and_then(|channel| channel["local_msat"].as_u64()).unwrap_or(0)
-    };
-    let lightning = real(&lab, place.path(), &[Task::Observe, Task::Settle]);
-    let acting = Agent::start(&lightning, "mode = \"act\"");
-    let before = local(&acting.until(&["status"], |status| local(status) > 0));
-    let after = acting.until(&["status"], |status| local(status) >= before.max(400_000_000));
-    println!("refilled: {would}\nspent {} msat", after["fees_day_msat"]);
-    assert!(after["fees_day_msat"].as_u64() <= after["budget_hour_msat"].as_u64());
-    assert!(acting.ask(&["stop"]).0);
-    assert_eq!(acting.json(&["payments", "--direction", "forwarded"])[1]["amount_sat"], 350_000);
-
-    let lightning = real(&lab, place.path(), &Task::ALL);
-    let asking = Agent::with_rules(&lightning, "mode = \"suggest\"", place.path(), &[]);
-    let changed = || {
-        let report = lab.try_cli(0, &["feereport"]).unwrap();
-        let channels = report["channel_fees"].as_array().unwrap();
-        channels.iter().filter(|channel| channel["fee_per_mil"] == "2345").count()
-    };
-    let waiting = asking.fee_changes("approvals");
-    assert_eq!((waiting.len(), changed()), (2, 0));
-    assert!(asking.ask(&["approve", waiting[0]["id"].as_str().unwrap()]).0);
-    asking.until(&["events", "--kind", "fee_changed"], |events| !events[0].is_null());
-    assert_eq!(changed(), 1);
-}
-
-#[test]
-fn beside_a_real_node_the_learned_policy_advises_and_then_decides() {
-    let Some(programs) = lab::programs() else {
-        println!("skipped: no lnd here; tests/lnd/build.sh makes one, if there is Go");
-        return;
-    };
-    let (lab, place) = (lab::Lab::ring(&programs, 3), tempfile::tempdir().unwrap());
-    let fees = ["updatechanpolicy", "--base_fee_msat=0", "--fee_rate_ppm=2000"];
-    lab.try_cli(0, &[&fees[..], &["--time_lock_delta=80"]].concat()).unwrap();
-    (0..4).for_each(|_| forward(&lab, 175_000));
-    lab.pay_next(1, 400_000);
-
-    let lightning = real(&lab, place.path(), &[Task::Observe, Task::Settle]);
-    let advised = Agent::start(&lightning, "");
-    let told = advised.until(&["approvals"], |told| !told["would"][0].is_null());
-    let why = ["why", told["would"][0]["to"].as_str().unwrap()];
-    let advice = advised.json(&why)["advice"].clone();
-    assert_eq!(advice["decided_by"], "rule");
-    assert_ne!(advice["learned"], advice["rule"]);
-    assert!((1..=2_000).contains(&advice["learned"]["value_ppm"].as_u64().unwrap()), "{advice}");
-    let (_, text) = advised.ask(&why);
-    println!("{text}");
-    assert!(text.contains("\nlearned    requests ") && text.contains("(advice only)"), "{text}");
-    drop(advised);
-
-    let acting = Agent::start(&lightning, "mode = \"act\"\npolicy = \"learned\"");
-    let paid = acting.until(&["payments", "--direction", "sent"], |paid| !paid[0].is_null());
-    println!("{paid}\n{}", acting.ask(&why).1);
-    let asked_sat = advice["learned"]["amount_msat"].as_u64().unwrap() / 1_000;
-    let mut amounts = paid.as_array().unwrap().iter().map(|it| it["amount_sat"].as_u64());
-    assert!(
-        amounts.any(|sat| sat.unwrap().abs_diff(asked_sat) <= asked_sat / 100),
-        "{advice} {paid}"
-    );
-    assert!(acting.ask(&["stop"]).0);
-
-    // Without an agent, variables name the node; beside an option they are ignored.
-    let (directory, port) = lab.place(0);
-    let rebalance = |grpc: &str, options: &[&str]| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_debal"));
-        command.args(["rebalance", "--dry-run", "--to-half", "--max-ppm=1", "--network=regtest"]);
-        command.args(options).arg("--state-dir=.").current_dir(place.path());
-        let done = command.env("LND_DIR", &directory).env("LND_GRPC_HOST", grpc).output().unwrap();
-        assert!(matches!(done.status.code(), Some(0 | 4 | 5)), "{done:?}");
-    };
-    let (grpc, lnddir) = (format!("127.0.0.1:{port}"), directory.to_str().unwrap());
-    rebalance(&grpc, &[]);
-    rebalance("not an address", &["--grpc", &grpc, "--lnddir", lnddir]);
 }

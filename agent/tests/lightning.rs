@@ -6,6 +6,9 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+#[path = "lightning/spending.rs"]
+mod spending;
+
 use debal_lnd_lab as lab;
 use serde_json::Value;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -393,7 +396,7 @@ fn a_node_that_has_spent_its_balance_buys_more_whatever_is_killed() {
     };
     agents.wait_for("agent started", NODES);
     // A swap with node 2 is proposed too, and is never answered.
-    approve_until(&ask, "swap", || {
+    spending::approve_until(&ask, "swap", || {
         // A request that came to nothing is repeated after some blocks.
         lab.mine(1);
         agents.said("swap confirming") > 0
@@ -420,48 +423,6 @@ fn a_node_that_has_spent_its_balance_buys_more_whatever_is_killed() {
     assert_eq!(profit[0]["spent_msat"], fee_sat * 1_000, "{profit}");
     assert!(ask(&["swaps"]).lines().all(|line| line.len() <= 80));
     assert!(ask(&["events", "--kind", "swap_onchain"]).contains("Sent "));
-    every_view_counts_every_method(&agents, &ask, fee_sat * 1_000);
-}
-
-/// Approves the proposals of one method until `done`, and returns the last.
-fn approve_until(ask: &dyn Fn(&[&str]) -> String, method: &str, done: impl Fn() -> bool) -> Value {
-    let (started, mut last) = (Instant::now(), Value::Null);
-    while !done() {
-        let listed: Value = serde_json::from_str(&ask(&["approvals", "--json"])).unwrap();
-        let mut waiting = listed["approvals"].as_array().unwrap().iter();
-        if let Some(proposal) = waiting.find(|proposal| proposal["method"] == method) {
-            ask(&["approve", proposal["id"].as_str().unwrap()]);
-            last = proposal.clone();
-        }
-        assert!(started.elapsed() < LIMIT, "no {method} began: {listed}\n{}", ask(&["swaps"]));
-        std::thread::sleep(Duration::from_millis(500));
-    }
-    assert!(!last.is_null(), "a {method} began without approval");
-    last
-}
-
-/// Adds a circular payment and a manual rebalance to the swap.
-fn every_view_counts_every_method(
-    agents: &Agents,
-    ask: &dyn Fn(&[&str]) -> String,
-    swap_msat: u64,
-) {
-    let json = |words: &[&str]| -> Value {
-        serde_json::from_str(&ask(&[words, &["--json"]].concat())).unwrap()
-    };
-    agents.drain(false);
-    let circular = approve_until(ask, "circular", || agents.said("Moved ") > 0);
-    let [from, to] = ["from", "to"].map(|end| circular[end].as_str().unwrap());
-    let manual = json(&["rebalance", "--from", to, "--to", from, "--amount", "50000"]);
-    let spent = json(&["status"])["fees_day_msat"].as_u64().unwrap();
-    assert!(spent > swap_msat + manual["fee_msat"].as_u64().unwrap(), "{manual}");
-    let profit = json(&["profit"]);
-    let by_channel =
-        profit.as_array().unwrap().iter().map(|row| row["spent_msat"].as_u64().unwrap());
-    assert_eq!(by_channel.sum::<u64>(), spent);
-    // The dashboard and `debal top` show this answer.
-    let mut socket = UnixStream::connect(agents.place(0).join("control.sock")).unwrap();
-    writeln!(socket, r#"{{"id":1,"op":"money","days":30}}"#).unwrap();
-    let money = BufReader::new(socket).lines().next().unwrap().unwrap();
-    assert_eq!(serde_json::from_str::<Value>(&money).unwrap()["ok"]["spent_msat"], spent);
+    spending::every_view_counts_every_method(&lab, &mut agents, &ask, fee_sat * 1_000);
+    spending::the_library_manager_takes_over(&lab, &mut agents, &ask);
 }

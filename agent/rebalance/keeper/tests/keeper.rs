@@ -3,17 +3,19 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+#[path = "keeper/graph.rs"]
+mod graph;
 #[path = "keeper/group.rs"]
 mod group;
+#[path = "keeper/learned.rs"]
+mod learned;
 
 use async_trait::async_trait;
 use debal_fees::{NodeState, Options, Rules};
 use debal_keeper::{
-    Advisor, Book, Desk, Eyes, Keeper, Mode, Refill, Terms,
+    Book, Desk, Eyes, Keeper, Mode, Refill, Terms,
     keeper::{Last, News},
 };
-use debal_learn::needs::{INPUTS, NeedModel, OUTPUTS};
-use debal_learn::net::Net;
 use debal_liquidity::{ChannelSettings, Method, Need, Policy, Proposal, Quote, Reason};
 use debal_protocol::ChannelId;
 use debal_rebalance::model::{Network, read};
@@ -26,6 +28,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 const NOW: u64 = 1_800_000_000;
@@ -57,6 +60,9 @@ struct World {
     fee_ppm: u64,
     hangs: Option<OpenHtlc>,
     dies: bool,
+    /// A channel that the graph lacks.
+    unlisted: AtomicU64,
+    graph_reads: AtomicU64,
 }
 
 impl World {
@@ -64,7 +70,8 @@ impl World {
         let text = include_str!("../../tests/networks.txt");
         let network = Network::new(&read(text).swap_remove(0).1);
         let daily = daily.iter().copied().collect();
-        Self { network, daily, fee_ppm: 1_500, hangs: None, dies: false }
+        let (unlisted, graph_reads) = Default::default();
+        Self { network, daily, fee_ppm: 1_500, hangs: None, dies: false, unlisted, graph_reads }
     }
 
     async fn locals(&self) -> BTreeMap<u64, u64> {
@@ -92,7 +99,10 @@ impl Node for World {
         Ok(channels)
     }
     async fn graph(&self) -> Result<Graph> {
-        self.network.graph().await
+        self.graph_reads.fetch_add(1, Ordering::Relaxed);
+        let mut graph = self.network.graph().await?;
+        graph.edges.retain(|edge| edge.id != self.unlisted.load(Ordering::Relaxed));
+        Ok(graph)
     }
     async fn hold(&self, hash: [u8; 32], msat: u64) -> Result<[u8; 32]> {
         self.network.hold(hash, msat).await
@@ -129,7 +139,8 @@ impl Eyes for Past<'_> {
         let mut files = |name: &str| Err(format!("no file {name}"));
         let text = "[default]\nstrategy = ignore\n";
         let rules = Rules::compile(text, "rules", &mut files, Options::default()).unwrap();
-        let names: BTreeMap<_, _> = self.world.graph().await.unwrap().names.into_iter().collect();
+        let names: BTreeMap<_, _> =
+            self.world.network.graph().await.unwrap().names.into_iter().collect();
         let policy = json!({ "base_fee_msat": 0, "fee_ppm": self.world.fee_ppm,
             "time_lock_delta": 80, "min_htlc_msat": 1_000, "max_htlc_msat": 990_000_000_000_u64 });
         let limits = json!({ "chan_reserve_sat": 10_000, "min_htlc_msat": 1,
@@ -489,49 +500,4 @@ async fn settings_per_channel_choose_targets_sources_and_fee_limits() {
     set(&keeper, cyd.id, |it| (it.target_sat, it.never_target) = (target_sat, Some(true)));
     assert_eq!(pass(&mut keeper, &world, NOW).await, []);
     assert_eq!(why(&keeper, &world, "cyd").await["reason"], "never_target");
-}
-
-/// A model whose outputs are both `output`, whatever it sees.
-fn constant(output: f32) -> NeedModel {
-    let mut values = vec![0.0; INPUTS * OUTPUTS];
-    values.extend([output; OUTPUTS]);
-    NeedModel::new("constant", Net::new(&[INPUTS, OUTPUTS], values).unwrap())
-}
-
-#[tokio::test(start_paused = true)]
-async fn a_model_that_only_advises_changes_no_proposal() {
-    let (world, directory) = (World::new(&[("cyd", 100_000)]), tempfile::tempdir().unwrap());
-    let (mut keeper, _) = keeper(&world, terms(Mode::Observe), directory.path());
-    let by_rule = pass(&mut keeper, &world, NOW).await;
-    keeper.desk.set_advisor(Advisor::advising(constant(-9.0)));
-    assert_eq!(pass(&mut keeper, &world, NOW).await, by_rule);
-    let advice = why(&keeper, &world, "cyd").await["advice"].clone();
-    assert!(advice["rule"]["amount_msat"].is_u64() && advice["learned"].is_null(), "{advice}");
-    keeper.desk.set_advisor(Advisor::deciding(constant(-9.0)));
-    assert_eq!(pass(&mut keeper, &world, NOW).await, []);
-    assert_eq!(why(&keeper, &world, "cyd").await["reason"], "no_demand");
-}
-
-#[tokio::test(start_paused = true)]
-async fn the_greediest_model_stays_within_targets_settings_and_budgets() {
-    let world = World::new(&[("cyd", 200_000), ("eve", 200_000)]);
-    let (cyd, eve) = (world.with("cyd").await, world.with("eve").await);
-    let directory = tempfile::tempdir().unwrap();
-    let terms = Terms { day_msat: 60_000, fee_max_ppm: 700, ..terms(Mode::Act) };
-    let (mut keeper, _) = keeper(&world, terms, directory.path());
-    keeper.desk.set_advisor(Advisor::deciding(constant(f32::MAX)));
-    set(&keeper, eve.id, |it| it.never_target = Some(true));
-    let fortune = async || world.locals().await.values().sum::<u64>();
-    let had = fortune().await;
-    for now_s in (NOW..).step_by(600).take(4) {
-        let found = pass(&mut keeper, &world, now_s).await;
-        assert!(found.iter().all(|it| it.to == cyd.id && it.max_ppm <= 700), "{found:?}");
-        if let Some(best) = found.first() {
-            keeper.refill(best, now_s).await.unwrap();
-        }
-        let asked = why(&keeper, &world, "cyd").await["advice"]["learned"].clone();
-        assert!(asked["amount_msat"].as_u64().unwrap() <= cyd.capacity_sat * 500, "{asked}");
-        assert!(asked["value_ppm"].as_u64().unwrap() <= world.fee_ppm, "{asked}");
-    }
-    assert!((1..=60).contains(&(had - fortune().await)));
 }

@@ -49,7 +49,9 @@ pub enum Reason {
         local_percent: u64,
     },
     /// The balance covers the expected demand.
-    #[error("local balance is {local_percent} %, enough for {days} days at the average demand")]
+    #[error(
+        "local balance is {local_percent} %, but average demand would not use more within {days} days"
+    )]
     Sufficient {
         /// Its balance.
         local_percent: u64,

@@ -4,7 +4,7 @@
 //! 5 nothing moved.
 
 use crate::access::{Access, node};
-use crate::ask::{Aim, Ask};
+use crate::ask::{Aim, Ask, LEAST_SAT};
 use crate::failure::Failure;
 use crate::map::Map;
 use crate::names::Names;
@@ -215,7 +215,7 @@ pub fn run_with(
             };
             // A reader that went away (`| head`) is no failure.
             let _ = out.write_all(text.as_bytes());
-            code(&report)
+            code(&report, args.amount.is_none())
         }
         Err(failure) => {
             if args.json {
@@ -250,10 +250,12 @@ impl CommandLine {
     }
 }
 
-fn code(report: &Report) -> u8 {
+/// Commitment and routing fees leave a run to a share a little short, which is not a failure.
+fn code(report: &Report, to_share: bool) -> u8 {
     match (report.moved_sat, report.wished_sat) {
         (moved, wished) if moved >= wished => 0,
         (0, _) => 5,
+        (moved, wished) if to_share && wished - moved < LEAST_SAT.min(wished / 100) => 0,
         _ => 4,
     }
 }
@@ -367,6 +369,13 @@ mod tests {
             assert_eq!(parse(line).unwrap_err().exit_code(), 2, "{line}");
         }
         assert_eq!(ask(&parse("--to-half --max-ppm 300").unwrap()).unwrap().aim, Aim::Share(50));
+    }
+
+    #[test]
+    fn a_share_that_is_missed_by_the_fees_is_reached_but_an_amount_is_not() {
+        let report = |moved_sat| Report { moved_sat, wished_sat: 3_050_000, ..Report::default() };
+        assert_eq!([true, false].map(|to_share| code(&report(3_048_778), to_share)), [0, 4]);
+        assert_eq!([3_000_000, 0].map(|sat| code(&report(sat), true)), [4, 5]);
     }
 
     #[test]

@@ -195,7 +195,11 @@ pub fn add(desk: &Desk, status: &mut Value) {
             .take(in_group)
             .find(|known| known["channel"] == channel["channel"])
         {
-            Some(known) => known["alias"] = channel["alias"].clone(),
+            // The core's `peer_up` is about the peer's agent.
+            Some(known) => {
+                known["alias"] = channel["alias"].clone();
+                known["active"] = channel["peer_up"].clone();
+            }
             None => channels.push(channel),
         }
     }

@@ -23,6 +23,7 @@ use debal_net::NetHandle;
 use debal_protocol::config::Caps;
 use debal_protocol::effect::{Answer, OperatorError};
 use debal_protocol::input::Operator;
+use debal_protocol::roster::PendingChange;
 use debal_protocol::status::Status;
 use debal_protocol::{ChannelId, Digest, Epoch, NodeId};
 use debal_web::Door;
@@ -100,12 +101,7 @@ impl Service {
                 self.why(kept::channel_named(self.keeping.as_deref(), &channel).await?).await
             }
             Op::Privacy => self.privacy().await,
-            Op::Roster => {
-                let (epoch, roster) = self.look(|node, now| node.roster(now)).await?;
-                let mut shown = render::roster(epoch, &roster);
-                shown["network"] = json!(self.network.to_string());
-                Ok(shown)
-            }
+            Op::Roster => self.roster().await,
             Op::Sponsor { entry } => {
                 let binding = genesis::binding(&entry, &self.network).map_err(ApiError::invalid)?;
                 let node = binding.node.to_string();
@@ -203,11 +199,38 @@ impl Service {
         self.driver.operator(request).await.map_err(port_error)
     }
 
+    /// The roster, with the aliases of this node and of the members that it has a channel with.
+    async fn roster(&self) -> Result<Value, ApiError> {
+        let (epoch, roster) = self.look(|node, now| node.roster(now)).await?;
+        let mut shown = render::roster(epoch, &roster);
+        shown["network"] = json!(self.network.to_string());
+        let alias = |member: &Value| {
+            let key = self.members.as_ref()?.key(&member["node"].as_str()?.parse().ok()?)?.0;
+            self.keeping.as_ref()?.desk.picture(|picture| {
+                let peers = picture.channels.iter().map(|(it, _)| (it.peer, &it.name));
+                let mut known = peers.chain([(picture.info.key, &picture.info.name)]);
+                known.find(|(of, name)| *of == key && !name.is_empty()).map(|it| it.1.clone())
+            })?
+        };
+        for list in ["members", "waiting"] {
+            for member in shown[list].as_array_mut().into_iter().flatten() {
+                member["alias"] = json!(alias(member));
+            }
+        }
+        Ok(shown)
+    }
+
     async fn status(&self) -> Result<Value, ApiError> {
-        let status = self.look(|node, now| node.status(now)).await?;
+        let (status, (epoch, roster)) =
+            self.look(|node, now| (node.status(now), node.roster(now))).await?;
         let addresses = self.net.addresses().iter().map(ToString::to_string).collect();
         let by = render::Deciders { ends: self.board.deciders(), arcs: self.payer.scored_by() };
         let mut shown = render::status(&status, addresses, rss_bytes(), &by);
+        let mut leaving = roster.pending.iter().filter(|change| change.active_from() > epoch);
+        let leaves =
+            leaving.find(|it| matches!(it, PendingChange::Leaves(_, node) if *node == self.node));
+        shown["leaves_in_epoch"] = json!(leaves.map(|change| change.active_from().0));
+        shown["on_roster"] = json!(roster.at(epoch).weight_of(&self.node) > 0);
         shown["budget_hour_msat"] = json!(self.caps.fees_hour_msat.0);
         shown["budget_day_msat"] = json!(self.caps.fees_day_msat.0);
         shown["messages"] = json!(self.teller.get().map(Teller::services).unwrap_or_default());

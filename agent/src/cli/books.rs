@@ -114,12 +114,27 @@ fn events(asked: &Rows, kind: Option<&str>, channel: Option<&str>) -> Result<Sho
     let peers = records.peers();
     let aliases = ids.iter().filter_map(|id| Some(peers.get(id)?.alias.as_str()));
     let words: Vec<&str> = ids.iter().map(String::as_str).chain(aliases).collect();
+    let all = kind.is_some() || asked.since.json || asked.since.csv;
     let rows = paid::history_rows(&records, asked, |row: &EventRow| {
         row.kind.starts_with(kind.unwrap_or_default())
+            && (all || !is_routine(row))
             && row.kind != routes::EVENT_KIND
             && (words.is_empty() || words.iter().any(|word| mentions(&row.detail, word)))
     })?;
-    Ok(shown(&asked.since, &asked.span(), &asked.newest(rows)?, &Aliases::default(), ""))
+    let footer = if all { "" } else { "Routine events are left out; --kind \"\" lists all.\n" };
+    Ok(shown(&asked.since, &asked.span(), &asked.newest(rows)?, &Aliases::default(), footer))
+}
+
+/// Events of every epoch and every start, and failed dials, which would bury the others.
+fn is_routine(row: &EventRow) -> bool {
+    match row.kind.as_str() {
+        "epoch_certified" | "plan_made" | "plan_seen" | "prices_settled" | "request_changed"
+        | "listening" => true,
+        "warning" => {
+            ["unreachable after", "publication on"].iter().any(|it| mentions(&row.detail, it))
+        }
+        _ => false,
+    }
 }
 
 /// Whether a name stands by itself in any field or sentence of an event.
@@ -361,6 +376,19 @@ mod tests {
         let [channel_in, channel_out] = ways.map(str::to_owned);
         let transfer_id = format!("{kind:?}{in_msat}");
         MoveRow { transfer_id, kind, channel_in, in_msat, channel_out, out_msat, done_ms: 0 }
+    }
+
+    #[test]
+    fn failed_dials_are_routine_but_other_warnings_are_not() {
+        let routine = |text: &str| {
+            is_routine(&EventRow {
+                at_ms: 0,
+                kind: "warning".into(),
+                detail: json!({ "text": text }),
+            })
+        };
+        assert!(routine("peer ab unreachable after 2 attempts: no addresses"));
+        assert!(!routine("cannot listen on /ip4/127.0.0.1/tcp/1"));
     }
 
     #[test]

@@ -80,7 +80,8 @@ pub fn status(status: &Value) -> String {
 /// The lines of `debal status` about the liquidity manager, in a group or not.
 pub fn manager_lines(status: &Value) -> String {
     let mut out = String::new();
-    let mode = status["mode"].as_str().map(|mode| match mode {
+    let mode = status.get("mode").map(|mode| match mode.as_str().unwrap_or_default() {
+        "" => "not set: cycles run; payments and fee changes are only shown",
         "observe" => "observe: shows what it would do",
         "suggest" => "suggest: spending and fee changes await approval",
         "act" => "act: unattended, within the budget",

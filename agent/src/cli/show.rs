@@ -57,7 +57,8 @@ pub(super) fn right(text: String) -> Cell {
 /// `debal status`.
 #[must_use]
 pub fn status(status: &Value) -> String {
-    if status["plan_mode"].is_null() && status["mode"].is_string() {
+    // Only the agent of a version 1 network has an epoch of its own.
+    if status["plan_mode"].is_null() && status["epoch"].is_null() {
         return super::kept::status(status);
     }
     let mut out = String::new();
@@ -83,6 +84,11 @@ pub fn status(status: &Value) -> String {
         number(status, "peers")
     );
     let _ = writeln!(out, "rebalancing  {on}, {}", need(text(status, "request")));
+    if let Some(epoch) = status["leaves_in_epoch"].as_u64() {
+        let _ = writeln!(out, "roster       this node leaves in epoch {epoch}");
+    } else if status["on_roster"] == false {
+        let _ = writeln!(out, "roster       this node is not a member; see `debal roster`");
+    }
     prices_line(&mut out, status);
     out += &legs(status);
     out += &super::swaps::open(status);
@@ -106,7 +112,7 @@ pub fn status(status: &Value) -> String {
     out
 }
 
-fn peer_name(channel: &Value) -> String {
+pub(super) fn peer_name(channel: &Value) -> String {
     match channel["alias"].as_str().map(plain).filter(|alias| !alias.is_empty()) {
         Some(alias) => alias.chars().take(20).collect(),
         None => text(channel, "peer").get(..8).unwrap_or("-").to_owned(),
@@ -128,6 +134,7 @@ pub(super) fn channel_table(of: &Value) -> Table {
         let locks = number(channel, "locked_msat") > 0;
         let state = match (frozen, up, locks) {
             (true, _, _) => "frozen",
+            (_, false, _) if channel["active"] == true => "no agent",
             (_, false, _) => "offline",
             (_, _, true) => "HTLCs",
             _ => "active",
@@ -261,11 +268,12 @@ pub fn roster(roster: &Value) -> String {
             let _ = writeln!(out, "{head:<7}  {digest}");
         }
     }
-    let mut rows = table(&["member", "weight sat", "share", "changes"]);
+    let mut rows = table(&["member", "alias", "weight sat", "share", "changes"]);
     let mut row = |member: &Value, share: String, change: String| {
         let node = Cell::new(short(text(member, "node")));
         let weight = right(thousands(number(member, "weight")));
-        rows.add_row(vec![node, weight, right(share), Cell::new(change)]);
+        let alias = member["alias"].as_str().map_or_else(|| "-".to_owned(), |_| peer_name(member));
+        rows.add_row(vec![node, Cell::new(alias), weight, right(share), Cell::new(change)]);
     };
     for member in members {
         row(member, percent(number(member, "weight"), total), String::new());
@@ -374,6 +382,19 @@ mod tests {
         }));
         assert!(shown.lines().all(|line| line.chars().count() <= 80), "{shown}");
         assert!(shown.contains("sat") && shown.contains("99 %"), "{shown}");
+    }
+
+    #[test]
+    fn a_groups_member_without_a_mode_is_not_shown_as_a_version_1_network() {
+        let shown = status(&json!({ "node": "ab", "mode": null, "channels": [] }));
+        assert!(shown.contains("mode         not set: ") && !shown.contains("leader"), "{shown}");
+    }
+
+    #[test]
+    fn a_member_shows_its_departure_and_tells_an_offline_agent_from_an_offline_peer() {
+        let channel = json!({ "channel": "1x2x3", "peer_up": false, "active": true });
+        let shown = status(&json!({ "epoch": 7, "leaves_in_epoch": 9, "channels": [channel] }));
+        assert!(shown.contains("leaves in epoch 9") && shown.contains("no agent"), "{shown}");
     }
 
     #[test]

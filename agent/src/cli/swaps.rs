@@ -1,7 +1,7 @@
 //! `debal swaps`, and the lines about swaps in other commands.
 
 use super::args::Target;
-use super::show::{number, right, table, text, thousands};
+use super::show::{number, peer_name, right, table, text, thousands};
 use super::{DATA_DIR, Failure, Shown, client};
 use crate::api::Op;
 use crate::config::{AgentConfig, Sources};
@@ -83,7 +83,7 @@ async fn recover(config: &AgentConfig, preimage: Option<Secret>) -> Result<Shown
     if rows.is_empty() {
         out += "No swap is open.\n";
     } else {
-        out += &newest(each(&json["swaps"]));
+        out += &newest(each(&json["swaps"]), &[]);
     }
     out.extend(rows.iter().filter_map(next_step).map(|step| wrapped(&step, 2)));
     if rows.iter().any(|row| row.outcome.is_none()) {
@@ -113,7 +113,7 @@ fn list(target: &Target, csv: bool) -> Result<Shown, Failure> {
     let mut out = match rows {
         [] if status["swaps"].is_null() => "Swaps are disabled (swaps.enabled).\n".to_owned(),
         [] => "No swaps yet.\n".to_owned(),
-        _ => newest(rows),
+        _ => newest(rows, each(&status["channels"])),
     };
     out.extend(rows.iter().filter_map(|row| row["alert"].as_str()).map(|it| wrapped(it, 2)));
     for channel in drained {
@@ -123,13 +123,18 @@ fn list(target: &Target, csv: bool) -> Result<Shown, Failure> {
     Ok(Shown::new(json, out))
 }
 
-fn newest(rows: &[Value]) -> String {
+fn newest(rows: &[Value], channels: &[Value]) -> String {
+    let peer = |row: &Value| {
+        let channel = channels.iter().find(|channel| channel["channel"] == row["channel"]);
+        let name = peer_name(channel.filter(|it| it["alias"].is_string()).unwrap_or(row));
+        name.chars().take(12).collect::<String>()
+    };
     let mut shown = table(&["block", "channel", "peer", "as", "amount sat", "fee sat", "state"]);
     for row in rows.iter().rev().take(NEWEST).rev() {
         shown.add_row([
             right(number(row, "since").to_string()),
             Cell::new(text(row, "channel")),
-            Cell::new(text(row, "peer").get(..8).unwrap_or("-")),
+            Cell::new(peer(row)),
             Cell::new(text(row, "role")),
             right(thousands(number(row, "amount_sat"))),
             right(thousands(number(row, "fee_sat"))),

@@ -485,13 +485,16 @@ fn liquidity(read: &Reader) -> Liquidity {
 }
 
 fn caps(read: &Reader) -> Caps {
+    let (hour, fees_day_msat) = ("caps.fees_hour_sat", read.sat("caps.fees_day_sat"));
+    // A small daily budget must not be refused because of the default for an hour.
+    let hour_max = if read.is_set(hour) { Msat::MAX } else { fees_day_msat };
     Caps {
         cycle_min_msat: read.sat("caps.cycle_min_sat"),
         cycle_max_msat: read.sat("caps.cycle_max_sat"),
         exposure_msat: read.sat("caps.exposure_sat"),
         cycles_per_plan: read.whole32("caps.cycles_per_plan"),
-        fees_hour_msat: read.sat("caps.fees_hour_sat"),
-        fees_day_msat: read.sat("caps.fees_day_sat"),
+        fees_hour_msat: read.sat(hour).min(hour_max),
+        fees_day_msat,
         fee_max_ppm: read.whole32("caps.fee_max_ppm"),
         pair_cooldown_ms: read.whole("caps.pair_cooldown_s").saturating_mul(1_000),
     }

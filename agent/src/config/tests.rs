@@ -163,7 +163,14 @@ fn the_starter_file_fits_one_screen_and_names_only_real_keys() {
     assert!(text.lines().count() <= 24 && text.lines().all(|line| line.len() <= 80));
     assert!(from_text(path, text).unwrap().is_empty());
     let keys = text.find('[').unwrap();
-    assert_eq!(from_text(path, &text[keys..].replace("\n# ", "\n")).unwrap().len(), 10);
+    assert_eq!(from_text(path, &text[keys..].replace("\n# ", "\n")).unwrap().len(), 9);
+}
+
+#[test]
+fn a_small_daily_budget_lowers_the_default_for_an_hour() {
+    let flags = vec!["caps.fees_day_sat=300".to_owned()];
+    let caps = AgentConfig::load(Sources { flags, ..Sources::default() }).unwrap().caps;
+    assert_eq!((caps.fees_hour_msat.0, caps.fees_day_msat.0), (300_000, 300_000));
 }
 
 #[test]

@@ -188,7 +188,7 @@ impl Keeper<'_> {
         let needy = assessed.iter_mut().filter_map(|it| Some((it.need.take()?, it)));
         let mut needy: Vec<(Need, &mut Assessed<'_>)> = needy.collect();
         // Those that found nothing queue behind the others, which would else never have a turn.
-        let Last { in_vain, bidding, graph, .. } = &mut self.last;
+        let Last { in_vain, bidding, graph: GraphCache { search, .. }, .. } = &mut self.last;
         // Those that the group has left unserved, and that have a route, go first.
         let falls_back = |id: &u64| group.is_some_and(|it| it.planned.contains(id));
         in_vain.retain(|id, _| !(falls_back(id) && bidding.has_route(*id)));
@@ -219,9 +219,8 @@ impl Keeper<'_> {
                     continue;
                 }
                 searches += 1;
-                let routes =
-                    survey.circular_quotes(&need, &mut graph.search, self.state.as_deref());
-                answers.splice(0..0, routes.await.map_err(Trouble::Node)?);
+                let routes = survey.circular_quotes(&need, search, self.state.as_deref()).await;
+                answers.splice(0..0, routes.map_err(Trouble::Node)?);
             }
             if answers.is_empty() {
                 let text = "the node has no public graph".to_owned();

@@ -34,7 +34,7 @@ impl Look {
         Ok(Self::reusing(node, known, &BTreeSet::new(), now_s).await?.0)
     }
 
-    /// The same, and whether the graph was read anew. Channels in `unlisted` are no reason for that.
+    /// The same, and whether the graph was read anew. The `unlisted` channels never cause that.
     async fn reusing(
         node: &dyn Node,
         known: Option<Graph>,

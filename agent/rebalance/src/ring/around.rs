@@ -145,7 +145,12 @@ pub(super) async fn probe_within(
             }
             // Nobody has the preimage.
             Ok(Ok(End::Paid)) => Some(Found::Through),
-            Ok(Err(error)) => return Err(Failure::failed("node", error.to_string())),
+            Ok(Err(error)) => {
+                let text = format!(
+                    "cannot send a probe: {error}. `debal ring check --no-probe` only reads"
+                );
+                return Err(Failure::failed("node", text));
+            }
             Err(_) => {
                 let text = "the probe is stuck in the ring. It cannot be settled; try again later";
                 return Err(Failure::failed("hangs", text));

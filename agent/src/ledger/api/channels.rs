@@ -237,13 +237,13 @@ fn refused(fields: &OpenFields, reason: Refusal) -> ApiError {
     ApiError::new("refused", text)
 }
 
-/// The peer says nothing: it is away, or it is of an older version, which tells nobody why.
+/// The peer is offline, or runs an older version, which gives no reason for a refusal.
 fn not_opened(fields: &OpenFields) -> ApiError {
     let OpenFields { channel, peer, .. } = fields;
     let text = format!(
-        "the peer has not responded to {channel} within {} s. Is it connected (`debal status`), and \
-         did it run {}? The proposal stays pending until {} is online; `debal channel cancel {channel}` \
-         withdraws it",
+        "the peer has not responded to {channel} within {} s. Is it connected (`debal status`), \
+         and did it run {}? The proposal stays pending until {} is online; \
+         `debal channel cancel {channel}` withdraws it",
         OPEN_MAX.as_secs(),
         what_the_peer_types(fields),
         peer.get(..8).unwrap_or(peer),

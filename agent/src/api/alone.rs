@@ -44,12 +44,14 @@ impl Lone {
     pub fn status(&self) -> Value {
         let desk = &self.keeping.desk;
         let paused = desk.is_paused();
+        // The manager adds the other methods to these.
+        let cycles = self.keeping.group_cycles().map(|it| it.spent()).unwrap_or_default();
         let mut status = json!({
             "node": desk.node(),
             "rebalancing": !paused,
             "draining": false,
-            "fees_hour_msat": 0,
-            "fees_day_msat": 0,
+            "fees_hour_msat": cycles.hour_msat,
+            "fees_day_msat": cycles.day_msat,
             "budget_hour_msat": self.caps.fees_hour_msat.0,
             "budget_day_msat": self.caps.fees_day_msat.0,
             "messages": self.teller.get().map(Teller::services).unwrap_or_default(),

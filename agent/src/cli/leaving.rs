@@ -18,7 +18,11 @@ const DRAIN_EVERY: Duration = Duration::from_secs(1);
 pub fn stop(target: &Target) -> Result<Shown, Failure> {
     // An older agent tells of no legs.
     let status = client::ask(target, &Op::Status).unwrap_or_default();
-    let answer = client::ask(target, &Op::Stop)?;
+    let answer = match client::ask(target, &Op::Stop) {
+        // An idle agent can exit before its response is written. The wait below decides.
+        Err(_) if !status.is_null() => json!({}),
+        answer => answer?,
+    };
     let mut waited = Duration::ZERO;
     // In the usual directories, an agent is found by its socket, which is gone once it has stopped.
     while client::runs(target).unwrap_or(false) {
@@ -63,5 +67,32 @@ pub fn drain(target: &Target, off: bool) -> Result<Shown, Failure> {
             eprint!("\rwaiting for {open} open transfers ...");
         }
         std::thread::sleep(DRAIN_EVERY);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io::{BufRead as _, BufReader, Write as _};
+    use std::os::unix::net::UnixListener;
+
+    #[test]
+    fn an_agent_that_exits_before_it_responds_has_stopped() {
+        let directory = tempfile::tempdir().unwrap();
+        let socket = directory.path().join(crate::api::SOCKET_NAME);
+        let (listener, path) = (UnixListener::bind(&socket).unwrap(), socket.clone());
+        let agent = std::thread::spawn(move || {
+            for mut stream in listener.incoming().map(Result::unwrap) {
+                let request = BufReader::new(&stream).lines().next().unwrap().unwrap();
+                if request.contains("stop") {
+                    return std::fs::remove_file(path).unwrap();
+                }
+                stream.write_all(b"{\"id\":1,\"ok\":{}}\n").unwrap();
+            }
+        });
+        let target = Target { socket: Some(socket), data_dir: None, config: None };
+        assert!(stop(&target).is_ok_and(|shown| shown.text == "stopped\n"));
+        agent.join().unwrap();
+        assert!(stop(&target).is_err());
     }
 }

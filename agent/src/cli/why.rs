@@ -39,7 +39,7 @@ pub fn why(why: &Value) -> String {
     fee_lines(&mut out, &why["fees"]);
     carries_line(&mut out, &why["carries"]);
     let _ = writeln!(out, "blocked by {}", text(why, "blocked_by"));
-    let _ = writeln!(out, "{}", text(why, "explanation"));
+    out += &debal_text::wrapped(text(why, "explanation"), 2);
     if !why["manager"].is_null() {
         out += &super::kept::verdict(&why["manager"]);
     }

@@ -24,7 +24,7 @@ pub struct NetConfig {
     /// Whether 127.0.0.1 and ::1 are ordinary neighbours: believed when a peer states them. Only
     /// for clusters on one machine.
     pub loopback: bool,
-    /// Channel counterparties: always forwarded to, kept connected, redialled.
+    /// Channel counterparties: kept connected, and in small networks always forwarded to.
     pub explicit_peers: Vec<PeerKey>,
 }
 
@@ -48,8 +48,8 @@ pub struct NetOptions {
     /// Whether peers are dialled over IP, which shows them this machine's address. Default: yes.
     pub dial_ip: bool,
     /// For a consumer that knows all peers and chooses whom to dial. Only peers given a score of 0
-    /// or more by [`crate::NetHandle::set_app_score`] take part in gossip, nobody is looked up or
-    /// dialled unasked, and a message travels in fewer copies. Default: no.
+    /// or more by [`crate::NetHandle::set_app_score`] take part in gossip, and nobody is looked up
+    /// or dialled unasked. Default: no.
     pub closed: bool,
 }
 
@@ -63,13 +63,13 @@ impl Default for NetOptions {
 #[derive(Debug, Error)]
 pub enum NetError {
     /// The seed is not an ed25519 secret.
-    #[error("identity seed refused: {0}")]
+    #[error("invalid identity seed: {0}")]
     BadSecret(String),
     /// The encrypted transport could not be built.
-    #[error("transport refused: {0}")]
+    #[error("failed to set up the transport: {0}")]
     Transport(String),
     /// The gossip settings contradict each other; only custom [`NetLimits`] can cause it.
-    #[error("gossip settings refused: {0}")]
+    #[error("invalid gossip settings: {0}")]
     Gossip(String),
     /// An address could not be listened on, for example because its port is taken.
     #[error("cannot listen on {address}: {reason}")]

@@ -58,7 +58,7 @@ counters! {
     rejected: "Gossip messages the consumer judged invalid",
     verdicts_late: "Verdicts that came after the message had left the gossip cache, or never fit",
     send_failures: "Direct messages that failed after being taken",
-    publish_failures: "Publications that reached nobody",
+    publish_failures: "Published messages that reached no peer",
     dial_failures: "Dials that failed",
     redials: "Dials of anchors after the first",
     events_lost: "Control events lost because the consumer stopped reading",

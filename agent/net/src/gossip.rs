@@ -43,7 +43,7 @@ pub(crate) fn build(
     let refuse = |error: &dyn std::fmt::Display| NetError::Gossip(error.to_string());
     let mut settings = settings(names, limits);
     if closed {
-        thin_out(&mut settings);
+        close(&mut settings);
     }
     let config = settings.build().map_err(|error| refuse(&error))?;
     let ours: Vec<_> =
@@ -63,9 +63,9 @@ pub(crate) fn build(
     Ok(gossip)
 }
 
-/// Mesh of 5 (4 to 8): with 3 to 6 nodes everybody meshes with everybody; with 50, five neighbours
-/// give a diameter of 3 and survive the loss of two of them between heartbeats. Every further one
-/// costs each node a frame and a signature check per message.
+/// Mesh of 3 (at most 5). Every neighbour costs a node one frame and one signature check per
+/// message, because gossipsub verifies a copy before it looks for duplicates. For the same reason a
+/// message is published to the mesh only. Announcements to two other peers repair what is lost.
 /// History of 10 heartbeats: a verdict within 7 s still forwards.
 fn settings(names: &Names, limits: &NetLimits) -> ConfigBuilder {
     let (mut settings, relay) = (ConfigBuilder::default(), names.relay().hash());
@@ -86,14 +86,17 @@ fn settings(names: &Names, limits: &NetLimits) -> ConfigBuilder {
         .heartbeat_initial_delay(Duration::from_millis(100))
         .heartbeat_interval(Duration::from_millis(700))
         .history_length(10)
-        .history_gossip(4)
+        .history_gossip(3)
         .duplicate_cache_time(Duration::from_secs(120))
-        .mesh_n(5)
-        .mesh_n_low(4)
-        .mesh_n_high(8)
-        .mesh_outbound_min(2)
-        .gossip_lazy(4)
-        .flood_publish(true)
+        .mesh_n(3)
+        .mesh_n_low(3)
+        .mesh_n_high(5)
+        .mesh_outbound_min(1)
+        .retain_scores(2)
+        .opportunistic_graft_peers(1)
+        .gossip_lazy(2)
+        .gossip_factor(0.0)
+        .flood_publish(false)
         // On a busy machine a forwarded message may wait for its turn longer than the default 1 s.
         .forward_queue_duration(Duration::from_secs(3))
         .iwant_followup_time(Duration::from_secs(5))
@@ -105,22 +108,14 @@ fn settings(names: &Names, limits: &NetLimits) -> ConfigBuilder {
     settings
 }
 
-/// A closed network: a mesh of 4 (3 to 6), and few announcements. The signer is part of a message's
-/// id, so nobody can take over another's message, and the consumer can rely on its `source`.
-fn thin_out(settings: &mut ConfigBuilder) {
+/// A closed network: fewer announcements, and the signer is part of a message's id,
+/// so nobody can take over another's message, and the consumer can rely on its `source`.
+fn close(settings: &mut ConfigBuilder) {
     settings
         .message_id_fn(|message| {
             let signer = message.source.map(|signer| signer.to_base58()).unwrap_or_default();
             content_id(&(signer + message.topic.as_str()), &message.data)
         })
-        .mesh_n(4)
-        .mesh_n_low(3)
-        .mesh_n_high(6)
-        .mesh_outbound_min(1)
-        .retain_scores(2)
-        .flood_publish(false)
-        .gossip_lazy(2)
-        .gossip_factor(0.0)
         .history_gossip(2);
 }
 

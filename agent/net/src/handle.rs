@@ -191,7 +191,8 @@ impl NetHandle {
         self.order(Control::Unblock(peer));
     }
 
-    /// Makes a peer explicit: gossip always goes to it, its connection is kept and redialled.
+    /// Makes a peer explicit: its connection is kept and redialled, and while few members are
+    /// connected all gossip goes to it.
     pub fn set_explicit_peer(&self, peer: PeerKey) {
         self.order(Control::Explicit(peer));
     }
@@ -243,7 +244,7 @@ impl NetHandle {
 
     fn order(&self, control: Control) {
         if let Err(refused) = self.shared.control.try_send(control) {
-            tracing::warn!(%refused, "peer order dropped: the network task does not keep up");
+            tracing::warn!(%refused, "peer command dropped: the network task is overloaded");
         }
     }
 }

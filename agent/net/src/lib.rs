@@ -83,9 +83,9 @@ pub async fn start_with(
     options: NetOptions,
 ) -> Result<(NetHandle, mpsc::Receiver<NetEvent>), NetError> {
     let key = identity(&config)?;
-    let names = Names::new(&config.network);
     let counters = Arc::<Counters>::default();
     let closed = options.closed;
+    let names = if closed { Names::short(&config.network) } else { Names::new(&config.network) };
     let mut swarm = build_swarm(&key, &names, &config, &counters, options)?;
     config.listen.iter().try_for_each(|address| listen(&mut swarm, address))?;
     let now = Instant::now();

@@ -109,6 +109,9 @@ pub const STRANGER_PATIENCE: u32 = 10;
 pub const TICK: Duration = Duration::from_millis(100);
 /// Verified connections below which known peers are dialled to fill up.
 pub const TARGET_PEERS: usize = 16;
+/// With up to this many connected members, every gossip message goes to all explicit peers. Beyond
+/// it the mesh has enough members to choose from, and those copies would be most of the load.
+pub(crate) const EXPLICIT_GOSSIP_MEMBERS: usize = 12;
 /// Peers whose addresses are remembered.
 pub const BOOK_PEERS: usize = 1024;
 /// Addresses remembered for one peer.

@@ -94,6 +94,11 @@ pub(crate) struct Peers {
     lookups: HashMap<kad::QueryId, PeerId>,
     /// Anchors dialled at least once, to count redials.
     dialled: HashSet<PeerId>,
+    /// Whether a Kademlia bootstrap has ended with enough peers.
+    bootstrapped: bool,
+    explicit: HashSet<PeerId>,
+    /// Whether explicit peers get gossip only as part of the mesh.
+    mesh_only: bool,
 }
 
 impl Peers {
@@ -167,10 +172,14 @@ impl Shell {
         self.ticks = self.ticks.wrapping_add(1);
         self.sink.flush();
         self.redial_anchors();
+        if self.peers.bootstrapped {
+            self.skip_bootstrap_lookup();
+        }
         if self.ticks.is_multiple_of(TICKS_PER_ROUND) {
             self.heal_scores();
             self.cut_silent_peers();
             self.fill_up();
+            self.adapt_explicit_gossip();
         }
     }
 
@@ -217,7 +226,7 @@ impl Shell {
                 self.on_identified(peer_id, &info);
             }
             NetBehaviourEvent::Ping(ping::Event { connection, result: Err(error), .. }) => {
-                tracing::debug!(%error, "a connection that answers no ping is closed");
+                tracing::debug!(%error, "closing a connection after a ping timeout");
                 self.swarm.close_connection(connection);
             }
             NetBehaviourEvent::Routing(event) => self.on_routing(event),

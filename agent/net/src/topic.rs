@@ -54,6 +54,8 @@ impl fmt::Display for Topic {
 #[derive(Clone, Debug)]
 pub(crate) struct Names {
     network_hex: String,
+    /// In the order of [`Topic::ALL`], then the relay topic.
+    topics: [String; 5],
 }
 
 impl Names {
@@ -65,7 +67,19 @@ impl Names {
             // Writing to a String cannot fail.
             let _ = write!(network_hex, "{byte:02x}");
         }
-        Self { network_hex }
+        let topics = std::array::from_fn(|index| {
+            let name = Topic::ALL.get(index).map_or("relay", |topic| topic.name());
+            format!("/debal/{name}/1/{network_hex}")
+        });
+        Self { network_hex, topics }
+    }
+
+    /// The same with short topics, because every copy of a message carries its topic. 128 bits of
+    /// the id still bind a signed message to its network.
+    pub(crate) fn short(network: &[u8; 32]) -> Self {
+        let names = Self::new(network);
+        let topics = std::array::from_fn(|index| format!("{index}{:.32}", names.network_hex));
+        Self { topics, ..names }
     }
 
     /// The identify protocol version; a peer that states another is foreign.
@@ -85,19 +99,17 @@ impl Names {
 
     /// The gossipsub topic.
     pub(crate) fn gossip(&self, topic: Topic) -> IdentTopic {
-        IdentTopic::new(format!("/debal/{}/1/{}", topic.name(), self.network_hex))
+        IdentTopic::new(&self.topics[topic.index()])
     }
 
     /// The gossipsub topic of direct messages between peers that have no connection.
     pub(crate) fn relay(&self) -> IdentTopic {
-        IdentTopic::new(format!("/debal/relay/1/{}", self.network_hex))
+        IdentTopic::new(&self.topics[Topic::ALL.len()])
     }
 
     /// Which of our topics a hash names, if any.
     pub(crate) fn topic_of(&self, hash: &TopicHash) -> Option<Topic> {
-        let rest =
-            hash.as_str().strip_prefix("/debal/")?.strip_suffix(self.network_hex.as_str())?;
-        Topic::ALL.into_iter().find(|topic| rest.strip_suffix("/1/") == Some(topic.name()))
+        Topic::ALL.into_iter().find(|topic| self.topics[topic.index()] == hash.as_str())
     }
 }
 
@@ -107,12 +119,20 @@ mod tests {
 
     #[test]
     fn a_topic_is_found_by_its_own_name_and_by_no_other_networks() {
-        let names = Names::new(&[7; 32]);
-        let foreign = Names::new(&[8; 32]);
-        for (index, topic) in Topic::ALL.into_iter().enumerate() {
-            assert_eq!(topic.index(), index);
-            assert_eq!(names.topic_of(&names.gossip(topic).hash()), Some(topic));
-            assert_eq!(names.topic_of(&foreign.gossip(topic).hash()), None);
+        for named in [Names::new, Names::short] {
+            let (names, foreign) = (named(&[7; 32]), named(&[8; 32]));
+            for (index, topic) in Topic::ALL.into_iter().enumerate() {
+                assert_eq!(topic.index(), index);
+                assert_eq!(names.topic_of(&names.gossip(topic).hash()), Some(topic));
+                assert_eq!(names.topic_of(&foreign.gossip(topic).hash()), None);
+            }
+            assert_eq!(names.topic_of(&names.relay().hash()), None);
         }
+        let election = |names: Names| names.gossip(Topic::Election).to_string();
+        assert_eq!(
+            election(Names::new(&[7; 32])),
+            format!("/debal/election/1/{}", "07".repeat(32))
+        );
+        assert_eq!(election(Names::short(&[7; 32])).len(), 33);
     }
 }

@@ -27,8 +27,8 @@ use crate::{
     key::PeerKey,
     lightning::LightningPeer,
     limits::{
-        BOOK_ADDRESSES, BOOK_PEERS, FOREIGN_MEMORY, HANDSHAKE_DEADLINE, IDENTIFY_DEADLINE, LOOKUPS,
-        STABLE_AFTER, TARGET_PEERS, TRACKED_KEYS,
+        BOOK_ADDRESSES, BOOK_PEERS, EXPLICIT_GOSSIP_MEMBERS, FOREIGN_MEMORY, HANDSHAKE_DEADLINE,
+        IDENTIFY_DEADLINE, LOOKUPS, STABLE_AFTER, TARGET_PEERS, TRACKED_KEYS,
     },
 };
 
@@ -119,7 +119,26 @@ impl Shell {
         self.book.anchor(peer, Instant::now());
         let behaviour = self.swarm.behaviour_mut();
         behaviour.gate.keep(peer);
-        behaviour.gossip.add_explicit_peer(&peer);
+        if self.peers.explicit.insert(peer) && !self.peers.mesh_only {
+            behaviour.gossip.add_explicit_peer(&peer);
+        }
+    }
+
+    /// Only peers whose own gossip was accepted count, so strangers cannot cut off explicit peers.
+    pub(super) fn adapt_explicit_gossip(&mut self) {
+        let members = self.peers.links.keys().filter(|peer| self.judge.knows(peer));
+        let mesh_only = members.count() > EXPLICIT_GOSSIP_MEMBERS;
+        if std::mem::replace(&mut self.peers.mesh_only, mesh_only) == mesh_only {
+            return;
+        }
+        let gossip = &mut self.swarm.behaviour_mut().gossip;
+        for peer in &self.peers.explicit {
+            if mesh_only {
+                gossip.remove_explicit_peer(peer);
+            } else {
+                gossip.add_explicit_peer(peer);
+            }
+        }
     }
 
     /// Connects to a peer unless that is already done or under way.
@@ -244,7 +263,7 @@ impl Shell {
             let warning = Warning::AnchorUnreachable { peer: key, attempts, reason };
             // Once for each absence; the transport's own words are at `debug`, above.
             if attempts == 1 {
-                tracing::warn!(peer = %key, "a member cannot be reached; the agent keeps trying");
+                tracing::warn!(peer = %key, "a member cannot be reached; retrying");
             }
             self.sink.control(NetEvent::Warning(warning));
         }
@@ -267,6 +286,14 @@ impl Shell {
         if step.last {
             self.peers.lookups.remove(&id);
         }
+        if let kad::QueryResult::Bootstrap(Ok(progress)) = &result {
+            self.peers.bootstrapped |= step.last && self.peers.links.len() >= TARGET_PEERS;
+            // The first lookup covers our own neighbourhood, and the last the other half of the
+            // key space. Those in between find little more.
+            if self.peers.bootstrapped || progress.num_remaining > 1 {
+                self.skip_bootstrap_lookup();
+            }
+        }
         if let kad::QueryResult::GetClosestPeers(Ok(found)) = result {
             let now = Instant::now();
             for info in found.peers {
@@ -274,6 +301,17 @@ impl Shell {
                     self.learn(info.peer_id, address, now);
                 }
             }
+        }
+    }
+
+    /// Kademlia bootstraps again after each of its first 20 peers, with a lookup of 20 requests for
+    /// every bucket, and has no setting against that. With enough peers the lookup is cancelled.
+    pub(super) fn skip_bootstrap_lookup(&mut self) {
+        if self.peers.links.len() >= TARGET_PEERS {
+            let queries = self.swarm.behaviour_mut().routing.iter_queries_mut();
+            queries
+                .filter(|query| matches!(query.info(), kad::QueryInfo::Bootstrap { .. }))
+                .for_each(|mut query| query.finish());
         }
     }
 

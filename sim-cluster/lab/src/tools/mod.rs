@@ -1,5 +1,6 @@
-//! Measurements of one part each: the planner, price rounds, the arcs' network, the core.
+//! Measurements of one part each: the planner, price rounds, the arcs' network, the core, agents.
 
+mod agents;
 mod compare;
 mod forward;
 mod market;
@@ -35,6 +36,8 @@ pub enum Tool {
     Forward(forward::Options),
     /// Count what members refuse of their leaders' plans
     Refusals(refusals::Options),
+    /// Measure CPU time per agent in a cluster on the ledger
+    Agents(Box<agents::Options>),
     /// Run the protocol under virtual time and faults
     #[command(disable_help_flag = true)]
     Simulate {
@@ -53,6 +56,7 @@ impl Tool {
             Self::Market(options) => market::run(&options),
             Self::Forward(options) => forward::run(&options),
             Self::Refusals(options) => refusals::run(&options),
+            Self::Agents(options) => agents::run(&options),
             Self::Simulate { words } => return debal_simulator::cli::main_with(words),
         };
         let Err(error) = ended else { return ExitCode::SUCCESS };

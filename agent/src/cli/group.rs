@@ -63,7 +63,16 @@ enum Action {
         target: Target,
     },
     /// Vote to make a guest a voter.
-    Promote(Subject),
+    Promote {
+        /// Its alias, or a prefix of its node's key.
+        #[arg(required_unless_present = "all")]
+        member: Option<String>,
+        /// Vote for every current guest.
+        #[arg(long, conflicts_with = "member")]
+        all: bool,
+        #[command(flatten)]
+        target: Target,
+    },
     /// Vote to remove a member.
     Remove(Subject),
     /// Settle open rebates and leave the group.
@@ -84,7 +93,7 @@ struct Entry {
 
 #[derive(Debug, clap::Args)]
 struct Subject {
-    /// Its alias, or the beginning of its node's key.
+    /// Its alias, or a prefix of its node's key.
     member: String,
     #[command(flatten)]
     target: Target,
@@ -110,7 +119,8 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
             let text = group_status::text(&status);
             Ok(Shown::new(status, text))
         }
-        Action::Promote(Subject { member, target }) => {
+        Action::Promote { member: None, target, .. } => promote_all(&target),
+        Action::Promote { member: Some(member), target, .. } => {
             let answer = client::ask(&target, &Request::Promote { member })?;
             let text = match text(&answer, "role") {
                 "voter" => format!("{} is a voter now.\n", text(&answer, "alias")),
@@ -128,7 +138,7 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
         }
         Action::Leave { target } => {
             let answer = client::ask(&target, &Request::Leave {})?;
-            let mut text = "Left the group. The agent goes on alone.\n".to_owned();
+            let mut text = "Left the group. The agent continues in standalone mode.\n".to_owned();
             if number(&answer, "members_told") == 0 {
                 text += "No member was connected. Any others will see this node as offline.\n";
             }
@@ -137,11 +147,38 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
             if owed.iter().any(|msat| *msat >= 1_000) {
                 let [to_us, by_us] = owed.map(sat);
                 text +=
-                    &format!("Rebates stay open: {to_us} sat owed to you, {by_us} sat by you.\n");
+                    &format!("Unsettled rebates: {to_us} sat owed to you, {by_us} sat by you.\n");
             }
             Ok(Shown::new(answer, text))
         }
     }
+}
+
+/// Votes for each guest. A guest whose promotion completes meanwhile needs no vote.
+fn promote_all(target: &Target) -> Result<Shown, Failure> {
+    let guests = || -> Result<(Value, Vec<String>), Failure> {
+        let status = client::ask(target, &Request::Status {})?;
+        let members = status["members"].as_array().into_iter().flatten();
+        let guests = members.filter(|member| member["role"] == "guest");
+        let keys = guests.map(|guest| text(guest, "key").to_owned()).collect();
+        Ok((status, keys))
+    };
+    let (_, keys) = guests()?;
+    for key in &keys {
+        if let Err(failure) = client::ask(target, &Request::Promote { member: key.clone() })
+            && guests()?.1.contains(key)
+        {
+            return Err(failure);
+        }
+    }
+    let (status, _) = guests()?;
+    let summary = match keys.len() {
+        0 => "There is no guest to promote.".to_owned(),
+        1 => "Voted to promote 1 guest.".to_owned(),
+        count => format!("Voted to promote {count} guests."),
+    };
+    let text = format!("{summary}\n\n{}", group_status::text(&status));
+    Ok(Shown::new(status, text))
 }
 
 fn pending(answer: &Value, verb: &str, votes: &str) -> String {
@@ -150,7 +187,7 @@ fn pending(answer: &Value, verb: &str, votes: &str) -> String {
         (text(answer, "alias"), number(answer, votes), number(answer, "majority"));
     format!(
         "Voted to {verb} {alias}: {votes} of the {needed} votes needed.\n\
-         Other voters agree with: debal group {verb} {key}\n"
+         Other voters can vote with: debal group {verb} {key}\n"
     )
 }
 
@@ -201,10 +238,10 @@ fn join(invitation: String, yes: bool, entry: &Entry) -> Result<Shown, Failure> 
 /// What membership means for this node.
 fn notice(terms: &Value) -> String {
     let cycles = match text(terms, "mode") {
-        "observe" => "rebalancing.mode is observe, so this node takes part in no cycle.".to_owned(),
+        "observe" => "rebalancing.mode is observe, so this node does not join cycles.".to_owned(),
         "suggest" => "rebalancing.mode is suggest, so cycles need your approval.".to_owned(),
         _ => format!(
-            "Cycles run without asking, within the fee budget of {} sat a day. Set \
+            "Cycles run without approval, within the fee budget of {} sat a day. Set \
              rebalancing.mode to observe or suggest to change that.",
             sat(number(terms, "budget_day_msat"))
         ),
@@ -247,7 +284,7 @@ fn leave_network(target: &Target) -> Result<(), Failure> {
     if legs + swaps > 0 {
         client::ask(target, &Op::Drain { on: status["draining"] == true })?;
         return Err(Failure::failed(format!(
-            "{legs} transfers and {swaps} swaps are open; `debal drain` waits until they have ended"
+            "{legs} transfers and {swaps} swaps are open; `debal drain` waits for them to resolve"
         )));
     }
     // A stalled network cannot take note of it.

@@ -81,8 +81,8 @@ fn members(status: &Value) -> String {
     let mut text = format!("{}\n", rows.trim_fmt());
     if each(&status["members"]).any(|member| member["role"] == "guest") {
         text += &format!(
-            "\nGuests take part in cycles. One gets a vote when {majority} voter(s) have run\n\
-             `debal group promote MEMBER`.\n"
+            "\nGuests take part in cycles but do not vote. To promote them, {majority} voters must run\n\
+             `debal group promote MEMBER` or `debal group promote --all`.\n"
         );
     }
     text
@@ -103,7 +103,8 @@ pub(super) fn certificate(verified: VerifiedCertificate) -> Shown {
     }
     text.extend(verified.not_counted.iter().map(|node| format!("{:INDENT$}{node}\n", "left out")));
     if !verified.not_counted.is_empty() {
-        text += "That those left out were absent or new is the issuer's word.\n";
+        text +=
+            "The issuer's claim that the excluded voters were offline or new is not verified.\n";
     }
     text += "Check that the id is your group's: `debal group status` prints it.\n";
     let json = json!({

@@ -4,6 +4,7 @@
 use crate::discovery::transport::SUBSCRIBE_PAUSE;
 use debal_crypto::NodeId;
 use debal_cycles::NodeKey;
+use debal_group::limits::LINKS;
 use debal_htlc::LightningKey;
 use debal_net::{LightningPeer, Multiaddr, NetHandle, PeerKey};
 use debal_settle::peers::PeerLink;
@@ -14,9 +15,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
-/// Connections that a member looks for by itself.
-const TARGET: usize = 4;
-/// Up to this many, it also connects to those it has direct messages for.
+/// Up to this many connections, a member also connects to those it has direct messages for.
 const MAX: usize = 48;
 /// A dial counts as a connection for this long; a handshake over Tor takes about as long.
 const PENDING: Duration = Duration::from_secs(10);
@@ -73,7 +72,7 @@ impl Policy {
             })
         };
         let is_needed = |peer: &&Peer| {
-            connected < TARGET
+            connected < LINKS
                 || (connected < MAX && wanted.contains(&peer.identity))
                 || (!peer.online && self.next_probe <= now)
         };
@@ -96,7 +95,7 @@ impl Policy {
         let is_pending =
             |peer: &Peer| attempts(peer).is_some_and(|it| it.0 == 1 && now - it.1 < PENDING);
         let expected = peers.iter().filter(|peer| peer.connected || is_pending(peer)).count();
-        let missing = if peers.len() <= TARGET { TARGET } else { TARGET.saturating_sub(expected) };
+        let missing = if peers.len() <= LINKS { LINKS } else { LINKS.saturating_sub(expected) };
         // A member that seems offline may be on the other side of a partition.
         let probe = due.iter().position(|peer| !peer.online).filter(|_| self.next_probe <= now);
         if probe.is_some() {
@@ -215,12 +214,12 @@ mod tests {
     }
 
     #[test]
-    fn four_channel_peers_suffice_and_only_offline_members_are_probed_after_that() {
+    fn three_channel_peers_suffice_and_only_offline_members_are_probed_after_that() {
         let (start, mut peers) = (Instant::now(), peers(50));
         let mut policy = Policy::new(Duration::from_secs(600), start);
-        assert_eq!(dialled(&mut policy, &peers, &[7, 8, 9, 30], start), [7, 8, 9, 30]);
+        assert_eq!(dialled(&mut policy, &peers, &[7, 8, 30], start), [7, 8, 30]);
         assert!(dialled(&mut policy, &peers, &[], start + TICK).is_empty());
-        [7, 8, 9, 30].iter().for_each(|number| peers[*number].connected = true);
+        [7, 8, 30].iter().for_each(|number| peers[*number].connected = true);
         let later = start + Duration::from_secs(3_600);
         assert!(dialled(&mut policy, &peers, &[], later).is_empty());
         (peers[3].online, peers[4].online) = (false, false);

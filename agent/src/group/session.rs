@@ -325,7 +325,10 @@ impl Session {
         self.unsaved |= self.group.take_unsaved();
         let has_joined =
             self.group.standing() == Standing::Member && self.invitation.take().is_some();
-        if must_save || has_joined || self.saved_at.elapsed() >= SAVE_EVERY {
+        // Nobody accepts a second version of a sole voter's decision (G6), so a crash must not lose
+        // the first. It leaves two seats.
+        let is_final = self.group.majority() == 2;
+        if must_save || has_joined || is_final || self.saved_at.elapsed() >= SAVE_EVERY {
             self.save();
         }
         let members = self.group.members();

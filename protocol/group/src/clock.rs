@@ -34,8 +34,8 @@ impl Clock {
         }
     }
 
-    /// Corrects the clock if a majority of the `present` voters has been heard. `voters` are by
-    /// seniority, which breaks the tie between two middle clocks.
+    /// Corrects the clock if a majority of the `present` voters, given by seniority, has been
+    /// heard. Of two middle clocks, the one that more members share counts, or else the senior's.
     pub(crate) fn update(
         &mut self,
         me: NodeId,
@@ -56,7 +56,12 @@ impl Clock {
         clocks.sort_unstable();
         let middle = [clocks.len().saturating_sub(1) / 2, clocks.len() / 2];
         let middle = middle.into_iter().filter_map(|index| clocks.get(index));
-        let Some((median_ms, _)) = middle.min_by_key(|(_, seniority)| *seniority) else { return };
+        let dissenters = |clock_ms: u64| {
+            let all = self.samples.keys().copied().chain([me]).filter_map(reading);
+            all.filter(|other_ms| other_ms.abs_diff(clock_ms) > CLOCK_TOLERANCE_MS).count()
+        };
+        let median = middle.min_by_key(|(clock_ms, seniority)| (dissenters(*clock_ms), *seniority));
+        let Some((median_ms, _)) = median else { return };
         if median_ms.abs_diff(self.time_ms(now)) > CLOCK_TOLERANCE_MS {
             let is_off = median_ms.abs_diff(now.wall_ms) > CLOCK_TOLERANCE_MS;
             let difference = i128::from(*median_ms).saturating_sub(now.wall_ms.into());

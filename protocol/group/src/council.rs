@@ -1,7 +1,7 @@
 //! The voters, as a chain of majority decisions makes them.
 
 use crate::crypto::Crypto;
-use crate::limits::{DECISIONS, FOUNDING_MS, MEMBERS};
+use crate::limits::{DECISIONS, MEMBERS};
 use crate::records::{Admission, Change, Charter, Decision, Departure, Motion};
 use debal_crypto::{Digest, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,7 +37,7 @@ pub(crate) struct Council {
     pub(crate) seats: Vec<Admitted>,
     /// Profiles whose membership was ended, with the chain's length after that decision.
     pub(crate) ended: BTreeMap<Digest, usize>,
-    /// For everybody who ever had a seat, the founding member that it descends from.
+    /// For everybody who ever had a seat, the independent voter that it descends from.
     blocs: BTreeMap<NodeId, NodeId>,
 }
 
@@ -115,7 +115,7 @@ impl Council {
         if let Some(admission) = &decision.admission {
             let identity = admission.profile.identity;
             let inherited =
-                self.blocs.get(&admission.inviter).filter(|_| !self.is_founding(admission));
+                self.blocs.get(&admission.inviter).filter(|_| !self.starts_bloc(admission));
             let bloc = inherited.copied().unwrap_or(identity);
             self.blocs.entry(identity).or_insert(bloc);
             self.seats.push(Admitted::new(admission.clone()));
@@ -137,7 +137,7 @@ impl Council {
         };
         let mut other = Self::new(self.charter.clone());
         self.decisions.iter().take(fork).for_each(|decision| other.apply(decision.clone()));
-        let mut signers = BTreeSet::new();
+        let (had_sole_voter, mut signers) = (other.seats.len() <= 1, BTreeSet::new());
         for decision in branch {
             if !other.verify(crypto, &decision) {
                 break;
@@ -147,9 +147,11 @@ impl Council {
             other.apply(decision);
         }
         // G6. Without the condition on the signers, the founder could rewrite the chain from the
-        // time when it was the only voter.
+        // time when it was the only voter. Half of the seats suffice when two majorities have
+        // competed, which a sole voter's decisions never do: it may be one of two seats now.
         let ours = self.seats.iter().filter(|seat| signers.contains(&seat.identity())).count();
-        let credible = fork == self.ids.len() || ours >= self.seats.len().div_ceil(2);
+        let is_half = !had_sole_voter && ours >= self.seats.len().div_ceil(2);
+        let credible = fork == self.ids.len() || is_half || is_majority(ours, self.seats.len());
         let better = (other.ids.len(), self.head()) > (self.ids.len(), other.head());
         if credible && better {
             *self = other;
@@ -157,25 +159,27 @@ impl Council {
         credible && better
     }
 
-    fn founding_ends_ms(&self) -> u64 {
-        self.charter.created_ms.saturating_add(FOUNDING_MS)
-    }
-
-    fn is_founding(&self, admission: &Admission) -> bool {
-        admission.inviter == self.charter.founder && admission.admitted_ms < self.founding_ends_ms()
-    }
-
-    /// G7: whether a voter approves this guest's promotion without being told to.
-    pub(crate) fn promotes_by_default(&self, guest: &Admission, time_ms: u64) -> bool {
-        if self.is_founding(guest) {
-            // The date is the founder's word, so our own clock has to agree.
-            return time_ms < self.founding_ends_ms();
-        }
-        // Seats that were given up count too, or a bloc could replace its members without end.
-        let bloc = self.blocs.get(&guest.inviter);
+    /// Whether the inviter's bloc stays a minority with one more seat. Seats that were given up
+    /// count too, or a bloc could replace its members without end.
+    fn bloc_has_room(&self, inviter: &NodeId) -> bool {
+        let bloc = self.blocs.get(inviter);
         let given = self.blocs.values().filter(|other| Some(*other) == bloc).count();
+        given.saturating_add(1).saturating_mul(2) <= self.seats.len()
+    }
+
+    /// G7: whether a guest that is promoted now counts as independent of its inviter. Everybody
+    /// descends from the founder, so its invitees do once the other operators have vouched for
+    /// them, which is the only way to a seat for which its bloc has no room.
+    fn starts_bloc(&self, guest: &Admission) -> bool {
+        self.seats.len() <= 1
+            || (guest.inviter == self.charter.founder && !self.bloc_has_room(&guest.inviter))
+    }
+
+    /// G7: whether a voter approves this guest's promotion without being told to. A sole voter is
+    /// a majority already, and the second seat can only end that.
+    pub(crate) fn promotes_by_default(&self, guest: &Admission) -> bool {
         let had_seat = |it: &Admission| it.profile.overlaps(&guest.profile);
         let returning = self.decisions.iter().filter_map(|it| it.admission.as_ref()).any(had_seat);
-        !returning && given.saturating_add(1).saturating_mul(2) <= self.seats.len()
+        self.seats.len() == 1 || (!returning && self.bloc_has_room(&guest.inviter))
     }
 }

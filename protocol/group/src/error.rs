@@ -8,10 +8,10 @@ use serde::{Deserialize, Serialize};
 #[non_exhaustive]
 pub enum GroupError {
     /// The group's name cannot be used.
-    #[error("a group's name has 1 to {NAME_BYTES} bytes and no control characters")]
+    #[error("a group's name must have 1 to {NAME_BYTES} bytes and no control characters")]
     Name,
     /// The epoch's length is out of range.
-    #[error("an epoch lasts between one second and one day")]
+    #[error("an epoch must last between one second and one day")]
     EpochLength,
     /// The Lightning node's signature does not verify.
     #[error("the Lightning node's signature does not verify")]
@@ -23,10 +23,10 @@ pub enum GroupError {
     #[error("there is no such member")]
     UnknownMember,
     /// The member needs no promotion.
-    #[error("this member is a voter already")]
+    #[error("this member is already a voter")]
     AlreadyVoter,
     /// The inviter has too many invitations.
-    #[error("{INVITATIONS} invitations have not expired yet")]
+    #[error("the limit of {INVITATIONS} unexpired invitations is reached")]
     TooManyInvitations,
     /// Nobody could be admitted now.
     #[error(transparent)]

@@ -36,13 +36,13 @@ pub struct Invitation {
 #[non_exhaustive]
 pub enum InvitationError {
     /// It has another beginning.
-    #[error("this is not an invitation; one begins with \"{PREFIX}\"")]
+    #[error("this is not an invitation; invitations begin with \"{PREFIX}\"")]
     Prefix,
     /// The checksum does not match.
     #[error("the invitation is incomplete or mistyped; copy all of it again")]
     Damaged,
     /// It is intact, and not understood.
-    #[error("the invitation is not understood; it may be from a newer version of DEBAL")]
+    #[error("unsupported invitation format; it may be from a newer version of DEBAL")]
     Unsupported,
 }
 

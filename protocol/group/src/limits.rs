@@ -6,6 +6,10 @@ use std::ops::RangeInclusive;
 pub const MEMBERS: usize = 256;
 /// Guests of one voter.
 pub const GUESTS_PER_VOTER: u8 = 16;
+/// Guests of the founder, who usually invites everybody.
+pub const GUESTS_OF_FOUNDER: u8 = u8::MAX;
+/// Connections that a member keeps. Each costs it a copy of every gossip message.
+pub const LINKS: usize = 3;
 /// Promotions and removals in the life of a group.
 pub const DECISIONS: usize = 1_024;
 /// Pending motions that are kept of one voter.
@@ -41,7 +45,5 @@ pub const ROUND_MS: u64 = 30_000;
 pub const LAPSE_EPOCHS: u8 = 3;
 /// Most epochs for which a leader yields to the other candidates.
 pub const REST_EPOCHS: usize = 3;
-/// For this long the founder's invitees become voters without a limit: seven days.
-pub const FOUNDING_MS: u64 = 7 * 86_400_000;
 /// A clock is corrected when it is further off than this, which is more than gossip takes.
 pub const CLOCK_TOLERANCE_MS: u64 = 15_000;

@@ -3,7 +3,8 @@
 use crate::crypto::{Crypto, Purpose, checksum, digest};
 use crate::error::GroupError;
 use crate::limits::{
-    ADDRESS_BYTES, ADDRESSES, EPOCH_MS, MEMBERS, NAME_BYTES, NODE_SIGNATURE_BYTES, ROUND_MS,
+    ADDRESS_BYTES, ADDRESSES, EPOCH_MS, GUESTS_OF_FOUNDER, GUESTS_PER_VOTER, MEMBERS, NAME_BYTES,
+    NODE_SIGNATURE_BYTES, ROUND_MS,
 };
 use debal_crypto::{Digest, NodeId, Signature, VrfKey};
 use debal_cycles::NodeKey;
@@ -50,6 +51,10 @@ impl Charter {
     #[must_use]
     pub fn id(&self) -> Digest {
         digest(Purpose::Charter, self)
+    }
+
+    pub(crate) fn guest_slots(&self, inviter: &NodeId) -> u8 {
+        if *inviter == self.founder { GUESTS_OF_FOUNDER } else { GUESTS_PER_VOTER }
     }
 
     pub(crate) fn epoch_at(&self, time_ms: u64) -> u64 {

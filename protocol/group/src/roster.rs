@@ -2,7 +2,7 @@
 
 use crate::council::{Admitted, Council};
 use crate::crypto::{Crypto, Purpose, digest};
-use crate::limits::{GUESTS_PER_VOTER, MEMBERS};
+use crate::limits::MEMBERS;
 use crate::records::{Admission, Charter, Contact, Decision, Departure, Record};
 use debal_crypto::{Digest, NodeId};
 use debal_cycles::NodeKey;
@@ -145,9 +145,10 @@ impl Roster {
     pub(crate) fn judge(&self, crypto: &Crypto, record: &Record) -> Merged {
         let group = &self.council.group;
         let valid = match record {
-            Record::Admission(new) => self
-                .is_wanted(new)
-                .then(|| new.slot < GUESTS_PER_VOTER && new.verify(crypto, group)),
+            Record::Admission(new) => self.is_wanted(new).then(|| {
+                new.slot < self.council.charter.guest_slots(&new.inviter)
+                    && new.verify(crypto, group)
+            }),
             Record::Departure(new) => self
                 .standing()
                 .find(|it| it.id == new.member)

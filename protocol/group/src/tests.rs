@@ -3,7 +3,7 @@
 
 use crate::certificate::{self, CertificateError};
 use crate::invitation::with_checksum;
-use crate::limits::{FOUNDING_MS, GOSSIP_BYTES_PER_EPOCH, GUESTS_PER_VOTER};
+use crate::limits::{GOSSIP_BYTES_PER_EPOCH, GUESTS_PER_VOTER};
 use crate::message::Message;
 use crate::*;
 use debal_crypto::{Digest, Domain, Identity, NodeId, RealSuite, Signature};
@@ -39,16 +39,29 @@ struct World {
 }
 
 impl World {
-    /// The founder 0 and its invitees, in the epoch after they have joined.
+    /// The founder 0 and its invitees, all voters, in the epoch after they have joined.
     fn of(members: u8) -> Self {
+        let mut world = Self::founded();
+        for member in 1..members {
+            assert_eq!(world.admit(0, member), Standing::Member);
+            for voter in 0..member {
+                // It is refused once the guest has its seat.
+                let _ = world.at(voter, |group, now| group.promote(node(member), now));
+                world.deliver();
+            }
+        }
+        world.pass(EPOCH_MS);
+        assert_eq!(world.roster(0), ((0..members).collect(), vec![]));
+        world
+    }
+
+    fn founded() -> Self {
         let (groups, offline, skew_ms) = Default::default();
         let mut world = Self { groups, offline, skew_ms, elapsed_ms: 0, secrets: 0 };
         let charter = Charter::new("ring", EPOCH_MS, START_MS, crypto(0).suite.node()).unwrap();
         let founder = profile(0, node(0), &charter, world.now(0));
         world.groups.insert(0, Group::found(crypto(0), charter, founder).unwrap());
         world.pass(1_000);
-        (1..members).for_each(|member| assert_eq!(world.admit(0, member), Standing::Member));
-        world.pass(EPOCH_MS);
         world
     }
 
@@ -170,11 +183,6 @@ impl World {
         leaders.into_iter().next().flatten()
     }
 
-    fn end_founding(&mut self) {
-        self.elapsed_ms += FOUNDING_MS;
-        self.pass(EPOCH_MS);
-    }
-
     /// Moves to the first millisecond of the next epoch.
     fn next_epoch(&mut self) {
         self.pass(EPOCH_MS - self.elapsed_ms % EPOCH_MS);
@@ -239,28 +247,25 @@ fn an_invitation_works_once_expires_and_admits_a_node_once() {
     assert_eq!(world.join(&first, 2, node(2)), Standing::Member, "it may have missed the answer");
     world.pass(EPOCH_MS);
     assert_eq!(world.join(&second, 3, node(3)), refused(JoinRefusal::Expired));
-    assert_eq!(world.roster(1), (vec![0, 1, 2], vec![]));
+    assert_eq!(world.roster(1), (vec![0, 1], vec![2]));
 }
 
 #[test]
-fn no_inviter_makes_itself_a_majority_not_even_the_founder_with_a_false_date() {
-    for (cheat, backdates) in [(1, false), (0, false), (0, true)] {
+fn the_founder_alone_fills_only_the_second_seat() {
+    let mut world = World::founded();
+    (1..6).for_each(|member| assert_eq!(world.admit(0, member), Standing::Member));
+    (2..6).for_each(|guest| world.vote(&[0], Group::promote, guest));
+    world.vote(&[0], Group::remove, 1);
+    world.pass(EPOCH_MS);
+    assert_eq!(world.roster(1), (vec![0, 1], vec![2, 3, 4, 5]));
+    world.vote(&[1], Group::promote, 3);
+    assert_eq!(world.roster(5), (vec![0, 1, 3], vec![2, 4, 5]));
+}
+
+#[test]
+fn no_inviter_makes_itself_a_majority() {
+    for cheat in [0, 1] {
         let mut world = World::of(4);
-        world.end_founding();
-        if backdates {
-            // Restarted and cut off, it follows whatever clock it is given.
-            let mut group = Group::restore(crypto(0), &world.groups[&0].snapshot()).unwrap();
-            let past = Now { tick_ms: 0, wall_ms: START_MS + 1 };
-            let invitation = group.invite([99; 16], EPOCH_MS, &[], past).unwrap();
-            let profile = profile(10, node(10), &invitation.charter, past);
-            let join = Message::Join { secret: [99; 16], profile: profile.clone() };
-            group.receive_direct(profile.identity, &join.encode(), past);
-            world.groups.insert(0, group);
-            world.connect(0);
-            assert_eq!(world.admit(0, 10), Standing::Member);
-            assert_eq!(world.roster(3), (vec![0, 1, 2, 3], vec![10]));
-            continue;
-        }
         (10..14).for_each(|member| assert_eq!(world.admit(cheat, member), Standing::Member));
         (14..16).for_each(|member| assert_eq!(world.admit(10, member), Standing::Member));
         assert_eq!(world.roster(3), (vec![0, 1, 2, 3, 10], vec![11, 12, 13, 14, 15]));
@@ -287,23 +292,37 @@ fn a_majority_promotes_a_guest_and_guests_elect_when_no_voter_is_left() {
 }
 
 #[test]
-fn a_voter_has_a_limited_number_of_guests() {
-    let mut world = World::of(2);
-    for member in 10..10 + GUESTS_PER_VOTER {
-        world.admit(1, member);
-        world.offline.insert(member);
+fn only_the_founder_may_have_more_than_sixteen_guests() {
+    for (inviter, refusal) in [(1, Some(JoinRefusal::TooManyGuests.into())), (0, None)] {
+        let mut world = World::of(2);
+        for member in 10..10 + GUESTS_PER_VOTER {
+            world.admit(inviter, member);
+            world.offline.insert(member);
+        }
+        assert_eq!(world.invite(inviter).err(), refusal);
+        if refusal.is_none() {
+            world.admit(inviter, 99);
+            assert_eq!(world.roster(1).1.len(), 17);
+        }
     }
-    assert_eq!(world.invite(1).unwrap_err(), JoinRefusal::TooManyGuests.into());
 }
 
 #[test]
 fn the_founder_cannot_rewrite_the_chain_from_the_time_when_it_was_alone() {
-    let (mut world, mut forged) = (World::of(3), World::of(1));
-    (10..15).for_each(|member| assert_eq!(forged.admit(0, member), Standing::Member));
-    world.groups.insert(0, forged.groups.remove(&0).unwrap());
-    world.connect(0);
-    let (voters, _) = world.roster(1);
-    assert_eq!(voters[..3], [0, 1, 2]);
+    for voters in [2, 3] {
+        let (mut world, mut forged) = (World::of(voters), World::founded());
+        for member in 10..14 {
+            assert_eq!(forged.admit(0, member), Standing::Member);
+            for voter in [0].into_iter().chain(10..member) {
+                let _ = forged.at(voter, |group, now| group.promote(node(member), now));
+                forged.deliver();
+            }
+        }
+        assert_eq!(forged.roster(0).0, [0, 10, 11, 12, 13]);
+        world.groups.insert(0, forged.groups.remove(&0).unwrap());
+        world.connect(0);
+        assert_eq!(world.roster(1).0, (0..voters).collect::<Vec<_>>());
+    }
 }
 
 #[test]
@@ -344,6 +363,18 @@ fn a_wrong_clock_is_corrected_on_the_member_that_has_it() {
         assert!(world.leader().is_some());
         let corrections = [0, 1, 2].map(|member| world.groups[&member].clock_correction_ms());
         assert_eq!(corrections, [-skew_ms, 0, 0]);
+    }
+}
+
+#[test]
+fn guests_tell_which_of_two_voters_has_the_wrong_clock() {
+    for wrong in [0, 1] {
+        let mut world = World::founded();
+        (1..4).for_each(|member| assert_eq!(world.admit(0, member), Standing::Member));
+        world.skew_ms.insert(wrong, -300_000);
+        (0..3).for_each(|_| world.next_epoch());
+        let corrections = [0, 1, 2, 3].map(|member| world.groups[&member].clock_correction_ms());
+        assert_eq!(corrections, [0, 1, 2, 3].map(|it| if it == wrong { 300_000 } else { 0 }));
     }
 }
 

@@ -5,7 +5,7 @@ use crate::council::Admitted;
 use crate::crypto::{Crypto, checksum};
 use crate::error::{GroupError, JoinRefusal};
 use crate::invitation::Invitation;
-use crate::limits::{GUESTS_PER_VOTER, INVITATIONS, MEMBERS, MOTIONS_PER_VOTER, NAME_BYTES};
+use crate::limits::{INVITATIONS, MEMBERS, MOTIONS_PER_VOTER, NAME_BYTES};
 use crate::message::Message;
 use crate::records::{
     self, Admission, Change, Charter, Contact, Decision, Departure, Motion, Profile, Record,
@@ -147,7 +147,8 @@ impl Group {
                 (!occupied).then_some((held.admission.admitted_ms, slot))
             }
         };
-        (0..GUESTS_PER_VOTER).filter_map(last_used).min().ok_or(JoinRefusal::TooManyGuests)
+        let slots = self.charter().guest_slots(&self.profile.identity);
+        (0..slots).filter_map(last_used).min().ok_or(JoinRefusal::TooManyGuests)
     }
 
     pub(super) fn admit(
@@ -272,7 +273,7 @@ impl Group {
             }
             let (me, head) = (self.profile.identity, self.roster.council.head());
             let room = MOTIONS_PER_VOTER.saturating_sub(self.motions.of(&me, head).count());
-            let mut wanted = if self.is_voter() { self.wanted_changes(now) } else { Vec::new() };
+            let mut wanted = if self.is_voter() { self.wanted_changes() } else { Vec::new() };
             wanted.retain(|change| !self.motions.has(&me, head, *change));
             for change in wanted.into_iter().take(room) {
                 self.announce(Record::Motion(Motion::new(&self.crypto, head, change)), now);
@@ -282,8 +283,8 @@ impl Group {
 
     /// The operator's wishes, and one change by default: the same at all voters, as far as they
     /// know the same, so that decisions seldom compete.
-    fn wanted_changes(&self, now: Now) -> Vec<Change> {
-        let (council, time_ms) = (&self.roster.council, self.clock.time_ms(now));
+    fn wanted_changes(&self) -> Vec<Change> {
+        let council = &self.roster.council;
         let members = || self.roster.members().iter();
         let guests = || members().filter(|it| !it.voter && council.may_promote(&it.admitted));
         let is_open = |wish: &&Change| match wish {
@@ -294,7 +295,7 @@ impl Group {
         let deserves_seat = |guest: &&Admitted| {
             self.is_online(&guest.identity())
                 && !self.wishes.contains(&Change::Remove(guest.id))
-                && council.promotes_by_default(&guest.admission, time_ms)
+                && council.promotes_by_default(&guest.admission)
         };
         let guests = guests().map(|guest| &guest.admitted).filter(deserves_seat);
         let promotion = guests.min_by_key(|it| (it.admission.admitted_ms, it.id));

@@ -1,11 +1,11 @@
-//! Groups by seed: half of the members gone, a partition that heals, and members that cheat.
+//! Groups by seed: half of the members gone, a partition that heals, and members that cheat,
+//! the founder of a new group among them.
 //!
 //! Every run has hops of up to 1.5 s, lost messages, and one member whose clock is 5 minutes off.
 
 mod world;
 
 use crate::swaps::{Outcome, Violation};
-use debal_group::limits::FOUNDING_MS;
 use debal_group::{Group, NodeKey, Standing};
 use rand::Rng;
 use rand::seq::{IndexedRandom, SliceRandom};
@@ -21,17 +21,25 @@ const PLAN_BYTES_PER_MEMBER: usize = 200;
 /// Returns the epochs that the group took to recover, or what did not hold.
 type Scenario = fn(&mut World) -> Result<u64, String>;
 
-const SCENARIOS: [(&str, Scenario); 3] =
-    [("absence", absence), ("partition", partition), ("cheating", cheating)];
+/// Builds a group from a seed.
+type Setup = fn(u64) -> Option<World>;
+
+const SCENARIOS: [(&str, Setup, Scenario); 6] = [
+    ("absence", all_voters, absence),
+    ("absence in a new group", newly_founded, absence),
+    ("partition", all_voters, partition),
+    ("cheating", all_voters, cheating),
+    ("a cheating founder", newly_founded, cheating_founder),
+    ("promotion of all guests", newly_founded, promotion),
+];
 
 /// Runs each scenario on a group of 4 to 12 members.
 #[must_use]
 pub fn run(seed: u64) -> Outcome {
     let mut outcome = Outcome::default();
-    for (rule, scenario) in SCENARIOS {
-        // In the first week the founder's invitees all become voters.
-        let world = settled_group(seed, rule == "cheating" || seed % 2 == 1);
-        match world.ok_or("no group was founded".into()).and_then(|mut it| scenario(&mut it)) {
+    for (rule, setup, scenario) in SCENARIOS {
+        match setup(seed).ok_or("no group was founded".into()).and_then(|mut it| scenario(&mut it))
+        {
             Ok(epochs) => {
                 let what = format!("{rule}: one roster and one leader after {epochs} epochs");
                 outcome.story.push(what.clone());
@@ -43,18 +51,29 @@ pub fn run(seed: u64) -> Outcome {
     outcome
 }
 
-fn settled_group(seed: u64, is_a_week_old: bool) -> Option<World> {
-    let mut world = World::new(seed, 4 + (seed % 9) as usize)?;
+const fn size(seed: u64) -> usize {
+    4 + (seed % 9) as usize
+}
+
+fn all_voters(seed: u64) -> Option<World> {
+    World::new(seed, size(seed)).map(degrade)
+}
+
+/// The founder has invited everybody, and no operator has run any other command.
+fn newly_founded(seed: u64) -> Option<World> {
+    let mut world = World::new(seed, 1)?;
+    (1..size(seed)).try_for_each(|_| world.admit(0).map(drop))?;
+    Some(degrade(world))
+}
+
+/// Adds delays, losses and a wrong clock.
+fn degrade(mut world: World) -> World {
     (world.delay_ms, world.loss) = (world.rng.random_range(20..=1_500), 0.01);
     let wrong_clock = world.rng.random_range(0..world.hosts.len());
     world.hosts[wrong_clock].skew_ms = if world.rng.random() { 300_000 } else { -300_000 };
-    if is_a_week_old {
-        world.skipped_ms += FOUNDING_MS;
-        (0..world.hosts.len()).try_for_each(|host| world.restart(host))?;
-    }
     let percent = world.rng.random_range(0..100);
     world.run_into_next_epoch(percent);
-    Some(world)
+    world
 }
 
 fn nodes_of(group: &Group, only_voters: bool) -> BTreeSet<NodeKey> {
@@ -81,8 +100,9 @@ fn absence(world: &mut World) -> Result<u64, String> {
     let mut hosts: Vec<usize> = (0..world.hosts.len()).collect();
     hosts[1..].shuffle(&mut world.rng);
     let (gone, left) = hosts.split_at(hosts.len().div_ceil(2));
+    let voters = nodes_of(&world.hosts[left[0]].group, true);
     gone.iter().for_each(|host| world.stop(*host));
-    for host in left {
+    for host in left.iter().filter(|host| voters.contains(&node(**host))) {
         world.act(*host, |group, now| group.remove(node(0), now)).map_err(|it| it.to_string())?;
     }
     let epochs = recover(world, left)?;
@@ -90,9 +110,38 @@ fn absence(world: &mut World) -> Result<u64, String> {
     if !left.iter().any(|host| group.leader() == Some(node(*host))) {
         return Err("a member that is gone leads".into());
     }
-    (nodes_of(group, true).len() == hosts.len())
+    (nodes_of(group, true) == voters).then_some(epochs).ok_or("a minority changed a seat".into())
+}
+
+/// The founder has admitted one honest voter; every later member is a node of its own.
+fn cheating_founder(world: &mut World) -> Result<u64, String> {
+    for host in [0].into_iter().chain(2..world.hosts.len()) {
+        // Guests are refused.
+        let _ = world.act(host, |group, now| group.remove(node(1), now));
+        for guest in 2..world.hosts.len() {
+            let _ = world.act(host, |group, now| group.promote(node(guest), now));
+        }
+    }
+    let epochs = recover(world, &[0, 1])?;
+    let voters = nodes_of(&world.hosts[1].group, true);
+    (voters == [node(0), node(1)].into())
         .then_some(epochs)
-        .ok_or("a minority removed a member".into())
+        .ok_or(format!("the founder alone changed the voters to {voters:?}"))
+}
+
+/// Each voter votes for all guests at once, so that many decisions compete.
+fn promotion(world: &mut World) -> Result<u64, String> {
+    let hosts: Vec<usize> = (0..world.hosts.len()).collect();
+    for _ in 0..RECOVERY_EPOCHS {
+        for (host, guest) in hosts.iter().flat_map(|host| hosts.iter().map(move |it| (host, it))) {
+            // Guests are refused, and so are votes on voters.
+            let _ = world.act(*host, |group, now| group.promote(node(*guest), now));
+        }
+        world.run(EPOCH_MS);
+    }
+    let epochs = recover(world, &hosts)?;
+    let voters = nodes_of(&world.hosts[0].group, true).len();
+    (voters == hosts.len()).then_some(epochs).ok_or(format!("only {voters} members are voters"))
 }
 
 /// Members join, leave, restart and vote on all sides of a partition, which then heals.

@@ -1,10 +1,11 @@
 //! Members of one group under virtual time: a few links each, flooded gossip, delays and losses.
 //!
-//! Links are made as the agent makes them: up to four, and now and then one to a member that
+//! Links are made as the agent makes them: up to three, and now and then one to a member that
 //! seems offline.
 
 use crate::suite::FastSuite;
 use debal_crypto::{NodeId, Signature, Suite};
+use debal_group::limits::LINKS;
 use debal_group::{Charter, Crypto, Effect, Group, NodeKey, Profile, Standing, Verdict};
 use debal_protocol::Now;
 use rand::seq::IndexedRandom;
@@ -16,10 +17,9 @@ use std::sync::Arc;
 
 pub(super) const EPOCH_MS: u64 = 600_000;
 const CREATED_MS: u64 = 1_800_000_000_000;
-const LINKS: usize = 4;
 const DIAL_EVERY_MS: u64 = EPOCH_MS / 4;
 /// What gossipsub, yamux, noise and a Lightning frame add to one copy of a message.
-const GOSSIP_OVERHEAD_BYTES: u64 = 260;
+const GOSSIP_OVERHEAD_BYTES: u64 = 211;
 /// The same for a direct message, with its stream and its acknowledgement.
 const DIRECT_OVERHEAD_BYTES: u64 = 400;
 
@@ -63,8 +63,6 @@ pub(super) struct World {
     /// Share of messages that are lost.
     pub(super) loss: f64,
     now_ms: u64,
-    /// Added to all wall clocks, to skip time.
-    pub(super) skipped_ms: u64,
     queue: BTreeMap<(u64, u64), (usize, Event)>,
     sequence: u64,
 }
@@ -92,7 +90,6 @@ impl World {
             delay_ms: 100,
             loss: 0.0,
             now_ms: 0,
-            skipped_ms: 0,
             queue: BTreeMap::new(),
             sequence: 0,
         };
@@ -138,7 +135,7 @@ impl World {
     }
 
     fn now(&self, host: usize) -> Now {
-        let wall_ms = CREATED_MS + self.skipped_ms + self.now_ms;
+        let wall_ms = CREATED_MS + self.now_ms;
         Now {
             tick_ms: self.now_ms,
             wall_ms: wall_ms.saturating_add_signed(self.hosts[host].skew_ms),
@@ -210,7 +207,7 @@ impl World {
 
     /// Runs to this share of the next epoch, in percent.
     pub(super) fn run_into_next_epoch(&mut self, percent: u64) {
-        let elapsed_ms = (self.now_ms + self.skipped_ms) % EPOCH_MS;
+        let elapsed_ms = self.now_ms % EPOCH_MS;
         self.run(EPOCH_MS - elapsed_ms + EPOCH_MS / 100 * percent);
     }
 

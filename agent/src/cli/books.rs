@@ -26,9 +26,9 @@ trait Listed {
     fn cells(&self, aliases: &Aliases) -> Vec<Cell>;
 }
 
-/// The peers of channels, by channel.
+/// The peers of channels, by channel, and the names of a group's members.
 #[derive(Default)]
-struct Aliases(BTreeMap<String, ChannelPeerRow>);
+struct Aliases(BTreeMap<String, ChannelPeerRow>, Names);
 
 impl Aliases {
     fn of(&self, channel: &str) -> Option<String> {
@@ -74,7 +74,13 @@ pub fn run(what: Books) -> Result<Shown, Failure> {
             records.totals(&since.span(), &mut |row| book(&mut accounts, &row, since.days))?;
             let accounts: Vec<Account> = accounts.into_values().collect();
             let footer = profit_footer(&accounts, since.days);
-            Ok(shown(&since, &since.span(), &accounts, &Aliases(records.peers()), &footer))
+            Ok(shown(
+                &since,
+                &since.span(),
+                &accounts,
+                &Aliases(records.peers(), Names::default()),
+                &footer,
+            ))
         }
     }
 }
@@ -102,12 +108,19 @@ fn moves(asked: &Rows, records: &Records, rows: Vec<MoveRow>) -> Result<Shown, F
     let moved = rows.iter().map(amount_msat).fold(0, u64::saturating_add);
     let verb = if net < 0 { "paid" } else { "earned" };
     let footer = format!("{} sat moved, {} sat {verb}\n", show::sat(moved), exact_sat(net.abs()));
-    Ok(shown(&asked.since, &asked.span(), &rows, &Aliases(records.peers()), &footer))
+    Ok(shown(
+        &asked.since,
+        &asked.span(),
+        &rows,
+        &Aliases(records.peers(), Names::default()),
+        &footer,
+    ))
 }
 
 fn events(asked: &Rows, kind: Option<&str>, channel: Option<&str>) -> Result<Shown, Failure> {
     let target = &asked.since.target;
-    let records = Records::open(&super::client::directory_of(target)?)?;
+    let directory = super::client::directory_of(target)?;
+    let records = Records::open(&directory)?;
     let named = channel.map(|word| paid::channels(&records, target, word)).transpose()?;
     let ids: Vec<String> = named.iter().flatten().map(ToString::to_string).collect();
     // Sentences about rebalances name the peer instead of the channel.
@@ -122,7 +135,9 @@ fn events(asked: &Rows, kind: Option<&str>, channel: Option<&str>) -> Result<Sho
             && (words.is_empty() || words.iter().any(|word| mentions(&row.detail, word)))
     })?;
     let footer = if all { "" } else { "Routine events are left out; --kind \"\" lists all.\n" };
-    Ok(shown(&asked.since, &asked.span(), &asked.newest(rows)?, &Aliases::default(), footer))
+    let members = json!({ "group": { "members": crate::group::stored_members(&directory) } });
+    let aliases = Aliases(BTreeMap::new(), Names::of(&members));
+    Ok(shown(&asked.since, &asked.span(), &asked.newest(rows)?, &aliases, footer))
 }
 
 /// Events of every epoch and every start, and failed dials, which would bury the others.
@@ -265,10 +280,10 @@ impl Listed for MoveRow {
     }
 }
 
-fn sentence(row: &EventRow) -> String {
+fn sentence(row: &EventRow, names: &Names) -> String {
     let mut event = row.detail.as_object().cloned().unwrap_or_default();
     event.insert("kind".to_owned(), json!(row.kind));
-    words::event(&event.into(), &Names::default()).text
+    words::event(&event.into(), names).text
 }
 
 impl Listed for EventRow {
@@ -277,11 +292,17 @@ impl Listed for EventRow {
 
     fn fields(&self) -> Vec<Value> {
         let time = clock::date_time(self.at_ms);
-        vec![json!(time), json!(self.kind), self.detail.clone(), json!(sentence(self))]
+        vec![
+            json!(time),
+            json!(self.kind),
+            self.detail.clone(),
+            json!(sentence(self, &Names::default())),
+        ]
     }
 
-    fn cells(&self, _: &Aliases) -> Vec<Cell> {
-        [clock::date_time(self.at_ms), self.kind.clone(), sentence(self)].map(Cell::new).into()
+    fn cells(&self, aliases: &Aliases) -> Vec<Cell> {
+        let what = sentence(self, &aliases.1);
+        [clock::date_time(self.at_ms), self.kind.clone(), what].map(Cell::new).into()
     }
 }
 

@@ -23,4 +23,5 @@ pub(crate) use membership::Membership;
 pub(crate) use node::verify_certificate;
 pub(crate) use requests::{DEFAULT_EPOCH_MS, DEFAULT_INVITATION_S, IN_NETWORK, Request};
 pub(crate) use settings::Settings;
+pub(crate) use status::stored_members;
 pub(crate) use store::{has_left_network, is_member, mark_network_left};

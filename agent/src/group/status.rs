@@ -1,10 +1,13 @@
 //! The `group` object of the control socket's status, and members' names.
 
 use super::alerts::clock_warning;
+use super::node::Keys;
 use super::session::Session;
+use super::store::StateFile;
 use debal_cycles::NodeKey;
-use debal_group::{MemberStatus, Standing};
+use debal_group::{Group, MemberStatus, Standing};
 use serde_json::{Value, json};
+use std::path::Path;
 
 /// Names in one sentence; the rest is counted.
 const LISTED: usize = 8;
@@ -17,6 +20,20 @@ pub(super) fn name_of(member: &MemberStatus) -> String {
         "" => member.node.to_string().chars().take(8).collect(),
         alias => debal_text::visible(alias).into_owned(),
     }
+}
+
+/// The members' keys and aliases as in the status, whether or not the agent is running. Empty
+/// outside a group, or if its state cannot be read.
+pub(crate) fn stored_members(directory: &Path) -> Vec<Value> {
+    let group = StateFile::in_directory(directory)
+        .load()
+        .ok()
+        .and_then(|snapshot| Group::restore(Keys::open(directory).ok()?.crypto(), &snapshot).ok());
+    let row = |it: &MemberStatus| {
+        let (key, identity) = (it.node.to_string(), it.identity.to_string());
+        json!({ "key": key, "identity": identity, "alias": name_of(it) })
+    };
+    group.iter().flat_map(Group::members).map(|member| row(&member)).collect()
 }
 
 pub(super) fn list(names: impl Iterator<Item = String>) -> String {
@@ -39,10 +56,10 @@ pub(super) fn find(members: &[MemberStatus], word: &str) -> Result<NodeKey, Stri
     let found: Vec<_> = members.iter().filter(is_meant).collect();
     match found.as_slice() {
         [member] => Ok(member.node),
-        [] => Err(format!("no member is called {word:?}; `debal group status` lists them")),
+        [] => Err(format!("no member is named {word:?}; `debal group status` lists them")),
         several => {
             let keys = list(several.iter().map(|member| member.node.to_string()));
-            Err(format!("{word:?} names several members; give one of their keys: {keys}"))
+            Err(format!("{word:?} matches several members; use one of their keys: {keys}"))
         }
     }
 }
@@ -54,7 +71,7 @@ fn no_leader(members: &[MemberStatus], epochs: u32) -> Option<String> {
     (epochs > 0).then(|| match awaited.as_slice() {
         [] => "None in the last epoch: the votes were split or lost".to_owned(),
         awaited => format!(
-            "None: waiting for {}. Elections go on without voters who have missed two epochs",
+            "None: waiting for {}. Elections continue without voters who have missed two epochs",
             list(awaited.iter().copied().map(name_of))
         ),
     })
@@ -63,11 +80,12 @@ fn no_leader(members: &[MemberStatus], epochs: u32) -> Option<String> {
 impl Session {
     fn problems(&self) -> Vec<String> {
         let unlisted = (self.group.standing() == Standing::Unlisted).then(|| {
-            "This node is not on the roster: it was the guest of a voter who is gone. Run `debal \
+            "This node is not on the roster: its inviter is no longer a voter. Run `debal \
              group leave`, then join with a new invitation"
                 .to_owned()
         });
-        let deaf = self.filter.problem().map(|why| format!("No custom messages arrive: {why}"));
+        let deaf =
+            self.filter.problem().map(|why| format!("Custom messages cannot be received: {why}"));
         let clock = clock_warning(self.group.clock_correction_ms());
         [unlisted, deaf, clock].into_iter().flatten().collect()
     }

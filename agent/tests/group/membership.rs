@@ -52,11 +52,22 @@ fn four_nodes_form_a_group_with_one_command_each_and_outlive_its_founder() {
     harness.configure(3, "group", "");
     harness.start(3);
     assert!(String::from_utf8(harness.run(3, &join).stderr).unwrap().contains("bucketed balances"));
+    agreed(&harness, &ALL, 2);
+    // The founder cannot add voters by itself.
+    let voted = harness.text(0, &["group", "promote", "--all"]);
+    println!("{voted}");
+    assert_eq!(voted.matches("promotion: 1/2").count(), 2);
+    assert!(refusal(&harness, 3, &["group", "promote", "--all"]).contains("is a guest"));
+    harness.text(1, &["group", "promote", "--all"]);
     let status = agreed(&harness, &ALL, 4);
     assert_eq!(status["listening"], serde_json::json!([]));
     let shown = harness.text(1, &["group", "status"]);
     println!("{shown}");
     assert!(shown.lines().all(|line| line.len() <= 80) && shown.contains("this node"));
+
+    let named = format!("{} leads epoch", status["leader_alias"].as_str().unwrap());
+    let elections = ["events", "--kind", "epoch_certified"];
+    harness.until("the leader's alias", || harness.text(1, &elections).contains(&named));
 
     a_second_agent_on_the_same_node_is_refused(&harness);
 

@@ -6,5 +6,7 @@
 
 mod cycles;
 mod harness;
+mod links;
 mod membership;
+mod proxy;
 mod tutorial;

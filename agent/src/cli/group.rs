@@ -294,5 +294,7 @@ fn leave_network(target: &Target) -> Result<(), Failure> {
     group::mark_network_left(directory)
         .map_err(|error| Failure::failed(format!("{}: {error}", directory.display())))?;
     tell("Left the version 1 network.\n");
-    client::ask(target, &Op::Stop).map(drop)
+    // An idle agent can close the socket before it responds. The caller waits for the restart.
+    let _ = client::ask(target, &Op::Stop);
+    Ok(())
 }

@@ -1,8 +1,8 @@
 //! The group's files in the data directory.
 
+use debal_text::replace;
 use std::fs::File;
-use std::io::{self, Write as _};
-use std::os::unix::fs::OpenOptionsExt as _;
+use std::io;
 use std::path::{Path, PathBuf};
 
 const STATE_FILE: &str = "group.state";
@@ -22,17 +22,6 @@ pub(crate) fn is_member(directory: &Path) -> bool {
 pub(crate) fn mark_network_left(directory: &Path) -> io::Result<()> {
     let text = "This agent has left its version 1 network and ignores the genesis file.\n";
     replace(&directory.join(NETWORK_LEFT_FILE), text.as_bytes())
-}
-
-/// A crash leaves the old content or the new.
-fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let temporary = path.with_extension("new");
-    let mut file =
-        File::options().write(true).create(true).truncate(true).mode(0o600).open(&temporary)?;
-    file.write_all(bytes)?;
-    file.sync_all()?;
-    std::fs::rename(&temporary, path)?;
-    sync_directory(path)
 }
 
 fn sync_directory(file: &Path) -> io::Result<()> {

@@ -37,7 +37,7 @@ pub(crate) async fn keep(path: PathBuf, net: NetHandle) {
         let lines = fresh.chain(older.map(|(peer, address)| (peer, address))).take(LINES_MAX);
         let text: String = lines.map(|(peer, at)| format!("{} {at}\n", NodeId(peer.0))).collect();
         if let Err(error) = tokio::fs::write(&path, text).await {
-            tracing::warn!(%error, path = %path.display(), "members' addresses are not saved");
+            tracing::warn!(%error, path = %path.display(), "failed to save the members' addresses");
         }
         tokio::time::sleep(WRITE_PAUSE).await;
     }

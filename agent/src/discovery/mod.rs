@@ -101,15 +101,18 @@ pub(crate) fn link(access: &NodeAccess) -> Result<Arc<dyn PeerLink>, Error> {
         NodeAccess::Cln { socket } => {
             Ok(Arc::new(debal_cln::peers::Peers::new(socket.clone(), debal_cln::Limits::default())))
         }
-        NodeAccess::Ldk { .. } => Err(refused(&"only lnd and Core Lightning pass greetings on")),
+        NodeAccess::Ldk { .. } => Err(refused(&"peer discovery requires lnd or Core Lightning")),
     }
 }
 
 fn warn(error: &Error) {
     if let Error::Forbidden { call } = error {
-        tracing::warn!(call, "no peers are found: the macaroon needs `debal permissions join` too");
+        tracing::warn!(
+            call,
+            "peer discovery is unavailable: the macaroon needs `debal permissions join` too"
+        );
     } else {
-        tracing::warn!(%error, "no peers are found");
+        tracing::warn!(%error, "peer discovery is unavailable");
     }
 }
 

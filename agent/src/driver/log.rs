@@ -26,9 +26,9 @@ impl EventLog {
                 let news = !self.led || self.leaderless;
                 (self.led, self.leaderless) = (true, false);
                 if *leader == own {
-                    tracing::info!(%epoch, "this node leads");
+                    tracing::info!(%epoch, "this node is the leader");
                 } else if news {
-                    tracing::info!(%epoch, leader = %leader.short(), "a leader is elected again");
+                    tracing::info!(%epoch, leader = %leader.short(), "leader elections have resumed");
                 }
             }
             Event::EpochSkipped { epoch } => {
@@ -37,7 +37,7 @@ impl EventLog {
                 }
             }
             Event::PlanMade { epoch, cycles, amount_msat } if *cycles > 0 => {
-                tracing::info!(%epoch, cycles, sat = sat(*amount_msat), "planned");
+                tracing::info!(%epoch, cycles, sat = sat(*amount_msat), "plan published");
             }
             Event::CycleRefused { cycle, node, reason } => {
                 let (by, reason) = (node.map(|node| node.short()), refusal_name(*reason));
@@ -52,10 +52,10 @@ impl EventLog {
             Event::PaymentEnded { amount_msat, fee_msat, outcome, reason, .. } => {
                 let (sat, fee_msat) = (sat(*amount_msat), fee_msat.0);
                 if *outcome == Outcome::Committed {
-                    tracing::info!(sat, fee_msat, "paid");
+                    tracing::info!(sat, fee_msat, "payment succeeded");
                 } else {
                     let reason = reason.map(refusal_name);
-                    tracing::info!(sat, reason, "payment failed, nothing moved");
+                    tracing::info!(sat, reason, "payment failed");
                 }
             }
             Event::PaymentReceived { amount_msat, .. } => {
@@ -81,7 +81,9 @@ impl EventLog {
                         "the node has no record of this expired leg: it was never sent, or its \
                          payment was deleted and the amount may be lost"
                     ),
-                    _ => tracing::info!(%cycle, %channel, sat, what, "a forgotten leg ended"),
+                    _ => {
+                        tracing::info!(%cycle, %channel, sat, what, "a leg that is not in the journal has resolved")
+                    }
                 }
             }
             other => peers(other),

@@ -56,16 +56,16 @@ pub enum Fatal {
     #[error("journal: {0}")]
     Journal(#[from] JournalError),
     /// A record could not be encoded: a defect.
-    #[error("record not encodable: {0}")]
+    #[error("failed to encode a journal record: {0}")]
     Record(Reject),
     /// The core broke an invariant and stopped itself.
-    #[error("the core stopped itself: {0}")]
+    #[error("the protocol core halted: {0}")]
     Halt(String),
     /// The operating system refuses signal handlers, so nobody could stop the agent in order.
-    #[error("no signal handlers: {0}")]
+    #[error("failed to install signal handlers: {0}")]
     Signals(std::io::Error),
     /// A second signal came while open transfers had their time to end.
-    #[error("a second signal cut the stop short; open transfers go on at the next start")]
+    #[error("a second signal interrupted the shutdown; open transfers resume at the next start")]
     Impatient,
     /// The thread ended without a result: a defect.
     #[error("the driver's thread ended unexpectedly")]
@@ -221,7 +221,7 @@ impl Driver {
         let low = self.journal.space() != Space::Ample;
         if low != self.space_low {
             self.space_low = low;
-            let text = if low { "low: nothing new is begun" } else { "ample again" };
+            let text = if low { "low: no new transfers are started" } else { "sufficient again" };
             tracing::warn!("space for the journal is {text}");
             self.notify("journal_space", text.to_owned());
             self.input(Input::JournalSpace { low })?;
@@ -243,7 +243,7 @@ impl Driver {
             // The old segment goes on; a disk that is full now may have room later.
             Err(error @ (JournalError::RotationRefused { .. } | JournalError::TooLarge { .. })) => {
                 self.rotate_from_bytes = bytes.saturating_add(ROTATE_AGAIN_BYTES);
-                tracing::warn!(%error, "the journal was not rotated and goes on");
+                tracing::warn!(%error, "failed to rotate the journal; continuing in the current segment");
             }
             Err(error) => return Err(error.into()),
         }
@@ -299,7 +299,7 @@ impl Driver {
                 Ok(())
             }
             NetEvent::SendFailed { to, reason } => {
-                tracing::debug!(%to, %reason, "a direct message failed; the core repeats it");
+                tracing::debug!(%to, %reason, "a direct message failed; it will be resent");
                 Ok(())
             }
             NetEvent::Warning(warning) => {
@@ -335,7 +335,7 @@ impl Driver {
             }
             Err(reject) => {
                 self.metrics.reject(reject.name());
-                tracing::debug!(?travel, %reject, "message refused");
+                tracing::debug!(?travel, %reject, "message rejected");
                 Ok(Verdict::from(&reject))
             }
         }
@@ -380,7 +380,7 @@ impl Driver {
                 let tick = self.clock.now().tick_ms.saturating_add(patience);
                 // A second request to stop does not extend the first.
                 self.stop_at_tick_ms.get_or_insert(tick);
-                self.notify("stopping", "no new work is taken".to_owned());
+                self.notify("stopping", "no new work is accepted".to_owned());
                 Ok(())
             }
         }

@@ -110,8 +110,8 @@ pub(super) fn clock_warning(correction_ms: i64) -> Option<String> {
     let direction = if correction_ms > 0 { "behind" } else { "ahead of" };
     (correction_ms != 0).then(|| {
         format!(
-            "This machine's clock is about {} s {direction} the other members'. The agent follows \
-             theirs; synchronise the clock (NTP)",
+            "This machine's clock is about {} s {direction} the other members'. The agent uses the \
+             group's time until the clock is synchronised (NTP)",
             correction_ms.unsigned_abs() / 1_000
         )
     })

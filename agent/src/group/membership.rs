@@ -170,7 +170,9 @@ impl Membership {
         let node = Node::reach(&self.settings.node).await?;
         let (member, key) = (group.profile().node, node.info.key);
         if member != key.0.into() {
-            return Err(failed(format!("the member is node {member}, but {key} is configured")));
+            return Err(failed(format!(
+                "the membership belongs to node {member}, but the agent is connected to {key}"
+            )));
         }
         self.start(node, keys, group, None).await.map(drop)
     }
@@ -238,7 +240,7 @@ impl Membership {
             let name = self.link.view().borrow().as_ref().map(|view| format!(" ({})", view.name));
             let text = format!(
                 "this node is in a group already{}. It can be in one only, because two would both \
-                 count on the same liquidity; run `debal group leave` first",
+                 plan with the same liquidity; run `debal group leave` first",
                 name.unwrap_or_default()
             );
             return Err(ApiError::new("refused", text));
@@ -268,7 +270,7 @@ impl Membership {
 
     pub(super) fn check_invitation(invitation: &Invitation, node: &Node) -> Result<(), ApiError> {
         if invitation.inviter_node == node.info.key.0.into() {
-            return Err(ApiError::invalid("this invitation was issued by this very node"));
+            return Err(ApiError::invalid("this invitation was issued by this node"));
         }
         if invitation.expires_ms.saturating_add(EXPIRY_SLACK_MS) < clock::unix_ms() {
             return Err(ApiError::new("refused", "the invitation has expired; ask for a new one"));
@@ -297,7 +299,7 @@ impl Membership {
                     break ApiError::new("refused", why.to_string());
                 }
                 Some((_, Some(problem))) if self.settings.transport.listen.is_empty() => {
-                    break failed(format!("no custom messages arrive: {problem}"));
+                    break failed(format!("custom messages cannot be received: {problem}"));
                 }
                 Some(_) if Instant::now() < deadline => sleep(JOIN_POLL).await,
                 _ => break unanswered(&invitation),
@@ -334,7 +336,7 @@ impl Membership {
 fn unanswered(invitation: &Invitation) -> ApiError {
     let node = invitation.inviter_node;
     let text = format!(
-        "the inviter did not answer within {} s. Its agent must be running and the invitation \
+        "the inviter did not respond within {} s. Its agent must be running and the invitation \
          unexpired. If its node has no address that yours can reach, connect the two nodes by \
          hand (`lncli connect {node}@HOST:PORT`, or the other way round) and try again",
         JOIN_DEADLINE.as_secs()

@@ -88,7 +88,9 @@ impl Membership {
             if let Some(why) =
                 session.filter.problem().filter(|_| session.net.addresses().is_empty())
             {
-                let text = format!("nobody could join, because no custom messages arrive: {why}");
+                let text = format!(
+                    "no node could join, because custom messages cannot be received: {why}"
+                );
                 return Err(ApiError::new("unavailable", text));
             }
             let addresses = if addresses.is_empty() { session.addresses() } else { addresses };
@@ -168,7 +170,7 @@ impl Answers for WithGroup {
             Op::Roster => Ok(json!({ "group": self.group.call(|it| Ok(it.status())).await? })),
             Op::Certificate { epoch } => {
                 let found = self.group.call(move |it| Ok(it.group.certificate(epoch))).await?;
-                let text = "there is no such certificate; the last 16 since the start are kept";
+                let text = "certificate not found; only the last 16 since startup are kept";
                 let (epoch, file) = found.ok_or_else(|| ApiError::new("not_found", text))?;
                 Ok(json!({ "epoch": epoch, "file": file }))
             }

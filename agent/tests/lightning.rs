@@ -43,7 +43,7 @@ fn debal(arguments: &[&str]) -> String {
 }
 
 fn free_port() -> u16 {
-    std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port()
+    debal_ports::reserve().unwrap()
 }
 
 impl Agents {
@@ -131,17 +131,20 @@ impl Agents {
         assert!(answer.contains("\"ok\""), "{answer}");
     }
 
+    fn logs(&self) -> String {
+        let log = |node| std::fs::read_to_string(self.place(node).join("log")).unwrap_or_default();
+        (0..self.running.len()).map(|node| format!("agent {node}:\n{}", log(node))).collect()
+    }
+
     /// How often the agents logged `words`.
     fn said(&self, words: &str) -> usize {
-        let log = |node| std::fs::read_to_string(self.place(node).join("log")).unwrap_or_default();
-        (0..self.running.len()).map(|node| log(node).matches(words).count()).sum()
+        self.logs().matches(words).count()
     }
 
     fn wait_for(&self, words: &str, times: usize) {
         let started = Instant::now();
         while self.said(words) < times {
-            let log = || std::fs::read_to_string(self.place(0).join("log")).unwrap();
-            assert!(started.elapsed() < LIMIT, "{times} times {words:?} did not come:\n{}", log());
+            assert!(started.elapsed() < LIMIT, "{words:?} not {times} times in\n{}", self.logs());
             std::thread::sleep(Duration::from_millis(20));
         }
     }

@@ -29,10 +29,7 @@ fn ports(count: usize) -> Vec<u16> {
         let first: u16 = first.parse().unwrap();
         return (first..).take(count).collect();
     }
-    let free = || std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    // All are held until the last is known, so that none comes twice.
-    let held: Vec<_> = (0..count).map(|_| free()).collect();
-    held.iter().map(|listener| listener.local_addr().unwrap().port()).collect()
+    debal_ports::reserve_many(count).unwrap()
 }
 
 /// A channel to open.

@@ -159,6 +159,7 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     ("agent/metrics", ""),
     ("agent/net", ""),
+    ("agent/net/ports", ""),
     ("agent/store", ""),
     ("agent/web", ""),
     ("agent/liquidity", ""),
@@ -169,14 +170,14 @@ const LAYERS: &[(&str, &str)] = &[
     ("agent/lightning/htlc", "protocol crypto"),
     ("sim-cluster/nodes/ldk", "crypto htlc ldk-client ldk-parts protocol"),
     ("sim-cluster/nodes/ldk/parts", ""),
-    ("agent/lightning/ldk-client", "crypto htlc protocol swap"),
+    ("agent/lightning/ldk-client", "crypto htlc ports protocol swap"),
     ("agent/lightning/settle", "protocol htlc lnd cln swap"),
     ("agent/lightning/swap", "protocol htlc store"),
     ("agent/lightning/access", "lnd text"),
     ("agent/lightning/hold", ""),
     ("agent/lightning/lnd", ""),
     ("sim-cluster/nodes/lnd-fake", ""),
-    ("sim-cluster/nodes/lnd-network", ""),
+    ("sim-cluster/nodes/lnd-network", "ports"),
     ("agent/lightning/cln", ""),
     ("agent/lightning/breaker", ""),
     ("sim-cluster/nodes/breaker-fake", ""),
@@ -199,7 +200,7 @@ const LAYERS: &[(&str, &str)] = &[
     (
         "sim-cluster",
         "debal crypto htlc ldk ldk-client lnd lnd-network protocol planner settle simulator \
-         swap topology web",
+         swap topology web ports cycles",
     ),
 ];
 

@@ -3,7 +3,7 @@
 use super::snapshot::{Facts, Snapshot, TIMEOUT, add_fields, output_facts};
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpStream};
 use std::os::unix::net::UnixStream;
 use std::path::PathBuf;
 use std::process::{Child, Command, Output, Stdio};
@@ -35,7 +35,7 @@ pub fn now() -> Duration {
 }
 
 pub fn free_address() -> SocketAddr {
-    TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap()
+    ([127, 0, 0, 1], debal_ports::reserve().unwrap()).into()
 }
 
 pub fn current_program() -> PathBuf {

@@ -20,7 +20,7 @@ use debal_protocol::time::Timetable;
 use rand::RngCore;
 use serde::Serialize;
 use std::collections::BTreeSet;
-use std::net::{Ipv4Addr, SocketAddrV4, TcpListener};
+use std::net::{Ipv4Addr, SocketAddrV4};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -100,16 +100,12 @@ const fn local(port: u16) -> SocketAddrV4 {
     SocketAddrV4::new(Ipv4Addr::LOCALHOST, port)
 }
 
-/// Finds free TCP ports: binds them all at once, remembers and releases them.
+/// Reserves free TCP ports for as long as this process runs.
 ///
 /// # Errors
 /// The system has none.
 pub fn free_ports(count: usize) -> Result<Vec<u16>, ClusterError> {
-    let failed = |e: std::io::Error| ClusterError::Failed(format!("no free port: {e}"));
-    let bound: Result<Vec<TcpListener>, _> =
-        (0..count).map(|_| TcpListener::bind(("127.0.0.1", 0))).collect();
-    let port = |listener: &TcpListener| listener.local_addr().map(|address| address.port());
-    bound.map_err(failed)?.iter().map(port).collect::<Result<_, _>>().map_err(failed)
+    debal_ports::reserve_many(count).map_err(|error| ClusterError::Failed(error.to_string()))
 }
 
 /// Whom each node knows at the start: its channel peers, and its neighbours on a ring over all

@@ -10,7 +10,7 @@ use debal_protocol::ChannelId;
 use futures::stream::{self, StreamExt, TryStreamExt};
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -124,8 +124,8 @@ impl LdkNetwork {
         std::fs::create_dir_all(directory).map_err(failed)?;
         // Others are told of files in it, and may stand elsewhere.
         let directory = directory.canonicalize().map_err(failed)?;
-        let ports =
-            free_ports(aliases.len().saturating_mul(2).saturating_add(1)).map_err(failed)?;
+        let ports = debal_ports::reserve_many(aliases.len().saturating_mul(2).saturating_add(1))
+            .map_err(failed)?;
         let mut ports = ports.into_iter().map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
         let mut port = || ports.next().ok_or_else(|| failed(std::io::Error::other("no free port")));
         let (chain_at, chain_home) = (port()?, directory.join("chain"));
@@ -456,11 +456,4 @@ async fn until<F: Future<Output = Result<bool, NetworkError>>>(
         tokio::time::sleep(PAUSE).await;
     }
     Ok(())
-}
-
-/// Ports that nobody used a moment ago.
-fn free_ports(count: usize) -> std::io::Result<Vec<u16>> {
-    let bound: std::io::Result<Vec<TcpListener>> =
-        (0..count).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).collect();
-    bound?.iter().map(|listener| listener.local_addr().map(|address| address.port())).collect()
 }

@@ -12,7 +12,6 @@ use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
-use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
@@ -108,7 +107,8 @@ impl LndNetwork {
         std::fs::create_dir_all(directory).map_err(failed)?;
         // Others are told of files in it, and may stand elsewhere.
         let directory = directory.canonicalize().map_err(failed)?;
-        let (programs, ports) = (programs.to_owned(), free_ports(Ground::ports(nodes))?);
+        let ports = debal_ports::reserve_many(Ground::ports(nodes)).map_err(failed)?;
+        let programs = programs.to_owned();
         let more = [
             "--no-rest-tls",
             "--maxpendingchannels=100",
@@ -384,12 +384,4 @@ pub(crate) async fn until<T, F: Future<Output = Result<Option<T>>>>(
         }
         tokio::time::sleep(PAUSE).await;
     }
-}
-
-/// Ports that nobody used a moment ago.
-fn free_ports(count: usize) -> Result<Vec<u16>> {
-    let bound: std::io::Result<Vec<TcpListener>> =
-        (0..count).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).collect();
-    let port = |listener: &TcpListener| listener.local_addr().map(|address| address.port());
-    bound.map_err(failed)?.iter().map(port).collect::<std::io::Result<_>>().map_err(failed)
 }

@@ -122,7 +122,7 @@ pub(super) fn member_name(view: Option<&GroupView>, member: NodeKey) -> String {
 }
 
 pub(super) fn sat(msat: u64) -> String {
-    thousands(msat.div_ceil(1_000))
+    thousands(msat / 1_000)
 }
 
 /// Our own cycles that have ended.
@@ -261,18 +261,21 @@ impl Log {
         Noted { ended: self.ended(Some(entry)), news: Some(("cycle_committed", text)) }
     }
 
+    fn released(&mut self, attempt: &Attempt) -> Noted {
+        let is_from_earlier_process = self.find(attempt.id).is_none();
+        let Some(entry) = self.of(attempt) else { return Noted::default() };
+        entry.outcome = Stage::RolledBack;
+        entry.reason = Some("our node shows no such payment".to_owned());
+        // The opener's report ends the entry, but a restarted member matches no report to it.
+        let ended = is_from_earlier_process.then(|| entry.clone());
+        Noted { ended: self.ended(ended), news: None }
+    }
+
     pub(super) fn note(&mut self, event: &Event, view: Option<&GroupView>) -> Noted {
         match event {
             Event::Reported(id, _, outcome) => self.reported(*id, *outcome, view),
             Event::Committed(attempt) => self.committed(attempt),
-            Event::Released(attempt) => {
-                // The opener's report follows, unless the consent has lapsed.
-                if let Some(entry) = self.of(attempt) {
-                    entry.outcome = Stage::RolledBack;
-                    entry.reason = Some("our node shows no such payment".to_owned());
-                }
-                Noted::default()
-            }
+            Event::Released(attempt) => self.released(attempt),
             _ => Noted { ended: None, news: rebate_news(event, view) },
         }
     }

@@ -48,7 +48,7 @@ pub(super) struct Members {
 struct MemberFigures {
     /// What their channels lacked to half their capacity, averaged over the run.
     shortfall_msat: u64,
-    /// How much less that is than without rebalancing.
+    /// What circular payments and cycles took off that shortfall, each at its time.
     restored_msat: i64,
     /// Routing fees earned, less all costs of rebalancing.
     net_earnings_msat: i64,
@@ -70,7 +70,7 @@ pub(crate) fn of_arms(
 ) -> (Report, GroupReport) {
     let figures = arms.each_ref().map(|arm| MemberFigures {
         shortfall_msat: arm.shortfall_msat,
-        restored_msat: arms[0].shortfall_msat.cast_signed() - arm.shortfall_msat.cast_signed(),
+        restored_msat: arm.restored_msat,
         net_earnings_msat: arm.net_earnings_msat,
         lost_msat: arm.outcome.audit.lost_msat,
         rebalancing: arm.rebalancing.clone(),
@@ -119,8 +119,8 @@ impl GroupReport {
             (
                 "liquidity restored, sat",
                 each(|it| signed_sat(it.restored_msat)),
-                "reduction of the members' shortfall from half capacity, compared with the off arm \
-                 and averaged over the run",
+                "what circular payments and cycles took off the members' shortfall below 50 % \
+                 local balance, summed over the run",
             ),
             (
                 "rebalanced, sat",

@@ -4,6 +4,7 @@
 use super::observe::{CycleOutcome, CycleSeen, EpochSeen, Observations, Observer};
 use super::payments::{PaymentResult, Tally, drive_by};
 use super::rail::Nodes;
+use super::restored::{RestoredLiquidity, ends, shortfall_msat};
 use super::{ArmOutcome, LightningFigures, Live, Progress, RunPlan, Sample};
 use crate::error::ClusterError;
 use crate::group::{self, Accounts, CycleRow, RebalancingFigures, Setup};
@@ -45,6 +46,8 @@ pub(crate) struct GroupArm {
     pub(crate) rebalancing: RebalancingFigures,
     /// What the members' channels lacked to half their capacity, averaged over the run.
     pub(crate) shortfall_msat: u64,
+    /// What circular payments and cycles took off that shortfall.
+    pub(crate) restored_msat: i64,
     /// The change of the members' balances, less that from their own payments as customers.
     pub(crate) net_earnings_msat: i64,
     pub(crate) cycles: Vec<CycleRow>,
@@ -86,6 +89,7 @@ struct Running<'a> {
 struct Watched {
     samples: Vec<Sample>,
     shortfalls_msat: Vec<u64>,
+    restored: RestoredLiquidity,
     seen: Observations,
     counters: Vec<BTreeMap<String, f64>>,
 }
@@ -154,12 +158,15 @@ impl<'a> Running<'a> {
     async fn watch(&self, cluster: &mut Cluster, tally: &Tally) -> Result<Watched, ClusterError> {
         let (start, epoch_ms) = (Instant::now(), self.plan.epoch_ms);
         let (mut watched, mut blocks) = (Watched::default(), 0);
+        watched.restored.set_balances(&self.plan.first_msat);
         let observer = Observer::start(&self.agents);
         loop {
             cluster.check_alive()?;
             self.network.check_alive().map_err(failed)?;
             let at_ms = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
+            self.count_restored(&mut watched.restored).await?;
             let first_msat = self.first_ends().await?;
+            watched.restored.set_balances(&first_msat);
             let imbalance = imbalance(&self.graph, &first_msat);
             watched.samples.push(Sample { at_ms, imbalance });
             watched.shortfalls_msat.push(shortfall_msat(&self.graph, self.members, &first_msat));
@@ -183,6 +190,16 @@ impl<'a> Running<'a> {
             }
             sleep(Duration::from_millis(epoch_ms) / SAMPLES_PER_EPOCH).await;
         }
+    }
+
+    async fn count_restored(&self, restored: &mut RestoredLiquidity) -> Result<(), ClusterError> {
+        let keys: Vec<_> = self.network.members.iter().map(|node| node.key).collect();
+        for &sender in self.members {
+            let history = self.network.members[sender].node.history().await;
+            let history = history.map_err(|it| failed(NetworkError::Node(sender, it)))?;
+            restored.count((&self.graph, &keys, self.members), sender, &history.succeeded);
+        }
+        Ok(())
     }
 
     /// The elections, with leaders named by their Lightning keys as nodes are everywhere else.
@@ -231,12 +248,13 @@ impl<'a> Running<'a> {
     async fn audit(
         &self,
         payments: Vec<PaymentResult>,
-        Watched { mut samples, shortfalls_msat, mut seen, counters }: Watched,
+        Watched { mut samples, shortfalls_msat, mut restored, mut seen, counters }: Watched,
     ) -> Result<GroupArm, ClusterError> {
         let Self { plan, network, graph, agents, members, .. } = self;
         let (mut audit, figures) = Nodes::settle(network, graph, SETTLE_LIMIT).await?;
         let accounts = Accounts::read(network, agents, self.arm == Arm::Together).await?;
         accounts.audit(&mut audit);
+        self.count_restored(&mut restored).await?;
         let final_msat = self.first_ends().await?;
         let at_ms = samples.last().map_or(0, |sample| sample.at_ms);
         samples.push(Sample { at_ms, imbalance: imbalance(graph, &final_msat) });
@@ -253,6 +271,7 @@ impl<'a> Running<'a> {
             rebalancing: accounts.figures(),
             shortfall_msat: shortfalls_msat.iter().sum::<u64>()
                 / shortfalls_msat.len().max(1) as u64,
+            restored_msat: restored.msat,
             net_earnings_msat: gained_msat - received_as_customers_msat(members, &payments),
             cycles,
             outcome: ArmOutcome {
@@ -289,25 +308,12 @@ fn see_cycles(seen: &mut Observations, cycles: &[CycleRow]) {
     }
 }
 
-/// Every channel end as its node, its balance and the capacity, in msat.
-fn ends(graph: &Graph, first_msat: &[u64]) -> impl Iterator<Item = (usize, u64, u64)> {
-    graph.channels.iter().zip(first_msat).flat_map(|(channel, first)| {
-        let ([a, b], capacity) = (channel.ends, channel.capacity_msat());
-        [(a, *first, capacity), (b, capacity.saturating_sub(*first), capacity)]
-    })
-}
-
 fn imbalance(graph: &Graph, first_msat: &[u64]) -> f64 {
     let mut ratios = vec![Vec::new(); graph.nodes.len()];
     for (node, local, capacity) in ends(graph, first_msat) {
         ratios[node].push(measure::ratio(local, capacity));
     }
     measure::imbalance(&ratios)
-}
-
-fn shortfall_msat(graph: &Graph, members: &[usize], first_msat: &[u64]) -> u64 {
-    let own = ends(graph, first_msat).filter(|(node, ..)| members.contains(node));
-    own.map(|(_, local, capacity)| (capacity / 2).saturating_sub(local)).sum()
 }
 
 fn owned_msat(graph: &Graph, members: &[usize], first_msat: &[u64]) -> i64 {

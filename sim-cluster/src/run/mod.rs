@@ -12,6 +12,7 @@ mod page;
 mod payments;
 mod progress;
 mod rail;
+mod restored;
 pub(crate) mod swaps;
 
 pub(crate) use arm::run_knowing;

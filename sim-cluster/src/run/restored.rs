@@ -1,0 +1,96 @@
+//! The liquidity that rebalancing has restored, measured payment by payment.
+//!
+//! Comparing balances between arms would mostly measure chance: senders choose other routes in
+//! each arm, even where nothing is rebalanced.
+
+use crate::topology::Graph;
+use debal_htlc::LightningKey;
+use debal_ldk_client::wire::routing::RouteHtlc;
+use std::collections::BTreeMap;
+
+/// Every channel end as its node, its balance and the capacity, in msat.
+pub(super) fn ends(graph: &Graph, first_msat: &[u64]) -> impl Iterator<Item = (usize, u64, u64)> {
+    graph.channels.iter().zip(first_msat).flat_map(|(channel, first)| {
+        let ([a, b], capacity) = (channel.ends, channel.capacity_msat());
+        [(a, *first, capacity), (b, capacity.saturating_sub(*first), capacity)]
+    })
+}
+
+/// What the members' channels lack to half their capacity.
+pub(super) fn shortfall_msat(graph: &Graph, members: &[usize], first_msat: &[u64]) -> u64 {
+    let own = ends(graph, first_msat).filter(|(node, ..)| members.contains(node));
+    own.map(|(_, local, capacity)| (capacity / 2).saturating_sub(local)).sum()
+}
+
+/// Sums what each circular payment has taken off the members' shortfall.
+#[derive(Default)]
+pub(super) struct RestoredLiquidity {
+    pub(super) msat: i64,
+    /// The last sample of the balances, with the payments since then.
+    first_msat: Vec<u64>,
+    /// By sender: the routes of the payments that are counted. A node lists them in no fixed order.
+    counted: BTreeMap<usize, Vec<Vec<RouteHtlc>>>,
+}
+
+impl RestoredLiquidity {
+    pub(super) fn set_balances(&mut self, first_msat: &[u64]) {
+        first_msat.clone_into(&mut self.first_msat);
+    }
+
+    /// Counts the new ones of a sender's successful circular payments. `keys` are by node.
+    pub(super) fn count(
+        &mut self,
+        (graph, keys, members): (&Graph, &[LightningKey], &[usize]),
+        sender: usize,
+        routes: &[Vec<RouteHtlc>],
+    ) {
+        let mut counted = self.counted.insert(sender, routes.to_vec()).unwrap_or_default();
+        let is_new = |route: &&Vec<RouteHtlc>| {
+            let known = counted.iter().position(|it| it == *route);
+            known.map(|at| counted.swap_remove(at)).is_none()
+        };
+        let before_msat = shortfall_msat(graph, members, &self.first_msat);
+        for htlc in routes.iter().filter(is_new).flatten() {
+            let mut channels = graph.channels.iter().zip(&mut self.first_msat);
+            let Some((channel, first)) = channels.find(|(it, _)| it.id == htlc.channel) else {
+                continue;
+            };
+            *first = if keys[channel.ends[0]] == htlc.to {
+                (*first + htlc.amount_msat).min(channel.capacity_msat())
+            } else {
+                first.saturating_sub(htlc.amount_msat)
+            };
+        }
+        let after_msat = shortfall_msat(graph, members, &self.first_msat);
+        self.msat += before_msat.cast_signed() - after_msat.cast_signed();
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_payment_counts_once_and_only_up_to_half_the_capacity() {
+        let graph = crate::topology::embedded().unwrap();
+        let keys: Vec<_> = (0..12).map(|node| LightningKey([node; 33])).collect();
+        let (channel, mut restored) = (&graph.channels[0], RestoredLiquidity::default());
+        let (member, half_msat) = (channel.ends[0], channel.capacity_msat() / 2);
+        let mut first_msat: Vec<_> =
+            graph.channels.iter().map(|it| it.capacity_msat() / 2).collect();
+        first_msat[0] -= 30_000;
+        restored.set_balances(&first_msat);
+        let htlc = |to: usize, amount_msat| {
+            vec![RouteHtlc { channel: channel.id, to: keys[to], amount_msat, cltv_delta: 0 }]
+        };
+        let mut routes = vec![htlc(member, 50_000)];
+        for _ in 0..2 {
+            restored.count((&graph, &keys, &[member]), member, &routes);
+            assert_eq!(restored.msat, 30_000);
+        }
+        routes.insert(0, htlc(channel.ends[1], half_msat));
+        restored.count((&graph, &keys, &[member]), member, &routes);
+        assert_eq!(restored.msat, 50_000 - half_msat.cast_signed());
+    }
+}

@@ -38,6 +38,8 @@ mod swaps;
 pub mod web;
 mod worth;
 
+#[doc(hidden)]
+pub use cycles::intercept_messages;
 pub use ledger::payments;
 
 #[cfg(test)]

@@ -18,6 +18,9 @@ fn main() -> ExitCode {
     if first.as_ref().is_some_and(|first| first == "debal") {
         return sim_cluster::passthrough::run(arguments);
     }
+    if first.as_ref().is_some_and(|first| first == sim_cluster::passthrough::DISHONEST) {
+        return sim_cluster::passthrough::run_dishonest(arguments);
+    }
     if first.is_some_and(|first| first == LDK) {
         return debal_ldk::cli::run(std::iter::once(OsString::from("debal-ldk")).chain(arguments));
     }

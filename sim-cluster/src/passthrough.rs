@@ -18,3 +18,15 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> ExitCode {
     }
     debal::cli::run(std::iter::once(OsString::from("debal")).chain(arguments))
 }
+
+/// The first argument for [`run_dishonest`].
+#[doc(hidden)]
+pub const DISHONEST: &str = "dishonest-debal";
+
+/// As [`run`], for a member that forges messages in `chaos --group`.
+#[doc(hidden)]
+#[must_use]
+pub fn run_dishonest(arguments: impl Iterator<Item = OsString>) -> ExitCode {
+    crate::chaos::dishonest::install();
+    run(arguments)
+}

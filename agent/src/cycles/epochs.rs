@@ -2,7 +2,7 @@
 
 use super::planning::Route;
 use super::service::{Done, Reader, Result, Service};
-use super::{Handle, Pass};
+use super::{Handle, Pass, interceptor};
 use crate::clock;
 use crate::group::link::{GroupView, Topic};
 use debal_cycles::limits::{ROUNDS, START_WITHIN_MS};
@@ -247,8 +247,11 @@ impl Service<'_> {
             return;
         };
         now.planning = false;
-        let (message, payload) =
-            fitted(Message::Plan(Plan::new(epoch, round, cycles)), PLAN_BYTES, shorten);
+        let message = Message::Plan(Plan::new(epoch, round, cycles));
+        let Some(message) = interceptor::outgoing(Some(view.me), None, message).pop() else {
+            return;
+        };
+        let (message, payload) = fitted(message, PLAN_BYTES, shorten);
         let Message::Plan(plan) = message else { return };
         tracing::debug!(epoch, round, cycles = plan.cycles.len(), "publishing a plan");
         leader.planned(&plan, clock::unix_ms());

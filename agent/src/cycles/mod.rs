@@ -7,6 +7,7 @@
 mod books;
 mod customers;
 mod epochs;
+mod interceptor;
 mod journal;
 mod log;
 mod node;
@@ -15,6 +16,7 @@ mod service;
 mod show;
 
 pub(crate) use customers::CustomerForwards;
+pub use interceptor::intercept_messages;
 
 use crate::clock;
 use crate::config::{ConfigError, GroupConfig, NodeAccess};

@@ -32,7 +32,7 @@ pub(super) struct Lightning<'a> {
 }
 
 async fn in_time<T>(read: impl Future<Output = Result<T>>) -> Result<T> {
-    let late = |_| Err(Error::Refused("the node did not answer in time".to_owned()));
+    let late = |_| Err(Error::Refused("the node did not respond in time".to_owned()));
     timeout(READ_TIMEOUT, read).await.unwrap_or_else(late)
 }
 
@@ -83,7 +83,7 @@ impl Lightning<'_> {
                 Outcome::RolledBack { hop: place(at), failure: failure(&why) }
             }
             pay::Outcome::Refused(refusal) => {
-                tracing::warn!(%refusal, "a cycle came back altered and was failed back");
+                tracing::warn!(%refusal, "a cycle's HTLC was altered and was failed back");
                 UNKNOWN_FAILURE
             }
             pay::Outcome::NotSent(why) => {

@@ -45,7 +45,7 @@ impl Planning {
 
     fn tell(&self, job: impl FnOnce(&mut Worker, u64) + Send + 'static) {
         if self.0.try_send(Box::new(job)).is_err() {
-            tracing::debug!("the planner is behind, and skips a job");
+            tracing::debug!("the planner is overloaded; skipping a job");
         }
     }
 

@@ -5,7 +5,7 @@ use super::epochs::Epochs;
 use super::journal::{self, Journal};
 use super::node::Lightning;
 use super::planning::{Planning, Route};
-use super::{Command, Handle};
+use super::{Command, Handle, interceptor};
 use crate::clock;
 use crate::driver::feed::Feed;
 use crate::group::link::{GroupView, Inbound, Topic};
@@ -281,7 +281,10 @@ impl<'a> Service<'a> {
                 _ => {}
             }
         }
+        let me = self.view.as_ref().map(|view| view.me);
         for (to, messages) in outbox {
+            let messages: Vec<_> =
+                messages.into_iter().flat_map(|it| interceptor::outgoing(me, to, it)).collect();
             for payload in messages.chunks(PER_PAYLOAD).filter_map(|it| Message::encode(it).ok()) {
                 match to {
                     Some(member) => self.handle.link.send(member, payload),
@@ -345,7 +348,7 @@ impl<'a> Service<'a> {
                 self.tasks.entry(task.clone()).or_insert(Runs { next: Some(now), pause: RETRY[0] });
             if runs.next.take_if(|next| *next <= now).is_some() {
                 self.spawn(async move {
-                    let warn = |error| tracing::debug!(%error, "the node failed a task of cycles");
+                    let warn = |error| tracing::debug!(%error, "a node call for cycles failed");
                     let input = node.run(&task, first).await.map_err(warn).ok().flatten();
                     Done::Task(task, input)
                 });

@@ -34,9 +34,9 @@ fn situation(state: &State, view: Option<&GroupView>, mode: Mode, paused: bool) 
         (Some(view), _) if view.members.iter().all(|it| !it.online || it.key == view.me) => {
             "all other members are offline"
         }
-        _ if state.published.is_none() => "waiting for the first reading of the node",
+        _ if state.published.is_none() => "waiting for the first poll of the node",
         _ if asks.is_empty() => "no public channel has local balance to spare",
-        _ if !bids.iter().any(|tier| tier.wanted) => "no public channel needs a refill",
+        _ if !bids.iter().any(|tier| tier.wanted) => "no public channel needs a rebalance",
         (Some(view), _) if view.leader.is_none() => "waiting for a leader",
         _ if bids.iter().any(|tier| tier.price_ppm > 0) && state.plan_was_empty => {
             "the leader found no cycle within the members' prices"

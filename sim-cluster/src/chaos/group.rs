@@ -1,8 +1,9 @@
 //! Chaos on forwarded cycles: members' agents and any LDK nodes are killed, paused and cut off,
-//! while one member never pays its rebates.
+//! while some members forge messages and one never pays its rebates.
 //!
 //! Faults wait for a cycle to be in flight, and then strike its opener or a node on its route.
 
+use super::dishonest::MixedStarter;
 use super::proxy::{Link, Proxies};
 use super::runner::{ChaosPlan, ChaosReport, Measured, Struck, mean, report};
 use crate::error::ClusterError;
@@ -18,6 +19,7 @@ use rand::seq::IndexedRandom as _;
 use rand_chacha::ChaCha8Rng;
 use rustix::process::{self, Pid};
 use serde::Serialize;
+use std::collections::BTreeMap;
 use std::net::SocketAddrV4;
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,6 +42,10 @@ const HOUR_MS: u64 = 60 * MINUTE_MS;
 #[derive(Clone, Debug, Default, Serialize)]
 pub(crate) struct GroupChaos {
     pub(crate) members: usize,
+    /// Those of them that forge messages.
+    pub(crate) dishonest_members: usize,
+    /// The messages that they forged, by kind.
+    pub(crate) forgeries: BTreeMap<String, u64>,
     /// Faults that began while a circular payment was in flight through their target.
     pub(crate) faults_in_flight: u64,
     pub(crate) cycles_committed: usize,
@@ -91,7 +97,7 @@ impl Fault {
     }
 }
 
-/// Runs chaos on a group of these members. The last of them never pays.
+/// Runs chaos on a group of these members. The last quarter of them lie, and the last never pays.
 pub(crate) async fn chaos(
     plan: &ChaosPlan,
     members: &[usize],
@@ -105,7 +111,10 @@ pub(crate) async fn chaos(
     let (proxies, listeners) = behind_proxies(members.len()).await?;
     let listeners = &listeners;
     let setup = Setup { members, seed, epoch_ms, mode: "act", many_cycles: true, listeners };
-    let cluster = setup.start(&network, &plan.directory.join("agents"), starter).await?;
+    let dishonest = &members[members.len() - members.len().div_ceil(4)..];
+    let mixed = Arc::new(MixedStarter::new(starter, dishonest)?);
+    let starter: Arc<dyn Starter> = mixed.clone();
+    let cluster = setup.start(&network, &plan.directory.join("agents"), &starter).await?;
     let (agents, defaulter) = (cluster.agents(), members.last().copied());
     progress.stage(&format!("{} agents form a group", agents.len()));
     group::form(&agents, epoch_ms).await?;
@@ -141,7 +150,12 @@ pub(crate) async fn chaos(
     }
     let succeeded = payments.iter().filter(|payment| payment.succeeded).count();
     let measured = Measured { peers_whole, settled_s, succeeded, payments: payments.len() };
-    let summary = GroupChaos { faults_in_flight: in_flight, ..summary };
+    let summary = GroupChaos {
+        dishonest_members: dishonest.len(),
+        forgeries: mixed.forgeries(),
+        faults_in_flight: in_flight,
+        ..summary
+    };
     Ok((report(plan, &struck, &measured, audit), summary))
 }
 

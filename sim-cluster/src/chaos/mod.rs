@@ -3,6 +3,7 @@
 //!
 //! Chaos must never make an outcome look better: whatever is not clean at the end is a failure.
 
+pub(crate) mod dishonest;
 mod group;
 mod legs;
 mod outcomes;

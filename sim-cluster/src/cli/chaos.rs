@@ -184,12 +184,17 @@ fn legs(chaos: &LegChaos) -> String {
 
 /// The lines that only chaos on a group has.
 fn group_lines(chaos: &GroupChaos) -> String {
+    let forgery = |(kind, count)| format!("            {count:>4} x {kind}\n");
+    let forgeries: String = chaos.forgeries.iter().map(forgery).collect();
     format!(
         "group       {members} members; {in_flight} faults hit a circular payment in flight\n\
+         dishonest   {dishonest} of them, with {forged} forged messages\n{forgeries}\
          cycles      {committed} committed, {rolled_back} rolled back\n\
          rebates     {paid} sat paid, {unpaid} sat unpaid\n\
          costs       at most {cost} sat for a member, of a budget of {budget} sat\n",
         members = chaos.members,
+        dishonest = chaos.dishonest_members,
+        forged = chaos.forgeries.values().sum::<u64>(),
         in_flight = chaos.faults_in_flight,
         committed = chaos.cycles_committed,
         rolled_back = chaos.cycles_rolled_back,

@@ -135,7 +135,7 @@ impl Cluster {
             let Err(error) = status else { return Ok(()) };
             let exited = member.running.as_mut().and_then(|running| running.exited());
             let problem = match exited {
-                Some(how) => format!("ended before it was ready ({how})"),
+                Some(how) => format!("exited before it was ready ({how})"),
                 None if Instant::now() < deadline => {
                     tokio::time::sleep(READY_PAUSE).await;
                     continue;
@@ -155,7 +155,7 @@ impl Cluster {
         for member in &mut self.members {
             if let Some(how) = member.running.as_mut().and_then(|running| running.exited()) {
                 let log = log_tail(&member.spec);
-                let text = format!("agent {} ended by itself ({how}){log}", member.spec.index);
+                let text = format!("agent {} exited unexpectedly ({how}){log}", member.spec.index);
                 return Err(ClusterError::Failed(text));
             }
         }

@@ -57,9 +57,13 @@ impl ProcessStarter {
     /// # Errors
     /// The system does not tell where this executable is.
     pub fn this_executable() -> Result<Self, ClusterError> {
+        Self::this_executable_as("debal")
+    }
+
+    pub(crate) fn this_executable_as(command: &str) -> Result<Self, ClusterError> {
         let program = std::env::current_exe()
             .map_err(|e| ClusterError::Failed(format!("cannot find this executable: {e}")))?;
-        Ok(Self::new(program, ["debal", "agent"].map(str::to_owned).to_vec()))
+        Ok(Self::new(program, [command, "agent"].map(str::to_owned).to_vec()))
     }
 
     /// Agents are `program` with `arguments` and then `--config FILE`.

@@ -38,7 +38,7 @@ impl Reservations {
     }
 
     fn lock_block(&mut self) -> Result<(), Error> {
-        // Consecutive processes start at different blocks: the children of one may still be exiting.
+        // Start at another block than the last process did: its children may still be exiting.
         let start = u16::try_from(std::process::id() % u32::from(BLOCKS)).unwrap_or(0);
         for block in (start..BLOCKS).chain(0..start) {
             let first = FIRST_PORT + block * BLOCK_PORTS;

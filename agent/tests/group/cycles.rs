@@ -133,7 +133,9 @@ fn two_members_rebalance_through_non_members_whichever_agent_is_killed() {
             profit.as_array().unwrap().iter().map(|it| number(&it["net_msat"])).sum();
         assert_eq!(owned_msat(&harness, member) - before_msat, net_msat);
         assert_eq!(harness.json(member, &["forwards"]), json!([]));
-        assert!(harness.json(member, &["status"])["cycles"]["saved_msat"].as_i64() > Some(0));
+        let status = harness.json(member, &["status"]);
+        assert!(status["cycles"]["saved_msat"].as_i64() > Some(0));
+        assert!(number(&status["fees_day_msat"]) >= (-net_msat).max(1), "{status}");
     }
     println!("{}{}", harness.text(0, &["cycles"]), harness.text(0, &["group", "status"]));
 }

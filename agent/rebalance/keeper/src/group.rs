@@ -41,7 +41,7 @@ pub struct GroupTerms {
 pub struct GroupOffers {
     /// By peer.
     pub peers: BTreeMap<NodeKey, Offer>,
-    /// The channels that have a bid.
+    /// The channels whose needs wait for the plans.
     pub bidding: BTreeSet<u64>,
     /// The policy that they follow. A reload during the pass makes them outdated.
     pub policy: Arc<Policy>,
@@ -193,6 +193,10 @@ impl Bidding {
                 shared.into_iter().filter(|it| it.state.online && !it.state.stuck).collect();
             if receives {
                 self.offer_to_receive(survey, terms, &usable, &mut offer, &mut offers.bidding);
+            } else {
+                // These needs get no bid, but their turn must end for the lone path to have them.
+                let needy = usable.iter().filter(|it| it.need.is_some());
+                offers.bidding.extend(needy.map(|it| it.channel.id));
             }
             if sends {
                 offer.send = send_tiers(survey, terms, &usable).limited(terms.exposure_sat);

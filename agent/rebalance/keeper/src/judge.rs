@@ -86,6 +86,10 @@ impl Verdict {
             text += &format!("; it earns about {}", fee_text(proposal.gain_msat));
         }
         match mode {
+            Mode::Observe if policy.group_mode == Mode::Act => {
+                let text = format!("the group's cycles keep bidding for it; alone, {text}");
+                self.set("members", text, Some("rebalancing.mode = \"act\" also pays alone"));
+            }
             Mode::Observe => {
                 let next = "rebalancing.mode = \"suggest\" asks for approval, \"act\" pays";
                 self.set("observe", text, Some(next));

@@ -135,3 +135,26 @@ async fn private_and_excluded_channels_are_not_offered_and_lending_costs_a_targe
     member.pass(&mut keeper, false).await;
     assert!(!member.offers.peers.contains_key(&source));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_need_beside_an_excluded_parallel_channel_goes_to_the_lone_path() {
+    let (world, directory) = (World::new(&[]), tempfile::tempdir().unwrap());
+    let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
+    let (mut member, peer) = (Member::new(&world).await, world.with("ada").await.peer);
+    let mut parallel = debal_rebalance::node::Node::channels(&world).await.unwrap();
+    parallel.retain(|channel| channel.peer == peer);
+    parallel.sort_by_key(|channel| channel.local_sat);
+    let (mut policy, mut settings) =
+        (Policy::clone(&keeper.desk.policy()), ChannelSettings::default());
+    settings.never_target = Some(true);
+    policy.settings.insert_channel(parallel[1].id, settings);
+    policy.enforce_target = true;
+    keeper.desk.set_policy(policy);
+
+    member.pass(&mut keeper, false).await;
+    assert_eq!(member.offer_for(&parallel[0]).unwrap().receive, Tiers::default());
+    let mut alone = member.pass(&mut keeper, true).await;
+    alone.retain(|proposal| proposal.need.channel == parallel[0].id);
+    assert!(!methods(&alone).contains(&Method::Cycle), "{alone:?}");
+    assert!(member.terms.planned.contains(&parallel[0].id));
+}

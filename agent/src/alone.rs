@@ -53,6 +53,8 @@ pub fn setup(config: &AgentConfig, feed: &Feed) -> Option<Setup> {
 
 async fn serve_metrics(listener: TcpListener, service: Arc<Lone>, metrics: Arc<Metrics>) {
     let text = move || {
+        let view = service.keeping.group_cycles().and_then(|cycles| cycles.view());
+        metrics.observe_group(view.as_ref());
         metrics.observe_beside(service.keeping.node.kind(), &service.status());
         std::future::ready(metrics.text().unwrap_or_default())
     };
@@ -148,6 +150,7 @@ impl Alone {
         if let Some(address) = config.metrics_listen {
             let doing = format!("metrics_listen: listen on {address}");
             let listener = TcpListener::bind(address).await.map_err(StartError::io(doing))?;
+            tasks.push(tokio::spawn(Arc::clone(&metrics).count_elections(service.feed.clone())));
             tasks.push(tokio::spawn(serve_metrics(listener, Arc::clone(&service), metrics)));
         }
         tracing::info!(mode, "agent started beside one Lightning node");

@@ -14,7 +14,7 @@ use debal_settle::permission::{Task, bake_macaroon};
 use debal_web::{Activity, Ask, Request, Socket, Source};
 use serde_json::Value;
 use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -210,7 +210,7 @@ async fn a_fee_changes_only_once_it_is_approved_and_the_log_says_so_once() {
     assert!(!observer.ask(&["approve", would[0]["id"].as_str().unwrap()]).0);
     drop(observer);
 
-    let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let address = SocketAddr::from(([127, 0, 0, 1], debal_ports::reserve().unwrap()));
     let metrics = format!("metrics_listen={address}");
     let agent = Agent::with_rules(&lightning, "mode = \"suggest\"", place.path(), &[&metrics]);
     let waiting = agent.fee_changes("approvals");

@@ -33,7 +33,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }}: the {{ $labels.kind }} node is not responding to its agent"
       - alert: DebalAlone
-        expr: debal_gossip_peers == 0
+        expr: debal_gossip_peers == 0 and on (instance) debal_rounds_total # only members count epochs
         for: 15m
         labels: { severity: warning }
         annotations:

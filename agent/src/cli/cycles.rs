@@ -25,7 +25,7 @@ fn list<'a>(value: &'a Value, field: &str) -> &'a [Value] {
 }
 
 fn sat(msat: u64) -> Cell {
-    right(if msat == 0 { "-".to_owned() } else { thousands(msat.div_ceil(1_000)) })
+    right(if msat == 0 { "-".to_owned() } else { thousands(msat / 1_000) })
 }
 
 fn alias(value: &Value) -> Cell {

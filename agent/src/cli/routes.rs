@@ -7,7 +7,7 @@ use crate::records::{Records, Selection};
 use debal_store::history::EventRow;
 use debal_web::words::{line, plain, short};
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The kind of the events that hold one cycle each.
 pub(super) const EVENT_KIND: &str = "group_cycle";
@@ -30,7 +30,13 @@ impl GroupCycles {
                 && (ids.is_empty() || ids.iter().any(over))
                 && show::number(&row.detail, "amount_msat") >= selection.min_msat
         })?;
-        Ok(Self(rows.into_iter().map(|row| row.detail).collect()))
+        // A stuck cycle is stored again when it ends; only its last state is shown.
+        let mut seen = BTreeSet::new();
+        let newest_first = rows.into_iter().rev().map(|row| row.detail);
+        let mut cycles: Vec<Value> =
+            newest_first.filter(|it| seen.insert(show::text(it, "id").to_owned())).collect();
+        cycles.reverse();
+        Ok(Self(cycles))
     }
 
     /// Adds the details to those rows of a JSON list that are group cycles.

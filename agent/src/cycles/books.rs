@@ -61,11 +61,14 @@ impl Books {
         log
     }
 
-    pub(super) fn write(&self, event: &Event, ended: Option<&Entry>) {
-        let at_ms = clock::unix_ms();
-        if let Some(detail) = ended.and_then(|entry| serde_json::to_value(entry).ok()) {
-            self.insert(&EventRow { at_ms, kind: EVENT_KIND.to_owned(), detail });
+    pub(super) fn write_entry(&self, entry: &Entry) {
+        if let Ok(detail) = serde_json::to_value(entry) {
+            self.insert(&EventRow { at_ms: clock::unix_ms(), kind: EVENT_KIND.to_owned(), detail });
         }
+    }
+
+    pub(super) fn write(&self, event: &Event) {
+        let at_ms = clock::unix_ms();
         let (member, cost_msat) = match event {
             Event::Committed(attempt) => return self.insert(&moved(attempt)),
             Event::RebatePaid(member, _, fee_msat) => (member, *fee_msat),

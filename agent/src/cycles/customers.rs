@@ -3,11 +3,42 @@
 
 use super::Handle;
 use async_trait::async_trait;
+use debal_cycles::{Effect, Event};
 use debal_fees::state::{Channel, Policy};
 use debal_fees::{Needs, NodeState, PolicyUpdate, Status};
 use debal_fees_history::ForwardRow;
 use debal_fees_manager::{Failures, FeeNode, NodeError, Page, Place, Target};
+use futures::{TryStreamExt as _, future};
+use std::collections::VecDeque;
 use std::sync::Arc;
+
+/// More than a member consents to between two passes of the fee rules.
+const FAILED_CYCLES_KEPT: usize = 4_096;
+
+/// The outgoing amounts of cycles that we were to forward and that rolled back. One that failed on
+/// our own channel would otherwise count as a customer's missed payment.
+#[derive(Default)]
+pub(super) struct FailedCycles(VecDeque<u64>);
+
+impl FailedCycles {
+    pub(super) fn remember(&mut self, effects: &[Effect]) {
+        for effect in effects {
+            if let Effect::Event(Event::Released(attempt)) = effect {
+                self.0.truncate(FAILED_CYCLES_KEPT - 1);
+                self.0.push_front(attempt.amounts_msat[1]);
+            }
+        }
+    }
+}
+
+impl Handle {
+    /// Whether a failed forward of this amount was a cycle. A cycle's amount is unique.
+    fn is_failed_cycle(&self, msat: i64) -> bool {
+        let (state, msat) = (self.state(), msat.unsigned_abs());
+        state.failed.0.contains(&msat)
+            || state.member.in_flight().any(|attempt| attempt.amounts_msat[1] == msat)
+    }
+}
 
 pub(crate) struct CustomerForwards {
     pub(crate) node: Box<dyn FeeNode>,
@@ -34,7 +65,9 @@ impl FeeNode for CustomerForwards {
         Ok(page)
     }
     async fn state(&self, now_s: i64, needs: &Needs) -> Result<NodeState, NodeError> {
-        self.node.state(now_s, needs).await
+        let mut state = self.node.state(now_s, needs).await?;
+        state.node.failed_forwards.retain(|it| !self.cycles.is_failed_cycle(it.amt_msat));
+        Ok(state)
     }
     async fn opening_fee(&self, channel: &Channel) -> Result<Option<i64>, NodeError> {
         self.node.opening_fee(channel).await
@@ -67,6 +100,9 @@ impl FeeNode for CustomerForwards {
         self.node.keeps_failures()
     }
     async fn failures(&self) -> Result<Failures, NodeError> {
-        self.node.failures().await
+        let (failures, cycles) = (self.node.failures().await?, Arc::clone(&self.cycles));
+        Ok(Box::pin(
+            failures.try_filter(move |it| future::ready(!cycles.is_failed_cycle(it.amount_msat))),
+        ))
     }
 }

@@ -176,11 +176,13 @@ impl Service<'_> {
         offers.max_amount_sat = config.max_cycle_sat;
         offers.max_cycles = config.cycles_per_plan;
         offers.opens = pass.offers.policy.group_mode != Mode::Observe;
+        let mut unreported = Vec::new();
         let mut summary = self.handle.with_budget(|state| {
-            state.log.expire(view.epoch, &state.member);
+            unreported = state.log.expire(view.epoch, &state.member);
             state.member.set_offers(offers);
             state.member.summary(view.epoch, clock::unix_ms() / 1_000)
         });
+        unreported.iter().for_each(|entry| self.books.write_entry(entry));
         summary.observations = Bounded::first_of(observations);
         let (message, payload) = fitted(Message::Summary(summary), SUMMARY_BYTES, shorten);
         self.handle.link.publish(Topic::Summaries, payload);

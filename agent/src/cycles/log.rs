@@ -62,6 +62,9 @@ pub(super) struct Entry {
     duration_ms: Option<u64>,
     from: Option<String>,
     to: Option<String>,
+    /// It has been rolled back here, and waits for its opener's report to be stored.
+    #[serde(skip)]
+    awaits_report: bool,
 }
 
 impl Entry {
@@ -88,6 +91,7 @@ impl Entry {
             duration_ms: None,
             from: hops.map(|(_, out)| out.channel.to_string()),
             to: hops.map(|(into, _)| into.channel.to_string()),
+            awaits_report: false,
         }
     }
 
@@ -164,6 +168,8 @@ pub(super) struct Noted {
 impl Log {
     /// Takes an entry that had ended before the agent started.
     pub(super) fn restore(&mut self, entry: Entry) {
+        // A stuck cycle is stored again when it ends.
+        self.entries.retain(|it| it.outcome != Stage::Stuck || it.id != entry.id);
         self.totals.add(&entry);
         self.push(entry);
     }
@@ -205,13 +211,18 @@ impl Log {
     }
 
     /// A cycle of an earlier epoch that has no report and holds nothing of ours was never sent.
-    pub(super) fn expire(&mut self, epoch: u64, member: &Member) {
+    /// Returns the rolled-back cycles whose report has not come, to be stored without it.
+    pub(super) fn expire(&mut self, epoch: u64, member: &Member) -> Vec<Entry> {
         let open: Vec<String> = member.in_flight().map(|it| it.id.to_string()).collect();
         let old = |it: &Entry| it.epoch.saturating_add(1) < epoch && !open.contains(&it.id);
         for entry in self.entries.iter_mut().filter(|it| it.outcome == Stage::Pending && old(it)) {
             entry.outcome = Stage::Refused;
             entry.reason = Some("its opener has not reported".to_owned());
         }
+        let take = |it: &mut Entry| std::mem::take(&mut it.awaits_report).then(|| it.clone());
+        let unreported: Vec<Entry> = self.entries.iter_mut().filter_map(take).collect();
+        unreported.iter().for_each(|entry| self.totals.add(entry));
+        unreported
     }
 
     fn ended(&mut self, entry: Option<Entry>) -> Option<Entry> {
@@ -234,7 +245,8 @@ impl Log {
             _ => (Stage::Stuck, None),
         };
         entry.duration_ms = Some(clock::unix_ms().saturating_sub(entry.unix_ms));
-        let failed = matches!(entry.outcome, Stage::RolledBack | Stage::Refused);
+        let failed = entry.outcome != Stage::Committed;
+        entry.awaits_report &= !failed;
         let ended = (failed && entry.role.is_some()).then(|| entry.clone());
         Noted { ended: self.ended(ended), news: None }
     }
@@ -261,14 +273,13 @@ impl Log {
         Noted { ended: self.ended(Some(entry)), news: Some(("cycle_committed", text)) }
     }
 
+    /// The opener's report follows, unless the consent has lapsed or the agent has restarted.
     fn released(&mut self, attempt: &Attempt) -> Noted {
-        let is_from_earlier_process = self.find(attempt.id).is_none();
-        let Some(entry) = self.of(attempt) else { return Noted::default() };
-        entry.outcome = Stage::RolledBack;
-        entry.reason = Some("our node shows no such payment".to_owned());
-        // The opener's report ends the entry, but a restarted member matches no report to it.
-        let ended = is_from_earlier_process.then(|| entry.clone());
-        Noted { ended: self.ended(ended), news: None }
+        if let Some(entry) = self.of(attempt) {
+            (entry.outcome, entry.awaits_report) = (Stage::RolledBack, true);
+            entry.reason = Some("our node shows no such payment".to_owned());
+        }
+        Noted::default()
     }
 
     pub(super) fn note(&mut self, event: &Event, view: Option<&GroupView>) -> Noted {

@@ -22,6 +22,7 @@ use crate::clock;
 use crate::config::{ConfigError, GroupConfig, NodeAccess};
 use crate::group::link::{GroupLink, GroupView};
 use crate::keeping::{Setup, clients};
+use crate::metrics::Metrics;
 use debal_cycles::{Attempt, Conditions, Input, Member, NodeKey, Summary};
 use debal_keeper::{Desk, GroupOffers, GroupTerms};
 use debal_liquidity::{Book, Method, Mode, Policy, Reason, Spent};
@@ -56,6 +57,7 @@ struct State {
     published: Option<Summary>,
     /// Whether the last plan had a cycle for anybody.
     plan_was_empty: bool,
+    failed: customers::FailedCycles,
     log: log::Log,
     calibration: Option<debal_joint::Calibration>,
     /// Why the service has ended, if not on request.
@@ -91,6 +93,7 @@ impl Handle {
         node: &NodeAccess,
         (link, config): (GroupLink, GroupConfig),
         desk: Arc<Desk>,
+        metrics: &Arc<Metrics>,
     ) -> Result<Arc<Self>, ConfigError> {
         let (payer, rebates) = (clients::payer(node)?, clients::rebates(node)?.into());
         let (journal, member) =
@@ -103,6 +106,7 @@ impl Handle {
             planned: BTreeSet::new(),
             published: None,
             plan_was_empty: false,
+            failed: customers::FailedCycles::default(),
             log: books.read(),
             calibration: None,
             failure: None,
@@ -120,6 +124,7 @@ impl Handle {
             journal,
             books,
             feed: feed.clone(),
+            metrics: Arc::clone(metrics),
         };
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(invalid)?;
@@ -136,7 +141,7 @@ impl Handle {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn view(&self) -> Option<GroupView> {
+    pub(crate) fn view(&self) -> Option<GroupView> {
         self.link.view().borrow().clone()
     }
 
@@ -195,6 +200,8 @@ impl Handle {
         (terms.lend_band_ppm, terms.price_ppm) = (self.config.lend_band_ppm, self.config.price_ppm);
         terms.exposure_sat = self.config.exposure_sat;
         let state = self.state();
+        // No turn ends once the service has stopped, so needs must not wait for one.
+        terms.has_partners &= state.failure.is_none();
         let recent = state.member.committed_since(0).chain(state.member.in_flight());
         let cost = |it: &Attempt| {
             (it.peers[0], it.started_ms / 1_000, u64::try_from(it.cost_msat()).unwrap_or(0))

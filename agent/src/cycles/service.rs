@@ -10,6 +10,7 @@ use crate::clock;
 use crate::driver::feed::Feed;
 use crate::group::link::{GroupView, Inbound, Topic};
 use crate::keeping::report;
+use crate::metrics::Metrics;
 use debal_cycles::{
     CycleId, Effect, Event, Input, Message, NodeKey, NodeState, Observation, Outcome, PaymentHash,
     Plan, Task,
@@ -41,6 +42,7 @@ pub(super) struct Parts {
     pub(super) journal: Journal,
     pub(super) books: Books,
     pub(super) feed: Feed,
+    pub(super) metrics: Arc<Metrics>,
 }
 
 /// What waits for a reading of the node that begins after it.
@@ -73,8 +75,9 @@ pub(super) struct Service<'a> {
     node: Lightning<'a>,
     directory: PathBuf,
     journal: Journal,
-    books: Books,
+    pub(super) books: Books,
     feed: Feed,
+    metrics: Arc<Metrics>,
     pub(super) view: Option<GroupView>,
     pub(super) planning: Option<Planning>,
     pub(super) epochs: Epochs,
@@ -92,7 +95,7 @@ pub(super) struct Service<'a> {
 
 /// Runs until it is stopped or the journal fails.
 pub(super) async fn run(parts: Parts, mut commands: mpsc::Receiver<Command>) {
-    let Parts { handle, payer, directory, journal, books, feed } = parts;
+    let Parts { handle, payer, directory, journal, books, feed, metrics } = parts;
     // Tasks that the journal holds may have been begun by an earlier process.
     let resumed = |task| (task, Runs { next: Some(Instant::now()), pause: RETRY[0] });
     let tasks = handle.state().member.tasks().into_iter().map(resumed).collect();
@@ -103,6 +106,7 @@ pub(super) async fn run(parts: Parts, mut commands: mpsc::Receiver<Command>) {
         journal,
         books,
         feed,
+        metrics,
         view: None,
         planning: None,
         epochs: Epochs::default(),
@@ -268,7 +272,9 @@ impl<'a> Service<'a> {
             if stale {
                 state.member.set_offers(debal_cycles::Offers::default());
             }
-            state.member.handle(input, clock::unix_ms())
+            let step = state.member.handle(input, clock::unix_ms());
+            state.failed.remember(&step.effects);
+            step
         });
         self.journal.write(&step.records, || self.handle.state().member.snapshot())?;
         let mut outbox: BTreeMap<Option<NodeKey>, Vec<Message>> = BTreeMap::new();
@@ -313,8 +319,10 @@ impl<'a> Service<'a> {
                 self.readers.push(Reader::Forwards);
             }
         }
+        self.metrics.cycle_event(event);
         let entry = self.handle.state().log.note(event, self.view.as_ref());
-        self.books.write(event, entry.ended.as_ref());
+        entry.ended.iter().for_each(|ended| self.books.write_entry(ended));
+        self.books.write(event);
         if let Some((kind, text)) = entry.news {
             report(&self.feed, kind, text);
         }

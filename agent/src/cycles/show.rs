@@ -87,6 +87,9 @@ impl Handle {
         status["owed_to_us_msat"] = json!(to_us);
         status["owed_by_us_msat"] = json!(by_us);
         status["disputed_msat"] = json!(disputed);
+        let overdue = |it: &Balance| if it.overdue { it.net_msat.max(0).unsigned_abs() } else { 0 };
+        status["overdue_msat"] = json!(sum(&balances, overdue));
+        status["failure"] = json!(state.failure);
         status["estimator"] = json!(state.calibration);
         status
     }

@@ -216,7 +216,7 @@ impl Keeping {
         let manual =
             Manual::new(desk.clone(), node.clone(), &setup.directory, cycles.clone(), &config);
         let (manual, forecasts, fee_rates) = (Arc::new(manual), Mutex::default(), <_>::default());
-        let start = |group| forwarded::Handle::start(&setup, &node, group, desk.clone());
+        let start = |group| forwarded::Handle::start(&setup, &node, group, desk.clone(), &metrics);
         let forwarded = group.map(start).transpose()?;
         let shared = Arc::new(Shared {
             forecasts,

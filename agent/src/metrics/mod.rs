@@ -3,6 +3,7 @@
 //! Counting never blocks for long and labels never carry a peer or a hash: label sets stay small.
 //! No metric may decide anything.
 
+mod group;
 mod window;
 
 use debal_protocol::Msat;
@@ -212,7 +213,7 @@ impl Metrics {
         );
         registry.register(
             "rebalance_fees_msat",
-            "Fees paid for circular payments",
+            "Fees paid for circular payments and a group's cycles",
             self.fees_msat.clone(),
         );
         registry.register_with_unit(
@@ -372,6 +373,9 @@ impl Metrics {
             let local = signed(number(channel, "local_msat"));
             gauges.channel_local_msat.get_or_create(&labels).set(local);
         }
+        let stuck = status["hanging"].as_array().into_iter().flatten();
+        let age_ms = |htlc| crate::clock::unix_ms().saturating_sub(number(htlc, "since_unix_ms"));
+        gauges.htlc_oldest_age_seconds.set(signed(stuck.map(age_ms).max().unwrap_or(0) / 1_000));
         self.backend_up(kind, status["trouble"].is_null());
     }
 

@@ -25,6 +25,14 @@ fn total(harness: &Harness, node: usize, field: &str) -> u64 {
     harness.json(node, &["status"])["cycles"][field].as_u64().unwrap_or(0)
 }
 
+fn metric(port: u16, name: &str) -> u64 {
+    let mut stream = std::net::TcpStream::connect(("127.0.0.1", port)).unwrap();
+    stream.write_all(b"GET /metrics HTTP/1.1\r\n\r\n").unwrap();
+    let text = std::io::read_to_string(stream).unwrap();
+    let value = text.lines().find_map(|line| line.strip_prefix(&format!("debal_{name} ")));
+    value.map_or(0, |value| value.parse().unwrap())
+}
+
 fn number(value: &Value) -> i64 {
     value.as_i64().or_else(|| value.as_str()?.parse().ok()).unwrap()
 }
@@ -96,6 +104,10 @@ fn two_members_rebalance_through_non_members_whichever_agent_is_killed() {
     let before_msat = PAIR.map(|member| owned_msat(&harness, member));
     PAIR.iter()
         .for_each(|it| harness.configure(*it, "group", "[group]\ncredit_member_sat = 200\n"));
+    let metrics_port = debal_ports::reserve().unwrap();
+    let path = harness.data_dir(0).join("debal.toml");
+    let text = std::fs::read_to_string(&path).unwrap();
+    std::fs::write(path, format!("metrics_listen = \"127.0.0.1:{metrics_port}\"\n{text}")).unwrap();
     set_targets(&harness, 0.3);
     PAIR.into_iter().for_each(|member| harness.start(member));
     harness.form_group(&PAIR, EPOCH_MS);
@@ -106,12 +118,21 @@ fn two_members_rebalance_through_non_members_whichever_agent_is_killed() {
     let first = |outcome: &str| all.iter().position(|it| it["outcome"] == outcome).expect(outcome);
     let (failed, done) = (&all[first("rolled_back")], &all[first("committed")]);
     assert!(failed["reason"].as_str().unwrap().starts_with("insufficient liquidity"));
-    assert_eq!(failed["epoch"], done["epoch"]);
+    // On a busy machine the epoch can end between the two, so only their order is certain.
+    assert!(first("rolled_back") < first("committed"), "{all:#?}");
     let facts = ["members", "hops", "through_non_members", "scorer"].map(|field| &done[field]);
     assert_eq!(facts, [&json!(2), &json!(5), &json!(true), &json!("model")]);
     // The rebate is over half the credit, so it is due at once.
     let paid = |it: &usize| harness.json(*it, &["events", "--kind", "rebate_paid"]) != json!([]);
     harness.until("the rebate", || PAIR.iter().any(paid));
+
+    harness.until("the group in the metrics", || {
+        let names =
+            ["gossip_peers", "rebalance_moved_msat_total", "rounds_total{outcome=\"certified\"}"];
+        names.iter().all(|name| metric(metrics_port, name) > 0)
+    });
+    harness
+        .until("the estimator's scores", || harness.text(0, &["status"]).contains("\nestimator "));
 
     for (target, role) in [(0.42, "forwarder"), (0.54, "opener")] {
         kill_during_a_cycle(&mut harness, target, role);

@@ -68,6 +68,8 @@ fn decide_any(keeping: &Keeping, op: &Op) -> Result<Value, ApiError> {
         };
     }
     let mut answer = keeping.desk.approvals();
+    let policy = keeping.desk.policy();
+    answer["cycles_run"] = json!(policy.mode != policy.group_mode);
     let list = if keeping.desk.terms().mode == Mode::Suggest { "approvals" } else { "would" };
     if let Some(listed) = answer[list].as_array_mut() {
         listed.extend(keeping.fees().listed(now_s));
@@ -173,7 +175,7 @@ impl Common<'_> {
                 Ok(json!(keeping()?.manual().pay(pair, amount_msat, max_fee_ppm).await?))
             }
             _ => {
-                let text = "this agent is not in a group; see `debal group --help`";
+                let text = "this needs a version 1 network; for groups, see `debal group --help`";
                 Err(ApiError::new("unsupported", text))
             }
         }

@@ -28,6 +28,9 @@ pub fn approvals(target: &Target) -> Result<Shown, Failure> {
     }
     let next = match (waiting.is_empty(), would.is_empty()) {
         (false, _) => "Decide with `debal approve ID` or `debal decline ID`.\n",
+        (_, false) if answer["cycles_run"] == true => {
+            "Only the group's cycles run. Set rebalancing.mode to \"suggest\" to approve these\nactions too, or to \"act\" to run them unattended.\n"
+        }
         (_, false) => {
             "Observe mode: nothing is executed. Set rebalancing.mode to \"suggest\" to approve\neach action, or to \"act\" to run unattended.\n"
         }

@@ -42,7 +42,7 @@ pub(super) async fn examine(doctor: &Doctor, place: &Place) -> Vec<Finding> {
         Finding::sync(info.synced_to_chain, info.block_height),
         permissions,
     ];
-    if doctor.tasks.contains(&Task::Settle) {
+    if doctor.tasks.contains(&Task::Settle) || doctor.in_group {
         findings.extend(conf_file(doctor, place, info.version));
     }
     findings

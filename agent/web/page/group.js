@@ -16,6 +16,8 @@ export function problems({ group, cycles }) {
   return [
     ...(group?.problems ?? []),
     group?.no_leader,
+    cycles?.failure,
+    cycles?.overdue_msat && `Rebates of ${sat(cycles.overdue_msat)} are overdue`,
     cycles?.disputed_msat && `Rebates of ${sat(cycles.disputed_msat)} are disputed`,
   ].filter(Boolean);
 }

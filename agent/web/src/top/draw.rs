@@ -234,8 +234,11 @@ fn lines_of(model: &Model) -> (&'static str, Vec<(String, Style)>) {
                 let (what, price) = (text(&waits["what"]), price.unwrap_or_default());
                 plainly(format!("{what}\n  {price}{}", text(&waits["why"])))
             });
-            let observes = model.status()["mode"] == "observe";
-            let head = if observes { "Proposals (observe mode)" } else { "Awaiting approval" };
+            let head = match model.status()["mode"].as_str() {
+                Some("observe") => "Proposals (observe mode)",
+                None => "Proposals (only cycles run)",
+                Some(_) => "Awaiting approval",
+            };
             (head, said.collect())
         }
         View::Fees => {

@@ -64,9 +64,22 @@ pub fn group_summary(status: &Value) -> Vec<(&'static str, String)> {
     };
     lines
         .extend(each(&group["problems"]).filter_map(Value::as_str).map(|it| ("problem", line(it))));
+    lines.extend(estimator(&cycles["estimator"]).map(|text| ("estimator", text)));
     lines.extend(savings(cycles).map(|text| ("saved", text)));
     lines.extend(rebates(cycles).map(|text| ("rebates", text)));
     lines
+}
+
+/// Which model scores routes, and the log loss of both on this node's own attempts.
+fn estimator(scores: &Value) -> Option<String> {
+    let in_use = if scores["model_in_use"].as_bool()? { "GNN" } else { "plain bounds" };
+    let (model, bounds) = (scores["model_loss"].as_f64()?, scores["bounds_loss"].as_f64()?);
+    Some(match scores["results"].as_u64()? {
+        0 => format!("{in_use}; no attempt has been scored yet"),
+        count => {
+            format!("{in_use}; log loss GNN {model:.2}, bounds {bounds:.2} over {count} results")
+        }
+    })
 }
 
 #[cfg(test)]
@@ -86,13 +99,15 @@ mod tests {
         let status = json!({
             "group": { "state": "member", "name": "ring", "no_leader": "No quorum", "members": members },
             "cycles": { "committed": 22, "moved_msat": 1_980_000_000, "cost_msat": -2_000,
-                "saved_msat": 340_000, "disputed_msat": 5_000 },
+                "saved_msat": 340_000, "disputed_msat": 5_000,
+                "estimator": { "model_in_use": false, "model_loss": 0.7, "bounds_loss": 0.55, "results": 40 } },
         });
         let lines =
             group_summary(&status).into_iter().map(|(label, text)| format!("{label} {text}"));
         let expected = [
             "group ring, 1 of 3 online; offline: bob, eve",
             "leader No quorum",
+            "estimator plain bounds; log loss GNN 0.70, bounds 0.55 over 40 results",
             "saved 340 sat; 22 cycles moved 1,980,000 sat for -2 sat",
             "rebates 5 sat disputed",
         ];

@@ -191,7 +191,10 @@ const LAYERS: &[(&str, &str)] = &[
          liquidity cycles group joint access",
     ),
     ("sim-cluster/simulator", "crypto protocol cycles group planner store htlc swap"),
-    ("sim-cluster/lab/bench", "crypto protocol planner topology learn train simulator sim-cluster"),
+    (
+        "sim-cluster/lab/bench",
+        "crypto protocol planner topology learn train simulator sim-cluster text",
+    ),
     (
         "sim-cluster/lab",
         "sim-cluster bench train learn planner protocol simulator topology fees-cli \

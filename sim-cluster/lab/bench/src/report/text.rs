@@ -4,6 +4,7 @@
 
 use super::Report;
 use crate::BenchError;
+use debal_text::csv::Field;
 
 /// `{"experiment","graph","seeds","state","rows":[{"method","metrics":{name:{"mean","ci95"}}}]}`.
 ///
@@ -24,24 +25,25 @@ pub fn jsons(reports: &[Report]) -> Result<String, BenchError> {
 /// One line per method and metric, with a header.
 #[must_use]
 pub fn csv(reports: &[Report]) -> String {
-    let mut text = String::from("experiment,graph,state,seeds,method,metric,mean,ci95\n");
-    for report in reports {
-        let Report { experiment, graph, seeds, state, .. } = report;
-        for row in &report.rows {
+    let mut lines = Vec::new();
+    for Report { experiment, graph, seeds, state, rows, .. } in reports {
+        for row in rows {
             for (name, figure) in &row.metrics {
-                let start = [experiment, graph, state].map(|field| quoted(field)).join(",");
-                let (method, mean, ci95) = (quoted(&row.method), figure.mean, figure.ci95);
-                text += &format!("{start},{seeds},{method},{name},{mean},{ci95}\n");
+                let text = |text: &str| Field::Text(text.to_owned());
+                let number = |number: &dyn ToString| Field::Number(number.to_string());
+                lines.push(vec![
+                    text(experiment),
+                    text(graph),
+                    text(state),
+                    number(seeds),
+                    text(&row.method),
+                    text(name),
+                    number(&figure.mean),
+                    number(&figure.ci95),
+                ]);
             }
         }
     }
-    text
-}
-
-/// A field in quotes where it needs them.
-fn quoted(field: &str) -> String {
-    if field.contains([',', '"', '\n']) {
-        return format!("\"{}\"", field.replace('"', "\"\""));
-    }
-    field.to_owned()
+    let header = ["experiment", "graph", "state", "seeds", "method", "metric", "mean", "ci95"];
+    debal_text::csv::write(&header, lines.into_iter())
 }

@@ -22,6 +22,8 @@ pub(crate) struct GroupStatus {
 
 #[derive(Deserialize)]
 struct Member {
+    key: String,
+    role: String,
     online: bool,
     connected: bool,
 }
@@ -30,6 +32,11 @@ impl GroupStatus {
     /// Members to which the agent has a connection.
     pub(crate) fn connected(&self) -> usize {
         self.members.iter().filter(|member| member.connected).count()
+    }
+
+    /// The keys of the members without a vote.
+    pub(crate) fn guests(&self) -> impl Iterator<Item = &str> {
+        self.members.iter().filter(|member| member.role == "guest").map(|it| it.key.as_str())
     }
 
     /// Members that are online, this one included.
@@ -127,6 +134,11 @@ impl Agent {
     pub(crate) async fn join(&self, invitation: &str) -> Result<()> {
         let request = json!({ "invitation": invitation });
         self.call::<IgnoredAny>("group_join", request, JOIN_LIMIT).await.map(drop)
+    }
+
+    pub(crate) async fn promote(&self, member: &str) -> Result<()> {
+        let request = json!({ "member": member });
+        self.call::<IgnoredAny>("group_promote", request, READ_LIMIT).await.map(drop)
     }
 
     pub(crate) async fn group_status(&self) -> Result<GroupStatus> {

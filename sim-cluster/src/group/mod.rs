@@ -1,7 +1,7 @@
 //! Agents beside some of a network's LDK nodes, each alone or as a group of protocol version 2.
 //!
 //! The agents have the shipped defaults, except as [`Setup`] says. They form their group by the
-//! requests behind `debal group create`, `invite` and `join`.
+//! requests behind `debal group create`, `invite`, `join` and `promote`.
 
 mod accounts;
 mod control;
@@ -120,16 +120,31 @@ pub(crate) async fn form(agents: &[Arc<Agent>], epoch_ms: u64) -> Result<(), Clu
     let Some((founder, others)) = agents.split_first() else { return Ok(()) };
     founder.create_group(epoch_ms).await.map_err(failed(founder))?;
     for agent in others {
-        let deadline = Instant::now() + FORM_LIMIT;
-        // The founder refuses while too many of its guests wait for their promotion.
-        while let Err(error) = async { agent.join(&founder.invite().await?).await }.await {
-            if Instant::now() > deadline {
-                return Err(failed(agent)(error));
-            }
-            sleep(Duration::from_millis(epoch_ms).min(FORM_LIMIT / 10)).await;
-        }
+        let invitation = founder.invite().await.map_err(failed(founder))?;
+        agent.join(&invitation).await.map_err(failed(agent))?;
     }
-    all_online(agents).await
+    all_online(agents).await?;
+    promote_all(agents).await
+}
+
+/// Has the voters approve all guests, so that every member can lead.
+async fn promote_all(agents: &[Arc<Agent>]) -> Result<(), ClusterError> {
+    let deadline = Instant::now() + FORM_LIMIT;
+    while Instant::now() < deadline {
+        let mut guests = 0;
+        for agent in agents {
+            for guest in agent.group_status().await.map_err(failed(agent))?.guests() {
+                guests += 1;
+                // An agent that is still a guest itself refuses.
+                drop(agent.promote(guest).await);
+            }
+        }
+        if guests == 0 {
+            return Ok(());
+        }
+        sleep(POLL).await;
+    }
+    Err(ClusterError::Failed("some members did not become voters".to_owned()))
 }
 
 /// Waits until every member sees all others online.

@@ -164,9 +164,11 @@ impl<'a> Running<'a> {
             cluster.check_alive()?;
             self.network.check_alive().map_err(failed)?;
             let at_ms = u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX);
-            self.count_restored(&mut watched.restored).await?;
             let first_msat = self.first_ends().await?;
-            watched.restored.set_balances(&first_msat);
+            // The sample may already hold a payment in flight, which would then be applied twice.
+            if self.count_restored(&mut watched.restored).await? == 0 {
+                watched.restored.set_balances(&first_msat);
+            }
             let imbalance = imbalance(&self.graph, &first_msat);
             watched.samples.push(Sample { at_ms, imbalance });
             watched.shortfalls_msat.push(shortfall_msat(&self.graph, self.members, &first_msat));
@@ -192,14 +194,20 @@ impl<'a> Running<'a> {
         }
     }
 
-    async fn count_restored(&self, restored: &mut RestoredLiquidity) -> Result<(), ClusterError> {
+    /// Returns the number of circular payments in flight.
+    async fn count_restored(
+        &self,
+        restored: &mut RestoredLiquidity,
+    ) -> Result<usize, ClusterError> {
+        let mut in_flight = 0;
         let keys: Vec<_> = self.network.members.iter().map(|node| node.key).collect();
         for &sender in self.members {
             let history = self.network.members[sender].node.history().await;
             let history = history.map_err(|it| failed(NetworkError::Node(sender, it)))?;
             restored.count((&self.graph, &keys, self.members), sender, &history.succeeded);
+            in_flight += history.pending.len();
         }
-        Ok(())
+        Ok(in_flight)
     }
 
     /// The elections, with leaders named by their Lightning keys as nodes are everywhere else.

@@ -121,7 +121,7 @@ pub enum OperatorError {
     #[error("{0}")]
     Invalid(&'static str),
     /// The roster does not admit the change.
-    #[error("the roster does not admit it: {0}")]
+    #[error("invalid roster change: {0}")]
     Roster(#[from] crate::roster::RosterError),
     /// The free balance is too small.
     #[error("only {available_msat} can be sent over that channel now")]

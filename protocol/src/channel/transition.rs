@@ -19,34 +19,34 @@ pub enum StateError {
     #[error("channel terms are invalid: {0}")]
     Terms(&'static str),
     /// A lock of that key is open already.
-    #[error("that lock is already open")]
+    #[error("the HTLC already exists")]
     LockExists,
     /// There is no such lock.
     #[error("no such lock")]
     NoLock,
     /// The channel holds as many locks as it may.
-    #[error("the channel has the maximum number of locks")]
+    #[error("the channel has the maximum number of HTLCs")]
     NoSlots,
     /// The amount is zero or above the maximum.
-    #[error("lock amount is zero or out of range")]
+    #[error("HTLC amount is zero or out of range")]
     Amount,
     /// The payer's free balance above the reserve does not carry the amount.
     #[error("the payer's free balance above the reserve is too small")]
     Insufficient,
     /// The secret does not open the lock.
-    #[error("the secret does not open the lock")]
+    #[error("the preimage does not match the payment hash")]
     WrongSecret,
     /// The hop index is not below the number of hops.
     #[error("hop index out of range")]
     Hop,
     /// Sequence numbers are used up.
-    #[error("sequence numbers are used up")]
+    #[error("sequence numbers are exhausted")]
     Sequence,
     /// No change at all.
     #[error("a new state needs a change")]
     Empty,
     /// Balances and locks do not add up to the capacity: a bug, never a peer's doing.
-    #[error("balances and locks do not add up to the capacity")]
+    #[error("balances and HTLCs do not add up to the capacity")]
     Conservation,
     /// The state cannot be encoded.
     #[error("the state cannot be encoded")]

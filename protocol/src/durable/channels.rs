@@ -17,7 +17,7 @@ impl Durable {
     pub(super) fn on_opening(&mut self, open: &OpenChannel, ours: bool) -> Result<(), ApplyError> {
         let channel = open.terms.channel;
         if self.channels.contains_key(&channel) {
-            return Err(ApplyError::Order("a channel that is open cannot be opened"));
+            return Err(ApplyError::Order("the channel is already open"));
         }
         self.openings.insert(channel, Opening { open: *open, proposed_by_us: ours });
         Ok(())
@@ -37,7 +37,9 @@ impl Durable {
         let first = first_state(&terms, opening.low_msat)
             .map_err(|error| ApplyError::State { channel, error })?;
         if first != state.state || self.channels.contains_key(&channel) {
-            return Err(ApplyError::Order("a channel must begin once, with its first state"));
+            return Err(ApplyError::Order(
+                "a channel must be created once, with its initial state",
+            ));
         }
         self.openings.remove(&channel);
         self.channels.insert(
@@ -59,7 +61,7 @@ impl Durable {
     pub(super) fn on_channel_closed(&mut self, channel: ChannelId) -> Result<(), ApplyError> {
         let entry = self.channel_mut(channel)?;
         if !entry.state().locks.is_empty() {
-            return Err(ApplyError::Order("a channel closes with nothing locked in it"));
+            return Err(ApplyError::Order("a channel with pending HTLCs cannot close"));
         }
         let name = entry.state().name_of_end();
         let name = name.ok_or(ApplyError::Order("a state must have a name"))?;

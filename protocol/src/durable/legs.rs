@@ -16,14 +16,14 @@ impl Durable {
     ) -> Result<(), ApplyError> {
         let entry = self.transfer_mut(key.transfer)?;
         if !matches!(entry.stage, Stage::Live) {
-            return Err(ApplyError::Order("legs go on in a live cycle only"));
+            return Err(ApplyError::Order("a leg can be updated only while its cycle is open"));
         }
         let leg = match side {
             LegSide::Incoming => entry.incoming.as_mut(),
             LegSide::Outgoing => entry.outgoing.as_mut(),
         };
         let leg = leg.filter(|leg| leg.hop == key.hop);
-        let leg = leg.ok_or(ApplyError::Order("a leg must be one of ours"))?;
+        let leg = leg.ok_or(ApplyError::Order("the leg does not belong to this node"))?;
         let follows = match (side, leg.status) {
             (LegSide::Incoming, LegStatus::Waiting) => status == LegStatus::Asked,
             (LegSide::Incoming, LegStatus::Asked) => {
@@ -34,7 +34,7 @@ impl Durable {
             _ => false,
         };
         if !follows {
-            return Err(ApplyError::Order("a leg goes on, never back"));
+            return Err(ApplyError::Order("a leg cannot return to an earlier state"));
         }
         leg.status = status;
         self.expiries.insert(key, expiry);

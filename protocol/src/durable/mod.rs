@@ -58,7 +58,7 @@ impl Durable {
             Record::Leg { key, side, status, expiry } => self.on_leg(*key, *side, *status, *expiry),
             Record::OpeningWithdrawn { channel } => {
                 let known = self.openings.remove(channel).map(|_| ());
-                known.ok_or(ApplyError::Order("only what has not opened is withdrawn"))
+                known.ok_or(ApplyError::Order("an open channel cannot be withdrawn"))
             }
             Record::ChannelClosed { channel } => self.on_channel_closed(*channel),
             Record::PeerHung { peer, times, until_ms } => {
@@ -66,7 +66,7 @@ impl Durable {
                 Ok(())
             }
             Record::Snapshot(_) | Record::LegSnapshot(_) | Record::WholeSnapshot(_) => {
-                Err(ApplyError::Order("a snapshot is the node's to take"))
+                Err(ApplyError::Order("a snapshot cannot be applied as a record"))
             }
             Record::PlanPublished { epoch, round } => self.on_plan_published((*epoch, *round)),
             other => self.apply_to_transfers(other),
@@ -75,7 +75,9 @@ impl Durable {
 
     fn on_plan_published(&mut self, place: (Epoch, u8)) -> Result<(), ApplyError> {
         if self.led >= Some(place) {
-            return Err(ApplyError::Order("a leader publishes one plan, in rising epochs"));
+            return Err(ApplyError::Order(
+                "a plan's epoch must be later than that of the previous plan",
+            ));
         }
         self.led = Some(place);
         Ok(())
@@ -83,7 +85,7 @@ impl Durable {
 
     fn on_summary_sent(&mut self, seq: u64) -> Result<(), ApplyError> {
         if seq <= self.summary_seq {
-            return Err(ApplyError::Order("summary sequence numbers must rise"));
+            return Err(ApplyError::Order("summary sequence numbers must increase"));
         }
         self.summary_seq = seq;
         Ok(())

@@ -53,7 +53,7 @@ impl Durable {
                 let kind = Kind::Cycle { epoch: *epoch, leader: *leader };
                 let stage = Stage::Reserved { expires_ms: *expires_ms };
                 let transfer = Transfer::new(kind, &plan.hops, self.node, stage, *expires_ms)
-                    .ok_or(ApplyError::Order("a reserved cycle must be a path through us"))?;
+                    .ok_or(ApplyError::Order("a reserved cycle must pass through this node"))?;
                 self.insert(*cycle, transfer)
             }
             Record::CycleLapsed { cycle, at_ms } => {
@@ -94,7 +94,7 @@ impl Durable {
             Record::LockAsked { transfer } => {
                 let leg = self.transfer_mut(*transfer)?.outgoing.as_mut();
                 let leg = leg.filter(|leg| leg.status == LegStatus::Waiting);
-                leg.ok_or(ApplyError::Order("only a waiting hop is asked for"))?.status =
+                leg.ok_or(ApplyError::Order("only a waiting hop can be requested"))?.status =
                     LegStatus::Asked;
                 Ok(())
             }
@@ -103,7 +103,9 @@ impl Durable {
             Record::Revealed { transfer, secret } => {
                 let entry = self.transfer_mut(*transfer)?;
                 if matches!(entry.decision, Decision::Abort(_)) {
-                    return Err(ApplyError::Order("an aborted transfer reveals nothing"));
+                    return Err(ApplyError::Order(
+                        "an aborted transfer cannot reveal its preimage",
+                    ));
                 }
                 entry.secret = Some(secret.clone());
                 entry.revealed = true;
@@ -134,7 +136,9 @@ impl Durable {
         let entry = self.transfer_mut(id)?;
         let revealed = entry.revealed && !active(Mutant::AbortAfterReveal);
         if entry.decision != Decision::Open || revealed {
-            return Err(ApplyError::Order("a decision is made once, and not after the reveal"));
+            return Err(ApplyError::Order(
+                "the transfer is already decided, or its preimage is revealed",
+            ));
         }
         entry.decision = Decision::Abort(reason);
         // A hop that was never locked never will be: the party refuses it from now on. Only a leg
@@ -152,7 +156,9 @@ impl Durable {
     fn on_closed(&mut self, id: TransferId, outcome: Outcome, at: u64) -> Result<(), ApplyError> {
         let entry = self.transfer_mut(id)?;
         if entry.is_done() || !entry.legs_ended() {
-            return Err(ApplyError::Order("a transfer closes once, after its hops ended"));
+            return Err(ApplyError::Order(
+                "the transfer is already closed, or has unresolved hops",
+            ));
         }
         entry.stage = Stage::Done { outcome, at_ms: at };
         let fee_msat = entry.net_fee_msat();

@@ -102,7 +102,7 @@ impl Claim {
         for change in &self.changes {
             roster
                 .admit(change, view.epoch)
-                .map_err(|_| Reject::unfitting("claim", "the roster does not admit a change"))?;
+                .map_err(|_| Reject::unfitting("claim", "it contains an invalid roster change"))?;
             change.verify(checks, &view.base.network)?;
         }
         self.authenticate(checks, view)

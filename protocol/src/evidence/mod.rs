@@ -94,7 +94,7 @@ fn two_claims(
     second: &Claim,
 ) -> Result<Guilt, Reject> {
     if first.node != second.node || first.epoch != second.epoch {
-        return Err(malformed("the claims are of different authors or epochs"));
+        return Err(malformed("the claims have different authors or epochs"));
     }
     if first.digest(network) == second.digest(network) {
         return Err(malformed("the claims do not conflict"));
@@ -105,7 +105,7 @@ fn two_claims(
             .iter()
             .find(|tip| tip.digest() == claim.tip)
             .and_then(|tip| tip.view(claim.epoch))
-            .ok_or(unfitting("the tip of a claim is not known here"))?;
+            .ok_or(unfitting("a claim refers to an unknown tip"))?;
         claim.authenticate(scope.suite, &view)?;
     }
     Ok(Guilt { node: first.node, epoch: Some(first.epoch), what: "claims" })
@@ -119,7 +119,7 @@ fn two_votes(
 ) -> Result<Guilt, Reject> {
     let place = |vote: &Endorsement| (vote.node, vote.epoch, vote.round);
     if place(first) != place(second) {
-        return Err(malformed("the votes are of different voters, epochs or rounds"));
+        return Err(malformed("the votes have different voters, epochs or rounds"));
     }
     if first.claim == second.claim {
         return Err(malformed("the votes do not conflict"));
@@ -139,7 +139,7 @@ fn two_envelopes(
     let first = open(scope.suite, network, first)?;
     let second = open(scope.suite, network, second)?;
     if first.sender() != second.sender() {
-        return Err(malformed("the envelopes are of different senders"));
+        return Err(malformed("the envelopes have different senders"));
     }
     member(scope, &first.sender())?;
     let (epoch, what) = match (first.message(), second.message()) {
@@ -153,7 +153,7 @@ fn two_envelopes(
             }
             (one.epoch.max(two.epoch), "summaries")
         }
-        _ => return Err(malformed("the envelopes hold no two plans and no two summaries")),
+        _ => return Err(malformed("the envelopes must contain two plans or two summaries")),
     };
     Ok(Guilt { node: first.sender(), epoch: Some(epoch), what })
 }

@@ -47,13 +47,13 @@ fn two_claims_that_differ_in_content_prove_a_lie() {
     assert_eq!(refused(&one, &one), malformed("the claims do not conflict"));
     let other_proof = Claim { proof: two.proof, ..one.clone() };
     assert_eq!(refused(&one, &other_proof), malformed("the claims do not conflict"));
-    let different = malformed("the claims are of different authors or epochs");
+    let different = malformed("the claims have different authors or epochs");
     assert_eq!(refused(&one, &claim(3, 1, None)), different);
     assert_eq!(refused(&one, &claim(2, 2, None)), different);
     let put_in_mouth = Claim { block: Some([2; 32]), ..one.clone() };
     assert!(matches!(refused(&one, &put_in_mouth), Reject::Vrf(_)));
     let elsewhere = Claim { tip: network_id(), ..one.clone() };
-    assert_eq!(refused(&one, &elsewhere), unfitting("the tip of a claim is not known here"));
+    assert_eq!(refused(&one, &elsewhere), unfitting("a claim refers to an unknown tip"));
 }
 
 #[test]
@@ -62,7 +62,7 @@ fn two_votes_of_one_round_prove_a_lie() {
     let pair = |a, b| judge(&Evidence::Endorsements(a, b));
     let proven = pair(vote(4, 1, &one), vote(4, 1, &two));
     assert_eq!(proven, guilty(4, Some(1), "endorsements"));
-    let different = Err(malformed("the votes are of different voters, epochs or rounds"));
+    let different = Err(malformed("the votes have different voters, epochs or rounds"));
     assert_eq!(pair(vote(4, 1, &one), vote(4, 2, &two)), different);
     assert_eq!(pair(vote(4, 1, &one), vote(5, 1, &two)), different);
     let same = Err(malformed("the votes do not conflict"));
@@ -98,14 +98,14 @@ fn two_summaries_of_one_number_and_two_plans_of_one_certificate_prove_a_lie() {
     let nothing = Err(malformed("the summaries do not contradict each other"));
     assert_eq!(pair(yes.clone(), yes.clone()), nothing);
     assert_eq!(pair(yes.clone(), sealed(2, summary(8, true))), nothing);
-    let others = Err(malformed("the envelopes are of different senders"));
+    let others = Err(malformed("the envelopes have different senders"));
     assert_eq!(pair(yes.clone(), sealed(3, summary(7, false))), others);
     let (one, two) = (sealed(2, plan(2, 0, 1, &[1, 2])), sealed(2, plan(2, 0, 2, &[1, 2])));
     assert_eq!(pair(one.clone(), two), guilty(2, Some(1), "plans"));
     let honest = Err(malformed("the plans do not contradict each other"));
     assert_eq!(pair(one.clone(), sealed(2, plan(2, 1, 2, &[1, 2]))), honest);
     assert_eq!(pair(one.clone(), sealed(2, plan(2, 0, 1, &[1, 3]))), honest, "other votes");
-    let mixed = Err(malformed("the envelopes hold no two plans and no two summaries"));
+    let mixed = Err(malformed("the envelopes must contain two plans or two summaries"));
     assert_eq!(pair(one, yes.clone()), mixed);
     let mut broken = no.into_vec();
     *broken.last_mut().unwrap() ^= 1;

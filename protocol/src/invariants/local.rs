@@ -35,7 +35,9 @@ fn check_channel(id: ChannelId, channel: &Channel, report: &mut Report) {
         // A lock leaves its payer the reserve, and nothing that follows takes of it.
         let paying = state.locked_by(side) > Msat::ZERO;
         let kept = state.balance(side) >= channel.terms.reserve_msat;
-        report.check(!paying || kept, || format!("I3 channel {id}: a lock took of the reserve"));
+        report.check(!paying || kept, || {
+            format!("I3 channel {id}: an HTLC used the channel reserve")
+        });
     }
     if let Some(proposal) = &channel.proposal {
         let conserves = proposal.state.conserves(capacity);
@@ -46,7 +48,7 @@ fn check_channel(id: ChannelId, channel: &Channel, report: &mut Report) {
     let keys: BTreeSet<_> = state.locks.iter().map(|lock| lock.key).collect();
     report.check(keys.len() == state.locks.len(), || format!("I4 channel {id} locks twice"));
     let again = state.locks.iter().any(|lock| channel.has_ended(lock.key));
-    report.check(!again, || format!("I5 channel {id}: a lock that ended is open"));
+    report.check(!again, || format!("I5 channel {id}: a resolved HTLC is still open"));
 }
 
 fn check_transfer(id: TransferId, transfer: &Transfer, report: &mut Report) {
@@ -55,7 +57,9 @@ fn check_transfer(id: TransferId, transfer: &Transfer, report: &mut Report) {
     let middle = transfer.incoming.is_some() && transfer.outgoing.is_some();
     if transfer.is_done() && middle {
         let lost = outgoing == Some(LegStatus::Settled) && incoming == Some(LegStatus::Released);
-        report.check(!lost, || format!("I7 transfer {}: paid and not paid", id.short()));
+        report.check(!lost, || {
+            format!("I7 transfer {}: its hops have conflicting outcomes", id.short())
+        });
         let same = incoming == outgoing || [incoming, outgoing].contains(&Some(LegStatus::Waiting));
         report.check(same, || format!("I6 transfer {}: half settled", id.short()));
     }
@@ -68,7 +72,9 @@ fn check_transfer(id: TransferId, transfer: &Transfer, report: &mut Report) {
         let both = incoming.deadline_ms > 0 && outgoing.deadline_ms > 0;
         if both && incoming.hop < outgoing.hop {
             let falls = incoming.deadline_ms > outgoing.deadline_ms;
-            report.check(falls, || format!("I10 transfer {}: ladder does not fall", id.short()));
+            report.check(falls, || {
+                format!("I10 transfer {}: expiries do not decrease along the route", id.short())
+            });
         }
         let loses = transfer.net_fee_msat();
         let payment_in_the_middle =
@@ -93,7 +99,10 @@ fn check_expiries(id: TransferId, transfer: &Transfer, durable: &Durable, report
         return;
     };
     report.check(first > then || incoming > outgoing, || {
-        format!("I10 transfer {}: paid until {outgoing}, to be paid until {incoming}", id.short())
+        format!(
+            "I10 transfer {}: outgoing expiry {outgoing}, incoming expiry {incoming}",
+            id.short()
+        )
     });
 }
 

@@ -100,7 +100,9 @@ impl Node {
         let digest = plan_digest(&plan)?;
         match self.plans.agreement.taken.get(&(epoch, round)) {
             Some(taken) if *taken == digest => return Err(Reject::Duplicate),
-            Some(_) => return Err(Reject::unfitting("plan", "a second plan of one certificate")),
+            Some(_) => {
+                return Err(Reject::unfitting("plan", "a second plan for the same certificate"));
+            }
             None => {}
         }
         if let Err(reject) = self.take_certificate(from, &plan.certificate, now) {
@@ -376,7 +378,7 @@ impl Node {
             self.verify_accept(accept)?;
         }
         let hash = go.accepts.first().and_then(|accept| accept.lock_hash);
-        let hash = hash.ok_or(Reject::malformed("go", "the opener gave no lock hash"))?;
+        let hash = hash.ok_or(Reject::malformed("go", "the opener sent no payment hash"))?;
         if self.hash_conflicts(hash) {
             self.record(Record::CycleLapsed { cycle: id, at_ms: now.wall_ms });
             self.rail.legs.forget(id);

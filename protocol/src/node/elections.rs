@@ -72,7 +72,7 @@ impl Node {
             return Ok(());
         }
         // Its tip has been asked for; until it is known, nobody is certified by this.
-        Err(Reject::unfitting("plan", "the tip of its certificate is not known here"))
+        Err(Reject::unfitting("plan", "its certificate refers to an unknown tip"))
     }
 
     /// We hold two statements of one member that cannot both be honest.

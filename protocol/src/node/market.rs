@@ -188,14 +188,14 @@ impl Node {
             return Err(Reject::malformed("quote", "channels must ascend"));
         }
         if !self.is_neighbour(&from) {
-            return Err(Reject::unfitting("quote", "no channel with its sender"));
+            return Err(Reject::unfitting("quote", "no channel with the sender"));
         }
         for end in &quote.ends {
             let Some(shared) = self.channel(end.channel).filter(|view| view.peer == from) else {
                 return Err(Reject::unfitting("quote", "a channel not shared with its sender"));
             };
             if end.send_msat.max(end.receive_msat) > shared.capacity_msat {
-                return Err(Reject::malformed("quote", "more than the channel holds"));
+                return Err(Reject::malformed("quote", "the amount exceeds the channel capacity"));
             }
         }
         if let Some(known) =

@@ -27,7 +27,10 @@ pub(super) fn check_form(proof: &PlanProof) -> Result<(), Reject> {
         return Err(Reject::malformed("plan", "the prices of its proof must ascend by node"));
     }
     if proof.bound < 0 || proof.value > proof.bound {
-        return Err(Reject::malformed("plan", "it claims more than its prices allow"));
+        return Err(Reject::malformed(
+            "plan",
+            "the claimed value exceeds the bound from its prices",
+        ));
     }
     Ok(())
 }

@@ -150,7 +150,7 @@ impl Node {
         }
         let shown = if offer.want == Want::Send { shown.send_msat } else { shown.receive_msat };
         if shown == Msat::ZERO && self.is_priced(entry.channel, now) {
-            let text = "at the prices of the last rounds no cycle moves this channel";
+            let text = "no cycle uses this channel at the latest prices";
             return ("priced_out", text.into());
         }
         if shown == Msat::ZERO {
@@ -163,7 +163,7 @@ impl Node {
         }
         match self.newest_leader() {
             Some((epoch, _)) if epoch.plus(2) > self.epoch(now) => {
-                ("none", "offered to the leader; it moves when a cycle through it exists".into())
+                ("none", "offered to the leader; waiting for a cycle through this channel".into())
             }
             _ => ("no_leader", "no leader was elected recently; see status".into()),
         }

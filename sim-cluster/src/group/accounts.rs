@@ -196,7 +196,8 @@ impl Accounts {
                 costs.chain(accounts.iter().map(|it| it.net_msat)).map(i128::from).sum();
             let disputed: u64 = accounts.iter().map(|it| it.disputed_msat).sum();
             let outflow = self.cycles_outflow_msat(member);
-            let text = format!("cycles took {outflow} msat from its node, its books say {booked}");
+            let text =
+                format!("cycles cost its node {outflow} msat, but its accounts show {booked}");
             check(outflow.abs_diff(booked) <= disputed.into(), text);
             let within = accounts.iter().all(|it| it.net_msat <= credit_member_msat.cast_signed());
             let text =

@@ -79,7 +79,7 @@ async fn open(
             };
             opened = answer.is_ok();
             last = answer.err().map_or_else(
-                || String::from("both ends signed, but they do not hold what was offered"),
+                || String::from("both ends signed, but the balances differ from the offer"),
                 |error| error.to_string(),
             );
         }

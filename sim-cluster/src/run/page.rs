@@ -167,7 +167,7 @@ struct Member {
 impl Source for Member {
     async fn ask(&self, ask: Ask) -> Answer {
         if ask.changes() {
-            return Err(Refusal::new("refused", "a run can only be watched"));
+            return Err(Refusal::new("refused", "the dashboard of a run is read-only"));
         }
         let away = || Refusal::new("no_agent", "it is being started");
         let agents = self.page.state().agents.clone();

@@ -74,7 +74,7 @@ pub(crate) fn audit(
             audit.open_locks += u64::from(row.outcome.is_none());
             audit.invariants_checked += 1;
             if done(row) != other.is_some_and(done) {
-                audit.violations.push(format!("swap {} is done at one end only", row.hash));
+                audit.violations.push(format!("swap {} completed at one end only", row.hash));
             }
             let moved_sat = if done(row) { row.amount_sat } else { 0 };
             should = should.saturating_sub_unsigned(row.fee_sat);
@@ -91,7 +91,9 @@ pub(crate) fn audit(
         figures.drawn_sat += gained.min(&0).unsigned_abs();
         audit.invariants_checked += 1;
         if *gained != should {
-            let text = format!("node {node}'s wallet gained {gained} sat, by its swaps {should}");
+            let text = format!(
+                "node {node}'s wallet gained {gained} sat, but its swaps add up to {should}"
+            );
             audit.violations.push(text);
         }
     }

@@ -161,7 +161,7 @@ impl Election {
             return Err(Reject::Epoch { found: change.from().0, now: now.0 });
         }
         self.check_admissible(context, change)
-            .map_err(|_| Reject::unfitting("roster_change", "the roster does not admit it"))?;
+            .map_err(|_| Reject::unfitting("roster_change", "invalid roster change"))?;
         change.verify(context.suite, &self.durable.head.network)?;
         Ok(())
     }

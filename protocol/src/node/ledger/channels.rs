@@ -168,7 +168,7 @@ impl Node {
     ) -> Result<(), Reject> {
         let entry = self.channel_with(from, channel, "request")?;
         if entry.side != Side::Low {
-            return Err(Reject::malformed("request", "the low end proposes, it is not asked"));
+            return Err(Reject::malformed("request", "only the high end may send a request"));
         }
         for change in &changes {
             let Some(entry) = self.durable.channels.get(&channel) else { break };
@@ -244,7 +244,7 @@ impl Node {
         let key = change.key();
         let wanted = self.rail.ledger.links.get(&channel).and_then(|link| link.wanted.get(&key));
         if entry.has_ended(key) {
-            return Consent::Never("a resolved lock is added again");
+            return Consent::Never("a resolved HTLC was added again");
         }
         match change {
             Change::Add { lock, .. } if lock.payer == Side::High => match wanted {
@@ -274,7 +274,7 @@ impl Node {
             // Driving the transfer asks again, with the same lock; the proposal is repeated.
             Consent::NotYet
         } else {
-            Consent::Never("an outgoing lock that we did not request")
+            Consent::Never("an outgoing HTLC that we did not request")
         }
     }
 
@@ -366,8 +366,11 @@ impl Node {
         if theirs == ours {
             // Both ends signed two states of one number: one of them is a copy or was restored
             // (C7).
-            self.freeze(channel, "two complete states of one sequence number");
-            return Err(Reject::malformed("sync", "two complete states of one sequence number"));
+            self.freeze(channel, "two signed states have the same sequence number");
+            return Err(Reject::malformed(
+                "sync",
+                "two signed states have the same sequence number",
+            ));
         }
         let entry = self.channel_with(from, channel, "sync")?;
         let ours_proposed = entry.proposal.as_ref().is_some_and(|p| p.state == newest.state);
@@ -389,7 +392,7 @@ impl Node {
         let entry = self.durable.channels.get(&channel).ok_or(malformed("unknown channel"))?;
         let terms = entry.terms.digest().map_err(|_| malformed("terms"))?;
         if signed.state.terms != terms || !signed.state.conserves(entry.terms.capacity_msat) {
-            return Err(malformed("the state is not of this channel"));
+            return Err(malformed("the state belongs to another channel"));
         }
         let bytes = signed.state.signed_bytes().map_err(|_| malformed("state"))?;
         self.suite.verify(&entry.terms.low, Domain::ChannelState, &bytes, &signed.low)?;
@@ -427,7 +430,7 @@ enum Consent {
 fn consent(entry: &Channel, change: &Change, now: Now) -> Consent {
     match change {
         Change::Add { lock, .. } if lock.payer == Side::High => Consent::Yes,
-        Change::Add { .. } => Consent::Never("only the payer adds a lock"),
+        Change::Add { .. } => Consent::Never("only the payer may add an HTLC"),
         _ => unasked_end(entry, change, now),
     }
 }
@@ -440,14 +443,14 @@ fn unasked_end(entry: &Channel, change: &Change, now: Now) -> Consent {
     };
     let we_pay = lock.payer == entry.side;
     match change {
-        Change::Settle { .. } if we_pay => Consent::Never("only the payer settles a lock"),
+        Change::Settle { .. } if we_pay => Consent::Never("only the payer may settle an HTLC"),
         Change::Release { .. } | Change::Refuse { .. } if !we_pay => {
             let last = lock.key.hop.checked_add(1) == Some(lock.hops);
             match (last, now.wall_ms >= lock.deadline_ms) {
                 (true, true) => Consent::Yes,
                 (true, false) => Consent::NotYet,
                 (false, true) if active(Mutant::ReleaseInTheMiddle) => Consent::Yes,
-                (false, _) => Consent::Never("only the payee releases a lock in the middle"),
+                (false, _) => Consent::Never("only the payee may fail an intermediate HTLC"),
             }
         }
         _ => Consent::Yes,

@@ -93,7 +93,10 @@ impl Node {
             return Ok(());
         };
         if !lock.hash.opens_with(secret) {
-            return Err(Reject::malformed("claim_hop", "the secret does not open the lock"));
+            return Err(Reject::malformed(
+                "claim_hop",
+                "the preimage does not match the payment hash",
+            ));
         }
         let id = key.transfer;
         let Some(transfer) = self.durable.transfers.get(&id) else {

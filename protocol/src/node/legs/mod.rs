@@ -268,7 +268,7 @@ impl Node {
         let transfer = self.durable.transfers.get(&key.transfer);
         let transfer = transfer.ok_or(unfitting("unknown cycle"))?;
         let leg = transfer.outgoing.filter(|leg| leg.hop == key.hop);
-        let leg = leg.ok_or(unfitting("a leg we do not pay"))?;
+        let leg = leg.ok_or(unfitting("this node does not pay that leg"))?;
         let payee = transfer.hops.get(usize::from(leg.hop)).map(|hop| hop.payee);
         if payee != Some(from) {
             return Err(Reject::malformed("hold_ready", "not from the leg's payee"));

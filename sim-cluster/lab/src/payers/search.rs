@@ -79,7 +79,7 @@ fn number(id: u64) -> usize {
 impl Gossip {
     /// Announces the channels of `graph` with their policies.
     pub(super) fn of(graph: &Graph) -> Result<Self, BenchError> {
-        let odd = |what: String| BenchError::Usage(format!("LDK does not take the graph: {what}"));
+        let odd = |what: String| BenchError::Usage(format!("LDK rejected the graph: {what}"));
         let curve = Secp256k1::new();
         let key = |node: usize| {
             let mut secret = [1u8; 32];

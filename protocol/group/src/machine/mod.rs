@@ -183,7 +183,10 @@ impl Group {
     }
 
     fn correct_clock(&mut self, now: Now) {
-        let voters = || self.roster.members().iter().filter(|it| it.voter).map(Member::identity);
+        let members = || self.roster.members().iter();
+        // As in elections, guests stand in when no voter is present.
+        let has_voters = members().any(|it| it.voter && !self.election.has_lapsed(&it.identity()));
+        let voters = || members().filter(|it| it.voter || !has_voters).map(Member::identity);
         let present = voters().filter(|voter| !self.election.has_lapsed(voter)).count();
         let max_age_ms = self.charter().epoch_ms.saturating_mul(LAPSE_EPOCHS.into());
         self.clock.update(self.profile.identity, (voters(), present), max_age_ms, now);

@@ -259,13 +259,16 @@ impl World {
         let it = &self.hosts[host];
         let linked: BTreeSet<_> = it.links.iter().map(|link| self.hosts[*link].identity).collect();
         let mut members = it.group.members();
+        // As in the agent, a link to a node that is not on our roster does not count.
+        let is_member = |peer: &&NodeId| members.iter().any(|member| member.identity == **peer);
+        let wanted = LINKS + linked.len() - linked.iter().filter(is_member).count();
         members
             .retain(|member| member.identity != it.identity && !linked.contains(&member.identity));
         let offline: Vec<_> =
             members.iter().filter(|it| !it.online).map(|it| it.identity).collect();
         let probe = offline.choose(&mut self.rng).copied();
         let mut others: Vec<_> = members.iter().map(|member| member.identity).collect();
-        while self.hosts[host].links.len() < LINKS && !others.is_empty() {
+        while self.hosts[host].links.len() < wanted && !others.is_empty() {
             let other = others.swap_remove(self.rng.random_range(0..others.len()));
             self.link_identity(host, other);
         }

@@ -212,9 +212,9 @@ fn tilt_until_planned(lab: &lab::Lab, agents: &Agents) {
     let next = listed["channels"].as_array().unwrap().iter().find(|it| it["initiator"] == true);
     let sat: u64 = next.unwrap()["local_balance"].as_str().unwrap().parse().unwrap();
     (0..NODES).for_each(|node| lab.pay_next(node, sat - 100_000));
-    let planned = agents.said(" planned ");
+    let planned = agents.said("plan published");
     agents.drain(false);
-    agents.wait_for(" planned ", planned + 1);
+    agents.wait_for("plan published", planned + 1);
 }
 
 #[test]

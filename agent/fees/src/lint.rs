@@ -59,7 +59,7 @@ impl std::fmt::Display for Finding {
 /// let mut no_files = |name: &str| Err(format!("no file {name}"));
 /// let found = lint(text, "rules", &mut no_files, Options::default(), None);
 /// assert_eq!(found[0].to_string(),
-///     "rules:2:12: error: there is no strategy 'statik'; did you mean static?");
+///     "rules:2:12: error: unknown strategy 'statik'; did you mean static?");
 /// ```
 pub fn lint(
     text: &str,

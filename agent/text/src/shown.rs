@@ -57,7 +57,7 @@ fn is_unseen(character: char) -> bool {
 ///
 /// ```
 /// let odd = debal_text::odd_letter("log = \u{201c}info\u{201d}").unwrap();
-/// assert_eq!(odd, "\u{201c} (U+201C) is no plain quote; write \"");
+/// assert_eq!(odd, "\u{201c} (U+201C) is not a plain quote; write \"");
 /// assert_eq!(debal_text::odd_letter("log = \"info\" # \u{201c}"), None);
 /// ```
 #[must_use]

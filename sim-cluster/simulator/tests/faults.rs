@@ -51,7 +51,7 @@ fn a_second_claim_is_evidence_and_a_forged_lock_or_an_early_secret_moves_nothing
         (Script::EarlyReveal, ["lie.early_reveal", "cycle.Committed"]),
         (
             Script::ForgeLockProof,
-            ["lie.forged_lock", "frozen.an outgoing lock that we did not request"],
+            ["lie.forged_lock", "frozen.an outgoing HTLC that we did not request"],
         ),
     ] {
         let reached = worlds_with(&FaultKind::Byzantine { node: LIAR, script }, 6);

@@ -209,7 +209,7 @@ async fn the_circuit_breaker_is_set_shown_recorded_and_must_guard_this_node() {
     let there = other.address();
     let line = ["charge-lnd", "-c", "rules.conf", "--circuitbreaker", &there];
     let (code, _, why) = operator.run(&line).await;
-    assert!(code == 1 && why.contains("guards 02ff"), "{why}");
+    assert!(code == 1 && why.contains("attached to 02ff"), "{why}");
     drop(other);
     let (code, _, why) = operator.run(&line).await;
     assert!(code == 1 && why.contains("the circuit breaker at"), "{why}");

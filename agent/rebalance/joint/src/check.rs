@@ -24,7 +24,7 @@ pub enum RouteError {
     #[error("the route is not a simple cycle")]
     NotACycle,
     /// Another node sends the hop of this party.
-    #[error("member {0:?} is not where the plan says")]
+    #[error("member {0:?} does not send the hop that the plan assigns to it")]
     Misplaced(NodeKey),
     /// The channel is disabled, or the amount is outside its HTLC limits.
     #[error("channel {0} does not accept the amount")]

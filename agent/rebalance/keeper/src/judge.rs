@@ -88,7 +88,11 @@ impl Verdict {
         match mode {
             Mode::Observe if policy.group_mode == Mode::Act => {
                 let text = format!("the group's cycles keep bidding for it; alone, {text}");
-                self.set("members", text, Some("rebalancing.mode = \"act\" also pays alone"));
+                self.set(
+                    "members",
+                    text,
+                    Some("set rebalancing.mode = \"act\" to allow circular payments too"),
+                );
             }
             Mode::Observe => {
                 let next = "rebalancing.mode = \"suggest\" asks for approval, \"act\" pays";

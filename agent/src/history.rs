@@ -130,7 +130,14 @@ async fn follow(mut history: History, feed: Feed, core: Option<(NodeId, DriverHa
         }
         let Some((_, driver)) = &core else { continue };
         let now_ms = clock::unix_ms();
-        if now_ms.saturating_sub(passed_ms) >= FORWARDS_EVERY_MS {
+        // A cycle is written at once: an agent that now leaves its network would never write it.
+        let cycle_ended = page.entries.iter().any(|(_, entry)| {
+            matches!(
+                entry.what,
+                Happening::Core(Event::CycleEnded { .. } | Event::CyclePassed { .. })
+            )
+        });
+        if cycle_ended || now_ms.saturating_sub(passed_ms) >= FORWARDS_EVERY_MS {
             passed(&mut history, driver, passed_ms).await;
             passed_ms = now_ms;
         }

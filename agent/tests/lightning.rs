@@ -287,8 +287,13 @@ fn a_member_moves_to_a_group_with_its_books(agents: &Agents) {
     let place = agents.place(0);
     let ask = |words: &[&str]| debal(&[words, &["--data-dir", place.to_str().unwrap()]].concat());
     ask(&["drain"]);
-    let cycles = ask(&["cycles", "--csv"]);
-    assert!(cycles.contains(",cycle,"), "{cycles}");
+    // Another thread writes the history.
+    let (started, mut cycles) = (Instant::now(), String::new());
+    while !cycles.contains(",cycle,") {
+        assert!(started.elapsed() < LIMIT, "no cycle in the history: {cycles}");
+        std::thread::sleep(Duration::from_millis(50));
+        cycles = ask(&["cycles", "--csv"]);
+    }
     ask(&["group", "create", "next", "--leave-network"]);
     assert!(ask(&["group", "status"]).contains("this node"));
     assert!(ask(&["cycles", "--csv"]).contains(cycles.lines().nth(1).unwrap()));

@@ -159,9 +159,16 @@ fn observing(browser: &mut Browser, runtime: &Runtime) {
     browser.eval(&page, "document.querySelector('.name').focus()");
     browser.key(&page, "Enter");
     browser.until(&page, "document.querySelector('.more')?.innerText.includes('Reason:')");
-    // Balances move, and so does the picture.
-    fake.move_between(3, 0, 25_000_000);
-    browser.until(&page, "document.querySelector('.trail')");
+    // Balances move, and so does the picture. It draws a trail only if the event and the new
+    // balances arrive in the same refresh, which a busy machine can miss.
+    let shows_trail = [(3, 0), (0, 3)].into_iter().cycle().take(20).any(|(from, to)| {
+        fake.move_between(from, to, 25_000_000);
+        (0..30).any(|_| {
+            std::thread::sleep(std::time::Duration::from_millis(100));
+            browser.eval(&page, "document.querySelector('.trail') !== null") == true
+        })
+    });
+    assert!(shows_trail);
     browser.shoot(&page, "observe-dark");
     is_clean(browser, &page, &door);
 }

@@ -118,7 +118,7 @@ fn two_members_rebalance_through_non_members_whichever_agent_is_killed() {
     let first = |outcome: &str| all.iter().position(|it| it["outcome"] == outcome).expect(outcome);
     let (failed, done) = (&all[first("rolled_back")], &all[first("committed")]);
     assert!(failed["reason"].as_str().unwrap().starts_with("insufficient liquidity"));
-    // On a busy machine the epoch can end between the two, so only their order is certain.
+    assert_eq!(failed["epoch"], done["epoch"]);
     assert!(first("rolled_back") < first("committed"), "{all:#?}");
     let facts = ["members", "hops", "through_non_members", "scorer"].map(|field| &done[field]);
     assert_eq!(facts, [&json!(2), &json!(5), &json!(true), &json!("model")]);

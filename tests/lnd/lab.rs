@@ -203,7 +203,7 @@ impl Lab {
         (self.ground.node_directory(node), self.node_ports(node)[0])
     }
 
-    /// Where a node listens for peers.
+    /// A node's listening address for peers.
     pub fn peer_address(&self, node: usize) -> String {
         format!("127.0.0.1:{}", self.node_ports(node)[2])
     }

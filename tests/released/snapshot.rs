@@ -1,7 +1,7 @@
 //! Snapshots of released behaviour, checked as subsets: additions pass, removals and changes fail.
 //!
-//! A snapshot file has lines of `subject | fact fact ...`. With `DEBAL_RECORD=1` the tests add what
-//! they observe to it. That is done when a release is made, never to make a test pass.
+//! A snapshot file has lines of `subject | fact fact ...`. With `DEBAL_RECORD=1` the tests add
+//! their observations to it. That is done when a release is made, never to make a test pass.
 
 // Each crate that includes this module uses a part of it.
 #![allow(dead_code)]

@@ -53,7 +53,7 @@ pub(crate) fn node(place: &Place) -> Vec<(&'static str, String)> {
     if let Some(socket) = path(cln_rpc) {
         return vec![("cln_rpc", socket)];
     }
-    // Where all these tools connect unless they are told.
+    // The default connection of all these tools.
     let local = place.is_named() && lnddir.is_none();
     let lnd = [
         ("grpc", grpc.clone().or_else(|| local.then(|| "127.0.0.1:10009".to_owned()))),
@@ -75,7 +75,7 @@ impl Command {
             format!("--{} {}", name.replace('_', "-"), shell_word(&debal_text::visible(value)))
         };
         words.extend(named.iter().map(option));
-        // Without a connection option, the command would ask an agent.
+        // Without a connection option, the command would use a running agent.
         words.extend(named.is_empty().then(|| match self.tool {
             sling::NAME => "--cln-rpc ~/.lightning/bitcoin/lightning-rpc".to_owned(),
             _ => "--lnddir ~/.lnd".to_owned(),

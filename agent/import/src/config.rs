@@ -68,7 +68,7 @@ fn tables(files: &[File], commands: &[Command]) -> Tables {
     tables
 }
 
-/// What the commands keep to and the agent has no setting for.
+/// Limits of the commands for which the agent has no setting.
 fn gaps(commands: &[Command], has_tables: bool) -> BTreeSet<&'static str> {
     let of = |Command { tool, order }: &Command| {
         let names = !order.from.is_empty() || !order.to.is_empty();
@@ -91,7 +91,7 @@ fn gaps(commands: &[Command], has_tables: bool) -> BTreeSet<&'static str> {
     commands.iter().flat_map(of).collect()
 }
 
-/// Why the agent stays in `observe` mode although the tool ran unattended.
+/// The reason that the agent stays in `observe` mode although the tool ran unattended.
 pub(crate) fn held(commands: &[Command], known: &dyn Fn(&str) -> bool) -> Option<String> {
     let gaps: Vec<&str> = gaps(commands, known(CHANNEL_TABLES)).into_iter().collect();
     (!gaps.is_empty()).then(|| {

@@ -73,7 +73,7 @@ pub(crate) struct Found {
     pub(crate) settings: Vec<Setting>,
     /// What it did, as ours.
     pub(crate) orders: Vec<Order>,
-    /// What applies to all commands of this tool, from whichever file.
+    /// The settings that apply to all commands of this tool, from whichever file.
     pub(crate) shared: Shared,
     /// LNDg's records, which become commands once all files are read.
     pub(crate) export: Export,

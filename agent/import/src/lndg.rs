@@ -14,7 +14,7 @@ pub(crate) const NAME: &str = "LNDg";
 /// What LNDg does without being told, ppm.
 const USUAL_PPM: u64 = 500;
 
-/// What LNDg's exports hold.
+/// The content of LNDg's exports.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Export {
     settings: Vec<Raw>,

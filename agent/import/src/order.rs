@@ -3,12 +3,12 @@
 use crate::found::Place;
 use debal_text::shell_word;
 
-/// Stands in a command that lacks a limit of its source. `debal rebalance` refuses the word.
+/// Marks a command that lacks a limit of its source. `debal rebalance` rejects this argument.
 pub(crate) const HOLD: &str = "REVIEW_FIRST";
 /// Stands for a channel that is not known.
 pub(crate) const CHANNEL: &str = "CHANNEL";
 
-/// How far a rebalancing goes.
+/// The goal at which a rebalance stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Aim {
     /// So much, sat.
@@ -45,17 +45,17 @@ pub(crate) struct Order {
     pub(crate) min_target_rate: Option<u64>,
     /// Settings of the source that could not be carried over. With any, the command does not run.
     pub(crate) lacks: Vec<String>,
-    /// When cron starts it.
+    /// Its cron schedule.
     pub(crate) when: Option<String>,
     /// The node that the call itself named.
     pub(crate) place: Place,
-    /// What a sling job takes from the plugin's options.
-    pub(crate) inherits: Inherits,
+    /// The values that a sling job inherits from the plugin's options.
+    pub(crate) inherits: InheritedOptions,
 }
 
-/// Which of sling's global options apply to a job.
+/// The global sling options that apply to a job.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Inherits {
+pub(crate) struct InheritedOptions {
     /// `depleteuptopercent`, if the job has none: whether it pulls.
     pub(crate) deplete: Option<bool>,
     /// `maxhops`.

@@ -190,7 +190,7 @@ fn number(found: &mut Found, (order, given): (&mut Order, &mut Given), raw: &Raw
     found.kept(raw, format!("{flag} {value}"));
 }
 
-/// How much moves, and the balances that the channels keep.
+/// The amount to move, and the balances that the channels keep.
 fn amount(found: &mut Found, order: &mut Order, given: &Given, line: usize) {
     let local = given.min_local_sat.unwrap_or(KEEPS_SAT);
     let remote = given.min_remote_sat.unwrap_or(KEEPS_SAT);

@@ -138,7 +138,7 @@ pub(crate) fn called(call: &Call, base: &Base) -> Option<Found> {
     Some(translate(found, order, &settings, base))
 }
 
-/// What the settings of a file do.
+/// The effect of a file's settings.
 pub(crate) fn found(settings: &[Raw], base: &Base) -> Found {
     translate(Found::of(NAME), Order::default(), settings, base)
 }

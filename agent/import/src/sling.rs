@@ -3,7 +3,7 @@
 //! Its jobs never end. Here each is a command that ends at the same share, by hand or from cron.
 
 use crate::found::{Base, Found, Raw, Shared, end, percent};
-use crate::order::{Aim, CHANNEL, Inherits, Order, lower, share};
+use crate::order::{Aim, CHANNEL, InheritedOptions, Order, lower, share};
 use crate::shell::Call;
 use serde_json::{Map, Value};
 
@@ -155,7 +155,7 @@ fn job_of(found: &mut Found, settings: &[Raw], mut order: Order) {
         }
     };
     let first = found.settings.len();
-    order.inherits = Inherits { deplete: Some(pulls), hops: true };
+    order.inherits = InheritedOptions { deplete: Some(pulls), hops: true };
     for raw in settings {
         match raw.name.as_str() {
             "scid" | "candidates" | "candidatelist" => channels(found, &mut order, raw, pulls),

@@ -1,8 +1,8 @@
-//! The learned policy of the liquidity manager: when a channel asks for liquidity, how much, and
-//! what that is worth.
+//! The learned policy of the liquidity manager: the timing, size and value of a channel's liquidity
+//! requests.
 //!
 //! Every input is read from the node's channels and forwards. The inputs are ratios, so that one
-//! model serves nodes of any size. Whatever its weights, a model cannot ask for more than the
+//! model serves nodes of any size. Whatever its weights, a model cannot request more than the
 //! deficit, or value liquidity above the channel's own fee rate.
 
 use crate::model::{Kind, ModelFile, Refused};
@@ -52,7 +52,7 @@ impl Flow {
         self.in_squares += sat * sat;
     }
 
-    /// What was added since `earlier`.
+    /// The increase since `earlier`.
     #[must_use]
     pub fn since(&self, earlier: &Self) -> Self {
         Self {
@@ -78,7 +78,7 @@ pub struct Observation {
     pub capacity_sat: u64,
     /// Local balance.
     pub local_sat: u64,
-    /// The most that it may ask for.
+    /// The largest amount that it may request.
     pub deficit_sat: u64,
     /// The smallest payment.
     pub min_payment_sat: u64,
@@ -127,7 +127,7 @@ impl Observation {
     }
 }
 
-/// What a channel asks for.
+/// A channel's request for liquidity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Request {
@@ -161,7 +161,7 @@ impl NeedModel {
         &self.name
     }
 
-    /// What the channel asks for now, if anything.
+    /// The channel's current request, if any.
     pub fn decide(&self, channel: &Observation) -> Option<Request> {
         // One payment is no demand, and one that fails costs its sender nothing.
         if channel.flow.effective_count() < 2.0 {

@@ -20,7 +20,7 @@ pub enum Error {
     #[error("channel {0} cannot be used now: its peer is offline or it is frozen")]
     ChannelUnusable(ChannelId),
     /// There is no such channel.
-    #[error("there is no channel {0} here")]
+    #[error("unknown channel {0}")]
     UnknownChannel(ChannelId),
     /// The free balance is too small.
     #[error("insufficient balance: only {available_msat} can be sent")]

@@ -106,7 +106,7 @@ pub enum PublishFailure {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum SendRefused {
     /// The message exceeds the cap.
-    #[error("message of {bytes} bytes exceeds the cap of {cap}")]
+    #[error("message of {bytes} bytes exceeds the limit of {cap}")]
     TooLarge {
         /// The message's length.
         bytes: usize,
@@ -117,7 +117,7 @@ pub enum SendRefused {
     #[error("outgoing queue full")]
     QueueFull,
     /// This node's own rate cap on the topic is used up; peers would ignore more.
-    #[error("own rate cap on {0} reached")]
+    #[error("local rate limit for {0} reached")]
     OverRate(Topic),
     /// A node does not send to itself.
     #[error("message to self")]
@@ -140,28 +140,28 @@ pub enum SendFailure {
     #[error("could not connect")]
     Unreachable,
     /// No acknowledgement in time; the message may have arrived.
-    #[error("no acknowledgement in time")]
+    #[error("acknowledgement timed out")]
     Timeout,
     /// The connection closed first; the message may have arrived.
     #[error("connection closed")]
     ConnectionClosed,
     /// The peer does not speak this network's protocol.
-    #[error("peer does not speak this network's protocol")]
+    #[error("peer does not support this network's protocol")]
     Unsupported,
     /// The peer's consumer is not keeping up; it did not take the message.
     #[error("peer busy")]
     PeerBusy,
     /// The peer says we send too fast; it did not take the message.
-    #[error("over the peer's rate cap")]
+    #[error("the peer's rate limit was exceeded")]
     OverRate,
     /// The peer's size cap is lower than ours; it did not take the message.
-    #[error("over the peer's size cap")]
+    #[error("the peer's size limit was exceeded")]
     TooLarge,
     /// The message reached the peer too slowly; it did not take it.
     #[error("message arrived too slowly")]
     TooSlow,
     /// The stream broke; the message may have arrived.
-    #[error("stream broke")]
+    #[error("stream interrupted")]
     Broken,
 }
 

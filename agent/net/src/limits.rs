@@ -80,7 +80,7 @@ pub(crate) const IDENTIFY_INTERVAL: Duration = Duration::from_secs(6 * 3_600);
 pub(crate) const LIGHTNING_FRAME_BYTES: usize = 16 << 10;
 /// Unacknowledged bytes of one stream. Payments share the connection, and queue behind these.
 pub(crate) const LIGHTNING_WINDOW_BYTES: usize = 32 << 10;
-/// How long an acknowledgement waits for data that it can travel with.
+/// The time that an acknowledgement waits for data to piggyback on.
 pub(crate) const LIGHTNING_ACK_DELAY: Duration = Duration::from_secs(10);
 /// Without an acknowledgement for this long, a frame counts as lost.
 pub(crate) const LIGHTNING_LOSS_DEADLINE: Duration = Duration::from_secs(45);

@@ -79,7 +79,7 @@ pub(crate) struct Shell {
     pub(crate) peers: Peers,
     /// Where others reach us, as the operating system tells it.
     pub(crate) listening: watch::Sender<Vec<Multiaddr>>,
-    /// Where peers that proved the network id can be dialled over IP.
+    /// The IP addresses of peers that proved the network id.
     pub(crate) reachable: watch::Sender<BTreeMap<PeerKey, Vec<Multiaddr>>>,
     pub(crate) ticks: u64,
 }

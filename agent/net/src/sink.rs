@@ -40,7 +40,7 @@ impl EventSink {
     pub(crate) fn control(&mut self, event: NetEvent) {
         if self.backlog.len() >= EVENT_BACKLOG {
             counters::one(&self.counters.events_lost);
-            tracing::error!("control event lost: the consumer has stopped reading");
+            tracing::error!("control event lost: the agent has stopped reading");
             return;
         }
         self.backlog.push_back(event);

@@ -13,7 +13,7 @@ use clap::{Args, Parser, Subcommand};
     after_help = "Exit codes: 0 done, 1 failed, 2 wrong usage, 3 invalid or infeasible input."
 )]
 pub struct Line {
-    /// What to do.
+    /// The subcommand.
     #[command(subcommand)]
     pub command: Command,
     /// Print JSON instead of text.
@@ -111,7 +111,7 @@ pub struct Paths {
     /// Sender: a node's number, its alias, or the start of its public key.
     #[arg(long, value_name = "NODE")]
     pub from: String,
-    /// Recipient. Give the sender for a circular payment, with --first, --last or both.
+    /// Recipient. Use the sender for a circular payment, with --first, --last or both.
     #[arg(long, value_name = "NODE")]
     pub to: String,
     /// Amount that the recipient receives.
@@ -124,14 +124,14 @@ pub struct Paths {
     #[arg(long, value_name = "H", default_value_t = 20)]
     pub max_hops: u32,
     /// Fee limit of a path. Default: none, or with --front the largest of 5 % of the amount, 10,000
-    /// msat and twice what the cheapest path costs.
+    /// msat and twice the fee of the cheapest path.
     #[arg(long, value_name = "MSAT", value_parser = debal_text::amount::msat)]
     pub max_fee_msat: Option<u64>,
     /// Show the Pareto front of fee, timelock and success probability, instead of the cheapest
     /// paths.
     #[arg(long)]
     pub front: bool,
-    /// Which balances are known: uniform, bimodal, half, one-sided (random for every channel), or a
+    /// Known balances: uniform, bimodal, half, one-sided (random for every channel), or a
     /// file as for `circulate`. Channels without a known balance are assumed to be uniformly
     /// distributed.
     #[arg(long, value_name = "NAME|FILE")]
@@ -172,7 +172,7 @@ pub enum Weigh {
 pub enum Command {
     /// Find the best plan for a problem.
     Solve(Solve),
-    /// Order given moves so that each is funded when it starts.
+    /// Order a list of moves so that each is funded when it starts.
     Schedule {
         /// The moves: nodes, supply and moves, as in the `order` test vectors.
         file: PathBuf,

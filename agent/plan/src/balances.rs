@@ -84,7 +84,7 @@ fn read(path: &Path, graph: &Graph, err: &mut dyn Write) -> Result<Vec<Option<u6
     let refused = |error: TextError| Failure::from(InputError::of_text(&name, error));
     let text = debal_text::read(path, BALANCES_MAX_BYTES).map_err(refused)?;
     if text.trim_start().starts_with('{') {
-        let fix = "write a table with the columns channel and local_balance_sat";
+        let fix = "use a table with the columns channel and local_balance_sat";
         return Err(refused(TextError::whole("expected a table of balances, found JSON", fix)));
     }
     let rows = debal_text::rows(&text).map_err(refused)?;
@@ -92,13 +92,13 @@ fn read(path: &Path, graph: &Graph, err: &mut dyn Write) -> Result<Vec<Option<u6
     let place: BTreeMap<_, _> =
         (0usize..).zip(&graph.channels).map(|(index, channel)| (channel.id, index)).collect();
     if layout.rows.is_empty() {
-        let fix = "write a channel id and its first node's balance in msat on each line";
+        let fix = "each line needs a channel id and its first node's balance in msat";
         return Err(refused(TextError::whole("the file lists no channels", fix)));
     }
     let mut held = vec![None; graph.channels.len()];
     for row in layout.rows {
         let wrong = |problem: String| {
-            let fix = "write a channel id from the graph and its first node's balance in msat";
+            let fix = "expected a channel id from the graph and its first node's balance in msat";
             refused(TextError::at(row.line, problem, fix))
         };
         layout.columns.check(row).map_err(refused)?;

@@ -109,9 +109,9 @@ fn told(progress: &Progress) -> String {
     let best = match (progress.objective, progress.gap_ppm()) {
         (Some(best), Some(gap)) => {
             let percent = format!("{}.{:04}", gap / 10_000, gap % 10_000);
-            format!("{best} {figure} so far, none below {bound} (gap {percent} %)")
+            format!("{best} {figure} so far, lower bound {bound} (gap {percent} %)")
         }
-        _ => format!("no plan yet, none below {bound} {figure}"),
+        _ => format!("no plan yet, lower bound {bound} {figure}"),
     };
     format!("{best}, {nodes} branches")
 }

@@ -220,7 +220,7 @@ impl Read {
         own
     }
 
-    /// Why the settings or options rule a channel out of a role.
+    /// The reason that the settings or options rule a channel out of a role.
     fn exclusion(&self, channel: &Channel, role: Role, options: &Options) -> Option<String> {
         let (own, height) = (self.settings(channel, options), self.info.height);
         let (allowed, limit) = match role {

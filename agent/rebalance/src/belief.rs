@@ -119,7 +119,7 @@ impl Bound {
     }
 }
 
-/// What is left of a direction's bounds.
+/// A direction's bounds after decay.
 ///
 /// A depleted channel mostly stays so, and is otherwise refilled by a large amount. An upper bound
 /// therefore either still holds or has widened, and the second grows more likely as it fades.
@@ -156,7 +156,7 @@ struct Entry {
     /// When one of our own HTLCs last showed something.
     #[serde(default)]
     own_at_s: u64,
-    /// What our own payments have moved. Unlike [`Bound::moved_sat`] it does not fade.
+    /// The amount that our own payments have moved. Unlike [`Bound::moved_sat`] it does not fade.
     #[serde(default)]
     own_moved_sat: i64,
     /// When one of the channel's ends last published its balance.
@@ -208,7 +208,8 @@ impl Entry {
         let (bound, [_, high_by]) = (&mut self.bound, &mut self.by);
         bound.low_sat = bound.low_sat.saturating_sub(sat);
         if surely {
-            // What came to the other end is there: as good as an upper bound that was found.
+            // An amount that reached the other end is still there, so it acts as a measured upper
+            // bound.
             if bound.high_at_s == 0 {
                 (bound.high_at_s, *high_by) = (at_s, by);
             }
@@ -234,7 +235,7 @@ pub struct Way {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Beliefs {
     entries: BTreeMap<u64, Entry>,
-    /// How members' reports have fared against our own attempts.
+    /// The accuracy of members' reports, measured against our own attempts.
     records: BTreeMap<Witness, Record>,
     losses: Losses,
     estimates: Option<Arc<Estimates>>,
@@ -295,7 +296,7 @@ impl Beliefs {
         entry.unwrap_or_else(|| Entry::new(Bound::nothing(way.capacity_sat))).along(way)
     }
 
-    /// What is left of an entry now. The less credible a member, the older its reports count.
+    /// An entry after decay. The less credible a member, the older its reports count.
     fn believed(&self, entry: &Entry, now_s: u64) -> Bound {
         let mut bound = entry.bound;
         let doubt_s = |by| ((1.0 - self.trust(by, now_s)) * FADE_S as f64) as u64;

@@ -21,7 +21,7 @@ use std::cell::RefCell;
 use std::io::Write;
 use std::path::PathBuf;
 
-/// What to move, and on which node.
+/// The amount and channels to rebalance, and the node.
 #[derive(Debug, Parser)]
 #[command(name = "debal rebalance", max_term_width = 80)]
 pub struct Args {
@@ -93,10 +93,10 @@ struct CommandLine {
     /// Minimum remote balance of a target.
     #[arg(long, value_name = "SAT", value_parser = amount::sat, help_heading = "Further limits")]
     min_inbound: Option<u64>,
-    /// Use only sources on which your fee rate is at most this.
+    /// Use only source channels whose own fee rate is at most this.
     #[arg(long, value_name = "PPM", value_parser = amount::ppm, help_heading = "Further limits")]
     max_source_rate: Option<u64>,
-    /// Use only targets on which your fee rate is at least this.
+    /// Use only target channels whose own fee rate is at least this.
     #[arg(long, value_name = "PPM", value_parser = amount::ppm, help_heading = "Further limits")]
     min_target_rate: Option<u64>,
     /// Maximum hops of a route, including your own two channels (default: 8).

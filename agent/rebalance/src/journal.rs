@@ -70,7 +70,8 @@ pub struct Entry {
 struct Line {
     #[serde(flatten)]
     entry: Entry,
-    /// What an open payment moves, for the books if it turns out to be paid after a crash.
+    /// The amount that a pending payment moves, for the books if it turns out to be paid after a
+    /// crash.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     moves: Option<Move>,
 }

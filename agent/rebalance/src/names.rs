@@ -29,7 +29,7 @@ pub fn hex(key: &Key) -> String {
     key.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Why a word resolves to nothing.
+/// The error for a name that matches no channel or node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Miss {
     /// It identifies a channel or node that is not among the candidates, such as a closed channel.

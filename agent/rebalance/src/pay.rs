@@ -16,8 +16,8 @@ use tokio::time::{sleep, timeout};
 pub const HANGS: Duration = Duration::from_secs(60);
 /// CLTV delta of the last hop.
 pub(crate) const FINAL_CLTV_DELTA: u32 = 40;
-/// How long a payment gets to arrive, and then to come back, once the run is stopped. Both fit into
-/// the ten seconds after which `docker stop` kills.
+/// The timeouts for a payment to arrive, and then to fail back, once the run is stopped. Both fit
+/// into the ten seconds after which `docker stop` kills.
 const GRACE: Duration = Duration::from_secs(2);
 /// How often a preimage is handed to a node that does not answer.
 const CLAIMS: u32 = 20;

@@ -4,7 +4,7 @@
 
 mod reason;
 
-pub(crate) use reason::{Cut, Ending};
+pub(crate) use reason::{RunOutcome, StopReason};
 
 use crate::ask::{Ask, Place, Read, Role};
 use crate::names::{Names, hex};
@@ -105,7 +105,7 @@ pub fn ppm(fee_msat: u64, sat: u64) -> u64 {
     u64::try_from(part).unwrap_or(u64::MAX)
 }
 
-/// What became of a payment, in words.
+/// A description of a payment's outcome.
 fn outcome(map: &crate::map::Map, names: &Names, one: &Try) -> String {
     match &one.outcome {
         Outcome::Paid(_) => "paid".to_owned(),
@@ -156,7 +156,7 @@ pub fn report(
 ) -> Report {
     let requested_sat = ask.requested_sat(places, &Options::default());
     let avoided = read.barred(&ask.avoid).unwrap_or_default();
-    let ending = Ending { requested_sat, broke, avoided, ..Ending::default() };
+    let ending = RunOutcome { requested_sat, broke, avoided, ..RunOutcome::default() };
     describe((read, ask), places, (now, tries), &ending)
 }
 
@@ -164,7 +164,7 @@ pub(crate) fn describe(
     (read, ask): (&Read, &Ask),
     places: &[Place],
     (now, tries): (&Start, &[Try]),
-    ending: &Ending,
+    ending: &RunOutcome,
 ) -> Report {
     let paid = || tries.iter().filter(|one| matches!(one.outcome, Outcome::Paid(_)));
     let (moved_sat, fee_msat): (u64, u64) =

@@ -12,7 +12,7 @@ use crate::names::{Names, hex, is_channel_point};
 use crate::node::{Error, Node, Standing};
 use crate::options::Options;
 use crate::pay::delete_failed;
-use crate::report::{Cut, Ending, Report, describe};
+use crate::report::{Report, RunOutcome, StopReason, describe};
 use crate::session::{Budget, Rules, Session, Start, TRIES, Try};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -264,18 +264,21 @@ pub(crate) async fn search(
     journal.learn(&now.beliefs, &read.seen, ended_s).map_err(journal_failed)?;
     let Rules { fees, lowest_sat, .. } = rules;
     let requested_sat = ask.requested_sat(&places, options);
-    let ending = Ending { requested_sat, broke, cut, given_up, avoided, fees, lowest_sat };
+    let ending = RunOutcome { requested_sat, broke, cut, given_up, avoided, fees, lowest_sat };
     let report = describe((read, ask), &places, (&now, &tries), &ending);
     read.map = now.map;
     Ok((Report { dry_run: terms.dry_run, ..report }, tries))
 }
 
 /// Pays or plans until the session is done, and tells whether it ended early.
-async fn drive(session: &mut Session<'_>, dry_run: bool) -> Result<Option<Cut>, JournalError> {
+async fn drive(
+    session: &mut Session<'_>,
+    dry_run: bool,
+) -> Result<Option<StopReason>, JournalError> {
     if dry_run {
         while let Some(ready) = session.next_payment() {
             if session.tries.len() >= SHOWN {
-                return Ok(Some(Cut::Listed(SHOWN)));
+                return Ok(Some(StopReason::Listed(SHOWN)));
             }
             session.suppose(&ready);
         }
@@ -283,9 +286,9 @@ async fn drive(session: &mut Session<'_>, dry_run: bool) -> Result<Option<Cut>, 
     }
     session.run().await?;
     if session.was_stopped() {
-        return Ok(Some(Cut::Interrupted));
+        return Ok(Some(StopReason::Interrupted));
     }
-    Ok((session.tries.len() >= TRIES).then_some(Cut::Attempts(TRIES)))
+    Ok((session.tries.len() >= TRIES).then_some(StopReason::Attempts(TRIES)))
 }
 
 /// Opens the journal, ends what an earlier run left open, and reads the node.

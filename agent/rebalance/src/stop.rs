@@ -49,8 +49,8 @@ impl Stop {
     }
 }
 
-/// Under `nohup` a closed terminal must not end the run. Where the system does not say, SIGHUP is
-/// left as it is.
+/// Under `nohup` a closed terminal must not end the run. If the system does not report its
+/// disposition, SIGHUP is left unchanged.
 fn hangup_is_ignored() -> bool {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));

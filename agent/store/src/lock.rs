@@ -44,8 +44,8 @@ pub enum LockError {
     },
     /// The start counter is damaged.
     #[error(
-        "the start counter {} is damaged; check the disk, then write a number larger than any \
-         start so far into it with `echo NUMBER > {}`", .file.display(), .file.display()
+        "the start counter {} is damaged; check the disk, then set it to a number above the count \
+         of all previous starts with `echo NUMBER > {}`", .file.display(), .file.display()
     )]
     DamagedCounter {
         /// The counter's file.
@@ -116,7 +116,8 @@ fn write_pid(file: &mut File) -> io::Result<()> {
 }
 
 fn count_boot(disk: &mut RealDisk, dir: &Path) -> Result<u64, LockError> {
-    let failed = |source| LockError::Io { dir: dir.to_owned(), doing: "count this start", source };
+    let failed =
+        |source| LockError::Io { dir: dir.to_owned(), doing: "update the start counter", source };
     let damaged = || LockError::DamagedCounter { file: dir.join(BOOT_NAME) };
     let names = disk.list().map_err(failed)?;
     let exists = |wanted: &str| names.iter().any(|name| name == wanted);

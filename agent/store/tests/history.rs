@@ -258,7 +258,7 @@ fn a_database_of_the_first_schema_opens_whole_and_gains_the_new_table() {
     let history = History::open(&place.path).unwrap();
     history.insert(&epoch(1)).unwrap();
     drop(history);
-    // What version 1 had: everything but moves and peers.
+    // The tables of version 1: everything but moves and peers.
     let sql = rusqlite::Connection::open(&place.path).unwrap();
     sql.execute_batch("DROP TABLE moves; DROP TABLE channel_peers; PRAGMA user_version = 1;")
         .unwrap();

@@ -20,7 +20,7 @@ const SAT_UNITS: [(&str, i32); 8] = [
     ("btc", 8),
 ];
 
-/// Why a text is not an amount.
+/// An error from parsing an amount.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AmountError {
     text: String,

@@ -83,7 +83,7 @@ impl GraphBuilder {
         let hex = pubkey.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b));
         if pubkey.len() != 66 || !hex || !(pubkey.starts_with("02") || pubkey.starts_with("03")) {
             let problem = format!("invalid public key {:?}", clip(pubkey, 70));
-            let fix = "write 66 lower-case hex digits that start with 02 or 03";
+            let fix = "expected 66 lower-case hex digits that start with 02 or 03";
             return Err(self.refuse(place, problem, fix));
         }
         let number = self.nodes.len();
@@ -134,7 +134,10 @@ impl GraphBuilder {
         }
         if capacity_sat == 0 || capacity_sat > Msat::MAX.0 / 1_000 {
             let problem = format!("channel {id} has capacity {capacity_sat} sat");
-            let fix = format!("give 1 to {} sat, or remove the channel", Msat::MAX.0 / 1_000);
+            let fix = format!(
+                "use a capacity of 1 to {} sat, or remove the channel",
+                Msat::MAX.0 / 1_000
+            );
             return Err(self.refuse(place, problem, &fix));
         }
         if !self.ids.insert(id) {

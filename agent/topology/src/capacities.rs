@@ -32,7 +32,7 @@ pub fn parse(file: &str, text: &str) -> Result<Option<Graph>, InputError> {
         let mut figures = [0u64; 3];
         for ((figure, at), names) in figures.iter_mut().zip(&columns.at).zip(&COLUMNS) {
             *figure = whole(row.cell(*at)).map_err(|problem| {
-                let fix = "write two node numbers and a capacity in sat";
+                let fix = "each row needs two node numbers and a capacity in sat";
                 let name = names.first().copied().unwrap_or_default();
                 builder.refuse(&place(name), problem, fix)
             })?;
@@ -41,7 +41,7 @@ pub fn parse(file: &str, text: &str) -> Result<Option<Graph>, InputError> {
         let mut end = |number: u64| {
             let number = u32::try_from(number).map_err(|_| {
                 let problem = format!("node number {number} is out of range");
-                builder.refuse(&place("node"), problem, "number the nodes below 2^32")
+                builder.refuse(&place("node"), problem, "node numbers must be below 2^32")
             })?;
             numbers.insert(number, 0);
             Ok(number)

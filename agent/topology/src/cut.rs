@@ -38,7 +38,7 @@ pub fn cut(graph: &Graph, wanted: usize, seed: u64) -> Result<Graph, String> {
     let mut piece = walk(&neighbours, &arena, wanted, seed);
     piece.sort_unstable();
     let mut cut = graph.induced(&piece);
-    cut.source = format!("{}, piece of {wanted} nodes by walk, seed {seed}", graph.source);
+    cut.source = format!("{}, random-walk subgraph of {wanted} nodes, seed {seed}", graph.source);
     Ok(cut)
 }
 

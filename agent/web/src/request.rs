@@ -26,7 +26,7 @@ pub enum Request {
     /// The newest rows of a list, the newest first: `{"rows":[{"at_unix_ms","channel_in",
     /// "alias_in","channel_out","alias_out","amount_msat","net_msat"}]}`.
     Activity {
-        /// Which list.
+        /// The list to return.
         kind: Activity,
         /// Only rows with this incoming or outgoing channel.
         channel: Option<String>,

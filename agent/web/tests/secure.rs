@@ -5,7 +5,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-use debal_web::tell::{Teller, Telling};
+use debal_web::tell::{Notifier, Telling};
 use serde_json::json;
 use std::process::Command;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ async fn sender() {
             "from": "node@example.org", "to": "me@example.org" },
     }))
     .unwrap();
-    println!("told: {:?}", Teller::new(telling).unwrap().test().await);
+    println!("told: {:?}", Notifier::new(telling).unwrap().test().await);
 }
 
 fn send(ports: &str, trusted: &std::path::Path) -> String {

@@ -12,10 +12,10 @@ use clap::{ArgAction, Args as Group, Parser, Subcommand, ValueEnum};
 #[command(name = "debal fees", max_term_width = 100)]
 #[command(after_help = "Exit codes: 0 done, 1 failed, 2 wrong usage, 3 invalid input.")]
 pub struct Args {
-    /// What to do.
+    /// The subcommand.
     #[command(subcommand)]
     pub command: Command,
-    /// What every command understands.
+    /// Options common to all commands.
     #[command(flatten)]
     pub common: Common,
 }

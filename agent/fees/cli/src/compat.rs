@@ -4,7 +4,7 @@ use crate::args::{Memory, NodeOptions};
 use clap::{ArgMatches, Args, Command, Error, FromArgMatches};
 use std::path::PathBuf;
 
-/// How a node is reached; names as charge-lnd and lnflow have them.
+/// Connection options, named as in charge-lnd and lnflow.
 #[derive(Debug, Clone)]
 pub struct Access {
     /// Core Lightning's socket; lnd's options are then ignored.

@@ -281,7 +281,7 @@ fn shown(found: &[Estimate], evidence: &Evidence) -> String {
     if *channels == 0 {
         return text + "Nothing to compare: `debal fees daemon` records fees and forwards.\n";
     }
-    let heads = ["fees", "sat a day", "95 %", "gain", "95 %", "unknown"];
+    let heads = ["fees", "sat per day", "95 %", "gain", "95 %", "unknown"];
     let mut rows = table(&heads);
     for estimate in found {
         let (low, high) = estimate.interval_msat_per_day;

@@ -11,7 +11,7 @@ pub enum HistoryError {
     /// The file is not a database, or is damaged.
     #[error(
         "the fee history {} is damaged ({reason}); move it and its -wal and -shm files aside and \
-         start again. Earlier changes can then no longer be rolled back",
+         restart. Earlier changes can then no longer be reverted",
         .path.display()
     )]
     Corrupt {
@@ -35,8 +35,8 @@ pub enum HistoryError {
     },
     /// It was written by an older version of this program, and is open for reading only.
     #[error(
-        "the fee history {} has schema {found}, this program reads {known}; a run of `debal fees \
-         apply` or `daemon` upgrades it", .path.display()
+        "the fee history {} has schema {found}, but this version needs {known}; run `debal fees \
+         apply` or `daemon` to upgrade it", .path.display()
     )]
     Older {
         /// The file.
@@ -71,7 +71,7 @@ pub enum HistoryError {
         asking: String,
     },
     /// There is no such change, or it has ended.
-    #[error("change {id} is not open in the fee history {}", .path.display())]
+    #[error("change {id} is not pending in the fee history {}", .path.display())]
     NotOpen {
         /// The file.
         path: PathBuf,

@@ -463,9 +463,9 @@ impl Manager<'_> {
 fn begun(decision: &Decision, channel: &Channel) -> ChannelRun {
     let text = |name: &Option<std::sync::Arc<str>>| name.as_ref().map(|name| name.to_string());
     let outcome = match &decision.error {
-        Some(error) if error.kind == ErrorKind::NoChannelInfo => {
-            Outcome::Error("it is not in the node's graph, so its fees are unknown".to_owned())
-        }
+        Some(error) if error.kind == ErrorKind::NoChannelInfo => Outcome::Error(
+            "the channel is not in the node's graph, so its fees are unknown".to_owned(),
+        ),
         Some(error) => Outcome::Error(error.fault.to_string()),
         None if decision.is_change() => Outcome::WouldChange,
         None => Outcome::Unchanged,

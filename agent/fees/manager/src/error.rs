@@ -11,7 +11,7 @@ pub enum NodeError {
     #[error("the node is not responding: {0}")]
     Unavailable(String),
     /// The credentials do not allow it; nothing was sent.
-    #[error("the node's credentials do not allow it: {0}")]
+    #[error("permission denied by the node: {0}")]
     Denied(String),
     /// The node knows no such channel.
     #[error("the node has no such channel: {0}")]

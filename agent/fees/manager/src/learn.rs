@@ -73,11 +73,12 @@ impl Adviser for Pasts<'_> {
         match self.judge(ask) {
             Ok(Some((learner, verdict))) => advice(ask, &learner, &verdict, self.now_s),
             Ok(None) => {
-                let why = "learned: not yet, the channel has no history; using the rule's own rate";
+                let why =
+                    "learned: inactive, the channel has no history; using the rule's own rate";
                 Advice::Fallback { why: why.to_owned() }
             }
             Err(error) => {
-                let why = format!("learned: not now, {error}");
+                let why = format!("learned: unavailable, {error}");
                 self.failure.borrow_mut().get_or_insert(error);
                 Advice::Fallback { why }
             }
@@ -90,8 +91,8 @@ fn advice(ask: &Ask, learner: &Learner, verdict: &Verdict, now_s: i64) -> Advice
     match *verdict {
         Verdict::Young { forwards, usable_s } => Advice::Fallback {
             why: format!(
-                "learned: not yet, {forwards} of {} forwards in {:.1} of {:.1} usable hours (or {:.0} \
-                 without them); using the rule's own rate",
+                "learned: collecting data, {forwards} of {} forwards in {:.1} of {:.1} usable \
+                 hours (or {:.0} without them); using the rule's own rate",
                 learner.least_forwards,
                 hours(usable_s),
                 hours(learner.least_usable_s),
@@ -101,7 +102,7 @@ fn advice(ask: &Ask, learner: &Learner, verdict: &Verdict, now_s: i64) -> Advice
         Verdict::Held { until_s } => Advice::Fee {
             fee_ppm: ask.present_ppm,
             why: format!(
-                "learned: {} ppm is being tried, {:.1} of {:.1} hours to go",
+                "learned: {} ppm is on trial, {:.1} of {:.1} hours remaining",
                 ask.present_ppm,
                 hours(until_s.saturating_sub(now_s)),
                 hours(learner.hold_s),
@@ -117,13 +118,13 @@ fn advice(ask: &Ask, learner: &Learner, verdict: &Verdict, now_s: i64) -> Advice
 fn words(present_ppm: u32, choice: &Choice, forwards: usize, usable_s: i64) -> String {
     let does = match choice.motive {
         Motive::Explore => "explores",
-        Motive::Exploit => "goes to",
+        Motive::Exploit => "moves to",
         Motive::Hold => "keeps",
     };
     let sat = |msat: f64| msat / 1_000.0;
     format!(
         "learned: {does} {} ppm; at {present_ppm} ppm elasticity {:.2} (posterior mean) from \
-         {forwards} forwards in {:.1} usable days; expected {:.1} sat a day, {:.1} at \
+         {forwards} forwards in {:.1} usable days; expected {:.1} sat per day, {:.1} at \
          {present_ppm} ppm",
         choice.fee_ppm,
         choice.elasticity,

@@ -145,7 +145,7 @@ impl<'a> Manager<'a> {
         };
         let why = error.to_string();
         if error.ends_run() {
-            end(ChangeState::Abandoned, Some("the service did not apply it"))?;
+            end(ChangeState::Abandoned, Some("the circuit breaker did not apply the limit"))?;
             return Err(error.into());
         }
         if !matches!(error, NodeError::Unknown(_)) {
@@ -168,6 +168,6 @@ fn found(
     if listed.own.get(peer).map(kept) == new {
         (ChangeState::Confirmed, None)
     } else {
-        (ChangeState::Abandoned, Some("the service does not list that limit"))
+        (ChangeState::Abandoned, Some("the circuit breaker does not list that limit"))
     }
 }

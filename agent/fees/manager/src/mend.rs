@@ -37,7 +37,7 @@ impl Manager<'_> {
         if decision.status == Some(Status::Enable) && !self.is_off_by_us(channel)? {
             // LND waits until a peer that came back has stayed for a while, and then does it.
             decision.status = None;
-            decision.notes.push("disabled, but not by DEBAL: left to the node".to_owned());
+            decision.notes.push("disabled, but not by DEBAL; status left unchanged".to_owned());
         }
         if decision.error.as_ref().is_some_and(|error| error.kind == ErrorKind::NoChannelInfo) {
             if channel.active && self.node.renews(channel.chan_id) {

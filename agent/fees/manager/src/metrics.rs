@@ -57,7 +57,7 @@ impl FeeMetrics {
     pub fn register(&self, registry: &mut Registry, every: Duration) {
         let registry = registry.sub_registry_with_prefix("fees");
         for (name, help, family, label, values) in [
-            ("passes", "Passes over the node", &self.passes, "end", ["done", "failed"]),
+            ("passes", "Fee evaluation passes", &self.passes, "end", ["done", "failed"]),
             ("changes", "Changes applied", &self.changes, "origin", ["rules", "learning"]),
         ] {
             // Prometheus sees no increase in a series that begins above zero.
@@ -67,7 +67,7 @@ impl FeeMetrics {
             registry.register(name, help, family.clone());
         }
         for (name, help, counter) in [
-            ("decisions", "Channels decided", &self.decisions),
+            ("decisions", "Channels evaluated", &self.decisions),
             ("refusals", "Changes the node rejected", &self.refusals),
             ("held_back", "Changes deferred", &self.held_back),
             ("rollbacks", "Changes reverted because they lowered revenue", &self.rollbacks),

@@ -127,6 +127,6 @@ pub trait FeeNode: Send + Sync {
     /// # Errors
     /// [`NodeError`]; [`NodeError::Refused`] from a node that has no such stream.
     async fn failures(&self) -> Result<Failures, NodeError> {
-        Err(NodeError::Refused("it has no stream of failed forwards".to_owned()))
+        Err(NodeError::Refused("the node does not report failed forwards".to_owned()))
     }
 }

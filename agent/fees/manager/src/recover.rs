@@ -81,7 +81,8 @@ pub(crate) async fn resolve(
                 }
                 match changed(&policy, old) {
                     true => Found::NotInForce(
-                        "the channel has neither policy; it was changed outside DEBAL",
+                        "the channel has neither the old nor the new policy; it was changed \
+                         outside DEBAL",
                     ),
                     false => Found::NotInForce("the channel is still at its old policy"),
                 }

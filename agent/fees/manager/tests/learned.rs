@@ -201,7 +201,7 @@ async fn too_little_data_leaves_the_rules_own_rate_and_a_lost_answer_does_not_ch
     let young = world.pass("fees.db", false, START_S).await;
     assert_eq!((young.outcome.clone(), young.new.fee_ppm), (Outcome::Changed, 200), "{young:?}");
     assert!(!young.learned);
-    assert!(young.notes[1].contains("not yet, 0 of 3 forwards"), "{:?}", young.notes);
+    assert!(young.notes[1].contains("collecting data, 0 of 3 forwards"), "{:?}", young.notes);
     let event = |n: u64| ForwardingEvent {
         timestamp: START_S.unsigned_abs() + n * 600,
         chan_id_in: 7,

@@ -115,7 +115,7 @@ async fn what_is_wrong_with_one_channel_or_peer_ends_no_pass() {
     let rules = format!("[big]\nnode.min_channels = 999\nstrategy = ignore\n{RULES}");
     let applied = world.apply(&rules, NOW_S).await;
     let Outcome::Error(why) = &applied.channels[0].outcome else { panic!("{applied:?}") };
-    assert!(why.contains("it is not in the node's graph"), "{why}");
+    assert!(why.contains("the channel is not in the node's graph"), "{why}");
     assert_eq!((&applied.channels[1].outcome, applied.resolved), (&Outcome::Changed, 1));
     assert_eq!(applied.channels[1].old.base_fee_msat, i64::from(u32::MAX), "as others see it");
     assert_eq!(world.fake.with(|node| node.policy(chan_id(1)).fee_base_msat), 0);

@@ -1,12 +1,12 @@
 //! Two rules on seeded calls of each tool, some of whose values cannot be read: the result is never
-//! more permissive than its source, and what is listed as kept is in it.
+//! more permissive than its source, and it contains every setting listed as kept.
 
 use crate::{commands, config, imported};
 use serde_json::{Value, json};
 
 const SEEDS: u64 = 400;
 
-/// What a setting demands of a command that runs.
+/// The constraint that a setting puts on a runnable command.
 #[derive(Debug)]
 enum Demand {
     /// The option is there with at most this value.

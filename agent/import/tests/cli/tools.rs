@@ -1,4 +1,4 @@
-//! What the settings of each tool become.
+//! Tests of how each tool's settings are imported.
 
 use crate::{commands, config, imported};
 use serde_json::{Value, json};

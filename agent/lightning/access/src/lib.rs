@@ -6,12 +6,12 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 use clap::{Args, Command};
-use debal_lnd::Place;
+use debal_lnd::LndConfig;
 use std::path::{Path, PathBuf};
 
 const DEFAULT_NETWORK: &str = "mainnet";
 
-/// Where the node is, and the credentials for it.
+/// The node's address and credentials.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
 #[group(id = "connection")]
 #[non_exhaustive]
@@ -97,10 +97,10 @@ impl Access {
         self.lnddir.is_some() || self.grpc.is_some() || self.rest.is_some()
     }
 
-    /// Where lnd is.
+    /// The connection settings for lnd.
     #[must_use]
-    pub fn lnd(&self) -> Place {
-        Place {
+    pub fn lnd(&self) -> LndConfig {
+        LndConfig {
             directory: self.lnddir.clone(),
             network: self.network.clone(),
             grpc: self.grpc.clone(),
@@ -158,18 +158,25 @@ impl Access {
     }
 }
 
-impl From<&Place> for Access {
-    fn from(place: &Place) -> Self {
-        let Place { directory, network, grpc, rest, certificate, public_certificate, macaroon } =
-            place.clone();
+impl From<&LndConfig> for Access {
+    fn from(config: &LndConfig) -> Self {
+        let LndConfig {
+            directory,
+            network,
+            grpc,
+            rest,
+            certificate: cert_path,
+            public_certificate,
+            macaroon: macaroon_path,
+        } = config.clone();
         Self {
             lnddir: directory,
             network,
             grpc,
             rest,
-            cert_path: certificate,
+            cert_path,
             public_certificate,
-            macaroon_path: macaroon,
+            macaroon_path,
             ..Self::default()
         }
     }

@@ -136,7 +136,7 @@ impl Cln {
             _ => return Err(Error::TooOld { found: version_text, since }),
         };
         if !is_key(&info.id) {
-            let what = "its public key is invalid".to_owned();
+            let what = "the node's public key is invalid".to_owned();
             return Err(Error::Protocol { method: GET_INFO, what });
         }
         let behind = info.warning_bitcoind_sync.or(info.warning_lightningd_sync).is_some();

@@ -1,4 +1,4 @@
-//! Frames of the agents' transport, queued in order until our own agent asks.
+//! Frames of the agents' transport, queued in order until our own agent polls.
 //!
 //! Any peer can send them, so they are bounded, never parsed, and never written to disk. The agent
 //! notices a dropped one by the gap.

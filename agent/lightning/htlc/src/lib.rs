@@ -115,7 +115,7 @@ pub trait HtlcNode: Send + Sync {
         Ok(self.state(hash).await?.outgoing)
     }
 
-    /// Who created the invoice under this hash. The peer chooses the hash of a cycle, so it may
+    /// The creator of the invoice with this hash. The peer chooses the hash of a cycle, so it may
     /// name an invoice that belongs to something else.
     ///
     /// # Errors

@@ -35,10 +35,10 @@ pub enum NetworkError {
     #[error("node {0}: {1}")]
     Node(usize, CallError),
     /// The chain refused or did not answer.
-    #[error("the chain: {0}")]
+    #[error("request to the chain failed: {0}")]
     Chain(#[from] CallError),
     /// Something did not happen in time.
-    #[error("{0} after two minutes")]
+    #[error("timed out after two minutes: {0}")]
     Late(String),
 }
 

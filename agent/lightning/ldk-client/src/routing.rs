@@ -47,7 +47,7 @@ impl LdkNode {
         self.0.ask(&RoutingRequest::SendToRoute { hash, payment_secret, htlcs }, LIMIT).await
     }
 
-    /// Where such a payment failed, if it did.
+    /// The failure of such a payment, if any.
     pub async fn route_failure(&self, hash: LockHash) -> Result<Option<RouteFailure>> {
         self.0.ask(&RoutingRequest::RouteFailure { hash }, LIMIT).await
     }
@@ -104,7 +104,7 @@ impl LdkNode {
         self.0.ask(&RoutingRequest::PaymentState { hash }, LIMIT).await
     }
 
-    /// What the node has paid and received for rebalancing.
+    /// The node's sent and received rebalancing payments.
     pub async fn history(&self) -> Result<History> {
         self.0.ask(&RoutingRequest::History {}, LIMIT).await
     }

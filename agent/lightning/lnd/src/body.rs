@@ -14,7 +14,8 @@ use std::pin::Pin;
 /// The macaroon as a header value that is never logged and never put into a compression table.
 pub(crate) fn secret(macaroon: &Macaroon) -> Result<HeaderValue, Failure> {
     let value = HeaderValue::from_str(macaroon.hex());
-    let mut value = value.map_err(|_| Failure::NotSent("the macaroon is not text".into()))?;
+    let mut value =
+        value.map_err(|_| Failure::NotSent("the macaroon is not a valid header value".into()))?;
     value.set_sensitive(true);
     Ok(value)
 }

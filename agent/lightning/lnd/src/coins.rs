@@ -29,11 +29,11 @@ const INVOICES_PER_PAGE: u64 = 500;
 const MAX_PAGES: u32 = 1_000;
 
 static METHODS: [Method; 12] = [
-    read(ESTIMATE, Get("/v2/wallet/estimatefee/{conf_target}"), OnchainRead, "price of a swap"),
+    read(ESTIMATE, Get("/v2/wallet/estimatefee/{conf_target}"), OnchainRead, "fee rate for swaps"),
     read(BALANCE, Get("/v1/balance/blockchain"), OnchainRead, "UTXOs for swaps"),
     write(ADDRESS, "/v2/wallet/address/next", "addresses for sweeps"),
     large(write(FUND, "/v2/wallet/psbt/fund", "select UTXOs for a swap"), 8 * MIB, 2),
-    large(write(SIGN, "/v2/wallet/psbt/finalize", "sign its funding"), 8 * MIB, 2),
+    large(write(SIGN, "/v2/wallet/psbt/finalize", "sign a swap's funding"), 8 * MIB, 2),
     write(RELEASE, "/v2/wallet/utxos/release", "release unused UTXOs"),
     write(PUBLISH, "/v2/wallet/tx", "publish fundings and sweeps"),
     read(BLOCK_HASH, Get("/v2/chainkit/blockhash"), OnchainRead, "find a block"),

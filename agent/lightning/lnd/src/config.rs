@@ -63,7 +63,7 @@ impl Address {
     /// # Errors
     /// [`Error::Invalid`] if it is neither a name nor an address, or asks for plain HTTP.
     pub fn parse(text: &str, default_port: u16) -> Result<Self, Error> {
-        let invalid = || Error::Invalid(format!("{text:?} is not an address: write host:port"));
+        let invalid = || Error::Invalid(format!("{text:?} is not an address; expected host:port"));
         let rest = text.trim().trim_end_matches('/');
         let rest = rest.strip_prefix("https://").unwrap_or(rest);
         let (host, port) = match rest.strip_prefix('[') {
@@ -95,7 +95,7 @@ impl FromStr for Address {
     fn from_str(text: &str) -> Result<Self, Error> {
         let address = Self::parse(text, 0)?;
         if address.port == 0 {
-            return Err(Error::Invalid(format!("{text:?} lacks a port")));
+            return Err(Error::Invalid(format!("{text:?} has no port")));
         }
         Ok(address)
     }

@@ -81,7 +81,7 @@ pub enum Error {
         since: Version,
     },
     /// Neither transport of this node has the method.
-    #[error("the node does not serve {method}: {reason}")]
+    #[error("the node does not support {method}: {reason}")]
     Unimplemented {
         /// The call.
         method: &'static str,
@@ -129,7 +129,7 @@ pub enum Refusal {
 impl std::fmt::Display for Refusal {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str(match self {
-            Self::Call => "whole call",
+            Self::Call => "request rejected",
             Self::PositiveInbound => "positive inbound fee",
             Self::Pending => "channel still pending",
             Self::UnknownChannel => "unknown channel",
@@ -163,7 +163,7 @@ pub enum CertificateProblem {
     },
     /// It does not name the host that was dialled.
     #[error(
-        "it does not name {host}; add tlsextradomain or tlsextraip to the node's configuration"
+        "it is not valid for {host}; add tlsextradomain or tlsextraip to the node's configuration"
     )]
     Name {
         /// The host.

@@ -198,7 +198,7 @@ fn checked(response: Response<Incoming>) -> Result<Response<Incoming>, Failure> 
         return Ok(response);
     }
     Err(match response.status().as_u16() {
-        404 => Failure::answered(code::UNIMPLEMENTED, "no gRPC at this address"),
+        404 => Failure::answered(code::UNIMPLEMENTED, "no gRPC service at this address"),
         status => Failure::Lost(format!("not a gRPC response (HTTP status {status})")),
     })
 }
@@ -211,7 +211,7 @@ fn status(headers: &HeaderMap) -> Option<Failure> {
     match number {
         Some(0) => None,
         Some(number) => Some(Failure::answered(number, &percent_decoded(message))),
-        None => Some(Failure::Malformed("a gRPC status that is not a number".into())),
+        None => Some(Failure::Malformed("the gRPC status is not a number".into())),
     }
 }
 
@@ -315,7 +315,7 @@ impl GrpcStream {
                     }
                 },
                 Some(Err(error)) => return Err(Failure::Lost(error.to_string())),
-                None => return Err(Failure::Lost("the stream was cut off".into())),
+                None => return Err(Failure::Lost("the stream was interrupted".into())),
             }
         }
     }

@@ -57,7 +57,7 @@ pub(crate) struct HttpCall {
 impl Shapes {
     /// The shapes of a method by its full name with the leading slash.
     pub(crate) fn of(name: &str) -> Result<Self> {
-        let unknown = || Error::Invalid(format!("no proto describes {name}"));
+        let unknown = || Error::Invalid(format!("no protobuf definition for {name}"));
         let pool = POOL.as_ref().map_err(|_| unknown())?;
         let (service, method) = name.trim_start_matches('/').split_once('/').ok_or_else(unknown)?;
         let service = pool.get_service_by_name(service).ok_or_else(unknown)?;

@@ -95,7 +95,9 @@ pub use history::{Forward, ForwardPages, HistoryQuery};
 pub use htlc::{HtlcEvent, HtlcEventKind, HtlcEvents, HtlcKind, LinkFailure};
 pub use macaroon::{Grant, Macaroon};
 pub use permission::{Audit, Permission, Permissions, allow_list, audit, covers, permissions};
-pub use place::{Place, PlaceError};
+/// The released name of [`LndConfig`].
+pub use place::LndConfig as Place;
+pub use place::{LndConfig, PlaceError};
 pub use types::{
     Activity, Balance, Channel, ChannelFees, ChannelPoint, ClosedChannel, FeeEstimate, FeeReport,
     HtlcLimits, Identity, NodeKey, PendingHtlc, State, Transaction, TxId,

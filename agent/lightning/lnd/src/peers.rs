@@ -26,7 +26,7 @@ const MAX_ADDRESS: usize = 261;
 const FIRST_CONNECTING: usize = 3;
 
 static METHODS: [Method; 5] = [
-    large(read(LIST_PEERS, Get("/v1/peers"), PeersRead, "where peers connect from"), 64 * MIB, 4),
+    large(read(LIST_PEERS, Get("/v1/peers"), PeersRead, "list peer addresses"), 64 * MIB, 4),
     Method { kind: Kind::Repeatable, ..write(SEND, "/v1/custommessage", "send custom messages") },
     read(SUBSCRIBE, Get("/v1/custommessage/subscribe"), OffchainRead, "receive custom messages"),
     read(GET_NODE_INFO, Get("/v1/graph/node/{pub_key}"), InfoRead, "a member's addresses"),

@@ -132,16 +132,16 @@ use Route::{Get, Post};
 
 /// Every method DEBAL may call. The order is the order of the printed permissions.
 pub(crate) static METHODS: [Method; 16] = [
-    read(GET_INFO, Get("/v1/getinfo"), InfoRead, "own key, version, height"),
+    read(GET_INFO, Get("/v1/getinfo"), InfoRead, "node key, version, height"),
     large(
         read(LIST_CHANNELS, Get("/v1/channels"), OffchainRead, "balances and limits of channels"),
         64 * MIB,
         4,
     ),
-    large(read(FEE_REPORT, Get("/v1/fees"), OffchainRead, "own fees"), 32 * MIB, 2),
+    large(read(FEE_REPORT, Get("/v1/fees"), OffchainRead, "this node's fee policies"), 32 * MIB, 2),
     read(GET_CHAN_INFO, Get("/v1/graph/edge/{chan_id}"), InfoRead, "both policies of a channel"),
     large(
-        read(GET_NODE_INFO, Get("/v1/graph/node/{pub_key}"), InfoRead, "a peer's name and fees"),
+        read(GET_NODE_INFO, Get("/v1/graph/node/{pub_key}"), InfoRead, "a peer's alias and fees"),
         64 * MIB,
         2,
     ),
@@ -157,30 +157,25 @@ pub(crate) static METHODS: [Method; 16] = [
         4,
     ),
     large(
-        read(GET_TRANSACTIONS, Get("/v1/transactions"), OnchainRead, "what a channel cost to open"),
+        read(GET_TRANSACTIONS, Get("/v1/transactions"), OnchainRead, "channel opening costs"),
         64 * MIB,
         4,
     ),
     large(
-        read(CLOSED_CHANNELS, Get("/v1/channels/closed"), OffchainRead, "forget closed channels"),
+        read(CLOSED_CHANNELS, Get("/v1/channels/closed"), OffchainRead, "list closed channels"),
         64 * MIB,
         4,
     ),
     write(UPDATE_CHANNEL_POLICY, "/v1/chanpolicy", "set fees and limits of a channel"),
     write(UPDATE_CHAN_STATUS, "/v2/router/updatechanstatus", "disable and enable a channel"),
-    read(
-        SUBSCRIBE_HTLC_EVENTS,
-        Get("/v2/router/htlcevents"),
-        OffchainRead,
-        "forwards that failed here",
-    ),
+    read(SUBSCRIBE_HTLC_EVENTS, Get("/v2/router/htlcevents"), OffchainRead, "failed forwards"),
     read(ESTIMATE_FEE, Get("/v2/wallet/estimatefee/{conf_target}"), OnchainRead, "on-chain fees"),
-    unbaked(read(GET_STATE, Get("/v1/state"), Permission::None, "whether the node is ready")),
+    unbaked(read(GET_STATE, Get("/v1/state"), Permission::None, "node state")),
     unbaked(read(
         CHECK_PERMISSIONS,
         Post("/v1/macaroon/checkpermissions"),
         MacaroonRead,
-        "ask the node what the macaroon allows",
+        "check the macaroon's permissions",
     )),
 ];
 

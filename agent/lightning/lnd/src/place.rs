@@ -1,18 +1,18 @@
-//! Where a node is, in the words that people have for it: lnd's directory, addresses, and files
-//! that lie elsewhere. Every program of ours finds a node by this, so one set of words serves all.
+//! Connection settings for an lnd node: its directory, addresses and credential files. All programs
+//! locate a node through this module, so they share one set of options.
 
 use crate::{Address, Certificate, CertificateProblem, Config, Error, Macaroon, Prefer, Transport};
 use std::path::PathBuf;
 
-/// Where gRPC is if nobody says.
+/// The default gRPC address.
 const GRPC: &str = "localhost:10009";
 
-/// A node as somebody named it; everything has a usual place.
+/// Connection settings for an lnd node; unset fields use lnd's defaults.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Place {
+pub struct LndConfig {
     /// lnd's directory; `.lnd` in the home directory if absent.
     pub directory: Option<PathBuf>,
-    /// The bitcoin network, for the macaroon's usual place.
+    /// The bitcoin network, for the macaroon's default path.
     pub network: String,
     /// host:port of gRPC.
     pub grpc: Option<String>,
@@ -26,7 +26,7 @@ pub struct Place {
     pub macaroon: Option<PathBuf>,
 }
 
-/// What of a [`Place`] cannot be used; the caller knows the word that would change it.
+/// The invalid part of an [`LndConfig`]; the caller names the option that sets it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PlaceError {
     /// The certificate.
@@ -41,7 +41,7 @@ pub enum PlaceError {
 }
 
 impl PlaceError {
-    /// The error with the word that names another file.
+    /// The error with the option that selects another file.
     #[must_use]
     pub fn see(&self, certificate: &str, macaroon: &str) -> String {
         match self {
@@ -52,7 +52,7 @@ impl PlaceError {
     }
 }
 
-impl Place {
+impl LndConfig {
     /// Reads certificate and macaroon; nothing is dialled.
     ///
     /// # Errors
@@ -89,7 +89,8 @@ mod tests {
     #[test]
     fn what_is_missing_is_named_with_the_word_that_changes_it() {
         let directory = Some(PathBuf::from("nowhere"));
-        let missing = Place { directory, ..Place::default() }.config(Prefer::Grpc).unwrap_err();
+        let missing =
+            LndConfig { directory, ..LndConfig::default() }.config(Prefer::Grpc).unwrap_err();
         let said = missing.see("--cert-path", "--macaroon-path");
         assert!(said.contains("tls.cert") && said.ends_with("see --cert-path"), "{said}");
         assert_eq!(said.matches("tls.cert").count(), 1, "{said}");

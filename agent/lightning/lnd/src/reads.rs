@@ -132,8 +132,9 @@ impl Lnd {
     /// read.
     pub async fn estimate_fee(&self, target_blocks: u32) -> Result<FeeEstimate> {
         let conf_target = i32::try_from(target_blocks).ok().filter(|target| *target >= 2);
-        let conf_target = conf_target
-            .ok_or_else(|| Error::Invalid("a confirmation target is 2 blocks or more".into()))?;
+        let conf_target = conf_target.ok_or_else(|| {
+            Error::Invalid("the confirmation target must be at least 2 blocks".into())
+        })?;
         self.estimate(conf_target).await
     }
 

@@ -188,7 +188,7 @@ fn refusal(status: u16, json: &[u8]) -> Failure {
         (Some(number), Some(message)) => Failure::answered(number, message),
         _ if status == 404 => Failure::answered(code::UNIMPLEMENTED, "no such path"),
         // Something between us and the node answered; what the node did is not known.
-        _ => Failure::Lost(format!("HTTP status {status} without LND's error")),
+        _ => Failure::Lost(format!("HTTP status {status} without an lnd error message")),
     }
 }
 
@@ -238,7 +238,7 @@ impl RestStream {
                     self.source = Source::Ended;
                     return Ok(None);
                 }
-                None => return Err(Failure::Lost("the stream was cut off".into())),
+                None => return Err(Failure::Lost("the stream was interrupted".into())),
             }
         }
     }

@@ -163,7 +163,7 @@ impl Dial {
         match tokio::time::timeout(self.deadline, self.open_unhurried()).await {
             Ok(opened) => opened,
             Err(_) => Err(Failure::NotSent(format!(
-                "{} did not finish connecting within {} ms",
+                "{} did not accept the connection within {} ms",
                 self.authority(),
                 self.deadline.as_millis()
             ))),

@@ -49,7 +49,7 @@ impl PolicyUpdate {
     /// The request a node of this version understands.
     fn request(&self, version: Version, renews: bool) -> Result<lnrpc::PolicyUpdateRequest> {
         if self.time_lock_delta == 0 {
-            return Err(Error::Invalid("a time lock of 0 blocks is refused by every node".into()));
+            return Err(Error::Invalid("the time lock delta must not be 0".into()));
         }
         let none = InboundFee::default();
         let inbound = match self.inbound {

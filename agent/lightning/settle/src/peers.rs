@@ -59,7 +59,7 @@ pub trait PeerLink: Send + Sync {
         Err(Error::Refused("it does not support custom messages".into()))
     }
 
-    /// What a node announces as its addresses, each `host:port`.
+    /// A node's announced addresses, each `host:port`.
     ///
     /// # Errors
     /// As above.

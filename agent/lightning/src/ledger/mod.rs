@@ -71,7 +71,9 @@ impl Ledger {
         match book.operations.get(&operation) {
             Some(before) if *before == hash => return Ok(false),
             Some(_) => {
-                return Err(Error::Invalid("the operation was used for another hash".to_owned()));
+                return Err(Error::Invalid(
+                    "the operation id was already used for another payment hash".to_owned(),
+                ));
             }
             None => {}
         }

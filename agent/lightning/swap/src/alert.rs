@@ -1,4 +1,4 @@
-//! Losses and dangers that the operator must hear of, and the peers that get no new swaps.
+//! Losses and risks that the operator is notified of, and the peers banned from new swaps.
 
 use crate::error::Result;
 use crate::swap::Swap;
@@ -9,7 +9,7 @@ use debal_protocol::{ChannelId, LockHash};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// What happened. The order of variants is the journal's format.
+/// The cause of an alert. The order of variants is the journal's format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -48,9 +48,9 @@ pub struct Alert {
     pub peer: LightningKey,
     /// The channel of the swap.
     pub channel: ChannelId,
-    /// What is lost or at risk.
+    /// The amount lost or at risk.
     pub amount_sat: u64,
-    /// What happened.
+    /// The cause.
     pub cause: AlertCause,
     timeout: Height,
 }

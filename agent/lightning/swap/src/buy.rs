@@ -23,7 +23,7 @@ const ASK_AGAIN_MAX: u32 = 144;
 /// An answer that takes more blocks leaves the funding too little time.
 const ANSWER_BLOCKS: u32 = 6;
 
-/// What a purchase would bring and cost at the current fee rate.
+/// The amount and cost of a purchase at the current fee rate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Quote {

@@ -15,7 +15,7 @@ pub enum Refusal {
     Busy,
     #[error("the limit of open swaps with one peer would be exceeded (swaps.max_sat)")]
     Exposure,
-    #[error("the seller cannot spare the amount")]
+    #[error("the seller has insufficient spare liquidity")]
     Balance,
     #[error("the on-chain fee is too high for the amount (swaps.max_fee_ppm)")]
     Price,
@@ -41,7 +41,7 @@ pub enum Refusal {
 }
 
 impl Refusal {
-    /// What a buyer is told: a reason that every release can decode.
+    /// The refusal sent to a buyer: a reason that every release can decode.
     pub(crate) const fn for_peer(self) -> Self {
         match self {
             Self::Syncing => Self::Chain,
@@ -62,7 +62,7 @@ pub enum Error {
     #[error(transparent)]
     Node(#[from] debal_htlc::Error),
     /// The disk. Nothing is recorded any more until a restart.
-    #[error("the swap journal: {0}")]
+    #[error("swap journal error: {0}")]
     Journal(#[from] debal_store::JournalError),
     /// A key, record or transaction that cannot be used.
     #[error("{0}")]

@@ -1,4 +1,4 @@
-//! Who owns a payment hash on this node: one swap, or the legs of cycles.
+//! The owner of a payment hash on this node: one swap, or the legs of cycles.
 //!
 //! A node knows invoices and payments only by their hash, and the peer often chooses it. If two
 //! transfers shared one, a single HTLC would pay for both, and ending one would end the other.

@@ -78,7 +78,8 @@ pub(crate) struct Bid {
     pub(crate) at: Height,
 }
 
-/// What the blocks before `next` say: where the coin is, if it has confirmed. It was not spent.
+/// The scan result for the blocks before `next`: the output's location, if it has confirmed. It was
+/// not spent.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Checkpoint {
     pub(crate) next: Height,
@@ -200,7 +201,7 @@ pub struct Row {
     pub back_by: Option<Height>,
     /// From this block a buyer that has not been paid takes its coins back.
     pub refund_at: Option<Height>,
-    /// What the operator should know or do.
+    /// Information or advice for the operator.
     pub alert: Option<String>,
 }
 

@@ -20,7 +20,7 @@ const RAISE_BLOCKS: u32 = 36;
 /// A replacement must add 1 sat/vB to be relayed.
 const MIN_RAISE_SAT: u64 = fee_sat(SPEND_WEIGHT, 253);
 
-/// What decides the fee of the next attempt.
+/// The inputs to the fee of the next attempt.
 struct Attempt<'a> {
     terms: &'a Terms,
     role: Role,

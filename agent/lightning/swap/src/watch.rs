@@ -31,7 +31,7 @@ pub(crate) struct Watch {
     output: TxOut,
     /// A buyer follows its own transaction; a seller takes the first with the right output.
     funding: Option<Transaction>,
-    /// Where the journal says that the coin is, for when its block cannot be read.
+    /// The output's location according to the journal, for when its block cannot be read.
     expected: Option<OutPoint>,
     /// The block at which reading began.
     first: Height,
@@ -171,7 +171,7 @@ impl Watch {
     }
 }
 
-/// Where a transaction has this output.
+/// The position of this output in a transaction.
 pub(crate) fn find(transaction: &Transaction, output: &TxOut) -> Option<OutPoint> {
     let (vout, _) = (0..).zip(&transaction.output).find(|(_, it)| *it == output)?;
     Some(OutPoint::new(transaction.compute_txid(), vout))

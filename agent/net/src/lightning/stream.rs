@@ -34,20 +34,20 @@ struct State {
     outbound: Vec<u8>,
     received: u32,
     sent: u32,
-    /// What we last told the peer that we have consumed.
+    /// The consumed count that we last reported to the peer.
     reported: u32,
-    /// What the peer last told us.
+    /// The consumed count that the peer last reported.
     acknowledged: u32,
     ack_at: Option<Instant>,
     lost_at: Option<Instant>,
-    /// Our side is done; what is written is still sent.
+    /// Our side is done; buffered data is still sent.
     closing: bool,
     ended: Option<ErrorKind>,
     reader: Option<Waker>,
     writer: Option<Waker>,
 }
 
-/// What the sending task does next.
+/// The sending task's next action.
 enum Step {
     Send(Vec<u8>),
     Wait(Option<Instant>),
@@ -74,7 +74,7 @@ impl State {
     }
 }
 
-/// What a stream's reader, its sending task and the receiving side share.
+/// State shared by a stream's reader, its sending task and the receiving side.
 pub(super) struct Shared {
     pub(super) id: u32,
     dialer: bool,

@@ -208,7 +208,7 @@ impl Shell {
         let too_late_to_cross = now.duration_since(link.since) > 2 * HANDSHAKE_DEADLINE
             || (link.over_lightning && !over_lightning);
         if endpoint.is_listener() && link.verified && too_late_to_cross {
-            tracing::debug!(%peer, "disconnected: it has restarted");
+            tracing::debug!(%peer, "peer disconnected: it has restarted");
             let _ = self.swarm.disconnect_peer_id(peer);
             return;
         }
@@ -375,7 +375,7 @@ impl Shell {
         });
         for peer in silent.map(|(peer, _)| *peer).collect::<Vec<_>>() {
             counters::one(&self.counters.refused_silent);
-            tracing::debug!(%peer, "disconnected: it never identified itself");
+            tracing::debug!(%peer, "peer disconnected: it never identified itself");
             let _ = self.swarm.disconnect_peer_id(peer);
         }
     }

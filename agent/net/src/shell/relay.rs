@@ -22,7 +22,7 @@ impl Shell {
         if to.to_peer_id().is_some_and(|peer| !self.swarm.is_connected(&peer)) {
             let (topic, payload) = (self.names.relay(), [&to.0[..], &parcel.bytes].concat());
             if let Err(error) = self.swarm.behaviour_mut().gossip.publish(topic, payload) {
-                tracing::debug!(%to, %error, "not relayed");
+                tracing::debug!(%to, %error, "message not relayed");
             }
         }
         self.send_direct(to, parcel);

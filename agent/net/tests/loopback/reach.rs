@@ -82,7 +82,7 @@ async fn an_agent_that_was_killed_on_lightning_and_returns_over_tcp_can_publish(
     warm_up(&mut alice, &mut bob, Topic::Summaries).await;
     bob.peer_up(alice.key).await;
 
-    // Her node stays connected, so nothing tells Bob.
+    // Her node stays connected, so Bob is not notified.
     *line.1.lock().unwrap() = Some(0);
     let mut alice = Node::join(200, &[&bob]).await;
     warm_up(&mut alice, &mut bob, Topic::Receipts).await;

@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 /// and this much besides.
 const TOLERANCE_MSAT: u64 = 2_000;
 
-/// Why a route is not paid.
+/// The reason that an opener rejects a route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum RouteError {

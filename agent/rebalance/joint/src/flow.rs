@@ -6,7 +6,7 @@
 use crate::market::{Market, Offer};
 use crate::network::fee_ppm;
 use crate::search::steps;
-use crate::terms::{self, Unplanned};
+use crate::terms::{self, SkipReason};
 use debal_cycles::Tiers;
 use debal_cycles::limits::{HOPS, PLAN_CYCLES};
 use debal_planner::simplex::{self, Problem};
@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// The solver's costs are integers of this many per ppm.
 const SCALE: f64 = 1e5;
-/// What moving a sat towards a target is worth when nobody pays, at a distance of the whole
+/// The value of moving a sat towards a target without a bid, at a distance of the whole
 /// capacity. It is below any fee rate, so it decides only between free moves.
 const PULL_PPM: f64 = 0.1;
 /// Of two equal routes, the shorter is taken.
@@ -226,7 +226,7 @@ impl Circulation {
                         market.add(&arcs, cycle);
                     }
                     // A cycle that only a lifted bid pays for keeps its source for the lone path.
-                    Err(Unplanned::Because(arc)) if part == 0 && !market.lifts_bids => {
+                    Err(SkipReason::Because(arc)) if part == 0 && !market.lifts_bids => {
                         market.banned.insert(arc);
                         break;
                     }

@@ -1,7 +1,7 @@
-//! What the group gossips goes into the liquidity estimator, and our own findings come out of it.
+//! Feeds group gossip into the liquidity estimator, and extracts our own observations from it.
 
 use crate::Planner;
-use crate::setbacks::Source;
+use crate::failures::Source;
 use debal_cycles::limits::{BUCKETS, OBSERVATIONS};
 use debal_cycles::{Cycle, FeePolicy, HopFailure, NodeKey, Observation, Outcome, Summary};
 use debal_protocol::ChannelId;
@@ -46,7 +46,7 @@ impl Planner {
                 |bucket: u8| way.capacity_sat.saturating_mul(bucket.into()) / u64::from(BUCKETS);
             let (low_sat, high_sat) = (edge(channel.bucket), edge(channel.bucket + 1));
             self.beliefs.hear_balance(way, (low_sat, high_sat), witness, now_s);
-            self.setbacks.renew(way.id);
+            self.failures.renew(way.id);
             balances.push((way, low_sat.midpoint(high_sat)));
         }
         if member == self.me {
@@ -83,18 +83,19 @@ impl Planner {
         }
         for (arc, hop) in arcs.iter().zip(&cycle.hops).take(passed) {
             let sat = hop.amount_msat / 1_000;
-            self.setbacks.clear(self.network.side(*arc), source(witness), sat);
+            self.failures.clear(self.network.side(*arc), source(witness), sat);
             self.learn_passage(*arc, sat, *outcome == Outcome::Committed, witness, now_s);
         }
         if let Outcome::RolledBack { failure, .. } = *outcome {
-            // The opener itself fails back what arrives by another channel than the planned one.
+            // The opener itself fails back an HTLC that arrives on another channel than the planned
+            // one.
             let at = passed.min(arcs.len().saturating_sub(1));
             let failure = if at == passed { failure } else { HopFailure::Other };
             self.learn_failure(cycle, (&arcs, at), failure, witness, now_s);
         }
     }
 
-    /// Takes in a circular payment of our own that the group has not planned. It hears of that by
+    /// Records a circular payment of our own that the group did not plan. It is published through
     /// [`Self::observations`].
     pub fn learn_unreported(&mut self, cycle: &Cycle, outcome: &Outcome, now_s: u64) {
         let published = std::mem::take(&mut self.published);
@@ -156,7 +157,7 @@ impl Planner {
                 // An offer would otherwise be tried again with the same amount.
                 let ends = [hop, (hop + 1) % arcs.len()];
                 if cycle.parties.iter().any(|party| ends.contains(&party.hop.into())) {
-                    self.setbacks.limit(side, source(by), sat / 2, now_s);
+                    self.failures.limit(side, source(by), sat / 2, now_s);
                 }
             }
             HopFailure::Policy(Some(update)) => {
@@ -173,26 +174,26 @@ impl Planner {
                     ..old
                 };
                 // A node that fails its own policy, or keeps changing it, is avoided.
-                if self.setbacks.correct(side, source(by), new, now_s) || new == old {
-                    self.setbacks.limit(side, source(by), 0, now_s);
+                if self.failures.correct(side, source(by), new, now_s) || new == old {
+                    self.failures.limit(side, source(by), 0, now_s);
                 }
                 if by.is_none() {
                     Arc::make_mut(&mut self.network).correct(side, new);
                     self.risks = Default::default();
                 }
             }
-            _ => self.setbacks.limit(side, source(by), 0, now_s),
+            _ => self.failures.limit(side, source(by), 0, now_s),
         }
     }
 
-    /// The group hears of our own cycles by their outcomes, so they are not published again.
+    /// The group learns of our own cycles from their outcomes, so they are not published again.
     fn mark_published(&mut self, id: u64, by: Option<Witness>) {
         if let Some(found) = self.beliefs.own_finding(id).filter(|_| by.is_none()) {
             self.published.insert(id, (found.at_s, found.moved_sat));
         }
     }
 
-    /// What our own circular payments have shown and the group has not heard, rounded. Our own
+    /// Unpublished observations from our own circular payments, rounded. Our own
     /// channels are never among them, so neither is a private one.
     pub fn observations(&mut self, now_s: u64) -> Vec<Observation> {
         let Self { published, beliefs, network, me, .. } = self;

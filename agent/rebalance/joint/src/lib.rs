@@ -1,13 +1,13 @@
 //! Plans a group's cycles over the public graph.
 //!
-//! Every member holds a [`Planner`] and tells it what the group gossips. The leader's plans; an
-//! opener's checks the route that it is to pay. It reads no clock, and only [`Planner::sync`]
-//! touches the disk.
+//! Every member holds a [`Planner`] and feeds it the group's gossip. The leader uses it to plan,
+//! and an opener to check its route. It reads no clock, and only [`Planner::sync`] touches the
+//! disk.
 //!
 //! | module | step |
 //! | --- | --- |
 //! | `learn` | summaries and outcomes into the estimator, and our observations out of it |
-//! | `market` | the offers, and what earlier cycles of the plan have left of them |
+//! | `market` | the offers, less the amounts used by earlier cycles of the plan |
 //! | `search` | the part of the graph that cheap and likely routes between offers pass |
 //! | `flow` | a minimum-cost circulation on that part, cut into cycles |
 //! | `terms` | each cycle's opener, amount, fees and cost shares |
@@ -16,12 +16,12 @@
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
 mod check;
+mod failures;
 mod flow;
 mod learn;
 mod market;
 mod network;
 mod search;
-mod setbacks;
 mod terms;
 #[cfg(test)]
 mod tests;
@@ -36,9 +36,9 @@ use debal_rebalance::belief::{Beliefs, Way};
 use debal_rebalance::journal::{self, JournalError};
 use debal_rebalance::moves;
 use debal_rebalance::node::Graph;
+use failures::{FailureHistory, Source};
 use market::Market;
 use network::Network;
-use setbacks::{Setbacks, Source};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -54,7 +54,7 @@ pub struct Planner {
     network: Arc<Network>,
     beliefs: Beliefs,
     prior: Prior,
-    /// How many channels had bounds when the GNN last ran.
+    /// The number of channels with bounds when the GNN last ran.
     estimated: usize,
     risks: search::Risks,
     /// Our channels and their balances, by our last summary.
@@ -64,7 +64,7 @@ pub struct Planner {
     /// By channel: the time and the moved amount of the last own finding that the group has.
     published: BTreeMap<u64, (u64, i64)>,
     synced: bool,
-    setbacks: Setbacks,
+    failures: FailureHistory,
 }
 
 impl Planner {
@@ -83,7 +83,7 @@ impl Planner {
             heard: BTreeMap::new(),
             published: BTreeMap::new(),
             synced: false,
-            setbacks: Setbacks::default(),
+            failures: FailureHistory::default(),
         }
     }
 
@@ -93,8 +93,8 @@ impl Planner {
         Self { prior, ..self }
     }
 
-    /// The planner of another member that has heard the same, without a state directory. It shares
-    /// the graph, so that a simulation can afford one for each member.
+    /// The planner of another member that has received the same gossip, without a state directory.
+    /// It shares the graph, so that a simulation can afford one for each member.
     #[must_use]
     pub fn fork(&self, member: NodeKey) -> Self {
         Self { me: member, directory: None, own: Vec::new(), ..self.clone() }
@@ -103,9 +103,9 @@ impl Planner {
     /// Replaces the graph. Reports about channels that it lacks are dropped.
     pub fn set_graph(&mut self, graph: &Graph, now_s: u64) {
         let mut network = Network::new(graph);
-        self.setbacks.forget(now_s);
+        self.failures.forget(now_s);
         // Gossip reaches us later than a failure message does.
-        self.setbacks
+        self.failures
             .corrections(Source::Own)
             .for_each(|(side, policy)| network.correct(side, policy));
         self.network = Arc::new(network);
@@ -129,13 +129,13 @@ impl Planner {
     /// Exchanges findings with the node's own rebalances, through the state directory.
     ///
     /// # Errors
-    /// The disk's. The planner then goes on with what it has.
+    /// An I/O error. The planner then continues with its current state.
     pub fn sync(&mut self, now_s: u64) -> Result<(), JournalError> {
         let Some(directory) = &self.directory else { return Ok(()) };
         self.risks = search::Risks::default();
         journal::share(directory, &mut self.beliefs, now_s)?;
         if !std::mem::replace(&mut self.synced, true) {
-            // The group may have heard of these moves before a restart; they must not count twice.
+            // These moves may have been published before a restart; they must not count twice.
             for found in self.beliefs.own_findings(now_s) {
                 self.published.entry(found.id).or_default().1 = found.moved_sat;
             }
@@ -143,7 +143,7 @@ impl Planner {
         Ok(())
     }
 
-    /// How the GNN and plain bounds score on our own attempts, and which is in use.
+    /// The scores of the GNN and of plain bounds on our own attempts, and the estimator in use.
     #[must_use]
     pub fn calibration(&self) -> Calibration {
         self.beliefs.calibration()
@@ -151,8 +151,8 @@ impl Planner {
 
     /// The cycles of one round. They use the tiers in their order, and can run concurrently.
     ///
-    /// `offers` are the members' summaries, less what earlier rounds have used. No cycle passes a
-    /// channel in `avoid`. `entropy` varies the last digits of the amounts.
+    /// `offers` are the members' summaries, less the amounts used in earlier rounds. No cycle
+    /// passes a channel in `avoid`. `entropy` varies the last digits of the amounts.
     pub fn plan(
         &mut self,
         offers: &BTreeMap<NodeKey, Summary>,
@@ -161,10 +161,10 @@ impl Planner {
         now_s: u64,
     ) -> Vec<Cycle> {
         self.refresh_estimates(now_s);
-        self.setbacks.forget(now_s);
+        self.failures.forget(now_s);
         // Policies that others report serve this plan only. Routes are checked without them.
         let mut network = Arc::clone(&self.network);
-        for (side, policy) in self.setbacks.corrections(Source::Reported) {
+        for (side, policy) in self.failures.corrections(Source::Reported) {
             Arc::make_mut(&mut network).correct(side, policy);
         }
         let risks = std::mem::take(&mut self.risks);

@@ -1,4 +1,4 @@
-//! The members' offers on the graph, less what the cycles planned so far have taken.
+//! The members' offers on the graph, less the amounts used by the cycles planned so far.
 
 use crate::Planner;
 use crate::network::Network;
@@ -31,7 +31,7 @@ pub(crate) struct Member<'a> {
 }
 
 impl Member<'_> {
-    /// What `debtor` may still owe it, or all members together.
+    /// Its remaining credit for `debtor`, or for all members together.
     pub(crate) fn credit_msat(&self, debtor: Option<&Self>) -> u64 {
         let Some(credit) = &self.summary.credit else { return 0 };
         let (limit_sat, owed_msat) = match debtor {
@@ -91,9 +91,9 @@ impl<'a> Market<'a> {
         entropy: u64,
         now_s: u64,
     ) -> Self {
-        let Planner { beliefs, setbacks, .. } = planner;
+        let Planner { beliefs, failures, .. } = planner;
         let avoided = avoid.iter().filter_map(|channel| network.number((channel.0, false)));
-        let limits = setbacks
+        let limits = failures
             .limits_sat(now_s)
             .into_iter()
             .filter_map(|(it, sat)| Some((network.number(it)?, sat)));
@@ -179,13 +179,13 @@ impl<'a> Market<'a> {
             .map(|ends| self.is_member[ends.0 as usize].then(|| self.offers.get(&ends)).flatten())
     }
 
-    /// What a search counts as the value of a member's bid.
+    /// The value of a member's bid in a route search.
     pub(crate) fn value_ppm(&self, node: u32, bid_ppm: u32) -> f64 {
         let member = self.members.get(&node).filter(|_| self.lifts_bids && bid_ppm > 0);
         member.map_or(bid_ppm, |member| member.top_bid_ppm).into()
     }
 
-    /// The arcs whose room is less than the graph says.
+    /// The arcs with less usable capacity than in the graph.
     pub(crate) fn restricted(&self) -> impl Iterator<Item = u32> + '_ {
         self.banned.iter().chain(self.limits_sat.keys()).chain(self.held_sat.keys()).copied()
     }

@@ -26,14 +26,14 @@ pub(crate) struct Network {
     /// Its own node is none of the graph's: any member may open a cycle, so every policy applies.
     pub(crate) map: Map,
     pub(crate) model: std::sync::Arc<ModelGraph>,
-    /// By channel: the arc away from its smaller key.
+    /// By channel: the arc that leaves its smaller key.
     arcs: HashMap<u64, u32>,
     /// By node, cheapest first.
     pub(crate) leaving: Vec<Vec<Link>>,
     pub(crate) entering: Vec<Vec<Link>>,
 }
 
-/// What a search counts for an arc: its sender's fee, and its receiver's inbound surcharge.
+/// The search cost of an arc: its sender's fee, and its receiver's inbound surcharge.
 pub(crate) fn fee_ppm(arc: &Arc) -> f64 {
     let base_msat = arc.policy.base_msat as f64 + arc.counted.0.max(0) as f64;
     arc.policy.ppm as f64 + arc.counted.1.max(0) as f64 + base_msat * 1e3 / TYPICAL_SAT

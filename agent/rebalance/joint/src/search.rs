@@ -25,7 +25,8 @@ pub(crate) const ONLINE: f64 = 0.98;
 const POOLED: f64 = 1.5;
 const NONE: u32 = u32::MAX;
 
-/// What an arc between non-members may carry: rising amounts, each with its risk, -ln probability.
+/// The capacity tiers of an arc between non-members: rising amounts, each with its risk, -ln
+/// probability.
 pub(crate) fn steps(market: &Market<'_>, arc: u32) -> impl Iterator<Item = (u64, f64)> {
     let (room_sat, held_sat) = (market.room_sat(arc), market.held_sat(arc));
     let (bound, chance) = market.beliefs.chances(market.network.way(arc), market.now_s);
@@ -56,7 +57,7 @@ struct Tree {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Risks {
     by_arc: Vec<f32>,
-    /// What they were computed with.
+    /// The inputs that they were computed from.
     basis: Option<(Scorer, u64)>,
 }
 
@@ -106,7 +107,7 @@ impl Search {
         let top_ppm = bids.fold(0.0, f64::max);
         self.caution_ppm = caution_ppm;
         self.limit_ppm = top_ppm * if market.members.len() > 1 { POOLED } else { 1.0 } + 0.5;
-        // Where routes leave and re-enter the group, and at what cost.
+        // The points at which routes leave and re-enter the group, with their costs.
         let (mut exits, mut entries) = (Vec::new(), Vec::new());
         for number in open() {
             let arc = network.arc(number);

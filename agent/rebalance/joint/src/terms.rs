@@ -15,16 +15,16 @@ const SMALLER: f64 = 0.7;
 /// An opener that needs less credit is preferred if its cycle keeps this part of the value.
 const AS_GOOD: f64 = 0.97;
 
-/// Why a route gives no cycle.
-pub(crate) enum Unplanned {
+/// The reason that a route yields no cycle.
+pub(crate) enum SkipReason {
     /// Earlier cycles of the plan have taken its liquidity.
     Taken,
-    /// It is too dear, too unlikely or beyond a limit, and this arc is most to blame.
+    /// It is too expensive, too unlikely or beyond a limit, and this arc is most to blame.
     Because(u32),
 }
 
 /// A member on a route.
-struct Seat<'a> {
+struct Participant<'a> {
     hop: usize,
     member: &'a Member<'a>,
     receive: &'a Tiers,
@@ -35,7 +35,7 @@ struct Seat<'a> {
 struct Route<'a> {
     market: &'a Market<'a>,
     arcs: Vec<u32>,
-    seats: Vec<Seat<'a>>,
+    seats: Vec<Participant<'a>>,
 }
 
 struct Priced {
@@ -50,9 +50,9 @@ pub(crate) fn best(
     market: &Market<'_>,
     arcs: &[u32],
     most_sat: u64,
-) -> Result<(Vec<u32>, Cycle), Unplanned> {
+) -> Result<(Vec<u32>, Cycle), SkipReason> {
     if arcs.iter().any(|arc| market.room_sat(*arc) < market.least_sat) {
-        return Err(Unplanned::Taken);
+        return Err(SkipReason::Taken);
     }
     let routes = (0..arcs.len()).filter_map(|start| Route::new(market, arcs, start));
     let mut options: Vec<_> =
@@ -63,8 +63,8 @@ pub(crate) fn best(
     chosen.map(|(priced, arcs)| (arcs, priced.cycle)).ok_or_else(|| blame(market, arcs, most_sat))
 }
 
-/// Weighs what the circulation does not see: risk, base fees, credit, HTLC and CLTV limits.
-fn blame(market: &Market<'_>, arcs: &[u32], sat: u64) -> Unplanned {
+/// Applies the factors that the circulation ignores: risk, base fees, credit, HTLC and CLTV limits.
+fn blame(market: &Market<'_>, arcs: &[u32], sat: u64) -> SkipReason {
     let weight = |number: &u32| {
         let arc = market.network.arc(*number);
         let (policy, member) = (arc.policy, market.members.get(&arc.from));
@@ -79,7 +79,7 @@ fn blame(market: &Market<'_>, arcs: &[u32], sat: u64) -> Unplanned {
         fee + limits + 1.0 - market.chance(*number, sat)
     };
     let worst = arcs.iter().max_by(|a, b| weight(a).total_cmp(&weight(b)));
-    worst.map_or(Unplanned::Taken, |arc| Unplanned::Because(*arc))
+    worst.map_or(SkipReason::Taken, |arc| SkipReason::Because(*arc))
 }
 
 /// Splits the surplus: bids fall and asks rise by the same fraction until the shares equal the
@@ -115,7 +115,7 @@ impl<'a> Route<'a> {
             let Some(member) = sender(*arc) else { continue };
             let into = arcs[(hop + arcs.len() - 1) % arcs.len()];
             let (receive, send) = (&market.offers(into)[1]?.receive, &market.offers(*arc)[0]?.send);
-            seats.push(Seat { hop, member, receive, send });
+            seats.push(Participant { hop, member, receive, send });
         }
         Some(Self { market, arcs, seats })
     }
@@ -212,7 +212,7 @@ impl<'a> Route<'a> {
         let failure_msat = 1e3 * WORTH_A_FAILURE.0.min(WORTH_A_FAILURE.1 * need_sat);
         let worth_it = chance >= UNLIKELY && chance * msat as f64 >= (1.0 - chance) * failure_msat;
         let first = hops.first()?;
-        let within = |seat: &Seat<'_>| {
+        let within = |seat: &Participant<'_>| {
             first.amount_msat.div_ceil(1_000) <= seat.member.summary.max_amount_sat
         };
         let fits = self.seats.iter().all(within)
@@ -245,11 +245,11 @@ impl<'a> Route<'a> {
         for _ in 0..4 {
             let hops =
                 map.price_with_extras(&self.arcs, msat, FINAL_CLTV_DELTA, true, &extras_msat)?;
-            let amounts = |seat: &Seat<'_>| {
+            let amounts = |seat: &Participant<'_>| {
                 (hops[(seat.hop + count - 1) % count].amount_msat, hops[seat.hop].amount_msat)
             };
-            let fee_msat = |seat: &Seat<'_>| amounts(seat).0.saturating_sub(amounts(seat).1);
-            let offer = |seat: &Seat<'_>| {
+            let fee_msat = |seat: &Participant<'_>| amounts(seat).0.saturating_sub(amounts(seat).1);
+            let offer = |seat: &Participant<'_>| {
                 let ask = seat.send.price_msat(amounts(seat).1).filter(|ask| *ask <= HOP_MSAT)?;
                 let bid = seat.receive.price_msat(amounts(seat).0)?.min(HOP_MSAT);
                 Some((ask, bid.min(ask.saturating_add(seat.member.budget_msat))))

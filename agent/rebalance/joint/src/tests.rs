@@ -12,7 +12,7 @@ fn key(node: u8) -> NodeKey {
     [node; 33].into()
 }
 
-/// Channel `i` is the `i`th edge; `local_sat` is what its first end holds.
+/// Channel `i` is the `i`th edge; `local_sat` is the balance of its first end.
 #[derive(Clone, Default)]
 struct World {
     edges: Vec<Edge>,

@@ -1,4 +1,4 @@
-//! How balances are distributed before any bound applies: by the GNN, or by a fixed rule.
+//! The prior distribution of balances, from the GNN or a fixed rule.
 
 use super::Way;
 use crate::map::Map;
@@ -10,14 +10,14 @@ use std::sync::{Arc, LazyLock};
 /// Half of all channels count as lying anywhere, the others as pushed to one of their ends: the
 /// usual finding, and how lnd's own bimodal estimator thinks.
 const ANYWHERE: f64 = 0.5;
-/// How far from its end such a channel typically is, part of the channel.
+/// The typical distance of such a balance from the channel's end, as a share of capacity.
 const NEAR: f64 = 0.05;
 /// In so many channels the cheaper side is the emptier one, by [`Prior::CheaperSideEmpty`].
 const CHEAPER_EMPTY: f64 = 0.8;
 
 static MODEL: LazyLock<Option<BalanceModel>> = LazyLock::new(|| BalanceModel::shipped().ok());
 
-/// What estimates a balance between its bounds.
+/// The prior that estimates a balance between its bounds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Prior {

@@ -46,7 +46,7 @@ impl Losses {
     }
 }
 
-/// How well the GNN and the fixed prior predicted the node's own HTLCs, given the same bounds.
+/// The accuracy of the GNN and the fixed prior on the node's own HTLCs, given the same bounds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Calibration {
@@ -60,7 +60,7 @@ pub struct Calibration {
     pub model_in_use: bool,
 }
 
-/// How often a member's bounds were confirmed and contradicted.
+/// Counts of a member's confirmed and contradicted bounds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Record {
     right: u64,
@@ -99,7 +99,7 @@ impl Beliefs {
         Calibration { results, model_loss: mean(model), bounds_loss: mean(bounds), model_in_use }
     }
 
-    /// How far a member's reports are believed, from 0 to 1.
+    /// The trust in a member's reports, from 0 to 1.
     #[must_use]
     pub fn credibility(&self, member: Witness, now_s: u64) -> f64 {
         let Some(record) = self.records.get(&member).filter(|it| it.wrong > 0) else { return 1.0 };

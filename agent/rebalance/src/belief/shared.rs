@@ -16,7 +16,7 @@ impl Witness {
     }
 }
 
-/// What our own HTLCs have shown about the direction away from a channel's smaller key.
+/// Our own HTLCs' observations of the direction that leaves a channel's smaller key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct OwnFinding {
@@ -26,14 +26,14 @@ pub struct OwnFinding {
     pub low_sat: Option<u64>,
     /// The upper bound, if it is our own.
     pub high_sat: Option<u64>,
-    /// What our payments have moved since the channel has had bounds.
+    /// The amount that our payments have moved since the channel has had bounds.
     pub moved_sat: i64,
     /// The time of the last result, Unix seconds.
     pub at_s: u64,
 }
 
 impl Beliefs {
-    /// Whether a report by `member` may replace what it contradicts.
+    /// Whether a report by `member` may replace the bounds that it contradicts.
     fn outranks(&self, member: Witness, other: Option<Witness>, now_s: u64) -> bool {
         self.credibility(member, now_s) >= self.trust(other, now_s)
     }
@@ -92,7 +92,7 @@ impl Beliefs {
         all.filter(move |found| now_s < found.at_s.saturating_add(FADE_S))
     }
 
-    /// What our own HTLCs have shown about one channel.
+    /// Our own HTLCs' observations of one channel.
     #[must_use]
     pub fn own_finding(&self, id: u64) -> Option<OwnFinding> {
         let entry = self.entries.get(&id).filter(|entry| entry.own_at_s > 0)?;

@@ -56,7 +56,7 @@ impl Beliefs {
         }
     }
 
-    /// Drops what has expired, and the oldest bounds beyond [`MAX_BOUNDS`].
+    /// Drops expired entries, and the oldest bounds beyond [`MAX_BOUNDS`].
     pub fn forget(&mut self, now_s: u64) {
         let kept: BTreeSet<u64> = self.kept(now_s).into_iter().map(|(id, _)| id).collect();
         self.entries.retain(|id, _| kept.contains(id));

@@ -14,7 +14,7 @@ use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// How long the result of a payment is awaited.
+/// Timeout for the result of a payment.
 const WAIT: Duration = Duration::from_secs(RETRY_S as u64 + 5);
 
 /// One lnd.

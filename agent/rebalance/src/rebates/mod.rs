@@ -1,8 +1,8 @@
-//! What the rebates of forwarded cycles need from a Lightning node: its settled forwards, and
+//! The node interface for the rebates of forwarded cycles: its settled forwards, and
 //! ordinary invoices to issue and to pay.
 //!
 //! Unlike [`crate::node::Node`], this can pay other nodes. The node never pays one hash twice, but
-//! it cannot tell that two invoices are for the same debt: that is the caller's to check.
+//! it cannot detect two invoices for the same debt: the caller must check that.
 
 mod cln;
 mod lnd;
@@ -19,7 +19,7 @@ use std::collections::BTreeSet;
 pub const MAX_INVOICE_BYTES: usize = 4_096;
 /// Seconds for which a payment tries new routes.
 pub const RETRY_S: u32 = 30;
-/// Blocks for which a payment can lock funds, whatever the invoice asks for: one week.
+/// Blocks for which a payment can lock funds, whatever the invoice requests: one week.
 pub const MAX_CLTV_DELTA: u32 = 1_008;
 
 /// A settled forward. Channels have the ids of [`crate::node::Node::channels`].
@@ -34,7 +34,7 @@ pub struct Forward {
     pub amount_in_msat: u64,
     /// The outgoing amount.
     pub amount_out_msat: u64,
-    /// When it settled, in Unix milliseconds by the node's clock.
+    /// Settlement time, in Unix milliseconds by the node's clock.
     pub settled_ms: u64,
 }
 
@@ -57,7 +57,7 @@ pub struct DecodedInvoice {
     pub hash: [u8; 32],
     /// The amount; 0 if it has none.
     pub amount_msat: u64,
-    /// When it expires, in Unix seconds.
+    /// Expiry time, in Unix seconds.
     pub expires_s: u64,
 }
 
@@ -105,7 +105,7 @@ pub enum PaymentState {
 
 /// A Lightning node that issues and pays rebate invoices.
 ///
-/// An error never says anything about a payment or an invoice: ask for its state.
+/// After an error, the state of a payment or an invoice is unknown: query it.
 #[async_trait]
 pub trait RebateNode: Send + Sync {
     /// All forwards that settled at or after a Unix second, oldest first.

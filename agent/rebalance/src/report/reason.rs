@@ -1,4 +1,5 @@
-//! Why a channel did not get all it asked for, and the smallest change that would help.
+//! The reason that a channel did not get its requested amount, and the smallest change that would
+//! help.
 //!
 //! Causes are tested in the order in which they would have to be removed, so that the advice works.
 
@@ -17,9 +18,9 @@ use std::collections::BTreeSet;
 /// Routes are searched up to this fee to find the limit that would be needed.
 const FAR_PPM: u64 = 20_000;
 
-/// Why a run ended while routes were left to try.
+/// The reason that a run ended with routes left to try.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Cut {
+pub(crate) enum StopReason {
     /// By a signal, or by the caller.
     Interrupted,
     /// A dry run lists only this many payments.
@@ -28,13 +29,13 @@ pub(crate) enum Cut {
     Attempts(usize),
 }
 
-/// How a run ended.
+/// The outcome of a run.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Ending {
+pub(crate) struct RunOutcome {
     pub(crate) requested_sat: u64,
     /// A fee budget was used up.
     pub(crate) broke: bool,
-    pub(crate) cut: Option<Cut>,
+    pub(crate) cut: Option<StopReason>,
     /// Targets to which no route was worth an HTLC.
     pub(crate) given_up: BTreeSet<u32>,
     /// Directions that the operator ruled out.
@@ -76,7 +77,7 @@ pub(super) struct Reasons<'a> {
     names: &'a Names,
     now: &'a Start,
     tries: &'a [Try],
-    ending: &'a Ending,
+    ending: &'a RunOutcome,
     /// The cheapest routes to all targets, whatever the fee limit.
     routes: OnceCell<Vec<Route>>,
 }
@@ -85,14 +86,14 @@ impl<'a> Reasons<'a> {
     pub(super) fn new(
         names: &'a Names,
         (now, tries): (&'a Start, &'a [Try]),
-        ending: &'a Ending,
+        ending: &'a RunOutcome,
     ) -> Self {
         Self { names, now, tries, ending, routes: OnceCell::new() }
     }
 
     pub(super) fn of(&self, place: &Place) -> Reason {
         let Some(arc) = place.arc else { return absence(Absent::Unlisted) };
-        if self.ending.cut == Some(Cut::Interrupted) {
+        if self.ending.cut == Some(StopReason::Interrupted) {
             return plain("interrupted", "the run was stopped");
         }
         let wish = &self.now.wish;
@@ -149,7 +150,7 @@ impl<'a> Reasons<'a> {
         Some(plain("no_source", format!("no source channel is usable; {why}")))
     }
 
-    /// What the peer's policy on the target rules out.
+    /// The restriction, if any, from the peer's policy on the target.
     fn last_hop(&self, arc: u32, left: u64) -> Option<Reason> {
         let last = self.now.map.arc(arc)?;
         let peer = self.names.of(&self.now.map.key(last.from));
@@ -249,13 +250,13 @@ impl<'a> Reasons<'a> {
             return plain("budget", "the fee budget (--max-fee or --max-fee-day) is used up");
         }
         match self.ending.cut.filter(|_| !self.ending.given_up.contains(&arc)) {
-            Some(Cut::Listed(count)) => {
+            Some(StopReason::Listed(count)) => {
                 let text = format!(
                     "a dry run lists only the first {count} payments; a real run continues"
                 );
                 return plain("not_listed", text);
             }
-            Some(Cut::Attempts(count)) => {
+            Some(StopReason::Attempts(count)) => {
                 return plain(
                     "attempts",
                     format!("reached the limit of {count} HTLCs per run; run it again"),

@@ -147,7 +147,8 @@ pub(super) async fn probe_within(
             Ok(Ok(End::Paid)) => Some(Found::Through),
             Ok(Err(error)) => {
                 let text = format!(
-                    "cannot send a probe: {error}. `debal ring check --no-probe` only reads"
+                    "cannot send a probe: {error}. `debal ring check --no-probe` needs only read \
+                     access"
                 );
                 return Err(Failure::failed("node", text));
             }
@@ -160,7 +161,7 @@ pub(super) async fn probe_within(
             return Ok(found);
         }
     }
-    Err(Failure::failed("fee", "the members keep changing their fees; try again later"))
+    Err(Failure::failed("fee", "the members' fees changed repeatedly; try again later"))
 }
 
 /// The largest amount that gets around now, below one that did not; 0 if none is worth a payment.
@@ -272,7 +273,7 @@ pub(super) async fn move_within(
         }
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    Err(Failure::failed("fee", "the members keep changing their fees; try again later"))
+    Err(Failure::failed("fee", "the members' fees changed repeatedly; try again later"))
 }
 
 pub(super) fn interrupted() -> Failure {

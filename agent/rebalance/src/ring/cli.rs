@@ -48,7 +48,7 @@ enum Command {
     Balance {
         #[command(flatten)]
         ring: Ring,
-        /// Show what would be paid, without sending anything.
+        /// Show the planned payment, without sending anything.
         #[arg(long)]
         dry_run: bool,
         /// Directory for pending payments.

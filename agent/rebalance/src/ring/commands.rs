@@ -1,4 +1,4 @@
-//! What `debal ring check`, `balance` and `keep` do.
+//! The commands `debal ring check`, `balance` and `keep`.
 //!
 //! Every command that is printed as a next step carries the amount and the limits it needs.
 
@@ -32,7 +32,7 @@ async fn look(node: &dyn Node) -> Result<Read, Failure> {
 }
 
 /// A ring and its members' steps for one amount.
-struct Seen {
+struct RingState {
     read: Read,
     circle: Circle,
     sat: u64,
@@ -44,7 +44,7 @@ struct Seen {
     remark: String,
 }
 
-impl Seen {
+impl RingState {
     async fn new(node: &dyn Node, (ring, listed): (&Ring, &RingFile)) -> Result<Self, Failure> {
         let read = look(node).await?;
         let amount = ring.amount.or(listed.amount_sat.filter(|_| !ring.to_middle));
@@ -169,7 +169,7 @@ pub(super) async fn check(
     (ring, listed): (&Ring, &RingFile),
     no_probe: bool,
 ) -> Result<Shown, Failure> {
-    let mut seen = Seen::new(node, (ring, listed)).await?;
+    let mut seen = RingState::new(node, (ring, listed)).await?;
     let sat = seen.sat;
     if seen.waits() == 0 && seen.done().is_none() {
         seen.check_fees(sat);
@@ -220,7 +220,7 @@ pub(super) async fn balance(
         true => None,
         false => Some(around::opened(node, &place, unix_s()).await?),
     };
-    let mut seen = Seen::new(node, (ring, listed)).await?;
+    let mut seen = RingState::new(node, (ring, listed)).await?;
     let (sat, limits) = (seen.sat, seen.limits);
     if seen.waits() > 0 {
         let then = next("Nothing moved. Once that is done:", "check", ring, None);
@@ -262,7 +262,7 @@ pub(super) async fn balance(
     Ok(Shown { code: 5, text: text + &then, json: json!({"moved_sat": 0, "carries_sat": less}) })
 }
 
-fn moved_text(seen: &Seen, fee_msat: u64) -> Shown {
+fn moved_text(seen: &RingState, fee_msat: u64) -> Shown {
     let sat = seen.sat;
     let mut text = format!(
         "moved {} sat on all {} channels of the ring for {}\n",

@@ -95,7 +95,7 @@ pub fn plan(
     }
 }
 
-/// How the ring's members form a group; `own` is this node's key.
+/// Instructions for the ring's members to form a group; `own` is this node's key.
 pub(super) fn group_text(plan: &Plan, own: &str, cron: &str) -> String {
     let invitation = |member: &Founder| {
         let name: String = debal_text::visible(&member.name).chars().take(40).collect();

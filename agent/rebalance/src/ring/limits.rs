@@ -1,4 +1,4 @@
-//! What a payment around the ring may cost, and for how long it may lock its amount.
+//! The fee and CLTV limits of a payment around the ring.
 
 use super::around::Price;
 use super::file::RingFile;

@@ -64,7 +64,7 @@ fn own(read: &Read, arc: &Arc, pays: bool, sat: u64) -> Option<Step> {
     None
 }
 
-/// What crosses each link when `sat` arrive: the amount and all later fees, msat.
+/// The HTLC amount on each link when `sat` arrive: the amount and all later fees, msat.
 fn crossing(read: &Read, circle: &Circle, sat: u64) -> Vec<u64> {
     let arcs: Vec<_> = circle.links.iter().map(|link| read.map.arc(link.arc?)).collect();
     let mut msat = sat.saturating_mul(1_000);

@@ -1,4 +1,4 @@
-//! What a run learns from the end of each payment.
+//! Updates a run's liquidity estimates from each payment's outcome.
 
 use super::{Session, Start};
 use crate::choose::{Choice, End};
@@ -87,7 +87,7 @@ impl Session<'_> {
         let end = wish.from.iter_mut().chain(&mut wish.to).find(|end| Some(end.arc) == way);
         match (way, why) {
             (Some(way), Why::Balance) => {
-                // One of our own channels carries less than our node said.
+                // One of our own channels carries less than our node reported.
                 if let Some(end) = end {
                     // Unless the last payment is not off the commitment yet, and still counts
                     // against the limit on the amount in flight.

@@ -22,7 +22,7 @@ async fn a_closed_channel_is_skipped_but_never_widens_the_run() {
     let ask = Ask { avoid: words(&gone), from: not_gone, to: words("400x1x0 p1"), ..half(300) };
     let done = run(&Network::new(&star(2, 0)), &ask, &Terms::default()).await;
     assert!(moved_to(&done, "p0") == 0 && moved_to(&done, "p1") > 330_000, "{done:?}");
-    // A name that nobody has may be a typo, or a peer that has renamed itself.
+    // An unknown name may be a typo, or a peer that has renamed itself.
     for ask in [Ask { to: words(&gone), ..half(300) }, Ask { avoid: words("hubb"), ..half(300) }] {
         let network = Network::new(&star(2, 0));
         let refused = rebalance(&network, &ask, &Terms::default(), &mut |_, _, _| {}).await;

@@ -1,4 +1,4 @@
-//! What every kind of node must do as a [`RebateNode`].
+//! Conformance checks for every [`RebateNode`].
 
 use debal_rebalance::rebates::{InvoiceState, PaymentState, RebateNode};
 use sha2::{Digest, Sha256};

@@ -35,8 +35,8 @@ pub enum JournalError {
     },
     /// The file was written by another version of this program.
     #[error(
-        "{file} has journal format {found}, this program reads {supported}; run the version that \
-         wrote it"
+        "{file} has journal format {found}, but this version supports {supported}; run the \
+         version that wrote it"
     )]
     UnsupportedVersion {
         /// The segment.
@@ -55,7 +55,7 @@ pub enum JournalError {
     /// Bytes that had been made durable are damaged, so records are missing between sound ones.
     #[error(
         "{file} is damaged at byte {offset} ({reason}) although its first {durable_bytes} bytes \
-         had been made durable; {}",
+         had been synced to disk; {}",
         NEXT_STEP
     )]
     DamagedMiddle {
@@ -70,7 +70,7 @@ pub enum JournalError {
     },
     /// A record with a sound checksum does not follow the one before it: the file was edited, mixed
     /// or restored in part. A crash cannot do this.
-    #[error("{file}: the record at byte {offset} does not continue record {after}; {}", NEXT_STEP)]
+    #[error("{file}: the record at byte {offset} does not follow record {after}; {}", NEXT_STEP)]
     ChainBroken {
         /// The segment.
         file: String,
@@ -80,7 +80,7 @@ pub enum JournalError {
         after: u64,
     },
     /// A record or snapshot over the size cap.
-    #[error("a record of {bytes} bytes is over the cap of {cap} bytes")]
+    #[error("a record of {bytes} bytes exceeds the limit of {cap} bytes")]
     TooLarge {
         /// Size offered.
         bytes: usize,
@@ -90,7 +90,8 @@ pub enum JournalError {
     /// The record does not fit into the space reserved and the disk gives no more. Nothing of it
     /// was written.
     #[error(
-        "the disk is full: {file} cannot grow by {bytes} bytes; free some space and start again"
+        "the disk is full: {file} cannot grow by {bytes} bytes; free some space and restart the \
+         agent"
     )]
     Full {
         /// The segment.
@@ -109,7 +110,7 @@ pub enum JournalError {
         first: String,
     },
     /// A new segment could not be prepared. The journal goes on in the old one; try again later.
-    #[error("the journal could not begin {file} and stays in the old segment: {source}")]
+    #[error("the journal could not create {file} and continues in the old segment: {source}")]
     RotationRefused {
         /// Name the new segment would have had.
         file: String,
@@ -125,9 +126,9 @@ pub enum JournalError {
 }
 
 /// The same advice for every kind of damage that a crash cannot explain.
-const NEXT_STEP: &str = "do not edit or delete it, it may hold commitments signed for peers. Copy the \
-    data directory aside, check the disk, then restore this file from a copy of the same moment; \
-    with an older copy, let the peers send their newer co-signed states before signing anything";
+const NEXT_STEP: &str = "do not edit or delete it, it may hold commitments signed for peers. Copy \
+    the data directory aside, check the disk, then restore this file from an up-to-date backup; \
+    with an older backup, let the peers send their newer co-signed states before signing anything";
 
 impl JournalError {
     /// Adds file and purpose to an error of the operating system.

@@ -185,7 +185,7 @@ impl Journal {
         if let Err(error) = &result
             && self.poisoned.is_none()
         {
-            tracing::error!(%error, "the journal stops");
+            tracing::error!(%error, "journal write failed; no further writes are accepted");
             self.poisoned = Some(error.to_string());
         }
         result

@@ -47,7 +47,7 @@ impl fmt::Display for CutReason {
         out.write_str(match self {
             Self::Incomplete => "the file ends inside a record",
             Self::Head => "no valid record header",
-            Self::Payload => "payload checksum",
+            Self::Payload => "payload checksum mismatch",
         })
     }
 }
@@ -86,10 +86,10 @@ impl SegmentReader {
         let bytes = window.slice(storage, 0, HEADER_BYTES)?;
         let header = Header::decode(bytes).map_err(|fault| header_error(name, fault))?;
         if segment_name(header.segment) != name {
-            return Err(bad_header(name, "it names another segment"));
+            return Err(bad_header(name, "wrong segment number"));
         }
         if header.born_bytes < HEADER_BYTES as u64 || header.first_position == 0 {
-            return Err(bad_header(name, "impossible values"));
+            return Err(bad_header(name, "invalid header values"));
         }
         Ok(Self {
             name: name.to_owned(),
@@ -202,7 +202,7 @@ fn header_error(name: &str, fault: HeaderFault) -> JournalError {
     match fault {
         HeaderFault::TooShort => bad_header(name, "the file is too short"),
         HeaderFault::Magic => bad_header(name, "it has no journal header"),
-        HeaderFault::Checksum => bad_header(name, "header checksum"),
+        HeaderFault::Checksum => bad_header(name, "header checksum mismatch"),
         HeaderFault::Version(found) => JournalError::UnsupportedVersion {
             file: name.to_owned(),
             found,

@@ -192,7 +192,7 @@ fn a_segment_under_another_segments_name_is_refused() {
     let mut writer = disk.clone();
     writer.rename(FIRST, super::SECOND).unwrap();
     assert!(matches!(refusal(&disk), JournalError::BadHeader { reason, .. }
-        if reason == "it names another segment"));
+        if reason == "wrong segment number"));
 }
 
 #[test]

@@ -137,7 +137,9 @@ fn a_damaged_middle_is_left_untouched_and_tells_the_operator_what_to_do() {
     let (before, calls) = (disk.contents(FIRST), disk.calls());
     let message = refusal(&disk).to_string();
     assert_eq!((disk.contents(FIRST), disk.calls()), (before, calls));
-    for wanted in [FIRST, "at byte 88", "payload checksum", "Copy the data directory aside"] {
+    for wanted in
+        [FIRST, "at byte 88", "payload checksum mismatch", "Copy the data directory aside"]
+    {
         assert!(message.contains(wanted), "{message}");
     }
 }

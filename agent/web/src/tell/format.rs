@@ -6,7 +6,7 @@ use super::Message;
 
 /// Keeps `@all` from being a mention, and `[text](url)` from being a link.
 const ZERO_WIDTH_SPACE: char = '\u{200b}';
-/// Room for the line that counts what was left out.
+/// Room for the line that counts the omitted lines.
 const COUNT_ROOM: usize = 32;
 
 fn utf16_len(text: &str) -> usize {

@@ -1,8 +1,7 @@
-//! Messages to an operator who does not look: Telegram, ntfy, a webhook, mail.
+//! Notifications to the operator by Telegram, ntfy, webhook or mail.
 //!
-//! One stream of events feeds all of them, above a floor of importance and outside quiet hours.
-//! Nothing is sent unless somewhere to send it is configured, and a message tells no more than the
-//! page does.
+//! One event stream feeds all services, above a minimum severity and outside quiet hours. Nothing
+//! is sent unless a service is configured, and a notification reveals no more than the dashboard.
 
 mod config;
 mod format;
@@ -64,21 +63,24 @@ pub struct Message {
     pub text: String,
 }
 
-/// Sends messages.
+/// Sends notifications to the configured services.
 #[derive(Clone, Debug)]
-pub struct Teller {
+pub struct Notifier {
     telling: Arc<Telling>,
     pauses: Arc<Pauses>,
 }
 
-impl Teller {
-    /// A teller, or nothing where nowhere to send messages is configured.
+/// The released name of [`Notifier`].
+pub use Notifier as Teller;
+
+impl Notifier {
+    /// Returns `None` if no service is configured.
     #[must_use]
     pub fn new(telling: Telling) -> Option<Self> {
         telling.is_on().then(|| Self { telling: Arc::new(telling), pauses: Arc::default() })
     }
 
-    /// Sends a test message everywhere and says what became of it, by service.
+    /// Sends a test message to every service and returns each result.
     pub async fn test(&self) -> Vec<(&'static str, Result<(), Fault>)> {
         let message = Message {
             weight: Weight::Notice,
@@ -95,7 +97,7 @@ impl Teller {
     /// The same as the answer to [`Ask::TestMessage`].
     ///
     /// # Errors
-    /// What went wrong, by service, if anything did.
+    /// The error of each service that failed.
     pub async fn tested(&self) -> crate::Answer {
         let results = self.test().await;
         let failed = results.iter().filter_map(|(service, result)| {
@@ -192,9 +194,9 @@ impl Teller {
         let Ok(place) = Arc::clone(queue).try_acquire_owned() else {
             return tracing::warn!(service, "notification dropped: too many are waiting");
         };
-        let (teller, message) = (self.clone(), message.clone());
+        let (notifier, message) = (self.clone(), message.clone());
         tokio::spawn(async move {
-            teller.deliver(service, &message).await;
+            notifier.deliver(service, &message).await;
             drop(place);
         });
     }

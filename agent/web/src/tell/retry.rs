@@ -1,4 +1,4 @@
-//! How long a service asks us to wait, and the pause that all messages to it then share.
+//! Rate limits: a service's retry delay pauses all messages to it.
 
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -9,7 +9,7 @@ use tokio::time::Instant;
 /// A longer wait is taken for an error of the service.
 const LONGEST_S: f64 = 86_400.0;
 
-/// The wait that a refusal asks for: by its `Retry-After` header, by Telegram's
+/// The retry delay of an error response: by its `Retry-After` header, by Telegram's
 /// `parameters.retry_after` or by Discord's `retry_after`, whichever is longest.
 pub(super) fn requested(header: Option<&str>, body: &[u8], now_s: u64) -> Option<Duration> {
     let header = header.and_then(|text| text.trim().parse().ok().or_else(|| until(text, now_s)));
@@ -36,7 +36,7 @@ impl Pauses {
         all.entry(service).and_modify(|known| *known = end.max(*known)).or_insert(end);
     }
 
-    /// What is left of a service's pause.
+    /// The remaining time of a service's pause.
     pub(super) fn left(&self, service: &str) -> Option<Duration> {
         let end = *self.0.lock().unwrap_or_else(PoisonError::into_inner).get(service)?;
         Some(end.saturating_duration_since(Instant::now())).filter(|left| !left.is_zero())

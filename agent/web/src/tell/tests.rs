@@ -38,7 +38,7 @@ fn telling(value: Value) -> Telling {
 }
 
 async fn tested(value: Value) -> Result<(), Fault> {
-    let mut results = Teller::new(telling(value)).unwrap().test().await;
+    let mut results = Notifier::new(telling(value)).unwrap().test().await;
     assert_eq!(results.len(), 1);
     results.remove(0).1
 }
@@ -158,11 +158,11 @@ async fn a_login_in_the_url_is_sent_as_basic_authorization() {
 #[tokio::test]
 async fn no_request_is_made_while_a_service_asks_to_wait() {
     let (url, _heard) = server("429 Too Many Requests\r\nretry-after: 3000").await;
-    let teller = Teller::new(telling(json!({ "webhook": { "url": url } }))).unwrap();
-    let fault = async || teller.test().await.remove(0).1.unwrap_err().to_string();
+    let notifier = Notifier::new(telling(json!({ "webhook": { "url": url } }))).unwrap();
+    let fault = async || notifier.test().await.remove(0).1.unwrap_err().to_string();
     assert!(fault().await.contains("429"));
     assert!(fault().await.starts_with("rate limited"));
-    assert!(teller.pauses.left("webhook").unwrap() > Duration::from_secs(2_000));
+    assert!(notifier.pauses.left("webhook").unwrap() > Duration::from_secs(2_000));
 }
 
 #[tokio::test]
@@ -192,8 +192,8 @@ async fn a_proxy_is_asked_by_name_and_passes_everything_on() {
 
 #[test]
 fn nothing_is_configured_by_itself_and_slips_are_refused() {
-    assert!(Teller::new(telling(json!({}))).is_none());
-    assert!(Teller::new(telling(json!({ "floor": "info" }))).is_none());
+    assert!(Notifier::new(telling(json!({}))).is_none());
+    assert!(Notifier::new(telling(json!({ "floor": "info" }))).is_none());
     for wrong in [json!({ "flor": "info" }), json!({ "quiet": "22-6" }), json!({ "floor": "high" })]
     {
         assert!(serde_json::from_value::<Telling>(wrong.clone()).is_err(), "{wrong}");
@@ -210,7 +210,7 @@ fn the_example_in_the_docs_is_a_configuration() {
     let example = docs.split("```toml\n").nth(1).unwrap().split("```").next().unwrap();
     let File { tell } = toml::from_str(example).unwrap();
     let all = ["telegram", "ntfy", "webhook", "mail"];
-    assert_eq!(Teller::new(tell).unwrap().services(), all);
+    assert_eq!(Notifier::new(tell).unwrap().services(), all);
 }
 
 /// An agent to which something happens.
@@ -238,8 +238,8 @@ impl Source for Happening {
 #[tokio::test]
 async fn what_happens_is_told_and_what_happened_before_is_not() {
     let (url, heard) = server("200 OK").await;
-    let teller = Teller::new(telling(json!({ "webhook": { "url": url } }))).unwrap();
-    let running = tokio::spawn(teller.run(Arc::new(Happening)));
+    let notifier = Notifier::new(telling(json!({ "webhook": { "url": url } }))).unwrap();
+    let running = tokio::spawn(notifier.run(Arc::new(Happening)));
     let (_, body) = heard.await.unwrap();
     running.abort();
     let text = "Channel 2x2x2 is frozen: the peer signed two states";

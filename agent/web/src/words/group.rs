@@ -70,7 +70,7 @@ pub fn group_summary(status: &Value) -> Vec<(&'static str, String)> {
     lines
 }
 
-/// Which model scores routes, and the log loss of both on this node's own attempts.
+/// The model that scores routes, and the log loss of both on this node's own attempts.
 fn estimator(scores: &Value) -> Option<String> {
     let in_use = if scores["model_in_use"].as_bool()? { "GNN" } else { "plain bounds" };
     let (model, bounds) = (scores["model_loss"].as_f64()?, scores["bounds_loss"].as_f64()?);

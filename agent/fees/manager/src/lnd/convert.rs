@@ -5,8 +5,8 @@ use debal_fees::state::{Constraints, Funds, PendingHtlc, Policy};
 use debal_fees_history::{FailedForward, ForwardRow};
 use debal_lnd::{Error, HtlcEvent, HtlcEventKind, HtlcKind, HtlcLimits, Version};
 
-/// LND's words for forwards that found too little in a channel, or too large an HTLC for it. What
-/// failed for its fee or its expiry lacked nothing, and comes without such a word.
+/// LND's failure details for insufficient balance and oversized HTLCs. Forwards that fail on fee or
+/// expiry are not liquidity failures, and have none of these.
 const MISSED: [&str; 3] = ["INSUFFICIENT_BALANCE", "HTLC_ADD_FAILED", "HTLC_EXCEEDS_MAX"];
 
 /// The id by which the graph has a channel. A public channel that was used before it was confirmed
@@ -15,7 +15,7 @@ pub(super) fn graph_id(channel: &debal_lnd::Channel) -> u64 {
     channel.confirmed_id.filter(|_| !channel.private).unwrap_or(channel.channel_id)
 }
 
-/// The time locks that a version accepts; the most is `max-cltv-expiry`, which no call tells.
+/// The time locks that a version accepts; the maximum is `max-cltv-expiry`, which no RPC reports.
 pub(super) fn time_lock_range(version: Version) -> (i64, i64) {
     let least = if version >= Version::new(0, 21, 0) { 24 } else { 18 };
     let bounded = version >= Version::new(0, 20, 2) && version != Version::new(0, 21, 0);

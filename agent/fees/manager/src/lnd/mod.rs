@@ -402,7 +402,8 @@ impl FeeNode for LndNode {
         match self.lnd.update_chan_status(&point, action).await {
             Err(Error::Refused { .. }) if status == Status::Enable => {
                 self.lnd.update_chan_status(&point, StatusAction::Auto).await?;
-                let left = "left to the node: it enables the channel when the peer reconnects";
+                let left =
+                    "no action needed: the node enables the channel when the peer reconnects";
                 Err(NodeError::Adjusted(left.to_owned()))
             }
             answer => answer.map_err(NodeError::from),

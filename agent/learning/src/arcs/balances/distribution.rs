@@ -64,7 +64,7 @@ impl Distribution {
         EDGES[bin] + within.clamp(0.0, 1.0) * (EDGES[bin + 1] - EDGES[bin])
     }
 
-    /// The distribution of what the other end holds.
+    /// The distribution of the other end's balance.
     #[must_use]
     pub fn mirrored(&self) -> Self {
         Self(std::array::from_fn(|edge| u16::MAX - self.0[BINS - edge]))

@@ -1,6 +1,6 @@
 //! The inputs of the balance model: capacities, fees, HTLC limits and known bounds.
 //!
-//! A few layers of messages cannot carry what the known channels say about the graph as a whole,
+//! A few layers of messages cannot carry graph-wide patterns in the known channels,
 //! such as whether cheap directions tend to be empty. Those statistics are inputs of every arc.
 
 use crate::arcs::{ARC_FEATURES, Features, Graph, NODE_FEATURES};
@@ -45,7 +45,7 @@ impl Known {
     }
 }
 
-/// A graph with the inputs that do not depend on what is known.
+/// A graph with the inputs that do not depend on known bounds.
 #[derive(Clone, Debug)]
 pub struct Topology {
     graph: Graph,

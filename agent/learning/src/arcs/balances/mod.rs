@@ -1,8 +1,8 @@
 //! The GNN on a Lightning graph: for every channel, the distribution of its balance.
 //!
 //! It is the [`Network`] of this module's parent with other inputs and another readout. The inputs
-//! are public policies and whatever bounds the node knows. The outputs of a channel's two arcs add
-//! up to the logits of one histogram, so what one direction has, the other lacks.
+//! are public policies and the node's known bounds. The outputs of a channel's two arcs add
+//! up to the logits of one histogram, so the balances of the two directions add up to the capacity.
 
 mod distribution;
 mod inputs;

@@ -41,7 +41,7 @@ pub struct OpenChannel {
     pub htlcs: Vec<OpenHtlc>,
 }
 
-/// What a route that ends in one of our channels has to respect.
+/// The constraints on a route that ends in one of our channels.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LastHop {

@@ -1,7 +1,7 @@
 //! Ordinary invoices and their payment over routes of the node's choice, in a client of their own.
 //!
-//! lightningd refuses to send a hash that is pending or paid, whichever plugin asks. Hashes, keys
-//! and preimages are in hex.
+//! lightningd refuses to send a hash that is pending or paid, whichever plugin requests it. Hashes,
+//! keys and preimages are in hex.
 
 use crate::channel::Channel;
 use crate::client::Cln;
@@ -82,7 +82,7 @@ pub struct PaymentRequest {
     pub hash: String,
     /// The amount; 0 if it has none.
     pub amount_msat: u64,
-    /// When it expires, in Unix seconds.
+    /// Expiry time, in Unix seconds.
     pub expires_s: u64,
 }
 
@@ -280,7 +280,7 @@ impl Rebates {
     ///
     /// # Errors
     /// [`Error::Refused`] when the node has stopped trying, perhaps because the hash is pending or
-    /// paid: ask [`Rebates::payment`]. [`Error::Ambiguous`] when it may still be trying.
+    /// paid: query [`Rebates::payment`]. [`Error::Ambiguous`] when it may still be trying.
     pub async fn pay(
         &self,
         invoice: &str,

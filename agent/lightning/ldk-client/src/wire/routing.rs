@@ -1,4 +1,4 @@
-//! What an agent asks of a routing node: its graph, forwards, circular payments and invoices.
+//! An agent's requests to a routing node: its graph, forwards, circular payments and invoices.
 
 use super::{ChannelFields, HoldFields, hex32};
 use debal_htlc::LightningKey;
@@ -62,7 +62,7 @@ pub enum RoutingRequest {
     RefuseToPay {},
 }
 
-/// What the node has paid and received for rebalancing.
+/// The node's sent and received rebalancing payments.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct History {
     /// The routes of successful payments over a given route.
@@ -156,7 +156,7 @@ pub struct SettledForward {
     pub amount_out_msat: u64,
     /// The fee that it earned.
     pub fee_msat: u64,
-    /// When it settled, in Unix microseconds.
+    /// Settlement time, in Unix microseconds.
     pub settled_us: u64,
 }
 
@@ -173,12 +173,12 @@ pub struct RouteHtlc {
     pub cltv_delta: u32,
 }
 
-/// Where and why a payment over a given route failed.
+/// The failing hop and cause of a payment over a given route.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RouteFailure {
     /// The hop that could not be sent; the number of hops if the payee failed it back.
     pub hop: usize,
-    /// Why.
+    /// The cause.
     pub cause: FailureCause,
 }
 
@@ -209,7 +209,7 @@ pub struct InvoiceTerms {
     pub hash: LockHash,
     /// The amount; 0 if it has none.
     pub amount_msat: u64,
-    /// When it expires, in Unix seconds.
+    /// Expiry time, in Unix seconds.
     pub expires_s: u64,
 }
 

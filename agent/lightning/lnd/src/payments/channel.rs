@@ -91,21 +91,21 @@ impl OpenChannel {
         self.receivable_msat().min(self.in_flight_room_msat(true))
     }
 
-    /// What can leave in all, in one HTLC after another.
+    /// The total that can be sent in successive HTLCs.
     #[must_use]
     pub fn spendable_msat(&self) -> u64 {
         let (own, limits) = (self.channel.balance.local_sat, self.channel.local_limits);
         self.room(own, limits, self.channel.initiator)
     }
 
-    /// What can arrive in all, in one HTLC after another.
+    /// The total that can be received in successive HTLCs.
     #[must_use]
     pub fn receivable_msat(&self) -> u64 {
         let (theirs, limits) = (self.channel.balance.remote_sat, self.channel.remote_limits);
         self.room(theirs, limits, !self.channel.initiator)
     }
 
-    /// What the channel's limits on HTLCs in flight still allow in one direction.
+    /// The amount that the channel's in-flight limits still allow in one direction.
     #[must_use]
     pub fn in_flight_room_msat(&self, incoming: bool) -> u64 {
         let limits = if incoming { self.channel.remote_limits } else { self.channel.local_limits };
@@ -119,7 +119,7 @@ impl OpenChannel {
         limits.max_pending_msat.saturating_sub(in_flight_sat.saturating_mul(1_000))
     }
 
-    /// What the side with this balance can still offer the other.
+    /// The amount that the side with this balance can still offer the other.
     fn room(&self, balance_sat: u64, limits: HtlcLimits, pays_fees: bool) -> u64 {
         if !self.channel.active {
             return 0;

@@ -124,7 +124,7 @@ impl Payments {
         let value_msat = i64::try_from(invoice.value_msat)
             .map_err(|_| Error::Invalid("the amount is out of range".into()))?;
         if invoice.memo.len() > MAX_MEMO {
-            return Err(Error::Invalid("a memo has at most 1,024 bytes".into()));
+            return Err(Error::Invalid("a memo may have at most 1,024 bytes".into()));
         }
         let request = invoicesrpc::AddHoldInvoiceRequest {
             memo: invoice.memo.clone(),

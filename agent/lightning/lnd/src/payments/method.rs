@@ -42,19 +42,14 @@ use Route::{Get, Post};
 
 /// Every method of [`super::Payments`], in the order of a bake line.
 static METHODS: [Method; 14] = [
-    read(GET_INFO, Get("/v1/getinfo"), InfoRead, "own key, version, height"),
+    read(GET_INFO, Get("/v1/getinfo"), InfoRead, "node key, version, height"),
     large(read(LIST_CHANNELS, Get("/v1/channels"), OffchainRead, "channel balances"), 64 * MIB, 4),
     large(
         read(DESCRIBE_GRAPH, Get("/v1/graph"), InfoRead, "routes for circular payments"),
         128 * MIB,
         12,
     ),
-    read(
-        LOOKUP_INVOICE,
-        Get("/v1/invoice/{r_hash_str}"),
-        InvoicesRead,
-        "whether a payment is held",
-    ),
+    read(LOOKUP_INVOICE, Get("/v1/invoice/{r_hash_str}"), InvoicesRead, "look up a hold invoice"),
     repeatable(ADD_HOLD_INVOICE, "/v2/invoices/hodl", "add a hold invoice"),
     read(
         SUBSCRIBE_INVOICE,
@@ -69,7 +64,12 @@ static METHODS: [Method; 14] = [
         ..write(SEND_TO_ROUTE, "/v2/router/route/send", "send to a route")
     },
     read(TRACK_PAYMENT, Get("/v2/router/track/{payment_hash}"), OffchainRead, "track a payment"),
-    read(ESTIMATE_FEE, Get("/v2/wallet/estimatefee/{conf_target}"), OnchainRead, "smallest leg"),
+    read(
+        ESTIMATE_FEE,
+        Get("/v2/wallet/estimatefee/{conf_target}"),
+        OnchainRead,
+        "minimum HTLC amount",
+    ),
     Method {
         kind: Kind::Repeatable,
         ..read(SIGN_MESSAGE, Post("/v1/signmessage"), MessageWrite, "sign with the node key")

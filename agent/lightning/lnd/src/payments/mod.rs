@@ -134,7 +134,7 @@ impl Payments {
     /// [`Error::Invalid`] for an empty or very long message; those of any read.
     pub async fn sign_message(&self, message: &[u8]) -> Result<String> {
         if message.is_empty() || message.len() > MAX_MESSAGE {
-            return Err(Error::Invalid("a message to sign has 1 to 4,096 bytes".into()));
+            return Err(Error::Invalid("a message to sign must have 1 to 4,096 bytes".into()));
         }
         let request = lnrpc::SignMessageRequest { msg: message.to_vec() };
         let answer: lnrpc::SignMessageResponse = self.lnd.call(SIGN_MESSAGE, &request).await?;

@@ -30,12 +30,12 @@ const FAR_FUTURE_S: u64 = 9_000_000_000;
 static METHODS: [Method; 8] = [
     large(read(LIST_CHANNELS, Get("/v1/channels"), OffchainRead, "public channels"), 64 * MIB, 4),
     large(
-        read(FORWARDING_HISTORY, Post("/v1/switch"), OffchainRead, "cycles that we forwarded"),
+        read(FORWARDING_HISTORY, Post("/v1/switch"), OffchainRead, "list forwarded cycles"),
         64 * MIB,
         4,
     ),
     repeatable(ADD_INVOICE, "/v1/invoices", "add a rebate invoice"),
-    read(LOOKUP_INVOICE, Get("/v1/invoice/{r_hash_str}"), InvoicesRead, "whether it was paid"),
+    read(LOOKUP_INVOICE, Get("/v1/invoice/{r_hash_str}"), InvoicesRead, "look up a rebate invoice"),
     repeatable(CANCEL_INVOICE, "/v2/invoices/cancel", "cancel a rebate invoice"),
     read(DECODE_INVOICE, Get("/v1/payreq/{pay_req}"), OffchainRead, "check a rebate invoice"),
     write(SEND_PAYMENT, "/v2/router/send", "pay a rebate"),
@@ -44,7 +44,7 @@ static METHODS: [Method; 8] = [
 
 pub(crate) const REBATES: AllowList = AllowList(&METHODS);
 
-/// Full names of the methods a [`Rebates`] may call, with what each is for.
+/// Full names of the methods a [`Rebates`] may call, with the purpose of each.
 pub fn allow_list() -> impl Iterator<Item = (&'static str, &'static str)> {
     METHODS.iter().map(|method| (method.name, method.purpose))
 }
@@ -59,7 +59,7 @@ pub struct PaymentRequest {
     pub hash: PaymentHash,
     /// The amount; 0 if it has none.
     pub amount_msat: u64,
-    /// When it expires, in Unix seconds.
+    /// Expiry time, in Unix seconds.
     pub expires_s: u64,
 }
 
@@ -163,11 +163,12 @@ impl Rebates {
         PaymentRequest::read(&self.calls.lnd.call(DECODE_INVOICE, &request).await?)
     }
 
-    /// Starts a payment that tries routes for `retry_s` seconds, and follows it. It goes on when
+    /// Starts a payment that tries routes for `retry_s` seconds, and follows it. It continues when
     /// the stream is dropped.
     ///
     /// # Errors
-    /// No error, here or in the stream, means that it failed: ask [`Rebates::payment`].
+    /// An error, here or in the stream, does not mean that the payment failed: query
+    /// [`Rebates::payment`].
     pub async fn send(
         &self,
         invoice: &str,

@@ -51,7 +51,8 @@ impl Route {
         };
         let positive = hops.last().is_some_and(|last| last.amount_msat > 0);
         if !positive || hops.len() > MAX_HOPS || !hops.windows(2).all(falls) {
-            let why = "a route has 1 to 20 hops, and neither amounts nor expiries grow along it";
+            let why = "a route must have 1 to 20 hops, and amounts and expiries must not increase \
+                along it";
             return Err(Error::Invalid(why.into()));
         }
         Ok(Self { hops, address, label: None })
@@ -83,7 +84,7 @@ impl Route {
             i64::try_from(amount).map_err(|_| Error::Invalid("the amount is out of range".into()))
         };
         let (Some(first), Some(last)) = (self.hops.first(), self.hops.last()) else {
-            return Err(Error::Invalid("a route without hops".into()));
+            return Err(Error::Invalid("the route has no hops".into()));
         };
         let next = self.hops.iter().skip(1).chain([last]);
         let hops = self.hops.iter().zip(next).enumerate().map(|(index, (hop, next))| {
@@ -241,7 +242,7 @@ impl Payments {
         match answer.status() {
             lnrpc::htlc_attempt::HtlcStatus::Succeeded => Preimage::read(&answer.preimage)
                 .map(|preimage| Outcome::Paid { preimage })
-                .ok_or_else(|| unread("success without a preimage")),
+                .ok_or_else(|| unread("the payment succeeded, but has no preimage")),
             lnrpc::htlc_attempt::HtlcStatus::Failed => {
                 Ok(Outcome::Failed(RouteFailure::read(answer.failure.as_ref())))
             }

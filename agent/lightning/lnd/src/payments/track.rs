@@ -50,7 +50,8 @@ impl Payment {
             PaymentStatus::Initiated => PaymentState::Initiated,
             PaymentStatus::InFlight => PaymentState::InFlight,
             PaymentStatus::Succeeded => PaymentState::Paid {
-                preimage: preimage().ok_or_else(|| reading().wrong("paid without a preimage"))?,
+                preimage: preimage()
+                    .ok_or_else(|| reading().wrong("the payment succeeded, but has no preimage"))?,
             },
             PaymentStatus::Failed => {
                 let mut failure = RouteFailure::read(failure());
@@ -60,7 +61,7 @@ impl Payment {
                 }
                 PaymentState::Failed(failure)
             }
-            PaymentStatus::Unknown => return Err(reading().wrong("a payment without a status")),
+            PaymentStatus::Unknown => return Err(reading().wrong("the payment has no status")),
         };
         Ok(Self {
             state,

@@ -45,7 +45,7 @@ impl Settled {
     }
 }
 
-/// What lnd has under a payment hash.
+/// The invoice state in lnd for a payment hash.
 pub(super) enum Lookup {
     Absent,
     /// An invoice without DEBAL's note.

@@ -39,7 +39,7 @@ const REST: &str = " holds legs here; cancel this if it is gone for good";
 #[derive(Debug, Default)]
 pub(super) struct Post(Arc<Mutex<Option<PaymentHash>>>);
 
-/// How the hashes of marks follow from their seeds.
+/// The derivation of marker invoices' hashes from their seeds.
 #[derive(Clone, Copy)]
 enum Series {
     /// The seed is the hash, so nobody knows a preimage.
@@ -159,7 +159,7 @@ impl Watchman {
                 }
             }
         }
-        Err(Error::Refused("it has too many of this agent's marker invoices".to_owned()))
+        Err(Error::Refused("the node has too many marker invoices of this agent".to_owned()))
     }
 
     /// Sets the next mark, unless one stands: then that agent was faster.

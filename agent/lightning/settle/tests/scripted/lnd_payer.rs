@@ -1,4 +1,4 @@
-//! What a dishonest payer can do to an invoice on lnd, and that it costs the payee nothing.
+//! A dishonest payer's attacks on an lnd invoice cost the payee nothing.
 
 use super::lnd::{Scripted, config, node};
 use debal_htlc::{Error, HashOwner, Hold, HtlcNode, Incoming, Occupied, Outgoing, PayPeer};

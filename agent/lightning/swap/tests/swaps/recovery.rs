@@ -7,7 +7,8 @@ use debal_protocol::Secret;
 use debal_swap::Outcome::{Done, Lost, RolledBack};
 use debal_swap::{AlertCause, Message};
 
-/// The seller's payment succeeded while its agent was away, and was deleted. Returns the preimage.
+/// The seller's payment succeeded while its agent was offline, and was deleted. Returns the
+/// preimage.
 async fn paid_and_deleted() -> (Pair, Secret) {
     let mut pair = paid_and_gone().await;
     let hash = pair.rows(BUYER)[0].hash.parse().unwrap();
@@ -110,7 +111,7 @@ async fn a_sale_under_the_hash_of_a_forgotten_purchase_does_not_block_its_recove
 
 #[tokio::test]
 async fn a_buyer_on_a_pruned_node_gets_its_refund() {
-    // Restarted; away until the funding's block is pruned; the same without a journal.
+    // Restarted; offline until the funding's block is pruned; the same without a journal.
     for (watched, away, lost) in [(700, 0, false), (0, 700, false), (0, 700, true)] {
         let mut pair = Pair::funded().await;
         pair.ground().keeps = 288;

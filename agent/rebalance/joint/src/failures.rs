@@ -1,4 +1,4 @@
-//! What failures have shown besides balances: offline hops, new policies, offers that fail.
+//! Information from failures other than balances: offline hops, new policies, offers that fail.
 //!
 //! An opener can report any failure that it likes, so another member's report holds for one epoch.
 //! Only our own HTLCs have lasting effects.
@@ -15,7 +15,7 @@ const LONGEST_S: u64 = 6 * 3_600;
 /// A policy from our own failure message overrides the graph for this long.
 const CORRECTION_S: u64 = 3_600;
 
-/// Whose HTLC failed.
+/// The sender of the failed HTLC.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Source {
     Reported,
@@ -30,13 +30,13 @@ struct Limit {
 }
 
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Setbacks {
+pub(crate) struct FailureHistory {
     limits: BTreeMap<(Side, Source), Limit>,
     /// Each with the end of its validity.
     corrections: BTreeMap<(Side, Source), (Policy, u64)>,
 }
 
-impl Setbacks {
+impl FailureHistory {
     /// A direction is used for no more than `most_sat` for a while.
     pub(crate) fn limit(&mut self, side: Side, source: Source, most_sat: u64, now_s: u64) {
         let limit = self.limits.entry((side, source)).or_default();
@@ -74,7 +74,7 @@ impl Setbacks {
         limits
     }
 
-    /// Notes a new policy, and tells whether the direction had been corrected before.
+    /// Records a new policy, and returns whether the direction had been corrected before.
     pub(crate) fn correct(&mut self, side: Side, source: Source, new: Policy, now_s: u64) -> bool {
         let lasts_s = if source == Source::Own { CORRECTION_S } else { REPORTED_S };
         let reported = self.corrections.remove(&(side, Source::Reported));

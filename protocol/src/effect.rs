@@ -112,10 +112,10 @@ pub enum OperatorError {
     #[error("refused: {0:?}")]
     Refused(Refusal),
     /// The channel exists already with other terms.
-    #[error("channel {0} exists already")]
+    #[error("channel {0} already exists")]
     ChannelExists(crate::ids::ChannelId),
     /// There is no such channel.
-    #[error("no channel {0} here")]
+    #[error("unknown channel {0}")]
     NoChannel(crate::ids::ChannelId),
     /// The request contradicts itself.
     #[error("{0}")]

@@ -17,7 +17,8 @@ pub struct ChannelId(pub u64);
 pub enum ChannelIdError {
     /// None of the known spellings.
     #[error(
-        "{0:?} is not a channel id; write it as 800000x4x0, 800000:4:0, or the decimal number lnd prints"
+        "{0:?} is not a channel id; expected 800000x4x0, 800000:4:0, or the decimal number lnd \
+         prints"
     )]
     Spelling(String),
     /// A part does not fit its bits.

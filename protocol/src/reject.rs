@@ -36,7 +36,7 @@ pub enum Reject {
     #[error("protocol version {0}, this node supports 1")]
     Version(u8),
     /// Another network.
-    #[error("message of another network")]
+    #[error("the message is for another network")]
     Network,
     /// The signature fails.
     #[error("envelope signature: {0}")]
@@ -81,7 +81,7 @@ pub enum Reject {
         what: &'static str,
     },
     /// The message does not fit what this node knows; an honest sender may be ahead or behind.
-    #[error("{kind} does not fit here: {what}")]
+    #[error("unexpected {kind}: {what}")]
     Unfitting {
         /// Kind of message.
         kind: &'static str,
@@ -90,7 +90,7 @@ pub enum Reject {
     },
     /// The proof of a plan is false by the summaries it was made from. Who holds others cannot
     /// tell and forwards it.
-    #[error("the proof of the plan is false: {0}")]
+    #[error("the plan's proof is invalid: {0}")]
     PlanProof(&'static str),
     /// A cap is reached.
     #[error("too many {0}")]

@@ -21,7 +21,7 @@ pub(crate) struct Item {
     pub(crate) disputed: bool,
 }
 
-/// A statement with what its invoice says.
+/// A statement with the terms of its invoice.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Bill {
     pub(crate) statement: Statement,
@@ -45,7 +45,7 @@ pub(crate) struct Account {
     pub(crate) items: BTreeMap<CycleId, Item>,
     /// Our statement, while its invoice can be paid.
     pub(crate) issued: Option<Bill>,
-    /// When we first billed what is still unpaid.
+    /// The time at which we first billed the unpaid claims.
     pub(crate) billed_ms: Option<u64>,
     pub(crate) paying: Option<Payment>,
 }
@@ -56,7 +56,7 @@ pub(crate) struct Account {
 pub struct Balance {
     /// The other member.
     pub member: NodeKey,
-    /// What it owes, net and without disputed claims; negative if we owe.
+    /// Its debt, net and without disputed claims; negative if we owe.
     pub net_msat: i64,
     /// Our claims that it disputes.
     pub disputed_msat: u64,
@@ -81,7 +81,7 @@ impl Account {
         self.items.iter().filter(|(_, it)| !it.disputed).map(|(id, it)| (*id, it.msat))
     }
 
-    /// What a statement would ask for.
+    /// The amount that a statement would bill.
     pub(crate) fn net_msat(&self) -> i64 {
         sum(self.items.values().filter(|item| !item.disputed))
     }
@@ -90,7 +90,7 @@ impl Account {
         self.items.values().map(|item| item.at_ms).min()
     }
 
-    /// What we lose if the member never pays and we withhold our debts, once `paid` is cleared.
+    /// Our loss if the member never pays and we withhold our debts, once `paid` is cleared.
     pub(crate) fn at_risk_without(&self, paid: &[CycleId]) -> i64 {
         let counts = |(id, item): &(&CycleId, &Item)| {
             !(paid.contains(id) || (item.disputed && planted(Mutant::DisputesFree)))

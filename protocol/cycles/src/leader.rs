@@ -1,4 +1,4 @@
-//! The leader's bookkeeping in one epoch: what is still on offer, and when to plan again (F8).
+//! The leader's bookkeeping in one epoch: the remaining offers and the time of the next plan (F8).
 
 use crate::key::NodeKey;
 use crate::limits::{REDUCED_CREDITS, ROUNDS, START_WITHIN_MS};
@@ -31,7 +31,7 @@ impl Leader {
         }
     }
 
-    /// The summaries, less what earlier rounds have used.
+    /// The summaries, less the amounts used in earlier rounds.
     #[must_use]
     pub const fn offers(&self) -> &BTreeMap<NodeKey, Summary> {
         &self.offers

@@ -35,7 +35,7 @@ pub const DEBT_MSAT: u64 = 2_000_000;
 /// Bytes of a BOLT 11 invoice.
 pub const INVOICE_BYTES: usize = 2_048;
 
-/// How long an opener waits for consents. It covers several round trips over Tor.
+/// An opener's timeout for consents. It covers several round trips over Tor.
 pub const CONSENT_WAIT_MS: u64 = 30_000;
 /// An opener hands the payment to its node within this time after its first request.
 pub const START_WITHIN_MS: u64 = 45_000;

@@ -1,4 +1,4 @@
-//! What members say to each other. The group layer signs every payload.
+//! Messages between members. The group layer signs every payload.
 
 use crate::PaymentHash;
 use crate::key::NodeKey;
@@ -19,7 +19,7 @@ pub struct Consent {
     pub cycle: CycleId,
     /// The peer that it receives from, and the one that it sends to.
     pub peers: [NodeKey; 2],
-    /// What it sends. No other recent forward of its node has this amount.
+    /// The amount that it sends. No other recent forward of its node has this amount.
     pub amount_msat: u64,
     /// The routing fee that its node earns.
     pub fee_msat: u64,
@@ -35,14 +35,14 @@ pub struct Consent {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Statement {
-    /// What the receiver owes for each cycle; negative for what the sender owes.
+    /// The receiver's debt for each cycle; negative if the sender owes.
     pub items: Bounded<(CycleId, i64), ACCOUNT_ITEMS>,
     /// A BOLT 11 invoice for their sum.
     pub invoice: Bounded<u8, INVOICE_BYTES>,
 }
 
 impl Statement {
-    /// A statement; what is beyond the bounds is cut off.
+    /// A statement; entries beyond the limits are dropped.
     #[must_use]
     pub fn new(items: impl IntoIterator<Item = (CycleId, i64)>, invoice: &str) -> Self {
         Self { items: Bounded::first_of(items), invoice: Bounded::first_of(invoice.bytes()) }
@@ -85,7 +85,7 @@ pub enum Message {
     /// From a creditor to its debtor.
     Statement(Statement),
     /// The debtor does not pay the invoice with this hash. It disputes the cycles named; with none,
-    /// it asks for another invoice.
+    /// it requests another invoice.
     Unpaid(PaymentHash, Bounded<CycleId, ACCOUNT_ITEMS>),
     /// A debtor wants to pay before its debt is due.
     RequestStatement,

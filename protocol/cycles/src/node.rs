@@ -1,4 +1,4 @@
-//! What a member's own Lightning node shows.
+//! The state of a member's own Lightning node.
 
 use crate::key::NodeKey;
 use debal_protocol::ChannelId;
@@ -37,7 +37,7 @@ pub struct Forward {
     pub channels: [ChannelId; 2],
     /// The incoming and the outgoing amount.
     pub amounts_msat: [u64; 2],
-    /// When it settled, in Unix milliseconds by the node's clock.
+    /// Settlement time, in Unix milliseconds by the node's clock.
     pub settled_ms: u64,
 }
 

@@ -1,9 +1,9 @@
-//! What a member's own rebalancing HTLCs have shown about a public channel.
+//! Observations of a public channel from a member's own rebalancing HTLCs.
 
 use debal_protocol::ChannelId;
 use serde::{Deserialize, Serialize};
 
-/// Bounds on what the end with the smaller key can send over a public channel.
+/// Bounds on the amount that the end with the smaller key can send over a public channel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Observation {
@@ -15,8 +15,8 @@ pub struct Observation {
     pub max_sat: u64,
     /// Seconds between the observation and its publication. An age needs no common clock.
     pub age_s: u32,
-    /// What the member's payments have moved away from that end since its last observation of the
-    /// channel. Bounds that others hold shift by this much.
+    /// The amount that the member's payments have sent from that end since its last observation of
+    /// the channel. Bounds that others hold shift by this much.
     pub moved_sat: i64,
 }
 

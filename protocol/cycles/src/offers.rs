@@ -1,4 +1,4 @@
-//! What the liquidity manager allows cycles to do. Only a rounded form of it leaves the node.
+//! The liquidity manager's offers to cycles. They are published only in rounded form.
 
 use crate::key::NodeKey;
 use crate::limits::PLAN_CYCLES;
@@ -6,13 +6,13 @@ use crate::summary::{Tier, Tiers};
 use debal_protocol::ChannelId;
 use std::collections::BTreeMap;
 
-/// What the node could do for a need by a circular payment of its own.
+/// A quote for meeting a need with the node's own circular payment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LoneQuote {
     /// The amount.
     pub amount_sat: u64,
-    /// Its routing fees and what its source channel loses.
+    /// Its routing fees and the opportunity cost of its source channel.
     pub cost_ppm: u32,
     /// The probability that it succeeds.
     pub probability_ppm: u32,
@@ -29,7 +29,7 @@ impl LoneQuote {
 impl Tier {
     /// The bids for a need: the lesser of its value and its expected cost alone (F1).
     ///
-    /// `max_ppm` is what the node would pay at most, by the need's value and its fee limit. The
+    /// `max_ppm` is the most that the node would pay, by the need's value and its fee limit. The
     /// part that `quotes` are not expected to serve is bid at that; the rest at their mean cost.
     #[must_use]
     pub fn bids(amount_sat: u64, max_ppm: u32, quotes: &[LoneQuote]) -> [Self; 2] {
@@ -57,12 +57,12 @@ pub struct Offer {
     pub channels: Vec<ChannelId>,
     /// Their local balance when the offer was made. Later changes use up its tiers.
     pub local_sat: u64,
-    /// What may arrive, dearest bid first.
+    /// The amounts to receive, highest bid first.
     pub receive: Tiers,
-    /// What may leave, cheapest first.
+    /// The amounts to send, lowest price first.
     pub send: Tiers,
-    /// The routing fees of the node's own circular payments into these channels, for reporting
-    /// what a cycle saved.
+    /// The routing fees of the node's own circular payments into these channels, for reporting a
+    /// cycle's savings.
     pub lone: Tiers,
 }
 
@@ -70,7 +70,7 @@ pub struct Offer {
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Offers {
-    /// When the balances were read, in Unix milliseconds.
+    /// The time at which the balances were read, in Unix milliseconds.
     pub made_ms: u64,
     /// By peer.
     pub peers: BTreeMap<NodeKey, Offer>,

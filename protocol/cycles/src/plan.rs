@@ -40,7 +40,7 @@ pub struct Party {
     /// The hop that it sends. It receives the one before; the opener sends hop 0 and receives the
     /// last.
     pub hop: u8,
-    /// What it is paid for its outgoing liquidity.
+    /// The price that it is paid for its outgoing liquidity.
     pub price_msat: u64,
     /// Its share of the cost: the non-members' fees and all parties' prices.
     pub share_msat: u64,
@@ -54,7 +54,7 @@ impl Party {
     }
 }
 
-/// What estimated a cycle's probability of success.
+/// The estimator of a cycle's probability of success.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -75,11 +75,11 @@ pub struct Cycle {
     pub parties: Bounded<Party, HOPS>,
     /// The leader's estimate that it succeeds. No member relies on it.
     pub probability_ppm: u32,
-    /// What made that estimate.
+    /// The source of that estimate.
     pub scorer: Scorer,
 }
 
-/// Why no member may consent to a cycle.
+/// A defect that makes a cycle invalid for every member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CycleError {
@@ -87,10 +87,12 @@ pub enum CycleError {
     #[error("the route must have 2 to {HOPS} distinct channels")]
     Route,
     /// An amount is zero, too large, or larger than the one before it.
-    #[error("the amounts must not grow along the route")]
+    #[error("the amounts must not increase along the route")]
     Amounts,
     /// An expiry is too early, too late, or later than the one before it.
-    #[error("the CLTV deltas must fall from at most {CLTV_DELTA} to at least {FINAL_CLTV_DELTA}")]
+    #[error(
+        "the CLTV deltas must decrease from at most {CLTV_DELTA} to at least {FINAL_CLTV_DELTA}"
+    )]
     Expiries,
     /// The opener is not first, or a member or a hop is named twice.
     #[error("the parties must be distinct and in the order of the route")]
@@ -120,7 +122,7 @@ impl Cycle {
         cycle.check().map(|()| cycle)
     }
 
-    /// Checks what needs neither a graph nor an offer (F2).
+    /// Checks the rules that need neither a graph nor an offer (F2).
     ///
     /// # Errors
     /// The first rule that is broken.
@@ -175,7 +177,7 @@ impl Cycle {
         self.hops.get(incoming).zip(self.hops.get(outgoing))
     }
 
-    /// What arrives back at the opener.
+    /// The amount that returns to the opener.
     #[must_use]
     pub fn amount_msat(&self) -> u64 {
         self.hops.last().map_or(0, |hop| hop.amount_msat)
@@ -201,7 +203,7 @@ impl Cycle {
         self.hops_of(party).map_or(0, fee)
     }
 
-    /// What a forwarding member owes the opener: fee received, less its price, plus its share.
+    /// A forwarding member's debt to the opener: fee received, less its price, plus its share.
     #[must_use]
     pub fn rebate_msat(&self, party: &Party) -> u64 {
         let gross_msat = self.fee_received_msat(party).saturating_add(party.share_msat);

@@ -1,4 +1,4 @@
-//! How an attempt ended, as its opener reports it to the group.
+//! The outcome of an attempt, as its opener reports it to the group.
 
 use crate::key::NodeKey;
 use serde::{Deserialize, Serialize};
@@ -13,21 +13,21 @@ pub enum Outcome {
     RolledBack {
         /// The hop that could not be sent. The number of hops if the opener itself failed it back.
         hop: u8,
-        /// Why.
+        /// The cause.
         failure: HopFailure,
     },
     /// A member did not consent, so nothing was sent.
     Refused {
         /// The member.
         node: NodeKey,
-        /// Why.
+        /// The cause.
         reason: Refusal,
     },
     /// The HTLC is still pending. Another outcome follows.
     Stuck,
 }
 
-/// Why a hop could not be sent.
+/// The reason that a hop failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum HopFailure {
@@ -59,13 +59,13 @@ pub struct FeePolicy {
     pub disabled: bool,
 }
 
-/// Why a member does not consent.
+/// A member's reason for refusing consent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Refusal {
     /// It did not answer in time.
-    #[error("no answer in time")]
+    #[error("no response in time")]
     Silent,
     /// The cycle breaks the rules.
     #[error("the cycle is malformed")]
@@ -74,7 +74,7 @@ pub enum Refusal {
     #[error("the route does not match the channel graph")]
     Route,
     /// It offers less on one of the two channels.
-    #[error("the amount is not on offer")]
+    #[error("the amount was not offered")]
     Amount,
     /// Its share is too high, or its price too low.
     #[error("the cost exceeds the offer")]
@@ -89,7 +89,7 @@ pub enum Refusal {
     #[error("the amount is not unique")]
     DuplicateAmount,
     /// The HTLC would expire too late.
-    #[error("the CLTV expiry is too far")]
+    #[error("the CLTV expiry is too far in the future")]
     Expiry,
     /// Rebalancing is paused, or its node is not ready.
     #[error("it is paused, or its node is not ready")]

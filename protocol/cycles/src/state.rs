@@ -1,4 +1,4 @@
-//! What a member must not forget, and the journal records that change it.
+//! A member's persistent state, and the journal records that change it.
 
 use crate::PaymentHash;
 use crate::account::{Account, Bill, Item, Payment};
@@ -38,9 +38,9 @@ pub struct Attempt {
     pub peers: [NodeKey; 2],
     /// The incoming and the outgoing amount.
     pub amounts_msat: [u64; 2],
-    /// What a circular payment of our own was quoted at, if one could have moved the amount.
+    /// The quote for a circular payment of our own, if one could have moved the amount.
     pub lone_cost_msat: Option<u64>,
-    /// When we consented, or first asked for consent, in Unix milliseconds.
+    /// The time at which we consented, or first requested consent, in Unix milliseconds.
     pub started_ms: u64,
     pub(crate) role: Role,
 }
@@ -57,7 +57,7 @@ impl Attempt {
         signed(self.party.share_msat).saturating_sub(signed(self.party.price_msat))
     }
 
-    /// What counts against the fee budget.
+    /// The amount charged to the fee budget.
     pub(crate) const fn budget_msat(&self) -> u64 {
         self.party.share_msat.saturating_sub(self.party.price_msat)
     }
@@ -72,7 +72,7 @@ impl Attempt {
         self.cycle.opener().map(|party| party.node)
     }
 
-    /// What each other member owes us if it commits; negative for what we owe.
+    /// Each other member's debt to us if it commits; negative if we owe.
     pub(crate) fn rebates(&self) -> impl Iterator<Item = (NodeKey, i64)> {
         let of = |party: &Party| {
             let msat = signed(self.cycle.rebate_msat(party));

@@ -1,4 +1,5 @@
-//! What a member publishes each epoch: bucketed balances, offers, credit and observations.
+//! The summary that a member publishes each epoch: bucketed balances, offers, credit and
+//! observations.
 
 use crate::key::NodeKey;
 use crate::limits::{BUCKETS, OBSERVATIONS, REDUCED_CREDITS, SUMMARY_CHANNELS, TIERS};
@@ -85,7 +86,7 @@ impl Tiers {
     }
 
     /// The tiers as they are published (F1). Each ends at a multiple of `step_sat`, or below that
-    /// at an amount with one significant digit, so they tell little more than the bucket does.
+    /// at an amount with one significant digit, so they reveal little more than the bucket does.
     pub(crate) fn rounded(&self, step_sat: u64) -> Self {
         let (mut exact_sat, mut published_sat) = (0_u64, 0_u64);
         let round = |tier: &Tier| {
@@ -113,9 +114,9 @@ pub struct ChannelSummary {
     pub bucket: u8,
     /// Whether it has the same peer as the channel before it.
     pub parallel: bool,
-    /// What the member would receive from the peer.
+    /// The member's offer to receive from the peer.
     pub receive: Tiers,
-    /// What it would send to the peer.
+    /// Its offer to send to the peer.
     pub send: Tiers,
 }
 
@@ -151,7 +152,7 @@ impl Credit {
     }
 }
 
-/// What a member publishes. A newer summary replaces an older one.
+/// A member's published state. A newer summary replaces an older one.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Summary {
@@ -169,7 +170,7 @@ pub struct Summary {
     pub max_amount_sat: u64,
     /// `None` if it opens no cycles.
     pub credit: Option<Credit>,
-    /// What its own circular payments have shown since its last summary.
+    /// Observations from its own circular payments since its last summary.
     pub observations: Bounded<Observation, OBSERVATIONS>,
 }
 

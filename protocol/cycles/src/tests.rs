@@ -90,7 +90,7 @@ impl Pair {
         }
     }
 
-    /// The opener hears the plan first, so its request overtakes the plan.
+    /// The opener receives the plan first, so its request overtakes the plan.
     fn plan(&mut self, cycles: &[Cycle]) {
         let plan = Plan::new(1, 0, cycles.iter().cloned());
         let own = || OwnCycle::new([X, B, Y, A].map(key).into(), [7; 32]);

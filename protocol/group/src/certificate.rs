@@ -21,7 +21,7 @@ pub const FILE_MAX_BYTES: usize = 40 << 20;
 
 type Content = (StoredRoster, Tally, NodeId);
 
-/// What a verified file says.
+/// The content of a verified certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct VerifiedCertificate {
@@ -37,17 +37,17 @@ pub struct VerifiedCertificate {
     pub round: u8,
     /// The leader.
     pub leader: NodeKey,
-    /// The member who counted; that the others were absent is its word.
+    /// The member that counted the votes; the absence of the others is its unverified claim.
     pub issuer: NodeKey,
-    /// Who voted for the leader.
+    /// The members that voted for the leader.
     pub votes: Vec<NodeKey>,
-    /// Who was counted for the quorum.
+    /// The members counted for the quorum.
     pub counted: Vec<NodeKey>,
     /// Voters of the roster who were not counted.
     pub not_counted: Vec<NodeKey>,
 }
 
-/// Why a file proves nothing.
+/// An error from verifying a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CertificateError {

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 #[derive(Default)]
 pub(crate) struct Clock {
-    /// Each member's uncorrected clock as last heard, and our monotonic clock at that moment.
+    /// Each member's uncorrected clock as last received, and our monotonic clock at that moment.
     samples: BTreeMap<NodeId, Now>,
     correction_ms: i64,
 }
@@ -34,8 +34,9 @@ impl Clock {
         }
     }
 
-    /// Corrects the clock if a majority of the `present` voters, given by seniority, has been
-    /// heard. Of two middle clocks, the one that more members share counts, or else the senior's.
+    /// Corrects the clock if a majority of the `present` voters, given by seniority, has reported
+    /// its time. Of two middle clocks, the one that more members share counts, or else the
+    /// senior's.
     pub(crate) fn update(
         &mut self,
         me: NodeId,

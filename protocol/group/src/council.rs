@@ -175,8 +175,8 @@ impl Council {
             || (guest.inviter == self.charter.founder && !self.bloc_has_room(&guest.inviter))
     }
 
-    /// G7: whether a voter approves this guest's promotion without being told to. A sole voter is
-    /// a majority already, and the second seat can only end that.
+    /// G7: whether a voter approves this guest's promotion without an operator's vote. A sole voter
+    /// is a majority already, and the second seat can only end that.
     pub(crate) fn promotes_by_default(&self, guest: &Admission) -> bool {
         let had_seat = |it: &Admission| it.profile.overlaps(&guest.profile);
         let returning = self.decisions.iter().filter_map(|it| it.admission.as_ref()).any(had_seat);

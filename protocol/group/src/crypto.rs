@@ -1,4 +1,4 @@
-//! What is signed and hashed, and by whose keys.
+//! Signing and hashing, and the keys used for them.
 
 use crate::records::Profile;
 use debal_crypto::{Digest, Domain, NodeId, Signature, Suite};
@@ -17,7 +17,7 @@ pub struct Crypto {
     pub(crate) verify_binding: VerifyBinding,
 }
 
-/// What a statement is about.
+/// The domain of a signed statement.
 #[derive(Clone, Copy, Serialize)]
 pub(crate) enum Purpose {
     Charter,

@@ -87,7 +87,7 @@ pub(crate) struct Tally {
     pub(crate) counted: Vec<(NodeId, Option<Signature>)>,
 }
 
-/// What has been heard of one epoch.
+/// The election messages received for one epoch.
 #[derive(Default)]
 pub(crate) struct Ballots {
     pub(crate) tickets: BTreeMap<NodeId, (Ticket, [u8; 32])>,
@@ -99,7 +99,7 @@ pub(crate) struct Election {
     pub(crate) epoch: u64,
     /// Of the previous, the current and the next epoch.
     ballots: BTreeMap<u64, Ballots>,
-    /// Epochs begun since each member was last heard.
+    /// Epochs begun since each member was last seen.
     pub(crate) silence: BTreeMap<NodeId, u8>,
     results: VecDeque<(Tally, Arc<Roster>)>,
 }

@@ -1,9 +1,9 @@
-//! Why a request about a group is refused.
+//! Errors of group operations.
 
 use crate::limits::{GUESTS_PER_VOTER, INVITATIONS, MEMBERS, NAME_BYTES};
 use serde::{Deserialize, Serialize};
 
-/// Why this member cannot do what its operator asks.
+/// An error from an operator's request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum GroupError {
@@ -36,7 +36,7 @@ pub enum GroupError {
     Damaged,
 }
 
-/// Why an inviter does not admit a node.
+/// An inviter's reason for refusing a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 #[non_exhaustive]
 pub enum JoinRefusal {

@@ -25,13 +25,13 @@ pub struct Invitation {
     pub inviter: NodeId,
     /// The inviter's Lightning node.
     pub inviter_node: NodeKey,
-    /// When it expires, Unix milliseconds.
+    /// Expiry time, in Unix milliseconds.
     pub expires_ms: u64,
     pub(crate) addresses: Addresses,
     pub(crate) secret: [u8; 16],
 }
 
-/// Why a text is not an invitation.
+/// An error from parsing an invitation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum InvitationError {
@@ -47,7 +47,7 @@ pub enum InvitationError {
 }
 
 impl Invitation {
-    /// Where the inviter is reached: `host:port` of its node, or a multiaddr of its agent.
+    /// The inviter's address: `host:port` of its node, or a multiaddr of its agent.
     #[must_use]
     pub fn addresses(&self) -> &[String] {
         &self.addresses
@@ -70,7 +70,8 @@ fn checksum(bytes: &[u8]) -> [u8; CHECKSUM_BYTES] {
 impl FromStr for Invitation {
     type Err = InvitationError;
 
-    /// Ignores what chats and mail add: line breaks, quotes, hyphens, invisible characters, case.
+    /// Ignores changes made by chat and mail clients: line breaks, quotes, hyphens, invisible
+    /// characters, case.
     fn from_str(text: &str) -> Result<Self, InvitationError> {
         let letters = text.bytes().take(TEXT_MAX_BYTES).filter(u8::is_ascii_alphanumeric);
         let letters: Vec<u8> = letters.map(|letter| letter.to_ascii_uppercase()).collect();

@@ -1,8 +1,8 @@
 //! Membership, invitations and leader election of a group. `SPEC.md` is normative.
 //!
-//! [`Group`] is one member's state machine. Its user passes in the time and what arrives, stores
-//! [`Group::snapshot`] when asked to, and carries out the [`Effect`]s. Like `debal-protocol`, it
-//! reads no clock, draws no randomness and does no IO.
+//! [`Group`] is one member's state machine. The caller passes in the time and incoming messages,
+//! stores [`Group::snapshot`] on request, and carries out the [`Effect`]s. Like `debal-protocol`,
+//! it reads no clock, draws no randomness and does no IO.
 #![deny(clippy::indexing_slicing, clippy::arithmetic_side_effects)]
 #![cfg_attr(
     test,

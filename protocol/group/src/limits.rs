@@ -41,7 +41,7 @@ pub const EPOCH_MS: RangeInclusive<u64> = 1_000..=86_400_000;
 pub const ROUNDS: u8 = 4;
 /// Longest round. Gossip crosses a group in a few hops of up to 1.5 s each.
 pub const ROUND_MS: u64 = 30_000;
-/// A member that was last heard this many epochs ago is not counted in elections.
+/// A member that was last seen this many epochs ago is not counted in elections.
 pub const LAPSE_EPOCHS: u8 = 3;
 /// Most epochs for which a leader yields to the other candidates.
 pub const REST_EPOCHS: usize = 3;

@@ -1,4 +1,4 @@
-//! What members send each other. The transport authenticates the sender of each message (G1).
+//! Messages between members. The transport authenticates the sender of each message (G1).
 
 use crate::election::{Ticket, Vote};
 use crate::error::JoinRefusal;
@@ -44,7 +44,7 @@ pub(crate) enum Message {
         decisions: u32,
         undecided: Option<u64>,
     },
-    /// Eight bytes of the id of everything that the sender holds; `word` says which eight.
+    /// Eight bytes of the id of everything that the sender holds; `word` selects which eight.
     Inventory {
         word: u8,
         ids: Bounded<u64, INVENTORY>,

@@ -34,7 +34,7 @@ impl Motions {
         kept.push_back(motion);
     }
 
-    /// Drops what a decision or a change of members has made void.
+    /// Drops the motions that a decision or a change of members has invalidated.
     pub(crate) fn prune(&mut self, roster: &Roster) {
         let council = &roster.council;
         let past: BTreeSet<_> = council.decisions.iter().map(|decision| decision.base).collect();

@@ -11,7 +11,7 @@ use debal_cycles::NodeKey;
 use debal_protocol::Bounded;
 use serde::{Deserialize, Serialize};
 
-/// What never changes about a group (G2).
+/// A group's immutable parameters (G2).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Charter {
@@ -19,7 +19,7 @@ pub struct Charter {
     pub name: String,
     /// Length of an epoch.
     pub epoch_ms: u64,
-    /// When epoch 0 began, Unix milliseconds.
+    /// The start of epoch 0, in Unix milliseconds.
     pub created_ms: u64,
     /// The first member's identity.
     pub founder: NodeId,
@@ -181,7 +181,7 @@ pub(crate) fn addresses(addresses: &[String]) -> Addresses {
     Bounded::first_of(addresses.iter().filter(|address| is_address(address)).cloned())
 }
 
-/// How a member is called and reached; the newest counts.
+/// A member's alias and addresses; the newest record applies.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Contact {
     pub(crate) member: Digest,
@@ -212,7 +212,7 @@ impl Contact {
     }
 }
 
-/// What the voters can decide.
+/// A change that the voters can decide.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Change {
     /// Give a seat to the guest of the admission with this digest.
@@ -260,7 +260,7 @@ impl Decision {
     }
 }
 
-/// What members merge in any order.
+/// A record that members can merge in any order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Record {
     Admission(Admission),

@@ -1,4 +1,4 @@
-//! Who is a member: the council's voters and their guests, less those who have left.
+//! The roster: the council's voters and their guests, less those who have left.
 
 use crate::council::{Admitted, Council};
 use crate::crypto::{Crypto, Purpose, digest};
@@ -25,11 +25,11 @@ impl Member {
     }
 }
 
-/// What became of a record.
+/// The result of merging a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Merged {
     New,
-    /// Known, outdated, or about somebody unknown.
+    /// Known, outdated, or about an unknown node.
     Unused,
     Forged,
 }

@@ -333,7 +333,7 @@ fn two_decisions_on_one_base_end_as_one_chain_with_both() {
     world.vote(&[0, 1, 4], Group::remove, 6);
     world.connect(2);
     world.connect(3);
-    // Each of the two casts the deciding vote where the other does not hear it.
+    // Each of the two casts the deciding vote while the other cannot receive it.
     world.offline.extend([2, 3]);
     world.vote(&[2], Group::remove, 5);
     world.vote(&[3], Group::remove, 6);

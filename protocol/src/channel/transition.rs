@@ -22,7 +22,7 @@ pub enum StateError {
     #[error("the HTLC already exists")]
     LockExists,
     /// There is no such lock.
-    #[error("no such lock")]
+    #[error("no such HTLC")]
     NoLock,
     /// The channel holds as many locks as it may.
     #[error("the channel has the maximum number of HTLCs")]
@@ -43,7 +43,7 @@ pub enum StateError {
     #[error("sequence numbers are exhausted")]
     Sequence,
     /// No change at all.
-    #[error("a new state needs a change")]
+    #[error("a new state must contain an update")]
     Empty,
     /// Balances and locks do not add up to the capacity: a bug, never a peer's doing.
     #[error("balances and HTLCs do not add up to the capacity")]

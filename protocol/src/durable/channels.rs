@@ -64,7 +64,7 @@ impl Durable {
             return Err(ApplyError::Order("a channel with pending HTLCs cannot close"));
         }
         let name = entry.state().name_of_end();
-        let name = name.ok_or(ApplyError::Order("a state must have a name"))?;
+        let name = name.ok_or(ApplyError::Order("the closing state cannot be hashed"))?;
         self.channels.remove(&channel);
         self.closed.insert(channel, name);
         if self.closed.len() > CLOSED_MAX {
@@ -82,7 +82,7 @@ impl Durable {
     ) -> Result<(), ApplyError> {
         let entry = self.channel_mut(channel)?;
         if entry.proposal.is_some() {
-            return Err(ApplyError::Order("one proposal at a time"));
+            return Err(ApplyError::Order("another proposal is pending"));
         }
         let state = next_state(&entry.terms, entry.state(), changes)
             .map_err(|error| ApplyError::State { channel, error })?;
@@ -96,7 +96,7 @@ impl Durable {
         high: Signature,
     ) -> Result<(), ApplyError> {
         let entry = self.channel_mut(channel)?;
-        let proposal = entry.proposal.take().ok_or(ApplyError::Order("nothing was proposed"))?;
+        let proposal = entry.proposal.take().ok_or(ApplyError::Order("no proposal is pending"))?;
         let Proposal { changes, state, signature: low } = proposal;
         self.complete(channel, &changes, SignedState { state, low, high })
     }

@@ -50,10 +50,10 @@ pub struct Hung {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ApplyError {
     /// A record names a channel that is not there.
-    #[error("record names unknown channel {0}")]
+    #[error("record refers to unknown channel {0}")]
     NoChannel(ChannelId),
     /// A record names a transfer that is not there.
-    #[error("record names unknown transfer {0}")]
+    #[error("record refers to unknown transfer {0}")]
     NoTransfer(TransferId),
     /// A channel state cannot follow.
     #[error("channel {channel}: {error}")]

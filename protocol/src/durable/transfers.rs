@@ -59,7 +59,7 @@ impl Durable {
             Record::CycleLapsed { cycle, at_ms } => {
                 let transfer = self.transfer_mut(*cycle)?;
                 if !matches!(transfer.stage, Stage::Reserved { .. }) {
-                    return Err(ApplyError::Order("only a reserved cycle lapses"));
+                    return Err(ApplyError::Order("only a reserved cycle can expire"));
                 }
                 transfer.stage = Stage::Done { outcome: Outcome::RolledBack, at_ms: *at_ms };
                 Ok(())
@@ -67,7 +67,7 @@ impl Durable {
             Record::CycleGo { cycle, hash, at_ms } => {
                 let transfer = self.transfer_mut(*cycle)?;
                 if !matches!(transfer.stage, Stage::Reserved { .. }) {
-                    return Err(ApplyError::Order("only a reserved cycle goes"));
+                    return Err(ApplyError::Order("only a reserved cycle can be started"));
                 }
                 transfer.stage = Stage::Live;
                 transfer.hash = Some(*hash);
@@ -94,8 +94,10 @@ impl Durable {
             Record::LockAsked { transfer } => {
                 let leg = self.transfer_mut(*transfer)?.outgoing.as_mut();
                 let leg = leg.filter(|leg| leg.status == LegStatus::Waiting);
-                leg.ok_or(ApplyError::Order("only a waiting hop can be requested"))?.status =
-                    LegStatus::Asked;
+                leg.ok_or(ApplyError::Order(
+                    "the outgoing HTLC is missing or was already requested",
+                ))?
+                .status = LegStatus::Asked;
                 Ok(())
             }
             Record::Committed { transfer, secret } => self.on_committed(*transfer, secret),
@@ -114,7 +116,7 @@ impl Durable {
             Record::Closed { transfer, outcome, at_ms } => {
                 self.on_closed(*transfer, *outcome, *at_ms)
             }
-            _ => Err(ApplyError::Order("record of another kind")),
+            _ => Err(ApplyError::Order("unexpected record type")),
         }
     }
 
@@ -122,10 +124,10 @@ impl Durable {
         let entry = self.transfer_mut(id)?;
         // T13: whoever shows the secret again finds the decision made.
         if entry.decision != Decision::Open {
-            return Err(ApplyError::Order("a decision is made once"));
+            return Err(ApplyError::Order("the transfer is already decided"));
         }
         if !entry.hash.is_some_and(|hash| hash.opens_with(secret)) {
-            return Err(ApplyError::Order("a commit needs the secret"));
+            return Err(ApplyError::Order("a commit requires the preimage"));
         }
         entry.decision = Decision::Commit;
         entry.secret = Some(secret.clone());
@@ -279,7 +281,7 @@ impl Durable {
 
     fn insert(&mut self, id: TransferId, transfer: Transfer) -> Result<(), ApplyError> {
         if self.transfers.contains_key(&id) {
-            return Err(ApplyError::Order("a transfer begins once"));
+            return Err(ApplyError::Order("the transfer has already started"));
         }
         self.transfers.insert(id, transfer);
         Ok(())

@@ -47,7 +47,7 @@ pub struct VerifiedCertificate {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CertificateFileError {
     /// Not the text form.
-    #[error("no certificate file: {0}")]
+    #[error("not a certificate file: {0}")]
     Form(&'static str),
     /// The text is right, its content is not.
     #[error("the certificate does not verify: {0}")]

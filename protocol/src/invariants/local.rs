@@ -30,7 +30,7 @@ pub fn check_local(durable: &Durable) -> Report {
 fn check_channel(id: ChannelId, channel: &Channel, report: &mut Report) {
     let state = channel.state();
     let capacity = channel.terms.capacity_msat;
-    report.check(state.conserves(capacity), || format!("I1 channel {id} does not add up"));
+    report.check(state.conserves(capacity), || format!("I1 channel {id}: balances do not add up"));
     for side in [Side::Low, Side::High] {
         // A lock leaves its payer the reserve, and nothing that follows takes of it.
         let paying = state.locked_by(side) > Msat::ZERO;
@@ -46,7 +46,7 @@ fn check_channel(id: ChannelId, channel: &Channel, report: &mut Report) {
         report.check(next, || format!("I8 channel {id}: proposal skips a sequence number"));
     }
     let keys: BTreeSet<_> = state.locks.iter().map(|lock| lock.key).collect();
-    report.check(keys.len() == state.locks.len(), || format!("I4 channel {id} locks twice"));
+    report.check(keys.len() == state.locks.len(), || format!("I4 channel {id}: duplicate HTLC"));
     let again = state.locks.iter().any(|lock| channel.has_ended(lock.key));
     report.check(!again, || format!("I5 channel {id}: a resolved HTLC is still open"));
 }
@@ -61,11 +61,11 @@ fn check_transfer(id: TransferId, transfer: &Transfer, report: &mut Report) {
             format!("I7 transfer {}: its hops have conflicting outcomes", id.short())
         });
         let same = incoming == outgoing || [incoming, outgoing].contains(&Some(LegStatus::Waiting));
-        report.check(same, || format!("I6 transfer {}: half settled", id.short()));
+        report.check(same, || format!("I6 transfer {}: partially settled", id.short()));
     }
     let aborted = matches!(transfer.decision, Decision::Abort(_));
     report.check(!(aborted && transfer.revealed), || {
-        format!("I9 transfer {}: aborted after its reveal", id.short())
+        format!("I9 transfer {}: aborted after its preimage was revealed", id.short())
     });
     if let (Some(incoming), Some(outgoing)) = (transfer.incoming, transfer.outgoing) {
         // A cycle's opener has its last hop incoming: there the ladder runs the other way round.

@@ -33,11 +33,11 @@ pub fn check_network(nodes: &[&Durable], founded_msat: Msat, quiescent: bool) ->
             let states: BTreeSet<_> =
                 channels.iter().filter_map(|channel| channel.state().digest().ok()).collect();
             report.check(states.len() == 1, || format!("I2 channel {id}: ends disagree"));
-            report.check(state.locks.is_empty(), || format!("I16 channel {id}: open locks"));
+            report.check(state.locks.is_empty(), || format!("I16 channel {id}: pending HTLCs"));
         }
     }
     report.check(total == founded_msat, || {
-        format!("I2 the network holds {total}, it was founded with {founded_msat}")
+        format!("I2 the network holds {total}, but {founded_msat} at genesis")
     });
     if quiescent {
         check_atomic(nodes, &mut report);
@@ -62,6 +62,6 @@ fn check_atomic(nodes: &[&Durable], report: &mut Report) {
     }
     for (id, (some_settled, some_not)) in settled {
         let atomic = !(some_settled && some_not);
-        report.check(atomic, || format!("I6 transfer {}: settled in part", id.short()));
+        report.check(atomic, || format!("I6 transfer {}: partially settled", id.short()));
     }
 }

@@ -369,7 +369,7 @@ impl Node {
         }
         let hops = transfer.hops.clone();
         if hops.len() != go.accepts.len() {
-            return Err(Reject::malformed("go", "one consent per party"));
+            return Err(Reject::malformed("go", "expected one consent per party"));
         }
         for (hop, accept) in hops.iter().zip(&go.accepts) {
             if accept.node != hop.payer || accept.cycle != id {

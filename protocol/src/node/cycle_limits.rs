@@ -1,6 +1,6 @@
-//! The operator's limits on cycles: which ends may send or receive, and what cycles may cost.
+//! The operator's limits on cycles: the ends that may send or receive, and fee limits.
 //!
-//! They only narrow what the configuration allows, and take effect at once, even against a
+//! They only tighten the configured limits, and take effect at once, even against a
 //! published offer. They are volatile: the agent sets them again at every start.
 
 use super::Node;

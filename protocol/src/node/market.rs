@@ -181,18 +181,21 @@ impl Node {
             return Err(Reject::Epoch { found: quote.epoch.0, now: here.0 });
         }
         if quote.round >= QUOTE_ROUNDS_MAX {
-            return Err(Reject::malformed("quote", "a round beyond the last one"));
+            return Err(Reject::malformed("quote", "the round number exceeds the limit"));
         }
         let ends = quote.ends.iter();
         if ends.zip(quote.ends.iter().skip(1)).any(|(a, b)| a.channel >= b.channel) {
-            return Err(Reject::malformed("quote", "channels must ascend"));
+            return Err(Reject::malformed("quote", "channels must be in ascending order"));
         }
         if !self.is_neighbour(&from) {
             return Err(Reject::unfitting("quote", "no channel with the sender"));
         }
         for end in &quote.ends {
             let Some(shared) = self.channel(end.channel).filter(|view| view.peer == from) else {
-                return Err(Reject::unfitting("quote", "a channel not shared with its sender"));
+                return Err(Reject::unfitting(
+                    "quote",
+                    "the sender is not the peer of that channel",
+                ));
             };
             if end.send_msat.max(end.receive_msat) > shared.capacity_msat {
                 return Err(Reject::malformed("quote", "the amount exceeds the channel capacity"));

@@ -221,7 +221,7 @@ impl Node {
 
     fn on_snapshot(&mut self, snapshot: &Snapshot) -> Result<(), ApplyError> {
         if snapshot.durable.node != self.config.node {
-            return Err(ApplyError::Order("a snapshot must be of this node"));
+            return Err(ApplyError::Order("the snapshot belongs to another node"));
         }
         self.durable = snapshot.durable.clone();
         self.election.restore(snapshot.election.clone());
@@ -278,7 +278,7 @@ impl Node {
                 // clock jumped, a consent lapsed in between) changes nothing; nonsense is a defect.
                 match self.dispatch(me, message, now) {
                     Err(reject) if reject.blame() == Blame::Forwarder => {
-                        self.outbox.halt(format!("own message refused: {reject}"));
+                        self.outbox.halt(format!("own message rejected: {reject}"));
                     }
                     _ => {}
                 }
@@ -332,7 +332,7 @@ impl Node {
     /// is a broken invariant: the node stops before anything more is sent.
     fn record(&mut self, record: Record) {
         if let Err(error) = self.apply(&record) {
-            self.outbox.halt(format!("invariant broken: {error}; record {record:?}"));
+            self.outbox.halt(format!("invariant violated: {error}; record {record:?}"));
             return;
         }
         self.outbox.append(record);
@@ -356,7 +356,7 @@ impl Node {
         let name = message.name();
         match self.seal(message, now) {
             Ok(bytes) => self.outbox.push(Effect::Send { to, bytes, name, after }),
-            Err(reject) => self.outbox.halt(format!("cannot seal a {name}: {reject}")),
+            Err(reject) => self.outbox.halt(format!("cannot sign a {name}: {reject}")),
         }
     }
 
@@ -365,7 +365,7 @@ impl Node {
         let after = self.outbox.position();
         match self.seal(message, now) {
             Ok(bytes) => self.outbox.push(Effect::Gossip { travel, bytes, after }),
-            Err(reject) => self.outbox.halt(format!("cannot seal a {name}: {reject}")),
+            Err(reject) => self.outbox.halt(format!("cannot sign a {name}: {reject}")),
         }
     }
 

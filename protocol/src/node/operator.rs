@@ -123,7 +123,7 @@ impl Node {
             self.suite.transfer_secret(&Digest::of(Domain::PaymentId, &label))
         });
         let drawn = secret.as_ref().map(Secret::lock_hash);
-        let hash = hash.or(drawn).ok_or(OperatorError::Invalid("no hash"))?;
+        let hash = hash.or(drawn).ok_or(OperatorError::Invalid("the payment hash is missing"))?;
         if self.durable.receives.contains_key(&hash) {
             return Err(OperatorError::Invalid(
                 "an invoice with that hash exists; use another nonce",

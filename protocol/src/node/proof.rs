@@ -24,7 +24,7 @@ pub(super) fn summaries_digest(summaries: &[(NodeId, Summary)]) -> Digest {
 pub(super) fn check_form(proof: &PlanProof) -> Result<(), Reject> {
     let prices = proof.prices.iter();
     if prices.zip(proof.prices.iter().skip(1)).any(|(a, b)| a.node >= b.node) {
-        return Err(Reject::malformed("plan", "the prices of its proof must ascend by node"));
+        return Err(Reject::malformed("plan", "the prices of its proof must be sorted by node"));
     }
     if proof.bound < 0 || proof.value > proof.bound {
         return Err(Reject::malformed(

@@ -29,11 +29,11 @@ impl SummaryBook {
             return Err(Reject::malformed("summary", "bits must be at most 8"));
         }
         if summary.bits == 0 && summary.channels.iter().any(|end| end.ratio_bucket != 0) {
-            return Err(Reject::malformed("summary", "a ratio of no bits"));
+            return Err(Reject::malformed("summary", "the ratio must be 0 if bits is 0"));
         }
         let channels = summary.channels.iter();
         if channels.zip(summary.channels.iter().skip(1)).any(|(a, b)| a.channel >= b.channel) {
-            return Err(Reject::malformed("summary", "channels must ascend"));
+            return Err(Reject::malformed("summary", "channels must be in ascending order"));
         }
         match self.0.get(&sender) {
             Some(known) if known.seq == summary.seq => return Err(Reject::Duplicate),

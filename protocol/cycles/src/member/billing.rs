@@ -27,7 +27,7 @@ pub(super) struct Billing {
     pub(super) withdrawing: Option<Vec<CycleId>>,
     /// The operator or the debtor asked for a statement.
     requested: bool,
-    /// When the statement is sent again, or the next one is made.
+    /// The time to resend the statement, or to make the next one.
     next_ms: u64,
     /// Doubles the pause: sendings of this statement, and statements that were not paid.
     sendings: u32,

@@ -77,7 +77,8 @@ impl Member {
         require(!self.conditions.paused, Refusal::Unavailable)?;
         let party = *cycle.party(self.me).ok_or(Refusal::Malformed)?;
         let (into, out) = cycle.hops_of(&party).ok_or(Refusal::Malformed)?;
-        // Before the route, so that a refusal does not tell a private channel from an unknown one.
+        // Before the route, so that a refusal does not distinguish a private channel from an
+        // unknown one.
         let peer = |channel| self.offers.peer_of(channel).ok_or(Refusal::Amount);
         let peers @ [from, to] = [peer(into.channel)?, peer(out.channel)?];
         let role = match party.hop {

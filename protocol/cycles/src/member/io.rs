@@ -25,11 +25,12 @@ impl Default for CreditLimits {
     }
 }
 
-/// What changes between two passes of the liquidity manager. The default allows only free cycles.
+/// The inputs that change between two passes of the liquidity manager. The default allows only free
+/// cycles.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Conditions {
-    /// What is left of the fee budget, after [`crate::Member::spent_msat`]. The member lowers it as
+    /// The remaining fee budget, after [`crate::Member::spent_msat`]. The member lowers it as
     /// it reserves.
     pub budget_msat: u64,
     /// Peers whose channels another method is refilling.
@@ -60,7 +61,7 @@ impl OwnCycle {
     }
 }
 
-/// What our node reads in a statement's invoice.
+/// A statement's invoice, as decoded by our node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct InvoiceTerms {
@@ -70,7 +71,7 @@ pub struct InvoiceTerms {
     pub hash: PaymentHash,
     /// The amount.
     pub amount_msat: u64,
-    /// When it expires, in Unix seconds.
+    /// Expiry time, in Unix seconds.
     pub expires_s: u64,
     /// Whether our node has neither a payment nor an invoice with this hash.
     pub unused: bool,
@@ -153,7 +154,7 @@ pub enum Task {
         invoice: String,
         /// The cap on routing fees.
         max_fee_msat: u64,
-        /// When it expires, in Unix seconds.
+        /// Expiry time, in Unix seconds.
         expires_s: u64,
     },
 }

@@ -25,12 +25,12 @@ use std::collections::{BTreeMap, BTreeSet};
 struct Planned {
     epoch: u64,
     cycle: Cycle,
-    /// Why we do not forward it.
+    /// The reason that we do not forward it.
     refusal: Option<Refusal>,
     outcome: Option<Outcome>,
 }
 
-/// A cycle that fits our offers and holds its part of them, but binds nobody yet.
+/// A cycle that fits our offers and holds its part of them, but is not binding yet.
 #[derive(Clone, Debug)]
 struct Reserved {
     attempt: Attempt,
@@ -41,7 +41,7 @@ struct Reserved {
     asked_ms: u64,
 }
 
-/// One member: a deterministic value that is given facts and says what to do.
+/// One member: a deterministic state machine that turns inputs into effects.
 #[derive(Clone, Debug)]
 pub struct Member {
     me: NodeKey,
@@ -101,7 +101,7 @@ impl Member {
         Record(Change::Snapshot(self.state.clone()))
     }
 
-    /// Forgets what a restart forgets, and goes on as the node `me`. Debts stay.
+    /// Clears volatile state, as a restart does, and continues as the node `me`. Debts are kept.
     pub fn restart_as(&mut self, me: NodeKey) {
         *self = Self::new(me, self.limits, [self.snapshot()]);
     }

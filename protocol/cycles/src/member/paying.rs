@@ -101,7 +101,7 @@ impl Turn<'_> {
             *budget_msat = budget_msat.saturating_sub(max_fee_msat);
             let bill = Bill { statement, hash: terms.hash, at_ms: self.now_ms };
             let payment = Payment { bill, clears, max_fee_msat, expires_s: terms.expires_s };
-            // On disk before the node hears of it, so a restart follows this payment (D5).
+            // Persisted before it is sent to the node, so a restart tracks this payment (D5).
             self.record(Change::Paying { member: from, payment });
         }
     }

@@ -1,4 +1,4 @@
-//! What follows from a member's state: offers, credit, costs and the node's work.
+//! Values derived from a member's state: offers, credit, costs and the node's work.
 
 use super::{Member, Task};
 use crate::account::{Balance, sum};
@@ -39,7 +39,7 @@ impl Member {
         self.planned.contains_key(&id) || self.state.open.contains_key(&id)
     }
 
-    /// What cycles and rebate payments have cost since `since_ms`, with those in flight.
+    /// The cost of cycles and rebate payments since `since_ms`, including those in flight.
     #[must_use]
     pub fn spent_msat(&self, since_ms: u64) -> u64 {
         let cycles = self.committed_since(since_ms).chain(self.in_flight());
@@ -69,7 +69,7 @@ impl Member {
         open.map(|it| it.started_ms).fold(now_ms, u64::min).saturating_sub(NODE_CLOCK_MS)
     }
 
-    /// What is left of the offer for `peer`.
+    /// The remaining offer for `peer`.
     pub(super) fn available(&self, peer: NodeKey) -> Offer {
         let Some(mut offer) = self.offers.peers.get(&peer).cloned() else {
             return Offer::default();
@@ -108,7 +108,7 @@ impl Member {
         total(channels.map(|it| it.capacity_sat)).checked_div(BUCKETS.into()).unwrap_or(0)
     }
 
-    /// What each member would owe us net if every cycle that we open committed.
+    /// Each member's net debt to us if every cycle that we open committed.
     pub(super) fn at_risk(&self) -> BTreeMap<NodeKey, i64> {
         let accounts = self.state.accounts.iter();
         let mut at_risk: BTreeMap<_, _> =
@@ -122,7 +122,8 @@ impl Member {
         at_risk
     }
 
-    /// Whether we may add `more_msat` to what `member` owes (D2). Our own debts to it offset that.
+    /// Whether we may add `more_msat` to the debt of `member` (D2). Our own debts to it offset
+    /// that.
     pub(super) fn has_credit(
         &self,
         at_risk: &BTreeMap<NodeKey, i64>,
@@ -150,7 +151,7 @@ impl Member {
         }
     }
 
-    /// What to publish now, without observations (F1).
+    /// The summary to publish now, without observations (F1).
     #[must_use]
     pub fn summary(&self, epoch: u64, sequence: u64) -> Summary {
         let mut peers = Vec::new();
@@ -206,7 +207,7 @@ impl Member {
         self.state.accounts.iter().map(balance).collect()
     }
 
-    /// What the node has to do or to find out.
+    /// Pending actions and queries for the node.
     #[must_use]
     pub fn tasks(&self) -> Vec<Task> {
         let mut tasks = Vec::new();

@@ -160,7 +160,7 @@ impl Group {
         let (secret, time_ms) = (checksum(&secret), self.clock.time_ms(now));
         let is_it = |issued: &Issued| issued.secret == secret && issued.expires_ms > time_ms;
         let issued = self.invitations.iter().find(|it| is_it(it)).ok_or(JoinRefusal::Expired)?;
-        // A member may ask again: it can have missed the answer.
+        // A member may repeat its request: it may have missed the response.
         if self.roster.member(&profile.identity).is_some_and(|it| it.node() == profile.node) {
             return Ok(());
         }
@@ -263,7 +263,7 @@ impl Group {
         self.merge(record, now);
     }
 
-    /// Approves what this voter wants, and applies what has a majority.
+    /// Votes for this voter's motions, and applies those with a majority.
     pub(super) fn advance_motions(&mut self, now: Now) {
         while std::mem::take(&mut self.motions_changed) {
             if let Some(decision) = self.motions.decision(&self.roster) {
@@ -281,8 +281,8 @@ impl Group {
         }
     }
 
-    /// The operator's wishes, and one change by default: the same at all voters, as far as they
-    /// know the same, so that decisions seldom compete.
+    /// The operator's votes, and one default change. Voters with the same state choose the same
+    /// default, so decisions seldom compete.
     fn wanted_changes(&self) -> Vec<Change> {
         let council = &self.roster.council;
         let members = || self.roster.members().iter();

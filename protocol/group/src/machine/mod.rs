@@ -1,4 +1,4 @@
-//! One member's state machine: its state, its timers and what it reports.
+//! One member's state machine: its state, its timers and its status.
 
 mod membership;
 mod receive;
@@ -22,11 +22,11 @@ use membership::Issued;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Longest wait before neighbours are told of a change, and before a first ticket is repeated for
-/// a neighbour that had not yet subscribed.
+/// Longest wait before neighbours are notified of a change, and before a first ticket is repeated
+/// for a neighbour that had not yet subscribed.
 const SETTLE_MS: u64 = 2_000;
 
-/// What the user of a [`Group`] must do, after storing the snapshot if that was asked for.
+/// An action for the caller of a [`Group`], to run after storing the snapshot if requested.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Effect {
@@ -49,7 +49,7 @@ pub enum Verdict {
     Reject,
 }
 
-/// Where this node stands with the group.
+/// This node's membership state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Standing {
@@ -73,17 +73,17 @@ pub struct MemberStatus {
     pub node: NodeKey,
     /// Its agent.
     pub identity: NodeId,
-    /// What it calls itself: untrusted text, and empty until it has said.
+    /// Its alias: untrusted text, and empty until announced.
     pub alias: String,
-    /// Whether it has said its alias and addresses.
+    /// Whether it has announced its alias and addresses.
     pub has_contact: bool,
-    /// Where it says that it is reached.
+    /// Its announced addresses.
     pub addresses: Vec<String>,
-    /// Who admitted it.
+    /// The voter that admitted it.
     pub inviter: NodeId,
     /// Whether it has a seat; otherwise it is a guest.
     pub voter: bool,
-    /// Whether it has been heard in this epoch, or still has time for that.
+    /// Whether it has been seen in this epoch, or still has time for that.
     pub online: bool,
     /// Whether elections no longer wait for it.
     pub lapsed: bool,
@@ -104,7 +104,7 @@ pub struct Group {
     motions: Motions,
     election: Election,
     clock: Clock,
-    /// What the operator has voted for. Kept after it is decided, in case that is rolled back.
+    /// The operator's votes. They are kept after a decision, in case it is rolled back.
     wishes: Vec<Change>,
     invitations: Vec<Issued>,
     /// The inviter and the secret, until this node is admitted.
@@ -116,7 +116,7 @@ pub struct Group {
     /// Cached; see `sync`.
     inventory: Option<Arc<[Digest]>>,
     former: Option<Arc<BTreeMap<NodeId, (NodeKey, usize)>>>,
-    /// Whether the motions need another look.
+    /// Whether the motions must be evaluated again.
     motions_changed: bool,
     /// Whether the first epoch has begun.
     started: bool,
@@ -158,7 +158,8 @@ impl Group {
         }
     }
 
-    /// Does what is due. Call it once at the start, and again after [`Group::next_tick_ms`].
+    /// Runs the timers that are due. Call it once at the start, and again after
+    /// [`Group::next_tick_ms`].
     pub fn tick(&mut self, now: Now) {
         self.correct_clock(now);
         self.advance(now);
@@ -170,7 +171,7 @@ impl Group {
         }
     }
 
-    /// How long until something is due.
+    /// The time until the next timer is due.
     #[must_use]
     pub fn next_tick_ms(&self, now: Now) -> u64 {
         let next_round = u64::from(self.rounds_passed).saturating_add(1);
@@ -212,7 +213,7 @@ impl Group {
         let passed = u8::try_from(passed).unwrap_or(ROUNDS).min(ROUNDS);
         if passed > self.rounds_passed {
             self.rounds_passed = passed;
-            // Gossip may have been lost; the neighbours have what is missing.
+            // Gossip may have been lost; the neighbours have the missing records.
             if self.election.leader().is_none() {
                 self.hello_at = Some(now.tick_ms);
             }
@@ -255,7 +256,7 @@ impl Group {
         self.effects.push(Effect::Publish(message.encode()));
     }
 
-    /// What has to be done since this was last asked.
+    /// The effects queued since the last call.
     pub fn take_effects(&mut self) -> Vec<Effect> {
         std::mem::take(&mut self.effects)
     }
@@ -290,7 +291,7 @@ impl Group {
         self.roster.digest()
     }
 
-    /// Where this node stands.
+    /// This node's membership state.
     #[must_use]
     pub fn standing(&self) -> Standing {
         let roster = &self.roster;
@@ -312,14 +313,14 @@ impl Group {
         self.election.epoch
     }
 
-    /// How long the current epoch still lasts.
+    /// The remaining time of the current epoch.
     #[must_use]
     pub fn epoch_remaining_ms(&self, now: Now) -> u64 {
         let end_ms = self.charter().start_ms(self.epoch().saturating_add(1));
         end_ms.saturating_sub(self.clock.time_ms(now))
     }
 
-    /// What is added to this machine's clock to get the group's time; 0 if it is right.
+    /// The offset from this machine's clock to the group's time; 0 if they agree.
     #[must_use]
     pub const fn clock_correction_ms(&self) -> i64 {
         self.clock.correction_ms()

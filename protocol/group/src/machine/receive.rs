@@ -1,4 +1,4 @@
-//! What arrives from peers, and what each may cost us (G17).
+//! Handling of peers' messages, and the limits on each peer (G17).
 
 use super::{Effect, Group, Verdict};
 use crate::election::{Ticket, Vote};
@@ -83,8 +83,8 @@ impl Group {
         let Some(member) = self.roster.member(&from) else { return Verdict::Ignore };
         self.motions_changed |= !member.voter;
         let group = self.group_id();
-        // A member that has joined again may have a new VRF key, so a wrong ticket blames nobody.
-        // One that a neighbour has shown us is still news to the others.
+        // A member that has joined again may have a new VRF key, so an invalid ticket is not
+        // penalised. A ticket received from one neighbour is still new to the others.
         self.election.add_ticket(&self.crypto, (&group, epoch), member, ticket);
         if self.election.has_ticket(epoch, &from) { Verdict::Accept } else { Verdict::Ignore }
     }

@@ -1,4 +1,4 @@
-//! What a member keeps across restarts (G18): a version byte, the content and its digest.
+//! A member's persistent state (G18): a version byte, the content and its digest.
 
 use super::{Group, Issued};
 use crate::crypto::{Crypto, checksum};

@@ -1,4 +1,4 @@
-//! Neighbours compare what they hold and send each other the rest (G9). This is how a newcomer
+//! Neighbours compare their records and exchange the missing ones (G9). This is how a newcomer
 //! learns the roster, how lost gossip is repaired, and how a partition reunites.
 
 use super::{Effect, Group};

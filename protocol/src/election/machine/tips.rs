@@ -105,7 +105,7 @@ impl Election {
         // One answer per request: each costs the check of a whole certificate.
         match self.asked.get_mut(&sender) {
             Some((_, due)) if *due => *due = false,
-            _ => return Err(Reject::unfitting("tip_reply", "nothing was asked")),
+            _ => return Err(Reject::unfitting("tip_reply", "unsolicited reply")),
         }
         let (epoch, now, newest) =
             (certificate.epoch(), self.epoch_now(context), self.durable.head.epoch);

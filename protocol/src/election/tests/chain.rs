@@ -101,7 +101,7 @@ fn a_base_is_believed_only_from_members_that_are_known() {
     let sender = NodeId([2; 32]);
     let now = context(&suite, 9 * EPOCH_MS + 10);
     let unasked = election.on_tip_reply(&now, sender, forged.clone(), &certificate);
-    assert_eq!(unasked, Err(Reject::unfitting("tip_reply", "nothing was asked")));
+    assert_eq!(unasked, Err(Reject::unfitting("tip_reply", "unsolicited reply")));
     let unknown = Tip { epoch: Epoch(8), ..forged.clone() };
     let claim = claim_of(20, &unknown.view(Epoch(9)).unwrap());
     let asked = election.on_claim(&now, sender, claim.clone()).unwrap();

@@ -205,7 +205,7 @@ impl Node {
     ) -> Result<(), Reject> {
         let entry = self.channel_with(from, channel, "propose")?;
         if entry.side != Side::High {
-            return Err(Reject::malformed("propose", "only the low end proposes"));
+            return Err(Reject::malformed("propose", "only the low end may send a proposal"));
         }
         let newest = entry.state().seq;
         // Our counter-signature was lost: the stored one is sent again (C6).
@@ -226,7 +226,9 @@ impl Node {
         for change in changes {
             match self.countersigns(channel, change, now) {
                 Consent::Yes => {}
-                Consent::NotYet => return Err(Reject::unfitting("propose", "before its time")),
+                Consent::NotYet => {
+                    return Err(Reject::unfitting("propose", "the update is not allowed yet"));
+                }
                 Consent::Never(what) => {
                     self.freeze(channel, what);
                     return Err(Reject::malformed("propose", what));
@@ -291,7 +293,7 @@ impl Node {
         let next = next_state(&entry.terms, entry.state(), changes);
         let Some(bytes) = next.ok().and_then(|state| state.signed_bytes().ok()) else {
             self.freeze(channel, "the proposed state cannot follow ours");
-            return Err(Reject::malformed("propose", "the state cannot follow"));
+            return Err(Reject::malformed("propose", "invalid state transition"));
         };
         self.suite.verify(&low_node, Domain::ChannelState, &bytes, &low)?;
         let high = self.suite.sign(Domain::ChannelState, &bytes);

@@ -31,9 +31,7 @@ impl Node {
         }
         let used = self.durable.channels.len().saturating_add(self.durable.openings.len());
         if used >= CHANNELS_MAX {
-            return Err(OperatorError::Full(
-                "channels, opened or agreed to; close or cancel some,",
-            ));
+            return Err(OperatorError::Full("open or pending channels"));
         }
         // States of the old channel carry both signatures: they would be taken for newer ones.
         if self.durable.closed.contains_key(&terms.channel) {
@@ -117,7 +115,7 @@ impl Node {
             // A repeat: our answer was lost.
             let policy = open.our_policy;
             let Some(signature) = self.sign_first(&terms, low_msat) else {
-                return Err(Reject::malformed("open_channel", "first state"));
+                return Err(Reject::malformed("open_channel", "invalid initial state"));
             };
             self.send(from, Message::ChannelOpened { channel, policy, signature }, now);
             return Ok(());
@@ -126,10 +124,13 @@ impl Node {
         let expected = expected.filter(|open| open.terms == terms && open.low_msat == low_msat);
         let Some(open) = expected else {
             self.refuse_opening(from, &terms, low_msat, now);
-            return Err(Reject::unfitting("open_channel", "not what was expected"));
+            return Err(Reject::unfitting(
+                "open_channel",
+                "the terms differ from the expected ones",
+            ));
         };
         let ours = self.sign_first(&terms, low_msat);
-        let ours = ours.ok_or(Reject::malformed("open_channel", "first state"))?;
+        let ours = ours.ok_or(Reject::malformed("open_channel", "invalid initial state"))?;
         self.finish_opening(from, open, peer_policy, signature, ours)?;
         let policy = open.policy;
         self.send(from, Message::ChannelOpened { channel, policy, signature: ours }, now);
@@ -151,7 +152,7 @@ impl Node {
             return Err(Reject::unfitting("channel_opened", "we proposed no such channel"));
         }
         let ours = self.sign_first(&opening.open.terms, opening.open.low_msat);
-        let ours = ours.ok_or(Reject::malformed("channel_opened", "first state"))?;
+        let ours = ours.ok_or(Reject::malformed("channel_opened", "invalid initial state"))?;
         self.finish_opening(from, opening.open, peer_policy, signature, ours)
     }
 

@@ -7,7 +7,7 @@ use crate::mutant::{Mutant, active};
 use crate::transfer::{LegStatus, Transfer};
 use debal_crypto::LockHash;
 
-/// What the HTLC that we pay under the same hash can still cost us.
+/// The remaining risk from our outgoing HTLC with the same hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum OutgoingRisk {
     /// It was never sent, has failed, or cannot be claimed because only we know the preimage.

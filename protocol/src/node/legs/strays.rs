@@ -97,7 +97,7 @@ impl Stray {
         }
     }
 
-    /// What to do with the incoming leg now, if anything is certain.
+    /// The next action for the incoming leg, if anything is certain.
     fn decision(&self, height: Height, margin: u32) -> Option<Action> {
         let left = self.found.incoming.map_or(0, |leg| height.until(leg.expiry));
         match (self.theirs, self.ours, &self.secret) {

@@ -34,7 +34,7 @@ pub fn run(command: &BenchCommand, needs_model: Option<&Path>) -> Result<(), Clu
             let swaps = b1::through_the_chain(&report).filter(|_| !options.output.json);
             write(&options.output, &[(report, &b1::COLUMNS, &b1::PLOTS)])?;
             if let Some(swaps) = swaps {
-                say(&format!("\nthrough the chain:\n{}", table(&swaps, &b1::CHAIN)));
+                say(&format!("\nwith on-chain swaps:\n{}", table(&swaps, &b1::CHAIN)));
             }
             Ok(())
         }

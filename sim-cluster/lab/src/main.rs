@@ -18,7 +18,7 @@ use std::process::ExitCode;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Benchmarks and training of DEBAL.
+/// Benchmarks and model training for DEBAL.
 #[derive(Debug, Parser)]
 #[command(name = "debal-lab", version, max_term_width = 100)]
 struct Line {
@@ -30,20 +30,20 @@ struct Line {
 enum Command {
     /// Measure rebalancing (b1 to b4, b6), the election (b5), one node (b7 to b9), a group (b10)
     Bench {
-        /// For b9: a model of `debal learn train --what needs`, instead of the built-in one
+        /// For b9: a model from `debal learn train --what needs`, instead of the built-in one
         #[arg(long, value_name = "FILE")]
         needs_model: Option<PathBuf>,
-        /// Which experiment.
+        /// The experiment.
         #[command(subcommand)]
         command: Experiment,
     },
     /// Measure learned fees and the speed of the fee history
     #[command(subcommand)]
     Fees(fees::Command),
-    /// Train and compare what the node decides with (`debal learn --help`)
+    /// Train and evaluate models (`debal learn --help`)
     #[command(disable_help_flag = true)]
     Learn {
-        /// What `debal learn --help` lists.
+        /// Arguments; see `debal learn --help`.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         words: Vec<String>,
     },

@@ -98,7 +98,7 @@ pub const REQUIRED_OVER_LIGHTNING: [&str; 23] = [
     "record.aborted",
 ];
 
-/// What dishonest members must have tried over Lightning.
+/// The attacks that dishonest members must have tried over Lightning.
 const THEFTS: [&str; 4] =
     ["theft.late_claim", "theft.extra_htlc", "theft.force_close", "theft.unequal_legs"];
 
@@ -221,7 +221,7 @@ impl Batch {
         }
         self.repeated += u64::from(report.same_again.is_some());
         if report.same_again == Some(false) {
-            let what = "two runs of one seed differ".to_owned();
+            let what = "two runs with the same seed differ".to_owned();
             let violation = Violation { at_ms: 0, rule: "trace".to_owned(), what };
             self.failures.push(Failure { seed, violation });
         }

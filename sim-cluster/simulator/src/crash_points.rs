@@ -260,7 +260,7 @@ fn moved(world: &World) -> Result<bool, String> {
     match moved {
         0 if balances.iter().all(|balance| *balance == OUT_MSAT) => Ok(false),
         all if all == balances.len() && balances.windows(2).all(|two| two[0] == two[1]) => Ok(true),
-        _ => Err(format!("moved in part: {balances:?}")),
+        _ => Err(format!("partially moved: {balances:?}")),
     }
 }
 
@@ -286,10 +286,10 @@ fn one(case: Case) -> Result<bool, String> {
         return Err(format!("{} {}", violation.rule, violation.what));
     }
     if !rested {
-        return Err("not at rest".to_owned());
+        return Err("transfers are still pending".to_owned());
     }
     if world.hosts[case.host].life == 0 {
-        return Err("never died".to_owned());
+        return Err("the node never crashed".to_owned());
     }
     moved(&world)
 }

@@ -158,7 +158,9 @@ fn heal(world: &mut World) {
         }
     }
     world.watch.now_ms = world.now_ms;
-    world.watch.must(open.is_empty(), "I16", || format!("not at rest after healing: {open:?}"));
+    world
+        .watch
+        .must(open.is_empty(), "I16", || format!("still pending after the faults ended: {open:?}"));
     if world.watch.violations.is_empty() {
         world.check_globally(true);
     }
@@ -236,7 +238,7 @@ fn audit(world: &mut World) {
         let certificate = again.certificate_file(None) == live.certificate_file(None);
         world.watch.must(failed.is_none(), "I17", || format!("node {host}: {failed:?}"));
         world.watch.must(same && certificate, "I17", || {
-            format!("node {host} rebuilt from its journal differs from what it was")
+            format!("node {host} has a different state after replaying its journal")
         });
     }
     if world.watch.violations.is_empty() {

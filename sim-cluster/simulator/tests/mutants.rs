@@ -19,7 +19,7 @@ type Hunt<Bug> = fn(Bug, u64, usize) -> Option<Found>;
 /// Hunts each of these bugs and prints one line for it.
 fn hunt_each<Bug>(hunt: Hunt<Bug>, bugs: impl Iterator<Item = (&'static str, &'static str, Bug)>) {
     let mut missed = Vec::new();
-    println!("{:<26} {:<6} {:>5} {:>8}  found by", "planted bug", "breaks", "seed", "seconds");
+    println!("{:<26} {:<6} {:>5} {:>8}  found by", "injected bug", "breaks", "seed", "seconds");
     for (name, rule, mutant) in bugs {
         let began = Instant::now();
         match hunt(mutant, SEEDS, default_threads()) {

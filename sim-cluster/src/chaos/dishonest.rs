@@ -10,7 +10,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 /// Begins a line of the agent's log that names a forgery.
 const LOG_PREFIX: &str = "forged: ";
-/// What a leader tries to overcharge: above the hourly fee budget, within the credit limit.
+/// The amount that a leader tries to overcharge: above the hourly fee budget, within the credit
+/// limit.
 const OVERCHARGE_MSAT: u64 = 1_500_000;
 
 /// Starts the agents of some nodes as dishonest ones.
@@ -31,7 +32,7 @@ impl MixedStarter {
         })
     }
 
-    /// How often each kind of forgery was sent, across restarts.
+    /// The count of each kind of forgery sent, across restarts.
     pub(super) fn forgeries(&self) -> BTreeMap<String, u64> {
         let read = |path: &Path| std::fs::read_to_string(path).unwrap_or_default();
         let mut counts = BTreeMap::new();

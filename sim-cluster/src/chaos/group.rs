@@ -38,7 +38,7 @@ const HEAL_LIMIT: Duration = Duration::from_secs(120);
 const MINUTE_MS: u64 = 60_000;
 const HOUR_MS: u64 = 60 * MINUTE_MS;
 
-/// What chaos on a group reports beyond [`ChaosReport`].
+/// The results of chaos on a group, in addition to [`ChaosReport`].
 #[derive(Clone, Debug, Default, Serialize)]
 pub(crate) struct GroupChaos {
     pub(crate) members: usize,
@@ -135,7 +135,7 @@ pub(crate) async fn chaos(
     let tally = Arc::new(Tally::default());
     let paying = async { Ok(drive_by(&plan.payments, &tally, pay).await) };
     let (payments, ()) = tokio::try_join!(paying, faults.run(plan, progress))?;
-    progress.stage("healed; waiting for cycles and rebates, then auditing");
+    progress.stage("faults ended; waiting for cycles and rebates, then auditing");
     let healed = Instant::now();
     let Faults { mut cluster, network, struck, in_flight, proxies: _open, .. } = faults;
     // A run of seconds does not wait minutes for consents to lapse.
@@ -344,6 +344,6 @@ impl Faults<'_> {
         let pid = self.network.pids().nth(node).and_then(|pid| Pid::from_raw(pid.cast_signed()));
         let sent = pid.map(|pid| process::kill_process(pid, signal));
         sent.and_then(Result::ok)
-            .ok_or_else(|| ClusterError::Failed(format!("node {node} is gone")))
+            .ok_or_else(|| ClusterError::Failed(format!("node {node} is not running")))
     }
 }

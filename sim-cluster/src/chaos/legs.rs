@@ -112,7 +112,7 @@ pub(crate) async fn chaos(
         async { Ok(drive_by(&plan.payments, &tally, pay).await) },
         hunt.run(Duration::from_millis(plan.duration_ms), progress),
     )?;
-    progress.stage("healed; waiting until no leg is open, then auditing");
+    progress.stage("faults ended; waiting for pending HTLCs, then auditing");
     let healed = Instant::now();
     // Only rebalancing that goes on could be in the way of settling; the audit judges.
     drop(switch(&agents, false).await);
@@ -196,7 +196,7 @@ async fn settled(
             let index = agent.index();
             match agent.open_cycles().await {
                 Ok(0) => {}
-                Ok(count) => open.push(format!("agent {index}: {count} cycles have not ended")),
+                Ok(count) => open.push(format!("agent {index}: {count} cycles are still pending")),
                 Err(error) => open.push(format!("agent {index}: {error}")),
             }
         }
@@ -355,7 +355,7 @@ impl Hunt {
         let hit = self.is_open_beyond(member, leg).await;
         self.kills.kills_on_open_legs += u64::from(hit);
         let does = if member == leg.payer { "pays" } else { "holds" };
-        let late = if hit { "" } else { " (which ended that moment)" };
+        let late = if hit { "" } else { " (which had just resolved)" };
         progress.stage(&format!("{killed}: it {does} a leg{late}"));
         Ok(())
     }

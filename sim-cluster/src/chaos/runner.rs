@@ -145,7 +145,7 @@ pub async fn chaos(
         async { Ok(drive(&agents, &plan.payments, 1, &tally).await) },
         strike(plan, &mut cluster, &proxies, &mut struck, progress),
     )?;
-    progress.stage("healed; waiting for open locks, then auditing");
+    progress.stage("faults ended; waiting for pending HTLCs, then auditing");
     let healed = Instant::now();
     for agent in &agents {
         // Only rebalancing that goes on could be in the way of settling; the audit judges.

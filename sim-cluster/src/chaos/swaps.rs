@@ -1,4 +1,5 @@
-//! Swaps during chaos over Lightning: every member has coins and buys when a channel is drained.
+//! Swaps during chaos over Lightning: every member has on-chain funds and buys when a channel is
+//! drained.
 
 use crate::error::ClusterError;
 use crate::launch::lightning::failed;
@@ -19,7 +20,7 @@ const PATIENCE: Duration = Duration::from_secs(45);
 const BATCH_BLOCKS: u32 = 12;
 const END_LIMIT: Duration = Duration::from_secs(180);
 
-/// What became of swaps.
+/// The outcomes of swaps.
 #[derive(Serialize)]
 pub(crate) struct SwapChaos {
     #[serde(flatten)]
@@ -31,7 +32,7 @@ pub(crate) struct SwapChaos {
 pub(super) struct Wallets(Vec<i64>);
 
 impl Wallets {
-    /// Gives every node coins, and switches swaps on.
+    /// Funds every node's wallet, and enables swaps.
     pub(super) async fn fill(nodes: &dyn Nodes, specs: &[NodeSpec]) -> Result<Self, ClusterError> {
         specs.iter().try_for_each(swaps::allow)?;
         nodes.give_coins(&swaps::COINS_SAT).await?;

@@ -44,7 +44,7 @@ fn members() -> RangedU64ValueParser<usize> {
     RangedU64ValueParser::new().range(2..=100)
 }
 
-/// What kind of network a command starts.
+/// The kind of network that a command starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Network {
     /// Every node is a member, and cycles settle on the ledger or as legs.

@@ -13,7 +13,7 @@ pub enum AloneCommand {
         /// Random networks in addition to the three on which the real tools ran
         #[arg(long, value_name = "N", default_value_t = 100, value_parser = value_parser!(u64).range(1..=10_000))]
         seeds: u64,
-        /// What is written
+        /// Output options
         #[command(flatten)]
         output: OutputOptions,
     },
@@ -22,7 +22,7 @@ pub enum AloneCommand {
         /// Graph file: lngraph or lnd describegraph, gzip or plain [default: the shipped 12 nodes]
         #[arg(long, value_name = "FILE")]
         graph: Option<PathBuf>,
-        /// How balances are drawn
+        /// Distribution of balances
         #[arg(long, value_enum, default_value_t = StartingBalances::Uniform)]
         balances: StartingBalances,
         /// Number of target channels
@@ -31,13 +31,13 @@ pub enum AloneCommand {
         /// Only rows whose name contains one of these (separated by commas)
         #[arg(long, value_name = "WORDS", value_delimiter = ',')]
         methods: Vec<String>,
-        /// What is written
+        /// Output options
         #[command(flatten)]
         output: OutputOptions,
     },
     /// Does a node earn more in a month of unattended rebalancing than with none?
     B9 {
-        /// Paired seeds for each kind of node, from 1 on
+        /// Number of paired seeds per kind of node, starting at 1
         #[arg(long, value_name = "N", default_value_t = 30, value_parser = value_parser!(u64).range(1..=1_000))]
         seeds: u64,
         /// Days measured, after a week of history
@@ -46,10 +46,10 @@ pub enum AloneCommand {
         /// Polling interval in hours
         #[arg(long, value_name = "HOURS", default_value_t = 6, value_parser = value_parser!(u64).range(1..=24))]
         every: u64,
-        /// Draw another network for each seed, not only other payments and balances
+        /// Generate a new network for each seed, in addition to new payments and balances
         #[arg(long)]
         drawn: bool,
-        /// What is written
+        /// Output options
         #[command(flatten)]
         output: OutputOptions,
     },

@@ -23,7 +23,7 @@ const MAX_AGENTS: usize = 20;
 /// Name of the file for programs.
 const JSON_NAME: &str = "chaos.json";
 
-/// What is printed and written as JSON.
+/// The figures that are printed and written as JSON.
 #[derive(Serialize)]
 struct Written<'a> {
     #[serde(flatten)]
@@ -116,7 +116,8 @@ pub(super) async fn run(options: &ChaosOptions, network: Network) -> Result<(), 
         }
     }
     if !report.is_clean() {
-        let text = format!("not clean after healing:\n  {}", report.violations.join("\n  "));
+        let text =
+            format!("audit failed after the faults ended:\n  {}", report.violations.join("\n  "));
         return Err(kept(ClusterError::Failed(text), &plan.directory));
     }
     if options.keep {
@@ -132,8 +133,8 @@ pub(super) async fn run(options: &ChaosOptions, network: Network) -> Result<(), 
 pub fn summary(report: &ChaosReport) -> String {
     let faults = &report.faults;
     let settled = match report.settled_s {
-        Some(seconds) => format!("clean {seconds:.1} s after healing"),
-        None => "NOT clean in time after healing".to_owned(),
+        Some(seconds) => format!("clean {seconds:.1} s after the faults ended"),
+        None => "NOT clean in time after the faults ended".to_owned(),
     };
     let peers = report.peers_in_partitions.map_or_else(String::new, |peers| {
         format!(" (worst agent {peers:.1} peers, normally {:.1})", report.peers_whole)
@@ -142,7 +143,7 @@ pub fn summary(report: &ChaosReport) -> String {
         "{nodes} nodes, {channels} channels, {minutes} minutes, seed {seed}\n\
          faults      {kills} kills, {pauses} pauses, {partitions} partitions{peers}\n\
          payments    {succeeded} of {payments} delivered meanwhile\n\
-         afterwards  {settled}; open locks {locks}\n\
+         afterwards  {settled}; pending HTLCs {locks}\n\
          audit       {equal} of {channels} channels equal at both ends, {checks} checks, \
          {violations} failed\n\
          lost        {lost} msat\n{legs}",

@@ -29,11 +29,11 @@ use std::future::Future;
 use std::process::ExitCode;
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Real clusters of DEBAL agents on real Lightning topologies.
+/// Run clusters of DEBAL agents on real Lightning topologies.
 #[derive(Debug, Parser)]
 #[command(name = "sim-cluster", version, about, max_term_width = 100)]
 pub struct Arguments {
-    /// What to do.
+    /// The subcommand.
     #[command(subcommand)]
     pub command: Command,
 }

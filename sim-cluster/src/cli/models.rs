@@ -48,7 +48,7 @@ pub async fn run(options: &ModelsOptions) -> Result<(), ClusterError> {
         for draw in 0..options.draws {
             let all = options.pieces * options.draws;
             let number = piece * options.draws + draw + 1;
-            progress.stage(&format!("draw {number} of {all}, piece {}", piece + 1));
+            progress.stage(&format!("sample {number} of {all}, subgraph {}", piece + 1));
             draws.push(one(options, (piece, draw), &starter, &progress).await?);
         }
     }
@@ -100,7 +100,7 @@ fn sound(outcome: &ArmOutcome) -> Result<(), ClusterError> {
         return Ok(());
     }
     let text = format!(
-        "the audit found {} msat lost, {} open locks, {} failed checks: {}",
+        "the audit found {} msat lost, {} pending HTLCs, {} failed checks: {}",
         audit.lost_msat,
         audit.open_locks,
         audit.violations.len(),
@@ -167,8 +167,8 @@ fn table(options: &ModelsOptions, draws: &[Draw]) -> String {
     }
     let payments: usize = draws.iter().map(|draw| draw.payments).sum();
     format!(
-        "off: {}, scores {}; on: {}, scores {}; {} draws on {} pieces, {payments} payments per arm in all, seed {}; \
-         intervals: 95 %, of the difference on the same draw\n{table}",
+        "off: {}, scores {}; on: {}, scores {}; {} samples on {} subgraphs, {payments} payments \
+         per arm in all, seed {}; intervals: 95 %, of the paired difference\n{table}",
         options.off().policy,
         options.off().scores,
         options.run.learning.policy,

@@ -31,7 +31,7 @@ pub enum Command {
     Run(RunOptions),
     /// Kill, pause and partition real agents under load, then check that no funds are missing
     Chaos(ChaosOptions),
-    /// Search the protocol for faults by seed, in virtual time (`simulate --help` lists its
+    /// Search for protocol bugs in seeded, virtual-time simulations (`simulate --help` lists its
     /// options)
     #[command(disable_help_flag = true)]
     Simulate {
@@ -47,7 +47,7 @@ pub enum Command {
     Models(ModelsOptions),
     /// Measure rebalancing (b1 to b4, b6), the election (b5), one node (b7 to b9), a group (b10)
     Bench {
-        /// Which experiment.
+        /// The experiment.
         #[command(subcommand)]
         command: BenchCommand,
     },
@@ -74,10 +74,10 @@ pub struct NetworkOptions {
     /// Distribution of starting balances
     #[arg(long, value_enum, default_value_t = StartingBalances::Uniform)]
     pub balances: StartingBalances,
-    /// How members compute their offers: leader, market or hybrid (plan.mode)
+    /// Method by which members compute their offers: leader, market or hybrid (plan.mode)
     #[arg(long, value_name = "MODE", default_value = "leader", value_parser = plan_mode)]
     pub plan_mode: PlanMode,
-    /// Price rounds before an epoch (their plan.rounds)
+    /// Price rounds before each epoch (plan.rounds)
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u8).range(2..=64))]
     pub plan_rounds: u8,
     /// Settlement backend: Lightning nodes on a private chain (`ldk`, or `lnd` as built by
@@ -115,7 +115,7 @@ pub struct RunOptions {
     /// Seconds of payments per arm [default: 75, or ten epochs if that is longer]
     #[arg(long, value_name = "SECONDS", value_parser = duration)]
     pub duration: Option<f64>,
-    /// Mean payments per second over the whole network; on lnd 2 unless given
+    /// Mean payments per second over the whole network; the default on lnd is 2
     #[arg(long, value_name = "RATE", default_value_t = 8.0, value_parser = rate)]
     // A machine holds only a few lnd nodes. Under the traffic of twelve their balances turn over
     // within an epoch, and every plan comes too late.
@@ -124,11 +124,11 @@ pub struct RunOptions {
     /// Multiplier for all amounts; higher values deplete more channels
     #[arg(long, value_name = "FACTOR", default_value_t = 1.0, value_parser = factor)]
     pub load: f64,
-    /// How senders and recipients are chosen
+    /// Selection of senders and recipients
     #[arg(long, value_enum, default_value_t = Pattern::Drift)]
     pub demand: Pattern,
     /// Share of one-directional payments, as from customers to shops, which cycles cannot sustain;
-    /// on the ledger 0.05 unless given
+    /// the default on the ledger is 0.05
     #[arg(long, value_name = "SHARE", default_value_t = 0.05, value_parser = fraction)]
     pub dag_share: f64,
     /// Rebalance without on-chain swaps, which is the default of `run`
@@ -140,10 +140,10 @@ pub struct RunOptions {
     /// Maximum routes per payment
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=20))]
     pub attempts: u32,
-    /// Forecasts, and who decides by them.
+    /// Forecast and policy options.
     #[command(flatten)]
     pub learning: Learning,
-    /// Directory of the report
+    /// Output directory for the report
     #[arg(long, value_name = "DIR", default_value = "cluster-run")]
     pub out: PathBuf,
     /// Print the report as JSON instead of the table
@@ -167,11 +167,11 @@ impl RunOptions {
 /// Options of `models`.
 #[derive(Clone, Debug, Args)]
 pub struct ModelsOptions {
-    /// Number of subgraphs, chosen by the seeds from --seed on; without --topology always the
+    /// Number of subgraphs, one per seed starting at --seed; without --topology always the
     /// shipped one
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=100))]
     pub pieces: u64,
-    /// Random balances and demands per subgraph
+    /// Samples of balances and demand per subgraph
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=100))]
     pub draws: u64,
     /// The agents' policy when models are off
@@ -199,10 +199,10 @@ pub struct ChaosOptions {
     /// The network.
     #[command(flatten)]
     pub network: NetworkOptions,
-    /// Minutes of faults
+    /// Duration of fault injection in minutes
     #[arg(long, value_name = "M", default_value_t = 3.0, value_parser = minutes)]
     pub minutes: f64,
-    /// Directory of the summary
+    /// Output directory for the summary
     #[arg(long, value_name = "DIR", default_value = "cluster-chaos")]
     pub out: PathBuf,
     /// Print the summary as JSON
@@ -216,7 +216,7 @@ pub struct ChaosOptions {
 /// Options of `rings`.
 #[derive(Clone, Debug, Args)]
 pub struct RingsOptions {
-    /// Members of the ring
+    /// Number of ring members
     #[arg(long, value_name = "N", default_value_t = 3, value_parser = RangedU64ValueParser::<usize>::new().range(3..=20))]
     pub size: usize,
     /// Rings measured sequentially
@@ -243,7 +243,7 @@ pub struct FairnessOptions {
     /// Epochs simulated
     #[arg(long, value_name = "N", default_value_t = 10_000, value_parser = clap::value_parser!(u64).range(100..=10_000_000))]
     pub epochs: u64,
-    /// Members of the roster
+    /// Number of members
     #[arg(long, value_name = "N", default_value_t = 32, value_parser = RangedU64ValueParser::<usize>::new().range(4..=256))]
     pub members: usize,
     /// Random seed
@@ -275,7 +275,7 @@ pub enum BenchCommand {
         /// Graph, seeds, output
         #[command(flatten)]
         options: BenchOptions,
-        /// What is asked
+        /// Path query options
         #[command(flatten)]
         paths: PathOptions,
     },
@@ -297,10 +297,10 @@ pub struct PayersOptions {
     /// Use a connected subgraph of N nodes, a different one for each seed
     #[arg(long, value_name = "N", value_parser = RangedU64ValueParser::<usize>::new().range(3..=1_000))]
     pub nodes: Option<usize>,
-    /// Seeds measured, from 1 on
+    /// Number of seeds, starting at 1
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=1_000))]
     pub seeds: u64,
-    /// How starting balances are drawn
+    /// Distribution of starting balances
     #[arg(long, value_enum, default_value_t = StartingBalances::Uniform)]
     pub balances: StartingBalances,
     /// Multiplier for all amounts
@@ -312,12 +312,12 @@ pub struct PayersOptions {
     /// Only rows whose name contains one of these (separated by commas)
     #[arg(long, value_name = "WORDS", value_delimiter = ',')]
     pub methods: Vec<String>,
-    /// What is written
+    /// Output options
     #[command(flatten)]
     pub output: OutputOptions,
 }
 
-/// What is asked in `bench b4`.
+/// Path query options in `bench b4`.
 #[derive(Clone, Debug, Args)]
 pub struct PathOptions {
     /// Warm-up payments [default: 4.76 per channel, 120,000 on the core of 2021]
@@ -340,13 +340,13 @@ pub struct PathOptions {
 /// What is paid in `bench b2`.
 #[derive(Clone, Debug, Args)]
 pub struct DemandOptions {
-    /// Payments of a run; the second half is measured
+    /// Payments per run; the second half is measured
     #[arg(long, value_name = "N", default_value_t = 200_000, value_parser = clap::value_parser!(u32).range(100..=10_000_000))]
     pub payments: u32,
     /// Percentage of one-directional payments (the DAG share)
     #[arg(long, value_name = "PERCENT", default_value_t = 0, value_parser = clap::value_parser!(u8).range(0..=100))]
     pub dag: u8,
-    /// Routes tried for a payment
+    /// Maximum routes per payment
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u32).range(1..=20))]
     pub attempts: u32,
 }
@@ -356,9 +356,9 @@ pub struct DemandOptions {
 pub enum Family {
     /// Degrees and capacities as on Lightning in 2021
     ChungLu,
-    /// Few short cycles, widely mixed capacities: the hard case
+    /// Few short cycles, widely varying capacities: the hard case
     BarabasiAlbert,
-    /// Many triangles, capacities less mixed
+    /// Many triangles, more uniform capacities
     HolmeKim,
 }
 
@@ -375,16 +375,16 @@ pub struct BenchOptions {
     /// Nodes of the generated graph
     #[arg(long, value_name = "N", default_value_t = 2_000)]
     pub nodes: usize,
-    /// Seeds measured, from 1 on
+    /// Number of seeds, starting at 1
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=1_000))]
     pub seeds: u64,
-    /// How starting balances are drawn
+    /// Distribution of starting balances
     #[arg(long, value_enum, default_value_t = StartingBalances::Uniform)]
     pub balances: StartingBalances,
     /// Only rows whose name contains one of these (separated by commas)
     #[arg(long, value_name = "WORDS", value_delimiter = ',')]
     pub methods: Vec<String>,
-    /// What is written
+    /// Output options
     #[command(flatten)]
     pub output: OutputOptions,
 }
@@ -396,19 +396,20 @@ pub struct ElectionOptions {
     /// measured
     #[arg(long, value_name = "N", value_delimiter = ',', default_value = "50", value_parser = RangedU64ValueParser::<usize>::new().range(4..=10_000))]
     pub nodes: Vec<usize>,
-    /// Seeds measured, from 1 on
+    /// Number of seeds, starting at 1
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=1_000))]
     pub seeds: u64,
     /// Simulated epochs per seed
     #[arg(long, value_name = "N", default_value_t = 200, value_parser = clap::value_parser!(u64).range(3..=1_000_000))]
     pub epochs: u64,
-    /// Use real curves instead of keyed hashes (slow; measures the cost of a step)
+    /// Use real elliptic-curve cryptography instead of keyed hashes (slow; measures the cost of a
+    /// step)
     #[arg(long)]
     pub curves: bool,
     /// Only rows whose name contains one of these (separated by commas)
     #[arg(long, value_name = "WORDS", value_delimiter = ',')]
     pub methods: Vec<String>,
-    /// What is written
+    /// Output options
     #[command(flatten)]
     pub output: OutputOptions,
 }

@@ -32,7 +32,7 @@ pub async fn run(options: &RingsOptions) -> Result<(), ClusterError> {
     if figures.lost_msat == 0 && figures.violations == 0 {
         Ok(())
     } else {
-        Err(ClusterError::Failed("the audit after the rings is not clean".to_owned()))
+        Err(ClusterError::Failed("the audit after the rings failed".to_owned()))
     }
 }
 
@@ -46,14 +46,14 @@ fn tell(nodes: &str, figures: &LightningRings, json: bool) -> Result<(), Cluster
     if figures.lost_msat == 0 && figures.violations.is_empty() {
         return Ok(());
     }
-    let text = format!("the audit is not clean:\n  {}", figures.violations.join("\n  "));
+    let text = format!("the audit failed:\n  {}", figures.violations.join("\n  "));
     Err(ClusterError::Failed(text))
 }
 
 fn lightning_table(nodes: &str, figures: &LightningRings) -> Table {
     let mut table = Table::new();
     table.load_style(presets::ASCII_MARKDOWN);
-    let first = format!("rings over {nodes} nodes, in turn");
+    let first = format!("rings over {nodes} nodes, sequentially");
     table.set_header([&first, "legs", "circular", "legs / circular"]);
     let mut row = |what: &str, [legs, circular]: [f64; 2], ratio: f64| {
         let ms = |value: f64| format!("{value:.1} ms");
@@ -68,7 +68,7 @@ fn lightning_table(nodes: &str, figures: &LightningRings) -> Table {
     row("p99", p99, figures.ratio_p99);
     let LightningRings { at_once, at_once_committed, at_once_s, lost_msat, .. } = figures;
     let all = format!("{at_once_committed} of {at_once} in {at_once_s:.1} s");
-    table.add_row(["at once, committed", &all, "", ""]);
+    table.add_row(["concurrent, committed", &all, "", ""]);
     table.add_row(["lost, msat", &lost_msat.to_string(), "", ""]);
     table
 }
@@ -81,14 +81,14 @@ fn table(figures: &Figures) -> Table {
         table.add_row([what.to_owned(), figure, unit.to_owned()]);
     };
     row("members of a ring", figures.size.to_string(), "");
-    row("one by one: committed", format!("{} of {}", figures.committed, figures.rounds), "");
-    row("one by one: median", format!("{:.1}", figures.commit_p50_ms), "ms");
-    row("one by one: p99", format!("{:.1}", figures.commit_p99_ms), "ms");
-    row("at once", figures.at_once.to_string(), "rings");
-    row("at once: committed", figures.batch_committed.to_string(), "rings");
-    row("at once: settled", format!("{:.0}", figures.settled_per_second), "per second");
-    row("one flush of this disk: median", format!("{:.2}", figures.flush_p50_ms), "ms");
-    row("median ring in flushes", format!("{:.1}", figures.flushes_per_ring), "");
+    row("sequential: committed", format!("{} of {}", figures.committed, figures.rounds), "");
+    row("sequential: median", format!("{:.1}", figures.commit_p50_ms), "ms");
+    row("sequential: p99", format!("{:.1}", figures.commit_p99_ms), "ms");
+    row("concurrent", figures.at_once.to_string(), "rings");
+    row("concurrent: committed", figures.batch_committed.to_string(), "rings");
+    row("concurrent: settled", format!("{:.0}", figures.settled_per_second), "per second");
+    row("disk flush: median", format!("{:.2}", figures.flush_p50_ms), "ms");
+    row("median ring time in flushes", format!("{:.1}", figures.flushes_per_ring), "");
     row("lost", figures.lost_msat.to_string(), "msat");
     row("audit violations", figures.violations.to_string(), "");
     table

@@ -213,7 +213,7 @@ async fn conclude(
         report.audit.lost_msat == 0 && report.audit.violations == 0 && report.audit.open_locks == 0;
     if !sound {
         let text = format!(
-            "the audit found {} msat lost, {} open locks, {} failed checks:\n  {}",
+            "the audit found {} msat lost, {} pending HTLCs, {} failed checks:\n  {}",
             report.audit.lost_msat,
             report.audit.open_locks,
             report.audit.violations,

@@ -58,7 +58,7 @@ fn parse(file: &str, text: &str) -> Result<Vec<u64>, InputError> {
         let Some(value) = value else {
             let field: String = field.chars().take(40).collect();
             let problem = format!("{field:?} is not an amount");
-            return Err(InputError::new(file, place(), problem, "write a non-negative number"));
+            return Err(InputError::new(file, place(), problem, "expected a non-negative number"));
         };
         // Saturates at u64::MAX, far above any bound an amount must meet later.
         #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]

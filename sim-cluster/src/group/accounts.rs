@@ -1,4 +1,4 @@
-//! What rebalancing moved and cost, by the Lightning nodes' own records, and the audit of the
+//! The volume and cost of rebalancing, from the Lightning nodes' own records, and the audit of the
 //! members' books against them.
 
 use super::control::{CycleRow, Rebates};
@@ -30,10 +30,10 @@ pub(crate) struct RebalancingFigures {
     pub(crate) rebalanced_msat: u64,
     /// Circular payments that failed.
     pub(crate) failed_htlcs: u64,
-    /// What circular payments paid to non-members, and all routing fees of rebates.
+    /// The fees that circular payments paid to non-members, and all routing fees of rebates.
     pub(crate) external_fees_msat: u64,
     pub(crate) rebates_paid_msat: u64,
-    /// What members are still owed at the end, disputed rebates included.
+    /// The amount still owed to members at the end, disputed rebates included.
     pub(crate) rebates_unpaid_msat: u64,
 }
 
@@ -65,7 +65,7 @@ fn amount_msat(route: &[RouteHtlc]) -> u64 {
 }
 
 impl Member {
-    /// What other members owe it.
+    /// Other members' debt to it.
     fn claims_msat(&self) -> u64 {
         let accounts = self.rebates.accounts.iter();
         accounts.map(|it| it.net_msat.max(0).unsigned_abs() + it.disputed_msat).sum()
@@ -158,7 +158,7 @@ impl Accounts {
         figures
     }
 
-    /// What committed cycles and their rebates have taken from a member's node so far, without the
+    /// The cost of committed cycles and their rebates to a member's node so far, without the
     /// routing fees of rebates.
     fn cycles_outflow_msat(&self, member: &Member) -> i128 {
         let History { invoices_paid_msat, invoices_received_msat, .. } = member.history;
@@ -185,7 +185,10 @@ impl Accounts {
                     .violations
                     .extend((!holds).then(|| format!("agent {}: {text}", member.index)));
             };
-            check(member.open_cycles == 0, format!("{} cycles have not ended", member.open_cycles));
+            check(
+                member.open_cycles == 0,
+                format!("{} cycles are still pending", member.open_cycles),
+            );
             for cycle in member.own_cycles().filter(|cycle| cycle.is_opener()) {
                 let text = format!("its node has no payment for the committed cycle {}", cycle.id);
                 check(member.route_of(cycle).is_some(), text);
@@ -206,7 +209,7 @@ impl Accounts {
         }
     }
 
-    /// What all rebalancing has cost each member beyond the rebates that it is still owed.
+    /// Each member's total rebalancing cost, less the rebates that it is still owed.
     pub(crate) fn costs_msat(&self) -> impl Iterator<Item = i128> {
         self.members.iter().map(|member| {
             let opened = member.own_cycles().filter(|cycle| cycle.is_opener());

@@ -1,4 +1,4 @@
-//! Which nodes of a network are members.
+//! Selects the members among a network's nodes.
 
 use crate::random;
 use crate::topology::Graph;

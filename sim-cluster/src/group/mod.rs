@@ -1,7 +1,7 @@
 //! Agents beside some of a network's LDK nodes, each alone or as a group of protocol version 2.
 //!
-//! The agents have the shipped defaults, except as [`Setup`] says. They form their group by the
-//! requests behind `debal group create`, `invite`, `join` and `promote`.
+//! The agents have the shipped defaults, except for those in [`Setup`]. They form their group by
+//! the requests behind `debal group create`, `invite`, `join` and `promote`.
 
 mod accounts;
 mod control;
@@ -27,7 +27,7 @@ use tokio::time::{Instant, sleep};
 const FORM_LIMIT: Duration = Duration::from_secs(120);
 const POLL: Duration = Duration::from_millis(250);
 
-/// How the agents run.
+/// The agents' settings.
 #[derive(Clone, Copy)]
 pub(crate) struct Setup<'a> {
     /// The nodes that have an agent; the first founds the group.
@@ -172,7 +172,7 @@ pub(crate) async fn set_rebalancing(agents: &[Arc<Agent>], on: bool) -> Result<(
     try_join_all(agents.iter().map(set)).await.map(drop)
 }
 
-/// Adds the cycles that an agent knows. Its opener has the last word on each.
+/// Adds the cycles that an agent knows. The opener's record of a cycle takes precedence.
 fn merge(cycles: &mut BTreeMap<String, CycleRow>, rows: &[CycleRow]) {
     for row in rows {
         if row.is_opener() || cycles.get(&row.id).is_none_or(|known| !known.is_opener()) {

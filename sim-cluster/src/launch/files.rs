@@ -251,7 +251,8 @@ pub(crate) fn identify(
         let socket = data.join("control.sock");
         if socket.as_os_str().len() > MAX_SOCKET_PATH {
             let text = format!(
-                "{} is too long for a socket (at most {MAX_SOCKET_PATH} bytes); give a shorter --out",
+                "{} is too long for a socket (at most {MAX_SOCKET_PATH} bytes); use a shorter \
+                 --out",
                 socket.display()
             );
             return Err(ClusterError::Usage(text));

@@ -7,13 +7,13 @@ use clap::{Args, ValueEnum};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// Who decides what a channel end asks for and lends.
+/// Policy that sets how much liquidity a channel end requests and offers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Decides {
     /// The margin rule on the forecast
     Margin,
-    /// The margin rule that asks late and for little
+    /// The margin rule with later and smaller requests
     Thrifty,
     /// The analytic rule on the forecast
     Analytic,
@@ -25,13 +25,13 @@ pub enum Decides {
     Off,
 }
 
-/// Who says how likely other nodes' channels carry a payment.
+/// Scorer for the success probability of other nodes' channels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Scores {
-    /// The trained network, on what members publish and payments met
+    /// The trained network, using members' summaries and payment results
     Model,
-    /// Every balance equally likely
+    /// A uniform prior over balances
     Prior,
 }
 
@@ -55,13 +55,13 @@ impl fmt::Display for Scores {
 /// Who decides, and who scores.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Args, Serialize, Deserialize)]
 pub struct Learning {
-    /// Who decides what a channel end asks for and lends
+    /// Policy that sets how much liquidity a channel end requests and offers
     #[arg(long, value_enum, value_name = "POLICY", default_value_t = Self::DEFAULT.policy)]
     pub policy: Decides,
-    /// Epochs a channel is watched before a forecast steers it; a cluster lives shorter than a node
+    /// Epochs of observation before a channel's forecast is used; short, as cluster runs are brief
     #[arg(long, value_name = "N", default_value_t = Self::DEFAULT.watch_epochs, value_parser = clap::value_parser!(u32).range(1..=1_000))]
     pub watch_epochs: u32,
-    /// Who says how likely other nodes' channels carry a payment
+    /// Scorer for the success probability of other nodes' channels
     #[arg(long, value_enum, value_name = "SCORES", default_value_t = Self::DEFAULT.scores)]
     pub scores: Scores,
 }

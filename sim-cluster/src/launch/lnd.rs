@@ -7,7 +7,7 @@ use super::lightning::{Beside, closed_or, table};
 use crate::error::ClusterError;
 use crate::topology::{Channel, Graph, Policy};
 use debal_htlc::HtlcNode;
-use debal_lnd::{Config, Place, Prefer};
+use debal_lnd::{Config, LndConfig, Prefer};
 use debal_lnd_network::{LndNetwork, NewChannel, programs};
 use debal_protocol::ChannelId;
 use debal_settle::LndNode;
@@ -104,12 +104,12 @@ impl LndNodes {
     /// Its certificate or macaroon cannot be read.
     pub fn config(&self, number: usize) -> Result<Config, ClusterError> {
         let (directory, grpc) = place(&self.network, number);
-        let place = Place {
+        let place = LndConfig {
             macaroon: Some(macaroon(&directory)),
             directory: Some(directory),
             network: NETWORK.to_owned(),
             grpc: Some(grpc),
-            ..Place::default()
+            ..LndConfig::default()
         };
         place.config(Prefer::Grpc).map_err(wrong)
     }

@@ -111,7 +111,7 @@ impl Running for Process {
     fn signal(&mut self, signal: Signal) -> io::Result<()> {
         // A reaped child's number may belong to someone else by now.
         if let Some(how) = self.exited() {
-            return Err(io::Error::other(format!("it has ended ({how})")));
+            return Err(io::Error::other(format!("it has exited ({how})")));
         }
         let number = match signal {
             Signal::Kill => rustix::process::Signal::KILL,

@@ -1,4 +1,4 @@
-//! What the report of a group's run adds. In `report.json`, `arms.on` is the group.
+//! The additional report fields of a group's run. In `report.json`, `arms.on` is the group.
 //!
 //! The released types cannot gain fields, so these mirror their place in the JSON.
 
@@ -46,9 +46,9 @@ pub(super) struct Members {
 /// All members in one arm.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 struct MemberFigures {
-    /// What their channels lacked to half their capacity, averaged over the run.
+    /// Their channels' shortfall below half their capacity, averaged over the run.
     shortfall_msat: u64,
-    /// What circular payments and cycles took off that shortfall, each at its time.
+    /// The reduction of that shortfall by circular payments and cycles, each at its time.
     restored_msat: i64,
     /// Routing fees earned, less all costs of rebalancing.
     net_earnings_msat: i64,
@@ -57,7 +57,7 @@ struct MemberFigures {
     rebalancing: RebalancingFigures,
 }
 
-/// A row of the comparison: its name, its value in each arm, and what it means.
+/// A row of the comparison: its name, its value in each arm, and its description.
 pub(super) type Row = (&'static str, [String; 3], &'static str);
 
 /// Builds the report from the arms off, alone and together.
@@ -119,7 +119,7 @@ impl GroupReport {
             (
                 "liquidity restored, sat",
                 each(|it| signed_sat(it.restored_msat)),
-                "what circular payments and cycles took off the members' shortfall below 50 % \
+                "reduction by circular payments and cycles of the members' shortfall below 50 % \
                  local balance, summed over the run",
             ),
             (
@@ -163,7 +163,7 @@ impl GroupReport {
                     let it = &together.rebalancing;
                     format!("{} / {}", sat(it.rebates_paid_msat), sat(it.rebates_unpaid_msat))
                 }),
-                "what forwarding members paid back to openers, and still owe at the end",
+                "rebates that forwarding members paid to openers, and those still owed at the end",
             ),
             (
                 "lost, msat",

@@ -188,7 +188,7 @@ fn numbers(page: &mut String, report: &Report) -> Result<(), DrawingError> {
         (
             "at the first attempt",
             arm(|a| percent(a.at_once_ratio)),
-            "delivered without one failed attempt; higher is better",
+            "delivered without a failed attempt; higher is better",
         ),
         (
             "failed attempts",
@@ -197,7 +197,7 @@ fn numbers(page: &mut String, report: &Report) -> Result<(), DrawingError> {
         ),
         ("price, ppm", arm(ppm), "fees paid per million delivered; lower is better"),
         (
-            "as payers expected",
+            "predicted success ratio",
             arm(|a| percent(a.expected_ratio)),
             "mean probability of the routes that payers chose",
         ),
@@ -271,7 +271,7 @@ fn working(report: &Report) -> Vec<(&'static str, String, &'static str)> {
             "fully reverted / declined by a member before anything moved",
         ),
         (
-            "refused because",
+            "refusal reasons",
             reasons(&cycles.refusals),
             "the members' reasons for declining, with counts",
         ),
@@ -288,12 +288,12 @@ fn working(report: &Report) -> Vec<(&'static str, String, &'static str)> {
         (
             "gossip delivery, median / 99 %, ms",
             format!("{} / {}", rounded(gossip.delivery_p50_ms), rounded(gossip.delivery_p99_ms)),
-            "how long a message takes to reach an agent",
+            "time until a message reaches an agent",
         ),
         (
             "gossip, bytes per node and epoch",
             rounded(gossip.bytes_per_node_per_epoch),
-            "what an agent sends in one epoch",
+            "data sent by an agent in one epoch",
         ),
         (
             "memory per agent, MiB",
@@ -301,12 +301,12 @@ fn working(report: &Report) -> Vec<(&'static str, String, &'static str)> {
             "resident, mean over agents",
         ),
         (
-            "checks made / failed",
+            "checks run / failed",
             format!("{} / {}", number(audit.invariants_checked), number(audit.violations)),
             "the protocol's invariants in every agent, and every channel's two ends compared, both arms",
         ),
         (
-            "open locks, lost msat",
+            "pending HTLCs, lost msat",
             format!("{} / {}", number(audit.open_locks), number(audit.lost_msat)),
             "after all payments had ended; both must be 0",
         ),
@@ -330,8 +330,8 @@ fn curves(
         page,
         "<h2>Payments over time</h2>{legend}<figure>{}<figcaption>Each point is the share of \
          payments delivered among those sent around that moment (a fifth of the run). Payments \
-         drain channels; without rebalancing the line tends to fall, because money piles up on one \
-         side of channels.</figcaption></figure>",
+         drain channels; without rebalancing the line tends to fall, because liquidity \
+         accumulates on one side of channels.</figcaption></figure>",
         success(report, alone)?
     )?;
     write!(
@@ -351,7 +351,7 @@ fn networks(page: &mut String, report: &Report) -> Result<(), DrawingError> {
          <span class=\"swatch balanced-fill\"></span> balanced: both ends can pay \
          <span class=\"swatch sided-fill\"></span> one end has everything</p>\
          <p>Each line is a channel, thicker with more capacity. The dot on it marks the split: the \
-         part of the line from a node up to the dot is what that node can send. A dot at one end \
+         part of the line from a node up to the dot is that node's local balance. A dot at one end \
          means that the node there has nothing left to send over this channel.</p>\
          <div class=\"networks\">",
     );
@@ -374,10 +374,10 @@ fn leaders(page: &mut String, report: &Report) -> Result<(), DrawingError> {
     write!(
         page,
         "<h2>Leaders</h2><figure>{}<figcaption>Epochs led by each node with rebalancing on. The \
-         mark is what the node's share of all channel capacity would give in a lottery without \
-         rotation; a node that has just led has a cooldown, so large nodes lead less often than \
-         their mark. Every member checks the leader's plan, so a leader can waste an epoch but \
-         cannot move funds.</figcaption></figure>",
+         mark is the number expected from the node's share of all channel capacity in a lottery \
+         without rotation; a node that has just led has a cooldown, so large nodes lead less \
+         often than their mark. Every member checks the leader's plan, so a leader can waste an \
+         epoch but cannot move funds.</figcaption></figure>",
         leadership(report)?
     )?;
     Ok(())

@@ -116,7 +116,7 @@ fn read_as<T: DeserializeOwned>(directory: &Path) -> Result<T, InputError> {
     let mut json = serde_json::Deserializer::from_slice(&bytes);
     serde_path_to_error::deserialize(&mut json).map_err(|e| {
         let place = format!("field {}", e.path());
-        let fix = "give the directory of a finished `sim-cluster run`";
+        let fix = "pass the directory of a finished `sim-cluster run`";
         InputError::new(&path.display().to_string(), place, e.inner().to_string(), fix)
     })
 }

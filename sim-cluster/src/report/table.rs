@@ -47,7 +47,7 @@ fn arm_rows(report: &Report) -> Vec<[String; 3]> {
         }),
         row("failed attempts", number(off.failed_attempts), number(on.failed_attempts)),
         row("fees paid, ppm", ppm(off), ppm(on)),
-        row("as payers expected", percent(off.expected_ratio), percent(on.expected_ratio)),
+        row("predicted success ratio", percent(off.expected_ratio), percent(on.expected_ratio)),
         row("volume delivered, sat", sat(off.volume_msat), sat(on.volume_msat)),
         row("imbalance before (Gini)", gini(off.imbalance_before), gini(on.imbalance_before)),
         row("imbalance after (Gini)", gini(off.imbalance_after), gini(on.imbalance_after)),
@@ -64,7 +64,11 @@ fn gain_rows(report: &Report) -> Vec<[String; 3]> {
     ];
     if let Some(arm) = &gain.knowing_arm {
         rows.push(row("success with summaries alone", percent(arm.success_ratio), String::new()));
-        rows.push(row("failed attempts with them", number(arm.failed_attempts), String::new()));
+        rows.push(row(
+            "failed attempts with summaries",
+            number(arm.failed_attempts),
+            String::new(),
+        ));
     }
     let points = format!("{knowing:+.1} / {rebalancing:+.1}");
     rows.push(row("points by hints / rebalancing", String::new(), points));
@@ -81,14 +85,14 @@ fn run_rows(report: &Report) -> Vec<[String; 3]> {
         row("epochs with leader / without", {
             pair(number(elections.certified), number(elections.skipped))
         }),
-        row("different leaders", number(report.leaders.len())),
+        row("distinct leaders", number(report.leaders.len())),
         row("election p50 / p99, ms", pair(dash(elections.p50_ms), dash(elections.p99_ms))),
         row("cycles planned", number(cycles.planned)),
         row("cycles committed", number(cycles.committed)),
         row("cycles rolled back / refused", {
             pair(number(cycles.rolled_back), number(cycles.refused))
         }),
-        row("refused, mostly because", cycles.mostly().unwrap_or("-").to_owned()),
+        row("main refusal reason", cycles.mostly().unwrap_or("-").to_owned()),
         row("commit p50 / p99, ms", pair(dash(cycles.commit_p50_ms), dash(cycles.commit_p99_ms))),
         row("moved by cycles, sat", sat(cycles.moved_msat)),
         row("gossip p50 / p99, ms", {
@@ -100,10 +104,10 @@ fn run_rows(report: &Report) -> Vec<[String; 3]> {
             pair(rounded(gossip.quotes_per_node_per_epoch), bytes)
         }),
         row("memory per agent, MiB", format!("{:.1}", report.memory_mib_per_agent)),
-        row("checks made / violated, both arms", {
+        row("checks run / failed, both arms", {
             pair(number(audit.invariants_checked), number(audit.violations))
         }),
-        row("open locks after draining", number(audit.open_locks)),
+        row("pending HTLCs after draining", number(audit.open_locks)),
         row("lost, msat", number(audit.lost_msat)),
         row("wall time, s", format!("{:.0}", report.wall_s)),
     ];

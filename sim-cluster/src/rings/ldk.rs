@@ -45,7 +45,7 @@ pub async fn measure(options: &RingsOptions) -> Result<LightningRings, ClusterEr
 impl Circle for LdkNetwork {
     async fn circular(&self, legs: &[Leg]) -> Result<(), ClusterError> {
         let payer = legs.first().and_then(|leg| self.members.get(leg.payer));
-        let payer = &payer.ok_or_else(|| wrong("a ring without legs"))?.node;
+        let payer = &payer.ok_or_else(|| wrong("the ring has no legs"))?.node;
         let invoice = payer.invoice(super::AMOUNT_MSAT).await.map_err(wrong)?;
         let hop = |leg: &Leg| Hop { channel: leg.channel, to: leg.key, fee_msat: 0, cltv: CLTV };
         let paid = payer.pay_route(invoice, legs.iter().map(hop).collect()).await.map_err(wrong)?;

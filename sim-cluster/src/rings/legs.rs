@@ -175,7 +175,7 @@ impl Ring {
         getrandom::fill(&mut bytes).map_err(wrong)?;
         let secret = Secret::new(bytes);
         let hash = secret.lock_hash();
-        let first = legs.first().ok_or_else(|| wrong("a ring without legs"))?;
+        let first = legs.first().ok_or_else(|| wrong("the ring has no legs"))?;
         let height = self.node(first.payer)?.info().await.map_err(wrong)?.height;
         let locks = Timelocks::default();
         let holds = (1..).zip(legs).map(|(number, leg)| async move {

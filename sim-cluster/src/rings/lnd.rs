@@ -62,7 +62,7 @@ impl Beside for LndCircle {
 #[async_trait]
 impl Circle for LndCircle {
     async fn circular(&self, legs: &[Leg]) -> Result<(), ClusterError> {
-        let missing = || wrong("a ring without legs");
+        let missing = || wrong("the ring has no legs");
         let payer = legs.first().ok_or_else(missing)?.payer;
         let rest = &self.nodes.network.members.get(payer).ok_or_else(missing)?.rest;
         let payer = self.payers.get(payer).ok_or_else(missing)?;

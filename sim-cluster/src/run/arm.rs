@@ -42,7 +42,7 @@ struct Arm {
 }
 
 const OFF: Arm = Arm { name: "off", title: "rebalancing off", knowing: false, rebalancing: false };
-const KNOWING: Arm = Arm { name: "know", title: "knowing alone", knowing: true, ..OFF };
+const KNOWING: Arm = Arm { name: "know", title: "summaries only", knowing: true, ..OFF };
 const ON: Arm = Arm { name: "on", title: "rebalancing on", knowing: true, rebalancing: true };
 
 /// The imbalance at one moment.
@@ -143,7 +143,7 @@ async fn run_as(
     )?;
     samples.insert(0, first);
     switch(&agents, false).await?;
-    progress.stage("waiting for open locks, then auditing");
+    progress.stage("waiting for pending HTLCs, then auditing");
     let (audit, lightning) = rail.settle(&agents, &graph, SETTLE_LIMIT).await?;
     let observations = observer.finish().await;
     let statuses = statuses(&agents).await?;

@@ -40,13 +40,13 @@ impl Arm {
     }
 }
 
-/// What one arm gave.
+/// The results of one arm.
 pub(crate) struct GroupArm {
     pub(crate) outcome: ArmOutcome,
     pub(crate) rebalancing: RebalancingFigures,
-    /// What the members' channels lacked to half their capacity, averaged over the run.
+    /// The shortfall of the members' channels below half their capacity, averaged over the run.
     pub(crate) shortfall_msat: u64,
-    /// What circular payments and cycles took off that shortfall.
+    /// The reduction of that shortfall by circular payments and cycles.
     pub(crate) restored_msat: i64,
     /// The change of the members' balances, less that from their own payments as customers.
     pub(crate) net_earnings_msat: i64,
@@ -84,7 +84,7 @@ struct Running<'a> {
     opened_s: f64,
 }
 
-/// What is collected while payments run.
+/// Data collected while payments run.
 #[derive(Default)]
 struct Watched {
     samples: Vec<Sample>,
@@ -174,7 +174,7 @@ impl<'a> Running<'a> {
             watched.shortfalls_msat.push(shortfall_msat(&self.graph, self.members, &first_msat));
             if let Some(agent) = self.agents.first().filter(|_| self.arm == Arm::Together) {
                 watched.seen.epochs = observer.read(|seen| self.epochs(seen));
-                // Progress is no reason to end a run; the audit asks again.
+                // A failed progress query does not end a run; the audit queries again.
                 see_cycles(&mut watched.seen, &agent.group_cycles().await.unwrap_or_default());
             }
             self.show(tally, &watched.seen, Sample { at_ms, imbalance }, &first_msat);
@@ -241,7 +241,7 @@ impl<'a> Running<'a> {
         self.progress.page().inspect(|page| page.show(&live, first_msat, seen));
     }
 
-    /// What end 0 of every channel owns, in graph order.
+    /// The balance of end 0 of every channel, in graph order.
     async fn first_ends(&self) -> Result<Vec<u64>, ClusterError> {
         let mut owned = BTreeMap::new();
         for (node, member) in self.network.members.iter().enumerate() {
@@ -329,7 +329,7 @@ fn owned_msat(graph: &Graph, members: &[usize], first_msat: &[u64]) -> i64 {
     own.map(|(_, local, _)| local.cast_signed()).sum()
 }
 
-/// What the members were paid, less what they paid with its fees.
+/// The members' received payments, less their sent payments and fees.
 fn received_as_customers_msat(members: &[usize], payments: &[PaymentResult]) -> i64 {
     let net = |PaymentResult { payment, fee_msat, .. }: &PaymentResult| {
         let of = |node, msat: u64| if members.contains(&node) { msat.cast_signed() } else { 0 };

@@ -119,7 +119,7 @@ impl Page {
         for (channel, msat) in entries(cluster, "channels").zip(first_msat) {
             channel["first_msat"] = json!(msat);
         }
-        cluster["stage"] = json!(format!("payments run, {}", live.arm));
+        cluster["stage"] = json!(format!("sending payments, {}", live.arm));
         cluster["leader"] = json!(leader);
         cluster["epoch"] = json!(live.epoch);
         cluster["cycles"] = cycles;
@@ -169,7 +169,7 @@ impl Source for Member {
         if ask.changes() {
             return Err(Refusal::new("refused", "the dashboard of a run is read-only"));
         }
-        let away = || Refusal::new("no_agent", "it is being started");
+        let away = || Refusal::new("no_agent", "the agent is starting");
         let agents = self.page.state().agents.clone();
         let agent = match agents.iter().find(|agent| agent.index() == self.number) {
             Some(agent) => agent,

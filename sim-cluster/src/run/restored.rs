@@ -16,13 +16,13 @@ pub(super) fn ends(graph: &Graph, first_msat: &[u64]) -> impl Iterator<Item = (u
     })
 }
 
-/// What the members' channels lack to half their capacity.
+/// The shortfall of the members' channels below half their capacity.
 pub(super) fn shortfall_msat(graph: &Graph, members: &[usize], first_msat: &[u64]) -> u64 {
     let own = ends(graph, first_msat).filter(|(node, ..)| members.contains(node));
     own.map(|(_, local, capacity)| (capacity / 2).saturating_sub(local)).sum()
 }
 
-/// Sums what each circular payment has taken off the members' shortfall.
+/// Sums the reduction of the members' shortfall by each circular payment.
 #[derive(Default)]
 pub(super) struct RestoredLiquidity {
     pub(super) msat: i64,

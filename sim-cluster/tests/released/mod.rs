@@ -1,4 +1,5 @@
-//! What scripts rely on in the released `sim-cluster`. The snapshots are in `tests/released`.
+//! The interface that scripts rely on in the released `sim-cluster`. The snapshots are in
+//! `tests/released`.
 
 #[path = "../../../tests/released/commands.rs"]
 mod commands;

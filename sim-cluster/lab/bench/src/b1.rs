@@ -86,8 +86,10 @@ pub fn through_the_chain(report: &Report) -> Option<Report> {
 }
 
 /// The plots: metric and title.
-pub const PLOTS: [(&str, &str); 2] =
-    [("phi", "Share of the exact optimum (phi)"), ("bytes_per_node", "Bytes per node to agree")];
+pub const PLOTS: [(&str, &str); 2] = [
+    ("phi", "Share of the exact optimum (phi)"),
+    ("bytes_per_node", "Bytes per node to reach agreement"),
+];
 
 /// The methods whose names contain one of `words`; all of them without words.
 ///

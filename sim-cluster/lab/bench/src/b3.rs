@@ -17,8 +17,10 @@ pub const COLUMNS: [Column; 4] = [
 ];
 
 /// What is drawn: metric and title.
-pub const PLOTS: [(&str, &str); 2] =
-    [("fortune", "Final fortune, from 2,000"), ("success", "Share of payments that succeed")];
+pub const PLOTS: [(&str, &str); 2] = [
+    ("fortune", "Final fortune, starting from 2,000"),
+    ("success", "Share of payments that succeed"),
+];
 
 /// Measures every method on `seeds` tapes; `words` choose rows by parts of their names.
 ///

@@ -32,7 +32,7 @@ pub enum BenchError {
     #[error("cycle decomposition failed: {0}")]
     Cycles(#[from] CycleError),
     /// A method moved what it must not.
-    #[error("{method} broke a rule: {rule}")]
+    #[error("{method} violated a rule: {rule}")]
     Broken {
         /// The method.
         method: String,

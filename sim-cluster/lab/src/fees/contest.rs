@@ -8,8 +8,8 @@ pub fn print(markets: u64, seed: u64) {
     let contest = run(Size { markets, tuning: 40, days: 120, seed });
     let (full, empty) = contest.proportional_ppm;
     println!(
-        "{markets} markets of each kind, 120 days, seed {seed}; rivals tuned on 160 others:\n\
-         fixed {} ppm, proportional {full}..{empty} ppm (full..empty). Revenue in sat a day.\n",
+        "{markets} markets of each kind, 120 days, seed {seed}; baselines tuned on 160 others:\n\
+         fixed {} ppm, proportional {full}..{empty} ppm (full..empty). Revenue in sat per day.\n",
         contest.fixed_ppm
     );
     println!("demand      fixed  proport.  learned  hindsight  learned/best rival  changes/week");

@@ -8,19 +8,19 @@ mod year;
 use clap::{Subcommand, value_parser};
 use std::process::ExitCode;
 
-/// Which measurement.
+/// The measurement to run.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Compare what fixed, proportional and learned fees earn from the same simulated payers
+    /// Compare the revenue of fixed, proportional and learned fees on the same simulated demand
     Contest {
-        /// Markets of each kind of demand.
+        /// Number of simulated markets per demand model.
         #[arg(long, default_value_t = 100, value_parser = value_parser!(u64).range(2..))]
         markets: u64,
-        /// Seed of the markets.
+        /// Random seed for the markets.
         #[arg(long, default_value_t = 1)]
         seed: u64,
     },
-    /// Make a year's history of a busy node and time the commands that read it
+    /// Generate a year of history for a busy node and time the commands that read it
     Year(year::Size),
 }
 

@@ -20,13 +20,13 @@ const RULES: &str = "[default]\nstrategy = revenue_max\nfee_ppm = 200\nmin_fee_p
 /// How much of everything.
 #[derive(Clone, Copy, Debug, Args)]
 pub struct Size {
-    /// Channels of the node.
+    /// Number of channels.
     #[arg(long, default_value_t = 100, value_parser = value_parser!(u64).range(2..=10_000))]
     channels: u64,
-    /// Forwards a day.
+    /// Forwards per day.
     #[arg(long, default_value_t = 1_000, value_parser = value_parser!(u64).range(1..=1_000_000))]
     per_day: u64,
-    /// Length of the history.
+    /// Length of the history in days.
     #[arg(long, default_value_t = 365, value_parser = value_parser!(u64).range(1..=3_650))]
     days: u64,
 }

@@ -41,8 +41,8 @@ pub const COLUMNS: [Column; 6] = [
 
 /// What is drawn: metric and title.
 pub const PLOTS: [(&str, &str); 2] = [
-    ("delivered", "Payments that arrive at last"),
-    ("at_once", "Payments that arrive without one failed attempt"),
+    ("delivered", "Payments that eventually succeed"),
+    ("at_once", "Payments that succeed at the first attempt"),
 ];
 
 /// What one seed draws.

@@ -26,7 +26,7 @@ const TICKS_PER_S: u64 = 100;
 
 #[derive(Debug, clap::Args)]
 pub struct Options {
-    /// A `debal` binary; if several are given, the nodes take them in turn
+    /// A `debal` binary; if several are given, they are assigned to nodes round-robin
     #[arg(long, value_name = "FILE", required = true)]
     agent: Vec<PathBuf>,
     /// Skip the arm without rebalancing

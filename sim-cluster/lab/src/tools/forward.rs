@@ -31,11 +31,11 @@ const COLUMNS: [Column; 7] = [
 pub struct Options {
     /// A graph file
     graph: PathBuf,
-    /// Where input and weights are written
+    /// Output directory for the input and the weights
     directory: PathBuf,
-    /// A Python that has PyTorch Geometric
+    /// Python interpreter with PyTorch Geometric installed
     python: Option<String>,
-    /// One JSON object per row in place of tables
+    /// Print one JSON object per row instead of tables
     #[arg(long)]
     json: bool,
 }

@@ -30,13 +30,13 @@ const COLUMNS: [Column; 7] = [
 
 #[derive(Debug, clap::Args)]
 pub struct Options {
-    /// Nodes of each generated network
+    /// Nodes per generated network
     #[arg(default_value_t = 500, value_parser = clap::value_parser!(u16).range(20..))]
     nodes: u16,
-    /// Networks of each kind
+    /// Number of networks of each kind
     #[arg(default_value_t = 5, value_parser = clap::value_parser!(u64).range(1..=1_000))]
     seeds: u64,
-    /// One JSON object per row in place of tables
+    /// Print one JSON object per row instead of tables
     #[arg(long)]
     json: bool,
 }
@@ -73,7 +73,7 @@ type Offers<'a> = &'a dyn Fn(&Net) -> Result<Vec<u64>, Failure>;
 pub fn run(options: &Options) -> Result<(), Failure> {
     let (nodes, seeds) = (usize::from(options.nodes), options.seeds);
     let title =
-        format!("Chung-Lu, {nodes} nodes, {seeds} seeds; mean and least share of the optimum");
+        format!("Chung-Lu, {nodes} nodes, {seeds} seeds; mean and minimum share of the optimum");
     let table = Table::start(options.json, "market", &title, &COLUMNS);
     for world in [World::Uniform, World::OneSided, World::Steered, World::SteeredOneSided] {
         let nets: Vec<Net> = (1..=seeds).map(|seed| net(world, nodes, seed)).collect();

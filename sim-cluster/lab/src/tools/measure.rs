@@ -25,9 +25,9 @@ const CAPACITY_MAX_SAT: u64 = 2_100_000_000_000_000;
 
 #[derive(Debug, clap::Args)]
 pub struct Options {
-    /// Lines of `NODE NODE CAPACITY_SAT`, nodes as numbers; else a generated graph
+    /// Lines of `NODE NODE CAPACITY_SAT`, nodes as numbers [default: a generated graph]
     file: Option<PathBuf>,
-    /// One JSON object per row in place of tables
+    /// Print one JSON object per row instead of tables
     #[arg(long)]
     json: bool,
 }
@@ -107,7 +107,7 @@ fn circulate(table: &Table, channels: &Channels, helpers: Helpers) -> Result<(),
     let skew: i128 =
         arcs.iter().map(|a| i128::from(a.capacity_msat) * i128::from(a.value_ppm.max(0))).sum();
     let (pivots, removed) = (best.pivots, best.objective as f64 / skew as f64);
-    let result = format!("{pivots} pivots, {removed:.3} of skew gone");
+    let result = format!("{pivots} pivots, {removed:.3} of skew removed");
     row(table, format!("circulation, helpers {helpers:?}"), solved, result);
     row(table, "its certificate".to_owned(), certified, format!("{} arcs", arcs.len()));
     for max_hops in [4, 6, 8, 20, u32::MAX] {
@@ -152,7 +152,7 @@ fn pay(table: &Table, channels: &Channels) -> Result<(), Failure> {
             found += graph.paths(&Query { k, reliability, ..query })?.len();
         }
         let took = start.elapsed() / pairs.len().max(1) as u32;
-        let step = format!("paths, k {k}, {nat_price_msat} msat a nat");
+        let step = format!("paths, k {k}, {nat_price_msat} msat per nat");
         row(table, step, took, format!("per query; {found} paths in all"));
     }
     Ok(())

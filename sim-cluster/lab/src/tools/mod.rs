@@ -26,22 +26,22 @@ type Failure = Box<dyn std::error::Error>;
 
 #[derive(Debug, clap::Subcommand)]
 pub enum Tool {
-    /// Time the planner beside LEMON, HiGHS, OR-tools and javascript-lp-solver
+    /// Benchmark the planner against LEMON, HiGHS, OR-tools and javascript-lp-solver
     Compare(compare::Options),
-    /// Time the planner at the size of the whole Lightning network
+    /// Benchmark the planner on a graph as large as the Lightning network
     Measure(measure::Options),
-    /// Show how near price rounds come to the optimum
+    /// Measure how close price rounds come to the optimum
     Market(market::Options),
-    /// Time the arcs' network on a graph, beside PyTorch Geometric
+    /// Benchmark GNN inference on a graph against PyTorch Geometric
     Forward(forward::Options),
-    /// Count what members refuse of their leaders' plans
+    /// Count the planned cycles that members refuse
     Refusals(refusals::Options),
     /// Measure CPU time per agent in a cluster on the ledger
     Agents(Box<agents::Options>),
-    /// Run the protocol under virtual time and faults
+    /// Simulate the protocol in virtual time with injected faults
     #[command(disable_help_flag = true)]
     Simulate {
-        /// What `simulate --help` lists
+        /// Arguments; see `simulate --help`
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         words: Vec<String>,
     },

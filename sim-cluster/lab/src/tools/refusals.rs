@@ -20,7 +20,7 @@ const COLUMNS: [Column; 8] = [
 
 #[derive(Debug, clap::Args)]
 pub struct Options {
-    /// Graph files; rows name them by their place in this list
+    /// Graph files; rows refer to them by their position in this list
     #[arg(required = true)]
     graphs: Vec<PathBuf>,
     /// Runs per graph
@@ -29,13 +29,13 @@ pub struct Options {
     /// Epochs with payments
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     epochs: u64,
-    /// Payments in all
+    /// Total number of payments
     #[arg(long, default_value_t = 1_200)]
     payments: usize,
-    /// What members ask for lending
+    /// Price that members charge for liquidity, in ppm
     #[arg(long = "price", value_name = "PPM", default_value_t = 0)]
     price_ppm: u32,
-    /// One JSON object per row in place of tables
+    /// Print one JSON object per row instead of tables
     #[arg(long)]
     json: bool,
 }

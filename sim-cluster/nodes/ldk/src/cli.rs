@@ -16,7 +16,7 @@ use tokio::net::TcpListener;
 /// Exit code after a panic, as Rust's own programs have it.
 const PANICKED: i32 = 101;
 
-/// Real Lightning nodes on a regtest chain of their own, for tests and clusters.
+/// LDK nodes on a private regtest chain, for tests and clusters.
 #[derive(Debug, Parser)]
 #[command(name = "debal-ldk", version, about, max_term_width = 100)]
 struct Arguments {
@@ -26,21 +26,21 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run a chain; it lives as long as the process
+    /// Run a regtest chain; its state is kept in memory only
     Chain(Common),
-    /// Run a node; its directory outlives the process
+    /// Run a node; its state is stored in its directory
     Node(NodeArguments),
 }
 
 #[derive(Debug, Args)]
 struct Common {
-    /// Directory with the token that requests need, and a node's files
+    /// Data directory, with the API token and a node's files
     #[arg(long, value_name = "DIR")]
     directory: PathBuf,
-    /// Address of this machine that requests come to
+    /// Loopback address of the control API
     #[arg(long, value_name = "ADDRESS", value_parser = own_address)]
     control: SocketAddr,
-    /// End as soon as standard input ends
+    /// Exit when standard input is closed
     #[arg(long)]
     with_parent: bool,
 }
@@ -49,23 +49,22 @@ struct Common {
 struct NodeArguments {
     #[command(flatten)]
     common: Common,
-    /// The name it gives itself
+    /// The node's alias
     #[arg(long, value_name = "NAME", default_value = "debal-ldk")]
     alias: String,
-    /// Address of this machine that peers connect to
+    /// Loopback address for peer connections
     #[arg(long, value_name = "ADDRESS", value_parser = own_address)]
     listen: SocketAddr,
-    /// Where the chain takes requests
+    /// Address of the chain's control API
     #[arg(long, value_name = "ADDRESS", value_parser = own_address)]
     chain: SocketAddr,
-    /// File with the chain's token
+    /// File with the chain's API token
     #[arg(long, value_name = "FILE")]
     chain_token: PathBuf,
-    /// The only network there is: this node is for tests, not for money
+    /// The bitcoin network; this test node supports only regtest
     #[arg(long, value_enum, default_value_t = Network::Regtest)]
     network: Network,
-    /// Leave it to the system when files reach the disk: safe when the process is killed, not when
-    /// the power fails
+    /// Do not fsync files: safe if the process is killed, but not on power loss
     #[arg(long)]
     no_flush: bool,
 }
@@ -169,10 +168,10 @@ async fn parent_gone(matters: bool) {
 
 fn own_address(text: &str) -> Result<SocketAddr, String> {
     let address: SocketAddr =
-        text.parse().map_err(|_| format!("{text:?} is no address like 127.0.0.1:30100"))?;
+        text.parse().map_err(|_| format!("{text:?} is not an address such as 127.0.0.1:30100"))?;
     if address.ip().is_loopback() {
         Ok(address)
     } else {
-        Err(format!("{address} is not on this machine; tests stay on 127.0.0.1"))
+        Err(format!("{address} is not a loopback address; use 127.0.0.1"))
     }
 }

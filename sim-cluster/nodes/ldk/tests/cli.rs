@@ -24,5 +24,8 @@ fn other_networks_and_other_machines_are_refused() {
     }
     let output = debal_ldk(&["chain", "--directory", "c", "--control", "0.0.0.0:0"]);
     let errors = String::from_utf8(output.stderr).unwrap();
-    assert!(output.status.code() == Some(2) && errors.contains("not on this machine"), "{errors}");
+    assert!(
+        output.status.code() == Some(2) && errors.contains("not a loopback address"),
+        "{errors}"
+    );
 }

@@ -147,7 +147,7 @@ impl LndNetwork {
             let ((local, remote), (other_local, other_remote)) = (sides(first), sides(second));
             found.check((local, remote) == (other_remote, other_local), || {
                 format!(
-                    "channel {}: its ends say {local} and {remote}, {other_local} and \
+                    "channel {}: its ends report {local} and {remote}, {other_local} and \
                      {other_remote} sat",
                     opened.id
                 )
@@ -163,7 +163,7 @@ impl LndNetwork {
             let sat = btc.map(|btc| (btc * 1e8).round() as u64);
             found.check(sat == Some(opened.new.capacity_sat), || {
                 let capacity = opened.new.capacity_sat;
-                format!("channel {}: {capacity} sat were funded, {sat:?} lie there", opened.id)
+                format!("channel {}: funded with {capacity} sat, on-chain {sat:?}", opened.id)
             });
         }
         for account in accounts {
@@ -197,7 +197,7 @@ impl LndNetwork {
                 - i128::from(account.paid_msat);
             let owns = i128::from(account.owned_msat);
             found.check(owns == should || found.open_htlcs > 0, || {
-                format!("node {node} owns {owns} msat; by its own account it would be {should}")
+                format!("node {node} owns {owns} msat, but its own records add up to {should}")
             });
         }
         let paid = found.fees_msat;

@@ -29,7 +29,7 @@ pub fn programs() -> Result<PathBuf> {
     let place = variable("DEBAL_LND_BIN").or_else(cache);
     let whole = |place: &PathBuf| PROGRAMS.iter().all(|name| place.join(name).is_file());
     place.filter(whole).ok_or_else(|| {
-        Failed("there is no lnd here: tests/lnd/build.sh makes lnd and btcd (it needs Go)".into())
+        Failed("lnd was not found; tests/lnd/build.sh builds lnd and btcd (requires Go)".into())
     })
 }
 
@@ -81,7 +81,7 @@ impl Ground {
         let address = until("an address", || {
             let made = ground.cli(0, &["newaddress", "p2wkh"])?;
             let address = made.get("address").and_then(Value::as_str).map(str::to_owned);
-            address.ok_or_else(|| Failed("lnd made no address".into()))
+            address.ok_or_else(|| Failed("lnd returned no address".into()))
         })?;
         ground.end(0);
         // The old chain has to be gone before the new one takes its ports.
@@ -192,7 +192,7 @@ impl Ground {
                 let log = std::fs::read(self.directory.join(format!("{name}.log")));
                 let log = log.unwrap_or_default();
                 let log = String::from_utf8_lossy(&log);
-                let last = log.lines().last().unwrap_or("nothing in its log");
+                let last = log.lines().last().unwrap_or("its log is empty");
                 return Err(Failed(format!("{name} ended ({how}): {last}")));
             }
         }

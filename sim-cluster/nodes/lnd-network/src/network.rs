@@ -122,7 +122,7 @@ impl LndNetwork {
             let macaroon = "data/chain/bitcoin/regtest/admin.macaroon";
             let macaroon = ground.node_directory(node).join(macaroon);
             let rest = Rest::new(ground.node_ports(node)[1], macaroon);
-            let key = until("a node that follows the chain", || async {
+            let key = until("a node to sync to the chain", || async {
                 let about = rest.get("/v1/getinfo").await?;
                 let synced = about.get("synced_to_chain") == Some(&Value::Bool(true));
                 Ok(synced.then(|| text(&about, "identity_pubkey").to_owned()))
@@ -151,7 +151,7 @@ impl LndNetwork {
             ground.chain(&["getblockcount"])
         });
         let height: u64 = made?.parse().map_err(failed)?;
-        until("nodes to know the new blocks", || async {
+        until("nodes to sync the new blocks", || async {
             for member in &self.members {
                 let about = member.rest.get("/v1/getinfo").await?;
                 let synced = about.get("synced_to_chain") == Some(&Value::Bool(true));
@@ -251,7 +251,7 @@ impl LndNetwork {
             "spend_unconfirmed": true,
             "sat_per_vbyte": 2,
         });
-        until("a peer to take a channel", || async {
+        until("a peer to accept a channel", || async {
             // Each time: a connection without a channel is not dialled again when it is lost.
             // Refused once they are connected, which is as good.
             drop(from.post("/v1/peers", &peer).await);
@@ -263,7 +263,7 @@ impl LndNetwork {
 
     /// Waits until both ends can use each channel; returns their short ids.
     async fn usable(&self, points: &[String]) -> Result<BTreeMap<String, u64>> {
-        until("both ends to use every channel", || async {
+        until("all channels to become active", || async {
             let mut seen: BTreeMap<String, (u64, usize)> = BTreeMap::new();
             for member in &self.members {
                 let known = member.rest.get("/v1/channels?active_only=true").await?;
@@ -301,7 +301,9 @@ impl LndNetwork {
             }
             if Instant::now() > deadline {
                 let (count, why) = (deaf.len(), refused.map(|error| error.0).unwrap_or_default());
-                return Err(Failed(format!("{count} fees have not reached every node {why}")));
+                return Err(Failed(format!(
+                    "{count} fee updates have not reached every node {why}"
+                )));
             }
         }
         Ok(())
@@ -361,7 +363,7 @@ fn point(opened: &Value) -> Result<String> {
         let _ = write!(txid, "{byte:02x}");
     }
     if txid.is_empty() {
-        Err(Failed("a channel without its transaction".into()))
+        Err(Failed("a channel has no funding transaction".into()))
     } else {
         Ok(format!("{txid}:{}", number(opened, "output_index")))
     }

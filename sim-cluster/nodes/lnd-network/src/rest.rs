@@ -90,7 +90,7 @@ impl Rest {
     ) -> Result<Value> {
         let named = |why: String| Failed(format!("{path}: {why}"));
         let asked = tokio::time::timeout(limit, self.exchange(verb, path, words)).await;
-        let late = |_| named(format!("no answer in {} s", limit.as_secs()));
+        let late = |_| named(format!("no response within {} s", limit.as_secs()));
         let body = asked.map_err(late)?.map_err(|error| named(error.0))?;
         // A stream has a line for each step; the last one tells how it ended.
         let last = body.split(|byte| *byte == b'\n').rfind(|line| !line.trim_ascii().is_empty());
@@ -136,7 +136,7 @@ impl Rest {
         let bytes = |name: &str| {
             let decoded = BASE64.decode(text(&made, name)).ok();
             let bytes = decoded.and_then(|bytes| <[u8; 32]>::try_from(bytes).ok());
-            bytes.ok_or_else(|| Failed(format!("an invoice without {name}")))
+            bytes.ok_or_else(|| Failed(format!("the invoice has no {name}")))
         };
         let request = text(&made, "payment_request").to_owned();
         Ok(Invoice { request, hash: bytes("r_hash")?, address: bytes("payment_addr")? })

@@ -3,7 +3,7 @@
 //! Unknown words must never be ignored.
 
 /// What `--help` prints.
-pub const HELP: &str = "simulate: the protocol core under virtual time, faults and an observer
+pub const HELP: &str = "simulate: check the protocol core in virtual time with injected faults
 
   --seeds N        seeds to run (default 50)
   --from S         first seed (default 0)
@@ -17,8 +17,8 @@ pub const HELP: &str = "simulate: the protocol core under virtual time, faults a
                    forwarded, as in a group, with dishonest members
   --swaps          run swaps against faults and dishonest peers instead of cycles;
                    --story then lists the events of each seed
-  --groups         run the elections and rosters of groups: absence, partitions, cheats
-  --group-traffic  print what a member of 12, 50 and 256 sends in a day
+  --groups         run the elections and rosters of groups: outages, partitions, cheating
+  --group-traffic  print a member's daily traffic in groups of 12, 50 and 256
   --marks          print every coverage mark
   --json           print the result as JSON
 

@@ -206,7 +206,7 @@ fn hunt_mutants(name: &str, args: &Args) -> ExitCode {
     let mut missed = 0;
     println!(
         "{:<26} {:<6} {:>5} {:>8} {:>8}  found by",
-        "planted bug", "breaks", "seed", "seeds", "seconds"
+        "injected bug", "breaks", "seed", "seeds", "seconds"
     );
     for (name, rule, bug) in chosen {
         let available = match bug {

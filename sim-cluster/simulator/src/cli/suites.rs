@@ -129,7 +129,7 @@ fn hunt_mutants<M: Copy>(suite: &Suite<M>, name: &str, args: &Args) -> ExitCode 
         return ExitCode::from(USAGE);
     }
     let mut missed = false;
-    println!("{:<20} {:>5}  found by", "planted bug", "seed");
+    println!("{:<20} {:>5}  found by", "injected bug", "seed");
     for (name, mutant) in chosen {
         match (suite.hunt)(*mutant, HUNT_SEEDS, args.threads()) {
             Some((seed, violation)) => println!("{name:<20} {seed:>5}  {}", violation.detail),

@@ -1,4 +1,4 @@
-//! What really happened, and the rules that it must satisfy for every honest member.
+//! The ground truth of a run, and the rules that it must satisfy for every honest member.
 
 use super::Violation;
 use super::planner::{ASK_PPM, BID_PPM, Side, channel};
@@ -7,10 +7,10 @@ use debal_cycles::{Attempt, Cycle, CycleId, Forward, PaymentHash, Statement};
 use std::collections::BTreeMap;
 
 #[derive(Default)]
-pub(super) struct Truth {
+pub(super) struct GroundTruth {
     /// By member and amounts: its forwards between the offered peers that no rebate was paid for.
     unrebated: BTreeMap<(usize, [u64; 2]), u32>,
-    /// What the first has laid out for the second: rebates earned as an opener and statements paid,
+    /// The first's net outlay for the second: rebates earned as an opener and statements paid,
     /// less statements received.
     lent_msat: [[i64; MEMBERS]; MEMBERS],
     /// Rebates for the forwards that the first has made in cycles of the second.
@@ -26,7 +26,7 @@ fn signed(msat: u64) -> i64 {
     i64::try_from(msat).unwrap_or(i64::MAX)
 }
 
-impl Truth {
+impl GroundTruth {
     pub(super) fn forwarded(&mut self, member: usize, forward: &Forward) {
         if forward.channels[0] == channel(member, Side::In) {
             *self.unrebated.entry((member, forward.amounts_msat)).or_default() += 1;
@@ -126,10 +126,10 @@ impl World {
         }
     }
 
-    /// What each member would lose if the others stopped paying now, and it withheld its debts.
+    /// Each member's loss if the others stopped paying now, and it withheld its debts.
     pub(super) fn audit_credit(&mut self) {
         for member in 0..MEMBERS {
-            let Truth { lent_msat, owed_msat, .. } = &self.truth;
+            let GroundTruth { lent_msat, owed_msat, .. } = &self.truth;
             let loss = |other: usize| (lent_msat[member][other] - owed_msat[member][other]).max(0);
             let losses: Vec<i64> = (0..MEMBERS).map(loss).collect();
             let (most, all) =

@@ -1,4 +1,4 @@
-//! Dishonest members. Each runs the real member, and departs from what that says.
+//! Dishonest members. Each runs the real member, and alters its output.
 
 use super::planner::{Side, channel, peer};
 use super::world::{World, key};
@@ -114,7 +114,7 @@ impl World {
         vec![Message::Statement(forged), message]
     }
 
-    /// A creditor holds its statement back until the debtor asks for its consent, and then adds
+    /// A creditor holds its statement back until the debtor requests its consent, and then adds
     /// that cycle to it. Returns whether the message is held back.
     fn ambush(&mut self, from: usize, to: usize, message: &Message) -> bool {
         match message {

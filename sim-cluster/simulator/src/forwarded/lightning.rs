@@ -11,7 +11,7 @@ use debal_cycles::{
 use rand::Rng;
 use std::collections::BTreeMap;
 
-/// Customers undo what cycles move, so that every epoch has the same offers.
+/// Customer payments undo the cycles, so that every epoch has the same offers.
 pub(super) const LOCAL_SAT: u64 = 5_000_000;
 const FAILED: Outcome = Outcome::RolledBack { hop: 1, failure: HopFailure::Liquidity };
 
@@ -29,10 +29,10 @@ struct Payment {
     run: u32,
     deadline_ms: u64,
     sent_ms: u64,
-    /// When it fails, or is back at the opener.
+    /// The time at which it fails, or returns to the opener.
     ends_ms: u64,
     fails: bool,
-    /// When it reaches each party.
+    /// The time at which it reaches each party.
     reaches_ms: Vec<u64>,
     outcome: Option<Outcome>,
 }

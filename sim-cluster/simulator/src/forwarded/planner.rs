@@ -1,6 +1,6 @@
-//! Offers, and a leader that draws cycles at random. Route search is not what is tested here.
+//! Offers, and a leader that draws cycles at random. Pathfinding is not tested here.
 //!
-//! Each member has three peers that are no members: one that it wants to receive from, one that it
+//! Each member has three peers that are not members: one that it wants to receive from, one that it
 //! would send to, and one that it offers nothing for.
 
 use super::liars::Cheat;

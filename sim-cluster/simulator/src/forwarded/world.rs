@@ -1,7 +1,7 @@
 //! Members, their agents' crashes, the network between them, and the passing of time.
 
 use super::Outcome;
-use super::audit::Truth;
+use super::audit::GroundTruth;
 use super::liars::Cheat;
 use super::lightning::{Lightning, Node};
 use crate::streams::{happens, stream};
@@ -14,7 +14,7 @@ use rand_chacha::ChaCha8Rng;
 use std::collections::BTreeMap;
 
 pub(super) const MEMBERS: usize = 4;
-/// What each member may spend in the busy part of a run, which is shorter than a day.
+/// Each member's budget for the busy part of a run, which is shorter than a day.
 pub(super) const BUDGET_MSAT: u64 = 900_000;
 const START_MS: u64 = 1_800_000_000_000;
 const TICK_MS: u64 = 2_000;
@@ -68,7 +68,7 @@ pub(super) struct World {
     pub(super) agents: Vec<Agent>,
     pub(super) faults: Faults,
     pub(super) lightning: Lightning,
-    pub(super) truth: Truth,
+    pub(super) truth: GroundTruth,
     pub(super) outcome: Outcome,
     /// The epoch, its leader, and that leader's rounds.
     pub(super) leading: Option<(u64, usize, Leader)>,

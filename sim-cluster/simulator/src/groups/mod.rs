@@ -15,10 +15,10 @@ use world::{EPOCH_MS, World, node};
 /// Epochs within which a group must have one roster and one leader again.
 const RECOVERY_EPOCHS: u64 = 6;
 const SUMMARY_BYTES: usize = 600;
-/// What each member adds to the plan and to the outcomes of an epoch.
+/// Each member's contribution to the plan and to the outcomes of an epoch.
 const PLAN_BYTES_PER_MEMBER: usize = 200;
 
-/// Returns the epochs that the group took to recover, or what did not hold.
+/// Returns the epochs that the group took to recover, or the violated rule.
 type Scenario = fn(&mut World) -> Result<u64, String>;
 
 /// Builds a group from a seed.
@@ -38,7 +38,7 @@ const SCENARIOS: [(&str, Setup, Scenario); 6] = [
 pub fn run(seed: u64) -> Outcome {
     let mut outcome = Outcome::default();
     for (rule, setup, scenario) in SCENARIOS {
-        match setup(seed).ok_or("no group was founded".into()).and_then(|mut it| scenario(&mut it))
+        match setup(seed).ok_or("no group was created".into()).and_then(|mut it| scenario(&mut it))
         {
             Ok(epochs) => {
                 let what = format!("{rule}: one roster and one leader after {epochs} epochs");
@@ -108,9 +108,11 @@ fn absence(world: &mut World) -> Result<u64, String> {
     let epochs = recover(world, left)?;
     let group = &world.hosts[left[0]].group;
     if !left.iter().any(|host| group.leader() == Some(node(*host))) {
-        return Err("a member that is gone leads".into());
+        return Err("a former member is the leader".into());
     }
-    (nodes_of(group, true) == voters).then_some(epochs).ok_or("a minority changed a seat".into())
+    (nodes_of(group, true) == voters)
+        .then_some(epochs)
+        .ok_or("a minority changed the voters".into())
 }
 
 /// The founder has admitted one honest voter; every later member is a node of its own.
@@ -161,7 +163,7 @@ fn partition(world: &mut World) -> Result<u64, String> {
         match world.rng.random_range(0..10) {
             0 => joined.extend(world.admit(host)),
             1 => world.restart(host).ok_or("a snapshot does not load")?,
-            // Somebody who stays has to hear it.
+            // A remaining member must receive it.
             2 if !has_left && others.iter().any(|it| world.hosts[leaver].links.contains(it)) => {
                 has_left = world.hosts[leaver].group.standing() == Standing::Member;
                 let loss = std::mem::take(&mut world.loss);
@@ -184,7 +186,7 @@ fn partition(world: &mut World) -> Result<u64, String> {
     world.hosts.iter_mut().for_each(|host| host.side = 0);
     let staying = [others, &joined].concat();
     let epochs = recover(world, &staying)?;
-    // What was undecided during the partition has time to be decided.
+    // Motions left open by the partition have time to be decided.
     recover(world, &staying)?;
     let group = &world.hosts[others[0]].group;
     let (members, seats) = (nodes_of(group, false), nodes_of(group, true).len());
@@ -192,12 +194,14 @@ fn partition(world: &mut World) -> Result<u64, String> {
         return Err(format!("member {lost} is lost"));
     }
     if has_left && members.contains(&node(leaver)) {
-        return Err("a departure is lost".into());
+        return Err("a member's departure was not recorded".into());
     }
     for target in targets {
         let votes = wishes.iter().filter(|(of, _)| *of == target).count();
         match members.contains(&node(target)) {
-            true if 2 * votes > seats => return Err("a majority's removal is lost".into()),
+            true if 2 * votes > seats => {
+                return Err("a removal by the majority was not applied".into());
+            }
             false if 2 * votes <= hosts.len() - 2 => {
                 return Err("a minority removed a member".into());
             }
@@ -225,7 +229,7 @@ fn cheating(world: &mut World) -> Result<u64, String> {
         }
         world.hosts[host].sabotages = world.rng.random();
     }
-    // Two hosts with one key hear different things, and so vote differently.
+    // Two hosts with one key receive different messages, and so vote differently.
     let twin = world.clone_host(inviter).ok_or("a snapshot does not load")?;
     world.hosts[twin].skew_ms = 86_400_000;
     world.clone_host(inviter);
@@ -233,7 +237,7 @@ fn cheating(world: &mut World) -> Result<u64, String> {
     let epochs = recover(world, &honest)?;
     let voters = nodes_of(&world.hosts[honest[0]].group, true);
     if !honest.iter().all(|host| voters.contains(&node(*host))) {
-        return Err("the cheats removed a member".into());
+        return Err("the dishonest voters removed a member".into());
     }
     let is_minority = voters.len() < 2 * honest.len();
     is_minority.then_some(epochs).ok_or(format!(

@@ -18,7 +18,7 @@ use std::sync::Arc;
 pub(super) const EPOCH_MS: u64 = 600_000;
 const CREATED_MS: u64 = 1_800_000_000_000;
 const DIAL_EVERY_MS: u64 = EPOCH_MS / 4;
-/// What gossipsub, yamux, noise and a Lightning frame add to one copy of a message.
+/// The overhead of gossipsub, yamux, noise and a Lightning frame on one copy of a message.
 const GOSSIP_OVERHEAD_BYTES: u64 = 211;
 /// The same for a direct message, with its stream and its acknowledgement.
 const DIRECT_OVERHEAD_BYTES: u64 = 400;
@@ -37,7 +37,7 @@ enum Event {
 }
 
 pub(super) struct Host {
-    /// Whose keys it has; a cheating voter runs two hosts with the same.
+    /// The owner of its keys; a cheating voter runs two hosts with the same.
     pub(super) keys: usize,
     pub(super) identity: NodeId,
     pub(super) group: Group,
@@ -321,14 +321,14 @@ impl World {
         self.unlink(host, |_, _| false);
     }
 
-    /// A second host from what `host` has stored.
+    /// Starts a second host from the stored state of `host`.
     pub(super) fn clone_host(&mut self, host: usize) -> Option<usize> {
         let Host { keys, side, ref group, .. } = self.hosts[host];
         let group = Group::restore(crypto(self.seed, keys), &group.snapshot()).ok()?;
         Some(self.add(keys, group, side))
     }
 
-    /// A new start from what it stores.
+    /// Restarts it from its stored state.
     pub(super) fn restart(&mut self, host: usize) -> Option<()> {
         self.unlink(host, |_, _| false);
         let it = &mut self.hosts[host];

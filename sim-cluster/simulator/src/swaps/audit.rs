@@ -80,7 +80,7 @@ impl Audit {
         let (name, hash) = match *sent {
             Message::Ask(terms) => {
                 self.requests.insert((from, terms.hash), terms);
-                (format!("ask {} sat on {}", terms.amount_sat, terms.channel), terms.hash)
+                (format!("request {} sat on {}", terms.amount_sat, terms.channel), terms.hash)
             }
             Message::Agree(hash, _) => {
                 let terms = self.requests.get(&(1 - from, hash));
@@ -117,7 +117,7 @@ impl Audit {
                 self.outcome.story.push(format!("at the end, {line}"));
             }
             if !member.is_settled() {
-                self.violate("stuck", format!("member {index} has a swap that never ends"));
+                self.violate("stuck", format!("member {index} has a swap that never completes"));
             }
             self.check_funds(index, member, chain, lightning);
         }
@@ -143,7 +143,7 @@ impl Audit {
         costs_sat +=
             bought.filter_map(|it| self.requests.get(it)).map(|it| it.sweep_sat).sum::<u64>();
 
-        // No agent can sweep once the only copy of the preimage is deleted. It must say so.
+        // No agent can sweep once the only copy of the preimage is deleted. It must raise an alert.
         let reported = |key: &&(usize, LockHash)| {
             use AlertCause::{PaymentUnverified, PreimageLost};
             let alert = member.alerts.get(&key.1);

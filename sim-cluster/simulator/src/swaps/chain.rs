@@ -25,13 +25,13 @@ pub(super) struct Chain {
     outputs: BTreeMap<OutPoint, TxOut>,
     unspent: BTreeMap<OutPoint, TxOut>,
     pub(super) mempool: Vec<Transaction>,
-    /// Miners take what pays at least this rate.
+    /// Miners include transactions that pay at least this rate.
     pub(super) rate: u64,
     nonce: u32,
 }
 
 impl Chain {
-    /// Each of two members starts with these coins.
+    /// Each of two members starts with these on-chain funds.
     pub(super) fn new(coins_sat: &[u64]) -> Self {
         let (outputs, unspent) = Default::default();
         let (blocks, mempool) = (Vec::new(), Vec::new());

@@ -1,6 +1,6 @@
-//! A dishonest peer. It picks hashes, amounts and timing, and takes whatever coin it can open.
+//! A dishonest peer. It picks hashes, amounts and timing, and spends any output that it can.
 //!
-//! It uses only its own keys, what the victim sends it, and what its node and the mempool show.
+//! It uses only its own keys, the victim's messages, its own node and the mempool.
 
 use super::chain::{Chain, pay_to, transaction, wallet_script};
 use super::script::{Contract, EXPIRY_BLOCKS, Path};
@@ -17,7 +17,7 @@ use std::collections::BTreeMap;
 
 const INDEX: usize = 1;
 
-/// What the cheat sees and can act on.
+/// The state that the cheat can see and act on.
 pub(super) struct Scene<'a> {
     pub(super) chain: &'a mut Chain,
     pub(super) lightning: &'a mut Lightning,
@@ -262,7 +262,7 @@ impl Cheat {
     }
 }
 
-/// Spends the contract's coins to the cheat, outbidding the victim.
+/// Spends the contract's output to the cheat, outbidding the victim.
 fn take(contract: &Contract, script: &ScriptBuf, key: &Secret, path: &Path, chain: &mut Chain) {
     for (coin, value) in chain.coins(script) {
         let rival = chain.spender(coin);

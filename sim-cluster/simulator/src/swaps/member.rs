@@ -1,4 +1,5 @@
-//! An honest member: the real [`Swapper`] with a disk that can fail and an agent that can be away.
+//! An honest member: the real [`Swapper`] with a disk that can fail and an agent that can be
+//! offline.
 
 use super::wallet::ModelWallet;
 use super::{KEYS, now};
@@ -60,7 +61,7 @@ impl Member {
         self.agent = Some(swapper.with_seed(Seed::with_salt(root, Secret::new(rng.random()))));
     }
 
-    /// Lets the agent act, if it runs, and returns what it sends.
+    /// Lets the agent act, if it runs, and returns its messages.
     pub(super) fn act(
         &mut self,
         act: impl AsyncFnOnce(&mut Swapper) -> Result<(), Error>,

@@ -42,17 +42,17 @@ pub const MUTANTS: [(&str, Mutant); 4] = [
 pub struct Violation {
     /// `funds`, `fee`, `stuck` or `defect`.
     pub rule: &'static str,
-    /// Who, and by how much.
+    /// The member and the amount.
     pub detail: String,
 }
 
-/// What one seed came to.
+/// The result of one seed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Outcome {
     /// Empty if everything held.
     pub violations: Vec<Violation>,
-    /// How often each fault and each ending occurred.
+    /// The count of each fault and each outcome.
     pub counts: BTreeMap<String, u64>,
     /// Faults and messages in their order.
     pub story: Vec<String>,

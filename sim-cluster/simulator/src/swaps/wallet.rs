@@ -19,7 +19,7 @@ pub(super) fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
 pub(super) struct ModelWallet {
     member: usize,
     chain: Arc<Mutex<Chain>>,
-    /// The fee estimate as a percentage of what miners demand.
+    /// The fee estimate as a percentage of the rate that miners require.
     estimate_percent: u64,
     /// The number of blocks that the node keeps.
     keeps: u32,

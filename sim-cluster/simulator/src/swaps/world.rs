@@ -22,7 +22,7 @@ const BUSY_BLOCKS: u32 = 120;
 const AWAY_MAX_BLOCKS: u32 = 700;
 /// Every swap must have ended after so many.
 const MAX_BLOCKS: u32 = 2_400;
-/// While nothing is in the mempool, agents look only at every so many blocks.
+/// While nothing is in the mempool, agents poll only at this interval of blocks.
 const IDLE_STRIDE: u32 = 12;
 const COINS_SAT: [u64; 3] = [3_000_000, 2_000_000, 1_000_000];
 /// Member 0 is drained in the first channel, member 1 in the second.

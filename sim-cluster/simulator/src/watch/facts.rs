@@ -100,7 +100,7 @@ fn digest<T: serde::Serialize>(value: &T) -> Digest {
 impl Watch {
     pub(super) fn on_disk(&mut self, host: usize, fact: Fact) {
         let found = self.facts.durable.contains(&(host, fact));
-        self.must(found, "I11", || format!("node {host} says {fact:?} before it is on its disk"));
+        self.must(found, "I11", || format!("node {host} sent {fact:?} before persisting it"));
     }
 
     fn says_once(&mut self, host: usize, about: About, digest: Digest) {
@@ -108,7 +108,9 @@ impl Watch {
             return;
         }
         let first = *self.facts.said.entry((host, about)).or_insert(digest);
-        self.must(first == digest, "W6", || format!("node {host} says two things about {about:?}"));
+        self.must(first == digest, "W6", || {
+            format!("node {host} sent conflicting messages about {about:?}")
+        });
     }
 
     /// An untampered message leaves.
@@ -158,7 +160,7 @@ impl Watch {
         let incoming = transfer.incoming.filter(|leg| leg.channel == channel);
         let peer = node.durable().channels.get(&channel).map(|entry| entry.peer());
         self.must(incoming.is_some() && peer == to, "T3", || {
-            format!("node {host} shows the secret of {} to a stranger", id.short())
+            format!("node {host} revealed the preimage of {} to a third party", id.short())
         });
         // Whoever forgot its reveal, or left it to a clone, was shown the secret by its own payee.
         let revealed = self.facts.durable.contains(&(host, Fact::Revealed(id)));

@@ -70,7 +70,7 @@ impl Account {
         match change {
             Change::Add { lock, .. } => {
                 if self.ended.contains(&lock.key) {
-                    return Err("I5: a resolved lock is added again");
+                    return Err("I5: a resolved HTLC is added again");
                 }
                 let payer_is_low = lock.payer == Side::Low;
                 let from = if payer_is_low { &mut self.low_msat } else { &mut self.high_msat };
@@ -81,19 +81,20 @@ impl Account {
                 *from = left;
                 let entry = (payer_is_low, lock.amount_msat.0, lock.hash);
                 if self.locks.insert(lock.key, entry).is_some() {
-                    return Err("I4: a lock is added twice");
+                    return Err("I4: an HTLC is added twice");
                 }
             }
             Change::Settle { key, secret } => {
-                let lock = self.locks.remove(key).ok_or("I5: settles a lock that is not open")?;
+                let lock =
+                    self.locks.remove(key).ok_or("I5: settles an HTLC that is not pending")?;
                 self.ended.insert(*key);
                 if !opens(secret, &lock.2) {
-                    return Err("C4: settled without the secret");
+                    return Err("C4: settled without the preimage");
                 }
                 *(if lock.0 { &mut self.high_msat } else { &mut self.low_msat }) += lock.1;
             }
             Change::Release { key } | Change::Refuse { key, .. } => {
-                let lock = self.locks.remove(key).ok_or("I5: releases a lock that is not open")?;
+                let lock = self.locks.remove(key).ok_or("I5: fails an HTLC that is not pending")?;
                 self.ended.insert(*key);
                 *(if lock.0 { &mut self.low_msat } else { &mut self.high_msat }) += lock.1;
             }
@@ -149,7 +150,7 @@ impl Watch {
                 self.ledger.completed.insert((host, *channel), state.state.seq);
                 let honest = self.honest(host) && self.ledger.honest(*channel);
                 self.must(!honest, "I8", || {
-                    format!("node {host} adopts a state of channel {channel} it forgot")
+                    format!("node {host} adopted a state of unknown channel {channel}")
                 });
             }
             Record::Revealed { transfer, .. } => self.check_reveal(host, node, *transfer),
@@ -171,7 +172,9 @@ impl Watch {
         };
         let both = right(&entry.terms.low, &entry.newest.low)
             && right(&entry.terms.high, &entry.newest.high);
-        self.must(both, "C1", || format!("node {host} completes {channel} with a bad signature"));
+        self.must(both, "C1", || {
+            format!("node {host} completed {channel} with an invalid signature")
+        });
     }
 
     /// T4: no hop is given back while the one after it is locked.
@@ -185,7 +188,7 @@ impl Watch {
             let open = self.ledger.accounts.values().any(|a| a.locks.contains_key(&next));
             self.must(!open, "T4", || {
                 let (transfer, hop) = (key.transfer.short(), key.hop);
-                format!("channel {channel} gives hop {hop} of {transfer} back before the next one")
+                format!("channel {channel} failed back hop {hop} of {transfer} before the next hop")
             });
         }
     }
@@ -204,7 +207,7 @@ impl Watch {
         let digest = Digest::of(Domain::MessageDigest, &[&bytes]);
         let Some(account) = self.ledger.accounts.get_mut(&channel) else { return };
         let known = *account.made_by.entry(seq).or_insert(digest);
-        let mut wrong = (known != digest).then_some("I4: two states of one sequence number");
+        let mut wrong = (known != digest).then_some("I4: two states with the same sequence number");
         if account.seq + 1 == seq {
             account.seq = seq;
             for change in changes {
@@ -231,7 +234,10 @@ impl Watch {
         if matches!(transfer.kind, Kind::Payment) {
             let exact = receive.map(|receive| receive.amount_msat) == amount_msat;
             self.must(exact, "T8", || {
-                format!("node {host} takes another amount than it asked for in {}", id.short())
+                format!(
+                    "node {host} accepted a different amount than it requested in {}",
+                    id.short()
+                )
             });
         }
         if self.lightning {
@@ -242,7 +248,10 @@ impl Watch {
             let locked = self.ledger.accounts.get(&hop.channel);
             let locked = locked.is_some_and(|account| account.locks.contains_key(&key));
             self.must(locked, "I9", || {
-                format!("node {host} reveals {} with hop {index} not locked", id.short())
+                format!(
+                    "node {host} revealed the preimage of {} before hop {index} was locked in",
+                    id.short()
+                )
             });
         }
     }
@@ -256,7 +265,7 @@ impl Watch {
         let reserved = durable.reserved_msat(leg.channel);
         let owned = view.can_send_msat;
         self.must(reserved <= owned, "P8", || {
-            format!("node {host} promises {reserved} on channel {} and owns {owned}", leg.channel)
+            format!("node {host} reserved {reserved} on channel {}, but owns {owned}", leg.channel)
         });
         let cap = self.exposure_msat;
         let mut at_stake: BTreeMap<debal_crypto::NodeId, u64> = BTreeMap::new();
@@ -269,7 +278,9 @@ impl Watch {
             }
         }
         let most = at_stake.values().max().copied().unwrap_or(0);
-        self.must(most <= cap, "P8", || format!("node {host} exposes {most}, cap {cap}"));
+        self.must(most <= cap, "P8", || {
+            format!("node {host} has an exposure of {most}, above the limit of {cap}")
+        });
     }
 
     /// At rest: the ledger and every end agree.

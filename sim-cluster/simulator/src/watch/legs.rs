@@ -36,7 +36,7 @@ impl Watch {
             HtlcRequest::Pay { key, .. } => {
                 let first = self.handed.paid.insert((host, *key));
                 self.must(first, "L3", || {
-                    format!("node {host} hands {}/{} over again", key.transfer.short(), key.hop)
+                    format!("node {host} sent HTLC {}/{} twice", key.transfer.short(), key.hop)
                 });
                 self.on_disk(host, Fact::Paying(*key));
             }
@@ -59,7 +59,10 @@ impl Watch {
                 let paying = model.is_paying(own, *hash);
                 self.must(opener || !paying, "T4", || {
                     let (transfer, hop) = (key.transfer.short(), key.hop);
-                    format!("node {host} gives {transfer}/{hop} back while it pays the next leg")
+                    format!(
+                        "node {host} failed back {transfer}/{hop} while its outgoing HTLC is \
+                        pending"
+                    )
                 });
             }
             HtlcRequest::Hold { .. } | HtlcRequest::Watch { .. } => {}
@@ -90,7 +93,7 @@ impl Watch {
         if let Incoming::Held { channel, amount_msat, .. } = state.incoming {
             let right = (channel, amount_msat) == (leg.channel, leg.amount_msat);
             self.must(right, "L2", || {
-                format!("node {host} takes {amount_msat} by {channel} for {leg:?}")
+                format!("node {host} accepted {amount_msat} on {channel} for {leg:?}")
             });
         }
     }
@@ -110,7 +113,10 @@ impl Watch {
             let payee = self.ids.iter().position(|known| *known == hop.payee);
             let state = payee.map(|payee| model.state(key_of(payee), hash).incoming);
             self.must(matches!(state, Some(Incoming::Held { .. })), "I9", || {
-                format!("node {host} reveals {} with leg {index} {state:?}", id.short())
+                format!(
+                    "node {host} revealed the preimage of {} with leg {index} {state:?}",
+                    id.short()
+                )
             });
         }
     }
@@ -136,7 +142,9 @@ impl Watch {
         key_of: fn(usize) -> LightningKey,
     ) {
         let total = model.total_msat();
-        self.must(total == founded, "I2", || format!("{total} of {founded} are there"));
+        self.must(total == founded, "I2", || {
+            format!("the total balance is {total}, expected {founded}")
+        });
         for (host, node) in nodes.iter().enumerate() {
             if !self.liars.contains(&host) {
                 // A journal that is old or empty is no excuse: the node knows its legs.
@@ -167,7 +175,7 @@ impl Watch {
                 });
                 let known = (settled(transfer.outgoing), settled(transfer.incoming));
                 self.must(!transfer.is_done() || known == (paid, claimed), "I2", || {
-                    format!("node {host} transfer {}: believes {known:?}", id.short())
+                    format!("node {host} transfer {}: wrong recorded state {known:?}", id.short())
                 });
             }
         }

@@ -165,7 +165,7 @@ impl Watch {
             }
         }
         self.must(early.is_empty(), "T1", || {
-            format!("node {host} pays on before it is paid: {early:?}")
+            format!("node {host} forwarded before its incoming HTLC was locked in: {early:?}")
         });
         self.must(cheap.is_empty(), "I2", || {
             format!("node {host} forwards for less than its fee: {cheap:?}")
@@ -179,7 +179,7 @@ impl Watch {
     /// An effect left: its records must be durable.
     pub(crate) fn released(&mut self, host: usize, after: u64, durable: u64) {
         self.must(after <= durable, "I11", || {
-            format!("node {host} released what waits for record {after} at {durable}")
+            format!("node {host} acted on record {after} with only {durable} persisted")
         });
     }
 
@@ -205,12 +205,12 @@ impl Watch {
             let known = entry.proposal.as_ref().map_or(entry.state().seq, |p| p.state.seq);
             let signed = self.facts.newest_signed(host, *channel);
             self.must(known >= signed, "I8", || {
-                format!("node {host} forgot state {signed} of channel {channel}, knows {known}")
+                format!("node {host} lost state {signed} of channel {channel}, and has {known}")
             });
         }
         let seq = node.durable().summary_seq;
         let said = self.facts.newest_summary(host);
-        self.must(seq >= said, "I8", || format!("node {host} forgot summary {said}, knows {seq}"));
+        self.must(seq >= said, "I8", || format!("node {host} lost summary {said}, and has {seq}"));
     }
 
     /// A node told its operator something.
@@ -252,13 +252,15 @@ impl Watch {
             Event::Accused { node, what } => {
                 marks.hit("accused", what);
                 let honest = self.honest_id(node);
-                self.must(!honest, "E9", || format!("an honest member is accused of two {what}"));
+                self.must(!honest, "E9", || {
+                    format!("an honest member is accused of conflicting {what}")
+                });
             }
             Event::ChannelFrozen { channel, reason } => {
                 marks.hit("frozen", reason);
                 let honest = self.honest(host) && self.ledger.honest(*channel);
                 self.must(!honest, "F1", || {
-                    format!("node {host} froze channel {channel} of two honest ends: {reason}")
+                    format!("node {host} froze channel {channel} between honest nodes: {reason}")
                 });
             }
             Event::Rejected { from, message, reason, .. } => {
@@ -270,7 +272,7 @@ impl Watch {
                 });
                 let proven = *reason == "plan_proof" && self.greed_percent == 100;
                 self.must(!(proven && honest), "P6", || {
-                    format!("node {host} finds an honest plan's proof false")
+                    format!("node {host} rejected the proof of an honest plan")
                 });
             }
             _ => {}
@@ -288,7 +290,7 @@ impl Watch {
             let within = end.send_msat <= room.0 && end.receive_msat <= room.1;
             let silent = summary.bits > 0 || end.ratio_bucket == 0;
             self.must(within && silent, "P7", || {
-                format!("node {host} tells {end:?}, can move {room:?}, bits {}", summary.bits)
+                format!("node {host} published {end:?}, can move {room:?}, bits {}", summary.bits)
             });
         }
     }

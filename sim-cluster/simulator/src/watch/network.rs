@@ -52,7 +52,7 @@ impl Watch {
                     known.is_none_or(|transfer| self.all_honest(transfer))
                 });
                 if self.ledger.honest(*id) && stuck {
-                    open.push(format!("node {host} channel {id} holds locks"));
+                    open.push(format!("node {host} channel {id} has pending HTLCs"));
                 }
                 let peer = nodes.iter().find(|peer| peer.durable().node == channel.peer());
                 let theirs = peer.and_then(|peer| peer.durable().channels.get(id));
@@ -94,9 +94,13 @@ impl Watch {
             }
         }
         for (id, (some, not)) in settled {
-            self.must(!(some && not), "I6", || format!("transfer {} settled in part", id.short()));
+            self.must(!(some && not), "I6", || {
+                format!("transfer {} is partially settled", id.short())
+            });
         }
-        self.must(lost.is_empty(), "I7", || format!("paid and not paid by an honest: {lost:?}"));
+        self.must(lost.is_empty(), "I7", || {
+            format!("an honest node paid but was not paid: {lost:?}")
+        });
     }
 
     fn lost_to_honest(&self, transfer: &Transfer) -> bool {

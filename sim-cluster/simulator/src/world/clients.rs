@@ -140,7 +140,7 @@ impl World {
             return;
         }
         self.note(7, ask.host, &ask.ticket.to_be_bytes(), || {
-            format!("node {} is asked: {:?}", ask.host, ask.request)
+            format!("node {} receives a request: {:?}", ask.host, ask.request)
         });
         let input = Input::Operator { ticket: Ticket(ask.ticket), request: ask.request };
         self.input(ask.host, input);
@@ -172,7 +172,7 @@ impl World {
             }
             (RECEIVE | SEND, Err(error)) => {
                 self.marks.hit("operator", error_name(&error));
-                self.tell(|| Some(format!("node {host} begins no payment: {error:?}")));
+                self.tell(|| Some(format!("node {host} cannot start a payment: {error:?}")));
                 self.clients.paid.insert(index, Paid::Refused);
             }
             _ => {}

@@ -125,7 +125,7 @@ impl World {
         }
         entry.timers.remove(&timer);
         self.note(2, host, format!("{timer:?}").as_bytes(), || {
-            format!("node {host} wakes {timer:?}")
+            format!("node {host} timer fires: {timer:?}")
         });
         self.input(host, Input::Wake(timer));
     }

@@ -156,7 +156,7 @@ impl World {
         entry.peers.clear();
         self.marks.hit("crash", if kept < unflushed { "torn_tail" } else { "whole_tail" });
         self.note(5, host, &(kept as u64).to_be_bytes(), || {
-            format!("node {host} dies; {kept} of {unflushed} unflushed records survive")
+            format!("node {host} crashes; {kept} of {unflushed} unflushed records survive")
         });
         let down_ms = down_ms.unwrap_or(soon_ms).max(1);
         self.push_in(down_ms, Event::Restart { host, life });
@@ -196,7 +196,7 @@ impl World {
         self.watch.restarted(host, &node);
         entry.node = node;
         entry.clock.booted_ms = self.now_ms;
-        self.note(6, host, &[], || format!("node {host} starts again"));
+        self.note(6, host, &[], || format!("node {host} restarts"));
         self.start(host);
     }
 

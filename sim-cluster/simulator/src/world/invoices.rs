@@ -24,7 +24,7 @@ struct Invoice {
     extra_htlcs: usize,
 }
 
-/// What the nodes know beyond the model's one HTLC per hash.
+/// Invoice state beyond the model's one HTLC per hash.
 pub(crate) struct Invoices {
     invoices: BTreeMap<(usize, LockHash), Invoice>,
     /// The life of the agent that sent each payment.

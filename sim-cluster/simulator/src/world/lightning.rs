@@ -205,7 +205,7 @@ impl World {
         let (name, key, hash, side) = head(&request);
         let request = self.tamper_leg(host, request);
         self.note(9, host, name.as_bytes(), || {
-            format!("node {host} asks to {name} {}/{}", key.transfer.short(), key.hop)
+            format!("node {host} requests {name} {}/{}", key.transfer.short(), key.hop)
         });
         self.marks.hit("leg", name);
         self.watch.now_ms = self.now_ms;
@@ -333,7 +333,7 @@ fn head(request: &HtlcRequest) -> (&'static str, LockKey, LockHash, LegSide) {
 }
 
 impl Lightning {
-    /// What the node does, and what the agent learns at once.
+    /// The node's action, and its immediate result for the agent.
     fn act(
         &mut self,
         (host, life): (usize, u64),
@@ -380,7 +380,7 @@ impl Lightning {
         }
     }
 
-    /// How a leg stands, as the core may learn it.
+    /// A leg's state, as reported to the core.
     fn read(
         &mut self,
         (host, life): (usize, u64),

@@ -86,7 +86,11 @@ fn tear(
         Some(kept) if right && kept <= tail.len() => {
             Ok((kept, recovered.cut.map(|_| "torn_record")))
         }
-        _ => Err(format!("{} of {} records, right: {right}", recovered.records.len(), all.len())),
+        _ => Err(format!(
+            "{} of {} records, contents match: {right}",
+            recovered.records.len(),
+            all.len()
+        )),
     }
 }
 

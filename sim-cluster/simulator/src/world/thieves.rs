@@ -14,7 +14,7 @@ use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a payer does to a leg that it has paid.
+/// A payer's attack on a leg that it has paid.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Attack {
     ExtraHtlc { payee: usize, hash: LockHash },
@@ -52,7 +52,7 @@ impl World {
         self.phase <= Phase::Chaos && self.thieves.hosts.contains(&host)
     }
 
-    /// What a thief does beside a request of its honest core; `false` if it drops the request.
+    /// Applies a thief's attack to a request of its honest core; `false` if it drops the request.
     pub(super) fn thief_lets_pass(&mut self, host: usize, request: &HtlcRequest) -> bool {
         if !self.steals(host) {
             return true;
@@ -105,7 +105,7 @@ impl World {
             }
         };
         self.marks.hit("theft", name);
-        self.note(10, payee, name.as_bytes(), || format!("node {payee} suffers: {name}"));
+        self.note(10, payee, name.as_bytes(), || format!("node {payee} is attacked: {name}"));
         let life = self.hosts[payee].life;
         self.push_in(1, Event::Changed { host: payee, life, hash });
     }

@@ -56,7 +56,7 @@ pub(crate) fn event(event: &Event) -> Option<String> {
         }
         Event::CycleRefused { cycle, reason, node } => {
             let who = if node.is_some() { "refused" } else { "unanswered" };
-            format!("gives cycle {} up, {who}: {reason:?}", cycle.short())
+            format!("abandons cycle {}, {who}: {reason:?}", cycle.short())
         }
         Event::CycleEnded { cycle, outcome, duration_ms, .. } => {
             format!("cycle {} ended {outcome:?} after {duration_ms} ms", cycle.short())
@@ -71,12 +71,12 @@ pub(crate) fn event(event: &Event) -> Option<String> {
         Event::PaymentHeld { transfer, .. } => format!("payment {} held", transfer.short()),
         Event::ChannelFrozen { channel, reason } => format!("freezes channel {channel}: {reason}"),
         Event::HopLost { transfer, amount_msat, .. } => {
-            format!("lost {amount_msat} in {}: paid and not paid", transfer.short())
+            format!("lost {amount_msat} in {}: paid but was not paid", transfer.short())
         }
         Event::StrayLeg { transfer, amount_msat, what, .. } => {
-            format!("{what} a forgotten leg of {}: {amount_msat}", transfer.short())
+            format!("{what} an orphan HTLC of {}: {amount_msat}", transfer.short())
         }
-        Event::Accused { what, .. } => format!("accuses a member of two {what}"),
+        Event::Accused { what, .. } => format!("accuses a member of conflicting {what}"),
         Event::Rejected { message, reason, .. } => format!("refuses a {message}: {reason}"),
         _ => return None,
     })

@@ -60,7 +60,7 @@ fn one(
     name: &str,
     problem: &Problem,
 ) -> Result<(), Failure> {
-    let (charged, places) = charge_problem(problem).ok_or("fees do not fit")?;
+    let (charged, places) = charge_problem(problem).ok_or("fees overflow")?;
     let file = peers.file("charged.txt");
     write_charged(&file, &charged, places)?;
     let ours = ours(&charged, options.seconds)?;

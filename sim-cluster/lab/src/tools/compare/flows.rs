@@ -150,7 +150,7 @@ pub fn pricing(options: &Options) -> Result<(), Failure> {
         }
         for (rule, times, pivots, objective) in &rows {
             if *objective != rows[0].3 {
-                return Err(format!("{rule:?} found another objective").into());
+                return Err(format!("{rule:?} found a different objective value").into());
             }
             let name = format!("{rule:?}").to_lowercase();
             let (best, median) = (milliseconds(times.best()), milliseconds(times.median()));

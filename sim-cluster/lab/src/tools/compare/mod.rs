@@ -20,30 +20,30 @@ const FLOW_ARCS_MIN: usize = 100;
 
 #[derive(Debug, clap::Args)]
 pub struct Options {
-    /// Which measurement
+    /// The measurement to run
     #[arg(default_value = "all")]
     #[arg(value_parser = ["flows", "charges", "warm", "pricing", "growth", "all"])]
     what: String,
-    /// Runs per solver, in turns; best and median are shown
+    /// Runs per solver, interleaved; the best and the median are shown
     #[arg(long, default_value_t = 5)]
     #[arg(value_parser = RangedU64ValueParser::<usize>::new().range(1..))]
     runs: usize,
-    /// Limit for a problem with charges
+    /// Time limit for a problem with fixed charges, in seconds
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u64).range(..=86_400))]
     seconds: u64,
-    /// Arcs of flows (100000); the most of growth (1000000) and of charges (5000)
+    /// Number of arcs for `flows` (100000); maximum for `growth` (1000000) and `charges` (5000)
     #[arg(long, value_parser = RangedU64ValueParser::<usize>::new().range(..=10_000_000))]
     arcs: Option<usize>,
     /// Seed of the generated instances
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Also solve the problem files of this directory with charges
+    /// Also solve the problem files in this directory, with fixed charges
     #[arg(long, value_name = "DIR")]
     instances: Option<String>,
-    /// Where growth draws its plot
+    /// Output file for the plot of `growth`
     #[arg(long, value_name = "FILE")]
     svg: Option<String>,
-    /// One JSON object per row in place of tables
+    /// Print one JSON object per row instead of tables
     #[arg(long)]
     json: bool,
 }
@@ -57,7 +57,7 @@ pub fn run(options: &Options) -> Result<(), Failure> {
         eprintln!("{} {}", peer.name, peer.version);
     }
     for (name, hint) in &peers.missing {
-        eprintln!("{name} is not here: {hint}");
+        eprintln!("{name} is not installed: {hint}");
     }
     let wanted = |what: &str| ["all", what].contains(&options.what.as_str());
     if wanted("flows") {

@@ -67,12 +67,12 @@ pub fn run(options: &Options) -> Result<(), Failure> {
                 cold.add(clock::seconds() - start);
                 let (Ok(again), Ok(anew)) = (&again, &anew) else {
                     if excess(&again).is_none() || excess(&again) != excess(&anew) {
-                        return Err("warm and cold differ".into());
+                        return Err("warm and cold starts give different results".into());
                     }
                     continue;
                 };
                 if again.objective != anew.objective {
-                    return Err("warm and cold differ".into());
+                    return Err("warm and cold starts give different results".into());
                 }
                 pivots = (pivots.0 + again.pivots, pivots.1 + anew.pivots);
             }

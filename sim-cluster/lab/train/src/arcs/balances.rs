@@ -21,7 +21,7 @@ pub const STEPS: usize = 8_000;
 /// Networks over which a loss is measured.
 const CHECKS: u64 = 100;
 
-/// A graph, what a node knows of it, and the share that the first end of each channel holds.
+/// A graph, a node's known bounds on it, and the share that the first end of each channel holds.
 struct Case {
     topology: Topology,
     known: Vec<Known>,

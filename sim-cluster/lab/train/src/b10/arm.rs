@@ -1,4 +1,4 @@
-//! What all arms share, and the arm in which each member rebalances alone.
+//! Code shared by all arms, and the arm in which each member rebalances alone.
 //!
 //! A lone member uses the planner as a group of one, so that the arms differ only in cooperation.
 
@@ -21,14 +21,14 @@ const HOUR_S: u64 = 3_600;
 /// Plans of one lone rebalance, at most.
 const PLANS: u64 = 100;
 
-/// What an arm has done.
+/// The totals of an arm.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Tally {
     /// By member, net of all fees; a debt that is never paid counts against both sides.
     pub(super) gains_sat: Vec<f64>,
     pub(super) lack_sat: f64,
     pub(super) restored_sat: f64,
-    /// What has left the group.
+    /// The fees paid to non-members.
     pub(super) fees_sat: f64,
     /// The amounts of committed cycles and circular payments.
     pub(super) moved_sat: f64,
@@ -40,7 +40,7 @@ pub(super) struct Tally {
     pub(super) failed_rebates: f64,
     pub(super) refused: f64,
     pub(super) unpaid_sat: f64,
-    /// What the members lack after each epoch.
+    /// The members' shortfall after each epoch.
     pub(super) lacks_sat: Vec<f64>,
     pub(super) slowest_plan_s: f64,
     /// The channels of each cycle in the leader's first plan.
@@ -62,7 +62,7 @@ impl Tally {
         }
     }
 
-    /// Ends an epoch, and tells whether the arm is at rest.
+    /// Ends an epoch, and returns whether the arm has converged.
     pub(super) fn end_epoch(&mut self, world: &World<'_>) -> bool {
         self.lacks_sat.push(world.group_lack_sat());
         let Some([hour_ago, .., now]) =
@@ -96,7 +96,7 @@ pub(super) struct Lone {
     pub(super) node: usize,
     /// Times and fees.
     spent_msat: Vec<(u64, u64)>,
-    /// When it last found nothing more to do, and its balances then.
+    /// The last time that it found nothing to do, and its balances then.
     rested: (u64, Vec<u64>),
 }
 
@@ -105,7 +105,7 @@ impl Lone {
         Self { node, ..Self::default() }
     }
 
-    /// `cycles_msat` tells what its cycles have cost since a time.
+    /// `cycles_msat` returns the cost of its cycles since a given time.
     pub(super) fn budget_msat(&self, now_s: u64, cycles_msat: impl Fn(u64) -> u64) -> u64 {
         let left = BUDGETS.map(|(window_s, limit_msat)| {
             let since_s = now_s - window_s + 1;

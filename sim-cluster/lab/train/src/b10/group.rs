@@ -1,6 +1,6 @@
 //! The arms in which the members form a group: summaries, plans, consent, cycles and rebates.
 //!
-//! All members hear the same gossip, so one planner stands for every leader. A member's own
+//! All members receive the same gossip, so one planner stands for every leader. A member's own
 //! circular payments use a fork of it, and reach the others only as observations.
 
 use super::arm::{EPOCH_S, EPOCHS, Lone, START_S, Tally, blank};
@@ -81,7 +81,7 @@ pub(super) fn together(world: World<'_>, prior: Prior) -> Result<Tally, Error> {
         tally: Tally::new(&world),
         world: world.clone(),
     };
-    // The group has formed, and its members have heard each other's balances.
+    // The group has formed, and its members have received each other's balances.
     run.publish(0);
     run.planner.set_graph(&world.network.graph, START_S);
 
@@ -144,7 +144,7 @@ impl Run<'_> {
         }
     }
 
-    /// Shows a member its node, and what is left of its budget.
+    /// Gives a member its node's state and its remaining budget.
     fn read_node(&mut self, place: usize) {
         let (world, agent) = (&self.world, &mut self.agents[place]);
         let mut conditions = Conditions::default();
@@ -178,7 +178,7 @@ impl Run<'_> {
             let route = self
                 .planner
                 .route(cycle)
-                .map_err(|error| Error::Usage(format!("a planned route is wrong: {error}")))?;
+                .map_err(|error| Error::Usage(format!("a planned route is invalid: {error}")))?;
             let own = OwnCycle::new(route.iter().map(|hop| hop.to.into()).collect(), self.hash());
             for party in &cycle.parties {
                 let (cycles, opened) = parts.entry(self.places[&party.node]).or_default();
@@ -317,7 +317,7 @@ impl Run<'_> {
         agent.has_routes = Lone::is_short(agent.budget_msat(now_s));
     }
 
-    /// What the member expects to do alone.
+    /// The member's quotes for rebalancing alone.
     fn quote(&mut self, place: usize) {
         let agent = &mut self.agents[place];
         agent.quotes.clear();

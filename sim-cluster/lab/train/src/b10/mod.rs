@@ -24,29 +24,29 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use world::{Network, World};
 
-/// How hidden balances are drawn.
+/// The distribution of hidden balances.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
 #[serde(rename_all = "kebab-case")]
 enum Balances {
     /// Beta(0.25, 0.25)
     Bimodal,
-    /// The same, and in four of five channels the cheaper direction is the empty one
+    /// Bimodal, and in four of five channels the cheaper direction is the depleted one
     Worn,
     /// Half of the channels have 2 to 6 % on one side, the others 25 to 75 %; not in training
     HalfDrained,
 }
 
-/// Who the members are.
+/// The selection of members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
 #[serde(rename_all = "kebab-case")]
 enum Group {
-    /// Drawn at random
+    /// Chosen at random
     Strangers,
     /// Each is a channel peer of an earlier one
     Invited,
 }
 
-/// What is compared with rebalancing alone.
+/// An arm that is compared with rebalancing alone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 enum Arm {
     /// The group, as shipped
@@ -55,7 +55,7 @@ enum Arm {
     Bounds,
     /// The same with the prior "the cheaper side is empty"
     CheaperEmpty,
-    /// The exact joint and lone plans, which know every balance
+    /// The optimal joint and individual plans, with all balances known
     Exact,
 }
 
@@ -68,16 +68,16 @@ pub struct Options {
     /// Sizes of the group (separated by commas)
     #[arg(long, value_name = "N", value_delimiter = ',', default_value = "5,20,100", value_parser = value_parser!(u16).range(1..=200))]
     members: Vec<u16>,
-    /// How members are chosen
+    /// Selection of members
     #[arg(long, value_enum, value_delimiter = ',', default_value = "strangers,invited")]
     groups: Vec<Group>,
-    /// How balances are drawn
+    /// Distribution of balances
     #[arg(long, value_enum, value_delimiter = ',', default_value = "bimodal,worn")]
     balances: Vec<Balances>,
     /// Arms besides `alone` and `together`
     #[arg(long, value_enum, value_delimiter = ',', default_value = "bounds,exact")]
     arms: Vec<Arm>,
-    /// Seeds of each row
+    /// Seeds per row
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = value_parser!(u32).range(1..=1_000))]
     seeds: u32,
     /// The first seed; the planner was tuned on seeds from 101 on

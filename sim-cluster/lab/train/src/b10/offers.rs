@@ -17,13 +17,13 @@ const CYCLES: usize = 32;
 pub(super) type Quotes = BTreeMap<usize, Vec<LoneQuote>>;
 
 impl World<'_> {
-    /// What the sender of an arc lacks of half, and what it has above half.
+    /// The shortfall below half, and the surplus above half, of an arc's sender.
     fn lack_and_spare(&self, arc: usize) -> (u64, u64) {
         let (half, local) = (self.network.arcs[arc].capacity_sat / 2, self.local_sat(arc));
         (half.saturating_sub(local), local.saturating_sub(half))
     }
 
-    /// What it pays for: nothing within `policy.dead_band`.
+    /// The need that it bids for: nothing within `policy.dead_band`.
     pub(super) fn need_sat(&self, arc: usize) -> u64 {
         let (lack, band) = (self.lack_and_spare(arc).0, self.network.arcs[arc].capacity_sat / 20);
         if lack >= band.max(MIN_SAT) { lack } else { 0 }
@@ -50,7 +50,7 @@ impl World<'_> {
         offers
     }
 
-    /// What a member would do by itself: refill `needs` from what it has above half.
+    /// A member's quotes for meeting `needs` alone, from its surplus above half.
     pub(super) fn lone_summary(&self, node: usize, needs: &[usize], budget_msat: u64) -> Summary {
         let channels = self.network.leaving[node].iter().map(|arc| {
             let capacity_sat = self.network.arcs[*arc].capacity_sat;

@@ -5,7 +5,7 @@ use super::world::{Arc, World};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 
-/// What a router pays to save a hop.
+/// The fee that a sender would pay to save a hop.
 const HOP_MSAT: u64 = 2_000;
 const ATTEMPTS: usize = 10;
 

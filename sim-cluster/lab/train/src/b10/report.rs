@@ -11,7 +11,7 @@ use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// What B10 has measured. Ratios are of sums over the seeds.
+/// The results of B10. Ratios are of sums over the seeds.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
     experiment: &'static str,

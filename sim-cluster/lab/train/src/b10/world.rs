@@ -12,7 +12,7 @@ use rand::Rng;
 use rand::seq::IndexedRandom;
 use std::collections::BTreeMap;
 
-/// What a member gains for each sat that brings a channel up towards half, and loses for each that
+/// A member's gain for each sat that brings a channel up towards half, and its loss for each that
 /// takes one below half.
 pub(super) const VALUE_PPM: u32 = 500;
 /// Smaller channels are left out.
@@ -33,7 +33,7 @@ pub(super) struct Network {
     pub(super) name: String,
     pub(super) arcs: Vec<Arc>,
     pub(super) leaving: Vec<Vec<usize>>,
-    /// What a node's gossip shows.
+    /// The public graph, as seen in gossip.
     pub(super) graph: Graph,
 }
 
@@ -120,7 +120,7 @@ impl Network {
 pub(super) struct World<'a> {
     pub(super) network: &'a Network,
     pub(super) members: Vec<usize>,
-    /// By arc: what its sender holds.
+    /// The sender's balance on each arc.
     pub(super) local_msat: Vec<u64>,
 }
 
@@ -171,7 +171,7 @@ impl<'a> World<'a> {
         self.local_msat[arc] / 1_000
     }
 
-    /// What a node's channels lack of half.
+    /// The shortfall of a node's channels below half.
     pub(super) fn lack_sat(&self, node: usize) -> u64 {
         let lack = |arc: &usize| {
             (self.network.arcs[*arc].capacity_sat / 2).saturating_sub(self.local_sat(*arc))

@@ -47,7 +47,7 @@ pub fn train(given: &Train, command: &str, err: &mut dyn Write) -> Result<Shown,
     };
     let found = training::train(state, &effort, &mut teller(err), &mut save)?;
     let data = format!(
-        "{} Chung-Lu networks, {} to choose by, payers' results at {} moments of each",
+        "{} Chung-Lu networks, {} for validation, payment results at {} points in time each",
         effort.cases, effort.checks, effort.moments
     );
     let seconds = begun.elapsed().as_secs_f64();
@@ -72,7 +72,8 @@ pub fn written(found: &State, out: &Path, made: &Made<'_>) -> Result<Shown, Erro
         &file,
         made,
         &format!(
-            "steps = {steps}\nloss_first = {first:.5} # mean negative log-likelihood of a result, networks not learned on\nloss_best = {best:.5}\n"
+            "steps = {steps}\nloss_first = {first:.5} # mean negative log-likelihood of a result, \
+             on held-out networks\nloss_best = {best:.5}\n"
         ),
     )?;
     let json = json!({
@@ -96,7 +97,7 @@ pub fn evaluate(given: &Evaluate, err: &mut dyn Write) -> Result<Vec<Row>, Error
     let mut watch = teller(err);
     let mut rows: Vec<Row> = Vec::new();
     for seed in 0..given.seeds {
-        let (stage, note) = ("networks", "paid over and judged".to_owned());
+        let (stage, note) = ("networks", "simulating payments and scoring".to_owned());
         watch(&Progress { stage, done: seed, total: given.seeds, note });
         let data = training::data(EVALUATION + seed as u64, 1, &FULL)?;
         for snapshot in data.snapshots.iter().rev().take(training::TELLS.len()) {

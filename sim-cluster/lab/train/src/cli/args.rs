@@ -13,7 +13,7 @@ pub struct Line {
     /// Print JSON.
     #[arg(long, global = true)]
     pub json: bool,
-    /// What to do.
+    /// The subcommand.
     #[command(subcommand)]
     pub command: Command,
 }
@@ -39,7 +39,7 @@ pub enum Command {
 /// What is learned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum What {
-    /// The node policy: target, urgency, lend band of a channel end.
+    /// The node policy: a channel end's target, urgency and lending range.
     Policy,
     /// The residual of the time-to-depletion forecast.
     Forecast,
@@ -49,11 +49,11 @@ pub enum What {
     Balances,
     /// Learned price rounds.
     Rounds,
-    /// When a channel of a Lightning node requests liquidity, and how much.
+    /// Timing and size of a channel's liquidity requests.
     Needs,
 }
 
-/// How long it may take.
+/// Training time profile.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Profile {
     /// As for the shipped models: under 15 minutes on two cores.
@@ -65,13 +65,13 @@ pub enum Profile {
 /// Words of `train`.
 #[derive(Debug, Args)]
 pub struct Train {
-    /// What to train.
+    /// The model to train.
     #[arg(long, value_enum)]
     pub what: What,
     /// Random seed.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
-    /// How long it may take.
+    /// Training time profile.
     #[arg(long, value_enum, default_value = "full")]
     pub profile: Profile,
     /// Maximum generations (for `arcs` and `balances`, steps), instead of the profile's.
@@ -97,7 +97,7 @@ pub struct Train {
 /// Words of `evaluate`.
 #[derive(Debug, Args)]
 pub struct Evaluate {
-    /// What to evaluate.
+    /// The model to evaluate.
     #[arg(long, value_enum)]
     pub what: What,
     /// Model file [default: the built-in model].
@@ -106,10 +106,10 @@ pub struct Evaluate {
     /// Samples per metric.
     #[arg(long, default_value_t = 10)]
     pub seeds: usize,
-    /// Recorded forwards to forecast, too (`unix_ms,chan_in,chan_out,in_msat,out_msat`).
+    /// Also evaluate on recorded forwards (`unix_ms,chan_in,chan_out,in_msat,out_msat`).
     #[arg(long, value_name = "FILE")]
     pub forwards: Option<PathBuf>,
-    /// Graph file to measure on as well (`--what rounds`).
+    /// Also evaluate on this graph file (`--what rounds`).
     #[arg(long, value_name = "FILE")]
     pub graph: Option<PathBuf>,
     /// Experiment B3 instead of the many-channel node (`--what policy`).

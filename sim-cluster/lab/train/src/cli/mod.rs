@@ -320,7 +320,8 @@ fn against(rows: &[Row], one: &str, other: &str, metric: &str) -> String {
 
 fn b3_note() -> String {
     format!(
-        "bar: fortune >= {:.0} at success >= {}. No controller passes the first row: its bound relaxes every rule in the controller's favour.\n",
+        "target: fortune >= {:.0} at success >= {}. No controller can exceed the first row: its \
+         bound relaxes every rule in the controller's favour.\n",
         b3::FORTUNE_BAR,
         b3::LEAST_SUCCESS
     )

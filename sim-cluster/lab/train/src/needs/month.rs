@@ -86,7 +86,7 @@ impl Node<'_> {
         Some(seen)
     }
 
-    /// What a source loses within a week by giving `sat`, as a rate.
+    /// A source's lost revenue within a week from giving up `sat`, as a rate.
     fn loss_ppm(&self, source: usize, sat: f64) -> f64 {
         let (flow, local) = (self.flow(source, HISTORY_DAYS), self.local_sat[source]);
         let unsold = (flow.out_sat - flow.in_sat - (local - sat)).clamp(0.0, sat);

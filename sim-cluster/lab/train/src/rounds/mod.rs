@@ -51,7 +51,7 @@ impl Case {
     /// # Errors
     /// A graph that cannot be generated, or on which nothing can be gained.
     pub fn draw(family: Generator, nodes: usize, seed: u64) -> Result<Self, Error> {
-        let failed = |text: String| Error::Usage(format!("a graph to train on: {text}"));
+        let failed = |text: String| Error::Usage(format!("training graph: {text}"));
         let graph = family.graph(nodes, seed).map_err(|e| failed(e.to_string()))?;
         Self::of(&graph, seed)
     }
@@ -61,7 +61,7 @@ impl Case {
     /// # Errors
     /// A graph on which nothing can be gained.
     pub fn of(graph: &Graph, seed: u64) -> Result<Self, Error> {
-        let failed = |text: String| Error::Usage(format!("a graph for price rounds: {text}"));
+        let failed = |text: String| Error::Usage(format!("graph for price rounds: {text}"));
         let held = StartingBalances::Uniform.draw(graph, seed);
         let arc = |(label, (channel, held)): (u64, (&Channel, u64))| {
             let capacity_msat = channel.capacity_msat();

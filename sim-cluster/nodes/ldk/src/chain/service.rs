@@ -90,7 +90,7 @@ impl ChainService {
                 answer(&state.chain.waiting().map(|id| id.to_string()).collect::<Vec<_>>())
             }
             ChainRequest::Mine { blocks } if blocks > BLOCKS_MAX => {
-                no(format!("{blocks} blocks at once; at most {BLOCKS_MAX}"))
+                no(format!("cannot mine {blocks} blocks at once; the limit is {BLOCKS_MAX}"))
             }
             ChainRequest::Mine { blocks } => {
                 (0..blocks).for_each(|_| state.chain.mine(&miner()));
@@ -166,8 +166,8 @@ impl State {
         let fee = fee(input.len());
         let Some(left) = have.checked_sub(sum.saturating_add(fee)) else {
             return no(format!(
-                "the miner has {have} sat and not {sum}: mine more blocks, each reward can be \
-                 spent a hundred blocks later"
+                "the miner has {have} sat, but needs {sum}; mine more blocks (a coinbase output \
+                 matures after 100 blocks)"
             ));
         };
         output.push(TxOut { value: Amount::from_sat(left), script_pubkey: miner() });

@@ -181,7 +181,7 @@ impl Node {
                     local_msat: last_local_balance_msat,
                 };
                 if let Err(error) = self.remember_closed(closed) {
-                    self.end(format!("the disk refused a write: {error}"));
+                    self.end(format!("disk write failed: {error}"));
                 }
             }
             Event::SpendableOutputs { outputs, .. } => {

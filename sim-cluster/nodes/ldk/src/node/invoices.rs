@@ -95,7 +95,7 @@ impl InvoiceStore {
         self.write(Change::RefuseToPay)
     }
 
-    /// What was paid and received.
+    /// The sent and received payments.
     pub(super) fn totals(&self) -> History {
         let paid = self.issued.values().filter(|issued| issued.status == InvoiceStatus::Paid);
         let invoices_received_msat = paid.map(|issued| issued.amount_msat).sum();
@@ -194,7 +194,7 @@ impl Node {
                 return Ok(());
             }
             if store.refuses_to_pay {
-                return refused("this node was told to pay no invoices");
+                return refused("paying invoices is disabled on this node");
             }
             self.written(store.write(Change::Paying(hash, amount_msat)))?;
         }

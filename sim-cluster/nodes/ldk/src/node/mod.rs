@@ -72,19 +72,16 @@ pub struct Options {
 #[derive(Debug, thiserror::Error)]
 pub enum NodeError {
     /// Its files.
-    #[error("the node's directory: {0}")]
+    #[error("cannot use the node's directory: {0}")]
     Disk(#[from] io::Error),
     /// The chain does not answer.
-    #[error("the chain: {0}")]
+    #[error("request to the chain failed: {0}")]
     Chain(#[from] debal_ldk_client::CallError),
     /// A chain where coins may be worth something.
-    #[error(
-        "the chain's first block is {0}, not regtest's: this node is for tests and refuses every \
-         other network"
-    )]
+    #[error("the genesis block {0} is not regtest's; this test node supports only regtest")]
     NotRegtest(String),
     /// What is on disk does not fit together.
-    #[error("the node's files cannot be read back: {0}")]
+    #[error("cannot load the node's files: {0}")]
     Damaged(String),
 }
 
@@ -136,7 +133,7 @@ impl Node {
         match self.persister.flush(&self.manager, &self.monitors) {
             Ok(written) => written,
             Err(error) => {
-                self.end(format!("the disk refused a write: {error}"));
+                self.end(format!("disk write failed: {error}"));
                 false
             }
         }
@@ -179,8 +176,8 @@ impl Node {
     /// Ends the node if a write has failed.
     fn written<T>(&self, result: io::Result<T>) -> Result<T, Refusal> {
         result.map_err(|error| {
-            self.end(format!("the disk refused a write: {error}"));
-            Refusal::Refused { message: "the disk refused a write; the node ends".to_owned() }
+            self.end(format!("disk write failed: {error}"));
+            Refusal::Refused { message: "disk write failed; the node is shutting down".to_owned() }
         })
     }
 
@@ -193,7 +190,7 @@ impl Node {
     /// Counts a payment that has ended; a disk that refuses ends the node.
     fn count(&self, entry: &books::Entry) {
         if let Err(error) = lock(&self.books).add(entry) {
-            self.end(format!("the disk refused a write: {error}"));
+            self.end(format!("disk write failed: {error}"));
         }
     }
 }

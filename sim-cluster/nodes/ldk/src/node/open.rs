@@ -52,7 +52,12 @@ impl Node {
             Ok(_) => {
                 self.send_out();
                 let outcome = tokio::time::timeout(OPEN_LIMIT, opened).await;
-                let late = || Err(format!("the peer did not agree in {} s", OPEN_LIMIT.as_secs()));
+                let late = || {
+                    Err(format!(
+                        "the peer did not accept the channel within {} s",
+                        OPEN_LIMIT.as_secs()
+                    ))
+                };
                 outcome.ok().and_then(Result::ok).unwrap_or_else(late)
             }
         };
@@ -114,11 +119,11 @@ impl Node {
         let signed =
             self.keys.spend_spendable_outputs(&outputs, Vec::new(), home, SWEEP_RATE, None, secp);
         let Ok(transaction) = signed else {
-            eprintln!("warning: coins of a closed channel are not worth their fee");
+            eprintln!("warning: the outputs of a closed channel are too small to sweep");
             return;
         };
         if let Err(error) = self.chain.submit(serialize_hex(&transaction)).await {
-            eprintln!("warning: coins of a closed channel: {error}");
+            eprintln!("warning: cannot sweep the outputs of a closed channel: {error}");
         }
     }
 
@@ -155,7 +160,9 @@ impl Node {
         address: SocketAddr,
     ) -> Result<(), Refusal> {
         if !address.ip().is_loopback() {
-            return refused(format!("{address} is not on this machine, where all its peers are"));
+            return refused(format!(
+                "{address} is not a loopback address; peers must be on this machine"
+            ));
         }
         let key = public_key(peer)?;
         let written = {
@@ -177,8 +184,7 @@ impl Node {
             }
         };
         let connected = tokio::time::timeout(CONNECT_LIMIT, connected).await;
-        connected
-            .or_else(|_| refused(format!("{address} does not answer yet; it is dialled again")))
+        connected.or_else(|_| refused(format!("{address} is not responding; retrying")))
     }
 
     /// Who the node is.

@@ -35,7 +35,7 @@ impl Node {
     pub(super) fn invoice(&self, amount_msat: u64) -> Result<Invoice, Refusal> {
         let made = self.manager.create_inbound_payment(Some(amount_msat), INVOICE_S, None);
         let Ok((PaymentHash(hash), PaymentSecret(secret))) = made else {
-            return refused(format!("LDK cannot be paid {amount_msat} msat"));
+            return refused(format!("LDK cannot receive {amount_msat} msat"));
         };
         let payment_secret = debal_protocol::htlc::PaymentSecret::new(secret);
         Ok(Invoice { payee: self.key(), hash: LockHash(hash), payment_secret, amount_msat })
@@ -56,7 +56,7 @@ impl Node {
         features.set_payment_secret_required();
         features.set_basic_mpp_optional();
         let Ok(payment_params) = parameters.with_bolt11_features(features) else {
-            return refused("the payee's features do not fit");
+            return refused("the payee's features are incompatible");
         };
         let mut parameters =
             RouteParameters::from_payment_params_and_value(payment_params, invoice.amount_msat);
@@ -71,7 +71,7 @@ impl Node {
     /// Pays along exactly this route, once.
     pub(super) async fn pay_route(&self, invoice: &Invoice, hops: &[Hop]) -> Result<Paid, Refusal> {
         if hops.last().is_none_or(|last| last.to != invoice.payee) || hops.len() > HOPS_MAX {
-            return refused(format!("a route has 1 to {HOPS_MAX} hops and ends at the payee"));
+            return refused(format!("a route must have 1 to {HOPS_MAX} hops and end at the payee"));
         }
         let mut path = Vec::new();
         for (index, hop) in hops.iter().enumerate() {
@@ -130,7 +130,7 @@ impl Node {
             return Ok(Paid { reason: Some(reason.to_owned()), ..Paid::default() });
         }
         self.send_out();
-        ended.await.or_else(|_| refused("the node ended; what became of the payment is not known"))
+        ended.await.or_else(|_| refused("the node stopped; payment status unknown"))
     }
 
     /// A part came back.
@@ -208,5 +208,5 @@ pub(super) fn reason(reason: Option<PaymentFailureReason>) -> String {
 
 /// A key as LDK takes it.
 pub(super) fn public_key(key: &LightningKey) -> Result<PublicKey, Refusal> {
-    PublicKey::from_slice(&key.0).or_else(|_| refused(format!("{key} is no key of a node")))
+    PublicKey::from_slice(&key.0).or_else(|_| refused(format!("{key} is not a valid node key")))
 }

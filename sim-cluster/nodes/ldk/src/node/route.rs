@@ -24,13 +24,13 @@ impl Node {
         htlcs: &[RouteHtlc],
     ) -> Result<(), Refusal> {
         let mut hops = Vec::new();
-        // LDK takes what each node keeps; the payee keeps all.
+        // LDK expects each hop's fee, and the full amount for the payee.
         let next = htlcs.iter().skip(1).map(|next| (next.amount_msat, next.cltv_delta));
         for (htlc, (next_msat, next_delta)) in htlcs.iter().zip(next.chain([(0, 0)])) {
             let (Some(fee_msat), Some(cltv_expiry_delta)) =
                 (htlc.amount_msat.checked_sub(next_msat), htlc.cltv_delta.checked_sub(next_delta))
             else {
-                return refused("neither amounts nor expiries may grow along a route");
+                return refused("amounts and expiries must not increase along a route");
             };
             hops.push(RouteHop {
                 pubkey: public_key(&htlc.to)?,
@@ -43,7 +43,7 @@ impl Node {
             });
         }
         if hops.is_empty() {
-            return refused("a route has at least one hop");
+            return refused("a route needs at least one hop");
         }
         match self.send_once(hash, payment_secret, hops, htlcs) {
             Ok(()) | Err(Refusal::HashUsed { .. }) => self.send_out(),
@@ -135,7 +135,7 @@ impl Node {
     }
 }
 
-/// Whether what a forwarding node was offered meets its policy.
+/// Whether the HTLC offered to a forwarding node meets its policy.
 fn meets(policy: &ChannelPolicy, offered: &RouteHop, amount_msat: u64) -> bool {
     let fee_msat = (amount_msat.saturating_mul(policy.ppm.into()) / 1_000_000)
         .saturating_add(policy.base_msat.into());

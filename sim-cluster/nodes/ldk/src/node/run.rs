@@ -110,7 +110,7 @@ impl Node {
             let followed = followed.await;
             self.follows.store(followed.is_ok(), Ordering::Relaxed);
             if let Err(error) = followed {
-                eprintln!("warning: {error}; asking again");
+                eprintln!("warning: {error}; retrying");
                 tokio::time::sleep(ASK_AGAIN).await;
             }
             self.forget_late();

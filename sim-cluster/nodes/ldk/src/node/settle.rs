@@ -48,7 +48,7 @@ impl Node {
             None,
         );
         let Ok(PaymentSecret(secret)) = secret else {
-            return refused(format!("LDK cannot be paid {}", hold.amount_msat));
+            return refused(format!("LDK cannot receive {}", hold.amount_msat));
         };
         let payment_secret = debal_protocol::htlc::PaymentSecret::new(secret);
         let new = Incoming { hold, payment_secret, state: Held::Waiting, any_channel };
@@ -76,8 +76,10 @@ impl Node {
         // LDK counts from the next block.
         let blocks = height.plus(1).until(pay.expiry);
         if blocks == 0 {
-            let message =
-                format!("the leg would expire at {}, the chain is at {height}", pay.expiry);
+            let message = format!(
+                "the HTLC would expire at block {}, and the current height is {height}",
+                pay.expiry
+            );
             return Err(Refusal::NotSent { message });
         }
         let hop = RouteHop {

@@ -196,7 +196,7 @@ impl Parts {
                 monitor.block_connected(&block.header, &transactions, height, to, fees, &self.log);
             }
             let loaded = self.monitors.load_existing_monitor(monitor.channel_id(), monitor);
-            loaded.map_err(|()| NodeError::Damaged("two monitors of one channel".to_owned()))?;
+            loaded.map_err(|()| NodeError::Damaged("duplicate channel monitor".to_owned()))?;
         }
         for (_, leg) in legs.iter() {
             let incoming = leg.incoming.as_ref().map(|incoming| &incoming.state);
@@ -264,7 +264,7 @@ impl Node {
             let reason = "the node ended before the payment left".to_owned();
             let failed = super::legs::Outgoing::Failed { reason };
             if let Err(error) = legs.change(hash, |leg| leg.outgoing = Some(failed)) {
-                self.end(format!("the disk refused a write: {error}"));
+                self.end(format!("disk write failed: {error}"));
             }
         }
         drop(legs);
@@ -289,7 +289,7 @@ async fn regtest_only(chain: &Chain) -> Result<(), NodeError> {
 fn seed(store: &Store) -> Result<[u8; 32], NodeError> {
     if let Some(bytes) = store.read(SEED)? {
         let seed = <[u8; 32]>::try_from(bytes);
-        return seed.map_err(|_| NodeError::Damaged(format!("{SEED} has not 32 bytes")));
+        return seed.map_err(|_| NodeError::Damaged(format!("{SEED} must be 32 bytes long")));
     }
     let seed = random()?;
     store.write(SEED, &seed)?;

@@ -58,7 +58,8 @@ impl Wallet {
         let fits = parsed.filter(|(at, have)| *have >= needed && !promised.contains(at));
         let Some((from, have)) = fits.min_by_key(|(_, have)| *have) else {
             return Err(format!(
-                "no coin of {needed} sat or more is free; the node has {} coins, fund it with one",
+                "no available UTXO of at least {needed} sat among the node's {} UTXOs; fund its \
+                 wallet",
                 coins.len()
             ));
         };

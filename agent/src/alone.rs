@@ -116,7 +116,7 @@ impl Alone {
         let settings = group::Settings::of(&config, &liquidity.sources, lightning.node.clone())?;
         let group = Membership::new(settings, link.clone(), link_end, feed.clone());
         let keeping =
-            Keeping::beside(lightning.node, setup, liquidity, partners, Arc::clone(&metrics))?;
+            Keeping::spawn(lightning.node, setup, liquidity, partners, Arc::clone(&metrics))?;
         if !config.rebalancing {
             keeping.desk.pause(true);
         }
@@ -138,7 +138,7 @@ impl Alone {
             stop: stop_in,
         });
         let (listener, socket) = api::bind(&directory).map_err(io)?;
-        let answers = group.beside(Arc::clone(&service) as _);
+        let answers = group.extend_api(Arc::clone(&service) as _);
         let mut tasks = vec![tokio::spawn(api::serve_with(listener, answers, extensions))];
         tasks.extend([group.resume(), crate::history::prune_daily(&directory, keep_days)]);
         let shown = web::start(&config, cookie_key(&config)?, &socket).await?;

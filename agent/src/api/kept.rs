@@ -11,7 +11,7 @@ use crate::keeping::Keeping;
 use crate::steering::DepletionForecast;
 use crate::{clock, keeping};
 use debal_fees_manager::FeeNode;
-use debal_keeper::{Desk, Mode, NotOpen};
+use debal_keeper::{ApprovalQueue, Mode, NotOpen};
 use debal_protocol::ChannelId;
 use debal_rebalance::names::Names;
 use debal_web::Door;
@@ -35,7 +35,7 @@ pub fn nobody() -> ApiError {
 }
 
 /// Lists, approves or declines refills.
-pub fn decide(desk: &Desk, op: &Op) -> Result<Value, ApiError> {
+pub fn decide(desk: &ApprovalQueue, op: &Op) -> Result<Value, ApiError> {
     let (id, yes) = match op {
         Op::Approve { which } => (which, true),
         Op::Decline { which } => (which, false),
@@ -183,7 +183,7 @@ impl Common<'_> {
 }
 
 /// Adds what is known of the Lightning node to a status that has the core's channels.
-pub fn add(desk: &Desk, status: &mut Value) {
+pub fn add(desk: &ApprovalQueue, status: &mut Value) {
     // The core follows the chain more closely than the last pass.
     let height = status["height"].as_u64();
     desk.tell(status, clock::unix_ms() / 1_000);

@@ -202,13 +202,13 @@ fn invite(target: &Target, hours: u64, addresses: Vec<String>) -> Result<Shown, 
         advice += " This node announces no address, so the two nodes must be peers already; \
                    otherwise pass --address HOST:PORT.";
     }
-    tell(&wrapped(&advice, 0));
+    print_stderr(&wrapped(&advice, 0));
     let text = format!("{}\n", text(&answer, "invitation"));
     Ok(Shown::new(answer, text))
 }
 
 /// For people, beside what a script reads from standard output.
-fn tell(text: &str) {
+fn print_stderr(text: &str) {
     let _ = std::io::stderr().write_all(text.as_bytes());
 }
 
@@ -216,13 +216,13 @@ fn join(invitation: String, yes: bool, entry: &Entry) -> Result<Shown, Failure> 
     let parsed: Invitation = invitation.parse().map_err(|it| Failure::invalid(format!("{it}")))?;
     let terms = check(entry, Some(invitation.clone()))?;
     let name = debal_text::visible(&parsed.charter.name);
-    tell(&format!(
+    print_stderr(&format!(
         "Group {name}, by invitation of node\n{}\n\n{}\n",
         parsed.inviter_node,
         notice(&terms)
     ));
     if !yes && std::io::stdin().is_terminal() {
-        tell("Join? [y/N] ");
+        print_stderr("Join? [y/N] ");
         let mut answer = String::new();
         let _ = std::io::stdin().read_line(&mut answer);
         if !matches!(answer.trim().to_lowercase().as_str(), "y" | "yes") {
@@ -293,7 +293,7 @@ fn leave_network(target: &Target) -> Result<(), Failure> {
     let directory = socket.parent().unwrap_or(std::path::Path::new(""));
     group::mark_network_left(directory)
         .map_err(|error| Failure::failed(format!("{}: {error}", directory.display())))?;
-    tell("Left the version 1 network.\n");
+    print_stderr("Left the version 1 network.\n");
     // An idle agent can close the socket before it responds. The caller waits for the restart.
     let _ = client::ask(target, &Op::Stop);
     Ok(())

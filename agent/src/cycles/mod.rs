@@ -24,7 +24,7 @@ use crate::group::link::{GroupLink, GroupView};
 use crate::keeping::{Setup, clients};
 use crate::metrics::Metrics;
 use debal_cycles::{Attempt, Conditions, Input, Member, NodeKey, Summary};
-use debal_keeper::{Desk, GroupOffers, GroupTerms};
+use debal_keeper::{ApprovalQueue, GroupOffers, GroupTerms};
 use debal_liquidity::{Book, Method, Mode, Policy, Reason, Spent};
 use debal_protocol::ChannelId;
 use debal_rebalance::node::Graph;
@@ -73,7 +73,7 @@ enum Command {
 /// The service as the manager and the control socket see it.
 pub(crate) struct Handle {
     state: Mutex<State>,
-    desk: Arc<Desk>,
+    desk: Arc<ApprovalQueue>,
     link: GroupLink,
     config: GroupConfig,
     rebates: Arc<dyn RebateNode>,
@@ -92,7 +92,7 @@ impl Handle {
         Setup { directory, feed, .. }: &Setup,
         node: &NodeAccess,
         (link, config): (GroupLink, GroupConfig),
-        desk: Arc<Desk>,
+        desk: Arc<ApprovalQueue>,
         metrics: &Arc<Metrics>,
     ) -> Result<Arc<Self>, ConfigError> {
         let (payer, rebates) = (clients::payer(node)?, clients::rebates(node)?.into());

@@ -43,23 +43,23 @@ impl Planning {
         Ok(Self(jobs))
     }
 
-    fn tell(&self, job: impl FnOnce(&mut Worker, u64) + Send + 'static) {
+    fn submit(&self, job: impl FnOnce(&mut Worker, u64) + Send + 'static) {
         if self.0.try_send(Box::new(job)).is_err() {
             tracing::debug!("the planner is overloaded; skipping a job");
         }
     }
 
-    fn ask<T: Send + 'static, F: FnOnce(&mut Worker, u64) -> T + Send + 'static>(
+    fn query<T: Send + 'static, F: FnOnce(&mut Worker, u64) -> T + Send + 'static>(
         &self,
         job: F,
     ) -> oneshot::Receiver<T> {
         let (answer, answered) = oneshot::channel();
-        self.tell(move |worker, now_s| _ = answer.send(job(worker, now_s)));
+        self.submit(move |worker, now_s| _ = answer.send(job(worker, now_s)));
         answered
     }
 
     pub(super) fn set_graph(&self, graph: Graph) {
-        self.tell(move |worker, now_s| {
+        self.submit(move |worker, now_s| {
             worker.planner.set_graph(&graph, now_s);
             worker.aliases =
                 graph.names.into_iter().map(|(key, name)| (key.into(), name)).collect();
@@ -67,21 +67,21 @@ impl Planning {
     }
 
     pub(super) fn learn_summary(&self, member: NodeKey, summary: Summary) {
-        self.tell(move |worker, now_s| worker.planner.learn_summary(member, &summary, now_s));
+        self.submit(move |worker, now_s| worker.planner.learn_summary(member, &summary, now_s));
     }
 
     pub(super) fn learn_outcome(&self, cycle: Cycle, outcome: Outcome) {
-        self.tell(move |worker, now_s| worker.planner.learn_outcome(&cycle, &outcome, now_s));
+        self.submit(move |worker, now_s| worker.planner.learn_outcome(&cycle, &outcome, now_s));
     }
 
     /// Exchanges knowledge with the node's own circular payments.
     pub(super) fn sync(&self) -> oneshot::Receiver<Calibration> {
-        self.ask(Worker::sync)
+        self.query(Worker::sync)
     }
 
     /// What our own HTLCs have shown since the last call.
     pub(super) fn observations(&self) -> oneshot::Receiver<Vec<Observation>> {
-        self.ask(|worker, now_s| {
+        self.query(|worker, now_s| {
             worker.sync(now_s);
             worker.planner.observations(now_s)
         })
@@ -92,7 +92,7 @@ impl Planning {
         offers: BTreeMap<NodeKey, Summary>,
         avoid: BTreeSet<ChannelId>,
     ) -> oneshot::Receiver<Vec<Cycle>> {
-        self.ask(move |worker, now_s| {
+        self.query(move |worker, now_s| {
             // Without randomness amounts may repeat, which members refuse.
             let entropy = getrandom::u64().unwrap_or(now_s);
             worker.planner.plan(&offers, &avoid, entropy, now_s)
@@ -104,7 +104,7 @@ impl Planning {
         plan: Plan,
         me: NodeKey,
     ) -> oneshot::Receiver<BTreeMap<CycleId, Route>> {
-        self.ask(move |worker, _| {
+        self.query(move |worker, _| {
             plan.identified().map(|(id, it)| (id, worker.route(it, me))).collect()
         })
     }

@@ -146,11 +146,11 @@ impl<'a> Service<'a> {
             tokio::select! {
                 Ok(()) = views.changed() => {
                     let view = views.borrow_and_update().clone();
-                    self.see(view);
+                    self.on_view(view);
                 }
                 Some(message) = inbound.recv() => self.receive(message)?,
                 Some(done) = self.pending.next() => self.finish(done)?,
-                Some(command) = commands.recv() => self.obey(command)?,
+                Some(command) = commands.recv() => self.on_command(command)?,
                 _ = ticks.tick(), if !idle => self.apply(Input::Tick)?,
                 _ = stop.changed() => {}
             }
@@ -160,7 +160,7 @@ impl<'a> Service<'a> {
         Ok(())
     }
 
-    fn see(&mut self, view: Option<GroupView>) {
+    fn on_view(&mut self, view: Option<GroupView>) {
         let identity = |view: &Option<GroupView>| view.as_ref().map(|it| (it.id, it.me));
         if identity(&view) != identity(&self.view) {
             self.epochs = Epochs::default();
@@ -178,7 +178,7 @@ impl<'a> Service<'a> {
         self.view = view;
     }
 
-    fn obey(&mut self, command: Command) -> Result {
+    fn on_command(&mut self, command: Command) -> Result {
         match command {
             Command::Pass(graph) => self.set_graph(graph),
             Command::Operator(input, done) => {

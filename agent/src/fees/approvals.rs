@@ -2,7 +2,7 @@
 
 use super::report;
 use debal_fees_manager::{Applied, ChannelRun, Outcome, Proposal};
-use debal_keeper::{Desk, Mode};
+use debal_keeper::{ApprovalQueue, Mode};
 use debal_liquidity::{FeeChange, FeeChangeState};
 use debal_protocol::ChannelId;
 use serde::Deserialize;
@@ -18,7 +18,7 @@ const OLD_FILE_NAME: &str = "fee-approvals.json";
 /// The fee changes in the approval queue.
 pub struct Approvals {
     mode: Mode,
-    desk: Arc<Desk>,
+    desk: Arc<ApprovalQueue>,
 }
 
 fn proposal(change: &FeeChange) -> Option<Proposal> {
@@ -49,7 +49,11 @@ fn read_old(path: &Path) -> io::Result<(Vec<FeeChange>, u64)> {
 
 impl Approvals {
     /// Moves the queue of an earlier version into the book, and drops what the mode rules out.
-    pub fn open(directory: &Path, desk: Arc<Desk>, has_rules: bool) -> Result<Self, String> {
+    pub fn open(
+        directory: &Path,
+        desk: Arc<ApprovalQueue>,
+        has_rules: bool,
+    ) -> Result<Self, String> {
         let (path, mode) = (directory.join(OLD_FILE_NAME), desk.terms().mode);
         let (old, made) = match read_old(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Default::default(),
@@ -174,7 +178,7 @@ mod tests {
             horizon_h: 1,
             margin_ppm: 0,
         };
-        let desk = Desk::new(terms, Book::open(directory).unwrap());
+        let desk = ApprovalQueue::new(terms, Book::open(directory).unwrap());
         Approvals::open(directory, Arc::new(desk), true).unwrap()
     }
 

@@ -12,18 +12,18 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Unknown nodes that are heard at a time while an invitation is valid.
-const STRANGERS: usize = 16;
+const MAX_UNKNOWN_NODES: usize = 16;
 /// How long one of them has to join.
-pub(super) const STRANGER_STAY: Duration = Duration::from_secs(60);
+pub(super) const UNKNOWN_NODE_TIMEOUT: Duration = Duration::from_secs(60);
 /// What one may send in that time; a handshake and a request take about 3 kB.
-const STRANGER_BYTES: usize = 64 << 10;
+const UNKNOWN_NODE_BYTES: usize = 64 << 10;
 
 #[derive(Default)]
 struct Senders {
     known: BTreeSet<NodeKey>,
     invitation_open: bool,
     /// Since when, and how many bytes.
-    strangers: BTreeMap<NodeKey, (Instant, usize)>,
+    unknown: BTreeMap<NodeKey, (Instant, usize)>,
     problem: Option<String>,
 }
 
@@ -51,14 +51,17 @@ impl FrameFilter {
         if senders.known.contains(&node) {
             return true;
         }
-        let Senders { known, invitation_open, strangers, .. } = &mut *senders;
-        strangers.retain(|node, (since, _)| now - *since < STRANGER_STAY && !known.contains(node));
-        if !*invitation_open || (strangers.len() >= STRANGERS && !strangers.contains_key(&node)) {
+        let Senders { known, invitation_open, unknown, .. } = &mut *senders;
+        unknown.retain(|node, (since, _)| {
+            now - *since < UNKNOWN_NODE_TIMEOUT && !known.contains(node)
+        });
+        if !*invitation_open || (unknown.len() >= MAX_UNKNOWN_NODES && !unknown.contains_key(&node))
+        {
             return false;
         }
-        let (_, sent) = strangers.entry(node).or_insert((now, 0));
+        let (_, sent) = unknown.entry(node).or_insert((now, 0));
         *sent = sent.saturating_add(bytes);
-        *sent <= STRANGER_BYTES
+        *sent <= UNKNOWN_NODE_BYTES
     }
 
     /// Runs until the task is dropped.
@@ -96,9 +99,12 @@ mod tests {
         filter.set([node(0)].into(), false);
         assert!(filter.admits(node(0), 1 << 20, now) && !filter.admits(node(1), 1, now));
         filter.set([node(0)].into(), true);
-        assert_eq!((1..=255).filter(|it| filter.admits(node(*it), 1, now)).count(), STRANGERS);
+        assert_eq!(
+            (1..=255).filter(|it| filter.admits(node(*it), 1, now)).count(),
+            MAX_UNKNOWN_NODES
+        );
         assert_eq!((0..100).filter(|_| filter.admits(node(1), 1_024, now)).count(), 63);
         assert!(filter.admits(node(0), 1, now));
-        assert!(filter.admits(node(255), 1, now + STRANGER_STAY));
+        assert!(filter.admits(node(255), 1, now + UNKNOWN_NODE_TIMEOUT));
     }
 }

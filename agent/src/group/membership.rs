@@ -167,7 +167,7 @@ impl Membership {
         };
         let snapshot = self.file.load().map_err(|error| in_file(&error))?;
         let group = Group::restore(keys.crypto(), &snapshot).map_err(|error| in_file(&error))?;
-        let node = Node::reach(&self.settings.node).await?;
+        let node = Node::connect(&self.settings.node).await?;
         let (member, key) = (group.profile().node, node.info.key);
         if member != key.0.into() {
             return Err(failed(format!(
@@ -246,7 +246,7 @@ impl Membership {
             return Err(ApiError::new("refused", text));
         }
         node::check_permissions(&self.settings)?;
-        Ok(Node::reach(&self.settings.node).await?)
+        Ok(Node::connect(&self.settings.node).await?)
     }
 
     pub(super) async fn create(&self, name: &str, epoch_ms: u64) -> Result<(), ApiError> {

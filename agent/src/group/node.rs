@@ -41,7 +41,7 @@ pub(super) struct Node {
 }
 
 impl Node {
-    pub(super) async fn reach(access: &NodeAccess) -> Result<Self, NodeError> {
+    pub(super) async fn connect(access: &NodeAccess) -> Result<Self, NodeError> {
         let client = lightning::connect(access).await?;
         Ok(Self { info: client.info().await?, client, peers: discovery::link(access).ok() })
     }
@@ -125,7 +125,8 @@ fn verify_binding(group: &Digest, profile: &Profile) -> bool {
 /// Verifies a group's certificate file.
 pub(crate) fn verify_certificate(file: &[u8]) -> Result<VerifiedCertificate, CertificateError> {
     // Verifying uses no key of our own, so any identity does.
-    let anybody = Identity::from_seed(&[0; 32]).ok().map(Keys::of);
-    let (keys, text) = anybody.zip(str::from_utf8(file).ok()).ok_or(CertificateError::Format)?;
+    let placeholder = Identity::from_seed(&[0; 32]).ok().map(Keys::of);
+    let (keys, text) =
+        placeholder.zip(str::from_utf8(file).ok()).ok_or(CertificateError::Format)?;
     certificate::verify(&keys.crypto(), text)
 }

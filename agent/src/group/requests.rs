@@ -135,7 +135,7 @@ impl Membership {
     }
 
     /// The lone agent's answers, with what a group adds to them.
-    pub(crate) fn beside(self: &Arc<Self>, lone: Arc<dyn Answers>) -> Arc<dyn Answers> {
+    pub(crate) fn extend_api(self: &Arc<Self>, lone: Arc<dyn Answers>) -> Arc<dyn Answers> {
         Arc::new(WithGroup { lone, group: Arc::clone(self) })
     }
 }

@@ -2,7 +2,7 @@
 
 use super::alerts::{Alerts, PROBLEM};
 use super::connections::{Dialer, Peer};
-use super::frames::{FrameFilter, STRANGER_STAY};
+use super::frames::{FrameFilter, UNKNOWN_NODE_TIMEOUT};
 use super::link::{GroupView, Inbound, LinkEnd, MemberView, Outbound};
 use super::node::Keys;
 use super::settings::TransportSettings;
@@ -243,7 +243,7 @@ impl Session {
     fn tick(&mut self) {
         self.group.tick(self.clock.now());
         let overstays = |(peer, since): &(&NodeId, &Instant)| {
-            since.elapsed() > STRANGER_STAY
+            since.elapsed() > UNKNOWN_NODE_TIMEOUT
                 && self.group.standing() != Standing::Joining
                 && !self.members.values().any(|member| member == *peer)
         };
@@ -339,7 +339,7 @@ impl Session {
         }
         let view = is_member.then(|| self.view(&members));
         self.link.view.send_if_modified(|shown| std::mem::replace(shown, view) != *shown);
-        self.carry_out();
+        self.execute();
     }
 
     fn save(&mut self) {
@@ -354,7 +354,7 @@ impl Session {
         (self.unsaved, self.save_error, self.saved_at) = (error.is_some(), error, Instant::now());
     }
 
-    fn carry_out(&mut self) {
+    fn execute(&mut self) {
         for effect in self.group.take_effects() {
             let sent = match effect {
                 Effect::Publish(bytes) => self.net.publish(Topic::Election, bytes),

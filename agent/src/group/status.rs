@@ -49,11 +49,11 @@ pub(super) fn list(names: impl Iterator<Item = String>) -> String {
 /// alias or key makes the word ambiguous, and is never taken in its place.
 pub(super) fn find(members: &[MemberStatus], word: &str) -> Result<NodeKey, String> {
     let lower = word.trim().to_lowercase();
-    let is_meant = |member: &&MemberStatus| {
+    let is_match = |member: &&MemberStatus| {
         name_of(member).to_lowercase() == lower
             || (lower.len() >= KEY_PREFIX && member.node.to_string().starts_with(&lower))
     };
-    let found: Vec<_> = members.iter().filter(is_meant).collect();
+    let found: Vec<_> = members.iter().filter(is_match).collect();
     match found.as_slice() {
         [member] => Ok(member.node),
         [] => Err(format!("no member is named {word:?}; `debal group status` lists them")),
@@ -84,10 +84,10 @@ impl Session {
              group leave`, then join with a new invitation"
                 .to_owned()
         });
-        let deaf =
+        let receive_error =
             self.filter.problem().map(|why| format!("Custom messages cannot be received: {why}"));
         let clock = clock_warning(self.group.clock_correction_ms());
-        [unlisted, deaf, clock].into_iter().flatten().collect()
+        [unlisted, receive_error, clock].into_iter().flatten().collect()
     }
 
     pub(super) fn status(&self) -> Value {

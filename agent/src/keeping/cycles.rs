@@ -8,7 +8,7 @@ use crate::legs::Members;
 use crate::steering::Insights;
 use debal_backends::ledger::PortError;
 use debal_htlc::{LightningChannel, LightningKey};
-use debal_keeper::Desk;
+use debal_keeper::ApprovalQueue;
 use debal_liquidity::{Book, ChannelSettings, Method, Mode, Need, Policy, Quote, Reason};
 use debal_liquidity::{Settings, Spent};
 use debal_protocol::message::Outcome;
@@ -23,7 +23,7 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 
 /// Epochs without a cycle into a channel after which cycles no longer quote for it.
-const PATIENCE_EPOCHS: u64 = 12;
+const MAX_WAIT_EPOCHS: u64 = 12;
 
 /// The group that this agent is a member of.
 #[derive(Clone)]
@@ -81,7 +81,7 @@ impl Snapshot {
 /// The method.
 pub(crate) struct Cycles {
     pub(super) group: Group,
-    desk: Arc<Desk>,
+    desk: Arc<ApprovalQueue>,
     /// Channels for which another method is reserving. The lock also orders updates of the core.
     held: Mutex<Vec<u64>>,
 }
@@ -105,7 +105,7 @@ pub(crate) fn initial_limits(policy: &Policy) -> CycleLimits {
 }
 
 impl Cycles {
-    pub(super) fn new(group: Group, desk: Arc<Desk>) -> Self {
+    pub(super) fn new(group: Group, desk: Arc<ApprovalQueue>) -> Self {
         Self { group, desk, held: Mutex::default() }
     }
 
@@ -275,7 +275,7 @@ impl CycleQuotes {
         if refilled_ms > waiting.1 {
             *waiting = (core.epoch, refilled_ms);
         }
-        if core.epoch.saturating_sub(waiting.0) >= PATIENCE_EPOCHS {
+        if core.epoch.saturating_sub(waiting.0) >= MAX_WAIT_EPOCHS {
             return none("none has rebalanced it for 12 epochs");
         }
         let cost_msat = amount_sat.saturating_mul(self.price_ppm(core.node)) / 1_000;

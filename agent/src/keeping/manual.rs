@@ -9,7 +9,7 @@ use super::{clients, now_s};
 use crate::api::ApiError;
 use crate::config::{LiquidityConfig, NodeAccess, SettingsFile};
 use crate::payments::{Paid, REBALANCE_FEE_MAX_PPM};
-use debal_keeper::Desk;
+use debal_keeper::ApprovalQueue;
 use debal_liquidity::{Method, Outcome, Reservation, Settings};
 use debal_protocol::ChannelId;
 use debal_rebalance::Options;
@@ -29,9 +29,9 @@ use std::time::Duration;
 
 /// A command has this long to lock the payment journal. After that, an unlocked journal means that
 /// the command was killed.
-const START_WITHIN_S: u64 = 60;
+const START_TIMEOUT_S: u64 = 60;
 /// `debal why` must still answer for a peer's name while the node is offline.
-const ALIASES_WITHIN: Duration = Duration::from_secs(3);
+const ALIASES_TIMEOUT: Duration = Duration::from_secs(3);
 /// As in the configuration; it keeps products with fee rates within 64 bits.
 const AMOUNT_MAX_SAT: u64 = 1_000_000_000_000;
 
@@ -75,7 +75,7 @@ pub(crate) struct OrderReport {
 
 /// The method.
 pub(crate) struct Manual {
-    desk: Arc<Desk>,
+    desk: Arc<ApprovalQueue>,
     node: NodeAccess,
     directory: PathBuf,
     cycles: Option<Arc<Cycles>>,
@@ -91,7 +91,7 @@ fn failed(error: impl std::fmt::Display) -> ApiError {
 
 impl Manual {
     pub(super) fn new(
-        desk: Arc<Desk>,
+        desk: Arc<ApprovalQueue>,
         node: NodeAccess,
         directory: &Path,
         cycles: Option<Arc<Cycles>>,
@@ -128,7 +128,7 @@ impl Manual {
     /// The alias ids and channel points of our channels; none if the node does not answer soon.
     pub(crate) async fn channel_aliases(&self) -> Vec<ChannelAliases> {
         let Ok(node) = clients::payer(&self.node) else { return Vec::new() };
-        let answer = tokio::time::timeout(ALIASES_WITHIN, node.channel_aliases()).await;
+        let answer = tokio::time::timeout(ALIASES_TIMEOUT, node.channel_aliases()).await;
         answer.ok().and_then(Result::ok).unwrap_or_default()
     }
 
@@ -136,7 +136,7 @@ impl Manual {
     pub(crate) fn refresh(&self) {
         let Some(key) = self.key.get() else { return };
         let old =
-            |it: &Reservation| it.method == Method::Manual && it.at_s + START_WITHIN_S < now_s();
+            |it: &Reservation| it.method == Method::Manual && it.at_s + START_TIMEOUT_S < now_s();
         let abandoned = self.desk.book(|book| book.read().reservations().find(old));
         let unlocked =
             |_: &Reservation| Journal::open(&moves::place(&self.directory, key), now_s()).is_ok();

@@ -101,7 +101,7 @@ impl<'a> MemberManager<'a> {
             });
             Membership { group, mode, swaps, valuation }
         });
-        match Keeping::beside(node, setup, liquidity, membership.into(), Arc::clone(metrics)) {
+        match Keeping::spawn(node, setup, liquidity, membership.into(), Arc::clone(metrics)) {
             Ok(keeping) => Ok(Some(keeping)),
             // Open legs and swaps need the agent. The core stays restricted, and nothing is bought.
             Err(error) if keeping.terms.mode == Mode::Observe => {

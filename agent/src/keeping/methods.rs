@@ -1,7 +1,7 @@
 //! What a pass reads beyond balances: forwards and fee rules, and the quotes of cycles and swaps.
 
 use super::cycles::CycleQuotes;
-use super::eyes::{FeeRules, no_rules};
+use super::fee_rules::{FeeRules, no_rules};
 use crate::fees::judge::judge_some;
 use crate::steering::Insights;
 use crate::swaps::Buyer;
@@ -9,7 +9,7 @@ use crate::worth::Model;
 use async_trait::async_trait;
 use debal_fees::{NodeState, Rules};
 use debal_fees_history::ForwardRow;
-use debal_keeper::{Eyes, GroupOffers, GroupTerms};
+use debal_keeper::{GroupOffers, GroupTerms, StateSource};
 use debal_liquidity::{Method, Need, Quote, Reason};
 use debal_protocol::config::Liquidity;
 use debal_rebalance::node::Graph;
@@ -65,7 +65,7 @@ fn without_fees(now_s: u64) -> Result<(Arc<Rules>, NodeState), String> {
 }
 
 #[async_trait(?Send)]
-impl Eyes for Methods<'_> {
+impl StateSource for Methods<'_> {
     async fn state(&mut self, now_s: u64) -> Result<(Arc<Rules>, NodeState), String> {
         if let Some(cycles) = &mut self.cycles {
             cycles.refresh().await;

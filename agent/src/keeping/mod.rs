@@ -7,8 +7,8 @@
 pub(crate) mod books;
 pub(crate) mod clients;
 pub(crate) mod cycles;
-mod eyes;
 mod fee_rates;
+mod fee_rules;
 mod forecasts;
 mod ldk;
 pub(crate) mod manual;
@@ -37,12 +37,12 @@ use clients::MissingPermissions;
 use cycles::{CycleQuotes, Cycles, Group};
 use debal_fees_manager::{FIRST_PAUSE, FeeMetrics, FeeNode, Listener, LndNode, listen};
 use debal_keeper::keeper::{Last, News};
-use debal_keeper::{Book, Desk, Keeper, Mode};
+use debal_keeper::{ApprovalQueue, Book, Keeper, Mode};
 use debal_liquidity::{Method, Reason};
 use debal_lnd::{Config, Lnd, Place, Prefer};
 use debal_protocol::ChannelId;
 use debal_rebalance::node::Node;
-use eyes::FeeRules;
+use fee_rules::FeeRules;
 use forecasts::Forecasts;
 use manual::Manual;
 use methods::Methods;
@@ -54,11 +54,11 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 
 /// Pause before a node that does not answer is asked again.
-const AGAIN_AFTER: Duration = Duration::from_secs(5);
+const RETRY_AFTER: Duration = Duration::from_secs(5);
 /// Failed forwards on their way into the history; a full queue makes the stream wait.
-const HEARD_MAX: usize = 10_000;
+const FAILED_FORWARDS_QUEUE: usize = 10_000;
 /// The epoch assumed for a [`Setup`] that names a core.
-const USUAL_EPOCH: Duration = Duration::from_secs(600);
+const DEFAULT_EPOCH: Duration = Duration::from_secs(600);
 
 /// What is needed to look after a node.
 #[derive(Clone)]
@@ -128,7 +128,7 @@ struct Shared {
 /// The thread as others see it.
 pub struct Keeping {
     /// What an operator asks and decides.
-    pub desk: Arc<Desk>,
+    pub desk: Arc<ApprovalQueue>,
     place: Place,
     pub(crate) node: NodeAccess,
     pub(crate) missing: MissingPermissions,
@@ -174,15 +174,15 @@ impl Keeping {
     pub fn start(setup: Setup) -> Result<Self, ConfigError> {
         let membership = setup.members.clone().map(|driver| {
             let (members, board) = Default::default();
-            let group = Group { driver, members, board, epoch: USUAL_EPOCH, min_cycle_sat: 0 };
+            let group = Group { driver, members, board, epoch: DEFAULT_EPOCH, min_cycle_sat: 0 };
             Membership { group, mode: Mode::Act, swaps: None, valuation: None }
         });
         let (node, config) = (NodeAccess::Lnd(setup.place.clone()), &Sources::default());
-        Self::beside(node, setup, LiquidityConfig::load(config)?, membership.into(), Arc::default())
+        Self::spawn(node, setup, LiquidityConfig::load(config)?, membership.into(), Arc::default())
     }
 
     /// Starts the thread beside any node, with refills and fee changes counted in `metrics`.
-    pub(crate) fn beside(
+    pub(crate) fn spawn(
         node: NodeAccess,
         setup: Setup,
         config: LiquidityConfig,
@@ -197,7 +197,7 @@ impl Keeping {
         let payer = if membership.is_some() { clients::member_payer } else { clients::payer };
         let (payer, mode) = (payer(&node)?, setup.config.terms.mode);
         let book = Book::open(&setup.directory).map_err(invalid)?;
-        let desk = Arc::new(Desk::new(setup.config.terms, book));
+        let desk = Arc::new(ApprovalQueue::new(setup.config.terms, book));
         desk.set_policy(
             config.policy(&setup.config, membership.as_ref().map_or(mode, |it| it.mode)),
         );
@@ -342,7 +342,7 @@ impl Drop for Keeping {
 struct Worker {
     setup: Setup,
     config: LiquidityConfig,
-    desk: Arc<Desk>,
+    desk: Arc<ApprovalQueue>,
     shared: Arc<Shared>,
     node: NodeAccess,
 }
@@ -359,11 +359,13 @@ impl Worker {
             fees = self.connect_fees(membership.is_some()) => fees,
             _ = stopping.wait_for(|stop| *stop) => return,
         };
-        let (heard_in, heard) = mpsc::channel(HEARD_MAX);
+        let (failures_tx, failures_rx) = mpsc::channel(FAILED_FORWARDS_QUEUE);
         let fees_optional = membership.is_some();
         let (swaps, valuation) = membership.map(|it| (it.swaps, it.valuation)).unwrap_or_default();
         let methods = Methods {
-            fees: fees.as_deref().map(|it| FeeRules::new(setup, it, Listener::new(heard), shared)),
+            fees: fees
+                .as_deref()
+                .map(|it| FeeRules::new(setup, it, Listener::new(failures_rx), shared)),
             fees_optional,
             fees_failed: false,
             cycles: shared.cycles.clone().map(CycleQuotes::new),
@@ -388,11 +390,11 @@ impl Worker {
             if let Some(fees) = fees.as_deref() {
                 let poll = async {
                     loop {
-                        tokio::time::sleep(AGAIN_AFTER).await;
+                        tokio::time::sleep(RETRY_AFTER).await;
                         fees.look_again().await;
                     }
                 };
-                tokio::join!(listen(fees, heard_in, FIRST_PAUSE), poll);
+                tokio::join!(listen(fees, failures_tx, FIRST_PAUSE), poll);
             }
             std::future::pending().await
         };
@@ -415,12 +417,12 @@ impl Worker {
                     return Some(Box::new(CustomerForwards { node, cycles }));
                 }
                 Err(why) if self.desk.failed(&why) => {
-                    let News { kind, text } = node_away(&why);
+                    let News { kind, text } = node_unavailable(&why);
                     report(&self.setup.feed, kind, text);
                 }
                 Err(_) => {}
             }
-            tokio::time::sleep(AGAIN_AFTER).await;
+            tokio::time::sleep(RETRY_AFTER).await;
         }
     }
 }
@@ -431,7 +433,7 @@ pub(crate) fn report(feed: &Feed, kind: &'static str, text: String) {
     feed.push(Entry::now(Happening::Agent { kind, text }));
 }
 
-fn node_away(why: &str) -> News {
+fn node_unavailable(why: &str) -> News {
     News { kind: "node_away", text: format!("The Lightning node cannot be managed: {why}") }
 }
 

@@ -3,7 +3,7 @@
 use super::report;
 use crate::config::{KeepingConfig, LiquidityConfig};
 use crate::driver::feed::Feed;
-use debal_keeper::Desk;
+use debal_keeper::ApprovalQueue;
 use std::time::Duration;
 
 const POLL_EVERY: Duration = Duration::from_secs(1);
@@ -12,7 +12,7 @@ const POLL_EVERY: Duration = Duration::from_secs(1);
 pub(super) async fn watch(
     config: &LiquidityConfig,
     keeping: &KeepingConfig,
-    desk: &Desk,
+    desk: &ApprovalQueue,
     feed: &Feed,
 ) {
     let Some(path) = &config.sources.file else { return std::future::pending().await };

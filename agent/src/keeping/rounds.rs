@@ -2,9 +2,9 @@
 
 use super::books::Books;
 use super::methods::Methods;
-use super::{Shared, node_away, now_s};
+use super::{Shared, node_unavailable, now_s};
 use debal_keeper::keeper::News;
-use debal_keeper::{Keeper, Trouble};
+use debal_keeper::{Keeper, KeeperError};
 use debal_liquidity::{Method, Mode, Proposal, Reason};
 use debal_protocol::ChannelId;
 use std::collections::BTreeSet;
@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 /// Circular payments between two pauses.
-const AT_ONCE: usize = 5;
+const PAYMENTS_PER_ROUND: usize = 5;
 /// The budget is reported again once it has held nothing up for this long.
 const SHORTAGE_GAP_S: u64 = 3_600;
 /// lnd reports a payment as settled a moment before it credits the incoming channel.
@@ -30,7 +30,7 @@ pub(super) struct Rounds<'a> {
     /// The proposals of the last pass.
     logged: Vec<Proposal>,
     /// When a budget last held a refill up, in Unix seconds.
-    short_s: Option<u64>,
+    budget_exhausted_s: Option<u64>,
     /// Channels in the settings that the node does not have.
     unknown: BTreeSet<u64>,
     /// Whether a payment may have ended during this pass, or just before it.
@@ -45,7 +45,7 @@ impl<'a> Rounds<'a> {
         shared: &'a Shared,
         stopping: watch::Receiver<bool>,
     ) -> Self {
-        let (logged, short_s, unknown, may_have_paid) = Default::default();
+        let (logged, budget_exhausted_s, unknown, may_have_paid) = Default::default();
         let graph_s = keeper.graph_s;
         Self {
             keeper,
@@ -55,26 +55,26 @@ impl<'a> Rounds<'a> {
             stopping,
             graph_s,
             logged,
-            short_s,
+            budget_exhausted_s,
             unknown,
             may_have_paid,
         }
     }
 
     pub(super) async fn run(&mut self, every: Duration) {
-        if let Err(trouble) = self.keeper.end_open().await {
-            tracing::warn!(%trouble, "payments of an earlier run are still pending");
+        if let Err(error) = self.keeper.end_open().await {
+            tracing::warn!(%error, "payments of an earlier run are still pending");
         }
         let desk = Arc::clone(&self.keeper.desk);
         while !self.is_stopping() {
-            if let Err(trouble) = self.round().await {
-                let why = trouble.to_string();
-                if matches!(trouble, Trouble::Node(_)) {
+            if let Err(error) = self.round().await {
+                let why = error.to_string();
+                if matches!(error, KeeperError::Node(_)) {
                     self.shared.fee_metrics.pass_failed(true);
                 }
                 tracing::debug!(why, "the pass ended early");
                 if !self.is_stopping() && desk.failed(&why) {
-                    (self.keeper.tell)(node_away(&why));
+                    (self.keeper.tell)(node_unavailable(&why));
                 }
             }
             let pause = if self.awaits_credit() { every.min(CREDITED_WITHIN) } else { every };
@@ -100,8 +100,8 @@ impl<'a> Rounds<'a> {
         self.may_have_paid && pending.unwrap_or(false)
     }
 
-    async fn round(&mut self) -> Result<(), Trouble> {
-        self.shared.manual.identify(self.keeper.node).await.map_err(Trouble::Node)?;
+    async fn round(&mut self) -> Result<(), KeeperError> {
+        self.shared.manual.identify(self.keeper.node).await.map_err(KeeperError::Node)?;
         self.shared.manual.refresh();
         if let Some(cycles) = &self.shared.forwarded {
             self.methods.planned = cycles.take_planned();
@@ -113,7 +113,7 @@ impl<'a> Rounds<'a> {
         for proposal in &approved {
             self.execute(proposal).await?;
         }
-        for _ in 0..AT_ONCE {
+        for _ in 0..PAYMENTS_PER_ROUND {
             let chosen = self.plan().await?;
             let policy = self.keeper.desk.policy();
             let of = |method| {
@@ -133,7 +133,7 @@ impl<'a> Rounds<'a> {
         Ok(())
     }
 
-    async fn plan(&mut self) -> Result<Vec<Proposal>, Trouble> {
+    async fn plan(&mut self) -> Result<Vec<Proposal>, KeeperError> {
         self.methods.started_ms = crate::clock::unix_ms();
         let chosen = self.keeper.plan(&mut self.methods, now_s()).await?;
         let forwards = self.methods.forwards();
@@ -153,7 +153,7 @@ impl<'a> Rounds<'a> {
     }
 
     /// Starts a proposal; `false` if it has to wait.
-    async fn execute(&mut self, proposal: &Proposal) -> Result<bool, Trouble> {
+    async fn execute(&mut self, proposal: &Proposal) -> Result<bool, KeeperError> {
         let (desk, channel) = (&self.keeper.desk, proposal.need.channel);
         let served = desk.book(|book| book.read().serving(channel, now_s()).is_some());
         if served || desk.is_paused() || self.is_stopping() {
@@ -172,7 +172,7 @@ impl<'a> Rounds<'a> {
         started
     }
 
-    async fn start(&mut self, proposal: &Proposal) -> Result<bool, Trouble> {
+    async fn start(&mut self, proposal: &Proposal) -> Result<bool, KeeperError> {
         let (desk, method) = (Arc::clone(&self.keeper.desk), proposal.quote.method);
         let started = match (method, &self.methods.swaps) {
             (Method::Circular, _) => {
@@ -218,7 +218,11 @@ impl<'a> Rounds<'a> {
         });
         let Some(text) = short.flatten() else { return };
         // In a group the verdict alternates with the group's turn, which is not a new shortage.
-        if self.short_s.replace(now_s()).is_none_or(|at_s| now_s() > at_s + SHORTAGE_GAP_S) {
+        if self
+            .budget_exhausted_s
+            .replace(now_s())
+            .is_none_or(|at_s| now_s() > at_s + SHORTAGE_GAP_S)
+        {
             self.report("budget_spent", format!("A rebalance is on hold: {text}"));
         }
     }

@@ -8,7 +8,7 @@ use crate::keeping::books::Books;
 use crate::keeping::{now_s, report};
 use crate::legs::Members;
 use debal_htlc::{HtlcNode, LightningChannel};
-use debal_keeper::{BookError, Desk};
+use debal_keeper::{ApprovalQueue, BookError};
 use debal_liquidity::{ChannelState, Method, Need, Proposal, Quote, Reason, Reservation};
 use debal_liquidity::{Mode, Settings, thousands};
 use debal_protocol::{ChannelId, LockHash};
@@ -19,7 +19,7 @@ use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
 
 /// A request that is not answered within this time is withdrawn, to free its channel and budget.
-const ANSWER_WITHIN_S: u64 = 30;
+const RESPONSE_TIMEOUT_S: u64 = 30;
 /// Precedes the hash in a reservation's reference until the funding has been reported.
 const REQUESTED: &str = "requested ";
 
@@ -54,7 +54,7 @@ impl Buyer {
 }
 
 pub(super) struct Purchases {
-    pub(super) desk: Arc<Desk>,
+    pub(super) desk: Arc<ApprovalQueue>,
     pub(super) node: Arc<dyn HtlcNode>,
     pub(super) members: Members,
     pub(super) feed: Feed,
@@ -166,7 +166,7 @@ impl Purchases {
 
     fn await_answer(&mut self, swapper: &mut Swapper, held: &Reservation) -> Result<(), BookError> {
         if let Some(hash) = self.requests.get(&held.id).copied() {
-            if swapper.is_pending(hash) && now_s() < held.at_s.saturating_add(ANSWER_WITHIN_S) {
+            if swapper.is_pending(hash) && now_s() < held.at_s.saturating_add(RESPONSE_TIMEOUT_S) {
                 return Ok(());
             }
             swapper.withdraw(hash);

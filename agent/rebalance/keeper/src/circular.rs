@@ -2,7 +2,7 @@
 
 use crate::book::BookError;
 use crate::judge::channel_state;
-use crate::keeper::{Done, Keeper, Trouble};
+use crate::keeper::{Done, Keeper, KeeperError};
 use crate::look::{Floored, LONG_S};
 use crate::terms::Mode;
 use debal_liquidity::{Method, Outcome, Policy, Proposal, Reason, Reservation, fee_text};
@@ -40,14 +40,18 @@ impl Keeper<'_> {
     /// Pays a proposed circular payment, or says why not.
     ///
     /// # Errors
-    /// [`Trouble`]; what may have been spent stays reserved then.
-    pub async fn pay_circular(&mut self, proposal: &Proposal, now_s: u64) -> Result<Done, Trouble> {
+    /// [`KeeperError`]; what may have been spent stays reserved then.
+    pub async fn pay_circular(
+        &mut self,
+        proposal: &Proposal,
+        now_s: u64,
+    ) -> Result<Done, KeeperError> {
         let policy = self.desk.policy();
         if policy.mode == Mode::Observe {
-            return Err(Trouble::Node("no payments are made in observe mode".to_owned()));
+            return Err(KeeperError::Node("no payments are made in observe mode".to_owned()));
         }
         self.close_interrupted(now_s)?;
-        let failed = |error: debal_rebalance::node::Error| Trouble::Node(error.to_string());
+        let failed = |error: debal_rebalance::node::Error| KeeperError::Node(error.to_string());
         let height = self.node.info().await.map_err(failed)?.height;
         let channels = self.node.channels().await.map_err(failed)?;
         let reserved = match self.recheck(proposal, &policy, (&channels, height), now_s) {
@@ -121,7 +125,7 @@ impl Keeper<'_> {
         held: &Reservation,
         policy: &Policy,
         now_s: u64,
-    ) -> Result<Done, Trouble> {
+    ) -> Result<Done, KeeperError> {
         let (from, to, sat) = (proposal.quote.source_id(), held.channel, proposal.quote.amount_sat);
         let (name, max_ppm) = (|id: u64| vec![ChannelId(id).to_string()], held.max_ppm);
         let ask = Ask {
@@ -152,7 +156,7 @@ impl Keeper<'_> {
                 if failure.kind != "state" {
                     self.desk.update(|book| book.finish(held.id, Outcome::Released, now_s))?;
                 }
-                return Err(Trouble::Node(failure.message));
+                return Err(KeeperError::Node(failure.message));
             }
         };
         // A stuck payment may still cost its fee.
@@ -177,14 +181,14 @@ impl Keeper<'_> {
     /// Ends payments that an earlier run left open. Nothing new may begin before.
     ///
     /// # Errors
-    /// [`Trouble::Node`].
-    pub async fn end_open(&mut self) -> Result<(), Trouble> {
+    /// [`KeeperError::Node`].
+    pub async fn end_open(&mut self) -> Result<(), KeeperError> {
         let Some(state) = self.state.clone().filter(|_| self.desk.terms().mode != Mode::Observe)
         else {
             return Ok(());
         };
         let ended = run::end_open(self.node, &state).await;
-        let ended = ended.map_err(|failure| Trouble::Node(failure.message))?;
+        let ended = ended.map_err(|failure| KeeperError::Node(failure.message))?;
         if ended > 0 {
             self.report("refill_ended", format!("Resolved {ended} payments of an earlier run"));
         }

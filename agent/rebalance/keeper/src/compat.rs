@@ -1,9 +1,9 @@
 //! The released interface, which knew only circular payments, on top of [`debal_liquidity`].
 
 use crate::book::{Book, BookError};
-use crate::desk::{Desk, NotOpen, Picture};
+use crate::desk::{ApprovalQueue, NotOpen, Picture};
 use crate::judge::{Survey, Verdict};
-use crate::keeper::{Done, Eyes, Keeper, Trouble};
+use crate::keeper::{Done, Keeper, KeeperError, StateSource};
 use crate::look::Look;
 use crate::quote::RouteSearch;
 use crate::terms::{Mode, Terms, part};
@@ -201,7 +201,7 @@ impl Book {
     }
 }
 
-impl Desk {
+impl ApprovalQueue {
     /// Takes in what a pass saw and found.
     ///
     /// # Errors
@@ -223,16 +223,20 @@ impl Keeper<'_> {
     /// The circular payments of [`Self::plan`].
     ///
     /// # Errors
-    /// [`Trouble`]; what the last pass saw stays on the desk.
-    pub async fn pass(&mut self, eyes: &mut dyn Eyes, now_s: u64) -> Result<Vec<Refill>, Trouble> {
-        Ok(Refill::circular(&self.plan(eyes, now_s).await?))
+    /// [`KeeperError`]; what the last pass saw stays on the desk.
+    pub async fn pass(
+        &mut self,
+        source: &mut dyn StateSource,
+        now_s: u64,
+    ) -> Result<Vec<Refill>, KeeperError> {
+        Ok(Refill::circular(&self.plan(source, now_s).await?))
     }
 
     /// [`Self::pay_circular`], for a refill.
     ///
     /// # Errors
-    /// [`Trouble`]; what may have been spent stays set aside then.
-    pub async fn refill(&mut self, refill: &Refill, now_s: u64) -> Result<Done, Trouble> {
+    /// [`KeeperError`]; what may have been spent stays set aside then.
+    pub async fn refill(&mut self, refill: &Refill, now_s: u64) -> Result<Done, KeeperError> {
         self.pay_circular(&Proposal::from(refill), now_s).await
     }
 }

@@ -54,16 +54,19 @@ struct State {
 }
 
 /// Between the operator and the passes.
-pub struct Desk {
+pub struct ApprovalQueue {
     terms: Terms,
     state: Mutex<State>,
     wake: Notify,
     stop: Stop,
 }
 
-impl std::fmt::Debug for Desk {
+/// The former name of [`ApprovalQueue`].
+pub use ApprovalQueue as Desk;
+
+impl std::fmt::Debug for ApprovalQueue {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Desk").field("terms", &self.terms).finish_non_exhaustive()
+        f.debug_struct("ApprovalQueue").field("terms", &self.terms).finish_non_exhaustive()
     }
 }
 
@@ -71,7 +74,7 @@ fn msat(sat: u64) -> u64 {
     sat.saturating_mul(1_000)
 }
 
-impl Desk {
+impl ApprovalQueue {
     /// A desk over a book.
     #[must_use]
     pub fn new(terms: Terms, book: Book) -> Self {

@@ -1,7 +1,7 @@
 //! One pass over the node: needs, quotes of every method, and the choice among them.
 
 use crate::book::{BookError, Pending};
-use crate::desk::{Desk, Picture};
+use crate::desk::{ApprovalQueue, Picture};
 use crate::group::{Bidding, GroupOffers, GroupTerms};
 use crate::judge::{Survey, Verdict, plain, rename};
 use crate::look::{GraphCache, LONG_S, Look};
@@ -21,7 +21,7 @@ const SEARCHES_MAX: usize = 8;
 
 /// Why a pass or a refill did not come to its end.
 #[derive(Debug, thiserror::Error)]
-pub enum Trouble {
+pub enum KeeperError {
     /// The node.
     #[error("{0}")]
     Node(String),
@@ -33,9 +33,13 @@ pub enum Trouble {
     Book(#[from] BookError),
 }
 
-/// What the node does not tell a payer.
+/// The former name of [`KeeperError`].
+pub use KeeperError as Trouble;
+
+/// The inputs of a pass other than balances and the graph: fee rules, forwards, and the quotes of
+/// cycles and swaps.
 #[async_trait(?Send)]
-pub trait Eyes {
+pub trait StateSource {
     /// The node as its fee rules see it, with what was forwarded and what failed lately.
     ///
     /// # Errors
@@ -66,7 +70,10 @@ pub trait Eyes {
     fn offer(&mut self, _offers: GroupOffers, _graph: Option<&Graph>) {}
 }
 
-/// Something an operator may want to know.
+/// The former name of [`StateSource`].
+pub use StateSource as Eyes;
+
+/// An event to report to the operator.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct News {
     /// Stable name.
@@ -89,7 +96,7 @@ pub struct Done {
 /// Keeps one node.
 pub struct Keeper<'a> {
     /// Between the operator and this.
-    pub desk: Arc<Desk>,
+    pub desk: Arc<ApprovalQueue>,
     /// The node; in `observe` it is only read.
     pub node: &'a dyn Node,
     /// Where findings and open payments are kept.
@@ -107,7 +114,7 @@ pub struct Keeper<'a> {
 pub struct Last {
     graph: GraphCache,
     /// When a channel was last priced and no refill was found.
-    in_vain: BTreeMap<u64, u64>,
+    failed_searches: BTreeMap<u64, u64>,
     bidding: Bidding,
     /// The size and the time of the graph that the group was last given.
     shared_graph: Option<(usize, u64)>,
@@ -128,18 +135,18 @@ impl Keeper<'_> {
     /// Reads the node and chooses a method for each need. The most profitable proposal comes first.
     ///
     /// # Errors
-    /// [`Trouble`]; what the last pass saw stays on the desk.
+    /// [`KeeperError`]; what the last pass saw stays on the desk.
     pub async fn plan(
         &mut self,
-        eyes: &mut dyn Eyes,
+        source: &mut dyn StateSource,
         now_s: u64,
-    ) -> Result<Vec<Proposal>, Trouble> {
+    ) -> Result<Vec<Proposal>, KeeperError> {
         self.close_interrupted(now_s)?;
         let look = self.last.graph.look(self.node, self.graph_s, now_s).await;
-        let look = look.map_err(|error| Trouble::Node(error.to_string()))?;
-        let (rules, mut state) = eyes.state(now_s).await.map_err(Trouble::Eyes)?;
+        let look = look.map_err(|error| KeeperError::Node(error.to_string()))?;
+        let (rules, mut state) = source.state(now_s).await.map_err(KeeperError::Eyes)?;
         rename(&mut state, &look.channels.iter().map(|channel| channel.id).collect());
-        let [hour_msat, day_msat] = eyes.elsewhere().await;
+        let [hour_msat, day_msat] = source.elsewhere().await;
         let hanging = self.watch(&look)?;
         let desk = Arc::clone(&self.desk);
         let book = desk.update(|book| {
@@ -159,16 +166,16 @@ impl Keeper<'_> {
         let mut assessed: Vec<Assessed<'_>> = look.channels.iter().map(assess).collect();
         let needs: BTreeMap<u64, Need> =
             assessed.iter().filter_map(|it| Some((it.channel.id, it.need.clone()?))).collect();
-        let group = eyes.group().await;
+        let group = source.group().await;
         if let Some(terms) = &group {
             self.last.bidding.begin(terms, &needs.keys().copied().collect(), now_s);
         }
-        let proposals = self.choose_all(&survey, eyes, group.as_ref(), &mut assessed).await?;
+        let proposals = self.choose_all(&survey, source, group.as_ref(), &mut assessed).await?;
         let version = group.as_ref().map(|_| (look.graph.edges.len(), self.last.graph.read_s));
         let fresh = std::mem::replace(&mut self.last.shared_graph, version) != version;
         if let Some(terms) = &group {
             let offers = self.last.bidding.offers(&survey, terms, &needs);
-            eyes.offer(offers, fresh.then_some(&look.graph));
+            source.offer(offers, fresh.then_some(&look.graph));
         }
         let channels = assessed.into_iter().map(|it| (it.channel.clone(), it.verdict)).collect();
         let picture = Picture { info: look.info.clone(), channels, hanging, at_s: now_s };
@@ -180,21 +187,22 @@ impl Keeper<'_> {
     async fn choose_all(
         &mut self,
         survey: &Survey<'_>,
-        eyes: &mut dyn Eyes,
+        source: &mut dyn StateSource,
         group: Option<&GroupTerms>,
         assessed: &mut [Assessed<'_>],
-    ) -> Result<Vec<Proposal>, Trouble> {
-        let (now_s, provided) = (survey.look.now_s, eyes.provided().await);
+    ) -> Result<Vec<Proposal>, KeeperError> {
+        let (now_s, provided) = (survey.look.now_s, source.provided().await);
         let needy = assessed.iter_mut().filter_map(|it| Some((it.need.take()?, it)));
         let mut needy: Vec<(Need, &mut Assessed<'_>)> = needy.collect();
         // Those that found nothing queue behind the others, which would else never have a turn.
-        let Last { in_vain, bidding, graph: GraphCache { search, .. }, .. } = &mut self.last;
+        let Last { failed_searches, bidding, graph: GraphCache { search, .. }, .. } =
+            &mut self.last;
         // Those that the group has left unserved, and that have a route, go first.
         let falls_back = |id: &u64| group.is_some_and(|it| it.planned.contains(id));
-        in_vain.retain(|id, _| !(falls_back(id) && bidding.has_route(*id)));
-        in_vain.retain(|id, _| needy.iter().any(|(need, _)| need.channel == *id));
+        failed_searches.retain(|id, _| !(falls_back(id) && bidding.has_route(*id)));
+        failed_searches.retain(|id, _| needy.iter().any(|(need, _)| need.channel == *id));
         needy.sort_by_key(|(need, _)| {
-            (in_vain.get(&need.channel).copied(), Reverse(need.value_msat))
+            (failed_searches.get(&need.channel).copied(), Reverse(need.value_msat))
         });
         let (mut proposals, mut searches, mut cycles_expected) = (Vec::new(), 0, BTreeSet::new());
         for (need, Assessed { channel, verdict, .. }) in needy {
@@ -203,7 +211,7 @@ impl Keeper<'_> {
                 verdict.reject(&[Reason::InProgress(method)]);
                 continue;
             }
-            let mut answers = eyes.quotes(&need).await;
+            let mut answers = source.quotes(&need).await;
             let free = Quote::new(Method::Cycle, need.amount_sat, 0, 0);
             answers.extend(provided.contains(&need.channel).then(|| Ok(free.clone())));
             if serving.is_some() && answers.iter().flatten().any(|it| it.method == Method::Cycle) {
@@ -220,7 +228,7 @@ impl Keeper<'_> {
                 }
                 searches += 1;
                 let routes = survey.circular_quotes(&need, search, self.state.as_deref()).await;
-                answers.splice(0..0, routes.map_err(Trouble::Node)?);
+                answers.splice(0..0, routes.map_err(KeeperError::Node)?);
             }
             if answers.is_empty() {
                 let text = "the node has no public graph".to_owned();
@@ -230,7 +238,7 @@ impl Keeper<'_> {
                 bidding.searched(need.channel, &answers, now_s);
                 let Some(turn) = bidding.answers((survey, terms), (channel, &need), answers) else {
                     cycles_expected.insert(need.channel);
-                    in_vain.insert(need.channel, now_s);
+                    failed_searches.insert(need.channel, now_s);
                     verdict.left_to_cycles();
                     continue;
                 };
@@ -239,8 +247,8 @@ impl Keeper<'_> {
             let chosen = survey.decide(channel, &need, answers, verdict);
             let offered =
                 group.is_some() && chosen.iter().all(|it| it.quote.method == Method::Cycle);
-            in_vain.remove(&need.channel);
-            in_vain.extend((chosen.is_empty() || offered).then_some((need.channel, now_s)));
+            failed_searches.remove(&need.channel);
+            failed_searches.extend((chosen.is_empty() || offered).then_some((need.channel, now_s)));
             proposals.extend(chosen);
         }
         self.release_cycles(&cycles_expected, now_s)?;

@@ -2,7 +2,7 @@
 //!
 //! A pass reads the node, values each channel's need by its forwards and fee rules, collects quotes
 //! and lets [`debal_liquidity`] choose. This crate quotes and pays circular payments itself; the
-//! agent supplies group cycles and swaps through [`Eyes`]. Nothing is paid before its reservation
+//! agent supplies group cycles and swaps through [`StateSource`]. Nothing is paid before its reservation
 //! is on disk.
 //!
 //! | module | holds |
@@ -32,7 +32,7 @@ pub mod terms;
 
 pub use advice::Advisor;
 pub use book::{Book, BookError, Refill};
-pub use desk::{Desk, NotOpen};
+pub use desk::{ApprovalQueue, Desk, NotOpen};
 pub use group::{GroupOffers, GroupTerms};
-pub use keeper::{Eyes, Keeper, Trouble};
+pub use keeper::{Eyes, Keeper, KeeperError, StateSource, Trouble};
 pub use terms::{Mode, Terms};

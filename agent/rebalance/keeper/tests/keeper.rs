@@ -13,7 +13,7 @@ mod learned;
 use async_trait::async_trait;
 use debal_fees::{NodeState, Options, Rules};
 use debal_keeper::{
-    Book, Desk, Eyes, Keeper, Mode, Refill, Terms,
+    ApprovalQueue, Book, Keeper, Mode, Refill, StateSource, Terms,
     keeper::{Last, News},
 };
 use debal_liquidity::{ChannelSettings, Method, Need, Policy, Proposal, Quote, Reason};
@@ -134,7 +134,7 @@ struct Past<'a> {
 }
 
 #[async_trait(?Send)]
-impl Eyes for Past<'_> {
+impl StateSource for Past<'_> {
     async fn state(&mut self, now_s: u64) -> std::result::Result<(Arc<Rules>, NodeState), String> {
         let mut files = |name: &str| Err(format!("no file {name}"));
         let text = "[default]\nstrategy = ignore\n";
@@ -172,7 +172,7 @@ type Heard = Rc<RefCell<Vec<News>>>;
 
 /// A keeper over a directory, and what it says.
 fn keeper<'a>(world: &'a World, terms: Terms, directory: &Path) -> (Keeper<'a>, Heard) {
-    let desk = Arc::new(Desk::new(terms, Book::open(directory).unwrap()));
+    let desk = Arc::new(ApprovalQueue::new(terms, Book::open(directory).unwrap()));
     let heard = Heard::default();
     let hears = Rc::clone(&heard);
     let tell = Box::new(move |news| hears.borrow_mut().push(news));
@@ -181,8 +181,8 @@ fn keeper<'a>(world: &'a World, terms: Terms, directory: &Path) -> (Keeper<'a>, 
 }
 
 async fn pass(keeper: &mut Keeper<'_>, world: &World, now_s: u64) -> Vec<Refill> {
-    let mut eyes = Past { world, provided: BTreeSet::new() };
-    keeper.pass(&mut eyes, now_s).await.unwrap()
+    let mut source = Past { world, provided: BTreeSet::new() };
+    keeper.pass(&mut source, now_s).await.unwrap()
 }
 
 async fn why(keeper: &Keeper<'_>, world: &World, peer: &str) -> Value {
@@ -427,7 +427,7 @@ async fn channels_that_no_way_leads_to_do_not_keep_another_from_being_priced() {
 struct WithSwap<'a>(Past<'a>, u64);
 
 #[async_trait(?Send)]
-impl Eyes for WithSwap<'_> {
+impl StateSource for WithSwap<'_> {
     async fn state(&mut self, now_s: u64) -> std::result::Result<(Arc<Rules>, NodeState), String> {
         self.0.state(now_s).await
     }
@@ -456,19 +456,19 @@ async fn a_swap_is_chosen_only_without_a_better_route_and_then_serves_the_need_a
     change_policy(&keeper, |it| {
         (it.swap_fee_max_ppm, it.limits.swap_day_msat) = (2_500, 5_000_000)
     });
-    let mut eyes = WithSwap(Past { world: &world, provided: BTreeSet::new() }, 649_000);
+    let mut source = WithSwap(Past { world: &world, provided: BTreeSet::new() }, 649_000);
     let methods = |all: &[Proposal]| all.iter().map(|it| it.quote.method).collect::<BTreeSet<_>>();
-    let routes = keeper.plan(&mut eyes, NOW).await.unwrap();
+    let routes = keeper.plan(&mut source, NOW).await.unwrap();
     assert_eq!(methods(&routes), [Method::Circular].into());
 
     change_policy(&keeper, |policy| policy.floor_ppm = 1_000_000);
-    let swaps = keeper.plan(&mut eyes, NOW).await.unwrap();
+    let swaps = keeper.plan(&mut source, NOW).await.unwrap();
     assert_eq!(methods(&swaps), [Method::Swap].into());
     let policy = keeper.desk.policy();
     keeper.desk.update(|book| book.reserve(&swaps[0], &policy, NOW)).unwrap().unwrap();
 
     change_policy(&keeper, |policy| policy.floor_ppm = 500_000);
-    assert_eq!(keeper.plan(&mut eyes, NOW + 600).await.unwrap(), []);
+    assert_eq!(keeper.plan(&mut source, NOW + 600).await.unwrap(), []);
     assert_eq!(why(&keeper, &world, "cyd").await["explanation"], "a swap is in progress");
     let late = keeper.pay_circular(&routes[0], NOW + 600).await.unwrap();
     assert_eq!((late.why.as_deref(), world.network.attempts()), (Some("a swap is in progress"), 0));
@@ -500,4 +500,15 @@ async fn settings_per_channel_choose_targets_sources_and_fee_limits() {
     set(&keeper, cyd.id, |it| (it.target_sat, it.never_target) = (target_sat, Some(true)));
     assert_eq!(pass(&mut keeper, &world, NOW).await, []);
     assert_eq!(why(&keeper, &world, "cyd").await["reason"], "never_target");
+}
+
+#[test]
+fn released_names_still_resolve() {
+    fn implements_eyes<T: debal_keeper::Eyes + debal_keeper::keeper::Eyes>() {}
+    implements_eyes::<Past<'_>>();
+    let queue: debal_keeper::desk::Desk =
+        debal_keeper::Desk::new(terms(Mode::Act), Book::default());
+    assert_eq!(queue.terms().mode, Mode::Act);
+    let error: debal_keeper::keeper::Trouble = debal_keeper::Trouble::Eyes("no rules".to_owned());
+    assert_eq!(error.to_string(), "no rules");
 }

@@ -12,7 +12,7 @@ use debal_bench::BenchError;
 use debal_bench::experiment::Watch;
 use debal_bench::report::{Column, Report, Row};
 use debal_keeper::keeper::Last;
-use debal_keeper::{Advisor, Book, Desk, Keeper, Mode, Terms};
+use debal_keeper::{Advisor, ApprovalQueue, Book, Keeper, Mode, Terms};
 use debal_learn::needs::NeedModel;
 use debal_liquidity::{Method, Outcome, Policy, Proposal};
 use debal_rebalance::model::Network;
@@ -117,7 +117,7 @@ impl Month {
     /// A swap that completes at once, from a wallet without limit.
     fn swap(
         &mut self,
-        (desk, traffic): (&Desk, &Traffic),
+        (desk, traffic): (&ApprovalQueue, &Traffic),
         proposal: &Proposal,
         now_s: u64,
     ) -> Result<(), BenchError> {
@@ -147,7 +147,7 @@ async fn start<'a>(
     directory: &Path,
     arm: Arm<'_>,
 ) -> Result<Keeper<'a>, BenchError> {
-    let desk = Arc::new(Desk::new(TERMS, Book::open(directory).map_err(broken)?));
+    let desk = Arc::new(ApprovalQueue::new(TERMS, Book::open(directory).map_err(broken)?));
     match arm {
         Arm::Off | Arm::Rule => {}
         Arm::Learned(model) => desk.set_advisor(Advisor::deciding(model.clone())),

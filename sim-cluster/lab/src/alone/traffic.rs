@@ -9,7 +9,7 @@ use debal_bench::BenchError;
 use debal_fees::state::{FailedForward, Forward};
 use debal_fees::worth::{Demand, Move, worth};
 use debal_fees::{NodeState, Options, Rules};
-use debal_keeper::Eyes;
+use debal_keeper::StateSource;
 use debal_liquidity::{Method, Need, Quote, Reason};
 use debal_rebalance::model::Network;
 use rand::Rng;
@@ -236,7 +236,7 @@ impl Traffic {
 }
 
 #[async_trait(?Send)]
-impl Eyes for Traffic {
+impl StateSource for Traffic {
     async fn state(&mut self, now_s: u64) -> Result<(Arc<Rules>, NodeState), String> {
         self.look(now_s);
         Ok((Arc::clone(&self.rules), self.state.clone()))

@@ -1,6 +1,6 @@
 //! A member's offers to its group, and whose turn a need is.
 
-use super::{Eyes, Keeper, Mode, NOW, Past, World, keeper, terms};
+use super::{Keeper, Mode, NOW, Past, StateSource, World, keeper, terms};
 use async_trait::async_trait;
 use debal_cycles::{Offer, Tiers};
 use debal_fees::{NodeState, Rules};
@@ -17,7 +17,7 @@ struct Member<'a> {
 }
 
 #[async_trait(?Send)]
-impl Eyes for Member<'_> {
+impl StateSource for Member<'_> {
     async fn state(&mut self, now_s: u64) -> Result<(Arc<Rules>, NodeState), String> {
         self.past.state(now_s).await
     }

@@ -14,13 +14,13 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 /// Rules that keep every fee as it is.
-const KEEP: &str = "[default]\nstrategy = ignore\n";
+const NO_CHANGE_RULES: &str = "[default]\nstrategy = ignore\n";
 const DAY_S: i64 = 86_400;
 /// Older forwards have next to no weight in a forecast.
 const FORECAST_S: i64 = 3 * DAY_S;
 
 /// Rules as they were last read.
-struct Known {
+struct LoadedRules {
     rules: Arc<Rules>,
     digest: String,
 }
@@ -28,7 +28,7 @@ struct Known {
 /// Rules for a node that has none.
 pub(super) fn no_rules() -> Result<Rules, String> {
     let mut none = |name: &str| Err(format!("no file {name}"));
-    let kept = Rules::compile(KEEP, "the default rules", &mut none, Options::default());
+    let kept = Rules::compile(NO_CHANGE_RULES, "the default rules", &mut none, Options::default());
     kept.map_err(|fault| fault.to_string())
 }
 
@@ -37,7 +37,7 @@ pub struct FeeRules<'a> {
     node: &'a dyn FeeNode,
     history: PathBuf,
     rules: Option<PathBuf>,
-    known: Option<Known>,
+    known: Option<LoadedRules>,
     days: u32,
     approvals: Arc<Approvals>,
     fee_rates: &'a FeeRates,
@@ -46,7 +46,7 @@ pub struct FeeRules<'a> {
     faults: Vec<String>,
     listener: Listener,
     forwards: Vec<ForwardRow>,
-    told_s: i64,
+    forwards_read_s: i64,
     recent: RecentForwards,
 }
 
@@ -69,7 +69,7 @@ impl<'a> FeeRules<'a> {
             faults: Vec::new(),
             listener,
             forwards: Vec::new(),
-            told_s: 0,
+            forwards_read_s: 0,
             recent: RecentForwards::default(),
         }
     }
@@ -86,7 +86,9 @@ impl<'a> FeeRules<'a> {
             None => no_rules().map(|rules| (rules, String::new())),
         };
         match fresh.inspect_err(|_| self.report.metrics.bad_rules()) {
-            Ok((rules, digest)) => self.known = Some(Known { rules: Arc::new(rules), digest }),
+            Ok((rules, digest)) => {
+                self.known = Some(LoadedRules { rules: Arc::new(rules), digest })
+            }
             Err(why) if self.known.is_none() => return Err(format!("fees.rules: {why}")),
             Err(why) => self.faults.push(format!("keeping the previous rules: {why}")),
         }
@@ -128,10 +130,10 @@ impl<'a> FeeRules<'a> {
         let history = FeeHistory::open(&self.history).map_err(|error| error.to_string())?;
         let mut manager = Manager::new(self.node, history, Pace::DAEMON);
         *manager.recent_forwards() = std::mem::take(&mut self.recent);
-        let said = self.listener.take(&mut manager, now_s, true);
-        let said = said
+        let messages = self.listener.take(&mut manager, now_s, true);
+        let messages = messages
             .unwrap_or_else(|error| vec![format!("failed forwards were not recorded: {error}")]);
-        said.iter().for_each(|line| tracing::debug!("{line}"));
+        messages.iter().for_each(|line| tracing::debug!("{line}"));
         if self.rules.is_some() {
             self.apply(&mut manager, &rules, &digest, now_s).await;
         }
@@ -142,9 +144,9 @@ impl<'a> FeeRules<'a> {
         let state = manager.snapshot(now_s, &needs).await.map_err(|error| error.to_string())?;
         self.recent = std::mem::take(manager.recent_forwards());
         self.fee_rates.update(&state);
-        let since_s = self.told_s.max(now_s.saturating_sub(demand_s.max(FORECAST_S)));
+        let since_s = self.forwards_read_s.max(now_s.saturating_sub(demand_s.max(FORECAST_S)));
         self.forwards = manager.history().forwards_since(since_s).unwrap_or_default();
-        self.told_s = now_s.saturating_sub(60);
+        self.forwards_read_s = now_s.saturating_sub(60);
         Ok((rules, state))
     }
 }

@@ -211,14 +211,14 @@ fn settings(values: &Values) -> ChannelSettings {
 mod tests {
     use super::*;
 
-    fn load(text: &str, flags: &[&str]) -> Result<Settings, String> {
+    fn load(text: &str, flags: &[&str]) -> Result<Settings, ConfigError> {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("debal.toml");
         std::fs::write(&file, text).unwrap();
         let flags = flags.iter().map(|flag| (*flag).to_owned()).collect();
         let sources = Sources { file: Some(file), environment: Vec::new(), flags };
         let config = crate::config::LiquidityConfig::load(&sources);
-        config.map(|config| config.settings).map_err(|error| error.to_string())
+        config.map(|config| config.settings)
     }
 
     #[test]
@@ -249,7 +249,7 @@ mod tests {
             ("[[channels]]\nid = \"1x2x3\"", "write these settings as [channels.\"NAME\"]"),
             ("[channels]\nmanaged = false", "write these settings as [channels.\"NAME\"]"),
         ] {
-            let error = load(text, &[]).unwrap_err();
+            let error = load(text, &[]).unwrap_err().to_string();
             assert!(error.contains(expected), "{error}");
         }
     }

@@ -42,7 +42,9 @@ pub(crate) enum EditError {
     #[error("cannot write {}: {source}", .path.display())]
     Write { path: PathBuf, source: std::io::Error },
     #[error("the changed file would be invalid: {0}")]
-    Invalid(String),
+    Invalid(ConfigError),
+    #[error("unknown channel setting {0:?}")]
+    UnknownKey(String),
     #[error(transparent)]
     Config(#[from] ConfigError),
 }
@@ -88,7 +90,7 @@ impl SettingsFile {
         let mut expected = tables(path, &text)?;
         for (key, value) in changes {
             let knob = channels::find(subject, key, &Place::Flag)
-                .map_err(|_| EditError::Invalid(format!("unknown channel setting {key:?}")))?;
+                .map_err(|_| EditError::UnknownKey(key.clone()))?;
             if in_force.get(knob.key).is_some_and(|(_, place)| *place == Place::Flag) {
                 return Err(EditError::Overridden(knob.key));
             }
@@ -127,7 +129,7 @@ impl SettingsFile {
         let replaced = write().map_err(failed).and_then(|()| {
             let sources = Sources { file: Some(draft.clone()), ..self.sources.clone() };
             let loaded = LiquidityConfig::load(&sources).and_then(|_| AgentConfig::load(sources));
-            loaded.map_err(|error| EditError::Invalid(error.to_string()))?;
+            loaded.map_err(EditError::Invalid)?;
             std::fs::rename(&draft, &target).map_err(failed)
         });
         replaced.inspect_err(|_| drop(std::fs::remove_file(&draft)))

@@ -81,7 +81,7 @@ impl Membership {
         if !(1..=MAX_INVITATION_S).contains(&valid_s) {
             return Err(ApiError::invalid("an invitation is valid for 1 second to 30 days"));
         }
-        check_addresses(&addresses).map_err(ApiError::invalid)?;
+        check_addresses(&addresses).map_err(|error| ApiError::invalid(error.to_string()))?;
         let mut secret = [0; 16];
         getrandom::fill(&mut secret).map_err(|it| ApiError::new("failed", it.to_string()))?;
         self.call(move |session| {
@@ -116,7 +116,8 @@ impl Membership {
         self.call(move |session| {
             let (group, now) = (&mut session.group, session.clock.now());
             let (before, needed) = (group.members(), group.majority());
-            let node = find(&before, &word).map_err(|it| ApiError::new("not_found", it))?;
+            let node = find(&before, &word)
+                .map_err(|error| ApiError::new("not_found", error.to_string()))?;
             if node == group.profile().node && before.iter().any(|it| it.node == node && it.voter) {
                 return Err(ApiError::invalid("that is this node; see `debal group leave`"));
             }

@@ -1,6 +1,7 @@
 //! What the configuration says about membership in a group.
 
 use crate::config::{AgentConfig, ConfigError, NodeAccess, Sources};
+use debal_group::limits::{ADDRESS_BYTES, ADDRESSES};
 use debal_keeper::Mode;
 use debal_net::Multiaddr;
 use std::path::PathBuf;
@@ -48,7 +49,7 @@ impl Settings {
         });
         let listen = listen.collect::<Result<_, _>>()?;
         let announce = sources.announced()?;
-        let invalid = |problem| ConfigError::Invalid(format!("announce: {problem}"));
+        let invalid = |error: AddressError| ConfigError::Invalid(format!("announce: {error}"));
         check_addresses(&announce).map_err(invalid)?;
         let keeping = config.keeping.filter(|_| written.contains_key("rebalancing.mode"));
         Ok(Self {
@@ -61,9 +62,20 @@ impl Settings {
     }
 }
 
-/// Each must be `host:port` of the node or a multiaddr of the agent.
-pub(super) fn check_addresses(addresses: &[String]) -> Result<(), String> {
-    use debal_group::limits::{ADDRESS_BYTES, ADDRESSES};
+/// An unusable list of addresses to announce.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum AddressError {
+    #[error(
+        "{0:?} is not an address; write HOST:PORT for the Lightning node, or \
+         /ip4/203.0.113.5/tcp/9740 for the agent"
+    )]
+    Invalid(String),
+    #[error("at most {0} addresses are allowed")]
+    TooMany(usize),
+}
+
+/// Checks that each address is `host:port` of the node or a multiaddr of the agent.
+pub(super) fn check_addresses(addresses: &[String]) -> Result<(), AddressError> {
     let is_usable = |text: &String| {
         let is_host = |(host, port): (&str, &str)| {
             !host.is_empty() && !host.contains(['@', '/']) && port.parse::<u16>().is_ok()
@@ -74,11 +86,8 @@ pub(super) fn check_addresses(addresses: &[String]) -> Result<(), String> {
                 || (text.starts_with('/') && text.parse::<Multiaddr>().is_ok()))
     };
     match addresses.iter().find(|text| !is_usable(text)) {
-        Some(text) => Err(format!(
-            "{text:?} is not an address; write HOST:PORT for the Lightning node, or \
-             /ip4/203.0.113.5/tcp/9740 for the agent"
-        )),
-        None if addresses.len() > ADDRESSES => Err(format!("give at most {ADDRESSES} addresses")),
+        Some(text) => Err(AddressError::Invalid(text.clone())),
+        None if addresses.len() > ADDRESSES => Err(AddressError::TooMany(ADDRESSES)),
         None => Ok(()),
     }
 }

@@ -45,10 +45,19 @@ pub(super) fn list(names: impl Iterator<Item = String>) -> String {
     }
 }
 
-/// The member that an operator means. Members choose their aliases, so one that imitates another's
-/// alias or key makes the word ambiguous, and is never taken in its place.
-pub(super) fn find(members: &[MemberStatus], word: &str) -> Result<NodeKey, String> {
-    let lower = word.trim().to_lowercase();
+/// A name that does not identify exactly one member.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum LookupError {
+    #[error("no member is named {0:?}; `debal group status` lists them")]
+    NotFound(String),
+    #[error("{name:?} matches several members; use one of their keys: {keys}")]
+    Ambiguous { name: String, keys: String },
+}
+
+/// Finds a member by alias or key prefix. Members choose their aliases, so one that imitates
+/// another's alias or key makes the name ambiguous, and is never selected in its place.
+pub(super) fn find(members: &[MemberStatus], name: &str) -> Result<NodeKey, LookupError> {
+    let lower = name.trim().to_lowercase();
     let is_match = |member: &&MemberStatus| {
         name_of(member).to_lowercase() == lower
             || (lower.len() >= KEY_PREFIX && member.node.to_string().starts_with(&lower))
@@ -56,10 +65,10 @@ pub(super) fn find(members: &[MemberStatus], word: &str) -> Result<NodeKey, Stri
     let found: Vec<_> = members.iter().filter(is_match).collect();
     match found.as_slice() {
         [member] => Ok(member.node),
-        [] => Err(format!("no member is named {word:?}; `debal group status` lists them")),
+        [] => Err(LookupError::NotFound(name.to_owned())),
         several => {
             let keys = list(several.iter().map(|member| member.node.to_string()));
-            Err(format!("{word:?} matches several members; use one of their keys: {keys}"))
+            Err(LookupError::Ambiguous { name: name.to_owned(), keys })
         }
     }
 }

@@ -73,7 +73,16 @@ pub(crate) struct OrderReport {
     limited_by: Option<String>,
 }
 
-/// The method.
+/// A failure to read the node's key or to create its state directory.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum IdentifyError {
+    #[error(transparent)]
+    Node(#[from] debal_rebalance::node::Error),
+    #[error("{}: {source}", .path.display())]
+    Directory { path: PathBuf, source: std::io::Error },
+}
+
+/// Runs manual rebalances and accounts for them in the budget.
 pub(crate) struct Manual {
     desk: Arc<ApprovalQueue>,
     node: NodeAccess,
@@ -115,11 +124,12 @@ impl Manual {
     }
 
     /// Learns the node's key. Its state directory tells `debal profit` whose payments are ours.
-    pub(super) async fn identify(&self, node: &dyn Node) -> Result<(), String> {
+    pub(super) async fn identify(&self, node: &dyn Node) -> Result<(), IdentifyError> {
         if self.key.get().is_none() {
-            let key = node.info().await.map_err(|error| error.to_string())?.key;
-            let place = moves::place(&self.directory, &key);
-            std::fs::create_dir_all(&place).map_err(|it| format!("{}: {it}", place.display()))?;
+            let key = node.info().await?.key;
+            let path = moves::place(&self.directory, &key);
+            let created = std::fs::create_dir_all(&path);
+            created.map_err(|source| IdentifyError::Directory { path, source })?;
             self.key.get_or_init(|| key);
         }
         Ok(())

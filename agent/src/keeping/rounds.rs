@@ -101,7 +101,8 @@ impl<'a> Rounds<'a> {
     }
 
     async fn round(&mut self) -> Result<(), KeeperError> {
-        self.shared.manual.identify(self.keeper.node).await.map_err(KeeperError::Node)?;
+        let identified = self.shared.manual.identify(self.keeper.node).await;
+        identified.map_err(|error| KeeperError::Node(error.to_string()))?;
         self.shared.manual.refresh();
         if let Some(cycles) = &self.shared.forwarded {
             self.methods.planned = cycles.take_planned();

@@ -2,6 +2,10 @@
 //!
 //! Only words: what they do is in the neighbouring modules.
 
+mod channel;
+
+pub use channel::{ChannelAction, NewChannel, OneChannel};
+
 use super::filter::Books;
 use clap::{Args, Parser, Subcommand};
 use debal_settle::permission::{GROUP_TASKS, NoTask, Task};
@@ -50,10 +54,6 @@ type ParseError = Box<dyn std::error::Error + Send + Sync>;
 
 fn parse_ppm(word: &str) -> Result<u32, ParseError> {
     Ok(debal_text::amount::ppm(word)?.try_into()?)
-}
-
-fn parse_base_fee(word: &str) -> Result<u32, ParseError> {
-    Ok(debal_text::amount::msat(word)?.try_into()?)
 }
 
 /// The founding parameters a member signs.
@@ -388,57 +388,6 @@ pub enum Command {
     },
 }
 
-/// Channels of the embedded ledger. To open one, one side runs `expect`, then the other `open`.
-#[derive(Debug, Subcommand)]
-pub enum ChannelAction {
-    /// Agree in advance to a channel that the peer will open.
-    Expect(NewChannel),
-    /// Open a channel that the peer expects.
-    Open(NewChannel),
-    /// List open and pending channels.
-    List {
-        #[command(flatten)]
-        target: Target,
-    },
-    /// Cancel a channel that has not opened yet.
-    Cancel(OneChannel),
-    /// Close a channel cooperatively; the final balances are settled outside DEBAL.
-    Close(OneChannel),
-}
-
-/// A channel that is there.
-#[derive(Debug, Args)]
-pub struct OneChannel {
-    /// The channel id: 800000x4x0, 800000:4:0 or lnd's number.
-    pub channel: String,
-    #[command(flatten)]
-    pub target: Target,
-}
-
-/// A new channel as this end sees it. Both ends must name the same channel and capacity.
-#[derive(Debug, Args)]
-pub struct NewChannel {
-    /// The channel id: 800000x4x0, 800000:4:0 or lnd's number.
-    pub channel: String,
-    /// The peer's identity, in hex.
-    #[arg(long, value_name = "NODE")]
-    pub peer: String,
-    /// Capacity.
-    #[arg(long, value_name = "SAT", value_parser = debal_text::amount::sat)]
-    pub capacity: u64,
-    /// Initial local balance; the peer has the rest.
-    #[arg(long, value_name = "SAT", value_parser = debal_text::amount::sat)]
-    pub local: u64,
-    /// Our base fee.
-    #[arg(long, value_name = "MSAT", default_value_t = 1_000, value_parser = parse_base_fee)]
-    pub base_fee_msat: u32,
-    /// Our fee rate.
-    #[arg(long, value_name = "PPM", default_value_t = 100, value_parser = parse_ppm)]
-    pub fee_ppm: u32,
-    #[command(flatten)]
-    pub target: Target,
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -448,7 +397,7 @@ mod tests {
     }
 
     #[test]
-    fn the_commands_of_the_issue_parse() {
+    fn common_command_lines_parse() {
         for line in [
             "debal init --data-dir d --json",
             "debal agent --config debal.toml --set policy.kappa=0.2",
@@ -494,7 +443,7 @@ mod tests {
     }
 
     #[test]
-    fn a_missing_or_unknown_word_is_wrong_usage() {
+    fn a_missing_or_unknown_argument_is_a_usage_error() {
         for line in ["debal", "debal rebalance --from 1x2x3", "debal steal", "debal status --x"] {
             assert_eq!(parse(line).unwrap_err().exit_code(), 2, "{line}");
         }

@@ -5,7 +5,8 @@
 
 use super::channels::{self, Subject};
 use super::raw::{self, ConfigError, Place, Value, Values};
-use super::resolved::{AgentConfig, Reader, Sources};
+use super::reader::Reader;
+use super::resolved::{AgentConfig, Sources};
 use super::{LiquidityConfig, table};
 use debal_htlc::LightningKey;
 use debal_protocol::ChannelId;

@@ -1,6 +1,7 @@
 //! A member's limits for the forwarded cycles of its group.
 
-use super::resolved::{AgentConfig, Reader};
+use super::reader::Reader;
+use super::resolved::AgentConfig;
 use debal_cycles::CreditLimits;
 use debal_liquidity::Mode;
 

@@ -4,7 +4,7 @@
 
 use super::lightning::{LightningConfig, NodeAccess};
 use super::raw::ConfigError;
-use super::resolved::Reader;
+use super::reader::Reader;
 use debal_keeper::{Mode, Terms};
 use debal_protocol::config::{Caps, Liquidity};
 use std::time::Duration;

@@ -3,7 +3,7 @@
 //! Nothing moves money because a node is named: that takes `lightning.settle` as well.
 
 use super::raw::ConfigError;
-use super::resolved::Reader;
+use super::reader::Reader;
 use debal_access::Access;
 use debal_lnd::Place;
 use debal_protocol::Msat;

@@ -2,7 +2,8 @@
 
 use super::keeping::{self, KeepingConfig};
 use super::raw::ConfigError;
-use super::resolved::{AgentConfig, Reader, Sources};
+use super::reader::Reader;
+use super::resolved::{AgentConfig, Sources};
 use debal_liquidity::{Mode, Policy, Settings};
 use std::path::PathBuf;
 use std::time::Duration;

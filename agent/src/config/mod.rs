@@ -11,6 +11,7 @@ mod knobs;
 pub mod lightning;
 mod liquidity;
 pub mod raw;
+mod reader;
 pub mod resolved;
 pub mod table;
 pub mod telling;

@@ -25,6 +25,18 @@ fn real(lab: &lab::Lab, place: &Path, tasks: &[Task]) -> String {
     )
 }
 
+/// A ring of three nodes in which node 0 charges 2,000 ppm; `None` if lnd is not built.
+fn ring() -> Option<lab::Lab> {
+    let Some(programs) = lab::programs() else {
+        println!("skipped: no lnd here; tests/lnd/build.sh makes one, if there is Go");
+        return None;
+    };
+    let lab = lab::Lab::ring(&programs, 3);
+    let fees = ["updatechanpolicy", "--base_fee_msat=0", "--fee_rate_ppm=2000"];
+    lab.try_cli(0, &[&fees[..], &["--time_lock_delta=80"]].concat()).unwrap();
+    Some(lab)
+}
+
 /// Node 2 pays node 1 through node 0, which drains node 0's channel to node 1.
 fn forward(lab: &lab::Lab, sat: u64) {
     let info = lab.try_cli(1, &["getinfo"]).unwrap();
@@ -55,13 +67,8 @@ fn touched(lab: &lab::Lab) -> usize {
 
 #[test]
 fn beside_a_real_node_it_observes_with_a_read_only_macaroon_and_acts_when_told() {
-    let Some(programs) = lab::programs() else {
-        println!("skipped: no lnd here; tests/lnd/build.sh makes one, if there is Go");
-        return;
-    };
-    let (lab, place) = (lab::Lab::ring(&programs, 3), tempfile::tempdir().unwrap());
-    let fees = ["updatechanpolicy", "--base_fee_msat=0", "--fee_rate_ppm=2000"];
-    lab.try_cli(0, &[&fees[..], &["--time_lock_delta=80"]].concat()).unwrap();
+    let Some(lab) = ring() else { return };
+    let place = tempfile::tempdir().unwrap();
     forward(&lab, 350_000);
     forward(&lab, 350_000);
     lab.pay_next(1, 400_000);
@@ -104,13 +111,8 @@ fn beside_a_real_node_it_observes_with_a_read_only_macaroon_and_acts_when_told()
 
 #[test]
 fn beside_a_real_node_the_learned_policy_advises_and_then_decides() {
-    let Some(programs) = lab::programs() else {
-        println!("skipped: no lnd here; tests/lnd/build.sh makes one, if there is Go");
-        return;
-    };
-    let (lab, place) = (lab::Lab::ring(&programs, 3), tempfile::tempdir().unwrap());
-    let fees = ["updatechanpolicy", "--base_fee_msat=0", "--fee_rate_ppm=2000"];
-    lab.try_cli(0, &[&fees[..], &["--time_lock_delta=80"]].concat()).unwrap();
+    let Some(lab) = ring() else { return };
+    let place = tempfile::tempdir().unwrap();
     (0..4).for_each(|_| forward(&lab, 175_000));
     lab.pay_next(1, 400_000);
 

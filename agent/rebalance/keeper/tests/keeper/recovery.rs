@@ -1,0 +1,76 @@
+//! The budget and the approval queue after a crash during a payment.
+
+use super::{DAY_S, Mode, NOW, Terms, World, keeper, pass, terms};
+use std::time::Duration;
+
+#[tokio::test(start_paused = true)]
+async fn a_crash_while_paying_leaves_the_budget_spent_and_the_payment_ended() {
+    let mut world = World { dies: true, ..World::new(&[("cyd", 100_000)]) };
+    let directory = tempfile::tempdir().unwrap();
+    let before = world.locals().await;
+    let cost = {
+        let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
+        let best = pass(&mut keeper, &world, NOW).await.swap_remove(0);
+        let cut = Duration::from_secs(3);
+        assert!(tokio::time::timeout(cut, keeper.refill(&best, NOW)).await.is_err());
+        best.cost_msat()
+    };
+    assert_ne!(world.locals().await, before, "an HTLC is held");
+    world.dies = false;
+    let (mut keeper, heard) = keeper(&world, terms(Mode::Act), directory.path());
+    assert_eq!(keeper.desk.book(|book| book.spent_msat(NOW + 1)), [cost; 2]);
+    keeper.end_open().await.unwrap();
+    assert_eq!(heard.borrow()[0].kind, "refill_ended");
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    assert_eq!(world.locals().await, before);
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_budget_is_exceeded_at_whatever_moment_the_keeper_is_killed() {
+    let usual = terms(Mode::Act);
+    let tight = [
+        Terms { hour_msat: 60_000, ..usual },
+        Terms { day_msat: 60_000, ..usual },
+        Terms { peer_msat: 60_000, ..usual },
+    ];
+    let mut paid_unseen = 0;
+    // A hop takes 150 ms: each budget meets a kill in every step of a payment.
+    for (after_ms, terms) in (10..1_200).step_by(50).zip(tight.into_iter().cycle()) {
+        let (world, directory) = (World::new(&[("cyd", 300_000)]), tempfile::tempdir().unwrap());
+        let fortune = async || world.locals().await.values().sum::<u64>();
+        let had = fortune().await;
+        for life in 0..3 {
+            let (mut keeper, _) = keeper(&world, terms, directory.path());
+            keeper.end_open().await.unwrap();
+            tokio::time::sleep(Duration::from_secs(5)).await;
+            let now_s = NOW + life * 60;
+            let found = pass(&mut keeper, &world, now_s).await;
+            let Some(best) = found.first() else { continue };
+            let lives = Duration::from_millis(if life == 0 { after_ms } else { 60_000 });
+            let before = world.with("cyd").await.local_sat;
+            let killed = tokio::time::timeout(lives, keeper.refill(best, now_s)).await.is_err();
+            paid_unseen += usize::from(killed && world.with("cyd").await.local_sat > before);
+        }
+        let spent = had - fortune().await;
+        assert!(spent <= 60, "{spent} sat after a kill at {after_ms} ms");
+    }
+    assert!(paid_unseen >= 3, "{paid_unseen} kills fell between a payment and its booking");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_refill_that_a_crash_cut_off_counts_as_made_at_the_next_start() {
+    let world = World { dies: true, ..World::new(&[("cyd", 100_000)]) };
+    let directory = tempfile::tempdir().unwrap();
+    let (mut first, _) = keeper(&world, terms(Mode::Suggest), directory.path());
+    pass(&mut first, &world, NOW).await;
+    let refill = first.desk.decide("r1", true, NOW).unwrap();
+    assert!(
+        tokio::time::timeout(Duration::from_secs(3), first.refill(&refill, NOW)).await.is_err()
+    );
+    let (mut second, _) = keeper(&world, terms(Mode::Suggest), directory.path());
+    pass(&mut second, &world, NOW + 600).await;
+    let book = second.desk.book(|book| book.copy());
+    assert_eq!(book.approved().count(), 0, "one approval pays once");
+    assert_eq!(book.spent_msat(NOW + 4_000), [refill.cost_msat(); 2]);
+    assert_eq!(book.rests_s(refill.to, refill.from, DAY_S, NOW + 600), DAY_S);
+}

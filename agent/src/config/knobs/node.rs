@@ -1,0 +1,170 @@
+//! The keys of `[lightning]`, `[group]` and `[swaps]`: the node, and limits on its funds at risk.
+
+use super::{Kind, Knob, SAT, SHARE, knob, whole};
+
+pub(super) const KNOBS: &[Knob] = &[
+    knob(
+        "lightning.settle",
+        Kind::Switch,
+        "",
+        "false",
+        "Version 1 networks: settle cycles with HTLCs over this node's channels \
+         (docs/lightning.md). Not needed in a group or for circular payments.",
+    ),
+    knob(
+        "lightning.find_peers",
+        Kind::Switch,
+        "",
+        "false",
+        "Version 1 networks: find channel peers that run DEBAL and connect to them, without \
+         `bootstrap`. Disabled by default, because every channel peer learns that you run it, and \
+         agents connect without Tor.",
+    ),
+    knob("lightning.grpc", Kind::Text, "", "", "host:port of lnd's gRPC interface."),
+    knob(
+        "lightning.rest",
+        Kind::Text,
+        "",
+        "",
+        "host:port of lnd's REST interface, if gRPC is not available.",
+    ),
+    knob(
+        "lightning.lnddir",
+        Kind::Path,
+        "",
+        "",
+        "lnd's directory, with tls.cert and macaroons. Not set: .lnd in the home directory.",
+    ),
+    knob(
+        "lightning.network",
+        Kind::Text,
+        "",
+        "\"mainnet\"",
+        "The bitcoin network, which selects the macaroon in lnd's directory.",
+    ),
+    knob(
+        "lightning.cert_path",
+        Kind::Path,
+        "",
+        "",
+        "lnd's TLS certificate, if it is not in lnd's directory.",
+    ),
+    knob(
+        "lightning.public_certificate",
+        Kind::Switch,
+        "",
+        "false",
+        "Verify lnd's certificate with the system's CAs, as for `letsencryptdomain` or a proxy.",
+    ),
+    knob(
+        "lightning.macaroon_path",
+        Kind::Path,
+        "",
+        "",
+        "The macaroon to use; `debal permissions` prints the command that bakes a minimal one.",
+    ),
+    knob("lightning.cln_rpc", Kind::Path, "", "", "Core Lightning's RPC socket, lightning-rpc."),
+    knob(
+        "lightning.lightning_dir",
+        Kind::Path,
+        "",
+        "",
+        "Core Lightning's directory, instead of `cln_rpc`; `network` selects the subdirectory.",
+    ),
+    knob(
+        "lightning.ldk",
+        Kind::Text,
+        "",
+        "",
+        "host:port of an LDK node in a test cluster; `sim-cluster` sets it.",
+    ),
+    knob("lightning.ldk_token", Kind::Path, "", "", "The file with that node's token."),
+    knob(
+        "lightning.exposure_sat",
+        SAT,
+        "sat",
+        "500000",
+        "Version 1 networks: maximum amount locked with one peer. An agent that is offline too \
+         long can lose it.",
+    ),
+    knob(
+        "lightning.exposure_share",
+        SHARE,
+        "share",
+        "0.01",
+        "Version 1 networks: maximum amount locked with one peer, as a share of the node's \
+         capacity; the smaller of the two limits applies.",
+    ),
+    knob(
+        "lightning.sat_blocks",
+        whole(0, 1_000_000_000_000),
+        "sat x blocks",
+        "500000000",
+        "Version 1 networks: maximum amount locked with one peer, multiplied by the blocks it can \
+         stay locked; the default is 500,000 sat for a week.",
+    ),
+    knob(
+        "lightning.leg_min_sat",
+        SAT,
+        "sat",
+        "10000",
+        "Version 1 networks: minimum HTLC of a cycle; the default is ten times the cost of \
+         claiming it on-chain at 3 sat/vB. Unless you set it, it rises with the node's fee \
+         estimate.",
+    ),
+    knob(
+        "group.credit_member_sat",
+        SAT,
+        "sat",
+        "2000",
+        "Credit limit per member: the rebates it may owe this node, including cycles in flight. \
+         This is the maximum loss to a member that never pays.",
+    ),
+    knob("group.credit_total_sat", SAT, "sat", "10000", "Credit limit for all members together."),
+    knob(
+        "swaps.enabled",
+        Kind::Switch,
+        "",
+        "false",
+        "Version 1 networks: buy local balance from a member with on-chain funds where that is the \
+         best quote, and sell it likewise. Disabled by default, because it spends from the node's \
+         wallet and pays on-chain fees.",
+    ),
+    knob(
+        "swaps.below",
+        SHARE,
+        "share",
+        "0.2",
+        "A swap is considered only for a channel whose local balance is below this.",
+    ),
+    knob(
+        "swaps.max_sat",
+        SAT,
+        "sat",
+        "500000",
+        "Maximum amount in open swaps with one peer. It can be lost if this agent is offline for \
+         days.",
+    ),
+    knob(
+        "swaps.max_fee_ppm",
+        whole(0, 100_000),
+        "ppm",
+        "2500",
+        "Maximum on-chain fee of a swap's two transactions. Keep it below what the balance earns \
+         you.",
+    ),
+    knob(
+        "swaps.fees_day_sat",
+        SAT,
+        "sat",
+        "5000",
+        "Fee budget for swaps per 24 hours, and per 144 blocks.",
+    ),
+    knob(
+        "swaps.keep_sat",
+        SAT,
+        "sat",
+        "200000",
+        "On-chain reserve that swaps leave in the wallet for closing channels.",
+    ),
+];

@@ -379,12 +379,16 @@ fn node(
 /// Says what the founding means for this node's part in elections.
 fn warn_of_founding(founding: &Founding, node: &NodeId) {
     if !founding.has(node) {
-        tracing::warn!(node = %node.short(), "not a founding member: it votes once sponsored, see `debal roster`");
+        tracing::warn!(node = %node.short(), "this node is not a founding member and cannot vote \
+             until sponsored; see `debal roster`");
     }
     let members = founding.members.len();
     if members < LIARS_FROM {
-        // With fewer than four members more than two thirds of the votes is all of them.
-        tracing::warn!(members, "one dishonest member can disrupt elections; have at least four");
+        // Up to three members elect by simple majority, which tolerates only crashes.
+        tracing::warn!(
+            members,
+            "one dishonest member can disrupt elections; at least four members are recommended"
+        );
     }
 }
 

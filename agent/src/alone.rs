@@ -103,7 +103,7 @@ impl Alone {
         let lock = DirLock::acquire(&directory)?;
         let feed = Feed::new(EVENTS_KEPT);
         let Some(lightning) = config.lightning.clone() else {
-            let text = "neither lightning.lnddir nor lightning.cln_rpc names a node";
+            let text = "no Lightning node is configured; set lightning.lnddir or lightning.cln_rpc";
             return Err(ConfigError::Invalid(text.to_owned()).into());
         };
         let setup = Setup::of(&config, liquidity.of_member(&config, Duration::MAX), &feed);
@@ -153,7 +153,7 @@ impl Alone {
             tasks.push(tokio::spawn(Arc::clone(&metrics).count_elections(service.feed.clone())));
             tasks.push(tokio::spawn(serve_metrics(listener, Arc::clone(&service), metrics)));
         }
-        tracing::info!(mode, "agent started beside one Lightning node");
+        tracing::info!(mode, "agent started with a Lightning node");
         Ok(Self { service, stop, tasks, socket, group, _lock: lock })
     }
 

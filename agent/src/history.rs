@@ -113,7 +113,11 @@ async fn follow(mut history: History, feed: Feed, core: Option<(NodeId, DriverHa
         cursor = page.cursor;
         if page.missed > 0 {
             lost = lost.saturating_add(page.missed);
-            tracing::warn!(missed = page.missed, lost, "history fell behind and lost events");
+            tracing::warn!(
+                missed = page.missed,
+                lost,
+                "the history writer fell behind and dropped events"
+            );
         }
         for (_, entry) in &page.entries {
             let written = match &core {
@@ -122,7 +126,7 @@ async fn follow(mut history: History, feed: Feed, core: Option<(NodeId, DriverHa
             };
             if let Err(error) = written {
                 lost = lost.saturating_add(1);
-                tracing::warn!(%error, lost, "an event was not written to the history");
+                tracing::warn!(%error, lost, "failed to write an event to the history");
             }
         }
         if page.closed {
@@ -218,7 +222,7 @@ async fn sample(history: &mut History, driver: &DriverHandle, at_ms: u64) {
         })
         .collect();
     if let Err(error) = history.insert_all(&rows) {
-        tracing::warn!(%error, "channel balances not written to the history");
+        tracing::warn!(%error, "failed to write channel balances to the history");
     }
 }
 

@@ -166,8 +166,10 @@ fn found(genesis: &Path, directory: &Path, delta_t: Option<Duration>) -> Result<
         let founding = Founding::load(genesis).map_err(StartError::from)?;
         let found_ms = founding.timetable.epoch_ms;
         if epoch_ms.is_some_and(|epoch_ms| epoch_ms != found_ms) {
-            let text =
-                format!("delta_t belongs to the network: {} says {found_ms} ms", genesis.display());
+            let text = format!(
+                "delta_t is fixed by the network: {} specifies {found_ms} ms",
+                genesis.display()
+            );
             return Err(ConfigError::Invalid(text).into());
         }
         return Ok(());

@@ -20,7 +20,7 @@ const NODE_KEY_DIGITS: usize = 66;
 /// The source channel of a swap.
 pub(crate) const ON_CHAIN: &str = "chain";
 
-/// Why the books cannot be read.
+/// A failure to read the records.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RecordsError {
     #[error("{}: no history yet; `debal agent` writes it", .0.display())]
@@ -48,14 +48,14 @@ impl From<HistoryError> for RecordsError {
 
 type Result<T> = std::result::Result<T, RecordsError>;
 
-/// Which moves are listed.
+/// A filter for the listed moves.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Selection {
     pub(crate) time_ms: Range<u64>,
     /// Only moves into or out of one of these; all if it is empty.
     pub(crate) channels: Vec<ChannelId>,
     pub(crate) min_msat: u64,
-    /// Only the newest so many.
+    /// The maximum number of rows; the newest are kept.
     pub(crate) limit: usize,
 }
 
@@ -271,7 +271,7 @@ fn sum(channel: u64, [out_msat, fee_msat]: [u64; 2], done_ms: u64) -> MoveRow {
     }
 }
 
-/// What a move earned; negative if it cost.
+/// The net earnings of a move; negative for a cost.
 pub(crate) fn net_msat(row: &MoveRow) -> i64 {
     signed(row.in_msat).saturating_sub(signed(row.out_msat))
 }

@@ -258,7 +258,7 @@ async fn a_model_that_cannot_be_used_leaves_the_decision_to_the_rule() {
         let told = agent.until(&["why", &channel], |why| why["reason"] == "observe");
         assert!(told["advice"].is_null(), "{told}");
         let log = std::fs::read_to_string(agent.directory.path().join("log")).unwrap();
-        assert!(log.contains("so the rule decides") && log.contains(cause), "{log}");
+        assert!(log.contains("falling back to the rule") && log.contains(cause), "{log}");
     }
 }
 

@@ -11,7 +11,7 @@ pub(crate) fn scale(amount: u64, numerator: u64, denominator: u64) -> u64 {
     quotient.and_then(|it| u64::try_from(it).ok()).unwrap_or(u64::MAX)
 }
 
-/// `ppm` millionths of `amount`, rounded down.
+/// `ppm` parts per million of `amount`, rounded down.
 pub(crate) fn part(amount: u64, ppm: impl Into<u64>) -> u64 {
     scale(amount, ppm.into(), WHOLE_PPM)
 }
@@ -40,8 +40,8 @@ pub fn thousands(number: u64) -> String {
     text
 }
 
-/// A fee for people, with its unit. It is rounded down to whole sat, as lnd does, so that every
-/// view shows the same figure. Below 1 sat it is in msat.
+/// Formats a fee with its unit. It is rounded down to whole sat, as lnd does, so that every view
+/// shows the same figure. Below 1 sat it is in msat.
 #[must_use]
 pub fn fee_text(msat: u64) -> String {
     match msat {
@@ -50,7 +50,7 @@ pub fn fee_text(msat: u64) -> String {
     }
 }
 
-/// A maximum price for people: rounded up, so that it is never exceeded.
+/// A maximum price for display, rounded up, so that it is never exceeded.
 pub(crate) fn sat_up(msat: u64) -> String {
     format!("{} sat", thousands(msat.div_ceil(1_000)))
 }

@@ -62,7 +62,7 @@ struct Pair {
     at_s: u64,
 }
 
-/// Budget that is set aside for one rebalance.
+/// Budget reserved for one rebalance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Reservation {
@@ -82,7 +82,7 @@ pub struct Reservation {
     pub at_s: u64,
 }
 
-/// How a rebalance ended.
+/// The result of a rebalance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Outcome {
@@ -93,7 +93,7 @@ pub enum Outcome {
     },
     /// Nothing moved.
     Failed {
-        /// What the attempt cost, or may still cost.
+        /// The cost that the attempt has incurred or may still incur.
         cost_msat: u64,
     },
     /// Nothing is charged to the reservation.
@@ -143,17 +143,17 @@ impl Entry {
 
 /// Costs.
 impl Book {
-    /// Takes what group cycles have cost, open ones included.
+    /// Records the cost of group cycles, including open ones.
     pub const fn mirror_cycle_fees(&mut self, fees: Spent) {
         self.cycle_fees = fees;
     }
 
-    /// Takes the time in Unix seconds and the fee of each recent manual payment.
+    /// Records the time in Unix seconds and the fee of each recent manual payment.
     pub fn mirror_manual_fees(&mut self, fees: Vec<(u64, u64)>) {
         self.manual_fees = fees;
     }
 
-    /// What group cycles have cost, as last mirrored.
+    /// The cost of group cycles, as last mirrored.
     #[must_use]
     pub const fn cycle_fees(&self) -> Spent {
         self.cycle_fees
@@ -175,7 +175,7 @@ impl Book {
         Spent::new(over(HOUR_S), over(DAY_S))
     }
 
-    /// What circular payments, manual rebalances and swaps have cost, with payments and swaps in
+    /// The cost of circular payments, manual rebalances and swaps, including payments and swaps in
     /// flight. Add [`Self::cycle_fees`] for the total.
     #[must_use]
     pub fn spent(&self, now_s: u64) -> Spent {
@@ -184,7 +184,7 @@ impl Book {
         self.sum(now_s, own).plus(self.manual(now_s))
     }
 
-    /// What `method` may still spend on the channels of `peer`.
+    /// The remaining budget of `method` for the channels of `peer`.
     #[must_use]
     pub fn remaining(&self, limits: &Limits, method: Method, peer: &str, now_s: u64) -> Remaining {
         let swaps = self.sum(now_s, |entry| entry.method == Method::Swap);
@@ -251,7 +251,7 @@ impl Book {
         current.into_iter().find(|it| it.channel == channel || it.method == Method::Manual)
     }
 
-    /// Sets the cost of a proposal aside. An approval is used up by this, whatever follows.
+    /// Reserves the cost of a proposal. This consumes its approval, regardless of the outcome.
     ///
     /// # Errors
     /// The mode forbids it, another rebalance serves the need, or the budget is used up.
@@ -284,8 +284,8 @@ impl Book {
         Ok(entry.reserve([quote.source_id(), need.channel]))
     }
 
-    /// Sets up to `max_cost_msat` aside for a rebalance that the operator ordered. It may be
-    /// granted nothing, and can then still use free routes.
+    /// Reserves up to `max_cost_msat` for a manual rebalance. With a reservation of zero it can
+    /// still use free routes.
     ///
     /// # Errors
     /// Another circular payment is in progress: a node has one payment journal.
@@ -304,12 +304,12 @@ impl Book {
     }
 
     /// Opens a reservation for something that began without one, such as a swap that a peer asked
-    /// for. It is beyond refusal, so no limit is checked.
+    /// for. It can no longer be rejected, so no limit is checked.
     pub fn adopt(&mut self, method: Method, channel: u64, msat: u64, now_s: u64) -> Reservation {
         self.push(method, "", msat, now_s).reserve([0, channel])
     }
 
-    /// Gives a reservation the name by which its method finds it again after a restart.
+    /// Sets the reference by which a method finds its reservation after a restart.
     pub fn set_reference(&mut self, id: u64, reference: &str) {
         let entries = self.entries.iter_mut().filter(|entry| entry.id == id);
         entries.for_each(|entry| entry.reference = Some(reference.to_owned()));
@@ -350,7 +350,7 @@ impl Book {
             // They describe a balance that the channel no longer has.
             self.proposals.retain(|it| it.approved || it.need.channel != pair.1);
         }
-        // Swaps and cycles back off by themselves, and have no way back to close.
+        // Swaps and cycles back off by themselves, and have no reverse direction to block.
         if method == Method::Circular {
             self.note(
                 method,
@@ -368,8 +368,8 @@ impl Book {
         self.pairs.push(new);
     }
 
-    /// Seconds until `method` may move liquidity from one channel to another: it moved the other
-    /// way within `cooldown_s`, or failed, or was declined.
+    /// Seconds until `method` may move liquidity from one channel to another: it moved in the
+    /// opposite direction within `cooldown_s`, or failed, or was declined.
     #[must_use]
     pub fn cooldown_left_s(
         &self,

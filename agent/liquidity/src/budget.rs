@@ -80,11 +80,11 @@ impl Limit {
     }
 }
 
-/// What is left of the tightest limit.
+/// The remaining budget under the tightest limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Remaining {
-    /// What may still be spent.
+    /// The remaining amount.
     pub msat: u64,
     /// The limit.
     pub limit: Limit,

@@ -13,10 +13,10 @@ use std::collections::BTreeMap;
 /// worth their price, and cuts its quotes to the budget.
 ///
 /// The budget is applied last. If the best method has to wait for it, so does the need: an empty
-/// hourly budget for routing is no reason to buy a dearer swap.
+/// hourly budget for routing is no reason to buy a more expensive swap.
 ///
 /// # Errors
-/// Why each quote was rejected; empty if there was none.
+/// The reason for each rejected quote; empty if there were no quotes.
 pub fn choose(
     need: &Need,
     quotes: Vec<Quote>,

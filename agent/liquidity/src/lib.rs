@@ -2,7 +2,7 @@
 //!
 //! Every method of rebalancing takes the same path:
 //!
-//! 1. [`Policy::deficit`] finds what a [`ChannelState`] lacks; with a value, that is a [`Need`].
+//! 1. [`Policy::deficit`] finds the deficit of a [`ChannelState`]. With a value, it is a [`Need`].
 //! 2. Each [`Method`] offers a [`Quote`].
 //! 3. [`choose`] takes the method with the highest expected value less cost, and returns
 //!    [`Proposal`]s or the [`Reason`] why there are none.

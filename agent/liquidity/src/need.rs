@@ -1,4 +1,4 @@
-//! What a channel lacks or can spare, and what refilling it is worth.
+//! A channel's deficit or surplus, and the value of rebalancing it.
 
 use crate::amount::{WHOLE_PPM, hex, part, rate_ppm, scale};
 use crate::policy::Policy;
@@ -71,12 +71,12 @@ impl ChannelState {
     }
 }
 
-/// Why a channel should be refilled.
+/// The motive for rebalancing a channel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Origin {
-    /// Forwards would earn more. The refill must cost less than that.
+    /// Forwards would earn more. The rebalance must cost less than that.
     Demand,
     /// The operator set a target. Only the fee limits bound the price.
     Target,
@@ -88,7 +88,7 @@ pub enum Origin {
 pub struct Deficit {
     /// The amount.
     pub amount_sat: u64,
-    /// What justifies paying for it.
+    /// The justification for paying a fee.
     pub origin: Origin,
 }
 
@@ -106,7 +106,7 @@ pub struct Need {
     pub amount_sat: u64,
     /// The additional fee income expected from the whole amount.
     pub value_msat: u64,
-    /// What justifies paying for it.
+    /// The justification for paying a fee.
     pub origin: Origin,
     /// Highest fee rate of a cycle or circular payment.
     pub fee_limit_ppm: u64,
@@ -142,17 +142,17 @@ impl Need {
 }
 
 impl Policy {
-    /// What a channel lacks.
+    /// Computes a channel's deficit.
     ///
     /// # Errors
-    /// Why it is not refilled, whatever the price.
+    /// The reason not to rebalance it at any price.
     pub fn deficit(&self, channel: &ChannelState) -> Result<Deficit, Reason> {
         let settings = self.settings.channel(channel.id, &channel.peer);
         settings.check_target(channel.id, channel.height)?;
         channel.check_usable()?;
         let own_target = settings.target_sat(channel.capacity_sat);
         let target_sat = own_target.unwrap_or_else(|| part(channel.capacity_sat, self.target_ppm));
-        // Pending HTLCs count as ours. A refill that has just settled is still pending for a
+        // Pending HTLCs count as ours. A rebalance that has just settled is still pending for a
         // moment, and must not be bought a second time.
         let expected_sat = channel.local_sat.saturating_add(channel.pending_sat);
         let amount_sat = target_sat.saturating_sub(expected_sat).min(channel.can_receive_sat);
@@ -168,7 +168,7 @@ impl Policy {
         Ok(Deficit { amount_sat, origin: if enforced { Origin::Target } else { Origin::Demand } })
     }
 
-    /// What a channel can give as the source of a circular payment.
+    /// The amount that a channel can provide as the source of a circular payment.
     #[must_use]
     pub fn spare_sat(&self, channel: &ChannelState) -> u64 {
         let settings = self.settings.channel(channel.id, &channel.peer);
@@ -212,7 +212,8 @@ impl Policy {
         }
     }
 
-    /// Why `method` may not charge `cost_ppm` for liquidity that earns `value_ppm`.
+    /// The reason to reject a price of `cost_ppm` from `method` for liquidity that earns
+    /// `value_ppm`.
     #[must_use]
     pub fn too_expensive(
         &self,

@@ -1,4 +1,4 @@
-//! What the operator allows.
+//! The operator's modes, targets and limits.
 
 use crate::budget::Limits;
 use crate::quote::{Method, Quote};
@@ -8,7 +8,7 @@ use serde::Serialize;
 /// Smallest circular payment, unless the operator sets another.
 const MIN_PAYMENT_SAT: u64 = 50_000;
 
-/// What becomes of a rebalance that is worth its price.
+/// The handling of a rebalance that is worth its price.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Mode {
@@ -46,12 +46,12 @@ impl Mode {
 pub struct Policy {
     /// The mode of circular payments.
     pub mode: Mode,
-    /// The mode of group cycles and swaps. It differs from `mode` only for a member that switched
-    /// those on and chose no mode.
+    /// The mode of group cycles and swaps. It differs from `mode` only for a member that enabled
+    /// those without setting a mode.
     pub group_mode: Mode,
-    /// Local balance that a channel is refilled to.
+    /// Local balance that a channel is rebalanced to.
     pub target_ppm: u32,
-    /// Whether channels are refilled to that target even if no demand pays for it.
+    /// Whether channels are rebalanced to that target even if no demand pays for it.
     pub enforce_target: bool,
     /// A channel this close to its target needs nothing.
     pub band_ppm: u32,

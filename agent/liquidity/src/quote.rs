@@ -1,11 +1,11 @@
-//! What a method offers for a need, and the proposal that results from accepting it.
+//! A method's quote for a need, and the proposal that results from accepting it.
 
 use crate::amount::{WHOLE_PPM, fee_text, part, rate_ppm, sat_up, thousands};
 use crate::need::Need;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A way to move liquidity. The order breaks ties between equally good quotes.
+/// A method of moving liquidity. The order breaks ties between equally good quotes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
@@ -60,7 +60,7 @@ pub struct Quote {
     pub method: Method,
     /// The source channel, if this node picks it.
     pub source: Option<Source>,
-    /// What the target channel receives.
+    /// The amount that the target channel receives.
     pub amount_sat: u64,
     /// The expected cost to this node, net of anything that others pay back.
     pub cost_msat: u64,
@@ -117,7 +117,7 @@ impl Quote {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Proposal {
-    /// Its name in the approval queue; empty outside it.
+    /// Its id in the approval queue; empty outside it.
     pub id: String,
     /// The need that it serves.
     pub need: Need,
@@ -125,7 +125,7 @@ pub struct Proposal {
     pub quote: Quote,
     /// The additional fee income expected, less what the source loses.
     pub gain_msat: u64,
-    /// The justification, for people.
+    /// The human-readable justification.
     pub why: String,
     /// When it was made, in Unix seconds.
     pub made_s: u64,
@@ -154,7 +154,7 @@ impl Proposal {
         self.quote.net_msat(self.gain_msat)
     }
 
-    /// What it does, for people.
+    /// A human-readable description.
     #[must_use]
     pub fn what(&self) -> String {
         let (sat, to) = (thousands(self.quote.amount_sat), &self.need.alias);
@@ -165,7 +165,7 @@ impl Proposal {
         }
     }
 
-    /// What it costs, for people.
+    /// The human-readable price.
     #[must_use]
     pub fn price(&self) -> String {
         let Quote { cost_msat, max_cost_msat, .. } = self.quote;

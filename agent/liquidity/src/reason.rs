@@ -1,11 +1,11 @@
-//! Why a channel is not refilled: a stable code, a sentence, and the change that would help.
+//! Reasons for not rebalancing a channel, each with a stable code, a message and a remedy.
 
 use crate::amount::{fee_text, scale, thousands};
 use crate::budget::Remaining;
 use crate::quote::Method;
 use crate::settings::Exclusion;
 
-/// Why a channel is not refilled, or not by some method.
+/// The reason why a channel is not rebalanced, at all or by one method.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Reason {
@@ -18,7 +18,7 @@ pub enum Reason {
     /// No HTLC is added to one that is stuck.
     #[error("an HTLC has been pending for over 10 minutes")]
     StuckHtlc,
-    /// Without the channel's fees, a refill has no value.
+    /// Without the channel's fees, a rebalance has no value.
     #[error("the channel's policy is not available yet")]
     PolicyUnknown,
     /// The fee rules cannot be evaluated for this channel.
@@ -29,7 +29,7 @@ pub enum Reason {
     Balanced {
         /// Its balance.
         local_percent: u64,
-        /// What it can give as a source, if that is worth a payment.
+        /// The amount available as a source, if it reaches the minimum payment.
         spare_sat: Option<u64>,
     },
     /// Nothing was forwarded out of it.
@@ -49,32 +49,30 @@ pub enum Reason {
         local_percent: u64,
     },
     /// The balance covers the expected demand.
-    #[error(
-        "local balance is {local_percent} %, but average demand would not use more within {days} days"
-    )]
+    #[error("local balance is {local_percent} %, which covers average demand for {days} days")]
     Sufficient {
         /// Its balance.
         local_percent: u64,
         /// The planning horizon.
         days: u32,
     },
-    /// The learned policy asks for nothing, although the rule would.
+    /// The learned policy requests nothing, although the rule would.
     #[error("local balance is {local_percent} %, but the learned policy requests no rebalance yet")]
     NotRequested {
         /// Its balance.
         local_percent: u64,
     },
     /// More balance would earn no more fees.
-    #[error("a rebalance would earn nothing at the fees that your rules set")]
+    #[error("a rebalance would earn nothing under the current fee rules")]
     NoGain,
     /// Another rebalance serves this need.
     #[error("a {0} is in progress")]
     InProgress(Method),
     /// Only so many channels are quoted per pass.
-    #[error("other channels come first; it is quoted in a later pass")]
+    #[error("other channels have priority; its route search is deferred to a later pass")]
     Deferred,
     /// No channel can be the source of a circular payment.
-    #[error("no other channel is available as a source above its floor")]
+    #[error("no other channel has enough local balance to be a source")]
     NoSource {
         /// A lower `rebalancing.floor` in percent, and the peer that it would make a source.
         lower_floor: Option<(u64, String)>,
@@ -95,7 +93,7 @@ pub enum Reason {
         /// Its explanation.
         text: String,
     },
-    /// It failed, was declined or ran the other way recently.
+    /// It failed, was declined or ran in the opposite direction recently.
     #[error("this {0} is in its cooldown")]
     Cooldown(Method),
     /// The price is above the operator's limit.
@@ -187,7 +185,7 @@ impl Reason {
                 "a channel with more local balance, or wait for the cooldown".to_owned()
             }
             Self::NoRoute { .. } => {
-                "wait: balances change, and each pass searches again".to_owned()
+                "wait; the route search is repeated as balances change".to_owned()
             }
             Self::FeeLimit { own_limit: true, .. } => {
                 "a higher fee_ratio, or a higher fee_max_ppm for this channel".to_owned()
@@ -196,10 +194,12 @@ impl Reason {
                 format!("swaps.max_fee_ppm = {cost_ppm}")
             }
             Self::FeeLimit { cost_ppm, .. } => format!("caps.fee_max_ppm = {cost_ppm}"),
-            Self::NotWorth { value_ppm: 0, .. } => "another source with funds to spare".to_owned(),
+            Self::NotWorth { value_ppm: 0, .. } => {
+                "another source channel with surplus local balance".to_owned()
+            }
             Self::NotWorth { value_ppm, required_ppm, .. } => {
                 let rate = scale(fee_rate_ppm, *required_ppm, *value_ppm).saturating_add(1);
-                format!("a fee of {rate} ppm on this channel would pay for it")
+                format!("a fee of {rate} ppm on this channel would cover the cost")
             }
             Self::Budget(remaining) => format!("a higher {}, or wait", remaining.limit.key()),
             _ => return None,

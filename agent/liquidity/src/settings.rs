@@ -21,9 +21,9 @@ pub struct ChannelSettings {
     pub target_sat: Option<u64>,
     /// It is no source below this local balance, in ppm of the capacity.
     pub floor_ppm: Option<u32>,
-    /// Highest fee rate for refilling it.
+    /// Highest fee rate for rebalancing it.
     pub fee_max_ppm: Option<u32>,
-    /// Highest fee rate for refilling it, in ppm of its own fee rate.
+    /// Highest fee rate for rebalancing it, in ppm of its own fee rate.
     pub fee_ratio_ppm: Option<u32>,
     /// It is neither a source nor a target before it has this many blocks on top of it.
     pub min_age_blocks: Option<u32>,
@@ -32,7 +32,7 @@ pub struct ChannelSettings {
     pub share: Option<bool>,
 }
 
-/// Why the settings keep a channel out of a rebalance.
+/// A setting that excludes a channel from a rebalance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum Exclusion {
@@ -137,7 +137,7 @@ impl ChannelSettings {
         floor.or_else(|| self.target_sat(capacity_sat))
     }
 
-    /// The highest fee rate for refilling a channel that charges `own_rate_ppm`: its own limit or
+    /// The highest fee rate for rebalancing a channel that charges `own_rate_ppm`: its own limit or
     /// else `default_ppm`, lowered by the fee ratio.
     #[must_use]
     pub fn fee_limit_ppm(&self, default_ppm: u64, own_rate_ppm: u64) -> u64 {

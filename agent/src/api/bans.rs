@@ -54,11 +54,12 @@ fn named(bans: &[Ban], name: &str) -> Result<Ban, ApiError> {
         [ban] => Ok(*ban),
         [] => Err(ApiError::new(
             "not_found",
-            "no such ban; give at least 8 characters of a member id or node key from `debal bans`",
+            "no such ban; specify at least 8 characters of a member id or node key from `debal \
+             bans`",
         )),
         _ => Err(ApiError::new(
             "invalid",
-            "several banned peers match this prefix; give more characters",
+            "several banned peers match this prefix; use a longer one",
         )),
     }
 }

@@ -16,7 +16,7 @@ use std::sync::Arc;
 /// Rows in one answer.
 const ROWS_MAX: usize = 1_000;
 
-/// What the dashboard can request; `debal_web::Request` is the sending side.
+/// A request from the dashboard; `debal_web::Request` is the sending side.
 #[derive(Debug, Deserialize)]
 #[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
 pub(super) enum DashboardRequest {

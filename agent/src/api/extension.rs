@@ -9,11 +9,11 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
 
-/// What can be asked.
+/// An extension request.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
 pub(crate) enum Extension {
-    /// Reserve budget for `debal rebalance`, and say how to reach the node.
+    /// Reserve budget for `debal rebalance`, and return the node's connection options.
     BeginRebalance { max_fee_msat: u64, dry_run: bool },
     /// The command has ended.
     FinishRebalance { reservation: u64 },
@@ -41,7 +41,7 @@ impl Extension {
     }
 }
 
-/// What these requests can reach.
+/// The services that handle extension requests.
 #[derive(Clone, Default)]
 pub(crate) struct Extensions {
     pub(crate) manual: Option<Arc<Manual>>,
@@ -56,7 +56,8 @@ pub(crate) struct Extensions {
 impl Extensions {
     pub(super) async fn answer(&self, request: Extension) -> Result<Value, ApiError> {
         let manual = || self.manual.as_ref().ok_or_else(kept::nobody);
-        let no_group = || ApiError::new("unsupported", "only groups have forwarded cycles");
+        let no_group =
+            || ApiError::new("unsupported", "this request requires membership in a group");
         let cycles = || self.cycles.as_ref().ok_or_else(no_group);
         match request {
             Extension::GroupCycles { last } => Ok(cycles()?.cycles(last.unwrap_or(usize::MAX))),

@@ -114,7 +114,7 @@ pub(crate) fn set_forecast(channel: &mut Value, forecast: &DepletionForecast) {
     channel["saturation_ms"] = json!(median_ms(forecast.saturation_s));
 }
 
-/// The channel that a word names: its id, alias id or channel point, or a peer with one channel.
+/// Resolves a channel argument: its id, alias id or channel point, or a peer with one channel.
 pub(super) async fn channel_named(
     keeping: Option<&Keeping>,
     word: &str,
@@ -166,16 +166,17 @@ impl Common<'_> {
             Op::Approvals | Op::Approve { .. } | Op::Decline { .. } => decide_any(keeping()?, &op),
             Op::TestMessage => test_message(self.teller).await,
             Op::WebLink { at } => web_link(self.door, at.as_deref()),
-            Op::Rebalance { min_success_ppm: Some(_), .. } => {
-                Err(ApiError::invalid("a minimum probability of success needs the embedded ledger"))
-            }
+            Op::Rebalance { min_success_ppm: Some(_), .. } => Err(ApiError::invalid(
+                "a minimum success probability is supported only on the embedded ledger",
+            )),
             Op::Rebalance { from, to, amount_msat, max_fee_ppm, .. } => {
                 let from = channel_named(self.keeping, &from).await?;
                 let pair = (from, channel_named(self.keeping, &to).await?);
                 Ok(json!(keeping()?.manual().pay(pair, amount_msat, max_fee_ppm).await?))
             }
             _ => {
-                let text = "this needs a version 1 network; for groups, see `debal group --help`";
+                let text = "this command requires a version 1 network; for groups, see `debal \
+                     group --help`";
                 Err(ApiError::new("unsupported", text))
             }
         }

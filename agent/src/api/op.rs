@@ -245,7 +245,7 @@ pub fn parse(line: &[u8]) -> Result<Request, (u64, ApiError)> {
     let mut object: Map<String, Value> =
         serde_json::from_slice(line).map_err(|error| (0, bad(error.to_string())))?;
     let id = object.remove("id").and_then(|id| id.as_u64());
-    let id = id.ok_or_else(|| (0, bad("id must be a whole number".to_owned())))?;
+    let id = id.ok_or_else(|| (0, bad("id must be an integer".to_owned())))?;
     if !object.contains_key("op") {
         return Err((id, bad("op is missing".to_owned())));
     }

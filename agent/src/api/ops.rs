@@ -404,11 +404,11 @@ pub fn rss_bytes() -> u64 {
 /// What price rounds tell whom, beside the summary.
 fn prices_told(status: &Status) -> Vec<&'static str> {
     if status.prices.is_none() {
-        return vec!["no price rounds: neighbours learn no more than every member (plan.mode)"];
+        return vec!["no price rounds (plan.mode), so neighbours receive no additional data"];
     }
     vec![
-        "a neighbour learns, each round, this node's price and, of channels shared with it, the \
-         exact amounts it would move, so its target, its urgency and its price as a source",
+        "in each round, a neighbour receives this node's price and the exact amounts offered on \
+         their shared channels, which reveal its target, urgency and price as a source",
         "every member learns the agreed amounts, in 256ths of a capacity, but no balance ratio; an amount that covers a channel's whole need reveals its distance from the target",
         "a channel whose peer sends no quotes is offered in buckets of policy.summary_bits",
     ]

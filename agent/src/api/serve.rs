@@ -55,7 +55,7 @@ pub fn bind(directory: &Path) -> io::Result<(UnixListener, PathBuf)> {
         _ => {}
     }
     let listener = UnixListener::bind(&path).map_err(|error| {
-        let text = format!("{}: {error}; a socket path has at most 107 bytes", path.display());
+        let text = format!("{}: {error}; socket paths are limited to 107 bytes", path.display());
         io::Error::new(error.kind(), text)
     })?;
     std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600))?;
@@ -110,7 +110,7 @@ async fn connection(
             Line::Text(line) => line,
             Line::End => break,
             Line::TooLong => {
-                let text = format!("a request has at most {LINE_MAX_BYTES} bytes");
+                let text = format!("the request exceeds {LINE_MAX_BYTES} bytes");
                 let error = ApiError::new("too_long", text);
                 // The connection ends here either way.
                 let _ = answers.send(op::answer_line(0, Err(error))).await;

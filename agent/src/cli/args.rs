@@ -1,6 +1,6 @@
-//! The command line as it is typed.
+//! Command-line arguments.
 //!
-//! Only words: what they do is in the neighbouring modules.
+//! This module only parses; the sibling modules run the commands.
 
 mod channel;
 
@@ -14,9 +14,9 @@ use std::path::PathBuf;
 /// Keeps the channels of Lightning nodes liquid.
 #[derive(Debug, Parser)]
 #[command(name = "debal", version, max_term_width = 80)]
-#[command(after_help = "Exit codes: 0 done, 1 failed, 2 wrong usage, 3 invalid input.")]
+#[command(after_help = "Exit codes: 0 success, 1 failure, 2 usage error, 3 invalid input.")]
 pub struct Cli {
-    /// What to do.
+    /// The subcommand.
     #[command(subcommand)]
     pub command: Command,
     /// Print JSON instead of text.
@@ -24,7 +24,7 @@ pub struct Cli {
     pub json: bool,
 }
 
-/// How to find the running agent.
+/// Options that locate the running agent.
 #[derive(Clone, Debug, Default, Args)]
 pub struct Target {
     /// The agent's data directory.
@@ -38,7 +38,7 @@ pub struct Target {
     pub config: Option<PathBuf>,
 }
 
-/// The tasks that one word of `debal permissions` stands for.
+/// The tasks that one argument of `debal permissions` stands for.
 #[derive(Clone, Debug)]
 pub struct Tasks(pub Vec<Task>);
 
@@ -56,7 +56,7 @@ fn parse_ppm(word: &str) -> Result<u32, ParseError> {
     Ok(debal_text::amount::ppm(word)?.try_into()?)
 }
 
-/// The founding parameters a member signs.
+/// The genesis parameters that a member signs.
 #[derive(Clone, Debug, Args)]
 pub struct Network {
     /// Name of the network.
@@ -65,7 +65,7 @@ pub struct Network {
     /// Start of epoch 0, in Unix milliseconds.
     #[arg(long, value_name = "MS")]
     pub genesis_unix_ms: u64,
-    /// Length of an epoch.
+    /// Epoch duration.
     #[arg(long, value_name = "MS", default_value_t = 600_000)]
     pub epoch_ms: u64,
     /// Election weight: your public capacity.
@@ -82,7 +82,7 @@ pub struct Network {
     pub gap_blocks: Option<u32>,
 }
 
-/// Whose Lightning node signs for a member.
+/// The Lightning node that signs for a member.
 #[derive(Clone, Debug, Default, Args)]
 pub struct Founder {
     /// With --htlc: the agent's configuration file, whose node signs the line.
@@ -102,35 +102,35 @@ pub enum Command {
     /// Compute an exact plan over any flow network.
     #[command(disable_help_flag = true)]
     Plan {
-        /// What `debal plan --help` lists.
+        /// See `debal plan --help`.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         words: Vec<String>,
     },
     /// Set channel fees from rule files, including charge-lnd's.
     #[command(disable_help_flag = true)]
     Fees {
-        /// What `debal fees --help` lists.
+        /// See `debal fees --help`.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         words: Vec<String>,
     },
     /// Train and evaluate the models.
     #[command(disable_help_flag = true)]
     Learn {
-        /// What `debal learn --help` lists.
+        /// See `debal learn --help`.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         words: Vec<String>,
     },
     /// Import settings from regolancer, rebalance-lnd, sling or LNDg.
     #[command(disable_help_flag = true)]
     Import {
-        /// What `debal import --help` lists.
+        /// See `debal import --help`.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         words: Vec<String>,
     },
     /// Check and balance a ring of fire.
     #[command(disable_help_flag = true)]
     Ring {
-        /// What `debal ring --help` lists.
+        /// See `debal ring --help`.
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         words: Vec<String>,
     },
@@ -155,7 +155,7 @@ pub enum Command {
         /// The data directory with the identity.
         #[arg(long, value_name = "DIR", default_value = super::DATA_DIR, env = "DEBAL_DATA_DIR")]
         data_dir: PathBuf,
-        /// What is founded.
+        /// The network's parameters.
         #[command(flatten)]
         network: Network,
         /// The Lightning node, where cycles settle over it.
@@ -170,11 +170,11 @@ pub enum Command {
         /// The genesis file to create; it must not exist.
         #[arg(long, value_name = "FILE", default_value = "genesis.json")]
         out: PathBuf,
-        /// What is founded, as every member signed it.
+        /// The network's parameters, as signed by every member.
         #[command(flatten)]
         network: Network,
     },
-    /// Run the agent until a signal or `debal stop`.
+    /// Run the agent in the foreground.
     Agent {
         /// The configuration file [default: debal.toml here or in debal-data].
         #[arg(long, value_name = "FILE")]
@@ -247,14 +247,14 @@ pub enum Command {
     },
     /// Approve a rebalance or fee change, and execute it.
     Approve {
-        /// Its id in `debal approvals`.
+        /// The proposal's id, as listed by `debal approvals`.
         id: String,
         #[command(flatten)]
         target: Target,
     },
     /// Decline a proposal; it is not repeated for a day.
     Decline {
-        /// Its id in `debal approvals`.
+        /// The proposal's id, as listed by `debal approvals`.
         id: String,
         #[command(flatten)]
         target: Target,
@@ -351,13 +351,13 @@ pub enum Command {
     Swaps {
         #[command(subcommand)]
         action: Option<super::swaps::Action>,
-        /// Print all of them as CSV.
+        /// Print all swaps as CSV.
         #[arg(long)]
         csv: bool,
         #[command(flatten)]
         target: Target,
     },
-    /// Start no new work, and wait for pending HTLCs and swaps.
+    /// Stop new activity and wait for pending HTLCs and swaps.
     Drain {
         /// Resume normal operation.
         #[arg(long)]

@@ -17,7 +17,7 @@ use std::ops::Range;
 /// Characters of an alias in a table.
 const ALIAS_MAX: usize = 12;
 
-/// A kind of row. Its fields are released, as JSON and CSV; the table is for people.
+/// A kind of row. Its fields are released, as JSON and CSV; the table may change.
 trait Listed {
     const FIELDS: &'static [&'static str];
     const COLUMNS: &'static [&'static str];
@@ -134,7 +134,7 @@ fn events(asked: &Rows, kind: Option<&str>, channel: Option<&str>) -> Result<Sho
             && row.kind != routes::EVENT_KIND
             && (words.is_empty() || words.iter().any(|word| mentions(&row.detail, word)))
     })?;
-    let footer = if all { "" } else { "Routine events are left out; --kind \"\" lists all.\n" };
+    let footer = if all { "" } else { "Routine events are hidden; --kind \"\" lists all.\n" };
     let members = json!({ "group": { "members": crate::group::stored_members(&directory) } });
     let aliases = Aliases(BTreeMap::new(), Names::of(&members));
     Ok(shown(&asked.since, &asked.span(), &asked.newest(rows)?, &aliases, footer))
@@ -183,7 +183,7 @@ fn shown<R: Listed>(
     }
     if rows.is_empty() {
         let [from, to] = [span.start, span.end.min(clock::unix_ms())].map(clock::date_time);
-        return Shown::new(Value::Null, format!("nothing found from {from} to {to} UTC\n"));
+        return Shown::new(Value::Null, format!("no records from {from} to {to} UTC\n"));
     }
     let mut table = show::table(R::COLUMNS);
     if R::COLUMNS.len() > EventRow::COLUMNS.len() {
@@ -306,7 +306,7 @@ impl Listed for EventRow {
     }
 }
 
-/// What one channel earned and cost in some days, in msat.
+/// One channel's earnings and costs over a period, in msat.
 #[derive(Default)]
 struct Account {
     channel: String,
@@ -364,7 +364,7 @@ impl Listed for Account {
         &["channel", "peer", "forwarded", "earned", "rebalanced", "spent", "net"];
 
     fn fields(&self) -> Vec<Value> {
-        // What was spent, over what one day earned.
+        // Total cost divided by daily earnings.
         let payback = self.spent.saturating_mul(self.days.into()).checked_div(self.earned);
         vec![
             json!(self.channel),

@@ -10,7 +10,7 @@ use serde_json::Value;
 
 #[derive(Debug, clap::Args)]
 pub struct RebatesArgs {
-    /// Bill and pay all open rebates now, instead of when they fall due.
+    /// Invoice and pay all outstanding rebates now, before they are due.
     #[arg(long)]
     settle: bool,
     /// Write off this member's disputed and overdue rebates, which frees its credit.
@@ -53,7 +53,7 @@ pub(super) fn rebates(
     let [member, total] = ["credit_member_msat", "credit_total_msat"]
         .map(|it| thousands(number(&answer, it) / 1_000));
     let accounts = match list(&answer, "accounts") {
-        [] => "No rebates are open.\n".to_owned(),
+        [] => "No rebates are outstanding.\n".to_owned(),
         _ => format!("{shown}\nAmounts are in sat. "),
     };
     let text = format!("{accounts}Credit limits: {member} sat per member, {total} sat in total.\n");

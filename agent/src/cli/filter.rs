@@ -50,7 +50,7 @@ pub enum Books {
     },
     /// List all other recorded events.
     Events {
-        /// Only kinds with this prefix: fee, channel_opened.
+        /// Only event kinds with this prefix, such as fee or channel_opened.
         #[arg(long)]
         kind: Option<String>,
         /// Only events about this channel, or about the channels of this peer (alias or key).
@@ -90,7 +90,7 @@ pub struct Rows {
     /// Last day to include, in UTC.
     #[arg(long = "until", value_name = "DAY", value_parser = day_ms)]
     pub last_day_ms: Option<u64>,
-    /// Only the newest rows.
+    /// Only the N most recent rows.
     #[arg(long, value_name = "N")]
     pub last: Option<usize>,
     #[command(flatten)]

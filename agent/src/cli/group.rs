@@ -28,7 +28,7 @@ enum Action {
     Create {
         /// The group's name.
         name: String,
-        /// Time between two plans.
+        /// Epoch duration: the time between two plans.
         #[arg(long, value_name = "MS", default_value_t = DEFAULT_EPOCH_MS)]
         #[arg(value_parser = clap::value_parser!(u64).range(debal_group::limits::EPOCH_MS))]
         epoch_ms: u64,
@@ -37,10 +37,10 @@ enum Action {
     },
     /// Print an invitation that admits one node.
     Invite {
-        /// How long it is valid.
+        /// Time until the invitation expires.
         #[arg(long, value_name = "HOURS", default_value_t = DEFAULT_INVITATION_S / HOUR_S)]
         hours: u64,
-        /// Where the newcomer reaches this node, if not at its announced addresses.
+        /// Address for the new member to connect to [default: the announced addresses].
         #[arg(long, value_name = "HOST:PORT")]
         address: Vec<String>,
         #[command(flatten)]
@@ -48,10 +48,10 @@ enum Action {
     },
     /// Join a group with an invitation.
     Join {
-        /// What `debal group invite` printed.
+        /// The invitation printed by `debal group invite`.
         #[arg(required = true)]
         invitation: Vec<String>,
-        /// Do not ask for confirmation; without a terminal there is none.
+        /// Skip the confirmation prompt, which is shown only on a terminal.
         #[arg(long, short)]
         yes: bool,
         #[command(flatten)]
@@ -64,7 +64,7 @@ enum Action {
     },
     /// Vote to make a guest a voter.
     Promote {
-        /// Its alias, or a prefix of its node's key.
+        /// The member's alias, or a prefix of its node key.
         #[arg(required_unless_present = "all")]
         member: Option<String>,
         /// Vote for every current guest.
@@ -75,7 +75,7 @@ enum Action {
     },
     /// Vote to remove a member.
     Remove(Subject),
-    /// Settle open rebates and leave the group.
+    /// Settle outstanding rebates and leave the group.
     Leave {
         #[command(flatten)]
         target: Target,
@@ -93,7 +93,7 @@ struct Entry {
 
 #[derive(Debug, clap::Args)]
 struct Subject {
-    /// Its alias, or a prefix of its node's key.
+    /// The member's alias, or a prefix of its node key.
     member: String,
     #[command(flatten)]
     target: Target,
@@ -123,7 +123,7 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
         Action::Promote { member: Some(member), target, .. } => {
             let answer = client::ask(&target, &Request::Promote { member })?;
             let text = match text(&answer, "role") {
-                "voter" => format!("{} is a voter now.\n", text(&answer, "alias")),
+                "voter" => format!("{} is now a voter.\n", text(&answer, "alias")),
                 _ => pending(&answer, "promote", "promotion_votes"),
             };
             Ok(Shown::new(answer, text))
@@ -140,7 +140,8 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
             let answer = client::ask(&target, &Request::Leave {})?;
             let mut text = "Left the group. The agent continues in standalone mode.\n".to_owned();
             if number(&answer, "members_told") == 0 {
-                text += "No member was connected. Any others will see this node as offline.\n";
+                text +=
+                    "No member was connected. Remaining members will see this node as offline.\n";
             }
             let owed =
                 ["owed_to_us_msat", "owed_by_us_msat"].map(|it| number(&answer["cycles"], it));
@@ -195,8 +196,8 @@ fn invite(target: &Target, hours: u64, addresses: Vec<String>) -> Result<Shown, 
     let request = Request::Invite { expires_in_s: Some(hours.saturating_mul(HOUR_S)), addresses };
     let answer = client::ask(target, &request)?;
     let mut advice = format!(
-        "Send this privately to one operator, who runs `debal group join INVITATION`. It works \
-         once, within {hours} h, while this agent is running."
+        "Send this privately to one operator, who runs `debal group join INVITATION`. It is \
+         single-use, expires in {hours} h, and requires this agent to be running."
     );
     if answer["addresses"].as_array().is_none_or(Vec::is_empty) {
         advice += " This node announces no address, so the two nodes must be peers already; \
@@ -207,7 +208,7 @@ fn invite(target: &Target, hours: u64, addresses: Vec<String>) -> Result<Shown, 
     Ok(Shown::new(answer, text))
 }
 
-/// For people, beside what a script reads from standard output.
+/// Prints to standard error, so that scripts can parse standard output.
 fn print_stderr(text: &str) {
     let _ = std::io::stderr().write_all(text.as_bytes());
 }
@@ -217,7 +218,7 @@ fn join(invitation: String, yes: bool, entry: &Entry) -> Result<Shown, Failure> 
     let terms = check(entry, Some(invitation.clone()))?;
     let name = debal_text::visible(&parsed.charter.name);
     print_stderr(&format!(
-        "Group {name}, by invitation of node\n{}\n\n{}\n",
+        "Invitation to group {name} from node\n{}\n\n{}\n",
         parsed.inviter_node,
         notice(&terms)
     ));
@@ -235,14 +236,14 @@ fn join(invitation: String, yes: bool, entry: &Entry) -> Result<Shown, Failure> 
     Ok(Shown::new(status, text))
 }
 
-/// What membership means for this node.
+/// Describes the consequences of membership for this node.
 fn notice(terms: &Value) -> String {
     let cycles = match text(terms, "mode") {
         "observe" => "rebalancing.mode is observe, so this node does not join cycles.".to_owned(),
         "suggest" => "rebalancing.mode is suggest, so cycles need your approval.".to_owned(),
         _ => format!(
-            "Cycles run without approval, within the fee budget of {} sat a day. Set \
-             rebalancing.mode to observe or suggest to change that.",
+            "Cycles run without approval, within the fee budget of {} sat a day. To change this, \
+             set rebalancing.mode to observe or suggest.",
             sat(number(terms, "budget_day_msat"))
         ),
     };
@@ -272,7 +273,7 @@ fn check(entry: &Entry, invitation: Option<String>) -> Result<Value, Failure> {
 fn leave_network(target: &Target) -> Result<(), Failure> {
     let status = client::ask(target, &Op::Status)?;
     if status["legs"].is_null() && status["mode"].is_null() {
-        return Err(Failure::invalid("this agent has no Lightning node, which a group needs"));
+        return Err(Failure::invalid("groups require a Lightning node, and none is configured"));
     }
     client::ask(target, &Op::Drain { on: true })?;
     let audit = client::ask(target, &Op::Audit)?;

@@ -1,4 +1,4 @@
-//! A group's status and its certificates, for people.
+//! A group's status and its certificates as text.
 
 use super::Shown;
 use super::show::{number, table, text as field};

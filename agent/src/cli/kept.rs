@@ -157,7 +157,7 @@ pub fn why(why: &Value) -> String {
     out + &verdict(why)
 }
 
-/// What the rule and the learned policy ask for, and which of them decides.
+/// The requests of the rule and the learned policy, and which one is in use.
 fn advice(advice: &Value) -> String {
     let one = |policy: &str| {
         let request = &advice[policy];

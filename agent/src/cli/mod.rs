@@ -170,7 +170,7 @@ fn handed_on(cli: &Cli) -> Option<ExitCode> {
     Some(own_line(run, &words))
 }
 
-/// The other words of a command line whose command is `rebalance`.
+/// The remaining arguments of a command line whose command is `rebalance`.
 fn rebalance_words(args: &[OsString]) -> Option<Vec<String>> {
     let words: Vec<String> =
         args.iter().skip(1).map(|word| word.to_string_lossy().into()).collect();
@@ -270,7 +270,7 @@ fn look(command: Command) -> Result<Shown, Failure> {
         Command::Stop { target } => leaving::stop(&target),
         Command::Completions { shell } => Ok(manual::completions(shell)),
         Command::Manual { out } => manual::pages(&out),
-        _ => Err(Failure::failed("these commands have their own command lines")),
+        _ => Err(Failure::failed("these commands parse their own arguments")),
     }
 }
 

@@ -66,7 +66,7 @@ impl From<RecordsError> for Failure {
     }
 }
 
-/// The channels that a word names: one by its id or channel point, or all with one peer.
+/// Resolves a channel argument: one by its id or channel point, or all with one peer.
 pub fn channels(records: &Records, target: &Target, word: &str) -> Result<Vec<ChannelId>, Failure> {
     let known = records.peers().into_values().filter_map(|row| {
         Some((
@@ -90,7 +90,9 @@ pub fn channels(records: &Records, target: &Target, word: &str) -> Result<Vec<Ch
             let id = why.and_then(|why| why["channel"]["channel"].as_str()?.parse().ok());
             id.map(|id| vec![id]).ok_or_else(|| {
                 Failure::usage(if known.is_empty() {
-                    format!("no peer is named {word:?}; use a short channel id such as 800000x4x0")
+                    format!(
+                        "no peer has the alias {word:?}; use a short channel id such as 800000x4x0"
+                    )
                 } else {
                     unknown.message
                 })

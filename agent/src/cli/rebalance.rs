@@ -47,10 +47,10 @@ fn has(words: &[String], names: &[&str]) -> bool {
     words.iter().any(|word| names.contains(&word.split('=').next().unwrap_or(word)))
 }
 
-/// Runs the words after `rebalance`; `None` if the agent has no Lightning node to run them on.
+/// Runs the arguments after `rebalance`; `None` if the agent has no Lightning node to run them on.
 pub(super) fn run(mut words: Vec<String>) -> Option<Result<ExitCode, Failure>> {
     if has(&words, &["-h", "--help"]) {
-        // A reader that went away is no failure.
+        // A closed pipe is not an error.
         let _ = command().print_help();
         return Some(Ok(ExitCode::SUCCESS));
     }

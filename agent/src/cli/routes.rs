@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The kind of the events that hold one cycle each.
 pub(super) const EVENT_KIND: &str = "group_cycle";
-/// What a cycle's row gains in JSON.
+/// Extra JSON fields of a cycle's row.
 const DETAILS: [&str; 5] = ["route", "probability_ppm", "outcome", "role", "lone_cost_msat"];
 
 /// This node's cycles that have ended, oldest first.

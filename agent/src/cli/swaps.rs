@@ -26,7 +26,7 @@ fn each(list: &Value) -> &[Value] {
     list.as_array().map_or(&[], Vec::as_slice)
 }
 
-/// What `debal swaps` does other than list.
+/// The subcommands of `debal swaps`.
 #[derive(Debug, clap::Subcommand)]
 pub enum Action {
     /// Sweep or refund open swaps after the swaps directory is lost. Stop the agent first.
@@ -118,7 +118,7 @@ fn list(target: &Target, csv: bool) -> Result<Shown, Failure> {
     out.extend(rows.iter().filter_map(|row| row["alert"].as_str()).map(|it| wrapped(it, 2)));
     for channel in drained {
         let (id, sat) = (text(channel, "channel"), thousands(number(channel, "lacks_sat")));
-        out += &wrapped(&format!("{id} lacks {sat} sat: {}", text(channel, "why")), 2);
+        out += &wrapped(&format!("{id} needs {sat} sat: {}", text(channel, "why")), 2);
     }
     Ok(Shown::new(json, out))
 }

@@ -25,8 +25,8 @@ const fn key(key: &'static str, kind: Kind, unit: &'static str, reason: &'static
 /// The keys of one channel or peer.
 pub(super) const KEYS: &[Knob] = &[
     key("managed", Kind::Switch, "", "`false`: never used as a source or a target."),
-    key("never_source", Kind::Switch, "", "Never use it as the source of a rebalance."),
-    key("never_target", Kind::Switch, "", "Never use it as the target of a rebalance."),
+    key("never_source", Kind::Switch, "", "Never use the channel as the source of a rebalance."),
+    key("never_target", Kind::Switch, "", "Never use the channel as the target of a rebalance."),
     key("share", Kind::Switch, "", "`false`: not published to a group, and not offered to cycles."),
     key(
         "target",
@@ -39,20 +39,21 @@ pub(super) const KEYS: &[Knob] = &[
         "target_sat",
         Kind::Whole { min: 0, max: 1_000_000_000_000 },
         "sat",
-        "The same target as an amount.",
+        "Target local balance as an amount, instead of `target`.",
     ),
     key(
         "floor",
         SHARE,
         "share",
-        "Minimum local balance as a source. Not set: its own target, else `rebalancing.floor`.",
+        "Minimum local balance as a source. Not set: the channel's target, or else \
+         `rebalancing.floor`.",
     ),
     key(
         "fee_max_ppm",
         Kind::Whole { min: 0, max: 1_000_000 },
         "ppm",
-        "Maximum fee rate for rebalancing into it. Replaces `caps.fee_max_ppm` for circular \
-         payments; for cycles, swaps and `--max-ppm` the lower one applies.",
+        "Maximum fee rate for rebalancing into the channel. Replaces `caps.fee_max_ppm` for \
+         circular payments; for cycles, swaps and `--max-ppm` the lower one applies.",
     ),
     key(
         "fee_ratio",
@@ -68,7 +69,7 @@ pub(super) const KEYS: &[Knob] = &[
     ),
 ];
 
-/// What a table is about.
+/// The channel or peer that a table configures.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Subject {
     Channel(ChannelId),

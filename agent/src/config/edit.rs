@@ -29,7 +29,7 @@ const INHERITED: [(&str, &str); 3] = [
 /// New values by key, written as for `--set`; `None` removes the key.
 pub(crate) type Changes = BTreeMap<String, Option<String>>;
 
-/// Why the file was left as it is.
+/// A failed edit. The file is unchanged.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum EditError {
     #[error("the agent was started without a configuration file; `debal init` writes one")]
@@ -55,7 +55,7 @@ pub(crate) enum EditError {
 pub(crate) struct ChannelValues {
     file: Option<String>,
     own: BTreeMap<&'static str, String>,
-    /// What applies without a value of its own: the peer's, or the node-wide one.
+    /// The fallback values: the peer's, or else the node-wide ones.
     inherited: BTreeMap<&'static str, String>,
 }
 

@@ -1,4 +1,4 @@
-//! Every knob of the agent: unit, range, default and reason.
+//! Every configuration key of the agent, with its unit, range, default and description.
 //!
 //! No default may be written anywhere else.
 
@@ -82,8 +82,8 @@ const AGENT: &[Knob] = &[
         Kind::Peers,
         "",
         "[]",
-        "Members to connect to first, each with its identity, so that they cannot be \
-        impersonated.",
+        "Members to connect to at startup. Each entry includes the member's identity, which \
+         prevents impersonation.",
     ),
     knob(
         "log",
@@ -183,7 +183,13 @@ const AGENT: &[Knob] = &[
         "1000",
         "Hourly fee budget for cycles, circular payments and manual rebalances.",
     ),
-    knob("caps.fees_day_sat", SAT, "sat", "5000", "The same budget for 24 hours."),
+    knob(
+        "caps.fees_day_sat",
+        SAT,
+        "sat",
+        "5000",
+        "24-hour fee budget for cycles, circular payments and manual rebalances.",
+    ),
     knob(
         "caps.fee_max_ppm",
         whole(0, 1_000_000),
@@ -266,9 +272,9 @@ const AGENT: &[Knob] = &[
         Kind::Text,
         "",
         "",
-        "observe (shows what it would do; nothing moves), suggest (free group cycles run, and \
-         everything that costs or changes a fee awaits approval) or act (unattended, within the \
-         budget). Not set: observe, except that group members and lightning.settle run cycles, and \
+        "observe (shows what it would do; nothing moves), suggest (free group cycles run, and paid \
+         rebalances and fee changes await approval) or act (unattended, within the budget). Not \
+         set: observe, except that group members and lightning.settle run cycles, and \
          swaps.enabled runs swaps.",
     ),
     knob(
@@ -299,7 +305,7 @@ const AGENT: &[Knob] = &[
         whole(1, 1_000_000_000_000),
         "sat",
         "50000",
-        "Minimum amount of a circular payment; smaller deficits get no paid rebalance.",
+        "Minimum amount of a circular payment; smaller deficits are not rebalanced for a fee.",
     ),
     knob(
         "rebalancing.min_age_blocks",
@@ -404,7 +410,7 @@ const AGENT: &[Knob] = &[
         whole(1, 86_400),
         "s",
         "600",
-        "Interval between runs of the fee rules. A channel changes at most twice a day.",
+        "Interval between runs of the fee rules. A channel's fees change at most twice a day.",
     ),
     knob(
         "fees.horizon_h",
@@ -418,7 +424,8 @@ const AGENT: &[Knob] = &[
         whole(1, 90),
         "d",
         "7",
-        "Days over which demand is observed: forwards, and those that failed for lack of balance.",
+        "Period over which demand is measured, from settled forwards and those that failed for \
+         insufficient balance.",
     ),
     knob(
         "fees.margin",

@@ -15,7 +15,7 @@ pub(crate) struct LiquidityConfig {
     pub(crate) swaps: debal_swap::Policy,
     /// Whether the learned policy sets needs, instead of the rule.
     pub(crate) learned: bool,
-    /// Where it came from, for reloading.
+    /// The configuration sources, for reloading.
     pub(crate) sources: Sources,
     read: Reader,
 }

@@ -219,7 +219,7 @@ impl<'a> Reader<'a> {
             (Kind::List, DeValue::Array(items)) => {
                 let texts = items.iter().map(|item| match item.get_ref() {
                     DeValue::String(text) => Ok(text.to_string()),
-                    _ => Err(wrong("an element that is not a string".to_owned())),
+                    _ => Err(wrong("a non-string element".to_owned())),
                 });
                 texts.collect::<Result<_, _>>().map(Value::List)
             }

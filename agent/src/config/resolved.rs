@@ -204,7 +204,7 @@ impl Sources {
         })
     }
 
-    /// The addresses that a group's members are told, if the operator has set them.
+    /// The addresses advertised to a group's members, if the operator has set them.
     pub(crate) fn announced(&self) -> Result<Vec<String>, ConfigError> {
         Ok(match self.written()?.remove("announce") {
             Some((Value::List(addresses), _)) => addresses,

@@ -12,7 +12,7 @@ pub enum Kind {
     Text,
     /// A path; a relative one starts at the configuration file's directory.
     Path,
-    /// A list of texts.
+    /// A list of strings.
     List,
     /// `true` or `false`.
     Switch,
@@ -55,7 +55,7 @@ impl Kind {
     pub fn range(self) -> String {
         match self {
             Self::Text | Self::Path => "text".to_owned(),
-            Self::List => "list of texts".to_owned(),
+            Self::List => "list of strings".to_owned(),
             Self::Switch => "true or false".to_owned(),
             Self::Whole { min, max } => format!("{min} to {max}"),
             Self::Share { min_ppm, max_ppm } => {
@@ -167,7 +167,7 @@ pub fn document() -> String {
         "# Configuration\n\n\
          Generated from the table in `agent/src/config/knobs.rs`; a test keeps the two equal.\n\n\
          Precedence: flag (`--set KEY=VALUE`), then environment, then file, then default. An\n\
-         unknown key is refused with file, line, column and the nearest valid name.\n\n\
+         unknown key is rejected with file, line, column and the nearest valid name.\n\n\
          | Key | Environment | Range | Unit | Default | Description |\n\
          |---|---|---|---|---|---|\n",
     );

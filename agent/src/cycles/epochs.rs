@@ -25,7 +25,7 @@ const SUMMARY_WAIT: Duration = Duration::from_secs(20);
 /// The manager makes its offers at most this long before an epoch.
 const OFFER_AHEAD: Duration = Duration::from_secs(60);
 
-/// How far the current epoch has come.
+/// Progress within the current epoch.
 #[derive(Default)]
 struct Progress {
     epoch: u64,
@@ -128,7 +128,7 @@ impl Service<'_> {
         }
     }
 
-    /// Lets the lone path have what the plans have left.
+    /// Releases unserved needs to the node's own circular payments.
     fn end_turn(&mut self) {
         let Some(bidding) = self.epochs.now.bidding.take() else { return };
         self.epochs.kept_turns = 0;

@@ -19,7 +19,7 @@ pub(super) enum Error {
     Io { path: PathBuf, source: std::io::Error },
     #[error(transparent)]
     Journal(#[from] JournalError),
-    #[error("the journal has a record of a later release: {0}")]
+    #[error("the journal contains a record from a newer version: {0}")]
     Record(#[from] Reject),
 }
 
@@ -67,7 +67,7 @@ impl Journal {
             && let Err(error) = journal.rotate(&snapshot().encode()?)
         {
             // If this has stopped the journal, the next write says so.
-            tracing::warn!(%error, "failed to compact the journal of cycles");
+            tracing::warn!(%error, "failed to compact the cycle journal");
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! The record of cycles for people. Nothing here is read to decide anything.
+//! The log of cycles, for display. Nothing here is read to decide anything.
 
 use super::planning::Route;
 use crate::clock;
@@ -38,7 +38,7 @@ pub(super) enum Role {
     Forwarder,
 }
 
-/// A planned cycle and what became of it.
+/// A planned cycle and its outcome.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Entry {
     id: String,
@@ -158,7 +158,7 @@ pub(super) struct Log {
     pub(super) totals: Totals,
 }
 
-/// What an event adds to the history and the notifications.
+/// The history entry and notifications that result from an event.
 #[derive(Default)]
 pub(super) struct Noted {
     pub(super) ended: Option<Entry>,
@@ -217,7 +217,7 @@ impl Log {
         let old = |it: &Entry| it.epoch.saturating_add(1) < epoch && !open.contains(&it.id);
         for entry in self.entries.iter_mut().filter(|it| it.outcome == Stage::Pending && old(it)) {
             entry.outcome = Stage::Refused;
-            entry.reason = Some("its opener has not reported".to_owned());
+            entry.reason = Some("no report from the member that sends the cycle".to_owned());
         }
         let take = |it: &mut Entry| std::mem::take(&mut it.awaits_report).then(|| it.clone());
         let unreported: Vec<Entry> = self.entries.iter_mut().filter_map(take).collect();
@@ -230,7 +230,7 @@ impl Log {
     }
 
     fn reported(&mut self, id: CycleId, outcome: Outcome, view: Option<&GroupView>) -> Noted {
-        // What our own node has shown stands.
+        // An outcome observed on our own node takes precedence.
         let Some(entry) = self.find(id).filter(|entry| entry.cost_msat.is_none()) else {
             return Noted::default();
         };
@@ -277,7 +277,7 @@ impl Log {
     fn released(&mut self, attempt: &Attempt) -> Noted {
         if let Some(entry) = self.of(attempt) {
             (entry.outcome, entry.awaits_report) = (Stage::RolledBack, true);
-            entry.reason = Some("our node shows no such payment".to_owned());
+            entry.reason = Some("this node has no record of the payment".to_owned());
         }
         Noted::default()
     }
@@ -310,7 +310,8 @@ fn rebate_news(event: &Event, view: Option<&GroupView>) -> Option<(&'static str,
             (
                 "rebate_unroutable",
                 format!(
-                    "No route within the fee limit and budget for {amount} sat of rebates to {who}. The debt stays open and is retried"
+                    "No route within the fee limit and budget for {amount} sat of rebates to \
+                     {who}. The payment will be retried"
                 ),
             )
         }
@@ -319,7 +320,8 @@ fn rebate_news(event: &Event, view: Option<&GroupView>) -> Option<(&'static str,
             (
                 "rebate_disputed",
                 format!(
-                    "{who} disputes {amount} sat of rebates. They use up its credit until you clear them: see `debal rebates`"
+                    "{who} disputes {amount} sat of rebates. They count against its credit limit \
+                     until you clear them; see `debal rebates`"
                 ),
             )
         }
@@ -328,7 +330,8 @@ fn rebate_news(event: &Event, view: Option<&GroupView>) -> Option<(&'static str,
             (
                 "rebate_disputed",
                 format!(
-                    "{who} bills {amount} sat for forwards that this node does not show. They are not paid"
+                    "{who} billed {amount} sat for forwards that this node has no record of. They \
+                     will not be paid"
                 ),
             )
         }
@@ -337,7 +340,8 @@ fn rebate_news(event: &Event, view: Option<&GroupView>) -> Option<(&'static str,
             (
                 "rebate_overdue",
                 format!(
-                    "{amount} sat of rebates from {who} are overdue, and use up its credit: see `debal rebates`"
+                    "{amount} sat of rebates from {who} are overdue and count against its credit \
+                     limit; see `debal rebates`"
                 ),
             )
         }

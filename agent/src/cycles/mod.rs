@@ -44,11 +44,12 @@ struct Pass {
     started_ms: u64,
 }
 
-/// What the service's thread shares with the others. Only that thread gives `member` an input, so
-/// the journal has its records in order. The desk's lock is always taken before this one.
+/// State shared between the service's thread and the others. Only that thread gives `member` an
+/// input, so the journal has its records in order. The approval queue's lock is always taken before
+/// this one.
 struct State {
     member: Member,
-    /// The peer whose channel another method is about to refill.
+    /// The peer whose channel another method is about to rebalance.
     held: Option<NodeKey>,
     pass: Option<Arc<Pass>>,
     /// Channels whose bids an epoch's plans have seen, until the manager takes note.
@@ -60,7 +61,7 @@ struct State {
     failed: customers::FailedCycles,
     log: log::Log,
     calibration: Option<debal_joint::Calibration>,
-    /// Why the service has ended, if not on request.
+    /// The error that stopped the service, if any.
     failure: Option<String>,
 }
 
@@ -150,8 +151,8 @@ impl Handle {
         self.link.view().borrow().as_ref().map(|view| Duration::from_millis(view.epoch_ms))
     }
 
-    /// Runs `act` with the member's conditions up to date, and books what it reserves. The desk
-    /// stays locked throughout, so no other method can reserve the same budget.
+    /// Runs `act` with the member's conditions up to date, and books what it reserves. The approval
+    /// queue stays locked throughout, so no other method can reserve the same budget.
     fn with_budget<T>(&self, act: impl FnOnce(&mut State) -> T) -> T {
         let (policy, now_ms) = (self.desk.policy(), clock::unix_ms());
         let mut conditions = Conditions::default();
@@ -185,7 +186,7 @@ impl Handle {
         })
     }
 
-    /// What cycles have cost in the last hour and day, with those in flight.
+    /// The cost of cycles in the last hour and day, including those in flight.
     pub(crate) fn spent(&self) -> Spent {
         spent(&self.state().member, clock::unix_ms())
     }
@@ -223,7 +224,7 @@ impl Handle {
         let _ = self.commands.try_send(Command::Pass(graph.cloned()));
     }
 
-    /// Keeps cycles from refilling `channel` and those parallel to it, until [`Self::release`].
+    /// Keeps cycles from rebalancing `channel` and those parallel to it, until [`Self::release`].
     pub(crate) fn hold(&self, channel: u64) -> Result<(), Reason> {
         self.with_budget(|state| {
             let peers = state.pass.iter().flat_map(|pass| &pass.offers.peers);
@@ -295,7 +296,7 @@ fn spent(member: &Member, now_ms: u64) -> Spent {
     Spent::new(over(HOUR_MS), over(DAY_MS))
 }
 
-/// What cycles may spend, and the channels that other methods are refilling.
+/// The budget available to cycles, and the channels that other methods are rebalancing.
 fn allowance(book: &Book, policy: &Policy, now_s: u64) -> (u64, BTreeSet<u64>) {
     // An approved price is set aside for cycles, so it does not count against them.
     let mut others = book.clone();

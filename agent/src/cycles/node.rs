@@ -1,5 +1,5 @@
-//! What cycles ask of the Lightning node. Each function turns the node's answers into an input of
-//! the member, or into none if nothing is certain yet.
+//! Calls to the Lightning node for cycles. Each function turns the node's responses into an input
+//! of the member, or into none if nothing is certain yet.
 
 use crate::clock;
 use debal_cycles::limits::{INVOICE_BYTES, INVOICE_EXPIRY_S};
@@ -87,7 +87,7 @@ impl Lightning<'_> {
                 UNKNOWN_FAILURE
             }
             pay::Outcome::NotSent(why) => {
-                tracing::warn!(why, "the node did not send a cycle");
+                tracing::warn!(why, "failed to send a cycle's payment");
                 Outcome::Refused { node: me, reason: Refusal::Unavailable }
             }
         };
@@ -130,7 +130,7 @@ impl Lightning<'_> {
                 };
                 Ok(match state {
                     PaymentState::Succeeded { fee_msat } => Some(Input::RebatePaid(hash, fee_msat)),
-                    // After a lost answer an earlier request may still succeed, until the invoice
+                    // After a lost response an earlier request may still succeed, until the invoice
                     // expires. Accepting another invoice before that could pay twice.
                     PaymentState::Failed { reason } if first || expired => {
                         tracing::info!(reason, "a rebate payment failed");

@@ -25,7 +25,7 @@ type Job = Box<dyn FnOnce(&mut Worker, u64) + Send>;
 pub(super) struct Route {
     /// The sender of each hop with its alias; empty if the graph lacks a channel.
     pub(super) senders: Vec<(NodeKey, String)>,
-    /// What to send, if we open it and the route passes our checks.
+    /// The payment to send, if we open the cycle and the route passes our checks.
     pub(super) hops: Option<Vec<Hop>>,
 }
 
@@ -79,7 +79,7 @@ impl Planning {
         self.query(Worker::sync)
     }
 
-    /// What our own HTLCs have shown since the last call.
+    /// Observations from our own HTLCs since the last call.
     pub(super) fn observations(&self) -> oneshot::Receiver<Vec<Observation>> {
         self.query(|worker, now_s| {
             worker.sync(now_s);

@@ -45,14 +45,14 @@ pub(super) struct Parts {
     pub(super) metrics: Arc<Metrics>,
 }
 
-/// What waits for a reading of the node that begins after it.
+/// Work that waits for the next poll of the node.
 pub(super) enum Reader {
     Summary(Vec<Observation>),
     Plan(Plan, BTreeMap<CycleId, Route>),
     Forwards,
 }
 
-/// The end of something that took time.
+/// The result of an asynchronous task.
 pub(super) enum Done {
     Read(Option<NodeState>, Vec<Reader>),
     Ready(Reader),
@@ -198,7 +198,7 @@ impl<'a> Service<'a> {
 
     fn receive(&mut self, Inbound { from, payload }: Inbound) -> Result {
         let Ok(messages) = Message::decode(&payload) else {
-            tracing::debug!(?from, "a member sent an unreadable message");
+            tracing::debug!(?from, "a member sent a malformed message");
             return Ok(());
         };
         for message in messages {
@@ -208,7 +208,8 @@ impl<'a> Service<'a> {
                 Message::Statement(statement) if self.checking.insert(from) => {
                     let checked = self.node.check(from, statement);
                     self.spawn(async move {
-                        let warn = |error| tracing::info!(%error, "cannot check a statement");
+                        let warn =
+                            |error| tracing::info!(%error, "cannot verify a rebate statement");
                         Done::Checked(from, checked.await.map_err(warn).ok())
                     });
                 }
@@ -328,7 +329,7 @@ impl<'a> Service<'a> {
         }
     }
 
-    /// Starts what the node has to do: a reading, and the member's tasks that are due.
+    /// Starts the pending node calls: a poll, and the member's tasks that are due.
     fn drive_node(&mut self) {
         let (now, now_ms, node) = (Instant::now(), clock::unix_ms(), self.node);
         let state = self.handle.state();
@@ -341,7 +342,7 @@ impl<'a> Service<'a> {
                 (node.read(member.forwards_since_ms(now_ms)), std::mem::take(&mut self.readers));
             self.read_at = None;
             self.spawn(async move {
-                let warn = |error| tracing::debug!(%error, "failed to read the node for cycles");
+                let warn = |error| tracing::debug!(%error, "failed to poll the node for cycles");
                 Done::Read(read.await.map_err(warn).ok(), readers)
             });
         }
@@ -356,7 +357,7 @@ impl<'a> Service<'a> {
                 self.tasks.entry(task.clone()).or_insert(Runs { next: Some(now), pause: RETRY[0] });
             if runs.next.take_if(|next| *next <= now).is_some() {
                 self.spawn(async move {
-                    let warn = |error| tracing::debug!(%error, "a node call for cycles failed");
+                    let warn = |error| tracing::debug!(%error, "a node RPC for cycles failed");
                     let input = node.run(&task, first).await.map_err(warn).ok().flatten();
                     Done::Task(task, input)
                 });

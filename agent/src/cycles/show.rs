@@ -14,7 +14,7 @@ fn sum(balances: &[Balance], of: fn(&Balance) -> u64) -> u64 {
     balances.iter().map(of).fold(0, u64::saturating_add)
 }
 
-/// What cycles are doing, or why there are none.
+/// The state of cycles, or the reason why there are none.
 fn situation(state: &State, view: Option<&GroupView>, mode: Mode, paused: bool) -> String {
     let open = state.member.in_flight().count();
     let offers = |of: fn(&ChannelSummary) -> &Tiers| {
@@ -35,17 +35,18 @@ fn situation(state: &State, view: Option<&GroupView>, mode: Mode, paused: bool) 
             "all other members are offline"
         }
         _ if state.published.is_none() => "waiting for the first poll of the node",
-        _ if asks.is_empty() => "no public channel has local balance to spare",
+        _ if asks.is_empty() => "no public channel has surplus local balance",
         _ if !bids.iter().any(|tier| tier.wanted) => "no public channel needs a rebalance",
         (Some(view), _) if view.leader.is_none() => "waiting for a leader",
         _ if bids.iter().any(|tier| tier.price_ppm > 0) && state.plan_was_empty => {
             "the leader found no cycle within the members' prices"
         }
         _ if state.plan_was_empty && mode == Mode::Suggest => {
-            "the leader found no free cycle; paid ones need `debal approvals`"
+            "the leader found no free cycle; paid cycles need approval, see `debal approvals`"
         }
         _ if state.plan_was_empty => {
-            "the leader found no free cycle, and no demand or target pays for one; see `debal why`"
+            "the leader found no free cycle, and no demand or target justifies a paid one; see \
+             `debal why`"
         }
         _ => "waiting for the next epoch",
     };
@@ -144,10 +145,10 @@ impl Handle {
         });
         let refuse = |code, text: &str| Err(ApiError::new(code, format!("{name:?}: {text}")));
         match found[..] {
-            [] => refuse("not_found", "no member of that alias or key has open rebates"),
+            [] => refuse("not_found", "no member with that alias or key has outstanding rebates"),
             [one] if one.overdue || one.disputed_msat > 0 => Ok(one),
-            [_] => refuse("not_found", "none of its rebates is disputed or overdue"),
-            _ => refuse("invalid", "several members have that name; give the node key"),
+            [_] => refuse("not_found", "this member has no disputed or overdue rebates"),
+            _ => refuse("invalid", "several members have that alias; specify the node key"),
         }
     }
 

@@ -192,10 +192,10 @@ impl Finder {
 
     fn meet(&mut self, peer: LightningKey, contact: Option<Contact>, from: Option<SocketAddr>) {
         let how = match (&self.membership, contact) {
-            (_, None) => "in no network",
+            (_, None) => "but is not in a network",
             (Some(own), Some(contact)) if own.network == contact.network => {
                 if own.members.key(&contact.node).is_some_and(|key| key != peer) {
-                    "under the identity of a member with another node: ignored"
+                    "with the identity of a member that has a different node, and is ignored"
                 } else if let Some(address) = address_of(from, contact.port, self.loopback) {
                     own.net.dial(PeerKey(contact.node.0), address);
                     "in this network"
@@ -203,7 +203,7 @@ impl Finder {
                     "in this network, but cannot be dialled from here"
                 }
             }
-            _ => "in a network that this agent is not in",
+            _ => "in a different network",
         };
         if self.reported.insert((peer, how)) {
             let text = format!("Peer {} runs DEBAL {how}", peer.short());

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep};
 
 /// Lets the subscription begin before an answer can come.
 pub(crate) const SUBSCRIBE_PAUSE: Duration = Duration::from_millis(500);
-/// New members and channel peers are looked for this often.
+/// Polling interval for new members and channel peers.
 const POLL_EVERY: Duration = Duration::from_secs(30);
 /// The network forgets the address of a member that stays unreachable; it is given again then.
 const DIAL_EVERY: Duration = Duration::from_secs(600);

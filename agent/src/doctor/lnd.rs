@@ -193,7 +193,7 @@ fn settings(doctor: &Doctor, conf: &str, version: Version) -> Vec<Finding> {
         _ => {}
     }
     if option(conf, "no-macaroons").is_some_and(|value| !matches!(value, "0" | "false" | "False")) {
-        let text = "no-macaroons: anybody who can reach lnd's RPC port can spend its funds";
+        let text = "no-macaroons: anyone who can reach lnd's RPC port can spend its funds";
         found(
             Severity::Error,
             text.to_owned(),

@@ -1,4 +1,4 @@
-//! `debal doctor`: whether the Lightning node is fit for what the configuration asks of it.
+//! `debal doctor`: whether the Lightning node meets the requirements of the configuration.
 //!
 //! It only reads. At the agent's start its findings are logged and never stop the agent, which
 //! may have HTLCs to claim.
@@ -43,7 +43,7 @@ pub(crate) struct Finding {
     pub(crate) check: Check,
     pub(crate) severity: Severity,
     pub(crate) text: String,
-    /// What to change; absent if nothing is wrong.
+    /// The suggested fix; absent if nothing is wrong.
     pub(crate) fix: Option<String>,
 }
 
@@ -78,7 +78,7 @@ impl Finding {
     }
 }
 
-/// A node, and what the configuration asks of it.
+/// A node and the configuration's requirements for it.
 #[derive(Clone, Debug)]
 pub(crate) struct Doctor {
     node: NodeAccess,
@@ -117,7 +117,7 @@ impl Doctor {
         }
     }
 
-    /// Logs what is wrong, once the node answers.
+    /// Logs any problems once the node responds.
     pub(crate) async fn log_findings(self) {
         let mut findings = self.examine().await;
         while findings.iter().any(|it| it.check == Check::Connection && it.fix.is_some()) {

@@ -33,7 +33,7 @@ impl Driver {
             }
             NetEvent::Warning(warning) => {
                 match &warning {
-                    // A member that is alone has nobody to tell yet; every epoch tries again.
+                    // A member without peers cannot publish yet; it retries every epoch.
                     Warning::PublishFailed { .. } => tracing::debug!("{warning}"),
                     // The network has logged these itself.
                     Warning::AnchorUnreachable { .. } | Warning::ForeignNetwork { .. } => {}
@@ -45,7 +45,7 @@ impl Driver {
         }
     }
 
-    /// Opens an envelope and hands it to the node. Bytes that are no message never get that far.
+    /// Opens an envelope and hands it to the node. Malformed messages are rejected here.
     fn on_bytes(
         &mut self,
         travel: Travel,
@@ -53,7 +53,7 @@ impl Driver {
         bytes: &[u8],
     ) -> Result<Verdict, Fatal> {
         let opened = self.node.open(travel, bytes).and_then(|message| {
-            // A direct message comes from its signer or not at all: nobody relays for others.
+            // A direct message must come from its signer, because direct messages are not relayed.
             let honest = from.is_none_or(|peer| peer == message.sender());
             honest.then_some(message).ok_or(Reject::unfitting("envelope", "another sender"))
         });
@@ -99,7 +99,7 @@ impl Driver {
             }
             Request::Input(input) => {
                 if let Input::Channels { ends, .. } = &input {
-                    // Their other ends are who a cycle has to reach.
+                    // Cycles need connections to these peers.
                     ends.iter().for_each(|end| self.outbox.keep(end.peer));
                 }
                 self.input(input).map(|_| ())

@@ -223,7 +223,7 @@ impl Driver {
         if low != self.space_low {
             self.space_low = low;
             let text = if low { "low: no new transfers are started" } else { "sufficient again" };
-            tracing::warn!("space for the journal is {text}");
+            tracing::warn!("disk space for the journal is {text}");
             self.notify("journal_space", text.to_owned());
             self.input(Input::JournalSpace { low })?;
         }
@@ -332,7 +332,7 @@ impl Driver {
             return Ok(());
         }
         // Node and journal count differently: no position can be trusted any more (T6).
-        Err(Fatal::Halt("an effect waits for a record that was never appended".to_owned()))
+        Err(Fatal::Halt("an effect depends on a journal record that was never appended".to_owned()))
     }
 
     fn release(&mut self, effect: Effect) {

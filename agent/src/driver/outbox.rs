@@ -36,20 +36,20 @@ pub struct NetOutbox(pub NetHandle);
 impl Outbox for NetOutbox {
     fn send(&self, to: NodeId, bytes: Vec<u8>) {
         if let Err(error) = self.0.send(PeerKey(to.0), bytes) {
-            tracing::debug!(to = %to.short(), %error, "not sent; will retry");
+            tracing::debug!(to = %to.short(), %error, "message not sent; will retry");
         }
     }
 
     fn send_public(&self, to: NodeId, bytes: Vec<u8>) {
         if let Err(error) = self.0.send_public(PeerKey(to.0), bytes) {
-            tracing::debug!(to = %to.short(), %error, "not sent");
+            tracing::debug!(to = %to.short(), %error, "message not sent");
         }
     }
 
     fn gossip(&self, travel: Travel, bytes: Vec<u8>) {
         let Some(topic) = topic(travel) else { return };
         if let Err(error) = self.0.publish(topic, bytes) {
-            tracing::warn!(%topic, %error, "not published");
+            tracing::warn!(%topic, %error, "gossip message not published");
         }
     }
 

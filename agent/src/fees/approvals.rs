@@ -12,7 +12,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
-/// Where earlier versions kept a queue of their own.
+/// The separate queue file of earlier versions.
 const OLD_FILE_NAME: &str = "fee-approvals.json";
 
 /// The fee changes in the approval queue.
@@ -59,7 +59,7 @@ impl Approvals {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Default::default(),
             read => read.map_err(|error| {
                 format!(
-                    "{}: {error}; remove it, and the changes are proposed again",
+                    "{}: {error}; remove the file to have the fee changes proposed again",
                     path.display()
                 )
             })?,
@@ -74,7 +74,7 @@ impl Approvals {
         Ok(Self { mode, desk })
     }
 
-    /// What a pass of these rules may send; `None` if it needs no approval.
+    /// The approved changes that a pass of these rules may apply; `None` if it needs no approval.
     pub fn approved(&self, digest: &str, now_s: u64) -> Option<Vec<Proposal>> {
         let approved = self.desk.book(|book| {
             let approved = book.read().fee_changes(FeeChangeState::Approved, now_s);
@@ -121,7 +121,7 @@ impl Approvals {
         news.map_err(|error| error.to_string())
     }
 
-    /// Approves or declines a change, and describes it; `None` if none of that name is waiting.
+    /// Approves or declines a change, and describes it; `None` if no pending one has that id.
     pub fn decide(&self, id: &str, approve: bool, now_s: u64) -> Result<Option<String>, String> {
         if self.mode != Mode::Suggest {
             return Ok(None);

@@ -31,11 +31,13 @@ fn find(history: &FeeHistory, id: i64) -> Result<Change, UndoError> {
     let all = history.confirmed_since(0, CHANGES_MAX).map_err(read)?;
     let found = all.iter().find(|change| change.id == ChangeId(id));
     let change = found.ok_or_else(|| {
-        UndoError::NotOpen(format!("there is no change {id}; the dashboard lists the current ones"))
+        UndoError::NotOpen(format!(
+            "fee change {id} was not found; the dashboard lists the current changes"
+        ))
     })?;
     let newest = history.confirmed(change.channel, 1).map_err(read)?;
     if newest.first().is_none_or(|newest| newest.id != change.id) {
-        let text = format!("change {id} is no longer its channel's latest");
+        let text = format!("fee change {id} has been superseded by a later change");
         return Err(UndoError::NotOpen(text));
     }
     Ok(change.clone())
@@ -53,7 +55,7 @@ pub async fn take_back(node: &dyn FeeNode, history: &Path, id: i64) -> Result<Ch
     let state = manager.snapshot(now_s, &Needs::default()).await?;
     let channel = state.channels.iter().find(|channel| channel.chan_id == change.channel);
     let channel = channel
-        .ok_or_else(|| UndoError::NotOpen("the channel of that change is closed".to_owned()))?;
+        .ok_or_else(|| UndoError::NotOpen("the channel of that fee change is closed".to_owned()))?;
     let undone = manager.undo(&change, &channel.channel_point, "reverted by the operator", now_s);
     match undone.await?.outcome {
         Outcome::Changed | Outcome::Unchanged => Ok(change),

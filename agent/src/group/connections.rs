@@ -1,4 +1,4 @@
-//! Whom this member connects to. Each connection in the gossip mesh costs a copy of every
+//! Selects the members to connect to. Each connection in the gossip mesh costs a copy of every
 //! message, so it keeps a few, and prefers members whose nodes are its node's peers anyway.
 
 use crate::discovery::transport::SUBSCRIBE_PAUSE;

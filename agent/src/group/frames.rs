@@ -1,6 +1,6 @@
 //! Passes the node's custom messages to the transport, from the nodes that may send them.
 //!
-//! Other nodes get no answer, so they neither learn that this one runs DEBAL nor cost it memory.
+//! Other nodes get no response, so they neither learn that this one runs DEBAL nor cost it memory.
 
 use crate::discovery::transport::RETRY_AFTER;
 use debal_cycles::NodeKey;
@@ -11,23 +11,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// Unknown nodes that are heard at a time while an invitation is valid.
+/// The maximum number of unknown nodes accepted at once while an invitation is valid.
 const MAX_UNKNOWN_NODES: usize = 16;
-/// How long one of them has to join.
+/// The time that an unknown node has to join.
 pub(super) const UNKNOWN_NODE_TIMEOUT: Duration = Duration::from_secs(60);
-/// What one may send in that time; a handshake and a request take about 3 kB.
+/// The bytes that it may send in that time; a handshake and a request take about 3 kB.
 const UNKNOWN_NODE_BYTES: usize = 64 << 10;
 
 #[derive(Default)]
 struct Senders {
     known: BTreeSet<NodeKey>,
     invitation_open: bool,
-    /// Since when, and how many bytes.
+    /// The time of first contact and the bytes received.
     unknown: BTreeMap<NodeKey, (Instant, usize)>,
     problem: Option<String>,
 }
 
-/// Who is heard. Clones share their content.
+/// The senders whose frames are accepted. Clones share their state.
 #[derive(Clone, Default)]
 pub(super) struct FrameFilter(Arc<Mutex<Senders>>);
 
@@ -41,7 +41,7 @@ impl FrameFilter {
         (senders.known, senders.invitation_open) = (known, invitation_open);
     }
 
-    /// Why no message can be received, if that is so.
+    /// The error that prevents receiving messages, if any.
     pub(super) fn problem(&self) -> Option<String> {
         self.senders().problem.clone()
     }

@@ -1,4 +1,4 @@
-//! What the rest of the agent sees of its group: who is in it, who leads, and messages.
+//! The group's interface to the rest of the agent: members, leader and messages.
 
 use debal_crypto::Digest;
 use debal_cycles::NodeKey;
@@ -117,7 +117,7 @@ impl GroupLink {
         let _ = self.shared.cycles_status.set(Box::new(status));
     }
 
-    /// Supplies what settles this member's debts before it leaves.
+    /// Supplies the callback that settles this member's debts before it leaves.
     pub(crate) fn provide_settlement(
         &self,
         settle: impl Fn() -> BoxFuture<'static, ()> + Send + Sync + 'static,

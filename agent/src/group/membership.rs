@@ -21,13 +21,14 @@ use tokio::time::{Instant, sleep, timeout};
 /// A connection over Tor, a handshake and the roster take less.
 const JOIN_DEADLINE: Duration = Duration::from_secs(90);
 const JOIN_POLL: Duration = Duration::from_millis(100);
-/// Pause before a node that is offline is asked again.
+/// Retry delay while the node is offline.
 const RETRY_OFFLINE: Duration = Duration::from_secs(2);
 /// The same after any other failure.
 const RETRY_FAILED: Duration = Duration::from_secs(30);
-/// How long `leave` waits for rebates to be paid.
+/// The time that `leave` waits for rebates to be paid.
 const SETTLE_DEADLINE: Duration = Duration::from_secs(60);
-/// The inviter judges an invitation; our clock, which may be wrong, only one that is long past.
+/// The inviter checks the expiry. Our clock may be wrong, so we reject only a long-expired
+/// invitation.
 const EXPIRY_SLACK_MS: u64 = 3_600_000;
 
 #[derive(Default)]
@@ -35,7 +36,7 @@ struct State {
     session: Option<SessionHandle>,
     /// Ends after the session, once the node is free for another agent.
     occupation: Option<JoinHandle<()>>,
-    /// Why a member has no session.
+    /// The reason why a member has no session.
     problem: Option<String>,
 }
 
@@ -137,7 +138,7 @@ impl Membership {
                 let pause = match this.resume_once().await {
                     Ok(()) => RETRY_OFFLINE,
                     Err(ApiError { kind, message }) => {
-                        let text = format!("This node cannot take part in its group: {message}");
+                        let text = format!("This node cannot participate in its group: {message}");
                         let is_new =
                             this.state().problem.replace(text.clone()) != Some(text.clone());
                         // The liquidity manager reports a node that is offline.
@@ -234,13 +235,13 @@ impl Membership {
         }
     }
 
-    /// What must hold before a group is created or joined.
+    /// Checks the preconditions for creating or joining a group.
     pub(super) async fn check(&self) -> Result<Node, ApiError> {
         if self.file.exists() || self.session().is_some() {
             let name = self.link.view().borrow().as_ref().map(|view| format!(" ({})", view.name));
             let text = format!(
-                "this node is in a group already{}. It can be in one only, because two would both \
-                 plan with the same liquidity; run `debal group leave` first",
+                "this node is already in a group{}. It can be in only one, because both would plan \
+                 with the same liquidity; run `debal group leave` first",
                 name.unwrap_or_default()
             );
             return Err(ApiError::new("refused", text));
@@ -309,7 +310,7 @@ impl Membership {
         Err(error)
     }
 
-    /// Returns how many members were told directly, and the rebates that stay open.
+    /// Returns how many members were notified directly, and the rebates that stay open.
     pub(super) async fn leave(&self) -> Result<Value, ApiError> {
         if !self.file.exists() {
             return Err(self.no_session());
@@ -337,8 +338,8 @@ fn unanswered(invitation: &Invitation) -> ApiError {
     let node = invitation.inviter_node;
     let text = format!(
         "the inviter did not respond within {} s. Its agent must be running and the invitation \
-         unexpired. If its node has no address that yours can reach, connect the two nodes by \
-         hand (`lncli connect {node}@HOST:PORT`, or the other way round) and try again",
+         still valid. If its node has no address that yours can reach, connect the two nodes \
+         manually (`lncli connect {node}@HOST:PORT`, or the other way round) and try again",
         JOIN_DEADLINE.as_secs()
     );
     ApiError::new("unavailable", text)

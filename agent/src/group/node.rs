@@ -14,7 +14,7 @@ use futures::future::BoxFuture;
 use std::path::Path;
 use std::sync::Arc;
 
-/// Why this node cannot take part in a group now.
+/// An error that prevents this node from participating in a group.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum NodeError {
     #[error(transparent)]
@@ -27,8 +27,8 @@ pub(super) enum NodeError {
     )]
     Permissions(String),
     #[error(
-        "another DEBAL agent ({0}) takes part in a group or network with this Lightning node. A \
-         node can be in one only: stop that agent first"
+        "another DEBAL agent ({0}) already uses this Lightning node in a group or network. Only \
+         one is allowed, so stop that agent first"
     )]
     Taken(String),
 }
@@ -73,7 +73,7 @@ impl Node {
 pub(super) fn check_permissions(settings: &Settings) -> Result<(), NodeError> {
     let NodeAccess::Lnd(place) = &settings.node else { return Ok(()) };
     let config = keeping::access(place).map_err(|error| Error::Refused(error.to_string()))?;
-    // lnd itself judges a macaroon that cannot be read here.
+    // lnd itself validates a macaroon that cannot be read here.
     let Ok(grants) = config.macaroon.grants() else { return Ok(()) };
     let pays = settings.mode != Some(Mode::Observe);
     let tasks = GROUP_TASKS.into_iter().filter(|task| pays || *task != Task::Settle);

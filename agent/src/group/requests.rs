@@ -79,7 +79,9 @@ impl Membership {
 
     async fn invite(&self, valid_s: u64, addresses: Vec<String>) -> Result<Value, ApiError> {
         if !(1..=MAX_INVITATION_S).contains(&valid_s) {
-            return Err(ApiError::invalid("an invitation is valid for 1 second to 30 days"));
+            return Err(ApiError::invalid(
+                "the invitation's validity must be between 1 second and 30 days",
+            ));
         }
         check_addresses(&addresses).map_err(|error| ApiError::invalid(error.to_string()))?;
         let mut secret = [0; 16];
@@ -119,7 +121,9 @@ impl Membership {
             let node = find(&before, &word)
                 .map_err(|error| ApiError::new("not_found", error.to_string()))?;
             if node == group.profile().node && before.iter().any(|it| it.node == node && it.voter) {
-                return Err(ApiError::invalid("that is this node; see `debal group leave`"));
+                return Err(ApiError::invalid(
+                    "this node cannot vote on itself; to leave, run `debal group leave`",
+                ));
             }
             cast(group, node, now).map_err(|error| explain(group, error))?;
             let after = group.members().into_iter().find(|member| member.node == node);

@@ -27,16 +27,16 @@ use tokio::task::JoinSet;
 
 /// Longest sleep; the wall clock may jump.
 const TICK: Duration = Duration::from_secs(1);
-/// What peers have sent is saved at most this often. It can be fetched again.
+/// Minimum interval between saves of data from peers. It can be fetched again.
 const SAVE_EVERY: Duration = Duration::from_secs(1);
-/// Network events handled before their results are looked at.
+/// Network events handled before their results are processed.
 const BATCH: usize = 64;
 /// Excludes a peer from gossip.
 const EXCLUDED: f64 = -1_000.0;
 
 type Call = Box<dyn FnOnce(&mut Session) + Send>;
 
-/// What a session is made of.
+/// The inputs for starting a session.
 pub(super) struct Parts {
     pub(super) group: Group,
     pub(super) keys: Keys,
@@ -44,7 +44,7 @@ pub(super) struct Parts {
     pub(super) invitation: Option<Invitation>,
     pub(super) peers: Option<Arc<dyn PeerLink>>,
     pub(super) alias: String,
-    /// What the node announces.
+    /// The addresses that the node announces.
     pub(super) node_addresses: Vec<String>,
     pub(super) transport: TransportSettings,
     pub(super) file: StateFile,
@@ -107,13 +107,13 @@ pub(super) struct Session {
     file: StateFile,
     feed: Feed,
     link: OwnedMutexGuard<LinkEnd>,
-    /// Who takes part in gossip.
+    /// The peers that take part in gossip.
     members: BTreeMap<NodeKey, NodeId>,
     peers: watch::Sender<Vec<Peer>>,
     recipients: mpsc::Sender<NodeId>,
     unsaved: bool,
     saved_at: Instant,
-    /// Why the last save failed.
+    /// The error of the last save, if it failed.
     pub(super) save_error: Option<String>,
     stopping: bool,
 }
@@ -230,10 +230,10 @@ impl Session {
                 report(&self.feed, PROBLEM, text);
             }
             if let Err(error) = self.file.remove() {
-                tracing::warn!(%error, "the state of the former group was not deleted");
+                tracing::warn!(%error, "failed to delete the previous group's state");
             }
         } else {
-            // Who has lapsed changes without asking to be saved.
+            // The set of lapsed voters changes without triggering a save.
             self.unsaved = true;
             self.save();
         }
@@ -305,7 +305,7 @@ impl Session {
         }
     }
 
-    /// Where the others can reach this member.
+    /// The addresses at which other members can reach this one.
     pub(super) fn addresses(&self) -> Vec<String> {
         if !self.transport.announce.is_empty() {
             return self.transport.announce.clone();

@@ -1,4 +1,4 @@
-//! What the configuration says about membership in a group.
+//! The configuration of group membership.
 
 use crate::config::{AgentConfig, ConfigError, NodeAccess, Sources};
 use debal_group::limits::{ADDRESS_BYTES, ADDRESSES};
@@ -21,11 +21,11 @@ pub(crate) struct Settings {
 
 #[derive(Clone, Default)]
 pub(super) struct TransportSettings {
-    /// Empty unless TCP is configured. Nobody is then dialled over TCP either: that would show
-    /// the address of a node behind Tor.
+    /// Empty unless TCP is configured. No peer is then dialled over TCP either: that would show the
+    /// address of a node behind Tor.
     pub(super) listen: Vec<Multiaddr>,
     pub(super) loopback: bool,
-    /// Told to members in place of the addresses that the agent and the node know of.
+    /// Advertised to members in place of the addresses that the agent and the node know of.
     pub(super) announce: Vec<String>,
 }
 

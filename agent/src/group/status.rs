@@ -73,7 +73,7 @@ pub(super) fn find(members: &[MemberStatus], name: &str) -> Result<NodeKey, Look
     }
 }
 
-/// Why there is no leader, once a whole epoch has had none.
+/// The reason why there is no leader, once a whole epoch has had none.
 fn no_leader(members: &[MemberStatus], epochs: u32) -> Option<String> {
     let awaited: Vec<_> =
         members.iter().filter(|it| it.voter && !it.online && !it.lapsed).collect();

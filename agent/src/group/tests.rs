@@ -22,7 +22,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 /// Longest wait for one condition, on a busy machine.
 const LIMIT: Duration = Duration::from_secs(240);
-/// What Lightning's own encryption and the message type add to a frame.
+/// The overhead per frame of Lightning's encryption and the message type.
 const MESSAGE_OVERHEAD_BYTES: usize = 36;
 
 type Frame = (Instant, u8, Vec<u8>);

@@ -78,7 +78,7 @@ pub(super) fn options(node: &NodeAccess) -> Option<Vec<String>> {
     Some(flags.into_iter().map(word).collect())
 }
 
-/// What the mode calls for and lnd's macaroon does not grant, each with its remedy.
+/// The permissions that the mode requires and lnd's macaroon lacks, each with its remedy.
 #[derive(Debug, Default)]
 pub(crate) struct MissingPermissions {
     pub(crate) payments: Option<String>,

@@ -47,7 +47,7 @@ pub(super) struct Snapshot {
     pub(super) ends: Vec<ChannelView>,
     /// Channels that a cycle is moving.
     moving: BTreeSet<u64>,
-    /// When a cycle last refilled each channel, in Unix milliseconds.
+    /// When a cycle last rebalanced each channel, in Unix milliseconds.
     refilled_ms: BTreeMap<u64, u64>,
 }
 
@@ -227,7 +227,7 @@ pub(super) struct CycleQuotes {
     cycles: Arc<Cycles>,
     pub(super) core: Option<Snapshot>,
     summaries: Vec<(NodeId, Summary)>,
-    /// By channel: the epoch since which it waits, and its last refill at that time.
+    /// By channel: the epoch since which it waits, and its last rebalance at that time.
     waiting: BTreeMap<u64, (u64, u64)>,
     asked: BTreeSet<u64>,
 }
@@ -257,7 +257,8 @@ impl CycleQuotes {
         if !core.active {
             return none("rebalancing is disabled");
         }
-        // Just after a start no cycle would seem possible anywhere, and a dearer method would win.
+        // Just after a start no cycle would seem possible anywhere, and a more expensive method
+        // would win.
         let known = self.summaries.iter().any(|(node, _)| *node == end.peer);
         if known && !end.up {
             return none("the peer's agent is offline");
@@ -266,7 +267,7 @@ impl CycleQuotes {
             if known { self.flow_sat(core, end).min(need.amount_sat) } else { need.amount_sat };
         if amount_sat < self.cycles.group.min_cycle_sat.max(1) {
             return none(
-                "no cycle of members with enough spare liquidity passes through this channel",
+                "no cycle of members with enough surplus liquidity passes through this channel",
             );
         }
         self.asked.insert(need.channel);
@@ -276,7 +277,7 @@ impl CycleQuotes {
             *waiting = (core.epoch, refilled_ms);
         }
         if core.epoch.saturating_sub(waiting.0) >= MAX_WAIT_EPOCHS {
-            return none("none has rebalanced it for 12 epochs");
+            return none("no cycle has rebalanced this channel for 12 epochs");
         }
         let cost_msat = amount_sat.saturating_mul(self.price_ppm(core.node)) / 1_000;
         let max_msat = amount_sat.saturating_mul(need.fee_limit_ppm) / 1_000;

@@ -42,7 +42,7 @@ pub struct FeeRules<'a> {
     approvals: Arc<Approvals>,
     fee_rates: &'a FeeRates,
     report: Report,
-    /// What went wrong in this pass so far.
+    /// The errors of this pass so far.
     faults: Vec<String>,
     listener: Listener,
     forwards: Vec<ForwardRow>,
@@ -96,7 +96,7 @@ impl<'a> FeeRules<'a> {
         Ok((Arc::clone(&known.rules), known.digest.clone()))
     }
 
-    /// One pass of the rules. Whatever goes wrong in it, refills are still judged.
+    /// One pass of the rules. Whatever goes wrong in it, rebalances are still judged.
     async fn apply(&mut self, manager: &mut Manager<'_>, rules: &Rules, digest: &str, now_s: i64) {
         let mut faults = std::mem::take(&mut self.faults);
         faults.extend(rules.passed_over().iter().map(ToString::to_string));

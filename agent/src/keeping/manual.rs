@@ -1,7 +1,7 @@
 //! Rebalances that the operator orders, within the agent's budget and settings.
 //!
 //! `debal rebalance` pays in its own process, so that it behaves the same with and without an
-//! agent. The agent lends it the connection options and a reservation. Payments are read back from
+//! agent. The agent gives it the connection options and a reservation. Payments are read back from
 //! the journal that the command writes, also those that were made without asking the agent.
 
 use super::cycles::Cycles;
@@ -35,7 +35,7 @@ const ALIASES_TIMEOUT: Duration = Duration::from_secs(3);
 /// As in the configuration; it keeps products with fee rates within 64 bits.
 const AMOUNT_MAX_SAT: u64 = 1_000_000_000_000;
 
-/// What `debal rebalance` needs to run on the agent's node.
+/// The reservation and options with which `debal rebalance` runs on the agent's node.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Grant {
     /// The reservation to finish afterwards; none for a dry run.
@@ -62,7 +62,7 @@ pub(crate) struct Order {
     dry_run: bool,
 }
 
-/// What became of an [`Order`].
+/// The result of an [`Order`].
 #[derive(Debug, Serialize)]
 pub(crate) struct OrderReport {
     #[serde(flatten)]
@@ -190,7 +190,8 @@ impl Manual {
         if let Some(cycles) = &self.cycles {
             cycles.release(0).await;
         }
-        let busy = |reason| ApiError::new("busy", format!("{reason}; try again when it has ended"));
+        let busy =
+            |reason| ApiError::new("busy", format!("{reason}; try again when it has finished"));
         let (left, held) = reserved.map_err(failed)?.map_err(busy)?;
         Ok(Grant {
             reservation: held.map(|held| held.id),
@@ -224,7 +225,7 @@ impl Manual {
     ) -> Result<Paid, ApiError> {
         if amount_msat == 0 || !amount_msat.is_multiple_of(1_000) {
             return Err(ApiError::invalid(
-                "on a Lightning node the amount is a whole number of sat",
+                "on a Lightning node the amount must be a whole number of sat",
             ));
         }
         let (sat, max_ppm) = (amount_msat / 1_000, max_fee_ppm.unwrap_or(REBALANCE_FEE_MAX_PPM));
@@ -270,7 +271,7 @@ impl Manual {
         tokio::task::spawn_blocking(work).await.map_err(failed)?
     }
 
-    /// One run of the rebalancer within a grant. What it pays is written to the books.
+    /// One run of the rebalancer within a grant. Its payments are recorded in the history.
     async fn run(
         &self,
         grant: &Grant,

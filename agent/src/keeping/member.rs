@@ -47,7 +47,7 @@ impl<'a> MemberManager<'a> {
         let node = config.lightning.as_ref()?.node.clone();
         if !manages_node(config, founding) {
             tracing::info!(
-                "this network settles on its own ledger: lnd's channels are not managed"
+                "this network settles on the embedded ledger: lnd's channels are not managed"
             );
             return None;
         }
@@ -79,8 +79,8 @@ impl<'a> MemberManager<'a> {
         let setup = Setup::of(config, keeping, driver.feed());
         set_aside_ledger_fees(&config.data_dir, id);
         if config.keeping.is_none() && config.fees.is_some() {
-            let text = "fees.rules changes no fee until rebalancing.mode is suggest or act; \
-                        `debal approvals` shows what it would do";
+            let text = "fees.rules is not applied until rebalancing.mode is suggest or act; `debal \
+                 approvals` shows the proposed changes";
             report(driver.feed(), "settings_problem", text.to_owned());
         }
         let membership = members.map(|members| {
@@ -125,7 +125,7 @@ fn set_aside_ledger_fees(directory: &Path, id: NodeId) {
     for suffix in ["-wal", "-shm", ""] {
         let [from, to] = ["", "ledger-"].map(|it| directory.join(format!("{it}{name}{suffix}")));
         if let Some(error) = std::fs::rename(&from, to).err().filter(|_| from.exists()) {
-            tracing::warn!(%error, file = %from.display(), "cannot move the ledger's fee history aside");
+            tracing::warn!(%error, file = %from.display(), "cannot rename the ledger's fee history");
         }
     }
 }

@@ -1,4 +1,5 @@
-//! What a pass reads beyond balances: forwards and fee rules, and the quotes of cycles and swaps.
+//! The inputs of a pass other than balances: forwards and fee rules, and the quotes of cycles and
+//! swaps.
 
 use super::cycles::CycleQuotes;
 use super::fee_rules::{FeeRules, no_rules};
@@ -17,7 +18,7 @@ use serde_json::json;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Passes what fee rules make liquidity worth on to the offers for cycles.
+/// Feeds the value of liquidity under the fee rules into the offers for cycles.
 pub(crate) struct CycleValuation {
     pub(crate) board: Insights,
     pub(crate) liquidity: Liquidity,

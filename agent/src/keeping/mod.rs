@@ -1,8 +1,8 @@
 //! The liquidity manager of the Lightning node beside the agent, on a thread of its own.
 //!
 //! It connects [`debal_keeper`] with the node, the fee rules and the histories. A member's manager
-//! is the same one with two more methods, cycles and swaps. Nothing here decides what a refill is
-//! worth.
+//! is the same one with two more methods, cycles and swaps. Nothing here decides what a rebalance
+//! is worth.
 
 pub(crate) mod books;
 pub(crate) mod clients;
@@ -53,9 +53,9 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 
-/// Pause before a node that does not answer is asked again.
+/// Retry delay while the node does not respond.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
-/// Failed forwards on their way into the history; a full queue makes the stream wait.
+/// Failed forwards queued for the history; a full queue makes the stream wait.
 const FAILED_FORWARDS_QUEUE: usize = 10_000;
 /// The epoch assumed for a [`Setup`] that names a core.
 const DEFAULT_EPOCH: Duration = Duration::from_secs(600);
@@ -65,13 +65,13 @@ const DEFAULT_EPOCH: Duration = Duration::from_secs(600);
 pub struct Setup {
     /// Where lnd is, for [`Keeping::start`].
     pub place: Place,
-    /// What is allowed.
+    /// The configured limits.
     pub config: KeepingConfig,
     /// Rules for the node's fees, if any.
     pub rules: Option<PathBuf>,
     /// The data directory.
     pub directory: PathBuf,
-    /// Hears what happened.
+    /// Receives events.
     pub feed: Feed,
     /// The core, where members' cycles settle over this node.
     pub members: Option<DriverHandle>,
@@ -89,7 +89,7 @@ impl Setup {
     }
 }
 
-/// What membership adds to the manager.
+/// The manager's additional inputs in a version 1 network.
 pub(crate) struct Membership {
     pub(crate) group: Group,
     /// The mode of cycles and swaps.
@@ -98,7 +98,7 @@ pub(crate) struct Membership {
     pub(crate) valuation: Option<CycleValuation>,
 }
 
-/// Whose cycles the manager takes part in.
+/// The network or group whose cycles the manager takes part in.
 pub(crate) enum Partners {
     None,
     /// A network of protocol version 1.
@@ -113,7 +113,8 @@ impl From<Option<Membership>> for Partners {
     }
 }
 
-/// What the thread shares with the control socket and with scrapes, beside the desk.
+/// State that the thread shares with the control socket and with scrapes, in addition to the
+/// approval queue.
 struct Shared {
     forecasts: Mutex<Forecasts>,
     fee_rates: fee_rates::FeeRates,
@@ -155,7 +156,7 @@ pub fn access(place: &Place) -> Result<Config, ConfigError> {
 /// Asks lnd who it is, ready to read and set fees.
 ///
 /// # Errors
-/// Why not, for people.
+/// A human-readable message.
 pub async fn fee_node(place: &Place) -> Result<LndNode, String> {
     let config = access(place).map_err(|error| error.to_string())?;
     let lnd = Lnd::new(config).map_err(|error| error.to_string())?;
@@ -181,7 +182,7 @@ impl Keeping {
         Self::spawn(node, setup, LiquidityConfig::load(config)?, membership.into(), Arc::default())
     }
 
-    /// Starts the thread beside any node, with refills and fee changes counted in `metrics`.
+    /// Starts the thread beside any node, with rebalances and fee changes counted in `metrics`.
     pub(crate) fn spawn(
         node: NodeAccess,
         setup: Setup,
@@ -276,7 +277,8 @@ impl Keeping {
         Some(forecast)
     }
 
-    /// What keeps cycles from moving a channel the way it wants, as a code and a sentence.
+    /// The restriction that keeps cycles from moving a channel in this direction, as a code and a
+    /// message.
     pub(crate) fn cycle_restriction(
         &self,
         channel: ChannelId,

@@ -29,7 +29,7 @@ pub(super) fn advisor(config: &LiquidityConfig, feed: &Feed) -> Advisor {
         Ok(model) if config.learned => Advisor::deciding(model),
         Ok(model) => Advisor::advising(model),
         Err(why) => {
-            let text = format!("Cannot use rebalancing.model, so the rule decides: {why}");
+            let text = format!("Cannot use rebalancing.model; falling back to the rule: {why}");
             report(feed, "settings_problem", text);
             Advisor::default()
         }

@@ -25,11 +25,11 @@ pub(super) struct Rounds<'a> {
     books: Books,
     shared: &'a Shared,
     stopping: watch::Receiver<bool>,
-    /// How long a graph serves outside a group, in seconds.
+    /// The maximum age of the graph outside a group, in seconds.
     graph_s: u64,
     /// The proposals of the last pass.
     logged: Vec<Proposal>,
-    /// When a budget last held a refill up, in Unix seconds.
+    /// When a budget last held a rebalance up, in Unix seconds.
     budget_exhausted_s: Option<u64>,
     /// Channels in the settings that the node does not have.
     unknown: BTreeSet<u64>,
@@ -63,7 +63,7 @@ impl<'a> Rounds<'a> {
 
     pub(super) async fn run(&mut self, every: Duration) {
         if let Err(error) = self.keeper.end_open().await {
-            tracing::warn!(%error, "payments of an earlier run are still pending");
+            tracing::warn!(%error, "payments from a previous run are still pending");
         }
         let desk = Arc::clone(&self.keeper.desk);
         while !self.is_stopping() {
@@ -188,7 +188,7 @@ impl<'a> Rounds<'a> {
                 let policy = desk.policy();
                 desk.update(|book| book.reserve(proposal, &policy, now_s()))?.map(drop)
             }
-            _ => Err(Reason::Unavailable { method, text: "it is disabled".to_owned() }),
+            _ => Err(Reason::Unavailable { method, text: "this method is disabled".to_owned() }),
         };
         if let Err(reason) = started {
             desk.update(|book| book.withdraw(&proposal.id))?;

@@ -125,7 +125,7 @@ impl Gauges {
             ("price_ppm", "This node's price after the latest price rounds", &self.price_ppm),
             (
                 "price_rounds",
-                "Price rounds this node quoted in before the latest epoch",
+                "Price rounds this node took part in before the latest epoch",
                 &self.price_rounds,
             ),
             ("price_neighbours", "Neighbours that sent this node a quote", &self.price_neighbours),
@@ -196,11 +196,11 @@ impl Metrics {
             ("rebalance_attempts", "Finished cycles and circular payments", &self.attempts),
             ("rounds", "Completed epochs", &self.rounds),
             ("messages", "Protocol messages, by kind and direction", &self.messages),
-            ("rejects", "Messages refused", &self.rejects),
+            ("rejects", "Messages rejected", &self.rejects),
             ("direct_bytes", "Bytes of direct messages", &self.direct_bytes),
             ("sent_bytes", "Bytes of direct messages sent, by kind", &self.sent_bytes),
             ("journal", "Journal appends and flushes", &self.journal),
-            ("policy_changes", "Changes of a forwarding policy", &self.policy_changes),
+            ("policy_changes", "Channel policy updates", &self.policy_changes),
             ("plans", "Plans received, by whether their proof could be checked", &self.plans),
         ];
         for (name, help, counter) in families {

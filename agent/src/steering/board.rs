@@ -53,7 +53,7 @@ pub struct ChannelInsight {
 /// What is known of each channel, and what the fee rules want of it.
 type Entries = BTreeMap<ChannelId, (ChannelInsight, Option<ChannelTarget>)>;
 
-/// What the liquidity manager knows of a Lightning node's channels, and the core does not.
+/// The liquidity manager's data on a Lightning node's channels, which the core lacks.
 #[derive(Debug, Default)]
 struct NodeFacts {
     /// The operator's targets, in ppm of the capacity.

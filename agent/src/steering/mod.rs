@@ -71,7 +71,7 @@ impl Steering {
     #[must_use]
     pub fn new(driver: DriverHandle, board: Insights, limits: Limits, learning: Learning) -> Self {
         let residual = Residual::shipped()
-            .inspect_err(|why| tracing::warn!(%why, "forecasts fall back to the plain rule"))
+            .inspect_err(|why| tracing::warn!(%why, "falling back to rule-based forecasts"))
             .ok();
         let chooser = NamedPolicy::of(learning.decides, limits.liquidity.theta_ppm);
         let (pasts, sent) = (BTreeMap::new(), BTreeMap::new());

@@ -107,7 +107,7 @@ pub(crate) fn start(
     (Arc::clone(&board) as _, Some(tokio::spawn(swaps.run(board, purchases, every))))
 }
 
-/// Why the task of swaps runs.
+/// The event that woke the swap task.
 enum Wake {
     Tick,
     /// The payment of an open swap has changed.
@@ -235,7 +235,7 @@ impl Swaps {
             if let Some((to, bytes)) = self.members.node(&peer).zip(message.encode().ok())
                 && let Err(error) = service.net.send(PeerKey(to.0), bytes)
             {
-                tracing::debug!(to = %to.short(), %error, "a message about a swap was not sent");
+                tracing::debug!(to = %to.short(), %error, "failed to send a swap message");
             }
         }
     }

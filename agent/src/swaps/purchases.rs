@@ -252,7 +252,7 @@ impl Purchases {
     }
 }
 
-/// What a swap has cost this node so far.
+/// This node's cost of a swap so far.
 fn cost_msat(row: &Row) -> u64 {
     let lost_sat = if row.outcome == Some(Outcome::Lost) { row.amount_sat } else { 0 };
     row.fee_sat.saturating_add(lost_sat).saturating_mul(1_000)

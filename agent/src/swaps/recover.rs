@@ -31,13 +31,13 @@ pub(crate) struct Recovery {
     _lock: DirLock,
 }
 
-/// What a recovery found.
+/// The result of a recovery.
 pub(crate) struct Report {
     /// Swaps that the journal lacked.
     pub(crate) recovered: usize,
     /// All swaps that were open, as they stand now.
     pub(crate) rows: Vec<Row>,
-    /// What held up one of them.
+    /// The error that blocked one of them, if any.
     pub(crate) error: Option<Error>,
 }
 

@@ -1,4 +1,4 @@
-//! What operators see of swaps: in `status`, in the audit and as metrics.
+//! Reports swaps in `status`, in the audit and as metrics.
 
 use crate::api::{Answers, ApiError, Op, Service};
 use async_trait::async_trait;
@@ -20,10 +20,10 @@ type Sum = (&'static str, &'static str, fn(&Row) -> Option<u64>);
 
 const SUMS: [Sum; 4] = [
     ("swaps_open", "Swaps in progress", |row| row.outcome.is_none().then_some(1)),
-    ("swaps_at_risk_sat", "Paid in swaps and not swept yet", |row| {
+    ("swaps_at_risk_sat", "Amount paid in swaps and not yet swept", |row| {
         row.back_by.map(|_| row.amount_sat)
     }),
-    ("swaps_moved_sat", "Bought and sold in all swaps", |row| {
+    ("swaps_moved_sat", "Total amount bought and sold in swaps", |row| {
         (row.outcome == Some(Outcome::Done)).then_some(row.amount_sat)
     }),
     ("swaps_fees_sat", "On-chain fees of all swaps", |row| Some(row.fee_sat)),

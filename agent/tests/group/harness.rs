@@ -125,7 +125,7 @@ impl Harness {
         debal().args(words).arg("--data-dir").arg(self.data_dir(node)).output().unwrap()
     }
 
-    /// What a command prints; it must succeed.
+    /// Runs a command that must succeed, and returns its output.
     pub fn text(&self, node: usize, words: &[&str]) -> String {
         let output = self.run(node, words);
         assert!(output.status.success(), "{words:?}: {}", String::from_utf8_lossy(&output.stderr));

@@ -43,7 +43,7 @@ fn four_nodes_form_a_group_with_one_command_each_and_outlive_its_founder() {
     assert_eq!(harness.group_status(0)["state"], "none");
     // Node 2 has no channel to the founder, and is not its peer.
     harness.form_group(&[0, 1, 2], 3_000);
-    assert!(refusal(&harness, 1, &["group", "create", "second"]).contains("in a group already"));
+    assert!(refusal(&harness, 1, &["group", "create", "second"]).contains("already in a group"));
 
     let invitation = harness.invite(0);
     let join = ["group", "join", &invitation];

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-/// What node 0 of a ring says of itself to an agent, with exactly the rights of these tasks.
+/// The `[lightning]` table for node 0 of a ring, with exactly the permissions of these tasks.
 fn real(lab: &lab::Lab, place: &Path, tasks: &[Task]) -> String {
     let file = place.join(format!("{}.macaroon", tasks.len()));
     let line = bake_macaroon(tasks);

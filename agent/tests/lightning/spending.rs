@@ -1,5 +1,5 @@
-//! What a member has spent on a swap, a circular payment, a manual rebalance and a paid cycle, as
-//! lnd, `status`, `profit`, `top` and the dashboard have it.
+//! A member's spending on a swap, a circular payment, a manual rebalance and a paid cycle, as lnd,
+//! `status`, `profit`, `top` and the dashboard have it.
 
 use super::{Agents, LIMIT, NODES, lab, owned_at_rest};
 use debal::manager::{ChannelId, Manager, Msat};

@@ -1,5 +1,5 @@
-//! What scripts rely on in the released `debal`: commands, flags, exit codes, JSON fields, CSV
-//! columns, configuration keys and metrics. The snapshots are in `tests/released`.
+//! The released interface of `debal`: commands, flags, exit codes, JSON fields, CSV columns,
+//! configuration keys and metrics. The snapshots are in `tests/released`.
 
 #[path = "../../../tests/released/commands.rs"]
 mod commands;

@@ -25,15 +25,15 @@ pub enum FeeChangeState {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct FeeChange {
-    /// Its name in the approval queue.
+    /// Its id in the approval queue.
     pub id: String,
     /// The channel.
     pub channel: u64,
     /// The old and the new policy, which only the fee manager reads.
     pub proposal: serde_json::Value,
-    /// What it does, for people.
+    /// A human-readable description.
     pub what: String,
-    /// The justification, for people.
+    /// The human-readable justification.
     pub why: String,
     /// The digest of the rules that proposed it.
     pub digest: String,
@@ -53,7 +53,7 @@ impl Proposal {
 
 /// Rebalances.
 impl Book {
-    /// Updates the queue with what a pass has chosen. A waiting proposal stays as the operator saw
+    /// Updates the queue with the proposals of a pass. A waiting proposal stays as the operator saw
     /// it until it expires, is no longer chosen, or is much larger than the need has become.
     pub fn propose(&mut self, chosen: &[Proposal], policy: &Policy, now_s: u64) {
         self.proposals.retain(|old| {
@@ -95,7 +95,7 @@ impl Book {
         self.proposals.iter().filter(|proposal| proposal.approved)
     }
 
-    /// Approves or declines a proposal; `None` if none of that name is waiting.
+    /// Approves or declines a proposal; `None` if no pending one has that id.
     pub fn decide(&mut self, id: &str, approve: bool, now_s: u64) -> Option<Proposal> {
         let waits = |it: &&mut Proposal| it.id == id && !it.approved && it.expires_s() > now_s;
         let proposal = self.proposals.iter_mut().find(waits)?;
@@ -142,7 +142,7 @@ impl Book {
         id
     }
 
-    /// Approves or declines a fee change; `None` if none of that name is waiting.
+    /// Approves or declines a fee change; `None` if no pending one has that id.
     pub fn decide_fee_change(&mut self, id: &str, approve: bool, now_s: u64) -> Option<&FeeChange> {
         let change = self.fee_changes.iter_mut().find(|it| it.id == id)?;
         if change.state != FeeChangeState::Waiting || change.until_s <= now_s {

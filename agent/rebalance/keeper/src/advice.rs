@@ -1,4 +1,4 @@
-//! Whether the rule or the learned policy sets a channel's need, and what the other would ask for.
+//! Selects the rule or the learned policy to set a channel's need, and keeps the other's advice.
 
 use crate::judge::Wish;
 use debal_learn::needs::NeedModel;
@@ -33,7 +33,7 @@ impl Advisor {
     }
 }
 
-/// What each policy asks for a channel below its target.
+/// Each policy's request for a channel below its target.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Advice {
     pub(crate) rule: Option<Wish>,

@@ -30,7 +30,7 @@ pub enum BookError {
         error: std::io::Error,
     },
     /// It is damaged. Budgets would begin anew without it, so nothing is paid.
-    #[error("{} is damaged ({reason}); moving it aside resets the record of what was spent", path.display())]
+    #[error("{} is corrupt ({reason}); moving it aside resets the spending record", path.display())]
     Damaged {
         /// The file.
         path: PathBuf,
@@ -76,7 +76,7 @@ pub struct Book {
     written: String,
     /// Whether the pending HTLCs may differ from those in the file.
     unsaved: bool,
-    /// The queue's circular payments, for the methods that lend out a [`Refill`].
+    /// The queue's circular payments, for the methods that return a borrowed [`Refill`].
     pub(crate) refills: Vec<Refill>,
 }
 
@@ -118,7 +118,7 @@ impl Book {
         &self.stored.book
     }
 
-    /// Changes its content, on disk or not at all.
+    /// Changes its content, and persists the change atomically.
     ///
     /// # Errors
     /// The disk's.

@@ -26,7 +26,7 @@ pub(crate) fn search_options(policy: &Policy) -> Options {
 }
 
 impl Keeper<'_> {
-    /// A payment whose end nobody saw counts as made just now, at its maximum price.
+    /// A payment with an unknown outcome counts as made now, at its maximum price.
     pub(crate) fn close_interrupted(&self, now_s: u64) -> Result<(), BookError> {
         self.desk.update(|book| {
             let open: Vec<_> =
@@ -37,10 +37,10 @@ impl Keeper<'_> {
         })
     }
 
-    /// Pays a proposed circular payment, or says why not.
+    /// Pays a proposed circular payment, or returns the reason why it was not paid.
     ///
     /// # Errors
-    /// [`KeeperError`]; what may have been spent stays reserved then.
+    /// [`KeeperError`]; any amount that may have been spent stays reserved.
     pub async fn pay_circular(
         &mut self,
         proposal: &Proposal,
@@ -104,7 +104,7 @@ impl Keeper<'_> {
         };
         let (source, target) = (state(pair.0)?, state(pair.1)?);
         let quoted_sat = proposal.quote.amount_sat;
-        // Another method may have refilled the channel while this waited for approval.
+        // Another method may have rebalanced the channel while this waited for approval.
         let wanted_sat = policy.deficit(&target)?.amount_sat.min(quoted_sat);
         let sat = wanted_sat.min(policy.spare_sat(&source));
         if sat < policy.min_payment_sat().min(quoted_sat) {
@@ -135,7 +135,7 @@ impl Keeper<'_> {
             aim: Aim::Amount(sat),
             max_ppm,
         };
-        // What leaves carries the fee as well, and the search keeps room for it.
+        // The outgoing amount includes the fee, and the search keeps room for it.
         let fee_sat = sat.saturating_mul(max_ppm) / 1_000_000;
         let most = sat.saturating_add(fee_sat).saturating_add(max_ppm).saturating_add(1);
         let node = Floored { node: self.node, most: BTreeMap::from([(from, most)]) };
@@ -178,7 +178,7 @@ impl Keeper<'_> {
         })
     }
 
-    /// Ends payments that an earlier run left open. Nothing new may begin before.
+    /// Resolves payments that a previous run left open. Must complete before any new payment.
     ///
     /// # Errors
     /// [`KeeperError::Node`].
@@ -190,7 +190,7 @@ impl Keeper<'_> {
         let ended = run::end_open(self.node, &state).await;
         let ended = ended.map_err(|failure| KeeperError::Node(failure.message))?;
         if ended > 0 {
-            self.report("refill_ended", format!("Resolved {ended} payments of an earlier run"));
+            self.report("refill_ended", format!("Resolved {ended} payments from a previous run"));
         }
         Ok(())
     }

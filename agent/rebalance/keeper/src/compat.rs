@@ -18,9 +18,9 @@ use std::path::PathBuf;
 /// A refill that would earn more than it costs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Refill {
-    /// What the operator calls it.
+    /// Its id in the approval queue.
     pub id: String,
-    /// The channel that pays.
+    /// The source channel.
     pub from: u64,
     /// The channel that is refilled.
     pub to: u64,
@@ -28,19 +28,19 @@ pub struct Refill {
     pub names: [String; 2],
     /// Key of the peer whose channel is refilled, hex.
     pub peer: String,
-    /// How much.
+    /// The amount.
     pub sat: u64,
-    /// Highest fee, millionths.
+    /// The maximum fee rate, in ppm.
     pub max_ppm: u64,
     /// The fee rate of the cheapest known route, in ppm.
     pub about_ppm: u64,
-    /// What both channels earn more by it.
+    /// The additional fee income of both channels.
     pub gain_msat: u64,
-    /// Why, for people.
+    /// The human-readable justification.
     pub why: String,
     /// When it was found, Unix seconds.
     pub made_s: u64,
-    /// The operator agreed.
+    /// Whether the operator approved it.
     pub approved: bool,
 }
 
@@ -51,7 +51,7 @@ impl Refill {
         part(self.sat.saturating_mul(1_000), u32::try_from(self.max_ppm).unwrap_or(u32::MAX))
     }
 
-    /// What it does, for people.
+    /// A human-readable description.
     #[must_use]
     pub fn what(&self) -> String {
         let sat = debal_rebalance::show::thousands(self.sat);
@@ -104,19 +104,19 @@ impl From<&Refill> for Proposal {
     }
 }
 
-/// What is left of a budget, and which one is the tightest.
+/// The remaining amount of the tightest budget.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Left {
-    /// So much may still be spent.
+    /// The remaining amount.
     pub msat: u64,
     /// `budget_hour`, `budget_day` or `budget_peer`.
     pub code: &'static str,
-    /// All of that budget.
+    /// The size of that budget.
     pub of_msat: u64,
 }
 
 impl Book {
-    /// Fees of the last hour and the last day, what is set aside included.
+    /// Fees of the last hour and the last day, including reservations.
     #[must_use]
     pub fn spent_msat(&self, now_s: u64) -> [u64; 2] {
         let spent = self.read().spent(now_s);
@@ -129,8 +129,8 @@ impl Book {
         book
     }
 
-    /// What may still be spent on a peer's channels. `elsewhere` are fees of the last hour and day
-    /// that somebody else paid out of the same budget.
+    /// The remaining budget for a peer's channels. `elsewhere` are fees of the last hour and day
+    /// that other methods paid from the same budget.
     #[must_use]
     pub fn left(&self, terms: &Terms, peer: &str, elsewhere: [u64; 2], now_s: u64) -> Left {
         let (book, limits) = (self.with_cycle_fees(elsewhere), Policy::from(terms).limits);
@@ -138,26 +138,26 @@ impl Book {
         Left { msat: left.msat, code: left.limit.code(), of_msat: left.limit_msat }
     }
 
-    /// Sets a fee aside; only then may its payment leave.
+    /// Reserves a fee. The payment must not be sent before this returns.
     ///
     /// # Errors
-    /// The disk's.
+    /// The book cannot be written.
     pub fn set_aside(&mut self, peer: &str, msat: u64, now_s: u64) -> Result<u64, BookError> {
         self.update(|book| book.record(Method::Circular, peer, msat, now_s))
     }
 
-    /// The payment ended: it cost this much of what was set aside.
+    /// Replaces a reservation with the payment's actual cost.
     ///
     /// # Errors
-    /// The disk's.
+    /// The book cannot be written.
     pub fn paid(&mut self, id: u64, msat: u64) -> Result<(), BookError> {
         self.update(|book| book.set_cost(id, msat))
     }
 
-    /// What became of a refill between two channels.
+    /// Records the outcome of a rebalance between two channels.
     ///
     /// # Errors
-    /// The disk's.
+    /// The book cannot be written.
     pub fn ended(&mut self, refill: &Refill, moved: bool, now_s: u64) -> Result<(), BookError> {
         self.update(|book| {
             book.note_attempt(Method::Circular, (refill.from, refill.to), moved, now_s);
@@ -171,10 +171,10 @@ impl Book {
         self.read().cooldown_left_s(Method::Circular, (from, to), cooldown_s, now_s)
     }
 
-    /// Updates the approval queue with what a pass found.
+    /// Updates the approval queue with the proposals of a pass.
     ///
     /// # Errors
-    /// The disk's.
+    /// The book cannot be written.
     pub fn propose(&mut self, found: &[Refill], mode: Mode, now_s: u64) -> Result<(), BookError> {
         let mut policy = Policy::default();
         policy.mode = mode;
@@ -192,20 +192,20 @@ impl Book {
         self.refills.iter().filter(|refill| refill.approved)
     }
 
-    /// Approves or declines a refill; nothing if none of that name waits.
+    /// Approves or declines a refill; `None` if no pending one has that id.
     ///
     /// # Errors
-    /// The disk's.
+    /// The book cannot be written.
     pub fn decide(&mut self, id: &str, yes: bool, now_s: u64) -> Result<Option<Refill>, BookError> {
         self.update(|book| book.decide(id, yes, now_s).as_ref().map(Refill::from))
     }
 }
 
 impl ApprovalQueue {
-    /// Takes in what a pass saw and found.
+    /// Stores the snapshot and the proposals of a pass.
     ///
     /// # Errors
-    /// The disk's.
+    /// The book cannot be written.
     pub fn seen(&self, picture: Picture, found: Vec<Refill>) -> Result<(), BookError> {
         self.publish(picture, found.iter().map(Proposal::from).collect(), <_>::default())
     }
@@ -223,7 +223,7 @@ impl Keeper<'_> {
     /// The circular payments of [`Self::plan`].
     ///
     /// # Errors
-    /// [`KeeperError`]; what the last pass saw stays on the desk.
+    /// [`KeeperError`]; the previous snapshot stays in the queue.
     pub async fn pass(
         &mut self,
         source: &mut dyn StateSource,
@@ -235,25 +235,25 @@ impl Keeper<'_> {
     /// [`Self::pay_circular`], for a refill.
     ///
     /// # Errors
-    /// [`KeeperError`]; what may have been spent stays set aside then.
+    /// [`KeeperError`]; any amount that may have been spent stays reserved.
     pub async fn refill(&mut self, refill: &Refill, now_s: u64) -> Result<Done, KeeperError> {
         self.pay_circular(&Proposal::from(refill), now_s).await
     }
 }
 
-/// Everything a judgement rests on.
+/// The inputs for evaluating a channel.
 pub struct Sight<'a> {
-    /// What is allowed.
+    /// The configured limits.
     pub terms: &'a Terms,
     /// The node.
     pub look: &'a Look,
-    /// The same for the fee rules, with what was forwarded and what failed.
+    /// The node's state for the fee rules, with settled and failed forwards.
     pub state: &'a NodeState,
     /// The rules that set its fees.
     pub rules: &'a Rules,
-    /// What was done before.
+    /// Earlier rebalances and their costs.
     pub book: &'a Book,
-    /// Channels in which an HTLC hangs.
+    /// Channels with a stuck HTLC.
     pub stuck: &'a BTreeSet<u64>,
     /// Channels that cycles of members can refill at no cost.
     pub provided: &'a BTreeSet<u64>,
@@ -268,22 +268,22 @@ impl Sight<'_> {
         Survey::new(terms, Policy::from(terms).into(), look, (rules, state), book, stuck.clone())
     }
 
-    /// What a channel may lend.
+    /// The amount that a channel may provide as a source.
     #[must_use]
     pub fn spare_sat(&self, channel: &Channel) -> u64 {
         let survey = self.survey();
         survey.policy.spare_sat(&survey.state_of(channel))
     }
 
-    /// What a move is worth to a channel; below zero sats leave it.
+    /// The value of moving `sat` into a channel, or out of it if negative.
     ///
     /// # Errors
-    /// Why it cannot be said, for people.
+    /// A message if the value cannot be computed.
     pub fn worth(&self, chan_id: u64, sat: i64) -> Result<Worth, String> {
         self.survey().worth(chan_id, sat)
     }
 
-    /// Judges a channel by itself; what a refill costs is asked afterwards.
+    /// Evaluates a channel without regard to the cost, which is quoted afterwards.
     #[must_use]
     pub fn judge(&self, channel: &Channel) -> Verdict {
         let (mut verdict, need, _) = self.survey().assess(channel);
@@ -294,11 +294,11 @@ impl Sight<'_> {
         verdict
     }
 
-    /// Finds refills for a channel that would earn by one, and says in the verdict what stands in
-    /// the way of them. `state` is where findings of earlier payments are kept.
+    /// Finds refills for a channel that would earn by one, and records any obstacle in the verdict.
+    /// `state` is where findings of earlier payments are kept.
     ///
     /// # Errors
-    /// The search's, for people.
+    /// A message if the route search fails.
     pub async fn quote(
         &self,
         to: &Channel,

@@ -1,4 +1,4 @@
-//! What an operator asks and decides while passes go on.
+//! The approval queue and the latest snapshot, shared between the operator and the passes.
 //!
 //! Answers come from the last pass, so a question never costs the node anything. It must never
 //! wait for a payment.
@@ -17,25 +17,25 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
-/// Why a decision was not taken.
+/// A failure to approve or decline a proposal.
 #[derive(Debug, thiserror::Error)]
 pub enum NotOpen {
     /// It was decided before, is too old, or never was.
-    #[error("{0:?} is not awaiting approval; `debal approvals` lists what is")]
+    #[error("{0:?} is not awaiting approval; see `debal approvals`")]
     Gone(String),
     /// The book.
     #[error(transparent)]
     Book(#[from] BookError),
 }
 
-/// What the last pass saw.
+/// The snapshot of the last pass.
 #[derive(Clone, Debug)]
 pub struct Picture {
     /// The node.
     pub info: Info,
-    /// Its channels, and what is thought of them.
+    /// Its channels, each with its verdict.
     pub channels: Vec<(Channel, Verdict)>,
-    /// HTLCs that hang.
+    /// Stuck HTLCs.
     pub hanging: Vec<Pending>,
     /// When, Unix seconds.
     pub at_s: u64,
@@ -53,7 +53,7 @@ struct State {
     trouble: Option<String>,
 }
 
-/// Between the operator and the passes.
+/// The proposals, policy and latest snapshot, shared between the operator and the passes.
 pub struct ApprovalQueue {
     terms: Terms,
     state: Mutex<State>,
@@ -75,7 +75,7 @@ fn msat(sat: u64) -> u64 {
 }
 
 impl ApprovalQueue {
-    /// A desk over a book.
+    /// Creates a queue backed by `book`.
     #[must_use]
     pub fn new(terms: Terms, book: Book) -> Self {
         let state = State { book, policy: Arc::new(Policy::from(&terms)), ..State::default() };
@@ -87,7 +87,7 @@ impl ApprovalQueue {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// What is allowed.
+    /// The configured limits.
     #[must_use]
     pub const fn terms(&self) -> &Terms {
         &self.terms
@@ -98,10 +98,10 @@ impl ApprovalQueue {
         act(&mut self.state().book)
     }
 
-    /// Changes the book, on disk or not at all.
+    /// Changes the book, and persists the change atomically.
     ///
     /// # Errors
-    /// The disk's.
+    /// The book cannot be written.
     pub fn update<T>(
         &self,
         change: impl FnOnce(&mut debal_liquidity::Book) -> T,
@@ -135,7 +135,7 @@ impl ApprovalQueue {
         self.stop.clone()
     }
 
-    /// Takes in the result of a pass.
+    /// Stores the result of a pass.
     pub(crate) fn publish(
         &self,
         picture: Picture,
@@ -150,12 +150,12 @@ impl ApprovalQueue {
         Ok(())
     }
 
-    /// Reads what the last pass saw, if one has finished.
+    /// Reads the snapshot of the last pass, if one has finished.
     pub fn picture<T>(&self, read: impl FnOnce(&Picture) -> T) -> Option<T> {
         self.state().picture.as_ref().map(read)
     }
 
-    /// Asks for the next pass now.
+    /// Triggers the next pass immediately.
     pub fn wake(&self) {
         self.wake.notify_one();
     }
@@ -269,7 +269,7 @@ impl ApprovalQueue {
                 code => code,
             },
             "explanation": if state.paused { "rebalancing is paused" } else { verdict.text.as_str() },
-            "next": if state.paused { Some("resume it") } else { verdict.next.as_deref() },
+            "next": if state.paused { Some("resume rebalancing") } else { verdict.next.as_deref() },
             "needs_msat": wish.map(|wish| msat(wish.sat)),
             "forecast": null,
             "decision": null,

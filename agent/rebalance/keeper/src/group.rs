@@ -1,7 +1,8 @@
-//! The node's needs and spare liquidity as offers to its group, and whose turn a need is.
+//! The node's needs and spare liquidity as offers to its group, and the alternation between group
+//! cycles and own payments.
 //!
-//! A member never bids more for a need than it expects to pay alone, so the group goes first. What
-//! one epoch's plans leave unserved goes to the node's own circular payments.
+//! A member never bids more for a need than it expects to pay alone, so the group goes first. A
+//! need that one epoch's plans leave unserved goes to the node's own circular payments.
 
 use crate::judge::{Survey, signed};
 use debal_cycles::{LoneQuote, NodeKey, Offer, Tier, Tiers};
@@ -15,7 +16,7 @@ use std::sync::Arc;
 /// Lone quotes price a bid for this long, where a pass has no time to search again.
 const QUOTES_TTL_S: u64 = 3_600;
 
-/// What a pass must know about the group.
+/// The group's state and limits, as input to a pass.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct GroupTerms {
@@ -25,7 +26,8 @@ pub struct GroupTerms {
     pub has_partners: bool,
     /// Channels whose bids were in an epoch that has ended its planning since the last pass.
     pub planned: BTreeSet<u64>,
-    /// How far from its target cycles may move a channel, in ppm of its capacity.
+    /// The maximum distance from its target to which cycles may move a channel, in ppm of its
+    /// capacity.
     pub lend_band_ppm: u32,
     /// The least that is charged for lending below the target.
     pub price_ppm: u32,
@@ -35,7 +37,7 @@ pub struct GroupTerms {
     pub costs: Vec<(NodeKey, u64, u64)>,
 }
 
-/// What a pass offers to the group.
+/// The offers that a pass makes to the group.
 #[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct GroupOffers {
@@ -47,7 +49,7 @@ pub struct GroupOffers {
     pub policy: Arc<Policy>,
 }
 
-/// What passes remember about the needs that are offered.
+/// The state of offered needs, kept between passes.
 #[derive(Debug, Default)]
 pub(crate) struct Bidding {
     /// The lone quotes of each need, and when they were made.
@@ -131,7 +133,7 @@ impl Bidding {
             (_, true) => routed && !terms.planned.contains(&id),
         };
         if !turn {
-            let text = "the last plan had none within the price".to_owned();
+            let text = "the last plan had no cycle within this node's bid".to_owned();
             lone.push(Err(Reason::Unavailable { method: Method::Cycle, text }));
             return Some(lone);
         }

@@ -1,7 +1,7 @@
-//! The value of each channel's need, and the verdict that explains what becomes of it.
+//! The value of each channel's need, and the verdict that explains the decision.
 //!
-//! By the rule, a refill is worth what it sells within the horizon, at the fees that apply while it
-//! drains. The learned policy can take the rule's place.
+//! By the rule, a rebalance is worth what it sells within the horizon, at the fees that apply while
+//! it drains. The learned policy can take the rule's place.
 
 use crate::advice::{Advice, Advisor};
 use crate::demand::{dependable, flow};
@@ -87,7 +87,8 @@ impl Verdict {
         }
         match mode {
             Mode::Observe if policy.group_mode == Mode::Act => {
-                let text = format!("the group's cycles keep bidding for it; alone, {text}");
+                let text =
+                    format!("still offered to the group's cycles; outside the group, {text}");
                 self.set(
                     "members",
                     text,
@@ -126,7 +127,7 @@ pub(crate) fn channel_state(channel: &Channel, height: u32, stuck: &BTreeSet<u64
     state
 }
 
-/// Everything that one pass decides by.
+/// The inputs of one pass.
 pub(crate) struct Survey<'a> {
     terms: &'a Terms,
     pub(crate) policy: Arc<Policy>,
@@ -226,8 +227,8 @@ impl<'a> Survey<'a> {
         Ok(self.policy.need(channel, deficit.origin, wish.sat, wish.gain_msat))
     }
 
-    /// Asks for what dependable demand will use within the horizon. `whole` is the worth of the
-    /// whole deficit.
+    /// Requests the amount that dependable demand will use within the horizon. `whole` is the worth
+    /// of the whole deficit.
     fn by_rule(
         &self,
         channel: &ChannelState,
@@ -267,7 +268,7 @@ impl<'a> Survey<'a> {
         let request = model.decide(&seen)?;
         let sat = request.amount_sat;
         let worth = self.worth(channel.id, signed(sat)).ok()?;
-        // Rules may cut the fee once the channel is refilled. That is the rate at which it sells.
+        // Rules may cut the fee once the channel is rebalanced. That is the rate at which it sells.
         let value_ppm = request.value_ppm.min(worth.fee_after_ppm.unsigned_abs());
         let gain_msat = sat.saturating_mul(value_ppm) / 1_000;
         (gain_msat > 0).then_some((Wish { sat, gain_msat }, worth))

@@ -19,13 +19,13 @@ use std::sync::Arc;
 /// Route searches in one pass; other channels come in the next ones.
 const SEARCHES_MAX: usize = 8;
 
-/// Why a pass or a refill did not come to its end.
+/// An error that aborted a pass or a rebalance.
 #[derive(Debug, thiserror::Error)]
 pub enum KeeperError {
     /// The node.
     #[error("{0}")]
     Node(String),
-    /// What the fee rules need.
+    /// The [`StateSource`] failed.
     #[error("{0}")]
     Eyes(String),
     /// The book.
@@ -40,23 +40,23 @@ pub use KeeperError as Trouble;
 /// cycles and swaps.
 #[async_trait(?Send)]
 pub trait StateSource {
-    /// The node as its fee rules see it, with what was forwarded and what failed lately.
+    /// The fee rules and the node's state, with recent settled and failed forwards.
     ///
     /// # Errors
-    /// Why not, for people.
+    /// A human-readable message.
     async fn state(&mut self, now_s: u64) -> Result<(Arc<Rules>, NodeState), String>;
 
-    /// What methods other than the circular payment offer for a need, or why they offer nothing.
+    /// The quotes of methods other than circular payments, or their reasons for not quoting.
     async fn quotes(&mut self, _need: &Need) -> Vec<Result<Quote, Reason>> {
         Vec::new()
     }
 
-    /// Channels that group cycles will refill at no cost. Each counts as a free quote.
+    /// Channels that group cycles will rebalance at no cost. Each counts as a free quote.
     async fn provided(&mut self) -> BTreeSet<u64> {
         BTreeSet::new()
     }
 
-    /// What group cycles have cost in the last hour and day.
+    /// The cost of group cycles in the last hour and day.
     async fn elsewhere(&mut self) -> [u64; 2] {
         [0, 0]
     }
@@ -78,43 +78,43 @@ pub use StateSource as Eyes;
 pub struct News {
     /// Stable name.
     pub kind: &'static str,
-    /// For people.
+    /// A human-readable message.
     pub text: String,
 }
 
-/// What a refill did.
+/// The result of a circular payment.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Done {
-    /// What arrived, and what it cost.
+    /// The amount that arrived.
     pub moved_msat: u64,
     /// The fee.
     pub fee_msat: u64,
-    /// Nothing moved: why.
+    /// The reason, if nothing moved.
     pub why: Option<String>,
 }
 
-/// Keeps one node.
+/// Runs the liquidity manager's passes on one node.
 pub struct Keeper<'a> {
-    /// Between the operator and this.
+    /// The state shared with the operator.
     pub desk: Arc<ApprovalQueue>,
     /// The node; in `observe` it is only read.
     pub node: &'a dyn Node,
-    /// Where findings and open payments are kept.
+    /// The directory for routing history and open payments.
     pub state: Option<PathBuf>,
-    /// Hears what happened.
+    /// Receives events.
     pub tell: Box<dyn FnMut(News) + 'a>,
-    /// For so long a public graph that was read serves again, seconds.
+    /// The maximum age of the cached public graph, in seconds.
     pub graph_s: u64,
-    /// What the last pass learned.
+    /// State from the previous pass.
     pub last: Last,
 }
 
-/// What a pass leaves for the next one.
+/// State carried from one pass to the next.
 #[derive(Debug, Default)]
 pub struct Last {
     graph: GraphCache,
-    /// When a channel was last priced and no refill was found.
-    failed_searches: BTreeMap<u64, u64>,
+    /// When a channel was last priced and no rebalance was found.
+    misses: BTreeMap<u64, u64>,
     bidding: Bidding,
     /// The size and the time of the graph that the group was last given.
     shared_graph: Option<(usize, u64)>,
@@ -135,7 +135,7 @@ impl Keeper<'_> {
     /// Reads the node and chooses a method for each need. The most profitable proposal comes first.
     ///
     /// # Errors
-    /// [`KeeperError`]; what the last pass saw stays on the desk.
+    /// [`KeeperError`]; the previous snapshot stays in the queue.
     pub async fn plan(
         &mut self,
         source: &mut dyn StateSource,
@@ -194,15 +194,14 @@ impl Keeper<'_> {
         let (now_s, provided) = (survey.look.now_s, source.provided().await);
         let needy = assessed.iter_mut().filter_map(|it| Some((it.need.take()?, it)));
         let mut needy: Vec<(Need, &mut Assessed<'_>)> = needy.collect();
-        // Those that found nothing queue behind the others, which would else never have a turn.
-        let Last { failed_searches, bidding, graph: GraphCache { search, .. }, .. } =
-            &mut self.last;
+        // Channels whose last search failed go last, so that they cannot starve the others.
+        let Last { misses, bidding, graph: GraphCache { search, .. }, .. } = &mut self.last;
         // Those that the group has left unserved, and that have a route, go first.
         let falls_back = |id: &u64| group.is_some_and(|it| it.planned.contains(id));
-        failed_searches.retain(|id, _| !(falls_back(id) && bidding.has_route(*id)));
-        failed_searches.retain(|id, _| needy.iter().any(|(need, _)| need.channel == *id));
+        misses.retain(|id, _| !(falls_back(id) && bidding.has_route(*id)));
+        misses.retain(|id, _| needy.iter().any(|(need, _)| need.channel == *id));
         needy.sort_by_key(|(need, _)| {
-            (failed_searches.get(&need.channel).copied(), Reverse(need.value_msat))
+            (misses.get(&need.channel).copied(), Reverse(need.value_msat))
         });
         let (mut proposals, mut searches, mut cycles_expected) = (Vec::new(), 0, BTreeSet::new());
         for (need, Assessed { channel, verdict, .. }) in needy {
@@ -238,7 +237,7 @@ impl Keeper<'_> {
                 bidding.searched(need.channel, &answers, now_s);
                 let Some(turn) = bidding.answers((survey, terms), (channel, &need), answers) else {
                     cycles_expected.insert(need.channel);
-                    failed_searches.insert(need.channel, now_s);
+                    misses.insert(need.channel, now_s);
                     verdict.left_to_cycles();
                     continue;
                 };
@@ -247,8 +246,8 @@ impl Keeper<'_> {
             let chosen = survey.decide(channel, &need, answers, verdict);
             let offered =
                 group.is_some() && chosen.iter().all(|it| it.quote.method == Method::Cycle);
-            failed_searches.remove(&need.channel);
-            failed_searches.extend((chosen.is_empty() || offered).then_some((need.channel, now_s)));
+            misses.remove(&need.channel);
+            misses.extend((chosen.is_empty() || offered).then_some((need.channel, now_s)));
             proposals.extend(chosen);
         }
         self.release_cycles(&cycles_expected, now_s)?;

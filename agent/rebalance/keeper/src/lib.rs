@@ -2,8 +2,8 @@
 //!
 //! A pass reads the node, values each channel's need by its forwards and fee rules, collects quotes
 //! and lets [`debal_liquidity`] choose. This crate quotes and pays circular payments itself; the
-//! agent supplies group cycles and swaps through [`StateSource`]. Nothing is paid before its reservation
-//! is on disk.
+//! agent supplies group cycles and swaps through [`StateSource`]. Nothing is paid before its
+//! reservation is on disk.
 //!
 //! | module | holds |
 //! | --- | --- |

@@ -76,7 +76,7 @@ impl Survey<'_> {
     }
 
     /// One quote per source of the best plan, or why there is none. `state` is the directory with
-    /// what earlier payments have shown.
+    /// the results of earlier payments.
     pub(crate) async fn circular_quotes(
         &self,
         need: &Need,
@@ -109,7 +109,8 @@ impl Survey<'_> {
         let alias = self.look.channel(part.from).map_or("", |source| &source.name);
         let worth = self.worth(part.from, -signed(part.sat)).map_err(Reason::BadRules)?;
         let source = Source::new(part.from, plain(alias), worth.gain_msat.min(0).unsigned_abs());
-        // The cheapest route may fail, so dearer ones are allowed, but not by a surprising amount.
+        // The cheapest route may fail, so more expensive ones are allowed, but not by a surprising
+        // amount.
         let max_ppm = ppm(part.fee_msat, part.sat).saturating_mul(3).saturating_add(100);
         let max_msat = part.sat.saturating_mul(max_ppm) / 1_000;
         Ok(Quote::new(Method::Circular, part.sat, part.fee_msat, max_msat).with_source(source))

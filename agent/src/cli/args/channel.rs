@@ -25,7 +25,7 @@ pub enum ChannelAction {
     Close(OneChannel),
 }
 
-/// A channel that is there.
+/// An existing channel.
 #[derive(Debug, Args)]
 pub struct OneChannel {
     /// The channel id: 800000x4x0, 800000:4:0 or lnd's number.
@@ -45,7 +45,7 @@ pub struct NewChannel {
     /// Capacity.
     #[arg(long, value_name = "SAT", value_parser = debal_text::amount::sat)]
     pub capacity: u64,
-    /// Initial local balance; the peer has the rest.
+    /// Initial local balance; the remainder is the peer's.
     #[arg(long, value_name = "SAT", value_parser = debal_text::amount::sat)]
     pub local: u64,
     /// Our base fee.

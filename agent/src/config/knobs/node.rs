@@ -78,7 +78,7 @@ pub(super) const KNOBS: &[Knob] = &[
         "",
         "host:port of an LDK node in a test cluster; `sim-cluster` sets it.",
     ),
-    knob("lightning.ldk_token", Kind::Path, "", "", "The file with that node's token."),
+    knob("lightning.ldk_token", Kind::Path, "", "", "Authentication token file of the LDK node."),
     knob(
         "lightning.exposure_sat",
         SAT,
@@ -126,9 +126,9 @@ pub(super) const KNOBS: &[Knob] = &[
         Kind::Switch,
         "",
         "false",
-        "Version 1 networks: buy local balance from a member with on-chain funds where that is the \
-         best quote, and sell it likewise. Disabled by default, because it spends from the node's \
-         wallet and pays on-chain fees.",
+        "Version 1 networks: buy local balance from a member with on-chain funds when that is the \
+         best quote, and sell local balance to members. Disabled by default, because it spends \
+         from the node's wallet and pays on-chain fees.",
     ),
     knob(
         "swaps.below",
@@ -150,8 +150,8 @@ pub(super) const KNOBS: &[Knob] = &[
         whole(0, 100_000),
         "ppm",
         "2500",
-        "Maximum on-chain fee of a swap's two transactions. Keep it below what the balance earns \
-         you.",
+        "Maximum on-chain fee of a swap's two transactions. Keep it below the fee income that you \
+         expect from the amount.",
     ),
     knob(
         "swaps.fees_day_sat",

@@ -144,7 +144,7 @@ impl Node for LdkPayer {
     }
 
     async fn hold(&self, _: [u8; 32], _: u64) -> Result<[u8; 32]> {
-        Err(Error::Refused("an LDK node holds a payment by its channel".to_owned()))
+        Err(Error::Refused("an LDK node needs the incoming channel to hold a payment".to_owned()))
     }
 
     async fn expect(&self, due: &Due) -> Result<[u8; 32]> {

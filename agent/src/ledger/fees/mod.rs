@@ -21,13 +21,13 @@ use debal_protocol::config::Liquidity;
 use std::path::Path;
 use std::time::Duration;
 
-/// What goes through the node is kept for the rules this often: the core remembers it for an hour,
-/// and for a shorter time under load.
+/// Interval for saving forwards for the rules: the core remembers it for an hour, and for a shorter
+/// time under load.
 const KEEP_EVERY: Duration = Duration::from_secs(60);
 /// For so long, seconds: as far as rules may look back.
 const KEPT_S: i64 = 90 * 86_400;
 
-/// Why a pass did nothing, or not everything.
+/// An error that aborted all or part of a pass.
 #[derive(Debug, thiserror::Error)]
 pub enum PassError {
     /// The rule file cannot be used.
@@ -38,7 +38,7 @@ pub enum PassError {
     Manager(#[from] ManagerError),
 }
 
-/// What a pass did.
+/// The result of a pass.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Passed {
     /// Channels whose policy changed.

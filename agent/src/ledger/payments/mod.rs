@@ -103,7 +103,7 @@ pub enum PayError {
     #[error(transparent)]
     Backend(#[from] BackendError),
     /// The agent stopped while the payment was under way.
-    #[error("the agent stopped before the outcome was known; ask again after its restart")]
+    #[error("the agent stopped before the outcome was known; check again after it restarts")]
     Lost,
 }
 
@@ -231,7 +231,7 @@ impl Payer {
     ) -> Result<Paid, PayError> {
         let watch = Stopwatch::start();
         if from == to {
-            let text = "--from and --to are the same channel: nothing would move";
+            let text = "--from and --to must be different channels";
             return Err(PayError::Invalid(text.to_owned()));
         }
         let channels = self.sender.backend().channels().await?;

@@ -52,7 +52,7 @@ pub const COLUMNS: [Column; 7] = [
     column("act_sat", "net", 0),
     column("spent_sat", "spent", 0),
     with_interval(column("gain_percent", "gain, %", 1)),
-    with_interval(column("over_rule_percent", "over rule", 1)),
+    with_interval(column("over_rule_percent", "vs rule", 1)),
     column("seeds_below", "below", 0),
     column("worst_percent", "worst", 1),
 ];
@@ -69,7 +69,7 @@ pub struct Span {
     pub drawn: bool,
 }
 
-/// Who rebalances.
+/// The rebalancing strategy under test.
 #[derive(Clone, Copy, PartialEq)]
 enum Arm<'a> {
     Off,

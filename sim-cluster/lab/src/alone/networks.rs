@@ -15,7 +15,7 @@ pub fn shipped() -> Vec<(String, Vec<Line>)> {
 pub fn drawn(seed: u64) -> Result<Vec<Line>, BenchError> {
     let mut rng = stream(seed, "small network", 0);
     let lines = shipped().choose(&mut rng).map(|(_, lines)| lines.clone());
-    let mut lines = lines.ok_or_else(|| super::broken("no network is shipped"))?;
+    let mut lines = lines.ok_or_else(|| super::broken("no built-in network is available"))?;
     for line in &mut lines {
         let ours = line.ends.iter().any(|end| end == "me");
         if !ours {

@@ -28,17 +28,17 @@ const FULFILLED: f64 = 0.9;
 
 /// The table's columns.
 pub const COLUMNS: [Column; 6] = [
-    with_interval(column("fulfilled", "fulfilled", 2)),
+    with_interval(column("fulfilled", "success", 2)),
     column("moved", "moved", 2),
     column("ppm", "ppm", 0),
-    with_interval(column("htlcs_per_fulfilled", "HTLCs a success", 1)),
-    column("htlcs_per_payment", "a payment", 1),
+    with_interval(column("htlcs_per_fulfilled", "HTLCs/success", 1)),
+    column("htlcs_per_payment", "HTLCs/payment", 1),
     column("htlcs_per_million", "per M sat", 1),
 ];
 
 /// What is drawn: metric and title.
 pub const PLOTS: [(&str, &str); 2] =
-    [("fulfilled", "Wishes fulfilled"), ("htlcs_per_fulfilled", "HTLCs for each wish fulfilled")];
+    [("fulfilled", "Success ratio"), ("htlcs_per_fulfilled", "HTLCs per successful rebalance")];
 
 fn policy(policy: topology::Policy, inbound: InboundFee) -> Policy {
     Policy {
@@ -137,17 +137,17 @@ pub fn run(
     let known = methods.iter().map(name).collect::<Vec<_>>().join(", ");
     methods.retain(|it| words.is_empty() || words.iter().any(|word| name(it).contains(word)));
     if methods.is_empty() {
-        return Err(BenchError::Usage(format!("--methods names none of {known}")));
+        return Err(BenchError::Usage(format!("--methods matches none of {known}")));
     }
     let (routers, mut all) = (routers(graph), vec![Vec::new(); methods.len()]);
     let (mut done, mut seeds) = (0, 0);
     drive(async {
         while done < count {
             seeds += 1;
-            watch(&format!("{done} of {count} wishes"));
+            watch(&format!("{done} of {count} rebalances"));
             let me = routers.choose(&mut stream(seeds, "router", 0));
             let me = me.filter(|_| done > 0 || seeds <= 20).ok_or_else(|| {
-                let text = "no node has a drained channel; try another --graph or --balances";
+                let text = "no node has a depleted channel; try another --graph or --balances";
                 BenchError::Usage(text.to_owned())
             })?;
             let network = network(graph, *me, balances.draw(graph, seeds));

@@ -27,26 +27,26 @@ const LITTLE: f64 = 100_000.0;
 
 /// The columns of one case.
 pub const CASE: [Column; 6] = [
-    column("of_wish", "% of wish", 1),
+    column("of_wish", "% of request", 1),
     column("of_optimum", "% of optimum", 1),
     column("ppm", "ppm", 0),
     column("payments", "payments", 1),
     column("htlcs", "HTLCs", 1),
-    column("real_htlcs", "the real tool's", 0),
+    column("real_htlcs", "real HTLCs", 0),
 ];
 
 /// The columns of many drawn cases.
 pub const MANY: [Column; 6] = [
     with_interval(column("of_optimum", "% of optimum", 1)),
-    column("at_95", "95 % in", 2),
-    column("at_85", "85 % in", 2),
-    column("fee_within", "fee x1.2 in", 2),
+    column("at_95", ">= 95 %", 2),
+    column("at_85", ">= 85 %", 2),
+    column("fee_within", "fee <= 1.2x", 2),
     column("htlcs", "HTLCs", 1),
     column("htlcs_per_million", "per M sat", 1),
 ];
 
 /// What is drawn of those: metric and title.
-pub const PLOTS: [(&str, &str); 1] = [("of_optimum", "Moved, per cent of the optimum")];
+pub const PLOTS: [(&str, &str); 1] = [("of_optimum", "Amount moved, % of the optimum")];
 
 /// By method, ours first: its runs, each beside the optimum.
 type Runs = Vec<Vec<(Reached, Best)>>;
@@ -141,5 +141,5 @@ pub fn many(seeds: u64, watch: &mut Watch<'_>) -> Result<Report, BenchError> {
         Ok(())
     })?;
     let cases = all.first().map_or(0, Vec::len);
-    Ok(report(format!("{cases} drawn cases"), seeds, rows(&all)))
+    Ok(report(format!("{cases} random cases"), seeds, rows(&all)))
 }

@@ -1,4 +1,4 @@
-//! A member's offers to its group, and whose turn a need is.
+//! A member's offers to its group, and the alternation between group cycles and own payments.
 
 use super::{Keeper, Mode, NOW, Past, StateSource, World, keeper, terms};
 use async_trait::async_trait;

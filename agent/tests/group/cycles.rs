@@ -10,6 +10,7 @@ use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
 const EPOCH_MS: u64 = 4_000;
+const DEFAULT_EPOCH_MS: u64 = 600_000;
 /// The members; they share no channel.
 const PAIR: [usize; 2] = [0, 3];
 
@@ -19,6 +20,10 @@ fn cycles(harness: &Harness, node: usize) -> Vec<Value> {
     let line = BufReader::new(socket).lines().next().unwrap().unwrap();
     let answer: Value = serde_json::from_str(&line).unwrap();
     answer["ok"]["cycles"].as_array().expect(&line).clone()
+}
+
+fn first(cycles: &[Value], outcome: &str) -> usize {
+    cycles.iter().position(|it| it["outcome"] == outcome).expect(outcome)
 }
 
 fn total(harness: &Harness, node: usize, field: &str) -> u64 {
@@ -93,14 +98,34 @@ fn kill_during_a_cycle(harness: &mut Harness, target: f64, role: &str) {
     harness.start(victim);
 }
 
-#[test]
-fn two_members_rebalance_through_non_members_whichever_agent_is_killed() {
-    // 0 > 1 > 2 > 3 > 4 > 0. The cheap one of the two channels from 1 to 2 is empty.
+/// The ring 0 > 1 > 2 > 3 > 4 > 0. The cheaper of the two channels from 1 to 2 is empty.
+fn ring_with_an_empty_channel() -> Option<Harness> {
     let mut network =
         [(0, 1), (2, 3), (3, 4), (4, 0)].map(|(a, b)| channel(a, b, 900_000, 100)).to_vec();
     network.extend([channel(2, 1, 970_000, 1), channel(1, 2, 900_000, 60)]);
     [0, 2].into_iter().for_each(|of_member| network[of_member].policies[0].ppm = 600);
-    let Some(mut harness) = Harness::new(5, &network) else { return };
+    Harness::new(5, &network)
+}
+
+#[test]
+fn a_failed_cycle_is_replanned_within_the_first_epoch() {
+    let Some(mut harness) = ring_with_an_empty_channel() else { return };
+    PAIR.iter().for_each(|it| harness.configure(*it, "group", ""));
+    set_targets(&harness, 0.3);
+    PAIR.into_iter().for_each(|member| harness.start(member));
+    // The epoch outlasts the test, so that the result does not depend on the machine's speed.
+    harness.form_group(&PAIR, DEFAULT_EPOCH_MS);
+
+    until_committed(&harness, 0);
+    let all = cycles(&harness, 0);
+    let (failed, done) = (&all[first(&all, "rolled_back")], &all[first(&all, "committed")]);
+    assert!(failed["reason"].as_str().unwrap().starts_with("insufficient liquidity"));
+    assert_eq!([&failed["epoch"], &done["epoch"]], [0, 0], "{all:#?}");
+}
+
+#[test]
+fn two_members_rebalance_through_non_members_whichever_agent_is_killed() {
+    let Some(mut harness) = ring_with_an_empty_channel() else { return };
     let before_msat = PAIR.map(|member| owned_msat(&harness, member));
     PAIR.iter()
         .for_each(|it| harness.configure(*it, "group", "[group]\ncredit_member_sat = 200\n"));
@@ -115,11 +140,9 @@ fn two_members_rebalance_through_non_members_whichever_agent_is_killed() {
     let mut committed = until_committed(&harness, 0);
     let all = cycles(&harness, 0);
     println!("{}{}", harness.text(0, &["cycles"]), harness.text(0, &["privacy"]));
-    let first = |outcome: &str| all.iter().position(|it| it["outcome"] == outcome).expect(outcome);
-    let (failed, done) = (&all[first("rolled_back")], &all[first("committed")]);
+    let (failed, done) = (&all[first(&all, "rolled_back")], &all[first(&all, "committed")]);
     assert!(failed["reason"].as_str().unwrap().starts_with("insufficient liquidity"));
-    assert_eq!(failed["epoch"], done["epoch"]);
-    assert!(first("rolled_back") < first("committed"), "{all:#?}");
+    assert!(first(&all, "rolled_back") < first(&all, "committed"), "{all:#?}");
     let facts = ["members", "hops", "through_non_members", "scorer"].map(|field| &done[field]);
     assert_eq!(facts, [&json!(2), &json!(5), &json!(true), &json!("model")]);
     // The rebate is over half the credit, so it is due at once.

@@ -19,7 +19,7 @@ use crate::payments::{Beliefs, Payer};
 use crate::shutdown::{self, Signals};
 use crate::steering::{Insights, Limits, Steering};
 use crate::swaps::{self, Swaps};
-use crate::{history, init, web};
+use crate::{history, init, task, web};
 use debal_backends::ChannelBackend;
 use debal_backends::ledger::Ledger;
 use debal_crypto::{Identity, RealSuite, SeedFile, SeedFileError};
@@ -116,7 +116,7 @@ impl Agent {
         let (legs, hashes) = (attached.zip(asked), Swaps::hashes(swaps.as_ref()));
         let mut tasks = attend_beside_swaps(legs, &driver, founding.network, &stop_in, hashes);
         let clock_check = crate::clock_check::run(driver.feed().clone(), founding.timetable);
-        tasks.extend(reaching.into_iter().chain([tokio::spawn(clock_check)]));
+        tasks.extend(reaching.into_iter().chain([task::spawn(clock_check)]));
         tasks.extend(smallest_leg.follow(beside.clone(), &driver));
         tasks.push(write_history(&directory, node_id, &driver, keep_days));
         let backend = Arc::new(Ledger::new(Arc::new(driver.clone()), node_id));
@@ -144,7 +144,7 @@ impl Agent {
             stop: stop_in,
         });
         let (socket, serving) = serve(&service, swaps, founding.timetable.epoch_ms, below_ppm)?;
-        tasks.extend(serving.into_iter().chain([tokio::spawn(steering.run())]));
+        tasks.extend(serving.into_iter().chain([task::spawn(steering.run())]));
         tasks.extend(show(&config, cookie_key, &socket, &service, beside.clone()).await?);
         tasks.extend(crate::discovery::start_as_member(&config, &founding, &service));
         tracing::info!(node = %node_id, network = %founding.name, "agent started");
@@ -261,7 +261,7 @@ fn serve(
     let driver = service.driver.clone();
     let bans = service.members.clone().map(|members| api::Bans { driver, members });
     let extensions = api::Extensions { manual, bans, cycles: None, group: None };
-    let serving = tokio::spawn(api::serve_with(listener, answers, extensions));
+    let serving = task::spawn(api::serve_with(listener, answers, extensions));
     let tasks = [Some(serving), swapping, keeping.and_then(Keeping::follow_cycles)];
     Ok((socket, tasks.into_iter().flatten().collect()))
 }
@@ -428,8 +428,8 @@ async fn connect(
     let (options, bridge) = transport::prepare(config, attached);
     let (net, events) = debal_net::start_with(net_config, options).await?;
     let file = config.data_dir.join(addresses::FILE_NAME);
-    let mut tasks = vec![tokio::spawn(addresses::keep(file, net.clone()))];
-    tasks.extend(bridge.map(|bridge| tokio::spawn(bridge.run(net.clone()))));
+    let mut tasks = vec![task::spawn(addresses::keep(file, net.clone()))];
+    tasks.extend(bridge.map(|bridge| task::spawn(bridge.run(net.clone()))));
     Ok((net, events, tasks))
 }
 

@@ -13,7 +13,7 @@ use crate::keeping::{Keeping, Partners, Setup};
 use crate::metrics::{self, Metrics};
 use crate::shutdown::{self, PATIENCE, Signals};
 use crate::start_error::StartError;
-use crate::{discovery, web};
+use crate::{discovery, task, web};
 use debal_crypto::SeedFile;
 use debal_store::DirLock;
 use std::path::PathBuf;
@@ -139,7 +139,7 @@ impl Alone {
         });
         let (listener, socket) = api::bind(&directory).map_err(io)?;
         let answers = group.extend_api(Arc::clone(&service) as _);
-        let mut tasks = vec![tokio::spawn(api::serve_with(listener, answers, extensions))];
+        let mut tasks = vec![task::spawn(api::serve_with(listener, answers, extensions))];
         tasks.extend([group.resume(), crate::history::prune_daily(&directory, keep_days)]);
         let shown = web::start(&config, cookie_key(&config)?, &socket).await?;
         // Nobody else sets them.
@@ -150,8 +150,8 @@ impl Alone {
         if let Some(address) = config.metrics_listen {
             let doing = format!("metrics_listen: listen on {address}");
             let listener = TcpListener::bind(address).await.map_err(StartError::io(doing))?;
-            tasks.push(tokio::spawn(Arc::clone(&metrics).count_elections(service.feed.clone())));
-            tasks.push(tokio::spawn(serve_metrics(listener, Arc::clone(&service), metrics)));
+            tasks.push(task::spawn(Arc::clone(&metrics).count_elections(service.feed.clone())));
+            tasks.push(task::spawn(serve_metrics(listener, Arc::clone(&service), metrics)));
         }
         tracing::info!(mode, "agent started with a Lightning node");
         Ok(Self { service, stop, tasks, socket, group, _lock: lock })

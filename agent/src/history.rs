@@ -10,6 +10,7 @@ use crate::driver::feed::{Entry, Feed, Happening};
 use crate::metrics::outcome_name;
 use crate::names::refusal_name;
 use crate::records::{RecordsError, signed};
+use crate::task;
 use debal_fees_history::FeeHistory;
 use debal_protocol::event::Event;
 use debal_protocol::message::Outcome;
@@ -53,11 +54,11 @@ pub fn start_alone(directory: &Path, feed: &Feed) {
 /// `keep_days`, which is `history.keep_days`.
 pub(crate) fn prune_daily(directory: &Path, keep_days: Option<u64>) -> JoinHandle<()> {
     let directory = directory.to_owned();
-    tokio::spawn(async move {
+    task::spawn(async move {
         loop {
             let directory = directory.clone();
             let work = move || prune(&directory, keep_days, clock::unix_ms());
-            if let Ok(Err(error)) = tokio::task::spawn_blocking(work).await {
+            if let Ok(Err(error)) = task::spawn_blocking(work).await {
                 tracing::warn!(%error, "failed to prune the history");
             }
             tokio::time::sleep(Duration::from_millis(DAY_MS)).await;

@@ -35,6 +35,7 @@ mod spending;
 mod start_error;
 pub mod steering;
 mod swaps;
+mod task;
 pub mod web;
 mod worth;
 

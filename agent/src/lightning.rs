@@ -8,6 +8,7 @@ use crate::config::genesis::kept_binding;
 use crate::config::{ConfigError, Founding, LightningConfig, NodeAccess};
 use crate::driver::DriverHandle;
 use crate::legs::{Carrier, Members, learn};
+use crate::task;
 use debal_htlc::{Error, HtlcNode, LightningKey, LightningNode, Occupied};
 use debal_ldk_client::LdkNode;
 use debal_lnd::Prefer;
@@ -162,7 +163,7 @@ async fn alone(
 ) -> Result<JoinHandle<String>, ConfigError> {
     loop {
         match node.occupy(&member.short()).await {
-            Ok(Occupied::Ours(replaced)) => return Ok(tokio::spawn(replaced)),
+            Ok(Occupied::Ours(replaced)) => return Ok(task::spawn(replaced)),
             Ok(Occupied::Taken(other)) => {
                 return Err(ConfigError::Invalid(format!(
                     "another DEBAL agent ({other}) is using the Lightning node {}; only one is \
@@ -200,11 +201,11 @@ pub(crate) fn attend_beside_swaps(
     let Some((attached, asked)) = attached else { return Vec::new() };
     let Attached { node, members, replaced, .. } = attached;
     // What is open is finished while the agent stops: only the driver's end ends this.
-    tokio::spawn(Carrier::beside_swaps(node, members.clone(), driver.clone(), swaps).run(asked));
+    task::spawn(Carrier::beside_swaps(node, members.clone(), driver.clone(), swaps).run(asked));
     vec![
-        tokio::spawn(learn(members, driver.clone(), network)),
-        tokio::spawn(crate::legs::expiry::watch(driver.clone())),
-        tokio::spawn(give_way(replaced, stop.clone())),
+        task::spawn(learn(members, driver.clone(), network)),
+        task::spawn(crate::legs::expiry::watch(driver.clone())),
+        task::spawn(give_way(replaced, stop.clone())),
     ]
 }
 

@@ -4,6 +4,7 @@ use crate::api::Service;
 use crate::config::AgentConfig;
 use crate::metrics::{self, Budgets};
 use crate::start_error::StartError;
+use crate::task;
 use debal_htlc::HtlcNode;
 use debal_protocol::{Node, Now};
 use std::sync::Arc;
@@ -28,7 +29,7 @@ pub(crate) async fn serve(
         Budgets { hour_msat: config.caps.fees_hour_msat.0, day_msat: config.caps.fees_day_msat.0 };
     let beside = beside.zip(config.lightning.as_ref().map(|lightning| lightning.node.kind()));
     let text = move || text(Arc::clone(&service), beside.clone(), budgets);
-    Ok(Some(tokio::spawn(metrics::serve(listener, text))))
+    Ok(Some(task::spawn(metrics::serve(listener, text))))
 }
 
 async fn text(

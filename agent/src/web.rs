@@ -2,6 +2,7 @@
 
 use crate::config::{AgentConfig, ConfigError, telling};
 use crate::start_error::StartError;
+use crate::task;
 use debal_crypto::{Digest, Domain, Identity};
 use debal_web::tell::Teller;
 use debal_web::{Door, Setup, Socket, Source, Web};
@@ -45,13 +46,13 @@ pub async fn start(
         let door = web.door();
         tracing::info!(address = %door.address(), "dashboard listening; `debal web-link` prints a login link");
         shown.door = Some(door);
-        shown.tasks.push(tokio::spawn(web.run()));
+        shown.tasks.push(task::spawn(web.run()));
     }
     let telling = config.tell.as_deref().map(telling::read).transpose()?.flatten();
     if let Some(teller) = telling.and_then(Teller::new) {
         tracing::info!(services = teller.services().join(", "), "notifications enabled");
         shown.teller = Some(teller.clone());
-        shown.tasks.push(tokio::spawn(teller.run(source)));
+        shown.tasks.push(task::spawn(teller.run(source)));
     }
     Ok(shown)
 }

@@ -9,7 +9,7 @@ use crate::fees::undo::{UndoError, take_back};
 use crate::fees::{FILE_NAME, OwnNode};
 use crate::keeping::Keeping;
 use crate::steering::DepletionForecast;
-use crate::{clock, keeping};
+use crate::{clock, keeping, task};
 use debal_fees_manager::FeeNode;
 use debal_keeper::{ApprovalQueue, Mode, NotOpen};
 use debal_protocol::ChannelId;
@@ -230,7 +230,7 @@ pub async fn roll_back(fees: FeesOf, directory: PathBuf, id: i64) -> Result<Valu
             })
         })
     };
-    let done = tokio::task::spawn_blocking(work).await;
+    let done = task::spawn_blocking(work).await;
     let change = done.map_err(|error| ApiError::new("failed", error.to_string()))??;
     let channel = ChannelId(change.channel).to_string();
     Ok(json!({ "channel": channel, "fee_ppm": change.old.fee_ppm }))

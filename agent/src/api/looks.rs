@@ -5,7 +5,7 @@ use super::op::ApiError;
 use super::ops::Service;
 use crate::driver::feed::{Entry, Happening};
 use crate::records::{Records, RecordsError};
-use crate::{clock, fees, spending};
+use crate::{clock, fees, spending, task};
 use debal_fees_history::FeeHistory;
 use debal_protocol::election::{VerifiedCertificate, verify_file};
 use debal_protocol::event::Event;
@@ -160,7 +160,7 @@ pub(super) async fn fee_changes(directory: &Path) -> Result {
 
 /// Files and databases are read on a thread that may wait.
 pub(super) async fn blocking(work: impl FnOnce() -> Result + Send + 'static) -> Result {
-    let done = tokio::task::spawn_blocking(work).await;
+    let done = task::spawn_blocking(work).await;
     done.map_err(|error| ApiError::new("failed", error.to_string()))?
 }
 

@@ -6,6 +6,7 @@
 use super::dashboard::DashboardRequest;
 use super::extension::{Extension, Extensions};
 use super::op::{self, ApiError, Op};
+use crate::task;
 use async_trait::async_trait;
 use serde_json::Value;
 use std::io;
@@ -79,7 +80,7 @@ pub(crate) async fn serve_with(
             continue;
         };
         let (service, more) = (Arc::clone(&service), more.clone());
-        tokio::spawn(async move {
+        task::spawn(async move {
             if let Err(error) = connection(stream, service, more).await {
                 tracing::debug!(%error, "control connection ended");
             }
@@ -95,7 +96,7 @@ async fn connection(
 ) -> io::Result<()> {
     let (read, mut write) = stream.into_split();
     let (answers, mut answers_out) = mpsc::channel::<String>(IN_FLIGHT_MAX);
-    let writer = tokio::spawn(async move {
+    let writer = task::spawn(async move {
         while let Some(line) = answers_out.recv().await {
             if write.write_all(line.as_bytes()).await.is_err() {
                 return;
@@ -121,7 +122,7 @@ async fn connection(
             continue;
         }
         let (service, more, answers) = (Arc::clone(&service), more.clone(), answers.clone());
-        tokio::spawn(async move {
+        task::spawn(async move {
             let (id, answer) = match op::parse(&line) {
                 Ok(request) => (request.id, service.answer(request.op).await),
                 Err((id, error)) => match Extension::parse(&line) {

@@ -12,7 +12,7 @@ use crate::api::Service;
 use crate::config::{AgentConfig, Founding, NodeAccess};
 use crate::driver::feed::{Entry, Feed, Happening};
 use crate::legs::Members;
-use crate::{keeping, lightning};
+use crate::{keeping, lightning, task};
 use debal_htlc::{Error, HtlcNode, LightningKey};
 use debal_net::{Multiaddr, NetHandle, PeerKey};
 use debal_protocol::{Digest, NodeId};
@@ -81,7 +81,7 @@ pub fn start(
 ) -> Option<JoinHandle<()>> {
     let access = config.lightning.as_ref().filter(|lightning| lightning.find_peers)?.node.clone();
     let (loopback, feed) = (config.loopback, feed.clone());
-    Some(tokio::spawn(async move {
+    Some(task::spawn(async move {
         let (node, link) = match (lightning::connect(&access).await, link(&access)) {
             (Ok(node), Ok(link)) => (node, link),
             (Err(error), _) | (_, Err(error)) => return warn(&error),

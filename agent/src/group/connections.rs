@@ -8,6 +8,7 @@ use debal_group::limits::LINKS;
 use debal_htlc::LightningKey;
 use debal_net::{LightningPeer, Multiaddr, NetHandle, PeerKey};
 use debal_settle::peers::PeerLink;
+use futures::FutureExt as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
@@ -143,7 +144,7 @@ impl Dialer {
                     policy.choose(&current, due, (&wanted, &near), Instant::now())
                 {
                     let is_near = near.contains(&peer.node);
-                    dials.spawn(self.clone().dial(peer.clone(), is_near, attempt));
+                    dials.spawn(self.clone().dial(peer.clone(), is_near, attempt).boxed());
                 }
             }
             wanted.clear();

@@ -11,6 +11,7 @@ use crate::clock::{self, Clock};
 use crate::driver::feed::Feed;
 use crate::keeping::report;
 use crate::lightning;
+use crate::task;
 use debal_group::{Charter, Group, GroupError, Invitation, Standing};
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -133,7 +134,7 @@ impl Membership {
     /// Keeps a session running whenever the data directory belongs to a member.
     pub(crate) fn resume(self: &Arc<Self>) -> JoinHandle<()> {
         let this = Arc::clone(self);
-        tokio::spawn(async move {
+        task::spawn(async move {
             loop {
                 let pause = match this.resume_once().await {
                     Ok(()) => RETRY_OFFLINE,
@@ -212,7 +213,7 @@ impl Membership {
             }
         };
         let watched = session.clone();
-        let occupation = tokio::spawn(async move {
+        let occupation = task::spawn(async move {
             tokio::select! {
                 () = watched.ended() => lightning::leave(&*node.client).await,
                 _ = replaced => watched.stop().await,

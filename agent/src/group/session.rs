@@ -12,6 +12,7 @@ use crate::clock::Clock;
 use crate::discovery::transport;
 use crate::driver::feed::Feed;
 use crate::keeping::report;
+use crate::task;
 use debal_crypto::NodeId;
 use debal_cycles::NodeKey;
 use debal_group::{Effect, Group, Invitation, MemberStatus, Standing, Verdict};
@@ -19,6 +20,7 @@ use debal_net::{
     NetConfig, NetError, NetEvent, NetHandle, NetLimits, NetOptions, PeerKey, Topic, TopicLimits,
 };
 use debal_settle::peers::PeerLink;
+use futures::FutureExt as _;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -151,13 +153,13 @@ impl Session {
         let (net, events) = debal_net::start_with(config, options).await?;
         let (filter, mut tasks) = (FrameFilter::default(), JoinSet::new());
         if let Some((node, frames)) = node.clone().zip(frames) {
-            tasks.spawn(filter.clone().forward(node, frames));
+            tasks.spawn(filter.clone().forward(node, frames).boxed());
         }
         let (peers, peers_receiver) = watch::channel(Vec::new());
         let (recipients, recipients_receiver) = mpsc::channel(debal_group::limits::MEMBERS);
         let epoch = Duration::from_millis(group.charter().epoch_ms);
         let dialer = Dialer { net: net.clone(), node, tcp };
-        tasks.spawn(dialer.run(epoch, peers_receiver, recipients_receiver));
+        tasks.spawn(dialer.run(epoch, peers_receiver, recipients_receiver).boxed());
         let session = Self {
             group,
             net,
@@ -181,7 +183,7 @@ impl Session {
             stopping: false,
         };
         let (calls, calls_receiver) = mpsc::channel(BATCH);
-        tokio::spawn(session.run(events, calls_receiver, tasks));
+        task::spawn(session.run(events, calls_receiver, tasks));
         Ok(SessionHandle { calls })
     }
 

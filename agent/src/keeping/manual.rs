@@ -9,6 +9,7 @@ use super::{clients, now_s};
 use crate::api::ApiError;
 use crate::config::{LiquidityConfig, NodeAccess, SettingsFile};
 use crate::payments::{Paid, REBALANCE_FEE_MAX_PPM};
+use crate::task;
 use debal_keeper::ApprovalQueue;
 use debal_liquidity::{Method, Outcome, Reservation, Settings};
 use debal_protocol::ChannelId;
@@ -268,7 +269,7 @@ impl Manual {
             let done = runtime.map_err(failed).and_then(|it| it.block_on(work(&this, &grant)));
             grant.reservation.map_or(Ok(()), |id| this.finish(id)).and(done)
         };
-        tokio::task::spawn_blocking(work).await.map_err(failed)?
+        task::spawn_blocking(work).await.map_err(failed)?
     }
 
     /// One run of the rebalancer within a grant. Its payments are recorded in the history.

@@ -32,6 +32,7 @@ use crate::group::GroupLink;
 use crate::metrics::Metrics;
 use crate::steering::DepletionForecast;
 use crate::swaps::Buyer;
+use crate::task;
 use books::Books;
 use clients::MissingPermissions;
 use cycles::{CycleQuotes, Cycles, Group};
@@ -329,7 +330,7 @@ impl Keeping {
     /// The task that keeps a member's core within the limits. It runs in the agent's own runtime,
     /// because a route search can occupy this thread for seconds.
     pub(crate) fn follow_cycles(&self) -> Option<tokio::task::JoinHandle<()>> {
-        self.shared.cycles.clone().map(|cycles| tokio::spawn(cycles.follow()))
+        self.shared.cycles.clone().map(|cycles| task::spawn(cycles.follow()))
     }
 }
 

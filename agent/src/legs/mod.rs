@@ -16,6 +16,7 @@ mod faulty_node;
 mod tests;
 
 use crate::driver::DriverHandle;
+use crate::task;
 use debal_htlc::{Channels, Error, HtlcNode, LightningChannel};
 use debal_protocol::channel::LockKey;
 use debal_protocol::htlc::{ChannelEnd, Height, HtlcFact, HtlcRequest};
@@ -91,8 +92,8 @@ impl Carrier {
     /// and a payment that was recorded may not be dropped on the way.
     pub async fn run(self: Arc<Self>, mut requests: mpsc::UnboundedReceiver<HtlcRequest>) {
         let helpers = [
-            tokio::spawn(Arc::clone(&self).follow_changes()),
-            tokio::spawn(Arc::clone(&self).follow_channels()),
+            task::spawn(Arc::clone(&self).follow_changes()),
+            task::spawn(Arc::clone(&self).follow_channels()),
         ];
         let mut legs: BTreeMap<LockKey, mpsc::UnboundedSender<HtlcRequest>> = BTreeMap::new();
         while let Some(request) = requests.recv().await {
@@ -107,7 +108,7 @@ impl Carrier {
             };
             legs.retain(|_, leg| !leg.is_closed());
             let (leg, asked) = mpsc::unbounded_channel();
-            tokio::spawn(Leg::new(Arc::clone(&self), &request).run(request, asked));
+            task::spawn(Leg::new(Arc::clone(&self), &request).run(request, asked));
             legs.insert(key, leg);
         }
         helpers.iter().for_each(tokio::task::JoinHandle::abort);

@@ -4,6 +4,7 @@
 
 use crate::config::LightningConfig;
 use crate::driver::DriverHandle;
+use crate::task;
 use debal_htlc::{Error, HtlcNode};
 use debal_protocol::Msat;
 use debal_protocol::input::Input;
@@ -48,7 +49,7 @@ impl SmallestLeg {
         driver: &DriverHandle,
     ) -> Option<JoinHandle<()>> {
         let node = node.filter(|_| self.follows_chain)?;
-        Some(tokio::spawn(self.run(node, driver.clone())))
+        Some(task::spawn(self.run(node, driver.clone())))
     }
 
     async fn run(self, node: Arc<dyn HtlcNode>, driver: DriverHandle) {

@@ -14,6 +14,7 @@ use crate::config::{AgentConfig, ConfigError, NodeAccess};
 use crate::legs::Members;
 use crate::lightning::Attached;
 use crate::start_error::StartError;
+use crate::task;
 use debal_htlc::HtlcNode;
 use debal_ldk_client::LdkNode;
 use debal_net::{NetEvent, PeerKey};
@@ -104,7 +105,7 @@ pub(crate) fn start(
         requests: Default::default(),
     });
     let every = Duration::from_millis((epoch_ms / TURNS).clamp(250, 60_000));
-    (Arc::clone(&board) as _, Some(tokio::spawn(swaps.run(board, purchases, every))))
+    (Arc::clone(&board) as _, Some(task::spawn(swaps.run(board, purchases, every))))
 }
 
 /// The event that woke the swap task.
@@ -135,7 +136,7 @@ impl Swaps {
         let Some((swapper, node, members)) = opened else { return (None, events) };
         let ((tell, heard), (pass, rest)) = (mpsc::channel(QUEUE), mpsc::channel(QUEUE));
         let known = members.clone();
-        tokio::spawn(async move {
+        task::spawn(async move {
             loop {
                 let event = tokio::select! {
                     event = events.recv() => event,

@@ -2,6 +2,7 @@
 //!
 //! It must never guess: if events were missed, the backend is asked.
 
+use crate::task;
 use debal_backends::{BackendEvent, ChannelBackend, Cursor, Error, PaymentState, SendAlong};
 use debal_protocol::LockHash;
 use futures::StreamExt;
@@ -31,7 +32,7 @@ impl Outcomes {
     pub fn follow(backend: Arc<dyn ChannelBackend>, cursor: Cursor) -> Self {
         let outcomes = Self::default();
         let shared = outcomes.clone();
-        tokio::spawn(async move {
+        task::spawn(async move {
             let mut events = backend.events(cursor);
             while let Some((_, event)) = events.next().await {
                 match event {

@@ -31,13 +31,17 @@ use crate::{
 /// An authenticated, multiplexed transport.
 pub(crate) type NetTransport = Boxed<(PeerId, StreamMuxerBox)>;
 
-/// A socket whose bytes are counted.
-struct Counted<S> {
-    inner: S,
+trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> Socket for S {}
+
+/// A socket whose bytes are counted. It is boxed so that noise and yamux are compiled only once.
+struct Counted {
+    inner: Box<dyn Socket>,
     counters: Arc<Counters>,
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Counted<S> {
+impl AsyncRead for Counted {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -51,7 +55,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Counted<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Counted<S> {
+impl AsyncWrite for Counted {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -134,6 +138,16 @@ fn encryption(key: &Keypair) -> Result<noise::Config, NetError> {
     noise::Config::new(key).map_err(|error| NetError::Transport(error.to_string()))
 }
 
+/// Adds encryption, multiplexing and the handshake timeout.
+fn upgrade(sockets: Boxed<Counted>, key: &Keypair) -> Result<NetTransport, NetError> {
+    Ok(sockets
+        .upgrade(Version::V1Lazy)
+        .authenticate(encryption(key)?)
+        .multiplex(multiplexer())
+        .timeout(HANDSHAKE_DEADLINE)
+        .boxed())
+}
+
 /// The IP transports with the Lightning transport beside them, if there is one.
 pub(crate) fn with_options(
     ip: NetTransport,
@@ -143,13 +157,8 @@ pub(crate) fn with_options(
 ) -> Result<NetTransport, NetError> {
     let (ip, counters) = (IpDialer::new(ip, options.dial_ip), Arc::clone(counters));
     let Some(lightning) = options.lightning else { return Ok(ip.boxed()) };
-    let lightning = lightning::Adapter(lightning)
-        .map(move |inner, _| Counted { inner, counters })
-        .upgrade(Version::V1Lazy)
-        .authenticate(encryption(key)?)
-        .multiplex(multiplexer())
-        .timeout(HANDSHAKE_DEADLINE)
-        .boxed();
+    let count = move |socket, _| Counted { inner: Box::new(socket), counters };
+    let lightning = upgrade(lightning::Adapter(lightning).map(count).boxed(), key)?;
     Ok(lightning.or_transport(ip).map(|either, _| either.into_inner()).boxed())
 }
 
@@ -159,13 +168,8 @@ pub(crate) fn build(key: &Keypair, counters: &Arc<Counters>) -> Result<NetTransp
     let tcp = tcp::tokio::Transport::new(tcp::Config::default().nodelay(true));
     #[cfg(not(feature = "nat"))]
     let tcp = FreshPort(tcp);
-    let tcp = tcp
-        .map(move |inner, _| Counted { inner, counters })
-        .upgrade(Version::V1Lazy)
-        .authenticate(encryption(key)?)
-        .multiplex(multiplexer())
-        .timeout(HANDSHAKE_DEADLINE)
-        .boxed();
+    let count = move |socket, _| Counted { inner: Box::new(socket), counters };
+    let tcp = upgrade(tcp.map(count).boxed(), key)?;
     #[cfg(feature = "quic")]
     let tcp = with_quic(tcp, key);
     Ok(tcp)

@@ -50,13 +50,7 @@ builder() {
 }
 
 programs() {
-  if [ "$1" = host ]; then echo "$built/release"; else echo "$built/$1/release"; fi
-}
-
-# Packed relocations make `debal` 3 MB smaller. glibc loads them from 2.36 on.
-packs_relocations() {
-  version_of_glibc=$(getconf GNU_LIBC_VERSION 2>/dev/null) &&
-    printf '%s\n' "glibc 2.36" "$version_of_glibc" | sort -CV
+  if [ "$1" = host ]; then echo "$built/dist"; else echo "$built/$1/dist"; fi
 }
 
 # What a program needs of the system, in Debian's names. A static one needs nothing.
@@ -64,9 +58,6 @@ depends() {
   needed=$(objdump -p "$1" | sed -n 's/^ *NEEDED *//p')
   case $needed in *libc.so*)
     glibc=$(objdump -T "$1" | grep -o 'GLIBC_[0-9.]*' | sort -uV | tail -n 1)
-    if objdump -p "$1" | grep -q GLIBC_ABI_DT_RELR; then
-      glibc=$(printf '%s\n' "$glibc" GLIBC_2.36 | sort -V | tail -n 1)
-    fi
     printf 'libc6 (>= %s), ' "${glibc#GLIBC_}" ;;
   esac
   case $needed in *libgcc_s*) printf 'libgcc-s1, ' ;; esac
@@ -125,10 +116,7 @@ work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 speaker=
 for target in "$@"; do
-  $(builder "$target") --release --locked -p debal -p debal-hold
-  if [ "$target" = host ] && packs_relocations; then
-    cargo rustc --release --locked -p debal --bin debal -- -C link-arg=-Wl,-z,pack-relative-relocs
-  fi
+  $(builder "$target") --profile dist --locked -p debal -p debal-hold
   program=$(programs "$target")/debal
   bytes=$(stat -c %s "$program")
   say "$target: debal is $bytes bytes"

@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 /// (`manage.py dumpdata`, its API, a table of its settings, `settings.py`).
 #[derive(Debug, Parser)]
 #[command(name = "debal import", max_term_width = 80)]
-#[command(after_help = "Exit codes: 0 done, 1 failed, 2 wrong usage, 3 invalid input.")]
+#[command(after_help = "Exit codes: 0 success, 1 failure, 2 usage error, 3 invalid input.")]
 struct Args {
     /// Configuration files, scripts or crontabs; `-` for standard input (`crontab -l | ...`).
     #[arg(required = true, value_name = "FILE")]

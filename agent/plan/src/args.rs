@@ -10,7 +10,7 @@ use clap::{Args, Parser, Subcommand};
 #[derive(Debug, Parser)]
 #[command(name = "debal plan", about, max_term_width = 100)]
 #[command(
-    after_help = "Exit codes: 0 done, 1 failed, 2 wrong usage, 3 invalid or infeasible input."
+    after_help = "Exit codes: 0 success, 1 failure, 2 usage error, 3 invalid or infeasible input."
 )]
 pub struct Line {
     /// The subcommand.

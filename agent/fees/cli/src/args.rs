@@ -10,7 +10,7 @@ use clap::{ArgAction, Args as Group, Parser, Subcommand, ValueEnum};
 /// Set channel fees from rule files. charge-lnd's files work unchanged.
 #[derive(Debug, Parser)]
 #[command(name = "debal fees", max_term_width = 100)]
-#[command(after_help = "Exit codes: 0 done, 1 failed, 2 wrong usage, 3 invalid input.")]
+#[command(after_help = "Exit codes: 0 success, 1 failure, 2 usage error, 3 invalid input.")]
 pub struct Args {
     /// The subcommand.
     #[command(subcommand)]

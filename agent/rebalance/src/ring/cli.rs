@@ -23,7 +23,7 @@ const MAX_BYTES: u64 = 1 << 20;
 #[derive(Debug, Parser)]
 #[command(name = "debal ring", max_term_width = 80)]
 #[command(
-    after_help = "Exit codes: 0 done or ready, 1 failed, 2 wrong usage, 3 invalid input, 4 members \
+    after_help = "Exit codes: 0 success or ready, 1 failure, 2 usage error, 3 invalid input, 4 members \
                   must act first, 5 nothing moved."
 )]
 struct Args {

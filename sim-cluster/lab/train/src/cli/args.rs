@@ -8,7 +8,7 @@ use std::path::PathBuf;
 /// Train, evaluate and export the models.
 #[derive(Debug, Parser)]
 #[command(name = "debal learn", version, max_term_width = 100)]
-#[command(after_help = "Exit codes: 0 done, 1 failed, 2 wrong usage, 3 invalid input.")]
+#[command(after_help = "Exit codes: 0 success, 1 failure, 2 usage error, 3 invalid input.")]
 pub struct Line {
     /// Print JSON.
     #[arg(long, global = true)]

@@ -352,3 +352,31 @@ fn rebate_news(event: &Event, view: Option<&GroupView>) -> Option<(&'static str,
         _ => return None,
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use debal_cycles::{Hop, Party};
+    use debal_protocol::ChannelId;
+
+    #[test]
+    fn a_stuck_cycle_is_stored_and_later_replaced_by_its_outcome() {
+        let me = NodeKey::from([2; 33]);
+        let hops = [1, 2].map(|id| Hop::new(ChannelId(id), 1_000_000, 80)).to_vec();
+        let cycle = Cycle::new(hops, vec![Party::new(me, 0, 0, 0)], 900_000, Scorer::Model);
+        let plan = Plan::new(7, 0, [cycle.unwrap()]);
+        let (id, cycle) = plan.identified().next().unwrap();
+        let (mut running, mut restarted) = (Log::default(), Log::default());
+        running.planned(&plan, &BTreeMap::new(), me);
+
+        let failed = Outcome::RolledBack { hop: 1, failure: HopFailure::Offline };
+        for (outcome, stage, rolled_back) in
+            [(Outcome::Stuck, Stage::Stuck, 0), (failed, Stage::RolledBack, 1)]
+        {
+            let stored = running.note(&Event::Reported(id, cycle.clone(), outcome), None).ended;
+            restarted.restore(serde_json::from_value(serde_json::json!(stored)).unwrap());
+            let stages: Vec<Stage> = restarted.entries.iter().map(|it| it.outcome).collect();
+            assert_eq!((stages, restarted.totals.rolled_back), (vec![stage], rolled_back));
+        }
+    }
+}

@@ -79,8 +79,9 @@ pub fn report(report: &Report) -> String {
     if *wished_sat == 0 {
         return text + "nothing to do: every channel is at or near its target\n";
     }
+    let unit = if *htlcs == 1 { "HTLC" } else { "HTLCs" };
     let sum = format!(
-        "{verb} {} of {} sat for {} ({ppm} ppm), {htlcs} HTLCs, {}.{} s\n",
+        "{verb} {} of {} sat for {} ({ppm} ppm), {htlcs} {unit}, {}.{} s\n",
         thousands(*moved_sat),
         thousands(*wished_sat),
         debal_liquidity::fee_text(*fee_msat),

@@ -132,5 +132,5 @@ async fn the_miner_pays_what_it_is_asked_to_and_says_when_it_cannot() {
     let refused = asked(&service, pay(u64::MAX)).await.unwrap_err();
     assert!(refused.contains("mine more blocks"), "{refused}");
     let refused = asked(&service, json!({"op": "mine", "blocks": 5_000})).await.unwrap_err();
-    assert!(refused.contains("at most 2016"), "{refused}");
+    assert!(refused.contains("the limit is 2016"), "{refused}");
 }

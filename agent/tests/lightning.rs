@@ -21,6 +21,8 @@ const EPOCH_MS: &str = "5000";
 const NODES: usize = 3;
 /// Longest wait for a cycle, on a busy machine.
 const LIMIT: Duration = Duration::from_secs(120);
+/// More than any leg's CLTV delta here, with time for lnd to remove the HTLC.
+const STUCK_BLOCKS_MAX: u32 = 500;
 
 struct Agents {
     running: Vec<Option<Child>>,
@@ -186,7 +188,7 @@ fn is_even(lab: &lab::Lab) -> bool {
 }
 
 fn until_even(lab: &lab::Lab) {
-    let (started, mut at_rest) = (Instant::now(), Instant::now());
+    let (mut started, mut at_rest, mut mined) = (Instant::now(), Instant::now(), 0);
     while !is_even(lab) {
         let seen: Vec<_> = (0..NODES).map(|node| balances(lab, node)).collect();
         assert!(started.elapsed() < LIMIT, "the ring is not even: {seen:?}");
@@ -196,8 +198,11 @@ fn until_even(lab: &lab::Lab) {
             // An agent killed between its journal and its node cannot know whether its leg left.
             // It keeps what it holds until that leg would have expired.
             println!("a leg waits for blocks: {seen:?}");
+            assert!(mined < STUCK_BLOCKS_MAX, "a leg has outlived its expiry: {seen:?}");
             lab.mine(20);
             std::thread::sleep(Duration::from_secs(4));
+            // No cycle can start while a leg is stuck, so the wait for one begins afterwards.
+            (started, mined) = (Instant::now(), mined + 20);
         }
         std::thread::sleep(Duration::from_millis(200));
     }

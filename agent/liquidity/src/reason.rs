@@ -72,7 +72,7 @@ pub enum Reason {
     #[error("other channels have priority; its route search is deferred to a later pass")]
     Deferred,
     /// No channel can be the source of a circular payment.
-    #[error("no other channel has enough local balance to be a source")]
+    #[error("no other channel is available as a source above its floor")]
     NoSource {
         /// A lower `rebalancing.floor` in percent, and the peer that it would make a source.
         lower_floor: Option<(u64, String)>,

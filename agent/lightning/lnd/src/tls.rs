@@ -163,7 +163,7 @@ impl Dial {
         match tokio::time::timeout(self.deadline, self.open_unhurried()).await {
             Ok(opened) => opened,
             Err(_) => Err(Failure::NotSent(format!(
-                "{} did not accept the connection within {} ms",
+                "connecting to {} timed out after {} ms",
                 self.authority(),
                 self.deadline.as_millis()
             ))),

@@ -133,6 +133,17 @@ impl Agents {
         assert!(answer.contains("\"ok\""), "{answer}");
     }
 
+    /// Whether every agent responds and has no open leg. A leg that was journaled but never sent
+    /// is open without an HTLC at any node.
+    fn are_idle(&self) -> bool {
+        (0..self.running.len()).all(|node| {
+            let mut command = Command::new(env!("CARGO_BIN_EXE_debal"));
+            let output = command.args(["status", "--json", "--data-dir"]).arg(self.place(node));
+            let status = serde_json::from_slice::<Value>(&output.output().unwrap().stdout);
+            status.is_ok_and(|status| status["legs"].as_array().is_some_and(Vec::is_empty))
+        })
+    }
+
     fn logs(&self) -> String {
         let log = |node| std::fs::read_to_string(self.place(node).join("log")).unwrap_or_default();
         (0..self.running.len()).map(|node| format!("agent {node}:\n{}", log(node))).collect()
@@ -187,12 +198,12 @@ fn is_even(lab: &lab::Lab) -> bool {
     })
 }
 
-fn until_even(lab: &lab::Lab) {
+fn until_even(lab: &lab::Lab, agents: &Agents) {
     let (mut started, mut at_rest, mut mined) = (Instant::now(), Instant::now(), 0);
-    while !is_even(lab) {
+    while !is_even(lab) || !agents.are_idle() {
         let seen: Vec<_> = (0..NODES).map(|node| balances(lab, node)).collect();
         assert!(started.elapsed() < LIMIT, "the ring is not even: {seen:?}");
-        if seen.iter().all(|(_, open)| *open == 0) {
+        if seen.iter().all(|(_, open)| *open == 0) && agents.are_idle() {
             at_rest = Instant::now();
         } else if at_rest.elapsed() > Duration::from_secs(15) {
             // An agent killed between its journal and its node cannot know whether its leg left.
@@ -247,7 +258,7 @@ fn a_ring_of_real_nodes_settles_all_or_nothing_whatever_is_killed() {
     agents.kill(1);
     agents.start(1, None);
     agents.wait_for("cycle committed", 1);
-    until_even(&lab);
+    until_even(&lab, &agents);
     assert_eq!(owned(&lab), before, "a cycle costs nobody anything");
     every_channel_has_a_forecast(&agents);
 
@@ -259,7 +270,7 @@ fn a_ring_of_real_nodes_settles_all_or_nothing_whatever_is_killed() {
     let started = agents.said("agent started");
     (0..NODES).for_each(|node| agents.start(node, None));
     agents.wait_for("agent started", started + NODES);
-    until_even(&lab);
+    until_even(&lab, &agents);
     assert_eq!(owned(&lab), before, "nothing was lost");
 
     a_second_agent_is_refused(&agents);

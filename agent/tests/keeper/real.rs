@@ -120,7 +120,9 @@ fn beside_a_real_node_the_learned_policy_advises_and_then_decides() {
     let advised = Agent::start(&lightning, "");
     let told = advised.until(&["approvals"], |told| !told["would"][0].is_null());
     let why = ["why", told["would"][0]["to"].as_str().unwrap()];
-    let advice = advised.json(&why)["advice"].clone();
+    // The first poll can miss the newest forward, and the advice depends on all four.
+    let has_all = |why: &Value| why["fees"]["demand_out_msat_per_day"] == 4 * 175_000_000 / 7;
+    let advice = advised.until(&why, has_all)["advice"].clone();
     assert_eq!(advice["decided_by"], "rule");
     assert_ne!(advice["learned"], advice["rule"]);
     assert!((1..=2_000).contains(&advice["learned"]["value_ppm"].as_u64().unwrap()), "{advice}");

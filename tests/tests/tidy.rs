@@ -141,14 +141,15 @@ fn no_tracked_text_names_a_path_of_one_machine() {
 /// What each crate may import. Words stand for crates: `debal-` is left out.
 const LAYERS: &[(&str, &str)] = &[
     ("crypto", ""),
-    ("protocol", "crypto"),
-    ("protocol/cycles", "protocol crypto"),
-    ("protocol/group", "cycles protocol crypto"),
+    ("protocol/types", "crypto"),
+    ("protocol", "types crypto"),
+    ("protocol/cycles", "types crypto"),
+    ("protocol/group", "cycles types crypto"),
     ("agent/planner", "protocol crypto"),
     ("agent/plan", "planner topology text"),
     ("agent/text", ""),
-    ("agent/import", "protocol text liquidity"),
-    ("agent/topology", "protocol text"),
+    ("agent/import", "types text liquidity"),
+    ("agent/topology", "types text"),
     ("agent/fees", "text"),
     ("agent/fees/learn", ""),
     ("agent/fees/history", "fees fees-learn"),
@@ -163,9 +164,9 @@ const LAYERS: &[(&str, &str)] = &[
     ("agent/store", ""),
     ("agent/web", ""),
     ("agent/liquidity", ""),
-    ("agent/rebalance", "access fees learn liquidity protocol lnd cln text"),
-    ("agent/rebalance/joint", "cycles learn planner protocol rebalance"),
-    ("agent/rebalance/keeper", "cycles fees learn liquidity protocol rebalance text"),
+    ("agent/rebalance", "access fees learn liquidity types lnd cln text"),
+    ("agent/rebalance/joint", "cycles learn planner types rebalance"),
+    ("agent/rebalance/keeper", "cycles fees learn liquidity types rebalance text"),
     ("agent/lightning", "protocol crypto"),
     ("agent/lightning/htlc", "protocol crypto"),
     ("sim-cluster/nodes/ldk", "crypto htlc ldk-client ldk-parts protocol"),
@@ -183,14 +184,14 @@ const LAYERS: &[(&str, &str)] = &[
     ("sim-cluster/nodes/breaker-fake", ""),
     ("sim-cluster/nodes/cln-fake", ""),
     ("agent/learning", "planner"),
-    ("sim-cluster/lab/train", "cycles joint learn planner protocol rebalance text topology"),
+    ("sim-cluster/lab/train", "cycles joint learn planner types rebalance text topology"),
     (
         "agent",
         "crypto protocol planner plan fees fees-cli fees-history fees-manager learn metrics \
          net store backends htlc text import rebalance keeper web settle lnd cln ldk-client swap \
-         liquidity cycles group joint access",
+         liquidity cycles group joint access types",
     ),
-    ("sim-cluster/simulator", "crypto protocol cycles group planner store htlc swap"),
+    ("sim-cluster/simulator", "crypto types protocol cycles group planner store htlc swap"),
     (
         "sim-cluster/lab/bench",
         "crypto protocol planner topology learn train simulator sim-cluster text",
@@ -264,7 +265,7 @@ fn only_the_codec_names_the_byte_format_and_only_the_table_names_labels() {
     for (name, text) in files("rs") {
         let code = text.lines().filter(|line| !line.trim_start().starts_with("//"));
         for line in code {
-            if line.contains("bin\u{63}ode::") && name != "protocol/src/wire/codec.rs" {
+            if line.contains("bin\u{63}ode::") && name != "protocol/types/src/codec.rs" {
                 offenders.push(format!("{name}: {}", line.trim()));
             }
             let label = line.contains("\"debal/1/");
@@ -296,7 +297,7 @@ fn every_rule_of_the_protocol_is_cited_and_every_citation_is_a_rule() {
     assert!(rules.len() > 60, "the specification has only {} rules", rules.len());
     let letters: BTreeSet<char> = rules.iter().filter_map(|rule| rule.chars().next()).collect();
 
-    let core = ["protocol/src/", "protocol/cycles/src/", "protocol/group/src/"];
+    let core = ["protocol/v1/", "protocol/types/", "protocol/cycles/src/", "protocol/group/src/"];
     let core: Vec<&str> = core.into_iter().chain(["crypto/src/", "agent/planner/src/"]).collect();
     let others = ["protocol/", "sim-cluster/simulator/", "tests/tests/model.rs", "docs/decisions/"];
     let others = others.into_iter().chain(["README.md", "ARCHITECTURE.md"]);
@@ -314,7 +315,7 @@ fn every_rule_of_the_protocol_is_cited_and_every_citation_is_a_rule() {
             }
         }
     }
-    assert_none("numbers that protocol/SPEC.md does not define", &dead);
+    assert_none("numbers that no SPEC.md defines", &dead);
     let silent: Vec<String> = rules.difference(&cited).cloned().collect();
     assert_none("rules that no line of the core names", &silent);
 }

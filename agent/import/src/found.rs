@@ -4,7 +4,7 @@
 
 use crate::lndg::Export;
 use crate::order::Order;
-use debal_protocol::ChannelId;
+use debal_types::ChannelId;
 use std::path::{Path, PathBuf};
 
 /// What becomes of a setting.

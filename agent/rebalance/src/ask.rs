@@ -12,7 +12,7 @@ use crate::names::{Miss, Named, Names};
 use crate::node::{Channel, Graph, Info};
 use crate::options::Options;
 use debal_liquidity::ChannelSettings;
-use debal_protocol::ChannelId;
+use debal_types::ChannelId;
 use std::collections::BTreeSet;
 
 /// Channels this near to half are left alone unless they are named, hundredths of a channel.

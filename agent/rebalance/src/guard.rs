@@ -41,7 +41,7 @@ pub enum Refusal {
         sent_msat: u64,
     },
     /// By another way.
-    #[error("it arrived on channel {}, which is not its target", debal_protocol::ChannelId(*.0))]
+    #[error("it arrived on channel {}, which is not its target", debal_types::ChannelId(*.0))]
     Channel(u64),
     /// Too late.
     #[error("it expires in {0} blocks, too soon to be settled safely")]

@@ -7,7 +7,7 @@ use crate::map::{Key, Map};
 use crate::names::hex;
 use crate::pay::Outcome;
 use crate::session::Try;
-use debal_protocol::ChannelId;
+use debal_types::ChannelId;
 use serde::{Deserialize, Serialize};
 use std::fs::{File, OpenOptions};
 use std::io::{Read, Write};

@@ -6,7 +6,7 @@
 use crate::failure::Failure;
 use crate::map::Key;
 use crate::node::{Channel, ChannelAliases};
-use debal_protocol::ChannelId;
+use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Fewer digits of a key are taken for a name.

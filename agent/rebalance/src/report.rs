@@ -12,7 +12,7 @@ use crate::node::Why;
 use crate::options::Options;
 use crate::pay::Outcome;
 use crate::session::{Start, Try};
-use debal_protocol::ChannelId;
+use debal_types::ChannelId;
 use reason::Reasons;
 use serde::Serialize;
 

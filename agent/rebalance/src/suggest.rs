@@ -10,7 +10,7 @@ use crate::report::Report;
 use debal_fees::Rules;
 use debal_fees::state::{Channel, NodeState};
 use debal_fees::worth::{Move, observed_demand, worth};
-use debal_protocol::ChannelId;
+use debal_types::ChannelId;
 use serde::Serialize;
 
 /// One payment of a plan, judged.

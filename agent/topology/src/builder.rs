@@ -5,8 +5,8 @@
 
 use crate::InputError;
 use crate::{Channel, Graph, InboundFee, MAX_CHANNELS, MAX_NODES, Node, Policy};
-use debal_protocol::amount::Msat;
-use debal_protocol::ids::ChannelId;
+use debal_types::ChannelId;
+use debal_types::Msat;
 use std::collections::{HashMap, HashSet};
 
 /// Longest alias kept, in characters.

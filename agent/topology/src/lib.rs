@@ -25,7 +25,7 @@ pub use cut::cut;
 pub use error::InputError;
 pub use source::{embedded, load, read_bounded, unpack};
 
-use debal_protocol::ids::ChannelId;
+use debal_types::ChannelId;
 
 /// Most nodes a topology file may have.
 pub const MAX_NODES: usize = 200_000;

@@ -5,7 +5,7 @@ use crate::limits::{REDUCED_CREDITS, ROUNDS, START_WITHIN_MS};
 use crate::plan::{Cycle, CycleId, Plan};
 use crate::report::{Outcome, Refusal};
 use crate::summary::{Summary, Tiers};
-use debal_protocol::{Bounded, ChannelId};
+use debal_types::{Bounded, ChannelId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The rounds of one epoch.

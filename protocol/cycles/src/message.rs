@@ -6,9 +6,9 @@ use crate::limits::{ACCOUNT_ITEMS, BATCH, INVOICE_BYTES};
 use crate::plan::{CycleId, Plan};
 use crate::report::{Outcome, Refusal};
 use crate::summary::Summary;
-use debal_protocol::limits::ENVELOPE_MAX_BYTES;
-use debal_protocol::wire::codec;
-use debal_protocol::{Bounded, Reject};
+use debal_types::codec;
+use debal_types::codec::ENVELOPE_MAX_BYTES;
+use debal_types::{Bounded, Reject};
 use serde::{Deserialize, Serialize};
 
 /// A forwarding member's terms for one attempt (F5).

@@ -1,7 +1,7 @@
 //! The state of a member's own Lightning node.
 
 use crate::key::NodeKey;
-use debal_protocol::ChannelId;
+use debal_types::ChannelId;
 
 /// One of the node's channels.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -1,6 +1,6 @@
 //! Observations of a public channel from a member's own rebalancing HTLCs.
 
-use debal_protocol::ChannelId;
+use debal_types::ChannelId;
 use serde::{Deserialize, Serialize};
 
 /// Bounds on the amount that the end with the smaller key can send over a public channel.

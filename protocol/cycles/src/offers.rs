@@ -3,7 +3,7 @@
 use crate::key::NodeKey;
 use crate::limits::PLAN_CYCLES;
 use crate::summary::{Tier, Tiers};
-use debal_protocol::ChannelId;
+use debal_types::ChannelId;
 use std::collections::BTreeMap;
 
 /// A quote for meeting a need with the node's own circular payment.

@@ -5,8 +5,8 @@ use crate::limits::{
     BUSY_CYCLES, CLTV_DELTA, FINAL_CLTV_DELTA, HOP_MSAT, HOPS, KEPT_TURNS, PLAN_CYCLES, ROUNDS,
 };
 use debal_crypto::{Digest, Domain};
-use debal_protocol::wire::codec;
-use debal_protocol::{Bounded, ChannelId};
+use debal_types::codec;
+use debal_types::{Bounded, ChannelId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fmt;

@@ -5,8 +5,8 @@ use crate::account::{Account, Bill, Item, Payment};
 use crate::key::NodeKey;
 use crate::limits::{ACCOUNT_ITEMS, DUE_AFTER_MS};
 use crate::plan::{Cycle, CycleId, Party};
-use debal_protocol::wire::codec;
-use debal_protocol::{ChannelId, Reject};
+use debal_types::codec;
+use debal_types::{ChannelId, Reject};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, VecDeque};
 

@@ -4,7 +4,7 @@
 use crate::key::NodeKey;
 use crate::limits::{BUCKETS, OBSERVATIONS, REDUCED_CREDITS, SUMMARY_CHANNELS, TIERS};
 use crate::observation::Observation;
-use debal_protocol::{Bounded, ChannelId};
+use debal_types::{Bounded, ChannelId};
 use serde::{Deserialize, Serialize};
 
 /// An amount at one price.

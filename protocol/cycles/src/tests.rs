@@ -2,7 +2,7 @@
 
 use crate::limits::{ARRIVE_WITHIN_MS, DUE_AFTER_MS, QUIET_MS, START_WITHIN_MS};
 use crate::*;
-use debal_protocol::ChannelId;
+use debal_types::ChannelId;
 use std::collections::BTreeMap;
 
 const NOW: u64 = 1_800_000_000_000;

@@ -11,7 +11,7 @@ use crate::roster::{Member, Merged, Roster, StoredRoster};
 use data_encoding::HEXLOWER;
 use debal_crypto::{Digest, NodeId, Signature};
 use debal_cycles::NodeKey;
-use debal_protocol::wire::codec;
+use debal_types::codec;
 use std::collections::BTreeSet;
 
 /// The first line of a group's certificate.

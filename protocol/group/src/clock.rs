@@ -3,7 +3,7 @@
 use crate::council::is_majority;
 use crate::limits::CLOCK_TOLERANCE_MS;
 use debal_crypto::NodeId;
-use debal_protocol::Now;
+use debal_types::Now;
 use std::collections::BTreeMap;
 
 #[derive(Default)]

@@ -2,7 +2,7 @@
 
 use crate::records::Profile;
 use debal_crypto::{Digest, Domain, NodeId, Signature, Suite};
-use debal_protocol::wire;
+use debal_types::codec;
 use serde::Serialize;
 use std::sync::Arc;
 
@@ -35,7 +35,7 @@ pub(crate) enum Purpose {
 /// G1: a version 1 statement begins with its version byte, so none has these bytes.
 fn statement(purpose: Purpose, value: &impl Serialize) -> Vec<u8> {
     // Encoding fails only for types that serde cannot size, and none is used here.
-    wire::encode(&("debal/2/group;", purpose, value)).unwrap_or_default()
+    codec::encode(&("debal/2/group;", purpose, value)).unwrap_or_default()
 }
 
 pub(crate) fn digest(purpose: Purpose, value: &impl Serialize) -> Digest {

@@ -5,7 +5,7 @@ use crate::records::{Addresses, Charter, is_address};
 use data_encoding::BASE32_NOPAD;
 use debal_crypto::NodeId;
 use debal_cycles::NodeKey;
-use debal_protocol::wire;
+use debal_types::codec;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use std::str::FromStr;
@@ -56,7 +56,7 @@ impl Invitation {
     /// The string to pass on. It holds the secret, so this is not `Display`.
     #[must_use]
     pub fn encode(&self) -> String {
-        let mut bytes = wire::encode(self).unwrap_or_default();
+        let mut bytes = codec::encode(self).unwrap_or_default();
         bytes.extend(checksum(&bytes));
         [PREFIX, &BASE32_NOPAD.encode(&bytes).to_ascii_lowercase()].concat()
     }
@@ -82,7 +82,7 @@ impl FromStr for Invitation {
         let is_usable = |it: &Self| {
             it.charter.check().is_ok() && it.addresses.iter().all(|address| is_address(address))
         };
-        let invitation = wire::decode(content, TEXT_MAX_BYTES).ok();
+        let invitation = codec::decode(content, TEXT_MAX_BYTES).ok();
         invitation.filter(is_usable).ok_or(InvitationError::Unsupported)
     }
 }

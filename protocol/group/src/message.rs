@@ -5,7 +5,7 @@ use crate::error::JoinRefusal;
 use crate::limits::{DECISIONS, INVENTORY, MEMBERS, MESSAGE_BYTES};
 use crate::records::{Decision, Profile, Record};
 use debal_crypto::NodeId;
-use debal_protocol::{Bounded, wire};
+use debal_types::{Bounded, codec};
 use serde::{Deserialize, Serialize};
 
 #[derive(Serialize, Deserialize)]
@@ -67,10 +67,10 @@ pub(crate) enum Message {
 
 impl Message {
     pub(crate) fn encode(&self) -> Vec<u8> {
-        wire::encode(self).unwrap_or_default()
+        codec::encode(self).unwrap_or_default()
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
-        wire::decode(bytes, MESSAGE_BYTES).ok()
+        codec::decode(bytes, MESSAGE_BYTES).ok()
     }
 }

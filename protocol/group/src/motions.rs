@@ -5,7 +5,7 @@ use crate::limits::{DECISIONS, MOTIONS_PER_VOTER};
 use crate::records::{Change, Decision, Motion};
 use crate::roster::Roster;
 use debal_crypto::{Digest, NodeId, Signature};
-use debal_protocol::Bounded;
+use debal_types::Bounded;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The newest motions of each member. Those on a base that we do not know yet are kept too, because

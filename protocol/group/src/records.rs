@@ -8,7 +8,7 @@ use crate::limits::{
 };
 use debal_crypto::{Digest, NodeId, Signature, VrfKey};
 use debal_cycles::NodeKey;
-use debal_protocol::Bounded;
+use debal_types::Bounded;
 use serde::{Deserialize, Serialize};
 
 /// A group's immutable parameters (G2).

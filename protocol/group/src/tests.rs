@@ -7,7 +7,7 @@ use crate::limits::{GOSSIP_BYTES_PER_EPOCH, GUESTS_PER_VOTER};
 use crate::message::Message;
 use crate::*;
 use debal_crypto::{Digest, Domain, Identity, NodeId, RealSuite, Signature};
-use debal_protocol::Now;
+use debal_types::Now;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -447,7 +447,7 @@ fn an_invitation_survives_a_chat_and_a_damaged_one_is_never_misread() {
     assert_eq!(pasted.parse(), Ok(invitation.clone()));
     assert_eq!(head.parse::<Invitation>(), Err(InvitationError::Damaged));
     assert_eq!("lnbc1".parse::<Invitation>(), Err(InvitationError::Prefix));
-    let content = debal_protocol::wire::encode(&invitation).unwrap();
+    let content = debal_types::codec::encode(&invitation).unwrap();
     for seed in 0..20_000 {
         let typed = String::from_utf8_lossy(&mutated(text.as_bytes(), seed)).parse::<Invitation>();
         assert!(typed.is_err() || typed == Ok(invitation.clone()), "seed {seed}");

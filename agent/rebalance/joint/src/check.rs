@@ -2,8 +2,8 @@
 
 use crate::Planner;
 use debal_cycles::{Cycle, CycleError, NodeKey};
-use debal_protocol::ChannelId;
 use debal_rebalance::map::{Hop, Map};
+use debal_types::ChannelId;
 use std::collections::BTreeSet;
 
 /// Two graphs can differ by a recent update, so a non-member may get a quarter more than its fee,

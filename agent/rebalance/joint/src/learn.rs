@@ -4,9 +4,9 @@ use crate::Planner;
 use crate::failures::Source;
 use debal_cycles::limits::{BUCKETS, OBSERVATIONS};
 use debal_cycles::{Cycle, FeePolicy, HopFailure, NodeKey, Observation, Outcome, Summary};
-use debal_protocol::ChannelId;
 use debal_rebalance::belief::{FADE_S, Way, Witness};
 use debal_rebalance::map::Policy;
+use debal_types::ChannelId;
 use std::sync::Arc;
 
 /// Two significant digits, so that an observation does not identify a payment.

@@ -31,11 +31,11 @@ pub use debal_rebalance::belief::{Calibration, Prior};
 
 use debal_cycles::limits::PLAN_CYCLES;
 use debal_cycles::{Cycle, NodeKey, Observation, Summary};
-use debal_protocol::ChannelId;
 use debal_rebalance::belief::{Beliefs, Way};
 use debal_rebalance::journal::{self, JournalError};
 use debal_rebalance::moves;
 use debal_rebalance::node::Graph;
+use debal_types::ChannelId;
 use failures::{FailureHistory, Source};
 use market::Market;
 use network::Network;

@@ -4,8 +4,8 @@ use crate::Planner;
 use crate::network::Network;
 use debal_cycles::limits::DEBT_MSAT;
 use debal_cycles::{Cycle, NodeKey, Scorer, Summary, Tiers};
-use debal_protocol::ChannelId;
 use debal_rebalance::belief::{Beliefs, Witness};
+use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A second cycle does not use a channel whose first is less likely than this to pass it: both

@@ -1,10 +1,10 @@
 //! The public graph, indexed for the planner.
 
 use debal_cycles::NodeKey;
-use debal_protocol::ChannelId;
 use debal_rebalance::belief::{ModelGraph, Way};
 use debal_rebalance::map::{Arc, Map, Policy};
 use debal_rebalance::node::Graph;
+use debal_types::ChannelId;
 use std::collections::HashMap;
 
 /// Searches count a base fee as a rate on this amount. Each cycle is then priced exactly.

@@ -4,7 +4,7 @@ use crate::market::{Market, Member};
 use crate::search::ONLINE;
 use debal_cycles::limits::{FINAL_CLTV_DELTA, HOP_MSAT};
 use debal_cycles::{Cycle, Hop, Party, Tiers};
-use debal_protocol::ChannelId;
+use debal_types::ChannelId;
 
 /// No cycle is tried that is less likely to succeed.
 const UNLIKELY: f64 = 0.08;

@@ -2,8 +2,8 @@
 
 use super::*;
 use debal_cycles::{ChannelSummary, Credit, FeePolicy, HopFailure, Outcome, Scorer, Tier};
-use debal_protocol::Bounded;
 use debal_rebalance::map::{Edge, Policy};
+use debal_types::Bounded;
 
 const NOW_S: u64 = 1_800_000_000;
 const CAPACITY_SAT: u64 = 4_000_000;

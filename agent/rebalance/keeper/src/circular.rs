@@ -6,7 +6,6 @@ use crate::keeper::{Done, Keeper, KeeperError};
 use crate::look::{Floored, LONG_S};
 use crate::terms::Mode;
 use debal_liquidity::{Method, Outcome, Policy, Proposal, Reason, Reservation, fee_text};
-use debal_protocol::ChannelId;
 use debal_rebalance::Options;
 use debal_rebalance::ask::{Aim, Ask};
 use debal_rebalance::map::Map;
@@ -16,6 +15,7 @@ use debal_rebalance::pay;
 use debal_rebalance::report::ppm;
 use debal_rebalance::run::{self, rebalance_with};
 use debal_rebalance::session::{Budget, Try};
+use debal_types::ChannelId;
 use std::collections::BTreeMap;
 
 /// The options of a route search. Its channels and its fee limit are decided before it.

@@ -7,9 +7,9 @@
 use crate::judge::{Survey, signed};
 use debal_cycles::{LoneQuote, NodeKey, Offer, Tier, Tiers};
 use debal_liquidity::{ChannelState, Method, Mode, Need, Policy, Quote, Reason};
-use debal_protocol::ChannelId;
 use debal_rebalance::node::Channel;
 use debal_rebalance::report::ppm;
+use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 

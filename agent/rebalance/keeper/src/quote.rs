@@ -6,10 +6,10 @@ use crate::circular::search_options;
 use crate::judge::{Survey, percent, plain, signed};
 use crate::look::{Look, Still};
 use debal_liquidity::{Method, Need, Policy, Quote, Reason, Source};
-use debal_protocol::ChannelId;
 use debal_rebalance::Quoter;
 use debal_rebalance::ask::{Aim, Ask};
 use debal_rebalance::report::{Payment, Report, ppm};
+use debal_types::ChannelId;
 use std::collections::BTreeMap;
 use std::path::Path;
 

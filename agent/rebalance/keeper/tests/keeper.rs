@@ -19,11 +19,11 @@ use debal_keeper::{
     keeper::{Last, News},
 };
 use debal_liquidity::{ChannelSettings, Method, Need, Policy, Proposal, Quote, Reason};
-use debal_protocol::ChannelId;
 use debal_rebalance::model::{Network, read};
 use debal_rebalance::node::{
     Arrival, Channel, End, Graph, Info, Node, OpenHtlc, Payment, Result, Standing,
 };
+use debal_types::ChannelId;
 use serde_json::{Value, json};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

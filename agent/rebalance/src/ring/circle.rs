@@ -11,7 +11,7 @@ use crate::map::{Arc, Hop, Key};
 use crate::names::{Miss, Named};
 use crate::node::Channel;
 use crate::pay::FINAL_CLTV_DELTA;
-use debal_protocol::ChannelId;
+use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// One channel of the circle, in the direction in which it pays.

@@ -4,8 +4,8 @@
 //! another ring.
 
 use crate::failure::Failure;
-use debal_protocol::ChannelId;
 use debal_text::amount;
+use debal_types::ChannelId;
 
 /// A node's key has so many digits.
 const KEY_DIGITS: usize = 66;

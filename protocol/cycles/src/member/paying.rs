@@ -10,7 +10,7 @@ use crate::message::{Message, Statement};
 use crate::mutant::{Mutant, planted};
 use crate::plan::CycleId;
 use crate::state::Change;
-use debal_protocol::Bounded;
+use debal_types::Bounded;
 use std::collections::BTreeSet;
 
 /// A payment may cost this much and 1 % of its amount. The creditor chooses the last hops, so

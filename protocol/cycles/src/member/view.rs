@@ -9,7 +9,7 @@ use crate::offers::Offer;
 use crate::plan::CycleId;
 use crate::state::{Attempt, Role};
 use crate::summary::{ChannelSummary, Credit, Summary, Tiers};
-use debal_protocol::Bounded;
+use debal_types::Bounded;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Budget and credit are published in whole multiples of this.

@@ -13,7 +13,7 @@ use crate::records::{
 use crate::roster::{Member, Roster};
 use debal_crypto::Digest;
 use debal_cycles::NodeKey;
-use debal_protocol::{Bounded, Now};
+use debal_types::{Bounded, Now};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 

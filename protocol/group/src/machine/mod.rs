@@ -17,7 +17,7 @@ use crate::records::{Change, Charter, Profile};
 use crate::roster::{Member, Roster};
 use debal_crypto::{Digest, NodeId};
 use debal_cycles::NodeKey;
-use debal_protocol::Now;
+use debal_types::Now;
 use membership::Issued;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -6,7 +6,7 @@ use crate::limits::{DIRECT_BYTES_PER_EPOCH, GOSSIP_BYTES_PER_EPOCH};
 use crate::message::Message;
 use crate::roster::{Member, Merged};
 use debal_crypto::NodeId;
-use debal_protocol::Now;
+use debal_types::Now;
 
 impl From<Merged> for Verdict {
     fn from(merged: Merged) -> Self {

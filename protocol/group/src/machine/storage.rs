@@ -7,7 +7,7 @@ use crate::limits::LAPSE_EPOCHS;
 use crate::records::{Change, Motion, Profile};
 use crate::roster::{Member, Roster, StoredRoster};
 use debal_crypto::NodeId;
-use debal_protocol::wire::codec;
+use debal_types::codec;
 use serde::{Deserialize, Serialize};
 
 const VERSION: u8 = 1;

@@ -9,7 +9,7 @@ use crate::records::{Change, Decision, Motion, Record};
 use crate::roster::Merged;
 use debal_crypto::{Digest, NodeId};
 use debal_cycles::NodeKey;
-use debal_protocol::{Bounded, Now, wire};
+use debal_types::{Bounded, Now, codec};
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,7 +26,7 @@ fn page<T: Serialize, const MAX: usize>(
     (room, more): (&mut usize, &mut bool),
 ) -> Bounded<T, MAX> {
     Bounded::first_of(items.take_while(|item| {
-        let size = wire::encode(item).map_or(usize::MAX, |bytes| bytes.len());
+        let size = codec::encode(item).map_or(usize::MAX, |bytes| bytes.len());
         *more |= size > *room;
         *room = room.saturating_sub(size);
         !*more

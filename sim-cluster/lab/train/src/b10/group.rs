@@ -15,7 +15,7 @@ use debal_cycles::{
     PaymentHash, Plan, Task,
 };
 use debal_joint::{Planner, Prior};
-use debal_protocol::Bounded;
+use debal_types::Bounded;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Instant;
 

@@ -3,7 +3,7 @@
 
 use super::world::{VALUE_PPM, World, channel, key};
 use debal_cycles::{ChannelSummary, Credit, LoneQuote, Offer, Offers, Summary, Tier};
-use debal_protocol::Bounded;
+use debal_types::Bounded;
 use std::collections::BTreeMap;
 
 /// `rebalancing.min_payment_sat`.

@@ -3,11 +3,11 @@
 use super::{Balances, Group};
 use crate::Error;
 use debal_cycles::{Cycle, HopFailure, NodeKey, Outcome};
-use debal_protocol::ChannelId;
 use debal_rebalance::map::{Edge, Policy};
 use debal_rebalance::node::Graph;
 use debal_topology::generate::Generator;
 use debal_topology::random::{beta, normal, stream};
+use debal_types::ChannelId;
 use rand::Rng;
 use rand::seq::IndexedRandom;
 use std::collections::BTreeMap;

@@ -1,4 +1,6 @@
-//! The sans-IO core of DEBAL: `Node::handle(input, now) -> effects`, a deterministic value.
+//! The core of version 1 networks: `Node::handle(input, now) -> effects`, a deterministic value.
+//!
+//! This protocol gets fixes only. Groups replace it: see `debal-group` and `debal-cycles`.
 //!
 //! # What it is for
 //!
@@ -67,8 +69,6 @@
     )
 )]
 
-pub mod amount;
-pub mod bounded;
 pub mod channel;
 pub mod config;
 pub mod durable;
@@ -78,7 +78,6 @@ pub mod event;
 pub mod evidence;
 pub mod flow;
 pub mod htlc;
-pub mod ids;
 pub mod input;
 pub mod invariants;
 pub mod journal;
@@ -90,7 +89,6 @@ pub mod node;
 pub mod plan;
 pub mod planner;
 pub mod refusal;
-pub mod reject;
 pub mod roster;
 pub mod status;
 pub mod steer;
@@ -102,6 +100,7 @@ pub mod wire;
 pub use amount::Msat;
 pub use bounded::Bounded;
 pub use debal_crypto::{Digest, LockHash, NodeId, Secret, Signature};
+pub use debal_types::{amount, bounded, ids, reject};
 pub use ids::{ChannelId, Epoch, TransferId};
 pub use message::Message;
 pub use node::{Node, Step, Verdict};

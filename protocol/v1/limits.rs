@@ -4,9 +4,8 @@
 
 use crate::amount::Msat;
 
-/// Largest envelope of any kind, bytes (W3); the per-kind caps of [`crate::Message::max_bytes`] are
-/// below. It bounds what a stranger can make us decode before a signature is checked.
-pub const ENVELOPE_MAX_BYTES: usize = 64 * 1024;
+pub use debal_types::codec::ENVELOPE_MAX_BYTES;
+
 /// Largest summary envelope, bytes. Far less than a plan, because every member sends one to all in
 /// every epoch.
 pub const SUMMARY_MAX_BYTES: usize = 16 * 1024;

@@ -4,10 +4,13 @@
 //! [`decode`]: it bounds the input, refuses trailing bytes, re-encodes and compares. The crate is
 //! unmaintained (RUSTSEC-2025-0141); golden vectors make a swap behind this module safe.
 
-use crate::limits::ENVELOPE_MAX_BYTES;
 use crate::reject::Reject;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+
+/// Largest message of any kind, bytes (W3). It bounds what a stranger can make us decode before a
+/// signature is checked.
+pub const ENVELOPE_MAX_BYTES: usize = 64 * 1024;
 
 /// Journal records may hold a whole durable state; this bounds what the codec reads at all. Never
 /// less than what a journal takes: a snapshot that is written must be read again.

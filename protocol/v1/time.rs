@@ -6,14 +6,7 @@
 use crate::ids::Epoch;
 use serde::{Deserialize, Serialize};
 
-/// The two clocks at the moment of an input.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Now {
-    /// Milliseconds of a monotonic clock with an arbitrary start; never goes back.
-    pub tick_ms: u64,
-    /// Estimate of the Unix time in milliseconds; may drift and jump.
-    pub wall_ms: u64,
-}
+pub use debal_types::Now;
 
 /// The network's timetable; part of the founding parameters, equal on every member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

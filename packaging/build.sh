@@ -73,8 +73,7 @@ lay_out() {
   install -D -m 755 "$from/debal-hold" "$tree/libexec/debal/debal-hold-2"
   install -d "$tree/lib/systemd/system" "$tree/share/doc/debal" "$tree/share/man/man1"
   install -m 644 packaging/debal.service packaging/debal-fees.service "$tree/lib/systemd/system"
-  install -m 644 docs/*.md "$tree/share/doc/debal"
-  cp -r --no-preserve=mode contrib/grafana "$tree/share/doc/debal"
+  cp -r --no-preserve=mode docs/* contrib/grafana "$tree/share/doc/debal"
   install -m 644 LICENSE "$tree/share/doc/debal/copyright"
   install -m 644 "$texts"/man/*.1 "$tree/share/man/man1"
   gzip -9n "$tree"/share/man/man1/*.1

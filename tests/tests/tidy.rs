@@ -299,8 +299,9 @@ fn every_rule_of_the_protocol_is_cited_and_every_citation_is_a_rule() {
 
     let core = ["protocol/v1/", "protocol/types/", "protocol/cycles/src/", "protocol/group/src/"];
     let core: Vec<&str> = core.into_iter().chain(["crypto/src/", "agent/planner/src/"]).collect();
-    let others = ["protocol/", "sim-cluster/simulator/", "tests/tests/model.rs", "docs/decisions/"];
-    let others = others.into_iter().chain(["README.md", "ARCHITECTURE.md"]);
+    let others = ["protocol/", "sim-cluster/simulator/", "tests/tests/model.rs"];
+    let pages = ["README.md", "ARCHITECTURE.md", "docs/dev/decisions/", "docs/v1/decisions/"];
+    let others = others.into_iter().chain(pages);
     let places: Vec<&str> = core.iter().copied().chain(others).collect();
     let (mut cited, mut dead) = (BTreeSet::new(), Vec::new());
     for (name, text) in files("rs").into_iter().chain(files("md")) {

@@ -239,7 +239,9 @@ fn setting(found: &mut Found, raw: &Raw, orders: &[Order]) {
         "AR-Autopilot" | "AR-APDays" => "channels are not enabled or disabled automatically",
         "AR-Workers" => "up to four payments run in parallel",
         "LND-CleanPayments" | "LND-RetentionDays" => "DEBAL deletes its own failed payments",
-        name if name.starts_with("AF-") => "fees are set by rules: `debal fees`, docs/fees.md",
+        name if name.starts_with("AF-") => {
+            "fees are set by rules: `debal fees`, docs/guide/fees.md"
+        }
         name if ["GUI-", "LND-"].iter().any(|start| name.starts_with(start)) => {
             "not related to rebalancing"
         }

@@ -120,7 +120,7 @@ async fn without_the_holding_programs_nothing_is_paid_and_the_command_says_why()
     let place = state.path().display().to_string();
     let (code, said) = run(&["--state-dir", &place]).await.unwrap();
     assert_eq!(code, 1, "{said}");
-    for words in ["incoming channel", "debal-hold-1", "docs/lightning.md", "--dry-run"] {
+    for words in ["incoming channel", "debal-hold-1", "docs/guide/node.md", "--dry-run"] {
         assert!(said.contains(words), "{words}: {said}");
     }
     assert!(!lab.fake.calls().iter().any(|call| call == "sendpay"));

@@ -24,7 +24,7 @@ const DURATION_EPOCHS: u64 = 10;
 pub enum Command {
     /// Send the same payments with no rebalancing, with members alone, and with them in a group
     #[command(mut_arg("backend", |backend| backend.default_value("ldk")))]
-    // docs/cluster.md gives the rule behind this share. The ledger has no chain to serve it with.
+    // docs/dev/cluster.md explains this share. The ledger has no chain to serve it with.
     #[command(mut_arg("dag_share", |share| {
         share.default_value("0.45").default_value_if("backend", "ledger", "0.05")
     }))]

@@ -5,7 +5,8 @@
 //! pays it the same amount over the channel under that hash. Claiming the payment reveals the
 //! preimage, with which the seller sweeps the coins.
 //!
-//! Nothing is published, paid or told before the journal has it. `docs/swaps.md` has the protocol.
+//! Nothing is published, paid or told before the journal has it. `docs/v1/swaps.md` has the
+//! protocol.
 
 #![deny(clippy::indexing_slicing, clippy::arithmetic_side_effects)]
 #![cfg_attr(test, allow(clippy::unwrap_used))]

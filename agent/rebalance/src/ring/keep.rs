@@ -105,7 +105,7 @@ pub(super) fn group_text(plan: &Plan, own: &str, cron: &str) -> String {
         plan.members.iter().filter(|it| it.key != own).map(invitation).collect();
     format!(
         "If the members run DEBAL in a group, their agents keep the ring balanced.\n\n\
-         1. Each member starts `debal agent` beside its node (docs/groups.md).\n\n\
+         1. Each member starts `debal agent` beside its node (docs/guide/groups.md).\n\n\
          2. You create the group, and send each member its own invitation:\n\n     debal group \
          create {}\n\
          {invitations}\n\
@@ -147,7 +147,7 @@ pub(super) fn text_with(plan: &Plan, words: &str, cron: &str) -> String {
     let mut text = format!(
         "If all {} members run DEBAL, their agents keep the ring balanced at no fee,\n\
          and take turns as leader. The setup is needed only once:\n\n\
-         1. Each member sets its node in debal-data/debal.toml (docs/lightning.md) and\n   sends \
+         1. Each member sets its node in debal-data/debal.toml (docs/guide/node.md) and\n   sends \
          you the line that this prints, with its own weight:\n\n     debal init\n     debal \
          member --config debal-data/debal.toml --weight SAT \\\n       {founding}\n\n",
         members.len()

@@ -89,7 +89,7 @@ async fn one_command_comes_near_the_optimum_that_knows_every_balance() {
         possible += most.sat;
         htlcs += done.htlcs;
     }
-    // Measured: see docs/benchmarks/b7.md. The figures here are what no change may fall below.
+    // Measured: see docs/dev/benchmarks/b7.md. The figures here are what no change may fall below.
     assert!(reached > 0.93 * possible, "{reached} of {possible} sat");
     assert!(htlcs as f64 * 1e6 < 6.5 * reached, "{htlcs} HTLCs for {reached} sat");
 }

@@ -1,4 +1,4 @@
-//! The swap contract as `docs/swaps.md` gives it, written independently of `debal-swap`.
+//! The swap contract as `docs/v1/swaps.md` gives it, written independently of `debal-swap`.
 //!
 //! Dishonest peers build their transactions from it, and the chain checks every spend against it.
 

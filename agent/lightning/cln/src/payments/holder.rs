@@ -118,7 +118,7 @@ impl Payments {
                 Err(Error::Unimplemented { .. }) => {
                     return Err(Error::Invalid(format!(
                         "{file} is not running on this node: holding HTLCs requires both \
-                         debal-hold-1 and debal-hold-2; see docs/lightning.md"
+                         debal-hold-1 and debal-hold-2; see docs/guide/node.md"
                     )));
                 }
                 Err(error) => return Err(error),

@@ -142,7 +142,7 @@ async fn without_both_programs_no_leg_is_taken() {
     for (numbers, missing) in [(NONE, "debal-hold-1"), (ONE, "debal-hold-2")] {
         let lab = Scripted::start(numbers);
         let refused = lab.nodes[1].check_holders().await.unwrap_err().to_string();
-        assert!(refused.contains(missing) && refused.contains("docs/lightning.md"), "{refused}");
+        assert!(refused.contains(missing) && refused.contains("docs/guide/node.md"), "{refused}");
         let (amount_msat, expiry) = (Msat(5_000_000), Height(850_080));
         let (hash, channel) = (Secret::new([3; 32]).lock_hash(), ChannelId(chan_id(0)));
         let hold = Hold { hash, channel, amount_msat, expiry };

@@ -4,15 +4,15 @@
 //! It needs no genesis file, and an identity only for a group. It must never run beside an
 //! agent that uses the same data directory.
 
-use crate::agent::NETWORK_FILE;
 use crate::api::{self, Lone};
 use crate::config::{AgentConfig, ConfigError, LiquidityConfig, Sources};
-use crate::driver::feed::{EVENTS_KEPT, Feed};
 use crate::group::{self, GroupLink, Membership};
 use crate::keeping::{Keeping, Partners, Setup};
 use crate::metrics::{self, Metrics};
 use crate::shutdown::{self, PATIENCE, Signals};
 use crate::start_error::StartError;
+use crate::v1::agent::NETWORK_FILE;
+use crate::v1::driver::feed::{EVENTS_KEPT, Feed};
 use crate::{discovery, task, web};
 use debal_crypto::SeedFile;
 use debal_store::DirLock;

@@ -5,12 +5,12 @@
 
 use crate::api::render;
 use crate::clock;
-use crate::driver::DriverHandle;
-use crate::driver::feed::{Entry, Feed, Happening};
 use crate::metrics::outcome_name;
-use crate::names::refusal_name;
 use crate::records::{RecordsError, signed};
 use crate::task;
+use crate::v1::driver::DriverHandle;
+use crate::v1::driver::feed::{Entry, Feed, Happening};
+use crate::v1::names::refusal_name;
 use debal_fees_history::FeeHistory;
 use debal_protocol::event::Event;
 use debal_protocol::message::Outcome;

@@ -5,45 +5,30 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
-pub mod agent;
 pub mod alone;
 pub mod api;
 pub mod cli;
 pub mod clock;
-mod clock_check;
 pub mod config;
-mod cycles;
 mod discovery;
 mod doctor;
-pub mod driver;
 pub mod fees;
 mod group;
 mod history;
 pub mod init;
 pub mod keeping;
-mod ledger;
-pub mod legs;
-pub mod lightning;
-pub mod manager;
 pub mod metrics;
-mod names;
 mod records;
 pub mod ring;
-mod scrape;
 mod shutdown;
 mod spending;
 mod start_error;
-pub mod steering;
-mod swaps;
 mod task;
+mod v1;
 pub mod web;
 mod worth;
 
 #[doc(hidden)]
-pub use cycles::intercept_messages;
-pub use ledger::payments;
-
-#[cfg(test)]
-mod agent_tests;
-#[cfg(test)]
-mod world;
+pub use group::cycles::intercept_messages;
+pub use v1::ledger::payments;
+pub use v1::{agent, driver, legs, lightning, manager, steering};

@@ -10,7 +10,7 @@ use std::process::Command;
 
 /// The example in the documentation of `Manager`, hidden lines included.
 fn documented() -> String {
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../agent/src/manager.rs");
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../agent/src/v1/manager.rs");
     let text = std::fs::read_to_string(source).unwrap();
     let (_, from) = text.split_once("/// ```\n").expect("an example");
     let (example, _) = from.split_once("/// ```\n").expect("the end of the example");

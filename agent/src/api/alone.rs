@@ -3,8 +3,8 @@
 use super::op::{ApiError, Op};
 use super::serve::Answers;
 use super::{kept, ops, render};
-use crate::driver::feed::Feed;
 use crate::keeping::Keeping;
+use crate::v1::driver::feed::Feed;
 use async_trait::async_trait;
 use debal_protocol::config::Caps;
 use debal_web::Door;

@@ -1,8 +1,8 @@
 //! Lists the members that are banned after a loss, and lifts a ban.
 
 use super::op::ApiError;
-use crate::driver::DriverHandle;
-use crate::legs::Members;
+use crate::v1::driver::DriverHandle;
+use crate::v1::legs::Members;
 use debal_htlc::LightningKey;
 use debal_protocol::NodeId;
 use serde_json::{Value, json};

@@ -48,7 +48,7 @@ pub(crate) struct Extensions {
     /// Absent unless cycles settle over Lightning: no other peer is ever banned.
     pub(crate) bans: Option<Bans>,
     /// Absent in a network of protocol version 1.
-    pub(crate) cycles: Option<Arc<crate::cycles::Handle>>,
+    pub(crate) cycles: Option<Arc<crate::group::cycles::Handle>>,
     /// Absent in a version 1 network.
     pub(crate) group: Option<Arc<Membership>>,
 }

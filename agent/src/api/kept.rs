@@ -8,7 +8,7 @@ use crate::config::NodeAccess;
 use crate::fees::undo::{UndoError, take_back};
 use crate::fees::{FILE_NAME, OwnNode};
 use crate::keeping::Keeping;
-use crate::steering::DepletionForecast;
+use crate::v1::steering::DepletionForecast;
 use crate::{clock, keeping, task};
 use debal_fees_manager::FeeNode;
 use debal_keeper::{ApprovalQueue, Mode, NotOpen};

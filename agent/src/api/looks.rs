@@ -3,8 +3,8 @@
 
 use super::op::ApiError;
 use super::ops::Service;
-use crate::driver::feed::{Entry, Happening};
 use crate::records::{Records, RecordsError};
+use crate::v1::driver::feed::{Entry, Happening};
 use crate::{clock, fees, spending, task};
 use debal_fees_history::FeeHistory;
 use debal_protocol::election::{VerifiedCertificate, verify_file};

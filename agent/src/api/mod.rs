@@ -13,7 +13,7 @@ mod ops;
 pub mod render;
 mod serve;
 
-pub use crate::ledger::api::{Commands, reserve_msat};
+pub use crate::v1::ledger::api::{Commands, reserve_msat};
 pub use alone::Lone;
 pub(crate) use bans::Bans;
 pub(crate) use extension::{Extension, Extensions};

@@ -3,7 +3,7 @@
 //! One JSON object per line. Unknown fields are refused: a slip in an amount must not be ignored.
 
 use crate::config::genesis::MemberEntry;
-use crate::payments::Invoice;
+use crate::v1::ledger::payments::Invoice;
 use debal_htlc::KeyBinding;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};

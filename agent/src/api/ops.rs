@@ -7,15 +7,15 @@ use super::op::{ApiError, Op};
 use super::serve::Answers;
 use super::{kept, render};
 use crate::config::genesis;
-use crate::driver::DriverHandle;
-use crate::driver::feed::GossipTrace;
 use crate::fees::OwnNode;
 use crate::keeping::Keeping;
-use crate::ledger::api::{Commands, pay_error};
-use crate::legs::Members;
 use crate::metrics::Metrics;
-use crate::payments::Payer;
-use crate::steering::Board;
+use crate::v1::driver::DriverHandle;
+use crate::v1::driver::feed::GossipTrace;
+use crate::v1::ledger::api::{Commands, pay_error};
+use crate::v1::ledger::payments::Payer;
+use crate::v1::legs::Members;
+use crate::v1::steering::Board;
 use async_trait::async_trait;
 use debal_backends::ledger::PortError;
 use debal_htlc::KeyBinding;
@@ -350,7 +350,7 @@ impl Service {
     }
 
     fn gossip_trace(&self) -> Value {
-        let list = |ring: &crate::ring::Ring<crate::driver::feed::Sighting>| {
+        let list = |ring: &crate::ring::Ring<crate::v1::driver::feed::Sighting>| {
             let page = ring.read(0, usize::MAX);
             page.entries.into_iter().map(|(_, sighting)| json!(sighting)).collect::<Vec<_>>()
         };

@@ -2,10 +2,10 @@
 //!
 //! No secret has a rendering.
 
-use crate::driver::feed::{Entry, Happening};
 use crate::metrics::outcome_name;
-use crate::payments::{ArcProbabilities, refusal_name};
-use crate::steering::ChannelInsight;
+use crate::v1::driver::feed::{Entry, Happening};
+use crate::v1::ledger::payments::{ArcProbabilities, refusal_name};
+use crate::v1::steering::ChannelInsight;
 use debal_protocol::Epoch;
 use debal_protocol::event::Event;
 use debal_protocol::htlc::Height;
@@ -221,11 +221,11 @@ pub fn entry(seq: u64, entry: &Entry) -> Value {
 fn agents(kind: &str, text: &str) -> Value {
     let weight = match kind {
         "rebate_unroutable" | "rebate_disputed" | "rebate_overdue" | "cycles_stopped" => "warning",
-        crate::driver::feed::FUNDS_AT_RISK => "alarm",
+        crate::v1::driver::feed::FUNDS_AT_RISK => "alarm",
         "htlc_hangs" | "node_away" | "permission_missing" | "settings_problem" => "warning",
         // Warnings are sent by default, and no on-chain spend may go unnoticed.
         "swap_onchain" => "warning",
-        crate::clock_check::KIND | crate::group::NO_LEADER | crate::group::PROBLEM => "warning",
+        crate::v1::clock_check::KIND | crate::group::NO_LEADER | crate::group::PROBLEM => "warning",
         "refill_failed" | "listening" | "warning" => "info",
         _ => return json!({ "kind": kind, "text": text }),
     };

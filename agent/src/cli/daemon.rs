@@ -3,11 +3,11 @@
 //! The log goes to standard error and never holds a secret.
 
 use super::{DATA_DIR, Failure, Shown};
-use crate::agent::{Agent, StartError};
 use crate::alone::{self, Alone};
 use crate::config::{AgentConfig, Founding, LiquidityConfig, NodeAccess, Sources};
 use crate::init::CONFIG_NAME;
 use crate::keeping;
+use crate::v1::agent::{Agent, StartError};
 use debal_crypto::SeedFile;
 use serde_json::json;
 use std::io::IsTerminal;

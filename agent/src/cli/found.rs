@@ -9,7 +9,7 @@ use crate::config::genesis::{
     FounderEntry, FoundingFile, SettlementEntry, keep_binding, member_entry, settled_id,
 };
 use crate::config::{AgentConfig, Founding, Sources};
-use crate::lightning;
+use crate::v1::lightning;
 use debal_crypto::{Digest, Identity, SeedFile};
 use debal_htlc::KeyBinding;
 use debal_protocol::htlc::Timelocks;

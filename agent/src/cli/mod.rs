@@ -32,7 +32,7 @@ mod why;
 use crate::api::{Op, looks};
 use crate::config::table;
 use crate::init;
-use crate::payments::Invoice;
+use crate::v1::ledger::payments::Invoice;
 use args::{Cli, Command, Target};
 use clap::FromArgMatches;
 use debal_protocol::election::verify_file;

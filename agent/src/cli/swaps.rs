@@ -7,7 +7,7 @@ use crate::api::Op;
 use crate::config::{AgentConfig, Sources};
 use crate::init::CONFIG_NAME;
 use crate::start_error::StartError;
-use crate::swaps::recover::{Recovery, Report};
+use crate::v1::swaps::recover::{Recovery, Report};
 use comfy_table::Cell;
 use debal_protocol::Secret;
 use debal_swap::Row;

@@ -184,7 +184,7 @@ impl Sources {
         Ok(values)
     }
 
-    /// The limits of swaps, for [`crate::agent::Agent::start_swapping`].
+    /// The limits of swaps, for [`crate::v1::agent::Agent::start_swapping`].
     ///
     /// # Errors
     /// [`ConfigError`] says where and what to change.

@@ -10,9 +10,10 @@ pub(crate) mod transport;
 
 use crate::api::Service;
 use crate::config::{AgentConfig, Founding, NodeAccess};
-use crate::driver::feed::{Entry, Feed, Happening};
-use crate::legs::Members;
-use crate::{keeping, lightning, task};
+use crate::v1::driver::feed::{Entry, Feed, Happening};
+use crate::v1::legs::Members;
+use crate::v1::lightning;
+use crate::{keeping, task};
 use debal_htlc::{Error, HtlcNode, LightningKey};
 use debal_net::{Multiaddr, NetHandle, PeerKey};
 use debal_protocol::{Digest, NodeId};

@@ -4,8 +4,8 @@
 //! neither learn that this one runs DEBAL nor cost it anything.
 
 use crate::config::AgentConfig;
-use crate::legs::Members;
-use crate::lightning::Attached;
+use crate::v1::legs::Members;
+use crate::v1::lightning::Attached;
 use debal_htlc::{Error, HtlcNode, LightningKey};
 use debal_net::{LightningLink, LightningPeer, LightningTransport, NetHandle, NetOptions, PeerKey};
 use debal_settle::peers::PeerLink;

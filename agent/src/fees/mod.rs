@@ -9,7 +9,7 @@ pub mod undo;
 #[cfg(test)]
 mod tests;
 
-pub use crate::ledger::fees::{Fees, OwnNode, PassError, Passed, PassedOn, is_forward, start};
+pub use crate::v1::ledger::fees::{Fees, OwnNode, PassError, Passed, PassedOn, is_forward, start};
 pub(crate) use approvals::Approvals;
 pub use judge::{LiquidityWorth, Model, judge};
 pub(crate) use report::Report;

@@ -2,7 +2,7 @@
 //!
 //! A pass that changed nothing and found no new fault must never write a line.
 
-use crate::driver::feed::{Entry, Feed, Happening};
+use crate::v1::driver::feed::{Entry, Feed, Happening};
 use debal_fees_manager::{Applied, ChannelRun, FeeMetrics, Manager, Outcome, Proposal};
 use debal_protocol::ChannelId;
 use debal_web::words::plain;

@@ -3,7 +3,7 @@
 use super::*;
 use crate::api::Op;
 use crate::config::FeesConfig;
-use crate::world::{World, ask, event_of, local_msat, open};
+use crate::v1::world::{World, ask, event_of, local_msat, open};
 use debal_fees::state::Forward;
 use debal_fees::{NodeState, Options, Rules};
 use debal_fees_history::FeeHistory;

@@ -1,8 +1,8 @@
 //! Turns changes of the group's state into events, each reported once.
 
 use super::status::{list, name_of};
-use crate::driver::feed::{Entry, Feed, FeedEvent};
 use crate::keeping::report;
+use crate::v1::driver::feed::{Entry, Feed, FeedEvent};
 use debal_cycles::NodeKey;
 use debal_group::{Group, MemberStatus};
 use debal_protocol::event::Event;
@@ -53,7 +53,7 @@ impl Alerts {
         }
         let clock = clock_warning(group.clock_correction_ms());
         if let Some(text) = clock.clone().filter(|_| !self.clock_is_off) {
-            report(&self.feed, crate::clock_check::KIND, text);
+            report(&self.feed, crate::v1::clock_check::KIND, text);
         }
         (self.isolated, self.clock_is_off) = (isolated, clock.is_some());
     }

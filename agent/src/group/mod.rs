@@ -5,6 +5,7 @@
 
 mod alerts;
 mod connections;
+pub(crate) mod cycles;
 mod frames;
 pub(crate) mod link;
 mod membership;

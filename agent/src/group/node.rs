@@ -2,7 +2,8 @@
 
 use super::settings::Settings;
 use crate::config::NodeAccess;
-use crate::{clock, discovery, keeping, lightning};
+use crate::v1::lightning;
+use crate::{clock, discovery, keeping};
 use debal_crypto::{Digest, Identity, NodeId, RealSuite, SeedFile, Suite};
 use debal_group::certificate::{self, CertificateError, VerifiedCertificate};
 use debal_group::{Crypto, Profile};

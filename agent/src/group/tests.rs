@@ -6,7 +6,7 @@ use super::session::{Parts, Session, SessionHandle};
 use super::settings::TransportSettings;
 use super::store::StateFile;
 use crate::clock::{self, Clock};
-use crate::driver::feed::Feed;
+use crate::v1::driver::feed::Feed;
 use async_trait::async_trait;
 use debal_crypto::{Identity, Signature};
 use debal_cycles::NodeKey;

@@ -3,9 +3,9 @@
 //! Consent cannot wait for the manager or the operator, so the core is told in advance what each
 //! channel may do and what is left of the budget.
 
-use crate::driver::DriverHandle;
-use crate::legs::Members;
-use crate::steering::Insights;
+use crate::v1::driver::DriverHandle;
+use crate::v1::legs::Members;
+use crate::v1::steering::Insights;
 use debal_backends::ledger::PortError;
 use debal_htlc::{LightningChannel, LightningKey};
 use debal_keeper::ApprovalQueue;

@@ -3,7 +3,7 @@
 //! Forwards, not balances: the node remembers them, so there is a forecast from the first minute,
 //! and a refill is never taken for traffic.
 
-use crate::steering::DepletionForecast;
+use crate::v1::steering::DepletionForecast;
 use debal_fees_history::ForwardRow;
 use debal_learn::forecast::{Drift, Forecast, Settings};
 use debal_rebalance::node::Channel;

@@ -5,11 +5,11 @@ use super::{CycleValuation, Keeping, Membership, Setup, report};
 use crate::config::{
     AgentConfig, ConfigError, Founding, KeepingConfig, LiquidityConfig, NodeAccess,
 };
-use crate::driver::DriverHandle;
-use crate::legs::Members;
 use crate::metrics::Metrics;
-use crate::steering::Insights;
-use crate::swaps::Buyer;
+use crate::v1::driver::DriverHandle;
+use crate::v1::legs::Members;
+use crate::v1::steering::Insights;
+use crate::v1::swaps::Buyer;
 use debal_fees_history::FeeHistory;
 use debal_liquidity::{Mode, Settings};
 use debal_protocol::{Node, NodeId};
@@ -18,10 +18,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// Whether the agent's channels are those of a Lightning node. A ledger network has its own, unless
-/// it is the network of one that [`crate::manager::Manager`] founds for itself.
+/// it is the network of one that [`crate::v1::manager::Manager`] founds for itself.
 pub(crate) fn manages_node(config: &AgentConfig, founding: &Founding) -> bool {
     let solo =
-        founding.members.len() == 1 && founding.name.starts_with(crate::manager::SOLO_PREFIX);
+        founding.members.len() == 1 && founding.name.starts_with(crate::v1::manager::SOLO_PREFIX);
     config.lightning.is_some() && (founding.timelocks.is_some() || solo)
 }
 

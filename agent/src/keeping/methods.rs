@@ -4,8 +4,8 @@
 use super::cycles::CycleQuotes;
 use super::fee_rules::{FeeRules, no_rules};
 use crate::fees::judge::judge_some;
-use crate::steering::Insights;
-use crate::swaps::Buyer;
+use crate::v1::steering::Insights;
+use crate::v1::swaps::Buyer;
 use crate::worth::Model;
 use async_trait::async_trait;
 use debal_fees::{NodeState, Rules};
@@ -35,7 +35,7 @@ pub(super) struct Methods<'a> {
     pub(super) cycles: Option<CycleQuotes>,
     pub(super) valuation: Option<CycleValuation>,
     pub(super) swaps: Option<Buyer>,
-    pub(super) forwarded: Option<Arc<crate::cycles::Handle>>,
+    pub(super) forwarded: Option<Arc<crate::group::cycles::Handle>>,
     /// The channels that the group has left to this round's passes.
     pub(super) planned: BTreeSet<u64>,
     /// When the pass began, in Unix milliseconds.

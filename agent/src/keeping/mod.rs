@@ -24,15 +24,15 @@ use crate::clock;
 use crate::config::{
     AgentConfig, ConfigError, GroupConfig, KeepingConfig, LiquidityConfig, NodeAccess, Sources,
 };
-use crate::cycles::{self as forwarded, CustomerForwards};
-use crate::driver::DriverHandle;
-use crate::driver::feed::{Entry, Feed, Happening};
 use crate::fees::Approvals;
 use crate::group::GroupLink;
+use crate::group::cycles::{self as forwarded, CustomerForwards};
 use crate::metrics::Metrics;
-use crate::steering::DepletionForecast;
-use crate::swaps::Buyer;
 use crate::task;
+use crate::v1::driver::DriverHandle;
+use crate::v1::driver::feed::{Entry, Feed, Happening};
+use crate::v1::steering::DepletionForecast;
+use crate::v1::swaps::Buyer;
 use books::Books;
 use clients::MissingPermissions;
 use cycles::{CycleQuotes, Cycles, Group};

@@ -2,7 +2,7 @@
 
 use super::report;
 use crate::config::LiquidityConfig;
-use crate::driver::feed::Feed;
+use crate::v1::driver::feed::Feed;
 use debal_keeper::Advisor;
 use debal_learn::model::FILE_MAX_BYTES;
 use debal_learn::needs::{MODEL, NeedModel};

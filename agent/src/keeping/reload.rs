@@ -2,7 +2,7 @@
 
 use super::report;
 use crate::config::{KeepingConfig, LiquidityConfig};
-use crate::driver::feed::Feed;
+use crate::v1::driver::feed::Feed;
 use debal_keeper::ApprovalQueue;
 use std::time::Duration;
 

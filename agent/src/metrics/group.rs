@@ -3,8 +3,8 @@
 
 use super::{Metrics, seconds, signed};
 use crate::clock;
-use crate::driver::feed::{Feed, FeedEvent};
 use crate::group::link::GroupView;
+use crate::v1::driver::feed::{Feed, FeedEvent};
 use debal_cycles::Event;
 use std::sync::Arc;
 

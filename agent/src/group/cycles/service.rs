@@ -1,0 +1,367 @@
+//! The service's loop: it feeds the member, journals what that decides, and then acts on it.
+
+use super::books::Books;
+use super::epochs::Epochs;
+use super::journal::{self, Journal};
+use super::node::Lightning;
+use super::planning::{Planning, Route};
+use super::{Command, Handle, interceptor};
+use crate::clock;
+use crate::group::link::{GroupView, Inbound, Topic};
+use crate::keeping::report;
+use crate::metrics::Metrics;
+use crate::v1::driver::feed::Feed;
+use debal_cycles::{
+    CycleId, Effect, Event, Input, Message, NodeKey, NodeState, Observation, Outcome, PaymentHash,
+    Plan, Task,
+};
+use debal_rebalance::node::{Graph, Node};
+use debal_rebalance::pay::{self, Order};
+use futures::future::LocalBoxFuture;
+use futures::stream::{FuturesUnordered, StreamExt};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, MissedTickBehavior, interval};
+
+const TICK: Duration = Duration::from_millis(250);
+/// Pause between readings of the node while a fresh consent is open, and while one is stuck.
+const READ_EVERY: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(15)];
+const FRESH_MS: u64 = 180_000;
+/// The pause before a task runs again doubles from the first value up to the second.
+const RETRY: [Duration; 2] = [Duration::from_millis(250), Duration::from_secs(60)];
+/// Reports or consents in one payload, which the network limits to 4 KiB.
+const PER_PAYLOAD: usize = 24;
+
+pub(super) struct Parts {
+    pub(super) handle: Arc<Handle>,
+    pub(super) payer: Box<dyn Node + Send>,
+    pub(super) directory: PathBuf,
+    pub(super) journal: Journal,
+    pub(super) books: Books,
+    pub(super) feed: Feed,
+    pub(super) metrics: Arc<Metrics>,
+}
+
+/// Work that waits for the next poll of the node.
+pub(super) enum Reader {
+    Summary(Vec<Observation>),
+    Plan(Plan, BTreeMap<CycleId, Route>),
+    Forwards,
+}
+
+/// The result of an asynchronous task.
+pub(super) enum Done {
+    Read(Option<NodeState>, Vec<Reader>),
+    Ready(Reader),
+    Planned(u64, u8, Vec<debal_cycles::Cycle>),
+    Paid(CycleId, Input),
+    Checked(NodeKey, Option<Input>),
+    Task(Task, Option<Input>),
+    Nothing,
+}
+
+/// A task's runs in this process.
+struct Runs {
+    /// `None` while it runs.
+    next: Option<Instant>,
+    pause: Duration,
+}
+
+pub(super) struct Service<'a> {
+    pub(super) handle: &'a Handle,
+    node: Lightning<'a>,
+    directory: PathBuf,
+    journal: Journal,
+    pub(super) books: Books,
+    feed: Feed,
+    metrics: Arc<Metrics>,
+    pub(super) view: Option<GroupView>,
+    pub(super) planning: Option<Planning>,
+    pub(super) epochs: Epochs,
+    /// The payments of the cycles that we may open.
+    pub(super) orders: BTreeMap<CycleId, Order>,
+    pub(super) pending: FuturesUnordered<LocalBoxFuture<'a, Done>>,
+    pub(super) readers: Vec<Reader>,
+    /// When the last reading ended; `None` during one.
+    read_at: Option<Instant>,
+    paying: BTreeMap<CycleId, PaymentHash>,
+    /// Members whose statement the node is checking.
+    checking: BTreeSet<NodeKey>,
+    tasks: BTreeMap<Task, Runs>,
+}
+
+/// Runs until it is stopped or the journal fails.
+pub(super) async fn run(parts: Parts, mut commands: mpsc::Receiver<Command>) {
+    let Parts { handle, payer, directory, journal, books, feed, metrics } = parts;
+    // Tasks that the journal holds may have been begun by an earlier process.
+    let resumed = |task| (task, Runs { next: Some(Instant::now()), pause: RETRY[0] });
+    let tasks = handle.state().member.tasks().into_iter().map(resumed).collect();
+    let mut service = Service {
+        handle: &handle,
+        node: Lightning { payer: &*payer, rebates: &*handle.rebates },
+        directory,
+        journal,
+        books,
+        feed,
+        metrics,
+        view: None,
+        planning: None,
+        epochs: Epochs::default(),
+        orders: BTreeMap::new(),
+        pending: FuturesUnordered::new(),
+        readers: Vec::new(),
+        read_at: Some(Instant::now()),
+        paying: BTreeMap::new(),
+        checking: BTreeSet::new(),
+        tasks,
+    };
+    if let Err(error) = service.serve(&mut commands).await {
+        // The member is ahead of its journal now, and must take no further input.
+        let text = format!("Cycles have stopped until the agent is restarted: {error}");
+        handle.state().failure = Some(text.clone());
+        report(&service.feed, "cycles_stopped", text);
+        handle.request_stop();
+        while !service.paying.is_empty() {
+            if let Some(Done::Paid(id, _)) = service.pending.next().await {
+                service.paying.remove(&id);
+            }
+        }
+    }
+}
+
+pub(super) type Result<T = ()> = std::result::Result<T, journal::Error>;
+
+impl<'a> Service<'a> {
+    async fn serve(&mut self, commands: &mut mpsc::Receiver<Command>) -> Result {
+        let (mut views, mut stop) = (self.handle.link.view(), self.handle.stop.subscribe());
+        let mut inbound = self.handle.link.take_inbound().unwrap_or_else(|| mpsc::channel(1).1);
+        let mut ticks = interval(TICK);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        views.mark_changed();
+        while !(*stop.borrow_and_update() && self.paying.is_empty()) {
+            let idle = self.view.is_none() && self.tasks.is_empty() && !self.handle.is_busy();
+            tokio::select! {
+                Ok(()) = views.changed() => {
+                    let view = views.borrow_and_update().clone();
+                    self.on_view(view);
+                }
+                Some(message) = inbound.recv() => self.receive(message)?,
+                Some(done) = self.pending.next() => self.finish(done)?,
+                Some(command) = commands.recv() => self.on_command(command)?,
+                _ = ticks.tick(), if !idle => self.apply(Input::Tick)?,
+                _ = stop.changed() => {}
+            }
+            self.drive_epoch();
+            self.drive_node();
+        }
+        Ok(())
+    }
+
+    fn on_view(&mut self, view: Option<GroupView>) {
+        let identity = |view: &Option<GroupView>| view.as_ref().map(|it| (it.id, it.me));
+        if identity(&view) != identity(&self.view) {
+            self.epochs = Epochs::default();
+            self.planning = view.as_ref().and_then(|view| {
+                self.handle.state().member.restart_as(view.me);
+                let started = Planning::start(view.me, self.directory.clone());
+                started.map_err(|error| tracing::error!(%error, "failed to start the planner")).ok()
+            });
+            let mut policy = debal_liquidity::Policy::clone(&self.handle.desk.policy());
+            policy.group_mode = view.as_ref().map_or(policy.mode, |_| self.handle.config.mode);
+            self.handle.desk.set_policy(policy);
+            self.handle.state().published = None;
+            self.handle.desk.wake();
+        }
+        self.view = view;
+    }
+
+    fn on_command(&mut self, command: Command) -> Result {
+        match command {
+            Command::Pass(graph) => self.set_graph(graph),
+            Command::Operator(input, done) => {
+                self.apply(input)?;
+                // The operator may have stopped waiting.
+                let _ = done.send(());
+            }
+        }
+        Ok(())
+    }
+
+    fn set_graph(&self, graph: Option<Graph>) {
+        if let Some((planning, graph)) = self.planning.as_ref().zip(graph) {
+            planning.set_graph(graph);
+        }
+    }
+
+    fn receive(&mut self, Inbound { from, payload }: Inbound) -> Result {
+        let Ok(messages) = Message::decode(&payload) else {
+            tracing::debug!(?from, "a member sent a malformed message");
+            return Ok(());
+        };
+        for message in messages {
+            match message {
+                Message::Summary(summary) => self.summary_received(from, summary),
+                Message::Plan(plan) => self.epochs.park(from, plan),
+                Message::Statement(statement) if self.checking.insert(from) => {
+                    let checked = self.node.check(from, statement);
+                    self.spawn(async move {
+                        let warn =
+                            |error| tracing::info!(%error, "cannot verify a rebate statement");
+                        Done::Checked(from, checked.await.map_err(warn).ok())
+                    });
+                }
+                message => self.apply(Input::Message(from, message))?,
+            }
+        }
+        Ok(())
+    }
+
+    fn finish(&mut self, done: Done) -> Result {
+        match done {
+            Done::Read(node, readers) => {
+                self.read_at = Some(Instant::now());
+                let Some(node) = node else { return Ok(()) };
+                self.apply(Input::Node(node.clone()))?;
+                for reader in readers {
+                    match reader {
+                        Reader::Summary(observations) => self.publish_summary(observations),
+                        Reader::Plan(plan, routes) => self.consider(plan, routes, &node)?,
+                        Reader::Forwards => {}
+                    }
+                }
+            }
+            Done::Ready(reader) => self.readers.push(reader),
+            Done::Planned(epoch, round, cycles) => self.publish_plan(epoch, round, cycles),
+            Done::Paid(id, input) => {
+                let failed = matches!(input, Input::CycleEnded(_, Outcome::RolledBack { .. }));
+                self.apply(input)?;
+                if let Some(hash) = self.paying.remove(&id).filter(|_| failed) {
+                    let payer = self.node.payer;
+                    self.spawn(async move {
+                        pay::delete_failed(payer, hash).await;
+                        Done::Nothing
+                    });
+                }
+            }
+            Done::Checked(from, input) => {
+                self.checking.remove(&from);
+                input.map(|input| self.apply(input)).transpose()?;
+            }
+            Done::Task(task, input) => {
+                if let Some(runs) = self.tasks.get_mut(&task) {
+                    runs.next = Some(Instant::now() + runs.pause);
+                    runs.pause = (runs.pause * 2).min(RETRY[1]);
+                }
+                input.map(|input| self.apply(input)).transpose()?;
+            }
+            Done::Nothing => {}
+        }
+        Ok(())
+    }
+
+    pub(super) fn spawn(&self, work: impl Future<Output = Done> + 'a) {
+        self.pending.push(Box::pin(work));
+    }
+
+    /// Gives the member an input. Nothing follows from it before its records are on disk.
+    pub(super) fn apply(&mut self, input: Input) -> Result {
+        let stale = self.epochs.has_outdated_offers(self.handle);
+        let step = self.handle.with_budget(|state| {
+            if stale {
+                state.member.set_offers(debal_cycles::Offers::default());
+            }
+            let step = state.member.handle(input, clock::unix_ms());
+            state.failed.remember(&step.effects);
+            step
+        });
+        self.journal.write(&step.records, || self.handle.state().member.snapshot())?;
+        let mut outbox: BTreeMap<Option<NodeKey>, Vec<Message>> = BTreeMap::new();
+        for effect in step.effects {
+            match effect {
+                Effect::Send(to, message) => outbox.entry(Some(to)).or_default().push(message),
+                Effect::Publish(message) => outbox.entry(None).or_default().push(message),
+                Effect::Pay(id, deadline_ms) => self.pay(id, deadline_ms),
+                Effect::Event(event) => self.note(&event),
+                _ => {}
+            }
+        }
+        let me = self.view.as_ref().map(|view| view.me);
+        for (to, messages) in outbox {
+            let messages: Vec<_> =
+                messages.into_iter().flat_map(|it| interceptor::outgoing(me, to, it)).collect();
+            for payload in messages.chunks(PER_PAYLOAD).filter_map(|it| Message::encode(it).ok()) {
+                match to {
+                    Some(member) => self.handle.link.send(member, payload),
+                    None => self.handle.link.publish(Topic::Receipts, payload),
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Without its order, the cycle is resolved like one of an earlier process.
+    fn pay(&mut self, id: CycleId, deadline_ms: u64) {
+        let Some((order, view)) = self.orders.remove(&id).zip(self.view.as_ref()) else { return };
+        self.paying.insert(id, order.preimage.hash());
+        let mut stop = self.handle.stop.subscribe();
+        let shutdown = async move { _ = stop.wait_for(|stop| *stop).await.is_ok() };
+        let paid = self.node.pay((id, view.me), order, deadline_ms, shutdown);
+        self.spawn(async move { Done::Paid(id, paid.await) });
+    }
+
+    fn note(&mut self, event: &Event) {
+        if let Event::Reported(id, cycle, outcome) = event {
+            self.epochs.reported(*id, *outcome);
+            self.planning.iter().for_each(|it| it.learn_outcome(cycle.clone(), *outcome));
+            if *outcome == Outcome::Committed && self.handle.state().member.awaits_forward() {
+                self.readers.push(Reader::Forwards);
+            }
+        }
+        self.metrics.cycle_event(event);
+        let entry = self.handle.state().log.note(event, self.view.as_ref());
+        entry.ended.iter().for_each(|ended| self.books.write_entry(ended));
+        self.books.write(event);
+        if let Some((kind, text)) = entry.news {
+            report(&self.feed, kind, text);
+        }
+    }
+
+    /// Starts the pending node calls: a poll, and the member's tasks that are due.
+    fn drive_node(&mut self) {
+        let (now, now_ms, node) = (Instant::now(), clock::unix_ms(), self.node);
+        let state = self.handle.state();
+        let member = &state.member;
+        let fresh = member.in_flight().any(|it| now_ms.saturating_sub(it.started_ms) < FRESH_MS);
+        let due =
+            |at: Instant| member.awaits_forward() && at + READ_EVERY[usize::from(!fresh)] <= now;
+        if self.read_at.is_some_and(|at| !self.readers.is_empty() || due(at)) {
+            let (read, readers) =
+                (node.read(member.forwards_since_ms(now_ms)), std::mem::take(&mut self.readers));
+            self.read_at = None;
+            self.spawn(async move {
+                let warn = |error| tracing::debug!(%error, "failed to poll the node for cycles");
+                Done::Read(read.await.map_err(warn).ok(), readers)
+            });
+        }
+        self.orders.retain(|id, _| member.in_flight().any(|attempt| attempt.id == *id));
+        let mut tasks: BTreeSet<Task> = member.tasks().into_iter().collect();
+        drop(state);
+        tasks.retain(|it| !matches!(it, Task::ResolveCycle(id, _) if self.paying.contains_key(id)));
+        self.tasks.retain(|task, runs| tasks.contains(task) || runs.next.is_none());
+        for task in tasks {
+            let first = !self.tasks.contains_key(&task);
+            let runs =
+                self.tasks.entry(task.clone()).or_insert(Runs { next: Some(now), pause: RETRY[0] });
+            if runs.next.take_if(|next| *next <= now).is_some() {
+                self.spawn(async move {
+                    let warn = |error| tracing::debug!(%error, "a node RPC for cycles failed");
+                    let input = node.run(&task, first).await.map_err(warn).ok().flatten();
+                    Done::Task(task, input)
+                });
+            }
+        }
+    }
+}

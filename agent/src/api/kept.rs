@@ -239,7 +239,7 @@ pub async fn roll_back(fees: FeesOf, directory: PathBuf, id: i64) -> Result<Valu
 /// Sends a test message everywhere.
 pub async fn test_message(teller: &OnceLock<Teller>) -> Result<Value, ApiError> {
     let Some(teller) = teller.get() else {
-        let text = "no notification service is configured; see docs/notifications.md";
+        let text = "no notification service is configured; see docs/guide/notifications.md";
         return Err(ApiError::new("unsupported", text));
     };
     teller.tested().await.map_err(|refusal| ApiError::new("failed", refusal.message))

@@ -386,7 +386,7 @@ const AGENT: &[Knob] = &[
         "Version 1 networks: what this node publishes for the leader's plan: `leader` rounded \
          amounts; `market` amounts agreed with its neighbours in price rounds, and no balances; \
          `hybrid` the same, starting at the newest plan's prices. Members may differ; \
-         docs/benchmarks/price-rounds.md compares them.",
+         docs/v1/benchmarks/price-rounds.md compares them.",
     ),
     knob(
         "plan.rounds",
@@ -402,8 +402,8 @@ const AGENT: &[Knob] = &[
         Kind::Path,
         "",
         "",
-        "Rule file for the fees of this node's channels (docs/fees.md). Not set: fees are not \
-         changed.",
+        "Rule file for the fees of this node's channels (docs/guide/fees.md). Not set: fees are \
+         not changed.",
     ),
     knob(
         "fees.interval_s",
@@ -462,8 +462,8 @@ const AGENT: &[Knob] = &[
         Kind::Text,
         "",
         "",
-        "host:port of the dashboard (docs/web.md). Not set: disabled; `debal agent --web` serves \
-         it at 127.0.0.1:8088.",
+        "host:port of the dashboard (docs/guide/dashboard.md). Not set: disabled; \
+         `debal agent --web` serves it at 127.0.0.1:8088.",
     ),
     knob(
         "web.hosts",

@@ -211,7 +211,7 @@ A channel's value overrides its peer's, which overrides `[rebalancing]`. As a fl
 A running agent reloads these tables when the file changes, and with them `budget_day_sat`,
 `enforce_target`, `fee_ratio`, `min_payment_sat` and `min_age_blocks` of `[rebalancing]`. If the
 file is invalid, it keeps the old values and warns. Every other key needs a restart.
-The [dashboard](web.md#channel-settings) can edit a channel's table.
+The [dashboard](guide/dashboard.md#channel-settings) can edit a channel's table.
 
 | Key | Range | Unit | Description |
 |---|---|---|---|

@@ -9,7 +9,7 @@ pub(super) const KNOBS: &[Knob] = &[
         "",
         "false",
         "Version 1 networks: settle cycles with HTLCs over this node's channels \
-         (docs/lightning.md). Not needed in a group or for circular payments.",
+         (docs/v1/legs.md). Not needed in a group or for circular payments.",
     ),
     knob(
         "lightning.find_peers",

@@ -3,7 +3,7 @@
 //! The core gets both clocks as an argument; nothing else may call the operating system for the
 //! time.
 
-use debal_protocol::Now;
+use debal_types::Now;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// A monotonic clock with its start, beside the wall clock.

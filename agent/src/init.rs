@@ -1,15 +1,15 @@
-//! A new agent's data directory: identity, empty journal, configuration file.
+//! A new agent's data directory: identity and configuration file.
 //!
-//! Only this makes a journal: an identity that lost its journal must not start over as if it had
-//! promised nothing. Nothing that exists is ever overwritten.
+//! Nothing that exists is ever overwritten.
 
-use debal_crypto::{Digest, Domain, Identity, SeedFile, SeedFileError};
-use debal_store::{Journal, JournalError, OpenOptions, RealDisk};
+use crate::store::DataDir;
+use debal_crypto::{Identity, SeedFile, SeedFileError};
+use debal_store::JournalError;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-/// Name of the configuration file in a data directory.
-pub const CONFIG_NAME: &str = "debal.toml";
+pub use crate::compat::init::*;
+pub use crate::store::CONFIG_NAME;
 
 /// The configuration that a new agent starts with: the keys that most operators set.
 pub(crate) const STARTER_CONFIG: &str = include_str!("config/starter.toml");
@@ -43,16 +43,8 @@ pub enum InitError {
     },
 }
 
-/// Makes a data directory. With a `seed` the identity is derived from it (clusters do that, so that
-/// a run can be repeated), otherwise it is drawn.
-///
-/// # Errors
-/// [`InitError`]; an identity that exists is never touched.
-pub fn create(directory: &Path, seed: Option<&[u8; 32]>) -> Result<Identity, InitError> {
-    create_with(directory, seed, STARTER_CONFIG)
-}
-
-/// [`create`], with `text` as the configuration file unless there is one.
+/// Creates an identity, from `seed` if there is one. `text` becomes the configuration file unless
+/// that exists.
 pub(crate) fn create_with(
     directory: &Path,
     seed: Option<&[u8; 32]>,
@@ -69,8 +61,8 @@ pub(crate) fn create_with(
         Some(seed) => file.create_from(seed)?,
         None => file.create()?,
     };
-    let disk = RealDisk::new(directory).map_err(io(directory))?;
-    Journal::open(disk, journal_options(&identity).create())?;
+    let marker = DataDir::new(directory).new_identity_marker();
+    std::fs::write(&marker, "").map_err(io(&marker))?;
     let config = directory.join(CONFIG_NAME);
     if !config.exists() {
         let mut options = std::fs::OpenOptions::new();
@@ -82,12 +74,28 @@ pub(crate) fn create_with(
     Ok(identity)
 }
 
-/// How the journal of an identity is opened: its name is derived from the secret, so that no peer
-/// can craft bytes that look like its records.
-#[must_use]
-pub fn journal_options(identity: &Identity) -> OpenOptions {
-    let secret = identity.transfer_secret(&Digest::of(Domain::DeriveSecret, &[b"journal"]));
-    let mut id = [0; 16];
-    id.iter_mut().zip(secret.expose()).for_each(|(to, from)| *to = *from);
-    OpenOptions::new(id)
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::raw::{Value, from_text};
+    use crate::config::{LiquidityConfig, Sources};
+
+    #[test]
+    fn the_starter_file_fits_one_screen_and_names_only_real_keys() {
+        let (text, path) = (STARTER_CONFIG, Path::new("debal.toml"));
+        assert!(text.lines().count() <= 24 && text.lines().all(|line| line.len() <= 80));
+        assert!(from_text(path, text).unwrap().is_empty());
+        let keys = text.find('[').unwrap();
+        assert_eq!(from_text(path, &text[keys..].replace("\n# ", "\n")).unwrap().len(), 9);
+    }
+
+    #[test]
+    fn a_new_configuration_sets_the_learned_policy_and_nothing_else() {
+        for full in [false, true] {
+            let values = from_text(Path::new("debal.toml"), &new_config(full)).unwrap();
+            assert_eq!(values.len(), 1);
+            assert_eq!(values["rebalancing.policy"].0, Value::Text("learned".to_owned()));
+        }
+        assert!(!LiquidityConfig::load(&Sources::default()).unwrap().learned);
+    }
 }

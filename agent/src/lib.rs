@@ -5,29 +5,30 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
-pub mod alone;
 pub mod api;
 pub mod cli;
 pub mod clock;
+mod compat;
 pub mod config;
+mod daemon;
 mod discovery;
 mod doctor;
+mod error;
+mod events;
 pub mod fees;
 mod group;
-mod history;
 pub mod init;
-pub mod keeping;
+mod liquidity;
 pub mod metrics;
-mod records;
-pub mod ring;
+mod node;
 mod shutdown;
-mod spending;
-mod start_error;
+mod store;
 mod task;
 mod v1;
 pub mod web;
-mod worth;
 
+pub use compat::{alone, keeping, ring};
+pub use daemon::Daemon;
 #[doc(hidden)]
 pub use group::cycles::intercept_messages;
 pub use v1::ledger::payments;

@@ -19,3 +19,13 @@ pub(crate) fn spawn_blocking<T: Send + 'static>(
 ) -> JoinHandle<T> {
     tokio::task::spawn_blocking::<Box<dyn FnOnce() -> T + Send>, T>(Box::new(work))
 }
+
+/// Runs `work` on a thread with a runtime of its own, for futures that block or are not `Send`.
+pub(crate) fn spawn_thread(
+    name: &str,
+    work: impl AsyncFnOnce() + Send + 'static,
+) -> std::io::Result<()> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let thread = std::thread::Builder::new().name(name.to_owned());
+    thread.spawn(move || runtime.block_on(work())).map(drop)
+}

@@ -1,7 +1,7 @@
 //! The page and the messages: both look at the agent through its control socket, like everybody.
 
 use crate::config::{AgentConfig, ConfigError, telling};
-use crate::start_error::StartError;
+use crate::error::StartError;
 use crate::task;
 use debal_crypto::{Digest, Domain, Identity};
 use debal_web::tell::Teller;

@@ -1,11 +1,11 @@
 //! The dashboard's requests: lists from the books, a channel's settings, a manual rebalance.
 
-use super::looks::{self, Result};
-use super::op::ApiError;
-use super::{kept, ops};
+use super::channel_id;
+use super::history::{self, Result};
 use crate::config::{Changes, EditError};
-use crate::keeping::manual::{Manual, Order};
-use crate::records::{ON_CHAIN, Selection, net_msat};
+use crate::error::{ApiError, no_node};
+use crate::liquidity::manual::{Manual, Order};
+use crate::store::reader::{ON_CHAIN, Selection, net_msat};
 use debal_store::history::{MoveKind, MoveRow};
 use debal_web::Activity;
 use serde::Deserialize;
@@ -35,10 +35,10 @@ impl DashboardRequest {
     }
 
     pub(super) async fn answer(self, directory: &Path, manual: Option<&Arc<Manual>>) -> Result {
-        let manual = manual.cloned().ok_or_else(kept::nobody);
+        let manual = manual.cloned().ok_or_else(no_node);
         match self {
             Self::Activity { kind, channel, limit } => {
-                let channels = channel.as_deref().map(ops::channel_id).transpose()?;
+                let channels = channel.as_deref().map(channel_id).transpose()?;
                 let selection = Selection {
                     time_ms: 0..u64::MAX,
                     channels: channels.into_iter().collect(),
@@ -46,7 +46,7 @@ impl DashboardRequest {
                     limit: limit.min(ROWS_MAX),
                 };
                 let directory = directory.to_owned();
-                looks::blocking(move || activity(&directory, kind, &selection)).await
+                history::blocking(move || activity(&directory, kind, &selection)).await
             }
             Self::ChannelSettings { channel } => settings(manual?, &channel, None).await,
             Self::SetChannelSettings { channel, changes } => {
@@ -67,7 +67,7 @@ fn activity_of(row: &MoveRow) -> Activity {
 }
 
 fn activity(directory: &Path, kind: Activity, selection: &Selection) -> Result {
-    let records = looks::records(directory)?;
+    let records = history::records(directory)?;
     let rows = match kind {
         Activity::Forwards => records.forwards(selection)?,
         _ => records.rebalances(selection, |row| activity_of(row) == kind)?,
@@ -90,9 +90,9 @@ fn activity(directory: &Path, kind: Activity, selection: &Selection) -> Result {
 
 /// A channel's settings, after `changes` if there are any.
 async fn settings(manual: Arc<Manual>, channel: &str, changes: Option<Changes>) -> Result {
-    let id = ops::channel_id(channel)?;
-    let peer = manual.peer_of(id).ok_or_else(|| ops::no_channel(id))?;
-    looks::blocking(move || {
+    let id = channel_id(channel)?;
+    let peer = manual.peer_of(id).ok_or_else(|| ApiError::unknown_channel(id))?;
+    history::blocking(move || {
         if let Some(changes) = changes {
             manual.settings_file().write(id, &changes)?;
             tracing::info!(channel = %id, ?changes, "channel settings saved");

@@ -1,10 +1,9 @@
 //! Requests of the control socket beyond [`super::Op`], which is released and cannot gain variants.
 
-use super::bans::Bans;
-use super::kept;
-use super::op::ApiError;
+use crate::error::{ApiError, no_node};
 use crate::group::{self, Membership};
-use crate::keeping::manual::Manual;
+use crate::liquidity::manual::Manual;
+use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
@@ -41,12 +40,19 @@ impl Extension {
     }
 }
 
+/// The peers that are banned after a loss.
+#[async_trait]
+pub(crate) trait BanList: Send + Sync {
+    /// Lifts the ban that `lift` names, if any, and lists those that remain.
+    async fn answer(&self, lift: Option<String>) -> Result<Value, ApiError>;
+}
+
 /// The services that handle extension requests.
 #[derive(Clone, Default)]
 pub(crate) struct Extensions {
     pub(crate) manual: Option<Arc<Manual>>,
     /// Absent unless cycles settle over Lightning: no other peer is ever banned.
-    pub(crate) bans: Option<Bans>,
+    pub(crate) bans: Option<Arc<dyn BanList>>,
     /// Absent in a network of protocol version 1.
     pub(crate) cycles: Option<Arc<crate::group::cycles::Handle>>,
     /// Absent in a version 1 network.
@@ -55,7 +61,7 @@ pub(crate) struct Extensions {
 
 impl Extensions {
     pub(super) async fn answer(&self, request: Extension) -> Result<Value, ApiError> {
-        let manual = || self.manual.as_ref().ok_or_else(kept::nobody);
+        let manual = || self.manual.as_ref().ok_or_else(no_node);
         let no_group =
             || ApiError::new("unsupported", "this request requires membership in a group");
         let cycles = || self.cycles.as_ref().ok_or_else(no_group);

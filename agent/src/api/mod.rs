@@ -2,23 +2,21 @@
 //!
 //! Everything a client can do goes through [`Op`]; nothing here may reach around it.
 
-mod alone;
-mod bans;
+pub(crate) mod common;
+mod daemon;
 mod dashboard;
 mod extension;
-pub mod kept;
-pub mod looks;
+mod history;
 mod op;
-mod ops;
-pub mod render;
 mod serve;
 
-pub use crate::v1::ledger::api::{Commands, reserve_msat};
-pub use alone::Lone;
-pub(crate) use bans::Bans;
-pub(crate) use extension::{Extension, Extensions};
-pub use op::{ApiError, Op, OpenFields, PolicyFields, Request};
-pub use ops::{Service, rss_bytes};
-pub(crate) use ops::{channel_id, no_channel, port_error};
+pub use crate::compat::api::*;
+pub use crate::error::ApiError;
+pub use crate::store::SOCKET_NAME;
+pub use common::rss_bytes;
+pub(crate) use daemon::DaemonApi;
+pub(crate) use extension::{BanList, Extension, Extensions};
+pub use op::Request;
+pub(crate) use op::channel_id;
 pub(crate) use serve::serve_with;
-pub use serve::{Answers, LINE_MAX_BYTES, SOCKET_NAME, bind, serve};
+pub use serve::{Answers, LINE_MAX_BYTES, bind, serve};

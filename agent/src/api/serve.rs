@@ -5,7 +5,7 @@
 
 use super::dashboard::DashboardRequest;
 use super::extension::{Extension, Extensions};
-use super::op::{self, ApiError, Op};
+use super::{ApiError, Op, SOCKET_NAME, op};
 use crate::task;
 use async_trait::async_trait;
 use serde_json::Value;
@@ -17,8 +17,6 @@ use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::sync::{Semaphore, mpsc};
 
-/// Name of the socket in the data directory.
-pub const SOCKET_NAME: &str = "control.sock";
 /// Longest request.
 pub const LINE_MAX_BYTES: usize = 64 * 1024;
 /// Requests in flight per connection; more wait in the client's socket.

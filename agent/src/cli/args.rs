@@ -2,27 +2,10 @@
 //!
 //! This module only parses; the sibling modules run the commands.
 
-mod channel;
-
-pub use channel::{ChannelAction, NewChannel, OneChannel};
-
 use super::filter::Books;
-use clap::{Args, Parser, Subcommand};
+use clap::{Args, Subcommand};
 use debal_settle::permission::{GROUP_TASKS, NoTask, Task};
 use std::path::PathBuf;
-
-/// Keeps the channels of Lightning nodes liquid.
-#[derive(Debug, Parser)]
-#[command(name = "debal", version, max_term_width = 80)]
-#[command(after_help = "Exit codes: 0 success, 1 failure, 2 usage error, 3 invalid input.")]
-pub struct Cli {
-    /// The subcommand.
-    #[command(subcommand)]
-    pub command: Command,
-    /// Print JSON instead of text.
-    #[arg(long, global = true)]
-    pub json: bool,
-}
 
 /// Options that locate the running agent.
 #[derive(Clone, Debug, Default, Args)]
@@ -50,50 +33,10 @@ fn parse_task(word: &str) -> Result<Tasks, NoTask> {
     }))
 }
 
-type ParseError = Box<dyn std::error::Error + Send + Sync>;
+pub(crate) type ParseError = Box<dyn std::error::Error + Send + Sync>;
 
-fn parse_ppm(word: &str) -> Result<u32, ParseError> {
+pub(crate) fn parse_ppm(word: &str) -> Result<u32, ParseError> {
     Ok(debal_text::amount::ppm(word)?.try_into()?)
-}
-
-/// The genesis parameters that a member signs.
-#[derive(Clone, Debug, Args)]
-pub struct Network {
-    /// Name of the network.
-    #[arg(long, value_name = "NAME")]
-    pub network: String,
-    /// Start of epoch 0, in Unix milliseconds.
-    #[arg(long, value_name = "MS")]
-    pub genesis_unix_ms: u64,
-    /// Epoch duration.
-    #[arg(long, value_name = "MS", default_value_t = 600_000)]
-    pub epoch_ms: u64,
-    /// Election weight: your public capacity.
-    #[arg(long, value_name = "SAT", default_value_t = 1, value_parser = debal_text::amount::sat)]
-    pub weight: u64,
-    /// Settle cycles over the members' Lightning nodes instead of the embedded ledger.
-    #[arg(long)]
-    pub htlc: bool,
-    /// With --htlc: blocks until the last HTLC of a cycle expires.
-    #[arg(long, value_name = "BLOCKS", requires = "htlc")]
-    pub last_blocks: Option<u32>,
-    /// With --htlc: CLTV delta between hops, which limits how long a member may be offline.
-    #[arg(long, value_name = "BLOCKS", requires = "htlc")]
-    pub gap_blocks: Option<u32>,
-}
-
-/// The Lightning node that signs for a member.
-#[derive(Clone, Debug, Default, Args)]
-pub struct Founder {
-    /// With --htlc: the agent's configuration file, whose node signs the line.
-    #[arg(long, value_name = "FILE")]
-    pub config: Option<PathBuf>,
-    /// With --htlc: the node's public key, if there is no --config.
-    #[arg(long, value_name = "KEY", requires = "node_signature")]
-    pub lightning_key: Option<String>,
-    /// Output of the node's `signmessage`; omit it to see the text to sign.
-    #[arg(long, value_name = "SIGNATURE", requires = "lightning_key")]
-    pub node_signature: Option<String>,
 }
 
 /// The commands.
@@ -150,51 +93,12 @@ pub enum Command {
         #[arg(long)]
         full: bool,
     },
-    /// Print this node's signed line for a network's genesis file.
-    Member {
-        /// The data directory with the identity.
-        #[arg(long, value_name = "DIR", default_value = super::DATA_DIR, env = "DEBAL_DATA_DIR")]
-        data_dir: PathBuf,
-        /// The network's parameters.
-        #[command(flatten)]
-        network: Network,
-        /// The Lightning node, where cycles settle over it.
-        #[command(flatten)]
-        founder: Founder,
-    },
-    /// Create a network's genesis file from its members' lines.
-    Genesis {
-        /// Files with one `debal member` line per member; `-` for standard input.
-        #[arg(required = true, value_name = "FILE")]
-        lines: Vec<PathBuf>,
-        /// The genesis file to create; it must not exist.
-        #[arg(long, value_name = "FILE", default_value = "genesis.json")]
-        out: PathBuf,
-        /// The network's parameters, as signed by every member.
-        #[command(flatten)]
-        network: Network,
-    },
     /// Run the agent in the foreground.
-    Agent {
-        /// The configuration file [default: debal.toml here or in debal-data].
-        #[arg(long, value_name = "FILE")]
-        config: Option<PathBuf>,
-        /// Override one key of the configuration; may be repeated.
-        #[arg(long = "set", value_name = "KEY=VALUE")]
-        set: Vec<String>,
-        /// Serve the dashboard, on 127.0.0.1:8088 unless web.listen is set.
-        #[arg(long)]
-        web: bool,
-        /// Check the configuration and the genesis file, print non-default values, and exit.
-        #[arg(long)]
-        check: bool,
-    },
+    Agent(super::agent::Args),
     /// Check the node's version, sync state, permissions and settings.
     Doctor(super::doctor::Args),
     /// Create, join or show a group that rebalances together.
     Group(super::group::Args),
-    /// List the peers that are banned after a loss, or lift a ban.
-    Bans(super::bans::Args),
     /// Show, settle or clear the rebates between members.
     Rebates(super::cycles::RebatesArgs),
     /// Print the command that bakes a minimal macaroon or rune.
@@ -272,38 +176,6 @@ pub enum Command {
         #[command(flatten)]
         target: Target,
     },
-    /// Create an invoice, as one line of JSON.
-    Invoice {
-        /// Exact amount.
-        #[arg(long, value_name = "SAT", value_parser = debal_text::amount::sat)]
-        amount: u64,
-        /// Time until the invoice expires.
-        #[arg(long, value_name = "S", default_value_t = 3_600)]
-        expiry: u64,
-        #[command(flatten)]
-        target: Target,
-    },
-    /// Pay an invoice.
-    Pay {
-        /// The invoice: the line that `debal invoice` printed.
-        invoice: String,
-        /// Maximum number of routes to try.
-        #[arg(long)]
-        attempts: Option<u32>,
-        /// Maximum fee.
-        #[arg(long, value_name = "SAT", value_parser = debal_text::amount::sat)]
-        max_fee: Option<u64>,
-        /// Use only routes with at least this estimated probability of success.
-        #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u32).range(1..=100))]
-        min_success: Option<u32>,
-        #[command(flatten)]
-        target: Target,
-    },
-    /// Open, list and close channels.
-    Channel {
-        #[command(subcommand)]
-        action: ChannelAction,
-    },
     /// Print a single-use login link for the dashboard.
     WebLink {
         /// The dashboard's URL behind a reverse proxy.
@@ -322,23 +194,6 @@ pub enum Command {
         #[command(flatten)]
         target: Target,
     },
-    /// List the current and upcoming members.
-    Roster {
-        #[command(flatten)]
-        target: Target,
-    },
-    /// Admit a channel peer; it can vote about 9 epochs later.
-    Sponsor {
-        /// The new member's `debal member` line, in quotes.
-        entry: String,
-        #[command(flatten)]
-        target: Target,
-    },
-    /// Leave the network; channels and payments are unaffected.
-    Leave {
-        #[command(flatten)]
-        target: Target,
-    },
     /// Show what this node publishes about its channels.
     Privacy {
         #[command(flatten)]
@@ -346,17 +201,6 @@ pub enum Command {
     },
     #[command(flatten)]
     History(Books),
-    /// List or recover swaps.
-    #[command(args_conflicts_with_subcommands = true)]
-    Swaps {
-        #[command(subcommand)]
-        action: Option<super::swaps::Action>,
-        /// Print all swaps as CSV.
-        #[arg(long)]
-        csv: bool,
-        #[command(flatten)]
-        target: Target,
-    },
     /// Stop new activity and wait for pending HTLCs and swaps.
     Drain {
         /// Resume normal operation.
@@ -390,7 +234,8 @@ pub enum Command {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use crate::cli::Cli;
+    use clap::Parser;
 
     fn parse(line: &str) -> Result<Cli, clap::Error> {
         Cli::try_parse_from(line.split_whitespace())

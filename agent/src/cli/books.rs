@@ -6,7 +6,7 @@ use super::filter::{Books, Moves, Rows, Since};
 use super::routes::{self, GroupCycles};
 use super::{Failure, Shown, paid, show};
 use crate::clock;
-use crate::records::{ON_CHAIN, Records, Selection, net_msat, signed};
+use crate::store::reader::{HistoryReader, ON_CHAIN, Selection, net_msat, signed};
 use comfy_table::{Cell, ContentArrangement};
 use debal_store::history::{ChannelPeerRow, EventRow, MoveKind, MoveRow, PaymentRow};
 use debal_web::words::{self, Names};
@@ -89,7 +89,7 @@ fn msat(sat: Option<u64>) -> u64 {
     sat.unwrap_or(0).saturating_mul(1_000)
 }
 
-fn select(asked: &Moves) -> Result<(Records, Selection), Failure> {
+fn select(asked: &Moves) -> Result<(HistoryReader, Selection), Failure> {
     let since = &asked.rows.since;
     let records = paid::records(since)?;
     let named = asked.channel.as_deref().map(|word| paid::channels(&records, &since.target, word));
@@ -102,7 +102,7 @@ fn select(asked: &Moves) -> Result<(Records, Selection), Failure> {
     Ok((records, selection))
 }
 
-fn moves(asked: &Rows, records: &Records, rows: Vec<MoveRow>) -> Result<Shown, Failure> {
+fn moves(asked: &Rows, records: &HistoryReader, rows: Vec<MoveRow>) -> Result<Shown, Failure> {
     let rows = asked.newest(rows)?;
     let net = rows.iter().map(net_msat).fold(0, i64::saturating_add);
     let moved = rows.iter().map(amount_msat).fold(0, u64::saturating_add);
@@ -120,7 +120,7 @@ fn moves(asked: &Rows, records: &Records, rows: Vec<MoveRow>) -> Result<Shown, F
 fn events(asked: &Rows, kind: Option<&str>, channel: Option<&str>) -> Result<Shown, Failure> {
     let target = &asked.since.target;
     let directory = super::client::directory_of(target)?;
-    let records = Records::open(&directory)?;
+    let records = HistoryReader::open(&directory)?;
     let named = channel.map(|word| paid::channels(&records, target, word)).transpose()?;
     let ids: Vec<String> = named.iter().flatten().map(ToString::to_string).collect();
     // Sentences about rebalances name the peer instead of the channel.

@@ -4,8 +4,8 @@
 
 use super::args::Target;
 use super::{DATA_DIR, Failure, SYSTEM_DIR};
-use crate::api::SOCKET_NAME;
 use crate::config::{AgentConfig, Sources};
+use crate::store::{CONFIG_NAME, DataDir, SOCKET_NAME};
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::io::{ErrorKind, IsTerminal, Read, Write};
@@ -92,9 +92,9 @@ pub fn directory_of(target: &Target) -> Result<PathBuf, Failure> {
     }
     if target.socket.is_none() && target.config.is_none() {
         let usual = ["", DATA_DIR, SYSTEM_DIR].map(PathBuf::from);
-        let holding = |name: &str| usual.iter().find(|path| path.join(name).exists()).cloned();
-        let found =
-            holding(crate::init::CONFIG_NAME).or_else(|| holding(crate::history::FILE_NAME));
+        let configured = usual.iter().find(|path| path.join(CONFIG_NAME).exists());
+        let used = || usual.iter().find(|path| DataDir::new(path).history().exists());
+        let found = configured.or_else(used).cloned();
         return found
             .ok_or_else(|| Failure::failed("specify the data directory with --data-dir DIR"));
     }

@@ -1,6 +1,6 @@
 //! `debal doctor`: runs the node checks and prints their findings.
 
-use super::{Failure, Shown, daemon};
+use super::{Failure, Shown, agent};
 use crate::config::AgentConfig;
 use crate::doctor::{Doctor, Finding, Severity};
 use serde_json::json;
@@ -23,7 +23,7 @@ pub struct Args {
 }
 
 pub(super) fn run(args: Args) -> Result<Shown, Failure> {
-    let sources = daemon::sources(args.config, args.set);
+    let sources = agent::sources(args.config, args.set);
     let config = AgentConfig::load(sources.clone()).map_err(|e| Failure::invalid(e.to_string()))?;
     let swaps = sources.swaps().map_err(|e| Failure::invalid(e.to_string()))?;
     let mut doctor = Doctor::new(&config, swaps.enabled).ok_or_else(|| {

@@ -2,9 +2,9 @@
 
 use super::args::Target;
 use super::show::{number, sat, text};
-use super::{Failure, Shown, client, group_status, swaps};
+use super::{Failure, Shown, client, group_status, show};
 use crate::api::Op;
-use crate::group::{self, DEFAULT_EPOCH_MS, DEFAULT_INVITATION_S, IN_NETWORK, Request};
+use crate::group::{DEFAULT_EPOCH_MS, DEFAULT_INVITATION_S, IN_NETWORK, Request};
 use debal_group::Invitation;
 use debal_text::wrapped;
 use serde_json::Value;
@@ -281,7 +281,7 @@ fn leave_network(target: &Target) -> Result<(), Failure> {
     let held = client::ask(target, &Op::Status)?;
     let count = |list: &Value| list.as_array().map_or(0, Vec::len);
     let legs = count(&audit["open_transfers"]).max(count(&held["legs"]));
-    let swaps = swaps::unfinished(&audit);
+    let swaps = show::unfinished_swaps(&audit);
     if legs + swaps > 0 {
         client::ask(target, &Op::Drain { on: status["draining"] == true })?;
         return Err(Failure::failed(format!(
@@ -292,7 +292,8 @@ fn leave_network(target: &Target) -> Result<(), Failure> {
     let _ = client::ask(target, &Op::Leave);
     let socket = client::socket_of(target)?;
     let directory = socket.parent().unwrap_or(std::path::Path::new(""));
-    group::mark_network_left(directory)
+    crate::store::DataDir::new(directory)
+        .mark_network_left()
         .map_err(|error| Failure::failed(format!("{}: {error}", directory.display())))?;
     print_stderr("Left the version 1 network.\n");
     // An idle agent can close the socket before it responds. The caller waits for the restart.

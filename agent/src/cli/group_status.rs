@@ -27,7 +27,7 @@ fn each(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
-pub(super) fn text(status: &Value) -> String {
+pub(crate) fn text(status: &Value) -> String {
     let problems: String =
         each(&status["problems"]).filter_map(Value::as_str).map(|it| line("problem", it)).collect();
     match field(status, "state") {

@@ -1,10 +1,10 @@
 //! `debal --help`: the commands grouped by task, which clap cannot do by itself.
 
-use super::args::Cli;
+use super::Cli;
 use clap::{Command, CommandFactory};
 use std::fmt::Write as _;
 
-const GROUPS: [(&str, &[&str]); 8] = [
+const GROUPS: [(&str, &[&str]); 7] = [
     ("Set up", &["init", "doctor", "permissions", "import", "completions", "manual"]),
     ("Rebalance and set fees", &["rebalance", "ring", "fees", "charge-lnd"]),
     (
@@ -23,11 +23,10 @@ const GROUPS: [(&str, &[&str]); 8] = [
             "stop",
         ],
     ),
-    ("History", &["profit", "forwards", "cycles", "swaps", "payments", "events"]),
+    ("History", &["profit", "forwards", "cycles", "payments", "events"]),
     ("Groups", &["group", "rebates", "privacy", "certificate", "verify"]),
-    ("Version 1 networks", &["member", "genesis", "sponsor", "roster", "leave", "bans"]),
-    ("Embedded ledger only", &["channel", "invoice", "pay"]),
     ("Research", &["plan", "learn"]),
+    ("Older networks", &["v1"]),
 ];
 
 /// The parser of the command line, with the grouped help.
@@ -37,24 +36,14 @@ pub(super) fn command() -> Command {
     for (heading, names) in GROUPS {
         let _ = write!(template, "\n{heading}:\n");
         for entry in names.iter().filter_map(|name| command.find_subcommand(name)) {
-            let about = entry.get_about().map(ToString::to_string).unwrap_or_default();
-            let _ = writeln!(template, "  {:<14}{about}", entry.get_name());
+            template += &row(entry);
         }
     }
     command.help_template(template + "\nOptions:\n{options}{after-help}")
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_command_is_listed_once_within_80_columns() {
-        let help = command().render_help().to_string();
-        for entry in Cli::command().get_subcommands() {
-            let row = format!("\n  {} ", entry.get_name());
-            assert_eq!(help.matches(&row).count(), 1, "{row}");
-        }
-        assert_eq!(help.lines().find(|line| line.len() > 80), None);
-    }
+/// A command's line in a list.
+pub(crate) fn row(command: &Command) -> String {
+    let about = command.get_about().map(ToString::to_string).unwrap_or_default();
+    format!("  {:<14}{about}\n", command.get_name())
 }

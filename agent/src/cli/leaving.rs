@@ -1,7 +1,7 @@
 //! Stopping an agent in order: no new work, what is open ends, and the command waits for it.
 
 use super::args::Target;
-use super::{Failure, Shown, client, show, swaps};
+use super::{Failure, Shown, client, show};
 use crate::api::Op;
 use serde_json::json;
 use std::io::IsTerminal;
@@ -37,7 +37,7 @@ pub fn stop(target: &Target) -> Result<Shown, Failure> {
         waited += LOOK_EVERY;
     }
     let mut text = "stopped\n".to_owned();
-    let legs = show::legs(&json!({ "legs": status["legs"] })) + &swaps::open(&status);
+    let legs = show::legs(&json!({ "legs": status["legs"] })) + &show::open_swaps(&status);
     if !legs.is_empty() {
         text += &legs;
         text += "If the agent stays offline longer, it can lose these funds. Next time, run `debal \
@@ -57,7 +57,7 @@ pub fn drain(target: &Target, off: bool) -> Result<Shown, Failure> {
     loop {
         let audit = client::ask(target, &Op::Audit)?;
         let open =
-            audit["open_transfers"].as_array().map_or(0, Vec::len) + swaps::unfinished(&audit);
+            audit["open_transfers"].as_array().map_or(0, Vec::len) + show::unfinished_swaps(&audit);
         if open == 0 {
             let text = "drained: nothing is pending. Run `debal stop` to stop the agent, or `debal \
                         drain --off` to resume\n";

@@ -2,7 +2,7 @@
 //!
 //! Both are made from the definitions that parse what is typed, so they cannot say anything else.
 
-use super::args::Cli;
+use super::Cli;
 use super::{Failure, Shown};
 use clap::{Command, CommandFactory};
 use clap_complete::Shell;

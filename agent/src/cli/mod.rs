@@ -4,38 +4,32 @@
 //! 1 failed, 2 wrong usage, 3 invalid input. `run` is a library function so that the cluster
 //! launcher can be the agent too.
 
-mod args;
-mod bans;
+pub(crate) mod agent;
+pub(crate) mod args;
 mod books;
-mod client;
-mod csv;
+pub(crate) mod client;
+pub(crate) mod csv;
 mod cycles;
-mod daemon;
 mod doctor;
 mod filter;
-mod found;
 mod group;
-mod group_status;
-mod help;
+pub(crate) mod group_status;
+pub(crate) mod help;
 mod kept;
 pub mod lab;
 mod leaving;
 mod manual;
-mod members;
 mod paid;
 mod rebalance;
 mod routes;
-mod show;
-mod swaps;
+pub(crate) mod show;
 mod why;
 
-use crate::api::{Op, looks};
+use crate::api::Op;
 use crate::config::table;
-use crate::init;
-use crate::v1::ledger::payments::Invoice;
-use args::{Cli, Command, Target};
-use clap::FromArgMatches;
-use debal_protocol::election::verify_file;
+use crate::{init, v1};
+use args::{Command, Target};
+use clap::{FromArgMatches, Parser, Subcommand};
 use debal_settle::permission::{GROUP_TASKS, bake_macaroon, create_rune, with_group, with_swaps};
 use serde_json::{Value, json};
 use std::ffi::OsString;
@@ -45,11 +39,32 @@ use std::process::ExitCode;
 use std::sync::Arc;
 
 /// Where `debal init` makes an agent when no directory is named.
-const DATA_DIR: &str = "debal-data";
+pub(crate) const DATA_DIR: &str = "debal-data";
 /// Where the agent of a package lives. Only root and its own user can look there.
 const SYSTEM_DIR: &str = "/var/lib/debal";
 /// A certificate file is smaller; a larger file is refused after this much.
 const CERTIFICATE_MAX_BYTES: u64 = debal_group::certificate::FILE_MAX_BYTES as u64;
+
+/// Keeps the channels of Lightning nodes liquid.
+#[derive(Debug, Parser)]
+#[command(name = "debal", version, max_term_width = 80)]
+#[command(after_help = "Exit codes: 0 success, 1 failure, 2 usage error, 3 invalid input.")]
+struct Cli {
+    /// The subcommand.
+    #[command(subcommand)]
+    command: AnyCommand,
+    /// Print JSON instead of text.
+    #[arg(long, global = true)]
+    json: bool,
+}
+
+#[derive(Debug, Subcommand)]
+enum AnyCommand {
+    #[command(flatten)]
+    Current(Command),
+    #[command(flatten)]
+    Version1(v1::cli::Command),
+}
 
 /// Why a command did not do it.
 #[derive(Debug)]
@@ -59,7 +74,7 @@ pub struct Failure {
     /// Stable name.
     kind: String,
     /// For people, with the next step.
-    message: String,
+    pub(crate) message: String,
 }
 
 impl Failure {
@@ -94,14 +109,14 @@ impl Failure {
 }
 
 /// What a command shows.
-struct Shown {
-    json: Value,
-    text: String,
-    code: u8,
+pub(crate) struct Shown {
+    pub(crate) json: Value,
+    pub(crate) text: String,
+    pub(crate) code: u8,
 }
 
 impl Shown {
-    const fn new(json: Value, text: String) -> Self {
+    pub(crate) const fn new(json: Value, text: String) -> Self {
         Self { json, text, code: 0 }
     }
 }
@@ -125,10 +140,14 @@ pub fn run(args: impl Iterator<Item = OsString>) -> ExitCode {
         }
     };
     let json = cli.json;
-    if let Some(code) = handed_on(&cli) {
-        return code;
-    }
-    match dispatch(cli) {
+    let result = match cli.command {
+        AnyCommand::Version1(command) => v1::cli::run(command),
+        AnyCommand::Current(command) => match handed_on(&command, json) {
+            Some(code) => return code,
+            None => dispatch(command),
+        },
+    };
+    match result {
         Ok(shown) => {
             let text = if json { format!("{}\n", shown.json) } else { shown.text };
             // A reader that went away (`| head`) is no failure.
@@ -152,9 +171,9 @@ fn own_line(run: Run, words: &[String]) -> ExitCode {
 }
 
 /// Commands whose words another crate or program reads.
-fn handed_on(cli: &Cli) -> Option<ExitCode> {
-    let json = cli.json.then_some("--json");
-    let (run, first, words): (Run, _, _) = match &cli.command {
+fn handed_on(command: &Command, json: bool) -> Option<ExitCode> {
+    let json = json.then_some("--json");
+    let (run, first, words): (Run, _, _) = match command {
         Command::Plan { words } => (debal_plan::run, json, words),
         Command::Fees { words } => (debal_fees_cli::run, json, words),
         Command::ChargeLnd { words } => (debal_fees_cli::run, Some("charge-lnd"), words),
@@ -180,14 +199,10 @@ fn rebalance_words(args: &[OsString]) -> Option<Vec<String>> {
     (command == "rebalance").then(|| before.iter().chain(after).cloned().collect())
 }
 
-fn dispatch(cli: Cli) -> Result<Shown, Failure> {
-    match cli.command {
+fn dispatch(command: Command) -> Result<Shown, Failure> {
+    match command {
         Command::Init { data_dir, full } => make(&data_dir, full),
-        Command::Member { data_dir, network, founder } => {
-            found::member(&data_dir, &network, &founder)
-        }
-        Command::Genesis { lines, out, network } => found::genesis(&network, &lines, &out),
-        Command::Agent { config, set, web, check } => daemon::run(config, set, web, check),
+        Command::Agent(args) => run_agent(args),
         Command::Doctor(args) => doctor::run(args),
         Command::Verify { file } => verify(&file),
         Command::Status { target } => {
@@ -205,42 +220,36 @@ fn dispatch(cli: Cli) -> Result<Shown, Failure> {
             let op = Op::Rebalance { from, to, amount_msat, max_fee_ppm, min_success_ppm };
             paid(&target, &op, amount_msat)
         }
-        Command::Invoice { amount, expiry, target } => {
-            let expiry_ms = expiry.saturating_mul(1_000);
-            let op = Op::Invoice { amount_msat: msat(amount), expiry_ms };
-            let invoice = client::ask(&target, &op)?;
-            let text = format!("{invoice}\n");
-            Ok(Shown::new(invoice, text))
-        }
-        Command::Pay { invoice, attempts, max_fee, min_success, target } => {
-            let invoice: Invoice = serde_json::from_str(&invoice).map_err(|error| {
-                Failure::invalid(format!(
-                    "invalid invoice: {error}; pass the line that `debal invoice` printed, in \
-                     quotes"
-                ))
-            })?;
-            let amount_msat = invoice.amount_msat;
-            let (max_fee_msat, min_success_ppm) = (max_fee.map(msat), min_success.map(percent));
-            let op = Op::Pay { invoice, attempts, max_fee_msat, min_success_ppm };
-            paid(&target, &op, amount_msat)
-        }
         other => look(other),
     }
+}
+
+fn run_agent(args: agent::Args) -> Result<Shown, Failure> {
+    let launch = agent::Launch::load(args)?;
+    let swaps = v1::cli::swap_policy(&launch)?;
+    if launch.check_only {
+        return if launch.config.is_version_1() { v1::cli::check(&launch) } else { launch.check() };
+    }
+    launch.run(swaps.enabled, async || {
+        if launch.config.is_version_1() {
+            v1::cli::run_agent(&launch, swaps).await?;
+            // It goes on in this process if it was stopped to move to a group.
+            if launch.config.is_version_1() {
+                return Ok(());
+            }
+        }
+        launch.run_daemon().await
+    })
 }
 
 /// Commands about the others, the past, and what people look at.
 fn look(command: Command) -> Result<Shown, Failure> {
     match command {
-        Command::Channel { action } => members::channel(action),
         Command::Approvals { target } => kept::approvals(&target),
         Command::Approve { id, target } => kept::decide(&target, id, true),
         Command::Decline { id, target } => kept::decide(&target, id, false),
         Command::Rebates(args) => cycles::rebates(args),
         Command::Group(args) => group::run(args),
-        Command::Bans(args) => bans::run(args),
-        Command::Roster { target } => members::roster(&target),
-        Command::Sponsor { entry, target } => members::sponsor(&entry, &target),
-        Command::Leave { target } => members::leave(&target),
         Command::Privacy { target } => {
             let privacy = client::ask(&target, &Op::Privacy)?;
             let of_group = privacy.get("group").is_some();
@@ -265,7 +274,6 @@ fn look(command: Command) -> Result<Shown, Failure> {
             Ok(Shown::new(json!({}), String::new()))
         }
         Command::History(what) => books::run(what),
-        Command::Swaps { action, csv, target } => swaps::run(action, &target, csv),
         Command::Drain { off, target } => leaving::drain(&target, off),
         Command::Stop { target } => leaving::stop(&target),
         Command::Completions { shell } => Ok(manual::completions(shell)),
@@ -289,16 +297,16 @@ fn permissions(words: Vec<args::Tasks>, swaps: bool) -> Shown {
 }
 
 /// Amounts are typed in sat and were bounded when they were parsed.
-const fn msat(sat: u64) -> u64 {
+pub(crate) const fn msat(sat: u64) -> u64 {
     sat.saturating_mul(1_000)
 }
 
 /// Whole percent as millionths.
-const fn percent(percent: u32) -> u32 {
+pub(crate) const fn percent(percent: u32) -> u32 {
     percent.saturating_mul(10_000)
 }
 
-fn paid(target: &Target, op: &Op, amount_msat: u64) -> Result<Shown, Failure> {
+pub(crate) fn paid(target: &Target, op: &Op, amount_msat: u64) -> Result<Shown, Failure> {
     let paid = client::ask(target, op)?;
     let code = if paid["outcome"] == "succeeded" { 0 } else { 1 };
     let text = show::paid(&paid, amount_msat);
@@ -339,27 +347,7 @@ fn verify(file: &Path) -> Result<Shown, Failure> {
         let verified = crate::group::verify_certificate(&bytes);
         return verified.map(group_status::certificate).map_err(|it| Failure::invalid(named(&it)));
     }
-    let certificate = verify_file(&bytes).map_err(|error| Failure::invalid(named(&error)))?;
-    let json = looks::certificate(&certificate);
-    let mut text = format!(
-        "valid: {} leads epoch {} (round {})\n\
-         votes    {} members, weight {} of {}\nnetwork  {}\nroster   {}\n\
-         Check that network and roster are yours: `debal roster` prints them.\n",
-        certificate.leader,
-        certificate.epoch,
-        certificate.round,
-        certificate.votes,
-        show::thousands(certificate.weight),
-        show::thousands(certificate.total),
-        certificate.network,
-        certificate.roster_digest,
-    );
-    if certificate.crash_faults_only {
-        text.push_str(
-            "Fewer than 4 members: this certificate does not protect against a dishonest member.\n",
-        );
-    }
-    Ok(Shown::new(json, text))
+    v1::cli::verify(&bytes).map_err(|error| Failure::invalid(named(&error)))
 }
 
 #[cfg(test)]
@@ -368,6 +356,17 @@ mod tests {
 
     fn code(line: &[&str]) -> ExitCode {
         run(std::iter::once("debal").chain(line.iter().copied()).map(OsString::from))
+    }
+
+    #[test]
+    fn every_command_is_listed_once_within_80_columns() {
+        let version_1 = v1::cli::run(v1::cli::Command::V1).unwrap().text;
+        let help = help::command().render_help().to_string() + &version_1;
+        for entry in help::command().get_subcommands() {
+            let row = format!("\n  {} ", entry.get_name());
+            assert_eq!(help.matches(&row).count(), 1, "{row}");
+        }
+        assert_eq!(help.lines().find(|line| line.len() > 80), None);
     }
 
     #[test]

@@ -10,14 +10,14 @@ use super::{Failure, client};
 use crate::api::Op;
 use crate::config::{AgentConfig, Sources};
 use crate::init::CONFIG_NAME;
-use crate::records::{Records, RecordsError, Selection};
-use crate::spending;
+use crate::store::reader::{HistoryReader, ReadError, Selection};
+use crate::store::{DataDir, manual};
 use debal_htlc::LightningKey;
-use debal_protocol::ChannelId;
 use debal_rebalance::map::Key;
 use debal_rebalance::names::{Named, Names};
 use debal_rebalance::run::usual_state;
 use debal_store::history::{Direction, HistoryRow, MoveKind, MoveRow, PaymentRow};
+use debal_types::ChannelId;
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -36,38 +36,42 @@ fn beside_node(directory: &Path) -> bool {
 fn typed(since: &Since) -> Vec<MoveRow> {
     let directory = client::directory_of(&since.target).ok();
     let has_node =
-        |directory: &Path| beside_node(directory) || !spending::own_nodes(directory).is_empty();
+        |directory: &Path| beside_node(directory) || !manual::own_nodes(directory).is_empty();
     if since.state_dir.is_none() && !directory.as_deref().is_none_or(has_node) {
         return Vec::new();
     }
-    spending::manual(directory.as_deref(), &since.state_dir.clone().unwrap_or_else(usual_state))
+    manual::payments(directory.as_deref(), &since.state_dir.clone().unwrap_or_else(usual_state))
 }
 
 /// The books that a command line names.
-pub fn records(since: &Since) -> Result<Records, Failure> {
+pub fn records(since: &Since) -> Result<HistoryReader, Failure> {
     let typed = typed(since);
-    let opened = client::directory_of(&since.target).and_then(|it| Ok(Records::open(&it)?));
-    let has_history = |it: PathBuf| it.join(crate::history::FILE_NAME).exists();
+    let opened = client::directory_of(&since.target).and_then(|it| Ok(HistoryReader::open(&it)?));
+    let has_history = |it: PathBuf| DataDir::new(it).history().exists();
     match opened {
         Ok(records) => Ok(records.with_manual(typed)),
         // Without an agent these are the whole books.
         Err(_)
             if !typed.is_empty() && !client::directory_of(&since.target).is_ok_and(has_history) =>
         {
-            Ok(Records::default().with_manual(typed))
+            Ok(HistoryReader::default().with_manual(typed))
         }
         Err(failure) => Err(failure),
     }
 }
 
-impl From<RecordsError> for Failure {
-    fn from(error: RecordsError) -> Self {
+impl From<ReadError> for Failure {
+    fn from(error: ReadError) -> Self {
         Self::failed(error.to_string())
     }
 }
 
 /// Resolves a channel argument: one by its id or channel point, or all with one peer.
-pub fn channels(records: &Records, target: &Target, word: &str) -> Result<Vec<ChannelId>, Failure> {
+pub fn channels(
+    records: &HistoryReader,
+    target: &Target,
+    word: &str,
+) -> Result<Vec<ChannelId>, Failure> {
     let known = records.peers().into_values().filter_map(|row| {
         Some((
             row.channel.parse::<ChannelId>().ok()?,
@@ -103,7 +107,7 @@ pub fn channels(records: &Records, target: &Target, word: &str) -> Result<Vec<Ch
 
 /// The newest rows of the agent's history that are `wanted`, the oldest first.
 pub fn history_rows<R: HistoryRow>(
-    records: &Records,
+    records: &HistoryReader,
     asked: &Rows,
     wanted: impl Fn(&R) -> bool,
 ) -> Result<Vec<R>, Failure> {
@@ -113,7 +117,7 @@ pub fn history_rows<R: HistoryRow>(
         if rows.len() < asked.limit() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     };
     if let Some(history) = records.history() {
-        history.visit(asked.span(), &mut visit).map_err(RecordsError::from)?;
+        history.visit(asked.span(), &mut visit).map_err(ReadError::from)?;
     }
     rows.reverse();
     Ok(rows)

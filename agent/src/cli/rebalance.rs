@@ -7,7 +7,7 @@ use super::{Failure, client};
 use crate::api::Extension;
 use crate::config::{LiquidityConfig, Sources};
 use crate::init::CONFIG_NAME;
-use crate::keeping::manual::Grant;
+use crate::liquidity::manual::Grant;
 use clap::{Args, Command};
 use debal_liquidity::{Settings, thousands};
 use std::io::Write as _;

@@ -3,7 +3,7 @@
 use super::filter::Rows;
 use super::{Failure, paid, show};
 use crate::clock;
-use crate::records::{Records, Selection};
+use crate::store::reader::{HistoryReader, Selection};
 use debal_store::history::EventRow;
 use debal_web::words::{line, plain, short};
 use serde_json::Value;
@@ -19,7 +19,7 @@ pub(super) struct GroupCycles(Vec<Value>);
 
 impl GroupCycles {
     pub(super) fn read(
-        records: &Records,
+        records: &HistoryReader,
         asked: &Rows,
         selection: &Selection,
     ) -> Result<Self, Failure> {

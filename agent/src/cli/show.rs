@@ -3,7 +3,7 @@
 //! Nothing here may colour, move the cursor or guess the terminal: output may go to a file.
 
 pub use super::why::why;
-pub(super) use debal_liquidity::fee_text as fee;
+pub(crate) use debal_liquidity::fee_text as fee;
 pub use debal_liquidity::thousands;
 
 use comfy_table::{Cell, CellAlignment, ContentArrangement, Table, presets};
@@ -11,33 +11,33 @@ use debal_web::words::plain;
 use serde_json::Value;
 use std::fmt::Write as _;
 
-pub(super) fn text<'a>(value: &'a Value, field: &str) -> &'a str {
+pub(crate) fn text<'a>(value: &'a Value, field: &str) -> &'a str {
     value[field].as_str().unwrap_or("-")
 }
 
-pub(super) fn number(value: &Value, field: &str) -> u64 {
+pub(crate) fn number(value: &Value, field: &str) -> u64 {
     value[field].as_u64().unwrap_or(0)
 }
 
 /// An amount in sat, rounded down.
-pub(super) fn sat(msat: u64) -> String {
+pub(crate) fn sat(msat: u64) -> String {
     thousands(msat / 1_000)
 }
 
 /// An identity, shortened.
-fn short(hex: &str) -> String {
+pub(crate) fn short(hex: &str) -> String {
     match (hex.get(..8), hex.get(hex.len().saturating_sub(4)..)) {
         (Some(head), Some(tail)) if hex.len() > 16 => format!("{head}..{tail}"),
         _ => hex.to_owned(),
     }
 }
 
-pub(super) fn percent(part: u64, whole: u64) -> String {
-    let ppm = debal_protocol::Msat(part).ppm_of(debal_protocol::Msat(whole));
+pub(crate) fn percent(part: u64, whole: u64) -> String {
+    let ppm = debal_types::Msat(part).ppm_of(debal_types::Msat(whole));
     ppm.map_or_else(|| "-".to_owned(), |ppm| format!("{} %", ppm / 10_000))
 }
 
-pub(super) fn table(heads: &[&str]) -> Table {
+pub(crate) fn table(heads: &[&str]) -> Table {
     let mut table = Table::new();
     table.load_style(presets::NOTHING);
     table.set_content_arrangement(ContentArrangement::Dynamic).set_width(80).set_header(heads);
@@ -50,7 +50,7 @@ pub(super) fn table(heads: &[&str]) -> Table {
     table
 }
 
-pub(super) fn right(text: String) -> Cell {
+pub(crate) fn right(text: String) -> Cell {
     Cell::new(text).set_alignment(CellAlignment::Right)
 }
 
@@ -91,7 +91,7 @@ pub fn status(status: &Value) -> String {
     }
     prices_line(&mut out, status);
     out += &legs(status);
-    out += &super::swaps::open(status);
+    out += &open_swaps(status);
     out += &super::kept::manager_lines(status);
     let deciders = status["deciders"].as_object().into_iter().flatten();
     let deciders: Vec<String> =
@@ -112,14 +112,14 @@ pub fn status(status: &Value) -> String {
     out
 }
 
-pub(super) fn peer_name(channel: &Value) -> String {
+pub(crate) fn peer_name(channel: &Value) -> String {
     match channel["alias"].as_str().map(plain).filter(|alias| !alias.is_empty()) {
         Some(alias) => alias.chars().take(20).collect(),
         None => text(channel, "peer").get(..8).unwrap_or("-").to_owned(),
     }
 }
 
-pub(super) fn channel_table(of: &Value) -> Table {
+pub(crate) fn channel_table(of: &Value) -> Table {
     let channels = of["channels"].as_array().into_iter().flatten();
     let with_fees = channels.clone().any(|channel| channel["fee_ppm"].is_i64());
     let mut rows = if with_fees {
@@ -151,48 +151,6 @@ pub(super) fn channel_table(of: &Value) -> Table {
         rows.add_row(names.chain(figures.into_iter().map(right)).chain([Cell::new(state)]));
     }
     rows
-}
-
-/// `debal channel list`.
-#[must_use]
-pub fn channels(listed: &Value) -> String {
-    let mut out = String::new();
-    let of = |field: &str| listed[field].as_array().map_or(&[][..], Vec::as_slice);
-    let _ = match (of("channels"), of("openings")) {
-        ([], []) => writeln!(out, "No channels yet."),
-        ([], _) => Ok(()),
-        _ => writeln!(out, "{}", channel_table(listed)),
-    };
-    if !of("openings").is_empty() {
-        let mut rows =
-            table(&["not open yet", "peer", "capacity sat", "outbound sat", "waiting for"]);
-        for opening in of("openings") {
-            rows.add_row(vec![
-                Cell::new(text(opening, "channel")),
-                Cell::new(text(opening, "peer").get(..8).unwrap_or("-")),
-                right(sat(number(opening, "capacity_msat"))),
-                right(sat(number(opening, "local_msat"))),
-                Cell::new(text(opening, "waits_for")),
-            ]);
-        }
-        let _ = writeln!(out, "{rows}");
-    }
-    if let Some(command) = listed["all_channels"].as_str() {
-        let _ = writeln!(out, "These are the channels with other members; all: `{command}`");
-    }
-    out
-}
-
-/// `debal channel close`.
-#[must_use]
-pub fn closed(closed: &Value) -> String {
-    format!(
-        "channel {} is closed: local balance {} sat, remote balance {} sat; settle them with the \
-         peer\n",
-        text(closed, "channel"),
-        sat(number(closed, "local_msat")),
-        sat(number(closed, "remote_msat"))
-    )
 }
 
 /// Whether the node asks others for liquidity, and which threshold says so.
@@ -254,46 +212,14 @@ fn prices_line(out: &mut String, status: &Value) {
     };
 }
 
-/// `debal roster`.
-#[must_use]
-pub fn roster(roster: &Value) -> String {
-    let mut out = String::new();
-    let members = roster["members"].as_array().map_or(&[][..], Vec::as_slice);
-    let waiting = roster["waiting"].as_array().map_or(&[][..], Vec::as_slice);
-    let total: u64 = members.iter().map(|member| number(member, "weight")).sum();
-    let _ = writeln!(out, "epoch {}, {} members", number(roster, "epoch"), members.len());
-    // What `debal verify` prints of a certificate is compared with these.
-    for (head, field) in [("network", "network"), ("roster", "digest")] {
-        if let Some(digest) = roster[field].as_str() {
-            let _ = writeln!(out, "{head:<7}  {digest}");
-        }
-    }
-    let mut rows = table(&["member", "alias", "weight sat", "share", "changes"]);
-    let mut row = |member: &Value, share: String, change: String| {
-        let node = Cell::new(short(text(member, "node")));
-        let weight = right(thousands(number(member, "weight")));
-        let alias = member["alias"].as_str().map_or_else(|| "-".to_owned(), |_| peer_name(member));
-        rows.add_row(vec![node, Cell::new(alias), weight, right(share), Cell::new(change)]);
-    };
-    for member in members {
-        row(member, percent(number(member, "weight"), total), String::new());
-    }
-    for change in waiting {
-        let (what, from) = (text(change, "change"), number(change, "from_epoch"));
-        row(change, "-".to_owned(), format!("{what} in epoch {from}"));
-    }
-    let _ = writeln!(out, "{rows}");
-    out
-}
-
 /// `debal pay` and `debal rebalance`.
 #[must_use]
 pub fn paid(paid: &Value, amount_msat: u64) -> String {
     let ms = number(paid, "duration_ms");
     if text(paid, "outcome") == "succeeded" {
         let fee_msat = number(paid, "fee_msat");
-        let whole = debal_protocol::Msat(amount_msat);
-        let ppm = debal_protocol::Msat(fee_msat).ppm_of(whole).unwrap_or(0);
+        let whole = debal_types::Msat(amount_msat);
+        let ppm = debal_types::Msat(fee_msat).ppm_of(whole).unwrap_or(0);
         return format!(
             "paid {} sat in {}, fee {} ({ppm} ppm), estimated success {} %, {ms} ms\n",
             sat(amount_msat),
@@ -355,6 +281,33 @@ pub fn privacy(privacy: &Value) -> String {
         let _ = writeln!(out, "Payments: {}.", line.as_str().unwrap_or_default());
     }
     out
+}
+
+pub(crate) fn each(list: &Value) -> &[Value] {
+    list.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// How many swaps of an audit have not ended.
+pub(super) fn unfinished_swaps(audit: &Value) -> usize {
+    each(&audit["swaps"]).iter().filter(|row| row["outcome"].is_null()).count()
+}
+
+/// A line for each open swap of a status.
+pub(super) fn open_swaps(status: &Value) -> String {
+    let line = |row: &Value| {
+        let by = row["back_by"]
+            .as_u64()
+            .map(|block| format!("; the agent must be online by block {block}"));
+        let (sat, by) = (thousands(number(row, "amount_sat")), by.unwrap_or_default());
+        let (channel, stage) = (text(row, "channel"), text(row, "stage"));
+        let alert =
+            row["alert"].as_str().map(|alert| debal_text::wrapped(alert, 2)).unwrap_or_default();
+        format!("swap         {sat} sat on {channel}, {stage}{by}\n{alert}")
+    };
+    let held_up = status["swaps"]["error"].as_str();
+    let held_up =
+        held_up.map(|error| debal_text::wrapped(&format!("A swap is blocked: {error}"), 2));
+    each(&status["swaps"]["open"]).iter().map(line).chain(held_up).collect()
 }
 
 #[cfg(test)]

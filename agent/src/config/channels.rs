@@ -3,12 +3,12 @@
 //! Peers are named by public key only. An alias is the peer's own choice, and by changing it a peer
 //! could escape a restriction.
 
+use super::Sources;
 use super::raw::{self, ConfigError, Place, Value, Values};
-use super::resolved::Sources;
 use super::table::{Kind, Knob};
 use debal_htlc::LightningKey;
 use debal_liquidity::{ChannelSettings, Settings};
-use debal_protocol::ChannelId;
+use debal_types::ChannelId;
 use std::collections::BTreeMap;
 use std::path::Path;
 use toml::de::{DeTable, DeValue};
@@ -170,7 +170,7 @@ pub(super) fn written(sources: &Sources) -> Result<BTreeMap<Subject, Values>, Co
 }
 
 /// The settings of all channels and peers, without node-wide values.
-pub(super) fn read(sources: &Sources) -> Result<Settings, ConfigError> {
+pub(crate) fn read(sources: &Sources) -> Result<Settings, ConfigError> {
     let mut all = Settings::default();
     for (subject, values) in written(sources)? {
         if let Some((_, place)) = values.get("target").filter(|_| values.contains_key("target_sat"))

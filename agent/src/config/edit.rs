@@ -6,10 +6,10 @@
 use super::channels::{self, Subject};
 use super::raw::{self, ConfigError, Place, Value, Values};
 use super::reader::Reader;
-use super::resolved::{AgentConfig, Sources};
+use super::{AgentConfig, Sources};
 use super::{LiquidityConfig, table};
 use debal_htlc::LightningKey;
-use debal_protocol::ChannelId;
+use debal_types::ChannelId;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fs::File;

@@ -1,7 +1,7 @@
 //! A member's limits for the forwarded cycles of its group.
 
+use super::AgentConfig;
 use super::reader::Reader;
-use super::resolved::AgentConfig;
 use debal_cycles::CreditLimits;
 use debal_liquidity::Mode;
 

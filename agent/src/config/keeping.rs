@@ -2,11 +2,10 @@
 //!
 //! Nothing may be paid because a node is named: the usual mode only looks.
 
-use super::lightning::{LightningConfig, NodeAccess};
 use super::raw::ConfigError;
 use super::reader::Reader;
+use super::{AgentConfig, NodeAccess};
 use debal_keeper::{Mode, Terms};
-use debal_protocol::config::{Caps, Liquidity};
 use std::time::Duration;
 
 const HOUR_S: u64 = 3_600;
@@ -20,10 +19,9 @@ pub struct KeepingConfig {
     pub every: Duration,
 }
 
-pub(super) fn keeping(
+pub(crate) fn keeping(
     read: &Reader,
-    lightning: Option<&LightningConfig>,
-    (liquidity, caps): (&Liquidity, &Caps),
+    config: &AgentConfig,
 ) -> Result<Option<KeepingConfig>, ConfigError> {
     let key = "rebalancing.mode";
     let text = read.text(key);
@@ -32,7 +30,7 @@ pub(super) fn keeping(
     if named.is_none() && !text.is_empty() {
         return wrong("observe, suggest or act");
     }
-    let Some(lightning) = lightning else {
+    let Some(lightning) = &config.lightning else {
         let expected = "unset without a Lightning node; configure one with lightning.lnddir";
         return if named.is_some() { wrong(expected) } else { Ok(None) };
     };
@@ -46,15 +44,11 @@ pub(super) fn keeping(
     // A member that chose no mode allowed cycles and nothing else: see
     // `LiquidityConfig::of_member`.
     let mode = named.or((!lightning.settle).then_some(Mode::Observe));
-    Ok(mode.map(|mode| in_mode(read, mode, liquidity, caps)))
+    Ok(mode.map(|mode| in_mode(read, mode, config)))
 }
 
-pub(super) fn in_mode(
-    read: &Reader,
-    mode: Mode,
-    liquidity: &Liquidity,
-    caps: &Caps,
-) -> KeepingConfig {
+pub(super) fn in_mode(read: &Reader, mode: Mode, config: &AgentConfig) -> KeepingConfig {
+    let AgentConfig { liquidity, caps, .. } = config;
     let terms = Terms {
         mode,
         target_ppm: liquidity.target_ppm,

@@ -105,7 +105,7 @@ const AGENT: &[Knob] = &[
         SHARE,
         "share",
         "0.1",
-        "Version 1 networks: request liquidity when outbound / capacity over all channels is below \
+        "The node reports a rebalancing request when outbound / capacity over all channels is below \
          this.",
     ),
     knob(
@@ -113,16 +113,15 @@ const AGENT: &[Knob] = &[
         SHARE,
         "share",
         "0.2",
-        "Version 1 networks: request liquidity when min(out, in) / capacity of a channel is below \
-         this.",
+        "A channel reports a rebalancing request when min(out, in) / capacity is below this.",
     ),
     knob(
         "policy.tau_s",
         whole(0, 604_800),
         "s",
         "7200",
-        "Version 1 networks: request liquidity when a channel is forecast to be depleted within \
-         this time.",
+        "A channel reports a rebalancing request when it is forecast to be depleted within this \
+         time.",
     ),
     knob(
         "policy.target",

@@ -1,31 +1,12 @@
-//! The Lightning node beside the agent: how it is reached, and what may be at stake there.
-//!
-//! Nothing moves money because a node is named: that takes `lightning.settle` as well.
+//! How the Lightning node is reached.
 
 use super::raw::ConfigError;
 use super::reader::Reader;
 use debal_access::Access;
 use debal_lnd::Place;
-use debal_protocol::Msat;
-use debal_protocol::htlc::HtlcCaps;
 use std::path::PathBuf;
 
-/// A Lightning node and what the agent may do with it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LightningConfig {
-    /// How it is reached.
-    pub node: NodeAccess,
-    /// Agreed cycles may move money over its channels.
-    pub settle: bool,
-    /// What may be at stake in them.
-    pub caps: HtlcCaps,
-    /// With one peer at most this share of the node's capacity, millionths.
-    pub exposure_share_ppm: u32,
-    /// Channel peers are asked whether they run DEBAL, and told that this node does.
-    pub find_peers: bool,
-    /// The smallest leg rises with the fees on the chain.
-    pub leg_min_follows_chain: bool,
-}
+pub use crate::compat::config::LightningConfig;
 
 /// How a Lightning node is reached.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,7 +38,7 @@ impl NodeAccess {
     }
 }
 
-pub(super) fn lightning(read: &Reader) -> Result<Option<LightningConfig>, ConfigError> {
+pub(crate) fn node_access(read: &Reader) -> Result<Option<NodeAccess>, ConfigError> {
     let text = |key| Some(read.text(key)).filter(|text| !text.is_empty());
     let path = |key| text(key).map(|_| read.path(key));
     let mut access = Access::default();
@@ -79,32 +60,12 @@ pub(super) fn lightning(read: &Reader) -> Result<Option<LightningConfig>, Config
         _ => return Err(read.wrong("lightning.ldk", "set together with lightning.ldk_token")),
     };
     let mut nodes = [lnd, cln, ldk].into_iter().flatten();
-    let (node, settle) = (nodes.next(), read.switch("lightning.settle"));
+    let node = nodes.next();
     if nodes.next().is_some() {
         let expected = "the only node configured: an agent manages one node";
         let by_directory = access.lightning_dir.is_some();
         let key = if by_directory { "lightning.lightning_dir" } else { "lightning.cln_rpc" };
         return Err(read.wrong(key, expected));
     }
-    let Some(node) = node else {
-        let expected =
-            "false without a node; configure one with lightning.grpc or lightning.cln_rpc";
-        return if settle { Err(read.wrong("lightning.settle", expected)) } else { Ok(None) };
-    };
-    let caps = HtlcCaps {
-        exposure_msat: read.sat("lightning.exposure_sat"),
-        sat_blocks: read.whole("lightning.sat_blocks"),
-        leg_min_msat: read.sat("lightning.leg_min_sat").max(Msat(1)),
-        ..HtlcCaps::default()
-    };
-    let exposure_share_ppm = read.share("lightning.exposure_share");
-    let find_peers = read.switch("lightning.find_peers");
-    Ok(Some(LightningConfig {
-        node,
-        settle,
-        caps,
-        exposure_share_ppm,
-        find_peers,
-        leg_min_follows_chain: !read.is_set("lightning.leg_min_sat"),
-    }))
+    Ok(node)
 }

@@ -3,16 +3,23 @@
 use super::keeping::{self, KeepingConfig};
 use super::raw::ConfigError;
 use super::reader::Reader;
-use super::resolved::{AgentConfig, Sources};
+use super::{AgentConfig, Sources};
 use debal_liquidity::{Mode, Policy, Settings};
 use std::path::PathBuf;
 use std::time::Duration;
+
+/// The share of the limits that belongs to swaps; zero unless a method offers them.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct SwapBudget {
+    pub(crate) fee_max_ppm: u32,
+    pub(crate) day_msat: u64,
+}
 
 /// Settings per channel, the total budget and swaps.
 #[derive(Clone)]
 pub(crate) struct LiquidityConfig {
     pub(crate) settings: Settings,
-    pub(crate) swaps: debal_swap::Policy,
+    pub(crate) swaps: SwapBudget,
     /// Whether the learned policy sets needs, instead of the rule.
     pub(crate) learned: bool,
     /// The configuration sources, for reloading.
@@ -34,7 +41,7 @@ impl LiquidityConfig {
             "learned" => true,
             _ => return Err(read.wrong("rebalancing.policy", "rule or learned")),
         };
-        Ok(Self { settings, swaps: sources.swaps()?, learned, sources: sources.clone(), read })
+        Ok(Self { settings, swaps: SwapBudget::default(), learned, sources: sources.clone(), read })
     }
 
     /// The operator's own model of the learned policy.
@@ -55,8 +62,7 @@ impl LiquidityConfig {
 
     /// The manager's configuration in a group whose epochs last `epoch`.
     pub(crate) fn of_member(&self, config: &AgentConfig, epoch: Duration) -> KeepingConfig {
-        let observing =
-            || keeping::in_mode(&self.read, Mode::Observe, &config.liquidity, &config.caps);
+        let observing = || keeping::in_mode(&self.read, Mode::Observe, config);
         let mut keeping = config.keeping.unwrap_or_else(observing);
         if !self.read.is_set("rebalancing.interval_s") {
             keeping.every = keeping.every.min(epoch.max(Duration::from_secs(1)));
@@ -74,12 +80,10 @@ impl LiquidityConfig {
         let mut policy = Policy::from(&keeping.terms);
         policy.group_mode = group_mode;
         policy.enforce_target = self.read.switch("rebalancing.enforce_target");
-        policy.swap_fee_max_ppm = u32::try_from(self.swaps.max_fee_ppm).unwrap_or(u32::MAX);
+        policy.swap_fee_max_ppm = self.swaps.fee_max_ppm;
         policy.settings = self.settings.clone();
         let limits = &mut policy.limits;
-        if self.swaps.enabled {
-            limits.swap_day_msat = self.swaps.fees_day_sat.saturating_mul(1_000);
-        }
+        limits.swap_day_msat = self.swaps.day_msat;
         limits.total_day_msat = match "rebalancing.budget_day_sat" {
             key if self.read.is_set(key) => self.read.sat(key).0,
             _ => limits.routing_day_msat.saturating_add(limits.swap_day_msat),

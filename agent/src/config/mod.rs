@@ -2,9 +2,8 @@
 //!
 //! A key nobody knows must never be ignored: it is a slip, and a slip in a cap costs money.
 
-mod channels;
+pub(crate) mod channels;
 mod edit;
-pub mod genesis;
 mod group;
 pub mod keeping;
 mod knobs;
@@ -12,20 +11,22 @@ pub mod lightning;
 mod liquidity;
 pub mod raw;
 mod reader;
-pub mod resolved;
+pub(crate) mod services;
+mod sources;
 pub mod table;
 pub mod telling;
 
+pub use crate::compat::config::{AgentConfig, LightningConfig};
+pub use crate::compat::config_paths::*;
 pub(crate) use edit::{Changes, EditError, SettingsFile};
-pub use genesis::{Founding, GenesisError};
 pub(crate) use group::GroupConfig;
 pub use keeping::KeepingConfig;
-pub use lightning::{LightningConfig, NodeAccess};
-pub(crate) use liquidity::LiquidityConfig;
+pub use lightning::NodeAccess;
+pub(crate) use liquidity::{LiquidityConfig, SwapBudget};
 pub use raw::{ConfigError, Peer};
-pub use resolved::{
-    AgentConfig, Decides, FeesConfig, Learning, PlannerLimits, Scores, Sources, WebConfig,
-};
+pub(crate) use reader::Reader;
+pub use services::{FeesConfig, Model, WebConfig};
+pub use sources::Sources;
 
 #[cfg(test)]
 mod tests;

@@ -4,7 +4,7 @@
 //! meaning.
 
 use super::table::{self, KNOBS, Kind, Knob};
-use debal_protocol::NodeId;
+use debal_crypto::NodeId;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};

@@ -1,13 +1,13 @@
 //! Typed access to configuration values, after the defaults and all sources have been merged.
 
+use super::Sources;
 use super::raw::{self, ConfigError, Place, Value, Values};
-use super::resolved::Sources;
 use super::table::KNOBS;
-use debal_protocol::Msat;
+use debal_types::Msat;
 use std::path::{Path, PathBuf};
 
 /// The default of every key that has one.
-pub(super) fn defaults() -> Result<Values, ConfigError> {
+pub(crate) fn defaults() -> Result<Values, ConfigError> {
     let mut text = String::new();
     let mut table = "";
     for knob in KNOBS.iter().filter(|knob| !knob.default.is_empty()) {
@@ -23,24 +23,24 @@ pub(super) fn defaults() -> Result<Values, ConfigError> {
 }
 
 #[derive(Clone)]
-pub(super) struct Reader {
-    pub(super) values: Values,
+pub(crate) struct Reader {
+    pub(crate) values: Values,
     base: PathBuf,
 }
 
 impl Reader {
-    pub(super) fn of(sources: &Sources) -> Result<Self, ConfigError> {
+    pub(crate) fn of(sources: &Sources) -> Result<Self, ConfigError> {
         let mut values = defaults()?;
         values.extend(sources.written()?);
         let base = sources.file.as_deref().and_then(Path::parent).unwrap_or(Path::new(""));
         Ok(Self { values, base: base.to_owned() })
     }
 
-    pub(super) fn value(&self, key: &str) -> Option<&Value> {
+    pub(crate) fn value(&self, key: &str) -> Option<&Value> {
         self.values.get(key).map(|(value, _)| value)
     }
 
-    pub(super) fn text(&self, key: &str) -> String {
+    pub(crate) fn text(&self, key: &str) -> String {
         match self.value(key) {
             Some(Value::Text(text)) => text.clone(),
             _ => String::new(),
@@ -48,7 +48,7 @@ impl Reader {
     }
 
     /// A path; relative ones in the file start at the file, others at the working directory.
-    pub(super) fn path(&self, key: &str) -> PathBuf {
+    pub(crate) fn path(&self, key: &str) -> PathBuf {
         let path = PathBuf::from(self.text(key));
         match self.values.get(key).map(|(_, place)| place) {
             Some(Place::File { .. } | Place::Default) => self.base.join(path),
@@ -57,15 +57,15 @@ impl Reader {
     }
 
     /// Whether the operator gave a value.
-    pub(super) fn is_set(&self, key: &str) -> bool {
+    pub(crate) fn is_set(&self, key: &str) -> bool {
         self.values.get(key).is_some_and(|(_, place)| !matches!(place, Place::Default))
     }
 
-    pub(super) fn switch(&self, key: &str) -> bool {
+    pub(crate) fn switch(&self, key: &str) -> bool {
         matches!(self.value(key), Some(Value::Switch(true)))
     }
 
-    pub(super) fn whole(&self, key: &str) -> u64 {
+    pub(crate) fn whole(&self, key: &str) -> u64 {
         match self.value(key) {
             Some(Value::Whole(number)) => *number,
             _ => 0,
@@ -73,26 +73,26 @@ impl Reader {
     }
 
     /// A whole number whose range in the table fits 32 bits.
-    pub(super) fn whole32(&self, key: &str) -> u32 {
+    pub(crate) fn whole32(&self, key: &str) -> u32 {
         u32::try_from(self.whole(key)).unwrap_or(u32::MAX)
     }
 
-    pub(super) fn whole8(&self, key: &str) -> u8 {
+    pub(crate) fn whole8(&self, key: &str) -> u8 {
         u8::try_from(self.whole(key)).unwrap_or(u8::MAX)
     }
 
-    pub(super) fn share(&self, key: &str) -> u32 {
+    pub(crate) fn share(&self, key: &str) -> u32 {
         match self.value(key) {
             Some(Value::Share(ppm)) => *ppm,
             _ => 0,
         }
     }
 
-    pub(super) fn sat(&self, key: &str) -> Msat {
+    pub(crate) fn sat(&self, key: &str) -> Msat {
         Msat(self.whole(key).saturating_mul(1_000)).min(Msat::MAX)
     }
 
-    pub(super) fn wrong(&self, key: &str, expected: &str) -> ConfigError {
+    pub(crate) fn wrong(&self, key: &str, expected: &str) -> ConfigError {
         let place = self.values.get(key).map_or(Place::Default, |(_, place)| place.clone());
         ConfigError::Value {
             place,

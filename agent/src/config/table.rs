@@ -160,18 +160,35 @@ fn example(key: &str) -> &'static str {
     }
 }
 
-/// `docs/configuration.md`.
-#[must_use]
-pub fn document() -> String {
+/// The keys, and the beginnings of keys, that only version 1 networks read.
+const VERSION_1_KEYS: [&str; 15] = [
+    "genesis",
+    "bootstrap",
+    "policy.summary_bits",
+    "caps.pair_cooldown_s",
+    "deadlines.",
+    "payments.",
+    "learning.",
+    "plan.",
+    "planner.",
+    "lightning.settle",
+    "lightning.find_peers",
+    "lightning.exposure_",
+    "lightning.sat_blocks",
+    "lightning.leg_min_sat",
+    "swaps.",
+];
+
+fn is_version_1(knob: &Knob) -> bool {
+    VERSION_1_KEYS.iter().any(|start| knob.key.starts_with(start))
+}
+
+fn reference_table(knobs: impl Iterator<Item = &'static Knob>) -> String {
     let mut text = String::from(
-        "# Configuration\n\n\
-         Generated from the table in `agent/src/config/knobs.rs`; a test keeps the two equal.\n\n\
-         Precedence: flag (`--set KEY=VALUE`), then environment, then file, then default. An\n\
-         unknown key is rejected with file, line, column and the nearest valid name.\n\n\
-         | Key | Environment | Range | Unit | Default | Description |\n\
+        "| Key | Environment | Range | Unit | Default | Description |\n\
          |---|---|---|---|---|---|\n",
     );
-    for knob in KNOBS {
+    for knob in knobs {
         let default = if knob.default.is_empty() { "not set" } else { knob.default };
         let unit = if knob.unit.is_empty() { "-" } else { knob.unit };
         let _ = writeln!(
@@ -183,6 +200,30 @@ pub fn document() -> String {
             knob.reason
         );
     }
+    text
+}
+
+/// `docs/v1/configuration.md`.
+#[cfg(test)]
+pub(super) fn version_1_document() -> String {
+    let head = "# Configuration of version 1 networks\n\n\
+         These keys add to the [main reference](../configuration.md), and are generated from the same\n\
+         table. `policy.kappa`, `policy.theta` and `policy.tau_s` also decide what a member requests from\n\
+         the leader. Settings per channel apply to swaps too, but not to the embedded ledger.\n\n";
+    head.to_owned() + &reference_table(KNOBS.iter().filter(|knob| is_version_1(knob)))
+}
+
+/// `docs/configuration.md`.
+#[must_use]
+pub fn document() -> String {
+    let mut text = String::from(
+        "# Configuration\n\n\
+         Generated from the table in `agent/src/config/knobs.rs`; a test keeps the two equal.\n\
+         Version 1 networks have [more keys](v1/configuration.md).\n\n\
+         Precedence: flag (`--set KEY=VALUE`), then environment, then file, then default. An\n\
+         unknown key is rejected with file, line, column and the nearest valid name.\n\n",
+    );
+    text += &reference_table(KNOBS.iter().filter(|knob| !is_version_1(knob)));
     text.push_str(PER_CHANNEL);
     for knob in super::channels::KEYS {
         let unit = if knob.unit.is_empty() { "-" } else { knob.unit };
@@ -205,8 +246,8 @@ never_source = true
 ```
 
 A channel's value overrides its peer's, which overrides `[rebalancing]`. As a flag:
-`--set channels.800000x4x0.managed=false`. They apply to cycles, circular payments, swaps and
-`debal rebalance`, not to fee rules or to channels of the embedded ledger.
+`--set channels.800000x4x0.managed=false`. They apply to cycles, circular payments and
+`debal rebalance`, not to fee rules.
 
 A running agent reloads these tables when the file changes, and with them `budget_day_sat`,
 `enforce_target`, `fee_ratio`, `min_payment_sat` and `min_age_blocks` of `[rebalancing]`. If the

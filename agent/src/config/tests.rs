@@ -2,14 +2,9 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-use super::genesis::{GenesisFile, member_entry, network_id};
 use super::raw::{Place, Value, from_text, from_words, share_ppm};
 use super::*;
-use debal_crypto::Identity;
-use debal_protocol::config::{Caps, Deadlines, Liquidity};
-use debal_protocol::market::{Market, PlanMode};
-use debal_protocol::time::Timetable;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 fn error_of(text: &str) -> String {
     from_text(Path::new("debal.toml"), text).unwrap_err().to_string()
@@ -101,30 +96,6 @@ fn a_flag_beats_the_environment_beats_the_file_beats_the_default() {
 }
 
 #[test]
-fn the_defaults_are_those_of_the_core() {
-    let config = AgentConfig::load(Sources::default()).unwrap();
-    assert_eq!(config.liquidity, Liquidity::default());
-    assert_eq!(config.caps, Caps::default());
-    assert_eq!(config.deadlines, Deadlines::default());
-    assert_eq!(config.market, Market::default());
-}
-
-#[test]
-fn the_plan_mode_is_one_of_three_words_and_rounds_have_a_range() {
-    let load = |flag: &str| {
-        AgentConfig::load(Sources { flags: vec![flag.to_owned()], ..Sources::default() })
-    };
-    for mode in PlanMode::ALL {
-        let config = load(&format!("plan.mode={}", mode.name())).unwrap();
-        assert_eq!(config.market, Market { mode, ..Market::default() });
-    }
-    let wrong = load("plan.mode=auction").unwrap_err().to_string();
-    assert!(wrong.contains("leader, market or hybrid") && wrong.contains("auction"), "{wrong}");
-    assert_eq!(load("plan.rounds=64").unwrap().market.rounds, 64);
-    assert!(load("plan.rounds=1").is_err() && load("plan.rounds=65").is_err());
-}
-
-#[test]
 fn values_that_contradict_each_other_are_refused() {
     let flags = vec!["caps.cycle_min_sat=20000000".to_owned()];
     let error = AgentConfig::load(Sources { flags, ..Sources::default() }).unwrap_err();
@@ -158,15 +129,6 @@ fn the_example_file_is_valid_and_changes_nothing() {
 }
 
 #[test]
-fn the_starter_file_fits_one_screen_and_names_only_real_keys() {
-    let (text, path) = (crate::init::STARTER_CONFIG, Path::new("debal.toml"));
-    assert!(text.lines().count() <= 24 && text.lines().all(|line| line.len() <= 80));
-    assert!(from_text(path, text).unwrap().is_empty());
-    let keys = text.find('[').unwrap();
-    assert_eq!(from_text(path, &text[keys..].replace("\n# ", "\n")).unwrap().len(), 9);
-}
-
-#[test]
 fn a_small_daily_budget_lowers_the_default_for_an_hour() {
     let flags = vec!["caps.fees_day_sat=300".to_owned()];
     let caps = AgentConfig::load(Sources { flags, ..Sources::default() }).unwrap().caps;
@@ -174,68 +136,18 @@ fn a_small_daily_budget_lowers_the_default_for_an_hour() {
 }
 
 #[test]
-fn a_new_configuration_sets_the_learned_policy_and_nothing_else() {
-    for full in [false, true] {
-        let values = from_text(Path::new("debal.toml"), &crate::init::new_config(full)).unwrap();
-        assert_eq!(values.len(), 1);
-        assert_eq!(values["rebalancing.policy"].0, Value::Text("learned".to_owned()));
-    }
-    assert!(!LiquidityConfig::load(&Sources::default()).unwrap().learned);
-}
-
-#[test]
 fn the_document_is_generated_from_the_table() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/configuration.md");
-    let expected = table::document();
-    if std::env::var_os("DEBAL_BLESS").is_some() {
-        std::fs::write(&path, &expected).unwrap();
+    for (page, expected) in [
+        ("../docs/configuration.md", table::document()),
+        ("../docs/v1/configuration.md", table::version_1_document()),
+    ] {
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(page);
+        if std::env::var_os("DEBAL_BLESS").is_some() {
+            std::fs::write(&path, &expected).unwrap();
+        }
+        let found = std::fs::read_to_string(&path).unwrap_or_default();
+        assert_eq!(found, expected, "run the test again with DEBAL_BLESS=1 and commit the file");
     }
-    let found = std::fs::read_to_string(&path).unwrap_or_default();
-    assert_eq!(found, expected, "run the test again with DEBAL_BLESS=1 and commit the file");
-}
-
-fn founding_file(epoch_ms: u64) -> (GenesisFile, Digest) {
-    let timetable = Timetable { genesis_ms: 1_000, epoch_ms };
-    let network = network_id("test", &timetable);
-    let members = (1..=3).map(|seed| {
-        member_entry(&Identity::from_seed(&[seed; 32]).unwrap(), &network, u64::from(seed))
-    });
-    let members = members.collect();
-    (GenesisFile { network: "test".to_owned(), genesis_unix_ms: 1_000, epoch_ms, members }, network)
-}
-
-use debal_protocol::Digest;
-
-fn genesis_error(file: &GenesisFile) -> String {
-    Founding::verify(Path::new("genesis.json"), file).unwrap_err().to_string()
-}
-
-#[test]
-fn a_founding_file_verifies_and_sorts_its_members() {
-    let (file, network) = founding_file(2_000);
-    let founding = Founding::verify(Path::new("genesis.json"), &file).unwrap();
-    assert_eq!(founding.network, network);
-    assert!(founding.members.windows(2).all(|pair| pair[0].node < pair[1].node));
-}
-
-#[test]
-fn a_member_of_another_network_is_named_by_file_and_index() {
-    let (mut file, _) = founding_file(2_000);
-    file.members[1] = founding_file(3_000).0.members[1].clone();
-    let error = genesis_error(&file);
-    assert!(error.starts_with("genesis.json: member 1 (counted from 0): "), "{error}");
-    let (mut file, _) = founding_file(2_000);
-    file.members[2] = file.members[0].clone();
-    assert!(genesis_error(&file).contains("member 2"));
-    let (mut file, _) = founding_file(2_000);
-    file.members[0].node = "zz".to_owned();
-    assert!(genesis_error(&file).contains("member 0 (counted from 0): node: expected 64"));
-}
-
-#[test]
-fn a_founding_file_that_does_not_exist_says_what_to_do() {
-    let error = Founding::load(&PathBuf::from("nowhere/genesis.json")).unwrap_err().to_string();
-    assert!(error.contains("get it from the network's founder"), "{error}");
 }
 
 #[test]

@@ -4,7 +4,7 @@
 //! It is not signed: the Lightning connection proves which node sent it, and the agents' handshake
 //! proves the identity. It names no host, so a peer cannot send us to somebody else's.
 
-use debal_protocol::{Digest, NodeId};
+use debal_crypto::{Digest, NodeId};
 
 const WANTS_ANSWER: u8 = 1;
 const IS_MEMBER: u8 = 2;

@@ -4,19 +4,16 @@
 //! Being found gives a peer no rights: who is a member, and whose channels count, is decided
 //! elsewhere.
 
-pub(crate) mod addresses;
 mod greeting;
 pub(crate) mod transport;
 
-use crate::api::Service;
-use crate::config::{AgentConfig, Founding, NodeAccess};
-use crate::v1::driver::feed::{Entry, Feed, Happening};
-use crate::v1::legs::Members;
-use crate::v1::lightning;
-use crate::{keeping, task};
+use crate::config::AgentConfig;
+use crate::events::{Entry, Feed, FeedEvent};
+use crate::node::NodeClient;
+use crate::task;
+use debal_crypto::{Digest, NodeId};
 use debal_htlc::{Error, HtlcNode, LightningKey};
 use debal_net::{Multiaddr, NetHandle, PeerKey};
-use debal_protocol::{Digest, NodeId};
 use debal_settle::peers::PeerLink;
 use greeting::{Contact, Greeting};
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,8 +37,11 @@ pub struct Membership {
     pub network: Digest,
     pub node: NodeId,
     pub net: NetHandle,
-    pub members: Members,
+    pub node_of: NodeLookup,
 }
+
+/// Finds the Lightning node of a member.
+type NodeLookup = Box<dyn Fn(&NodeId) -> Option<LightningKey> + Send + Sync>;
 
 type Inbox = Mutex<BTreeMap<LightningKey, Greeting>>;
 
@@ -58,52 +58,23 @@ struct Finder {
     reported: BTreeSet<(LightningKey, &'static str)>,
 }
 
-/// As [`start`], for an agent in a network.
-pub fn start_as_member(
-    config: &AgentConfig,
-    founding: &Founding,
-    service: &Service,
-) -> Option<JoinHandle<()>> {
-    let founders = || founding.lightning.iter().copied().collect();
-    let membership = Membership {
-        network: service.network,
-        node: service.node,
-        net: service.net.clone(),
-        members: service.members.clone().unwrap_or_else(founders),
-    };
-    start(config, Some(membership), service.driver.feed())
-}
-
 /// Starts looking, if the configuration allows it.
 pub fn start(
     config: &AgentConfig,
     membership: Option<Membership>,
     feed: &Feed,
 ) -> Option<JoinHandle<()>> {
-    let access = config.lightning.as_ref().filter(|lightning| lightning.find_peers)?.node.clone();
+    let lightning = config.lightning.as_ref().filter(|lightning| lightning.find_peers)?;
+    let client = NodeClient::new(lightning.node.clone());
     let (loopback, feed) = (config.loopback, feed.clone());
     Some(task::spawn(async move {
-        let (node, link) = match (lightning::connect(&access).await, link(&access)) {
+        let (node, link) = match (client.signer(), client.peers()) {
             (Ok(node), Ok(link)) => (node, link),
             (Err(error), _) | (_, Err(error)) => return warn(&error),
         };
         let (peers, greeted, reported) = Default::default();
         Finder { node, link, membership, loopback, feed, peers, greeted, reported }.run().await;
     }))
-}
-
-pub(crate) fn link(access: &NodeAccess) -> Result<Arc<dyn PeerLink>, Error> {
-    let refused = |error: &dyn std::fmt::Display| Error::Refused(error.to_string());
-    match access {
-        NodeAccess::Lnd(place) => {
-            let config = keeping::access(place).map_err(|error| refused(&error))?;
-            Ok(Arc::new(debal_lnd::peers::Peers::new(config).map_err(|error| refused(&error))?))
-        }
-        NodeAccess::Cln { socket } => {
-            Ok(Arc::new(debal_cln::peers::Peers::new(socket.clone(), debal_cln::Limits::default())))
-        }
-        NodeAccess::Ldk { .. } => Err(refused(&"peer discovery requires lnd or Core Lightning")),
-    }
 }
 
 fn warn(error: &Error) {
@@ -195,7 +166,7 @@ impl Finder {
         let how = match (&self.membership, contact) {
             (_, None) => "but is not in a network",
             (Some(own), Some(contact)) if own.network == contact.network => {
-                if own.members.key(&contact.node).is_some_and(|key| key != peer) {
+                if (own.node_of)(&contact.node).is_some_and(|key| key != peer) {
                     "with the identity of a member that has a different node, and is ignored"
                 } else if let Some(address) = address_of(from, contact.port, self.loopback) {
                     own.net.dial(PeerKey(contact.node.0), address);
@@ -209,7 +180,7 @@ impl Finder {
         if self.reported.insert((peer, how)) {
             let text = format!("Peer {} runs DEBAL {how}", peer.short());
             tracing::info!("{text}");
-            self.feed.push(Entry::now(Happening::Agent { kind: "peer_found", text }));
+            self.feed.push(Entry::now(FeedEvent::Agent { kind: "peer_found", text }));
         }
     }
 }
@@ -219,7 +190,7 @@ fn port_of(address: &Multiaddr, loopback: bool) -> Option<u16> {
     port_of_text(&address.to_string(), loopback)
 }
 
-fn port_of_text(text: &str, loopback: bool) -> Option<u16> {
+pub(crate) fn port_of_text(text: &str, loopback: bool) -> Option<u16> {
     let parts: Vec<&str> = text.split('/').collect();
     let ["", _, ip, "tcp", port] = parts.as_slice() else { return None };
     let reachable = loopback || !ip.parse::<IpAddr>().ok()?.is_loopback();

@@ -1,8 +1,6 @@
 //! The checks of a Core Lightning node: version, sync, hold plugins and settings.
 
 use super::{Check, Doctor, Finding, Severity};
-use debal_cln::Limits;
-use debal_cln::payments::Payments;
 use debal_settle::permission::Task;
 use std::path::Path;
 
@@ -12,7 +10,7 @@ const CLTV_DELTA_MAX: u32 = 94;
 const RETENTION_MIN_S: u64 = 14 * 86_400;
 
 pub(super) async fn examine(doctor: &Doctor, socket: &Path) -> Vec<Finding> {
-    let node = Payments::new(socket.to_owned(), Limits::default());
+    let node = crate::node::cln_reader(socket);
     let info = match node.get_info().await {
         Ok(info) => info,
         Err(error @ debal_cln::Error::TooOld { .. }) => {

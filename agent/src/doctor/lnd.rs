@@ -1,7 +1,8 @@
 //! The checks of an lnd node: version, sync, macaroon and `lnd.conf`.
 
 use super::{Check, Doctor, Finding, Severity};
-use debal_lnd::{Grant, Lnd, Macaroon, Place, Prefer, Version};
+use crate::node::{self, missing_lnd_methods};
+use debal_lnd::{Grant, Macaroon, Place, Prefer, Version};
 use debal_settle::lnd::hold_expiry_delta;
 use debal_settle::permission::{Task, group_lnd_methods};
 use std::path::PathBuf;
@@ -23,7 +24,7 @@ pub(super) async fn examine(doctor: &Doctor, place: &Place) -> Vec<Finding> {
         }
     };
     let permissions = permissions(doctor, &config.macaroon);
-    let info = match Lnd::new(config) {
+    let info = match node::lnd_reader(config) {
         Ok(lnd) => lnd.get_info().await,
         Err(error) => Err(error),
     };
@@ -112,24 +113,6 @@ fn missing_methods(tasks: &[Task], swaps: bool, grants: &[Grant]) -> Vec<&'stati
     let needed = tasks.iter().flat_map(|task| task.lnd_methods()).chain(wallet);
     // Only joining needs the node's signature.
     missing_lnd_methods(needed, grants, &["SignMessage"])
-}
-
-/// The short names of the `needed` methods that a macaroon does not allow.
-pub(crate) fn missing_lnd_methods(
-    needed: impl Iterator<Item = (&'static str, &'static str)>,
-    grants: &[Grant],
-    unneeded: &[&str],
-) -> Vec<&'static str> {
-    let missing = needed.filter(|(name, _)| !debal_lnd::covers(grants, name));
-    let short = missing.filter_map(|(name, _)| name.rsplit('/').next());
-    // Cleaning up is optional, and only `debal swaps recover` lists invoices.
-    let optional = |name: &str| {
-        name.starts_with("Delete") || name == "ListInvoices" || unneeded.contains(&name)
-    };
-    let mut missing: Vec<_> = short.filter(|name| !optional(name)).collect();
-    missing.sort_unstable();
-    missing.dedup();
-    missing
 }
 
 fn conf_file(doctor: &Doctor, place: &Place, version: Version) -> Vec<Finding> {

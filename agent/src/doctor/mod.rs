@@ -6,8 +6,6 @@
 mod cln;
 mod lnd;
 
-pub(crate) use lnd::missing_lnd_methods;
-
 use crate::config::{AgentConfig, NodeAccess};
 use debal_settle::permission::Task;
 use serde::Serialize;
@@ -96,8 +94,8 @@ impl Doctor {
     pub(crate) fn new(config: &AgentConfig, swaps: bool) -> Option<Self> {
         let lightning = config.lightning.as_ref()?;
         let acts = config.keeping.is_some_and(|it| it.terms.mode != debal_keeper::Mode::Observe);
-        let in_group = crate::group::is_member(&config.data_dir);
-        let settles = lightning.settle && !crate::alone::is_meant(config);
+        let in_group = crate::store::DataDir::new(&config.data_dir).group_state().exists();
+        let settles = lightning.settle && config.is_version_1();
         let tasks = [
             (Task::Observe, config.keeping.is_some() || swaps),
             (Task::Fees, acts && config.fees.is_some()),

@@ -1,19 +1,17 @@
 //! Puts the changes of the fee rules into the book's approval queue, and reads the approved ones.
 
 use super::report;
+use crate::store::DataDir;
 use debal_fees_manager::{Applied, ChannelRun, Outcome, Proposal};
 use debal_keeper::{ApprovalQueue, Mode};
 use debal_liquidity::{FeeChange, FeeChangeState};
-use debal_protocol::ChannelId;
+use debal_types::ChannelId;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
-
-/// The separate queue file of earlier versions.
-const OLD_FILE_NAME: &str = "fee-approvals.json";
 
 /// The fee changes in the approval queue.
 pub struct Approvals {
@@ -50,11 +48,11 @@ fn read_old(path: &Path) -> io::Result<(Vec<FeeChange>, u64)> {
 impl Approvals {
     /// Moves the queue of an earlier version into the book, and drops what the mode rules out.
     pub fn open(
-        directory: &Path,
+        directory: &DataDir,
         desk: Arc<ApprovalQueue>,
         has_rules: bool,
     ) -> Result<Self, String> {
-        let (path, mode) = (directory.join(OLD_FILE_NAME), desk.terms().mode);
+        let (path, mode) = (directory.old_fee_approvals(), desk.terms().mode);
         let (old, made) = match read_old(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Default::default(),
             read => read.map_err(|error| {
@@ -179,13 +177,13 @@ mod tests {
             margin_ppm: 0,
         };
         let desk = ApprovalQueue::new(terms, Book::open(directory).unwrap());
-        Approvals::open(directory, Arc::new(desk), true).unwrap()
+        Approvals::open(&DataDir::new(directory), Arc::new(desk), true).unwrap()
     }
 
     #[test]
     fn an_old_queue_is_imported_once_and_an_approval_outlives_only_restarts() {
         let directory = tempfile::tempdir().unwrap();
-        let (file, old) = (directory.path().join(OLD_FILE_NAME), Policy::default());
+        let (file, old) = (DataDir::new(directory.path()).old_fee_approvals(), Policy::default());
         let open = |mode| open(directory.path(), mode);
         let proposal = Proposal { chan_id: 1, old, new: Policy { fee_ppm: 9, ..old } };
         let queue = json!({ "count": 7, "open": [{ "id": "f7", "proposal": proposal, "what": "what",

@@ -2,9 +2,9 @@
 //!
 //! A pass that changed nothing and found no new fault must never write a line.
 
-use crate::v1::driver::feed::{Entry, Feed, Happening};
+use crate::events::{Entry, Feed, FeedEvent};
 use debal_fees_manager::{Applied, ChannelRun, FeeMetrics, Manager, Outcome, Proposal};
-use debal_protocol::ChannelId;
+use debal_types::ChannelId;
 use debal_web::words::plain;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,7 +41,7 @@ impl Report {
     /// One line in the log, and an event.
     pub fn news(&self, kind: &'static str, text: String) {
         tracing::info!("{text}");
-        self.feed.push(Entry::now(Happening::Agent { kind, text }));
+        self.feed.push(Entry::now(FeedEvent::Agent { kind, text }));
     }
 
     /// Counts a pass and tells its changes; returns what went wrong in it, each cause once.
@@ -75,7 +75,7 @@ impl Report {
         for fault in faults.difference(&self.known) {
             let text = format!("Fee rules: {fault}");
             tracing::warn!("{text}");
-            self.feed.push(Entry::now(Happening::Agent { kind: "fee_fault", text }));
+            self.feed.push(Entry::now(FeedEvent::Agent { kind: "fee_fault", text }));
         }
         self.known = faults;
     }

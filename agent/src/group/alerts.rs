@@ -1,18 +1,17 @@
 //! Turns changes of the group's state into events, each reported once.
 
 use super::status::{list, name_of};
-use crate::keeping::report;
-use crate::v1::driver::feed::{Entry, Feed, FeedEvent};
+use crate::events::report;
+use crate::events::{Entry, Feed, FeedEvent};
 use debal_cycles::NodeKey;
 use debal_group::{Group, MemberStatus};
-use debal_protocol::event::Event;
-use debal_protocol::{Epoch, Now};
+use debal_types::Now;
 use std::collections::BTreeMap;
 
 /// The kind of the warning that elections fail.
-pub(crate) const NO_LEADER: &str = "group_no_leader";
+const NO_LEADER: &str = "group_no_leader";
 /// The kind of the warning that this node cannot take part.
-pub(crate) const PROBLEM: &str = "group_problem";
+pub(super) const PROBLEM: &str = "group_problem";
 /// The kind of news about members.
 pub(super) const NEWS: &str = "group";
 /// One epoch without a leader is a restart or a lost message.
@@ -53,7 +52,7 @@ impl Alerts {
         }
         let clock = clock_warning(group.clock_correction_ms());
         if let Some(text) = clock.clone().filter(|_| !self.clock_is_off) {
-            report(&self.feed, crate::v1::clock_check::KIND, text);
+            report(&self.feed, crate::events::CLOCK_SKEW, text);
         }
         (self.isolated, self.clock_is_off) = (isolated, clock.is_some());
     }
@@ -62,8 +61,7 @@ impl Alerts {
         let (epoch, leader) = (group.epoch(), group.leader());
         let before = self.epoch.replace((epoch, leader.is_some()));
         if let Some((ended, false)) = before.filter(|(before, _)| *before != epoch) {
-            self.feed
-                .push(Entry::now(FeedEvent::Core(Event::EpochSkipped { epoch: Epoch(ended) })));
+            self.feed.push(Entry::now(FeedEvent::epoch_skipped(ended)));
             self.leaderless = self.leaderless.saturating_add(1);
             if self.leaderless == LEADERLESS_EPOCHS {
                 let offline = list(members.iter().filter(|it| it.voter && !it.online).map(name_of));
@@ -77,9 +75,9 @@ impl Alerts {
         let leader = members.iter().find(|member| Some(member.node) == leader);
         if let Some(leader) = leader.filter(|_| before != Some((epoch, true))) {
             let elapsed_ms = group.charter().epoch_ms.saturating_sub(group.epoch_remaining_ms(now));
-            let (epoch, round) = (Epoch(epoch), group.leader_round().unwrap_or(0));
-            let event = Event::EpochCertified { epoch, leader: leader.identity, round, elapsed_ms };
-            self.feed.push(Entry::now(FeedEvent::Core(event)));
+            let round = group.leader_round().unwrap_or(0);
+            let event = FeedEvent::epoch_certified(epoch, leader.identity, round, elapsed_ms);
+            self.feed.push(Entry::now(event));
             if std::mem::take(&mut self.leaderless) >= LEADERLESS_EPOCHS {
                 report(&self.feed, NEWS, "The group has a leader again".to_owned());
             }

@@ -5,13 +5,13 @@ use super::link::{GroupLink, LinkEnd};
 use super::node::{self, Keys, Node, NodeError};
 use super::session::{Parts, Session, SessionHandle};
 use super::settings::Settings;
-use super::store::StateFile;
-use crate::api::ApiError;
 use crate::clock::{self, Clock};
-use crate::keeping::report;
+use crate::error::ApiError;
+use crate::events::Feed;
+use crate::events::report;
+use crate::node::vacate;
+use crate::store::{DataDir, StateFile};
 use crate::task;
-use crate::v1::driver::feed::Feed;
-use crate::v1::lightning;
 use debal_group::{Charter, Group, GroupError, Invitation, Standing};
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -69,13 +69,10 @@ pub(super) fn group_error(error: GroupError) -> ApiError {
     ApiError::new(if is_input { "invalid" } else { "refused" }, error.to_string())
 }
 
-fn failed(error: impl std::fmt::Display) -> ApiError {
-    ApiError::new("failed", error.to_string())
-}
-
 impl Membership {
     pub(crate) fn new(settings: Settings, link: GroupLink, end: LinkEnd, feed: Feed) -> Arc<Self> {
-        let (file, link_end) = (StateFile::in_directory(&settings.directory), Arc::new(end.into()));
+        let (file, link_end) =
+            (DataDir::new(&settings.directory).group_state(), Arc::new(end.into()));
         let (state, changing) = Default::default();
         Arc::new(Self { settings, link, link_end, feed, file, state, changing })
     }
@@ -96,7 +93,7 @@ impl Membership {
         let session = self.session().ok_or_else(|| self.no_session())?;
         let result = session.call(call).await.ok_or_else(|| self.no_session())??;
         match session.call(|session| session.save_error.clone()).await.flatten() {
-            Some(error) => Err(failed(error)),
+            Some(error) => Err(ApiError::failed(error)),
             None => Ok(result),
         }
     }
@@ -117,7 +114,7 @@ impl Membership {
     }
 
     /// Null outside a group.
-    pub(super) async fn status(&self) -> Value {
+    pub(crate) async fn status(&self) -> Value {
         let running = match self.session() {
             Some(session) => session.call(|session| session.status()).await,
             None => None,
@@ -163,7 +160,7 @@ impl Membership {
         let keys = Keys::open(&self.settings.directory)?;
         let in_file = |error: &dyn std::fmt::Display| {
             let path = self.file.path().display();
-            failed(format!(
+            ApiError::failed(format!(
                 "{path}: {error}; restore it, or run `debal group leave` and join again"
             ))
         };
@@ -172,7 +169,7 @@ impl Membership {
         let node = Node::connect(&self.settings.node).await?;
         let (member, key) = (group.profile().node, node.info.key);
         if member != key.0.into() {
-            return Err(failed(format!(
+            return Err(ApiError::failed(format!(
                 "the membership belongs to node {member}, but the agent is connected to {key}"
             )));
         }
@@ -208,14 +205,14 @@ impl Membership {
         let session = match started.await {
             Ok(session) => session,
             Err(error) => {
-                lightning::leave(&*node.client).await;
-                return Err(failed(error));
+                vacate(&*node.client).await;
+                return Err(ApiError::failed(error));
             }
         };
         let watched = session.clone();
         let occupation = task::spawn(async move {
             tokio::select! {
-                () = watched.ended() => lightning::leave(&*node.client).await,
+                () = watched.ended() => vacate(&*node.client).await,
                 _ = replaced => watched.stop().await,
             }
         });
@@ -251,7 +248,7 @@ impl Membership {
         Ok(Node::connect(&self.settings.node).await?)
     }
 
-    pub(super) async fn create(&self, name: &str, epoch_ms: u64) -> Result<(), ApiError> {
+    pub(crate) async fn create(&self, name: &str, epoch_ms: u64) -> Result<(), ApiError> {
         self.check().await?;
         let _changing = self.changing.lock().await;
         let (node, keys) = (self.check().await?, Keys::open_or_create(&self.settings.directory)?);
@@ -280,7 +277,7 @@ impl Membership {
         Ok(())
     }
 
-    pub(super) async fn join(&self, invitation: Invitation) -> Result<(), ApiError> {
+    pub(crate) async fn join(&self, invitation: Invitation) -> Result<(), ApiError> {
         self.check().await?;
         let _changing = self.changing.lock().await;
         let (node, keys) = (self.check().await?, Keys::open_or_create(&self.settings.directory)?);
@@ -301,7 +298,9 @@ impl Membership {
                     break ApiError::new("refused", why.to_string());
                 }
                 Some((_, Some(problem))) if self.settings.transport.listen.is_empty() => {
-                    break failed(format!("custom messages cannot be received: {problem}"));
+                    break ApiError::failed(format!(
+                        "custom messages cannot be received: {problem}"
+                    ));
                 }
                 Some(_) if Instant::now() < deadline => sleep(JOIN_POLL).await,
                 _ => break unanswered(&invitation),
@@ -312,7 +311,7 @@ impl Membership {
     }
 
     /// Returns how many members were notified directly, and the rebates that stay open.
-    pub(super) async fn leave(&self) -> Result<Value, ApiError> {
+    pub(crate) async fn leave(&self) -> Result<Value, ApiError> {
         if !self.file.exists() {
             return Err(self.no_session());
         }
@@ -329,7 +328,7 @@ impl Membership {
             told = session.call(leave).await.unwrap_or(0);
             self.stop().await;
         }
-        self.file.remove().map_err(failed)?;
+        self.file.remove().map_err(ApiError::failed)?;
         report(&self.feed, NEWS, "This node has left its group".to_owned());
         Ok(json!({ "members_told": told, "cycles": self.link.cycles_status() }))
     }

@@ -1,4 +1,4 @@
-//! Membership in a group of protocol version 2, inside the lone agent.
+//! Membership in a group, and its cycles.
 //!
 //! [`Membership`] answers the operator. While this node is in a group, a `Session` runs the
 //! protocol's state machine on libp2p, and the rest of the agent sees it through a [`GroupLink`].
@@ -14,15 +14,12 @@ mod requests;
 mod session;
 mod settings;
 mod status;
-mod store;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use alerts::{NO_LEADER, PROBLEM};
 pub(crate) use link::GroupLink;
 pub(crate) use membership::Membership;
 pub(crate) use node::verify_certificate;
 pub(crate) use requests::{DEFAULT_EPOCH_MS, DEFAULT_INVITATION_S, IN_NETWORK, Request};
 pub(crate) use settings::Settings;
 pub(crate) use status::stored_members;
-pub(crate) use store::{has_left_network, is_member, mark_network_left};

@@ -1,9 +1,9 @@
 //! The Lightning node as a group needs it: its key, its signature, its connections.
 
 use super::settings::Settings;
-use crate::config::NodeAccess;
-use crate::v1::lightning;
-use crate::{clock, discovery, keeping};
+use crate::clock;
+use crate::node::{NodeClient, missing_lnd_methods};
+use crate::store::DataDir;
 use debal_crypto::{Digest, Identity, NodeId, RealSuite, SeedFile, Suite};
 use debal_group::certificate::{self, CertificateError, VerifiedCertificate};
 use debal_group::{Crypto, Profile};
@@ -42,9 +42,9 @@ pub(super) struct Node {
 }
 
 impl Node {
-    pub(super) async fn connect(access: &NodeAccess) -> Result<Self, NodeError> {
-        let client = lightning::connect(access).await?;
-        Ok(Self { info: client.info().await?, client, peers: discovery::link(access).ok() })
+    pub(super) async fn connect(node: &NodeClient) -> Result<Self, NodeError> {
+        let client = node.signer()?;
+        Ok(Self { info: client.info().await?, client, peers: node.peers().ok() })
     }
 
     /// Has the node and the identity sign each other.
@@ -72,14 +72,13 @@ impl Node {
 
 /// Refuses a macaroon that lacks what a member in this mode needs.
 pub(super) fn check_permissions(settings: &Settings) -> Result<(), NodeError> {
-    let NodeAccess::Lnd(place) = &settings.node else { return Ok(()) };
-    let config = keeping::access(place).map_err(|error| Error::Refused(error.to_string()))?;
+    settings.node.check_files().map_err(|error| Error::Refused(error.to_string()))?;
     // lnd itself validates a macaroon that cannot be read here.
-    let Ok(grants) = config.macaroon.grants() else { return Ok(()) };
+    let Some(grants) = settings.node.grants() else { return Ok(()) };
     let pays = settings.mode != Some(Mode::Observe);
     let tasks = GROUP_TASKS.into_iter().filter(|task| pays || *task != Task::Settle);
     let needed = tasks.flat_map(Task::lnd_methods).chain(group_lnd_methods().filter(|_| pays));
-    let missing = crate::doctor::missing_lnd_methods(needed, &grants, &[]);
+    let missing = missing_lnd_methods(needed, &grants, &[]);
     if missing.is_empty() { Ok(()) } else { Err(NodeError::Permissions(missing.join(", "))) }
 }
 
@@ -95,7 +94,7 @@ impl Keys {
     }
 
     pub(super) fn open_or_create(directory: &Path) -> Result<Self, NodeError> {
-        if directory.join(SeedFile::NAME).exists() {
+        if DataDir::new(directory).has_identity() {
             return Self::open(directory);
         }
         Ok(Self::of(SeedFile::in_directory(directory).create()?))

@@ -3,14 +3,12 @@
 use super::membership::{Membership, group_error};
 use super::settings::check_addresses;
 use super::status::{find, list, name_of};
-use crate::api::{Answers, ApiError, Op};
-use async_trait::async_trait;
+use crate::error::ApiError;
 use debal_cycles::NodeKey;
 use debal_group::{Group, GroupError, Invitation};
-use debal_protocol::Now;
+use debal_types::Now;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use std::sync::Arc;
 
 pub(crate) const DEFAULT_EPOCH_MS: u64 = 600_000;
 pub(crate) const DEFAULT_INVITATION_S: u64 = 86_400;
@@ -139,9 +137,15 @@ impl Membership {
         .await
     }
 
-    /// The lone agent's answers, with what a group adds to them.
-    pub(crate) fn extend_api(self: &Arc<Self>, lone: Arc<dyn Answers>) -> Arc<dyn Answers> {
-        Arc::new(WithGroup { lone, group: Arc::clone(self) })
+    pub(crate) async fn roster(&self) -> Result<Value, ApiError> {
+        Ok(json!({ "group": self.call(|session| Ok(session.status())).await? }))
+    }
+
+    pub(crate) async fn certificate(&self, epoch: Option<u64>) -> Result<Value, ApiError> {
+        let found = self.call(move |session| Ok(session.group.certificate(epoch))).await?;
+        let text = "certificate not found; only the last 16 since startup are kept";
+        let (epoch, file) = found.ok_or_else(|| ApiError::new("not_found", text))?;
+        Ok(json!({ "epoch": epoch, "file": file }))
     }
 }
 
@@ -152,34 +156,4 @@ fn explain(group: &Group, error: GroupError) -> ApiError {
         explained.message += &format!(". Ask one of them: {voters}");
     }
     explained
-}
-
-struct WithGroup {
-    lone: Arc<dyn Answers>,
-    group: Arc<Membership>,
-}
-
-#[async_trait]
-impl Answers for WithGroup {
-    fn directory(&self) -> Option<&std::path::Path> {
-        self.lone.directory()
-    }
-
-    async fn answer(&self, op: Op) -> Result<Value, ApiError> {
-        match op {
-            Op::Status => {
-                let mut status = self.lone.answer(op).await?;
-                status["group"] = self.group.status().await;
-                Ok(status)
-            }
-            Op::Roster => Ok(json!({ "group": self.group.call(|it| Ok(it.status())).await? })),
-            Op::Certificate { epoch } => {
-                let found = self.group.call(move |it| Ok(it.group.certificate(epoch))).await?;
-                let text = "certificate not found; only the last 16 since startup are kept";
-                let (epoch, file) = found.ok_or_else(|| ApiError::new("not_found", text))?;
-                Ok(json!({ "epoch": epoch, "file": file }))
-            }
-            other => self.lone.answer(other).await,
-        }
-    }
 }

@@ -1,6 +1,7 @@
 //! The configuration of group membership.
 
 use crate::config::{AgentConfig, ConfigError, NodeAccess, Sources};
+use crate::node::NodeClient;
 use debal_group::limits::{ADDRESS_BYTES, ADDRESSES};
 use debal_keeper::Mode;
 use debal_net::Multiaddr;
@@ -12,7 +13,7 @@ const UNREACHABLE_LISTEN: &str = "/ip4/127.0.0.1/tcp/0";
 #[derive(Clone)]
 pub(crate) struct Settings {
     pub(super) directory: PathBuf,
-    pub(super) node: NodeAccess,
+    pub(super) node: NodeClient,
     pub(super) transport: TransportSettings,
     /// `rebalancing.mode`, if the operator has set it.
     pub(super) mode: Option<Mode>,
@@ -33,12 +34,12 @@ impl Settings {
     pub(crate) fn of(
         config: &AgentConfig,
         sources: &Sources,
-        node: NodeAccess,
+        node: NodeClient,
     ) -> Result<Self, ConfigError> {
         let written = sources.written()?;
         let tcp = config.listen != [UNREACHABLE_LISTEN]
             || written.contains_key("listen")
-            || matches!(node, NodeAccess::Ldk { .. });
+            || matches!(node.access, NodeAccess::Ldk { .. });
         let listen = config.listen.iter().filter(|_| tcp).map(|text| {
             text.parse().map_err(|error| {
                 ConfigError::Invalid(format!(

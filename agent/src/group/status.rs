@@ -3,7 +3,7 @@
 use super::alerts::clock_warning;
 use super::node::Keys;
 use super::session::Session;
-use super::store::StateFile;
+use crate::store::DataDir;
 use debal_cycles::NodeKey;
 use debal_group::{Group, MemberStatus, Standing};
 use serde_json::{Value, json};
@@ -25,10 +25,10 @@ pub(super) fn name_of(member: &MemberStatus) -> String {
 /// The members' keys and aliases as in the status, whether or not the agent is running. Empty
 /// outside a group, or if its state cannot be read.
 pub(crate) fn stored_members(directory: &Path) -> Vec<Value> {
-    let group = StateFile::in_directory(directory)
-        .load()
-        .ok()
-        .and_then(|snapshot| Group::restore(Keys::open(directory).ok()?.crypto(), &snapshot).ok());
+    let group =
+        DataDir::new(directory).group_state().load().ok().and_then(|snapshot| {
+            Group::restore(Keys::open(directory).ok()?.crypto(), &snapshot).ok()
+        });
     let row = |it: &MemberStatus| {
         let (key, identity) = (it.node.to_string(), it.identity.to_string());
         json!({ "key": key, "identity": identity, "alias": name_of(it) })

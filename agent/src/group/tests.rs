@@ -4,9 +4,9 @@ use super::link::{GroupLink, GroupView, Inbound, Topic};
 use super::node::Keys;
 use super::session::{Parts, Session, SessionHandle};
 use super::settings::TransportSettings;
-use super::store::StateFile;
 use crate::clock::{self, Clock};
-use crate::v1::driver::feed::Feed;
+use crate::events::Feed;
+use crate::store::DataDir;
 use async_trait::async_trait;
 use debal_crypto::{Identity, Signature};
 use debal_cycles::NodeKey;
@@ -135,7 +135,7 @@ impl Member {
             alias: format!("node {number}"),
             node_addresses: Vec::new(),
             transport: TransportSettings { listen, loopback: true, announce: Vec::new() },
-            file: StateFile::in_directory(directory.path()),
+            file: DataDir::new(directory.path()).group_state(),
             feed: Feed::new(64),
             link: Arc::new(tokio::sync::Mutex::new(end)).lock_owned().await,
             clock: Clock::start(),

@@ -3,13 +3,7 @@
 
 use super::{Metrics, seconds, signed};
 use crate::clock;
-use crate::group::link::GroupView;
-use crate::v1::driver::feed::{Feed, FeedEvent};
 use debal_cycles::Event;
-use std::sync::Arc;
-
-/// Events read at a time.
-const PAGE: usize = 256;
 
 impl Metrics {
     /// Counts this member's own cycles, and what they and their rebates cost.
@@ -29,30 +23,11 @@ impl Metrics {
         }
     }
 
-    pub(crate) fn observe_group(&self, view: Option<&GroupView>) {
-        let online = |view: &GroupView| {
-            view.members.iter().filter(|member| member.online && member.key != view.me).count()
-        };
-        self.gauges.gossip_peers.set(i64::try_from(view.map_or(0, online)).unwrap_or(i64::MAX));
-        if let Some(view) = view.filter(|view| view.leader.is_some()) {
-            self.gauges.round_leader.set(signed(view.epoch));
-        }
-    }
-
-    /// Counts the elections that `feed` reports, until it closes.
-    pub(crate) async fn count_elections(self: Arc<Self>, feed: Feed) {
-        let mut cursor = 0;
-        loop {
-            let page = feed.follow(cursor, PAGE).await;
-            for (_, entry) in &page.entries {
-                if let FeedEvent::Core(event) = &entry.what {
-                    self.event(event);
-                }
-            }
-            if page.closed {
-                return;
-            }
-            cursor = page.cursor;
+    /// `led_epoch` is the current epoch, if it has a leader.
+    pub(crate) fn observe_group(&self, others_online: usize, led_epoch: Option<u64>) {
+        self.gauges.gossip_peers.set(i64::try_from(others_online).unwrap_or(i64::MAX));
+        if let Some(epoch) = led_epoch {
+            self.gauges.round_leader.set(signed(epoch));
         }
     }
 }

@@ -6,12 +6,6 @@
 mod group;
 mod window;
 
-use debal_protocol::Msat;
-use debal_protocol::durable::Durable;
-use debal_protocol::event::Event;
-use debal_protocol::htlc::LegSide;
-use debal_protocol::message::Outcome;
-use debal_protocol::status::Status;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -21,6 +15,7 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 
+pub use crate::compat::metrics::*;
 pub use debal_metrics::serve;
 pub use window::Window;
 
@@ -28,13 +23,13 @@ type Labels = Vec<(&'static str, String)>;
 
 /// A counter per label value, which can also be read back.
 #[derive(Default)]
-struct Labelled {
+pub(crate) struct Labelled {
     family: Family<Labels, Counter>,
     seen: Mutex<BTreeSet<Labels>>,
 }
 
 impl Labelled {
-    fn add(&self, labels: Labels, amount: u64) {
+    pub(crate) fn add(&self, labels: Labels, amount: u64) {
         self.family.get_or_create(&labels).inc_by(amount);
         self.seen.lock().unwrap_or_else(PoisonError::into_inner).insert(labels);
     }
@@ -52,39 +47,39 @@ impl Labelled {
 pub struct Metrics {
     registry: Mutex<Registry>,
     attempts: Labelled,
-    moved_msat: Counter,
+    pub(crate) moved_msat: Counter,
     fees_msat: Counter,
-    duration_seconds: Histogram,
-    hops: Histogram,
-    rounds: Labelled,
+    pub(crate) duration_seconds: Histogram,
+    pub(crate) hops: Histogram,
+    pub(crate) rounds: Labelled,
     messages: Labelled,
     rejects: Labelled,
     direct_bytes: Labelled,
     sent_bytes: Labelled,
     journal: Labelled,
     policy_changes: Labelled,
-    plans: Labelled,
+    pub(crate) plans: Labelled,
     flush: Mutex<Window>,
-    gauges: Gauges,
+    pub(crate) gauges: Gauges,
 }
 
 /// Values that are set at each scrape.
 #[derive(Default)]
-struct Gauges {
-    budget_remaining_msat: Family<Labels, Gauge>,
-    htlcs_inflight: Gauge,
-    htlc_oldest_age_seconds: Gauge,
-    channel_out_fee_ppm: Family<Labels, Gauge>,
-    channel_local_msat: Family<Labels, Gauge>,
-    round_leader: Gauge,
-    gossip_peers: Gauge,
-    price_ppm: Gauge,
-    price_rounds: Gauge,
-    price_neighbours: Gauge,
+pub(crate) struct Gauges {
+    pub(crate) budget_remaining_msat: Family<Labels, Gauge>,
+    pub(crate) htlcs_inflight: Gauge,
+    pub(crate) htlc_oldest_age_seconds: Gauge,
+    pub(crate) channel_out_fee_ppm: Family<Labels, Gauge>,
+    pub(crate) channel_local_msat: Family<Labels, Gauge>,
+    pub(crate) round_leader: Gauge,
+    pub(crate) gossip_peers: Gauge,
+    pub(crate) price_ppm: Gauge,
+    pub(crate) price_rounds: Gauge,
+    pub(crate) price_neighbours: Gauge,
     backend_up: Family<Labels, Gauge>,
-    legs_open: Gauge,
-    legs_incoming_msat: Gauge,
-    legs_back_by_height: Gauge,
+    pub(crate) legs_open: Gauge,
+    pub(crate) legs_incoming_msat: Gauge,
+    pub(crate) legs_back_by_height: Gauge,
 }
 
 impl Gauges {
@@ -149,15 +144,6 @@ impl Gauges {
             self.backend_up.clone(),
         );
     }
-}
-
-/// Budgets, to show what is left of them.
-#[derive(Clone, Copy, Debug)]
-pub struct Budgets {
-    /// Per hour.
-    pub hour_msat: u64,
-    /// Per day.
-    pub day_msat: u64,
 }
 
 impl Default for Metrics {
@@ -261,42 +247,9 @@ impl Metrics {
         self.flush.lock().unwrap_or_else(PoisonError::into_inner).add(us);
     }
 
-    /// Counts what an event tells.
-    pub fn event(&self, event: &Event) {
-        match event {
-            Event::CycleEnded { outcome, hops, amount_msat, duration_ms, .. } => {
-                let result = outcome_name(*outcome);
-                self.attempt(result, "none");
-                if *outcome == Outcome::Committed {
-                    self.moved_msat.inc_by(amount_msat.0);
-                    self.hops.observe(f64::from(*hops));
-                    self.duration_seconds.observe(seconds(*duration_ms));
-                }
-            }
-            Event::CycleRefused { reason, .. } => self.attempt("refused", &format!("{reason:?}")),
-            Event::EpochCertified { .. } => self.round("certified"),
-            Event::EpochSkipped { .. } => self.round("skipped"),
-            Event::PlanSeen { checked, .. } => {
-                let proof = if *checked { "checked" } else { "unchecked" };
-                self.plans.add(vec![("proof", proof.to_owned())], 1);
-            }
-            Event::Rejected { reason, .. } => self.reject(reason),
-            Event::PricesSettled { rounds, neighbours, price_ppm, .. } => {
-                self.gauges.price_ppm.set(*price_ppm);
-                self.gauges.price_rounds.set(i64::from(*rounds));
-                self.gauges.price_neighbours.set(i64::from(*neighbours));
-            }
-            _ => {}
-        }
-    }
-
-    fn attempt(&self, result: &str, reason: &str) {
+    pub(crate) fn attempt(&self, result: &str, reason: &str) {
         let labels = vec![("result", result.to_owned()), ("reason", reason.to_lowercase())];
         self.attempts.add(labels, 1);
-    }
-
-    fn round(&self, outcome: &str) {
-        self.rounds.add(vec![("outcome", outcome.to_owned())], 1);
     }
 
     /// Counts a circular payment of our own and its fee.
@@ -308,49 +261,8 @@ impl Metrics {
         }
     }
 
-    /// Sets the gauges from a status.
-    pub fn observe(&self, status: &Status, budgets: Budgets) {
-        let gauges = &self.gauges;
-        let left = |window: &str, msat: u64| {
-            let labels = vec![("window", window.to_owned())];
-            gauges.budget_remaining_msat.get_or_create(&labels).set(signed(msat));
-        };
-        left("hour", budgets.hour_msat.saturating_sub(status.fees_hour_msat.0));
-        left("day", budgets.day_msat.saturating_sub(status.fees_day_msat.0));
-        for channel in &status.channels {
-            let labels = vec![("scid", channel.channel.to_string())];
-            let local = signed(channel.local_msat.0);
-            gauges.channel_local_msat.get_or_create(&labels).set(local);
-        }
-        let incoming = status.legs.iter().filter(|leg| leg.side == LegSide::Incoming);
-        let at_stake = incoming.map(|leg| leg.amount_msat).fold(Msat::ZERO, Msat::plus_capped);
-        let back_by = status.legs.iter().filter_map(|leg| leg.back_by).min().unwrap_or_default();
-        gauges.legs_open.set(i64::try_from(status.legs.len()).unwrap_or(i64::MAX));
-        gauges.legs_incoming_msat.set(signed(at_stake.0));
-        gauges.legs_back_by_height.set(i64::from(back_by.0));
-        gauges.round_leader.set(status.leader.map_or(-1, |(epoch, _)| signed(epoch.0)));
-        gauges.gossip_peers.set(i64::try_from(status.peers).unwrap_or(i64::MAX));
-        self.backend_up("ledger", true);
-    }
-
     pub(crate) fn backend_up(&self, kind: &str, up: bool) {
         self.gauges.backend_up.get_or_create(&vec![("kind", kind.to_owned())]).set(up.into());
-    }
-
-    /// Sets the gauges that need more than a status.
-    pub fn observe_durable(&self, durable: &Durable, wall_ms: u64) {
-        let gauges = &self.gauges;
-        let locks = durable.channels.values().map(|channel| channel.state().locks.len());
-        let locks = i64::try_from(locks.sum::<usize>()).unwrap_or(i64::MAX);
-        gauges.htlcs_inflight.set(locks.saturating_add(gauges.legs_open.get()));
-        let oldest = durable.open_transfers().map(|(_, transfer)| transfer.began_ms);
-        let oldest = oldest.filter(|began_ms| *began_ms > 0).min().unwrap_or(wall_ms);
-        gauges.htlc_oldest_age_seconds.set(signed(wall_ms.saturating_sub(oldest) / 1_000));
-        for (id, channel) in &durable.channels {
-            let labels = vec![("scid", id.to_string())];
-            let fee = i64::from(channel.our_policy.ppm);
-            gauges.channel_out_fee_ppm.get_or_create(&labels).set(fee);
-        }
     }
 
     /// Sets the gauges of an agent in no network, from what its control socket says.
@@ -416,20 +328,11 @@ impl Metrics {
     }
 }
 
-/// Stable name of an outcome.
-#[must_use]
-pub const fn outcome_name(outcome: Outcome) -> &'static str {
-    match outcome {
-        Outcome::Committed => "committed",
-        Outcome::RolledBack => "rolled_back",
-    }
-}
-
-fn signed(value: u64) -> i64 {
+pub(crate) fn signed(value: u64) -> i64 {
     i64::try_from(value).unwrap_or(i64::MAX)
 }
 
-fn seconds(ms: u64) -> f64 {
+pub(crate) fn seconds(ms: u64) -> f64 {
     std::time::Duration::from_millis(ms).as_secs_f64()
 }
 

@@ -2,16 +2,17 @@
 //!
 //! It only connects parts. What stops it is named, with the exit code an operator's script needs.
 
-pub use crate::start_error::StartError;
+pub use crate::error::StartError;
 
 use crate::api::{self, Commands, Service};
 use crate::clock::Clock;
-use crate::config::{AgentConfig, ConfigError, Founding, LiquidityConfig, Peer, Sources};
+use crate::config::{
+    AgentConfig, ConfigError, Founding, LiquidityConfig, Peer, Sources, SwapBudget,
+};
 use crate::fees::{self, Fees};
-use crate::keeping::Keeping;
-use crate::keeping::member::{MemberManager, manages_node};
 use crate::metrics::Metrics;
 use crate::shutdown::{self, Signals};
+use crate::store::{DataDir, Store};
 use crate::v1::driver::feed::GossipTrace;
 use crate::v1::driver::{
     self, DriverHandle, Ended, Fatal, LightningOutbox, NetOutbox, Outbox, Parts,
@@ -19,9 +20,11 @@ use crate::v1::driver::{
 use crate::v1::ledger::payments::{Beliefs, Payer};
 use crate::v1::legs::SmallestLeg;
 use crate::v1::lightning::{self, Attached, attend_beside_swaps};
+use crate::v1::liquidity::{MemberManager, manages_node};
 use crate::v1::steering::{Insights, Limits, Steering};
 use crate::v1::swaps::{self, Swaps};
-use crate::{history, init, task, web};
+use crate::v1::{addresses, history, init, transport};
+use crate::{task, web};
 use debal_backends::ChannelBackend;
 use debal_backends::ledger::Ledger;
 use debal_crypto::{Identity, RealSuite, SeedFile, SeedFileError};
@@ -40,8 +43,6 @@ use std::sync::{Arc, OnceLock};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
-/// Name of the file that remembers which network this directory belongs to.
-pub(crate) const NETWORK_FILE: &str = "network";
 /// Members from which elections survive one that lies.
 const LIARS_FROM: usize = 4;
 
@@ -75,34 +76,33 @@ impl Agent {
     /// # Errors
     /// [`StartError`] names what is wrong and what to do.
     pub async fn start_swapping(config: AgentConfig, policy: Policy) -> Result<Self, StartError> {
-        let mut liquidity = LiquidityConfig::load(&Sources::default())?;
-        liquidity.swaps = policy;
-        Self::start_with(config, liquidity).await
+        Self::start_with(config, LiquidityConfig::load(&Sources::default())?, policy).await
     }
 
     pub(crate) async fn start_with(
         config: AgentConfig,
-        liquidity: LiquidityConfig,
+        mut liquidity: LiquidityConfig,
+        policy: Policy,
     ) -> Result<Self, StartError> {
-        let directory = config.data_dir.clone();
         let (identity, founding, lock) = enter(&config)?;
-        let node_id = identity.node();
+        let (directory, node_id) = (&config.data_dir, identity.node());
+        let store = Store::open(DataDir::new(directory));
+        liquidity.swaps = swap_budget(&policy);
         let net_config = net_config(&config, &identity, &founding)?;
-        let options = init::journal_options(&identity);
-        let cookie_key = web::cookie_key(&identity);
+        let (options, cookie_key) = (init::journal_options(&identity), web::cookie_key(&identity));
         // Nothing may begin before the Lightning node answers: what it holds waits for a claim.
         let (settlement, attached) =
             lightning::attach(config.lightning.as_ref(), &founding, node_id).await?;
-        let proof = lightning::proof(&directory, &founding, node_id, attached.as_ref());
+        let proof = lightning::proof(directory, &founding, node_id, attached.as_ref());
         let planner = planner(&config, node_id);
         let smallest_leg = SmallestLeg::new(config.lightning.as_ref());
         let node = node(&config, &founding, identity, settlement)?;
         let mut node = node.showing(proof).planning(Arc::new(planner));
-        let swapper = swaps::open(&config, liquidity.swaps, attached.as_ref(), options.clone())?;
+        let swapper = swaps::open(&config, policy, attached.as_ref(), options.clone())?;
         let (below_ppm, keep_days) = (liquidity.swap_below_ppm(), liquidity.history_days());
         let manager = MemberManager::of(&config, liquidity, &founding, swapper.is_some());
         manager.iter().filter(|_| attached.is_some()).for_each(|it| it.restrict(&mut node));
-        let journal = replay(&directory, options, &mut node)?;
+        let journal = replay(directory, options, &mut node)?;
         let (net, net_events, reaching) = connect(&config, net_config, attached.as_ref()).await?;
         let (swaps, net_events) = Swaps::listen(swapper, net_events);
         let (metrics, trace) = (Arc::new(Metrics::default()), GossipTrace::default());
@@ -120,11 +120,13 @@ impl Agent {
         let clock_check = crate::v1::clock_check::run(driver.feed().clone(), founding.timetable);
         tasks.extend(reaching.into_iter().chain([task::spawn(clock_check)]));
         tasks.extend(smallest_leg.follow(beside.clone(), &driver));
-        tasks.push(write_history(&directory, node_id, &driver, keep_days));
+        history::start(&store.history, node_id, driver.clone());
+        tasks.push(store.prune_daily(keep_days));
         let backend = Arc::new(Ledger::new(Arc::new(driver.clone()), node_id));
         let payer = payer(&config, &founding, (&backend, &driver, &metrics), node_id);
         let (board, group) = (Insights::default(), (members.clone(), Swaps::buyer(swaps.as_ref())));
-        let keeping = manager.map(|it| it.start((&driver, node_id), group, &board, &metrics));
+        let keeping =
+            manager.map(|it| it.start((&driver, node_id), group, &board, (&store, &metrics)));
         let keeping = keeping.transpose()?.flatten();
         let steering = steer(&config, &founding, (&driver, node_id), &metrics, &board)?;
         let service = Arc::new(Service {
@@ -145,10 +147,10 @@ impl Agent {
             keeping: keeping.map(Arc::new),
             stop: stop_in,
         });
-        let (socket, serving) = serve(&service, swaps, founding.timetable.epoch_ms, below_ppm)?;
+        let (socket, serving) = serve(&service, &store, swaps, &founding, below_ppm)?;
         tasks.extend(serving.into_iter().chain([task::spawn(steering.run())]));
         tasks.extend(show(&config, cookie_key, &socket, &service, beside.clone()).await?);
-        tasks.extend(crate::discovery::start_as_member(&config, &founding, &service));
+        tasks.extend(transport::find_peers(&config, &founding, &service));
         tracing::info!(node = %node_id, network = %founding.name, "agent started");
         Ok(Self { service, backend, net, ended, stop, tasks, socket, beside, _lock: lock })
     }
@@ -222,12 +224,29 @@ impl Agent {
 
 /// Takes the data directory, if it belongs to the configured network.
 fn enter(config: &AgentConfig) -> Result<(Identity, Founding, DirLock), StartError> {
+    refuse_group_member(config)?;
     let identity = identity(&config.data_dir)?;
     let founding = Founding::load(&config.genesis)?;
     let lock = DirLock::acquire(&config.data_dir)?;
+    let created = init::create_first_journal(&config.data_dir, &identity);
+    created.map_err(std::io::Error::other).map_err(StartError::io("create the journal"))?;
     remember_network(&config.data_dir, &config.genesis, &founding)?;
     warn_of_founding(&founding, &identity.node());
     Ok((identity, founding, lock))
+}
+
+/// A version 1 agent would ignore the membership and its open rebates.
+pub(super) fn refuse_group_member(config: &AgentConfig) -> Result<(), ConfigError> {
+    let directory = DataDir::new(&config.data_dir);
+    // Rebates outlive a membership. A genesis file shows that the operator has chosen a network.
+    let has_rebates = directory.cycle_journal().exists() && !config.genesis.exists();
+    if directory.group_state().exists() || has_rebates {
+        return Err(ConfigError::Invalid(format!(
+            "{} belongs to a member of a group; start it with `debal agent` or `debal::Daemon`",
+            config.data_dir.display()
+        )));
+    }
+    Ok(())
 }
 
 fn identity(directory: &Path) -> Result<Identity, StartError> {
@@ -235,36 +254,36 @@ fn identity(directory: &Path) -> Result<Identity, StartError> {
     opened.map_err(|source| StartError::Seed { directory: directory.to_owned(), source })
 }
 
-/// An agent works without a history; whoever asks for it later is told.
-fn write_history(
-    directory: &Path,
-    node: NodeId,
-    driver: &DriverHandle,
-    keep_days: Option<u64>,
-) -> JoinHandle<()> {
-    if let Err(error) = history::start(directory, node, driver.clone()) {
-        tracing::warn!(%error, "history is disabled");
+fn swap_budget(policy: &Policy) -> SwapBudget {
+    SwapBudget {
+        fee_max_ppm: u32::try_from(policy.max_fee_ppm).unwrap_or(u32::MAX),
+        day_msat: if policy.enabled { policy.fees_day_sat.saturating_mul(1_000) } else { 0 },
     }
-    history::prune_daily(directory, keep_days)
 }
 
 /// Opens the control socket, and starts the tasks of swaps and of the limits on cycles.
 fn serve(
     service: &Arc<Service>,
+    store: &Store,
     swaps: Option<Swaps>,
-    epoch_ms: u64,
+    founding: &Founding,
     swap_below_ppm: u32,
 ) -> Result<(PathBuf, Vec<JoinHandle<()>>), StartError> {
     let bound = api::bind(&service.directory);
     let (listener, socket) = bound.map_err(StartError::io("open the control socket"))?;
-    let (answers, swapping) = swaps::start(swaps, service, epoch_ms, swap_below_ppm);
+    let epoch_ms = founding.timetable.epoch_ms;
+    let (answers, swapping) =
+        swaps::start(swaps, service, &store.history, epoch_ms, swap_below_ppm);
     let keeping = service.keeping.as_deref();
-    let manual = keeping.map(|keeping| Arc::clone(keeping.manual()));
+    let manual = keeping.map(|keeping| Arc::clone(keeping.manager.manual()));
     let driver = service.driver.clone();
-    let bans = service.members.clone().map(|members| api::Bans { driver, members });
+    let bans =
+        service.members.clone().map(|members| Arc::new(super::api::Bans { driver, members }) as _);
     let extensions = api::Extensions { manual, bans, cycles: None, group: None };
     let serving = task::spawn(api::serve_with(listener, answers, extensions));
-    let tasks = [Some(serving), swapping, keeping.and_then(Keeping::follow_cycles)];
+    // In the agent's runtime, because a route search can occupy the manager's thread for seconds.
+    let cycles = keeping.and_then(|keeping| keeping.network_cycles.clone());
+    let tasks = [Some(serving), swapping, cycles.map(|cycles| task::spawn(cycles.follow()))];
     Ok((socket, tasks.into_iter().flatten().collect()))
 }
 
@@ -320,7 +339,7 @@ fn remember_network(
     genesis: &Path,
     founding: &Founding,
 ) -> Result<(), StartError> {
-    let path = directory.join(NETWORK_FILE);
+    let path = DataDir::new(directory).network_file();
     let given = founding.network.to_string();
     match std::fs::read_to_string(&path) {
         Ok(found) if found.trim() == given => Ok(()),
@@ -426,7 +445,6 @@ async fn connect(
     net_config: NetConfig,
     attached: Option<&Attached>,
 ) -> Result<(NetHandle, mpsc::Receiver<debal_net::NetEvent>, Vec<JoinHandle<()>>), StartError> {
-    use crate::discovery::{addresses, transport};
     let (options, bridge) = transport::prepare(config, attached);
     let (net, events) = debal_net::start_with(net_config, options).await?;
     let file = config.data_dir.join(addresses::FILE_NAME);

@@ -1,8 +1,8 @@
 //! Whole agents in one process: channels, payments, rebalancing, restarts, refusals to start.
 
 use crate::api::{LINE_MAX_BYTES, Op, SOCKET_NAME};
-use crate::config::genesis::MemberEntry;
 use crate::v1::agent::{Agent, StartError};
+use crate::v1::genesis::MemberEntry;
 use crate::v1::ledger::payments::Invoice;
 use crate::v1::world::{LIMIT, World, address_of, ask, event_of, local_msat, open};
 use debal_backends::conformance::{self, Pair};

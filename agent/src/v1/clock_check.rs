@@ -8,8 +8,6 @@ use debal_protocol::event::Event;
 use debal_protocol::time::Timetable;
 use std::cmp::Ordering;
 
-/// The kind of its events.
-pub(crate) const KIND: &str = "clock_skew";
 /// Well above the time that votes take over Tor.
 const TOLERANCE_MS: u64 = 20_000;
 /// One late certificate is a restart or a lost connection; so many in a row are the clock.
@@ -60,7 +58,7 @@ pub(crate) async fn run(feed: Feed, timetable: Timetable) {
                 timetable.start_ms(*epoch).saturating_add(timetable.round_opens_ms(*round));
             if let Some(text) = check.observe(due_ms, entry.at_unix_ms) {
                 tracing::warn!("{text}");
-                feed.push(Entry::now(FeedEvent::Agent { kind: KIND, text }));
+                feed.push(Entry::now(FeedEvent::Agent { kind: crate::events::CLOCK_SKEW, text }));
             }
         }
         if page.closed {

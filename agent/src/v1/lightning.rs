@@ -4,18 +4,16 @@
 //! An agent whose node does not answer waits for it: without the node it could neither claim nor
 //! give back, and nothing may begin before that.
 
-use crate::config::genesis::kept_binding;
 use crate::config::{ConfigError, Founding, LightningConfig, NodeAccess};
+use crate::node::NodeClient;
 use crate::task;
 use crate::v1::driver::DriverHandle;
+use crate::v1::genesis::kept_binding;
 use crate::v1::legs::{Carrier, Members, learn};
 use debal_htlc::{Error, HtlcNode, LightningKey, LightningNode, Occupied};
-use debal_ldk_client::LdkNode;
-use debal_lnd::Prefer;
 use debal_protocol::htlc::{HtlcCaps, HtlcRequest, Settlement};
 use debal_protocol::node::NodeProof;
 use debal_protocol::{Digest, Msat, NodeId};
-use debal_settle::{ClnNode, LndNode};
 use debal_swap::Hashes;
 use std::path::Path;
 use std::sync::Arc;
@@ -23,12 +21,12 @@ use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, JoinHandle};
 
+pub use crate::node::vacate as leave;
+
 /// Blocks that a claim on the chain may take, taken off the time to come back.
 const CLAIM_BLOCKS: u32 = 6;
 /// Pause before a node that does not answer is asked again.
 const AGAIN_AFTER: Duration = Duration::from_secs(2);
-/// The longest wait for the node at a stop.
-const VACATE_MAX: Duration = Duration::from_secs(2);
 /// How often the log says that it is still being waited for.
 const SAY_EVERY: u32 = 30;
 
@@ -57,19 +55,7 @@ impl Attached {
 /// # Errors
 /// [`Error::Refused`] with what is wrong in the configuration.
 pub async fn connect(access: &NodeAccess) -> Result<Arc<dyn HtlcNode>, Error> {
-    match access {
-        NodeAccess::Ldk { address, token } => Ok(Arc::new(LdkNode::at(address, token)?)),
-        NodeAccess::Lnd(place) => {
-            let config = place.config(Prefer::Grpc).map_err(|error| {
-                Error::Refused(error.see("lightning.cert_path", "lightning.macaroon_path"))
-            })?;
-            let node = LndNode::new(config).map_err(|error| Error::Refused(error.to_string()))?;
-            Ok(Arc::new(node))
-        }
-        NodeAccess::Cln { socket } => {
-            Ok(Arc::new(ClnNode::new(socket.clone(), debal_cln::Limits::default())))
-        }
-    }
+    NodeClient::new(access.clone()).signer()
 }
 
 /// How this member settles, and the node that does it, if it may.
@@ -224,11 +210,6 @@ impl Drop for AbortOnDrop {
     fn drop(&mut self) {
         self.0.abort();
     }
-}
-
-/// Lets the next agent in at once. If the node does not answer now, that one waits some seconds.
-pub async fn leave(node: &dyn HtlcNode) {
-    let _ = tokio::time::timeout(VACATE_MAX, node.vacate()).await;
 }
 
 /// Waits until the node answers: who it is, and what its channels hold.

@@ -1,4 +1,4 @@
-//! The library facade: one agent behind a handful of calls.
+//! The library facade of version 1 networks. For a lone agent or a group, use [`crate::Daemon`].
 //!
 //! It is the agent of `debal agent` with a runtime of its own, so it may be used from any thread of
 //! a program without one. It must not be used inside a tokio runtime: its calls wait.
@@ -18,10 +18,10 @@ pub use debal_protocol::{ChannelId, Msat, NodeId};
 pub use tokio::runtime::Runtime;
 
 use crate::clock;
-use crate::config::genesis::{GenesisFile, member_entry, network_id};
 use crate::config::{AgentConfig, Founding, LiquidityConfig, Sources, table};
 use crate::init;
 use crate::v1::agent::Agent;
+use crate::v1::genesis::{GenesisFile, member_entry, network_id};
 use debal_crypto::SeedFile;
 use debal_protocol::input::Operator;
 use debal_protocol::time::Timetable;
@@ -143,19 +143,21 @@ impl Builder {
     /// Checks the configuration. Without a founding file, the agent founds a network of its own.
     ///
     /// # Errors
-    /// [`ManagerError::Config`] names the knob; [`ManagerError::Init`] if there can be no
-    /// directory.
+    /// [`ManagerError::Config`] names the knob, or says that the directory belongs to a member of
+    /// a group; [`ManagerError::Init`] if there can be no directory.
     pub fn build(mut self) -> Result<Manager, ManagerError> {
         let directory = self.data_dir.take().unwrap_or_else(|| PathBuf::from("debal-data"));
         self.flags.insert(0, format!("data_dir={}", directory.display()));
         let sources = Sources { flags: self.flags, ..Sources::default() };
         let liquidity = LiquidityConfig::load(&sources)?;
+        let swaps = sources.swaps()?;
         let config = AgentConfig::load(sources)?;
+        super::agent::refuse_group_member(&config)?;
         if !directory.join(SeedFile::NAME).exists() {
             init::create(&directory, None)?;
         }
         found(&config.genesis, &directory, self.delta_t)?;
-        Ok(Manager { config, liquidity, running: None })
+        Ok(Manager { config, liquidity, swaps, running: None })
     }
 }
 
@@ -234,6 +236,7 @@ struct Running {
 pub struct Manager {
     config: AgentConfig,
     liquidity: LiquidityConfig,
+    swaps: debal_swap::Policy,
     running: Option<Running>,
 }
 
@@ -254,7 +257,7 @@ impl Manager {
                 .worker_threads(2)
                 .enable_all()
                 .build()?;
-            let start = Agent::start_with(self.config.clone(), self.liquidity.clone());
+            let start = Agent::start_with(self.config.clone(), self.liquidity.clone(), self.swaps);
             let agent = runtime.block_on(start)?;
             self.running = Some(Running { agent, runtime });
         }

@@ -2,8 +2,8 @@
 
 use crate::api::Service;
 use crate::config::AgentConfig;
+use crate::error::StartError;
 use crate::metrics::{self, Budgets};
-use crate::start_error::StartError;
 use crate::task;
 use debal_htlc::HtlcNode;
 use debal_protocol::{Node, Now};

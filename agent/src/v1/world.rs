@@ -3,9 +3,9 @@
 //! Nothing here may pretend: every agent is a whole one.
 
 use crate::api::{Op, OpenFields, PolicyFields};
-use crate::config::genesis::{Founding, GenesisFile, MemberEntry, member_entry, network_id};
 use crate::config::{AgentConfig, Sources};
 use crate::v1::agent::Agent;
+use crate::v1::genesis::{Founding, GenesisFile, MemberEntry, member_entry, network_id};
 use crate::{clock, init};
 use debal_protocol::NodeId;
 use debal_protocol::time::Timetable;

@@ -3,11 +3,9 @@
 use super::DAY_MS;
 use super::log::{Entry, Log};
 use crate::clock;
-use crate::history::FILE_NAME;
+use crate::store::HistoryWriter;
 use debal_cycles::{Attempt, Event, Member};
-use debal_store::History;
-use debal_store::history::{EventRow, HistoryRow, MoveKind, MoveRow};
-use std::path::Path;
+use debal_store::history::{EventRow, MoveKind, MoveRow};
 
 /// The kind of the history's rows that hold an [`Entry`].
 const EVENT_KIND: &str = "group_cycle";
@@ -16,7 +14,7 @@ const REBATES: &str = "rebates";
 /// The totals begin this long before the agent started.
 const TOTALS_MS: u64 = 30 * DAY_MS;
 
-pub(super) struct Books(Option<History>);
+pub(super) struct Books(HistoryWriter);
 
 /// Both amounts are net of rebates, so their difference is the cost.
 fn moved(attempt: &Attempt) -> MoveRow {
@@ -34,26 +32,15 @@ fn moved(attempt: &Attempt) -> MoveRow {
 
 impl Books {
     /// Also writes the moves that a crash kept from the history.
-    pub(super) fn open(directory: &Path, member: &Member) -> Self {
-        let opened = History::open(&directory.join(FILE_NAME));
-        let books =
-            Self(opened.map_err(|error| tracing::warn!(%error, "history is disabled")).ok());
-        member.committed_since(0).for_each(|attempt| books.insert(&moved(attempt)));
-        books
-    }
-
-    fn insert(&self, row: &impl HistoryRow) {
-        if let Some(Err(error)) = self.0.as_ref().map(|history| history.insert(row)) {
-            tracing::warn!(%error, "failed to write the history");
-        }
+    pub(super) fn open(history: HistoryWriter, member: &Member) -> Self {
+        member.committed_since(0).for_each(|attempt| history.insert(&moved(attempt)));
+        Self(history)
     }
 
     pub(super) fn read(&self) -> Log {
         let (mut log, now_ms) = (Log::default(), clock::unix_ms());
         let span = now_ms.saturating_sub(TOTALS_MS)..now_ms.saturating_add(DAY_MS);
-        let rows =
-            self.0.iter().flat_map(|it| it.range::<EventRow>(span.clone()).unwrap_or_default());
-        for row in rows.filter(|row| row.kind == EVENT_KIND) {
+        for row in self.0.events(span).into_iter().filter(|row| row.kind == EVENT_KIND) {
             if let Ok(entry) = serde_json::from_value(row.detail) {
                 log.restore(entry);
             }
@@ -63,20 +50,24 @@ impl Books {
 
     pub(super) fn write_entry(&self, entry: &Entry) {
         if let Ok(detail) = serde_json::to_value(entry) {
-            self.insert(&EventRow { at_ms: clock::unix_ms(), kind: EVENT_KIND.to_owned(), detail });
+            self.0.insert(&EventRow {
+                at_ms: clock::unix_ms(),
+                kind: EVENT_KIND.to_owned(),
+                detail,
+            });
         }
     }
 
     pub(super) fn write(&self, event: &Event) {
         let at_ms = clock::unix_ms();
         let (member, cost_msat) = match event {
-            Event::Committed(attempt) => return self.insert(&moved(attempt)),
+            Event::Committed(attempt) => return self.0.insert(&moved(attempt)),
             Event::RebatePaid(member, _, fee_msat) => (member, *fee_msat),
             Event::WrittenOff(member, msat) => (member, u64::try_from(*msat).unwrap_or(0)),
             _ => return,
         };
         if cost_msat > 0 {
-            self.insert(&MoveRow {
+            self.0.insert(&MoveRow {
                 transfer_id: format!("rebate-{at_ms}-{member:?}"),
                 kind: MoveKind::Cycle,
                 channel_in: REBATES.to_owned(),

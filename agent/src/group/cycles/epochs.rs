@@ -11,8 +11,8 @@ use debal_cycles::{
     OwnCycle, Plan, Summary,
 };
 use debal_liquidity::Mode;
-use debal_protocol::Bounded;
 use debal_rebalance::pay::{Order, Preimage};
+use debal_types::Bounded;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};

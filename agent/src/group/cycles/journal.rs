@@ -1,13 +1,12 @@
 //! The journal of consents, payments and rebates. It outlives membership of any one group.
 
 use debal_cycles::{CreditLimits, Member, NodeKey, Record};
-use debal_protocol::Reject;
 use debal_store::{JournalError, OpenOptions, RealDisk};
+use debal_types::Reject;
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
-const DIRECTORY: &str = "cycles";
 /// Salts the checksums. An identity is optional for this agent, so none is used here.
 const ID: [u8; 16] = *b"debal cycles  v1";
 /// A snapshot replaces the journal at this size.
@@ -31,8 +30,8 @@ pub(super) struct Journal {
 
 impl Journal {
     /// The journal and the member that it describes. The member learns its own key on joining.
-    pub(super) fn open(directory: &Path, credit: CreditLimits) -> Result<(Self, Member), Error> {
-        let mut journal = Self { path: directory.join(DIRECTORY), open: None };
+    pub(super) fn open(path: PathBuf, credit: CreditLimits) -> Result<(Self, Member), Error> {
+        let mut journal = Self { path, open: None };
         let records = if journal.path.exists() { journal.create_or_read()? } else { Vec::new() };
         Ok((journal, Member::new(NodeKey::from([0; 33]), credit, records)))
     }

@@ -357,7 +357,7 @@ fn rebate_news(event: &Event, view: Option<&GroupView>) -> Option<(&'static str,
 mod tests {
     use super::*;
     use debal_cycles::{Hop, Party};
-    use debal_protocol::ChannelId;
+    use debal_types::ChannelId;
 
     #[test]
     fn a_stuck_cycle_is_stored_and_later_replaced_by_its_outcome() {

@@ -10,26 +10,25 @@ mod epochs;
 mod interceptor;
 mod journal;
 mod log;
+mod method;
 mod node;
 mod planning;
 mod service;
 mod show;
 
-pub(crate) use customers::CustomerForwards;
 pub use interceptor::intercept_messages;
 
 use crate::clock;
-use crate::config::{ConfigError, GroupConfig, NodeAccess};
+use crate::config::{ConfigError, GroupConfig};
 use crate::group::link::{GroupLink, GroupView};
-use crate::keeping::{Setup, clients};
-use crate::metrics::Metrics;
-use debal_cycles::{Attempt, Conditions, Input, Member, NodeKey, Summary};
-use debal_keeper::{ApprovalQueue, GroupOffers, GroupTerms};
-use debal_liquidity::{Book, Method, Mode, Policy, Reason, Spent};
-use debal_protocol::ChannelId;
+use crate::liquidity::Context;
+use crate::task;
+use debal_cycles::{Conditions, Input, Member, NodeKey, Summary};
+use debal_keeper::{ApprovalQueue, GroupOffers};
+use debal_liquidity::{Book, Method, Mode, Policy, Spent};
 use debal_rebalance::node::Graph;
 use debal_rebalance::rebates::RebateNode;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -49,8 +48,8 @@ struct Pass {
 /// this one.
 struct State {
     member: Member,
-    /// The peer whose channel another method is about to rebalance.
-    held: Option<NodeKey>,
+    /// The channel that another method is about to rebalance, and its peer.
+    held: BTreeMap<u64, NodeKey>,
     pass: Option<Arc<Pass>>,
     /// Channels whose bids an epoch's plans have seen, until the manager takes note.
     planned: BTreeSet<u64>,
@@ -90,19 +89,20 @@ fn invalid(error: impl std::fmt::Display) -> ConfigError {
 impl Handle {
     /// Reads the journal and starts the thread, which idles outside a group.
     pub(crate) fn start(
-        Setup { directory, feed, .. }: &Setup,
-        node: &NodeAccess,
-        (link, config): (GroupLink, GroupConfig),
+        Context { node, store, feed, metrics }: &Context,
+        link: GroupLink,
+        config: GroupConfig,
         desk: Arc<ApprovalQueue>,
-        metrics: &Arc<Metrics>,
     ) -> Result<Arc<Self>, ConfigError> {
-        let (payer, rebates) = (clients::payer(node)?, clients::rebates(node)?.into());
+        let payer = node.payer()?;
+        let rebates = node.rebates()?.into();
         let (journal, member) =
-            journal::Journal::open(directory, config.credit).map_err(invalid)?;
-        let books = books::Books::open(directory, &member);
+            journal::Journal::open(store.directory.cycle_journal(), config.credit)
+                .map_err(invalid)?;
+        let books = books::Books::open(store.history.clone(), &member);
         let state = State {
             member,
-            held: None,
+            held: BTreeMap::new(),
             pass: None,
             planned: BTreeSet::new(),
             published: None,
@@ -118,22 +118,29 @@ impl Handle {
         handle.with_budget(|_| ());
         let status = Arc::downgrade(&handle);
         handle.link.provide_cycles_status(move || status.upgrade().map(|it| it.status()).into());
+        let debtor = Arc::downgrade(&handle);
+        handle.link.provide_settlement(move || {
+            let debtor = debtor.upgrade();
+            Box::pin(async move {
+                if let Some(debtor) = debtor {
+                    debtor.settle().await;
+                }
+            })
+        });
         let parts = service::Parts {
             handle: Arc::clone(&handle),
             payer,
-            directory: directory.to_owned(),
+            directory: store.directory.path().to_owned(),
             journal,
             books,
             feed: feed.clone(),
             metrics: Arc::clone(metrics),
         };
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(invalid)?;
-        let work = move || {
-            runtime.block_on(service::run(parts, received));
+        let work = async move || {
+            service::run(parts, received).await;
             ending.send_replace(true);
         };
-        std::thread::Builder::new().name("debal-cycles".to_owned()).spawn(work).map_err(invalid)?;
+        task::spawn_thread("debal-cycles", work).map_err(invalid)?;
         Ok(handle)
     }
 
@@ -144,11 +151,6 @@ impl Handle {
 
     pub(crate) fn view(&self) -> Option<GroupView> {
         self.link.view().borrow().clone()
-    }
-
-    /// The length of an epoch; `None` outside a group.
-    pub(crate) fn epoch(&self) -> Option<Duration> {
-        self.link.view().borrow().as_ref().map(|view| Duration::from_millis(view.epoch_ms))
     }
 
     /// Runs `act` with the member's conditions up to date, and books what it reserves. The approval
@@ -177,7 +179,8 @@ impl Handle {
                 let offers = pass.offers.peers.iter();
                 let busy =
                     offers.filter(|(_, it)| it.channels.iter().any(|id| refilling.contains(&id.0)));
-                conditions.busy = busy.map(|(peer, _)| *peer).chain(state.held).collect();
+                conditions.busy =
+                    busy.map(|(peer, _)| *peer).chain(state.held.values().copied()).collect();
             }
             state.member.set_conditions(conditions);
             let result = act(&mut state);
@@ -189,60 +192,6 @@ impl Handle {
     /// The cost of cycles in the last hour and day, including those in flight.
     pub(crate) fn spent(&self) -> Spent {
         spent(&self.state().member, clock::unix_ms())
-    }
-
-    /// The terms for a pass of the manager; `None` outside a group.
-    pub(crate) async fn terms(&self) -> Option<GroupTerms> {
-        let view = self.view()?;
-        let mut terms = GroupTerms::default();
-        // If the node does not say which channels are public, none is offered.
-        terms.public = self.rebates.public_channels().await.unwrap_or_default();
-        terms.has_partners = view.members.iter().any(|it| it.online && it.key != view.me);
-        (terms.lend_band_ppm, terms.price_ppm) = (self.config.lend_band_ppm, self.config.price_ppm);
-        terms.exposure_sat = self.config.exposure_sat;
-        let state = self.state();
-        // No turn ends once the service has stopped, so needs must not wait for one.
-        terms.has_partners &= state.failure.is_none();
-        let recent = state.member.committed_since(0).chain(state.member.in_flight());
-        let cost = |it: &Attempt| {
-            (it.peers[0], it.started_ms / 1_000, u64::try_from(it.cost_msat()).unwrap_or(0))
-        };
-        terms.costs = recent.map(cost).collect();
-        Some(terms)
-    }
-
-    /// The channels that the group has had its turn with since this was last called.
-    pub(crate) fn take_planned(&self) -> BTreeSet<u64> {
-        std::mem::take(&mut self.state().planned)
-    }
-
-    /// Takes the offers of a pass that began at `started_ms`.
-    pub(crate) fn offer(&self, offers: GroupOffers, graph: Option<&Graph>, started_ms: u64) {
-        let pass = Pass { offers, started_ms };
-        self.state().pass = Some(Arc::new(pass));
-        // The service drains this queue at once unless it has ended.
-        let _ = self.commands.try_send(Command::Pass(graph.cloned()));
-    }
-
-    /// Keeps cycles from rebalancing `channel` and those parallel to it, until [`Self::release`].
-    pub(crate) fn hold(&self, channel: u64) -> Result<(), Reason> {
-        self.with_budget(|state| {
-            let peers = state.pass.iter().flat_map(|pass| &pass.offers.peers);
-            let peer = peers
-                .filter(|it| it.1.channels.contains(&ChannelId(channel)))
-                .map(|it| *it.0)
-                .next();
-            let refills = |it: &Attempt| Some(it.peers[0]) == peer || it.channels[0].0 == channel;
-            if state.member.in_flight().any(refills) {
-                return Err(Reason::InProgress(Method::Cycle));
-            }
-            state.held = peer;
-            Ok(())
-        })
-    }
-
-    pub(crate) fn release(&self) {
-        self.state().held = None;
     }
 
     /// Whether a cycle of ours has not ended.
@@ -281,13 +230,6 @@ impl Handle {
     /// Begins nothing new, and cancels the payments that are under way.
     pub(crate) fn request_stop(&self) {
         self.stop.send_replace(true);
-    }
-
-    /// The same, and waits until the thread has ended.
-    pub(crate) async fn stop(&self) {
-        self.request_stop();
-        // An error means that it has.
-        let _ = self.ended.clone().wait_for(|ended| *ended).await.is_ok();
     }
 }
 

@@ -7,11 +7,11 @@ use debal_cycles::{
     ChannelState, CycleId, FeePolicy, Forward, HopFailure, Input, InvoiceTerms, NodeKey, NodeState,
     Outcome, PaymentHash, Refusal, Statement, Task,
 };
-use debal_protocol::ChannelId;
 use debal_rebalance::Stop;
 use debal_rebalance::node::{Error, Node, Result, Standing, Why};
 use debal_rebalance::pay::{self, Order};
 use debal_rebalance::rebates::{InvoiceState, PaymentState, RebateNode};
+use debal_types::ChannelId;
 use sha2::{Digest, Sha256};
 use std::time::Duration;
 use tokio::time::{sleep, timeout};

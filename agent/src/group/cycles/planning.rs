@@ -3,9 +3,9 @@
 use crate::clock;
 use debal_cycles::{Cycle, CycleId, NodeKey, Observation, Outcome, Plan, Summary};
 use debal_joint::{Calibration, Planner};
-use debal_protocol::ChannelId;
 use debal_rebalance::map::Hop;
 use debal_rebalance::node::Graph;
+use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::mpsc::{SyncSender, sync_channel};

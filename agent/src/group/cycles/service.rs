@@ -7,10 +7,10 @@ use super::node::Lightning;
 use super::planning::{Planning, Route};
 use super::{Command, Handle, interceptor};
 use crate::clock;
+use crate::events::Feed;
+use crate::events::report;
 use crate::group::link::{GroupView, Inbound, Topic};
-use crate::keeping::report;
 use crate::metrics::Metrics;
-use crate::v1::driver::feed::Feed;
 use debal_cycles::{
     CycleId, Effect, Event, Input, Message, NodeKey, NodeState, Observation, Outcome, PaymentHash,
     Plan, Task,

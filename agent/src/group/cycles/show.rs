@@ -2,8 +2,8 @@
 
 use super::log::{member_name, sat};
 use super::{Handle, State};
-use crate::api::ApiError;
 use crate::clock;
+use crate::error::ApiError;
 use crate::group::link::GroupView;
 use debal_cycles::limits::BUCKETS;
 use debal_cycles::{Balance, ChannelSummary, Input, Tiers};
@@ -167,7 +167,7 @@ impl Handle {
         };
         let kept =
             channels.iter().filter(|own| summary.channels.iter().all(|it| it.channel.0 != own.id));
-        let kept = kept.map(|own| json!({ "channel": debal_protocol::ChannelId(own.id).to_string(), "alias": own.name }));
+        let kept = kept.map(|own| json!({ "channel": debal_types::ChannelId(own.id).to_string(), "alias": own.name }));
         let observed = |it: &debal_cycles::Observation| {
             let mut shown = json!(it);
             shown["channel"] = json!(it.channel.to_string());

@@ -1,7 +1,7 @@
 //! The driver's law: journal before send, and after a failure of the journal nothing leaves.
 
 use super::*;
-use crate::config::genesis::{member_entry, network_id};
+use crate::v1::genesis::{member_entry, network_id};
 use debal_crypto::{Identity, RealSuite};
 use debal_net::GossipToken;
 use debal_protocol::Msat;

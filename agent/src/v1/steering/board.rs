@@ -3,28 +3,14 @@
 //!
 //! It must never decide anything: the fee pass and the steering write it, people read it.
 
-use crate::worth::LiquidityWorth;
+pub use crate::liquidity::DepletionForecast;
+use crate::v1::worth::LiquidityWorth;
 use debal_fees_history::ForwardRow;
 use debal_protocol::ChannelId;
 use debal_protocol::steer::ChannelTarget;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
-
-/// A forecast for people.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub struct DepletionForecast {
-    /// Seconds until it is empty, at 10, 50 and 90 %; nothing past a week.
-    pub depletion_s: [Option<u64>; 3],
-    /// Seconds until it is full.
-    pub saturation_s: [Option<u64>; 3],
-    /// Probability that it is empty within an epoch, tau and three tau, ppm.
-    pub depleted_ppm: [u32; 3],
-    /// Probability that it is full within the same times, ppm.
-    pub saturated_ppm: [u32; 3],
-    /// Who forecasts: `learned` or `rule`.
-    pub by: &'static str,
-}
 
 /// What a channel end asks for or lends, and who decided it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

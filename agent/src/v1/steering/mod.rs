@@ -278,7 +278,7 @@ mod tests {
     use super::*;
     use crate::api::Op;
     use crate::v1::world::{World, ask, event_of, open};
-    use crate::worth::LiquidityWorth;
+    use crate::v1::worth::LiquidityWorth;
 
     const EPOCH_MS: u64 = 600_000;
     const CHANNEL: &str = "1x1x1";

@@ -11,7 +11,7 @@ pub(crate) use purchases::Buyer;
 
 use crate::api::{Answers, Service};
 use crate::config::{AgentConfig, ConfigError, NodeAccess};
-use crate::start_error::StartError;
+use crate::error::StartError;
 use crate::task;
 use crate::v1::legs::Members;
 use crate::v1::lightning::Attached;
@@ -90,6 +90,7 @@ fn wallet(access: &NodeAccess) -> Result<Arc<dyn Wallet>, StartError> {
 pub(crate) fn start(
     swaps: Option<Swaps>,
     service: &Arc<Service>,
+    history: &crate::store::HistoryWriter,
     epoch_ms: u64,
     below_ppm: u32,
 ) -> (Arc<dyn Answers>, Option<JoinHandle<()>>) {
@@ -100,7 +101,7 @@ pub(crate) fn start(
         node: Arc::clone(&swaps.node),
         members: swaps.members.clone(),
         feed: service.driver.feed().clone(),
-        directory: service.directory.clone(),
+        history: history.clone(),
         below_ppm,
         requests: Default::default(),
     });

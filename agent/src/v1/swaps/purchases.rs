@@ -3,8 +3,11 @@
 //! A request leaves only after its reservation is on disk. The reservation is then kept in step
 //! with the swap journal, which also recovers it after a crash.
 
-use crate::keeping::books::Books;
-use crate::keeping::{now_s, report};
+use crate::clock;
+use crate::events::report;
+use crate::liquidity::now_s;
+use crate::store::HistoryWriter;
+use crate::store::reader::ON_CHAIN;
 use crate::v1::driver::feed::Feed;
 use crate::v1::legs::Members;
 use debal_htlc::{HtlcNode, LightningChannel};
@@ -12,9 +15,9 @@ use debal_keeper::{ApprovalQueue, BookError};
 use debal_liquidity::{ChannelState, Method, Need, Proposal, Quote, Reason, Reservation};
 use debal_liquidity::{Mode, Settings, thousands};
 use debal_protocol::{ChannelId, LockHash};
+use debal_store::history::{MoveKind, MoveRow};
 use debal_swap::{Outcome, Role, Row, Swapper, Terms};
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::sync::Arc;
 use tokio::sync::{mpsc, oneshot};
 
@@ -58,7 +61,7 @@ pub(super) struct Purchases {
     pub(super) node: Arc<dyn HtlcNode>,
     pub(super) members: Members,
     pub(super) feed: Feed,
-    pub(super) directory: PathBuf,
+    pub(super) history: HistoryWriter,
     pub(super) below_ppm: u32,
     /// The hashes of unanswered requests, by reservation.
     pub(super) requests: BTreeMap<u64, LockHash>,
@@ -202,7 +205,7 @@ impl Purchases {
         let text =
             format!("The swap of {amount} sat {} {result}; it cost {cost} sat", self.place(row));
         report(&self.feed, kind, text);
-        Books::open(&self.directory).swap(row);
+        self.record(row);
         let outcome = match outcome {
             Outcome::Done => debal_liquidity::Outcome::Moved { cost_msat },
             _ => debal_liquidity::Outcome::Failed { cost_msat },
@@ -223,6 +226,25 @@ impl Purchases {
         });
         let unrestricted = || policy.settings == Settings::default();
         policy.group_mode != Mode::Observe && allowed.flatten().unwrap_or_else(unrestricted)
+    }
+
+    /// A swap that has ended: a refill from the chain, or a cost without one.
+    fn record(&self, swap: &Row) {
+        let (in_sat, out_sat) = match (swap.role, swap.outcome) {
+            (Role::Buyer, Some(Outcome::Done)) => (swap.amount_sat, swap.amount_sat),
+            (_, Some(Outcome::Lost)) => (0, swap.amount_sat),
+            _ if swap.fee_sat > 0 => (0, 0),
+            _ => return,
+        };
+        self.history.insert(&MoveRow {
+            transfer_id: format!("swap-{}", swap.hash),
+            kind: MoveKind::Rebalance,
+            channel_in: swap.channel.clone(),
+            in_msat: in_sat.saturating_mul(1_000),
+            channel_out: ON_CHAIN.to_owned(),
+            out_msat: out_sat.saturating_add(swap.fee_sat).saturating_mul(1_000),
+            done_ms: clock::unix_ms(),
+        });
     }
 
     fn announce(&self, row: &Row) {

@@ -2,8 +2,8 @@
 
 use super::{DIRECTORY, invalid, wallet};
 use crate::config::AgentConfig;
+use crate::error::StartError;
 use crate::init;
-use crate::start_error::StartError;
 use crate::v1::lightning;
 use debal_crypto::{Digest, Domain, Identity, SeedFile};
 use debal_htlc::HtlcNode;

@@ -3,8 +3,9 @@
 //! Where cycles move over a Lightning node, its channels are that node's own: then nothing here
 //! changes one, and every refusal names the node's command.
 
-use crate::api::{ApiError, Op, OpenFields, PolicyFields, Service, channel_id, port_error, render};
+use crate::api::{ApiError, Op, OpenFields, PolicyFields, Service, channel_id, render};
 use crate::config::{LightningConfig, NodeAccess};
+use crate::v1::api::port_error;
 use debal_backends::ledger::PortError;
 use debal_protocol::channel::{ChannelTerms, Side};
 use debal_protocol::durable::Opening;

@@ -2,7 +2,7 @@
 //!
 //! A circular payment stays within the budgets of `[caps]`, however often cron repeats it.
 
-use crate::api::{ApiError, Op, Service, channel_id, no_channel};
+use crate::api::{ApiError, Op, Service, channel_id};
 use crate::v1::ledger::payments::{Limits, Paid, PayError, REBALANCE_FEE_MAX_PPM};
 use debal_backends::Error as BackendError;
 use debal_protocol::{ChannelId, Msat};
@@ -76,7 +76,9 @@ pub(crate) fn pay_error(error: PayError) -> ApiError {
         PayError::Invalid(_) => "invalid",
         PayError::Lost | PayError::Backend(BackendError::Ambiguous) => "ambiguous",
         PayError::Backend(BackendError::Unavailable(_)) => "stopped",
-        PayError::Backend(BackendError::UnknownChannel(channel)) => return no_channel(*channel),
+        PayError::Backend(BackendError::UnknownChannel(channel)) => {
+            return ApiError::unknown_channel(*channel);
+        }
         PayError::Backend(BackendError::Invalid(_)) => "invalid",
         PayError::Backend(_) => "refused",
     };

@@ -34,9 +34,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 pub const FEE_MAX_PPM: u32 = 50_000;
 /// The least that limit ever is: small payments cross hops with fixed fees.
 pub const FEE_MAX_FLOOR_MSAT: Msat = Msat(10_000);
-/// Highest fee of a circular payment whose caller names none, millionths. The same as the default
-/// cap for a planned cycle.
-pub const REBALANCE_FEE_MAX_PPM: u32 = 1_000;
+pub use crate::liquidity::manual::{Paid, REBALANCE_FEE_MAX_PPM};
+
 /// How long a circular payment may wait for its own locks before it is refused, milliseconds. One
 /// receive has to outlast all its attempts.
 const OWN_RECEIVE_MS: u64 = 600_000;
@@ -53,28 +52,6 @@ pub struct Invoice {
     pub amount_msat: u64,
     /// Unix milliseconds after which it is refused.
     pub expires_unix_ms: u64,
-}
-
-/// How a payment or a circular payment went.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Paid {
-    /// `succeeded` or `failed`.
-    pub outcome: String,
-    /// Stable name of the reason, if it failed.
-    pub reason: Option<String>,
-    /// The channel that was refused on the last route; absent where the recipient refused, or where
-    /// nobody said.
-    pub refused_channel: Option<String>,
-    /// Fee paid; 0 if it failed.
-    pub fee_msat: u64,
-    /// Hops of the last route.
-    pub hops: u64,
-    /// Routes tried.
-    pub attempts: u32,
-    /// How likely the last route was taken to be, millionths; 0 if there was none.
-    pub chance_ppm: u32,
-    /// From the request to the outcome.
-    pub duration_ms: u64,
 }
 
 /// What payers believe of a channel of ours, by what we publish.

@@ -1,0 +1,135 @@
+//! The daemon's answers on the control socket.
+
+use super::common::{self, Common};
+use super::{Answers, ApiError, Extensions, Op, serve_with};
+use crate::events::{self, Feed};
+use crate::group::{Membership, cycles};
+use crate::liquidity::LiquidityManager;
+use async_trait::async_trait;
+use debal_liquidity::Spent;
+use debal_web::Door;
+use debal_web::tell::Teller;
+use serde_json::{Value, json};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use tokio::net::UnixListener;
+use tokio::sync::watch;
+
+/// The parts of the daemon that a request can reach.
+pub(crate) struct DaemonApi {
+    pub(crate) manager: Arc<LiquidityManager>,
+    /// Absent, like `group`, only behind the released [`super::Lone`].
+    pub(crate) cycles: Option<Arc<cycles::Handle>>,
+    pub(crate) group: Option<Arc<Membership>>,
+    pub(crate) feed: Feed,
+    pub(crate) directory: PathBuf,
+    /// The hourly and daily fee budgets.
+    pub(crate) budget: Spent,
+    /// Makes login links, if the dashboard is served.
+    pub(crate) door: Option<Door>,
+    /// Sends notifications, if any service is configured.
+    pub(crate) teller: Option<Teller>,
+    /// Becomes true when the operator requests a stop.
+    pub(crate) stop: watch::Sender<bool>,
+}
+
+impl DaemonApi {
+    /// Serves the control socket until the task is dropped.
+    pub(crate) async fn serve(self: Arc<Self>, listener: UnixListener) {
+        let extensions = Extensions {
+            manual: Some(Arc::clone(self.manager.manual())),
+            bans: None,
+            cycles: self.cycles.clone(),
+            group: self.group.clone(),
+        };
+        serve_with(listener, self, extensions).await;
+    }
+
+    /// The status without the group's part.
+    pub(crate) fn node_status(&self) -> Value {
+        let approvals = self.manager.approvals();
+        // The manager adds the other methods to these.
+        let cycles = self.cycles.as_ref().map(|cycles| cycles.spent()).unwrap_or_default();
+        let mut status = json!({
+            "node": approvals.node(),
+            "rebalancing": !approvals.is_paused(),
+            "draining": false,
+            "fees_hour_msat": cycles.hour_msat,
+            "fees_day_msat": cycles.day_msat,
+            "budget_hour_msat": self.budget.hour_msat,
+            "budget_day_msat": self.budget.day_msat,
+            "messages": self.teller.as_ref().map(Teller::services).unwrap_or_default(),
+            "channels": [],
+            "pid": std::process::id(),
+            "rss_bytes": common::rss_bytes(),
+        });
+        status["cycles"] = json!(self.cycles.as_ref().map(|cycles| cycles.status()));
+        common::add_to_status(&self.manager, &mut status);
+        status
+    }
+}
+
+#[async_trait]
+impl Answers for DaemonApi {
+    fn directory(&self) -> Option<&Path> {
+        Some(&self.directory)
+    }
+
+    async fn answer(&self, op: Op) -> Result<Value, ApiError> {
+        let approvals = self.manager.approvals();
+        match (op, &self.group) {
+            (Op::Status, group) => {
+                let mut status = self.node_status();
+                if let Some(group) = group {
+                    status["group"] = group.status().await;
+                }
+                Ok(status)
+            }
+            (Op::Roster, Some(group)) => group.roster().await,
+            (Op::Certificate { epoch }, Some(group)) => group.certificate(epoch).await,
+            (Op::Why { channel }, _) => {
+                let id = common::channel_named(Some(&self.manager), &channel).await?;
+                self.manager.why(id).ok_or_else(|| ApiError::unknown_channel(id))
+            }
+            (Op::Events { after }, _) => {
+                let page = events::poll(&self.feed, after).await;
+                let events = page.entries.iter().map(|(seq, entry)| events::entry(*seq, entry));
+                let events: Vec<Value> = events.collect();
+                Ok(json!({ "cursor": page.cursor, "missed": page.missed, "events": events }))
+            }
+            (Op::SetRebalancing { enabled }, _) => {
+                approvals.pause(!enabled);
+                Ok(json!({}))
+            }
+            (Op::Drain { on }, _) => {
+                approvals.pause(on);
+                Ok(json!({}))
+            }
+            // `debal drain` waits until nothing is open.
+            (Op::Audit, _) => {
+                let cycle = self.cycles.as_ref().is_some_and(|cycles| cycles.is_busy());
+                let open = [approvals.is_paying().then_some("refill"), cycle.then_some("cycle")];
+                let open: Vec<&str> = open.into_iter().flatten().collect();
+                Ok(json!({ "open_transfers": open }))
+            }
+            (Op::Privacy, _) => {
+                let privacy = self.cycles.as_ref().and_then(|cycles| cycles.privacy());
+                let text = "this agent is not in a group, and publishes nothing";
+                privacy.ok_or_else(|| ApiError::new("unsupported", text))
+            }
+            (Op::Stop, _) => {
+                self.stop.send_replace(true);
+                Ok(json!({}))
+            }
+            (other, _) => {
+                let common = Common {
+                    directory: &self.directory,
+                    manager: Some(&self.manager),
+                    door: self.door.as_ref(),
+                    teller: self.teller.as_ref(),
+                };
+                common.answer(other).await
+            }
+        }
+    }
+}

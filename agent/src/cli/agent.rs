@@ -1,0 +1,168 @@
+//! `debal agent`: reads the configuration, starts the agent, waits, and says why it ended.
+//!
+//! The log goes to standard error and never holds a secret.
+
+use super::{DATA_DIR, Failure, Shown};
+use crate::config::{AgentConfig, ConfigError, LiquidityConfig, Sources};
+use crate::daemon::{Daemon, configured_node};
+use crate::error::StartError;
+use crate::store::{CONFIG_NAME, DataDir};
+use serde_json::json;
+use std::io::IsTerminal;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use tracing_subscriber::filter::{EnvFilter, LevelFilter};
+
+/// Threads of the agent's runtime beside the driver's: the network and the control socket.
+const WORKERS: usize = 2;
+
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// The configuration file [default: debal.toml here or in debal-data].
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// Override one key of the configuration; may be repeated.
+    #[arg(long = "set", value_name = "KEY=VALUE")]
+    set: Vec<String>,
+    /// Serve the dashboard, on 127.0.0.1:8088 unless web.listen is set.
+    #[arg(long)]
+    web: bool,
+    /// Check the configuration, print non-default values, and exit.
+    #[arg(long)]
+    check: bool,
+}
+
+/// The named configuration file or the usual one, with the environment and `--set` on top.
+pub(super) fn sources(config: Option<PathBuf>, flags: Vec<String>) -> Sources {
+    let usual = ["", DATA_DIR].map(|directory| Path::new(directory).join(CONFIG_NAME));
+    let file = config.or_else(|| usual.into_iter().find(|path| path.exists()));
+    Sources { file, environment: std::env::vars().collect(), flags }
+}
+
+/// The configuration of `debal agent`, read and validated.
+pub(crate) struct Launch {
+    pub(crate) config: AgentConfig,
+    pub(crate) liquidity: LiquidityConfig,
+    pub(super) check_only: bool,
+}
+
+impl From<ConfigError> for Failure {
+    fn from(error: ConfigError) -> Self {
+        Self::invalid(error.to_string())
+    }
+}
+
+impl From<StartError> for Failure {
+    fn from(error: StartError) -> Self {
+        let message = error.to_string();
+        if error.is_input() { Self::invalid(message) } else { Self::failed(message) }
+    }
+}
+
+impl Launch {
+    pub(super) fn load(args: Args) -> Result<Self, Failure> {
+        let mut sources = sources(args.config, args.set);
+        if args.web && !sources.flags.iter().any(|flag| flag.starts_with("web.listen=")) {
+            sources.flags.push(format!("web.listen={}", page_address(sources.file.as_deref())));
+        }
+        if needs_data_dir(&sources) {
+            sources.flags.push(format!("data_dir={DATA_DIR}"));
+        }
+        let config = AgentConfig::load(sources.clone())?;
+        Ok(Self { config, liquidity: LiquidityConfig::load(&sources)?, check_only: args.check })
+    }
+
+    pub(super) fn check(&self) -> Result<Shown, Failure> {
+        let config = &self.config;
+        let changes = self.liquidity.sources.changes()?;
+        configured_node(config)?.check_files()?;
+        let mode = config.keeping.map_or(debal_keeper::Mode::Observe, |it| it.terms.mode).name();
+        let json = json!({ "network": null, "mode": mode, "data_dir": config.data_dir });
+        let text =
+            format!("{changes}configuration is valid: standalone Lightning node, {mode} mode\n");
+        Ok(Shown::new(json, text))
+    }
+
+    /// Starts the log and the runtime, and runs `agent` to its end.
+    pub(super) fn run(
+        &self,
+        has_swaps: bool,
+        agent: impl AsyncFnOnce() -> Result<(), Failure>,
+    ) -> Result<Shown, Failure> {
+        start_log(&self.config.log)?;
+        tracing::debug!(config = ?self.config, "configuration");
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .worker_threads(WORKERS)
+            .enable_all()
+            .build()
+            .map_err(|error| Failure::failed(format!("cannot start the async runtime: {error}")))?;
+        if let Some(doctor) = crate::doctor::Doctor::new(&self.config, has_swaps) {
+            runtime.spawn(doctor.log_findings());
+        }
+        let outcome = runtime.block_on(agent());
+        // Whatever still hangs must not keep a stopped agent alive.
+        runtime.shutdown_timeout(Duration::from_secs(1));
+        outcome?;
+        Ok(Shown::new(json!({ "stopped": true }), String::new()))
+    }
+
+    pub(super) async fn run_daemon(&self) -> Result<(), Failure> {
+        // With neither a node nor an identity, the released exit code is 1.
+        if !DataDir::new(&self.config.data_dir).has_identity() {
+            configured_node(&self.config).map_err(|error| Failure::failed(error.to_string()))?;
+        }
+        let daemon = Daemon::start_with(self.config.clone(), self.liquidity.clone()).await?;
+        daemon.run().await.map_err(|error| Failure::failed(error.to_string()))
+    }
+}
+
+/// Whether nothing names a data directory. The working directory is then left alone, unless an
+/// agent already lives in it.
+fn needs_data_dir(sources: &Sources) -> bool {
+    let named = sources.written().map_or(true, |values| values.contains_key("data_dir"));
+    let here = DataDir::new("");
+    let in_use = here.history().exists() || here.has_identity();
+    sources.file.is_none() && !named && !in_use
+}
+
+/// Where the configuration serves the page, or the usual place.
+fn page_address(file: Option<&Path>) -> String {
+    let environment = std::env::vars().collect();
+    let sources = Sources { file: file.map(Path::to_owned), environment, flags: Vec::new() };
+    let named = AgentConfig::load(sources).ok().and_then(|config| config.web);
+    named.map_or_else(|| "127.0.0.1:8088".to_owned(), |web| web.listen.to_string())
+}
+
+fn start_log(filter: &str) -> Result<(), Failure> {
+    // A bare word that is no level would be taken for a module's name, and silence everything else.
+    let mut bare = filter.split(',').map(str::trim).filter(|word| !word.contains(['=', '[']));
+    let is_module = |word: &str| word.starts_with("debal") || word.starts_with("libp2p");
+    if let Some(word) = bare.find(|word| word.parse::<LevelFilter>().is_err() && !is_module(word)) {
+        let text = format!("log: {word:?} is not a level; use error, warn, info, debug or trace");
+        return Err(Failure::invalid(text));
+    }
+    // What the network library says of itself is no news to an operator.
+    let plain = !filter.contains([',', '=']);
+    let quiet =
+        if plain { ",libp2p_swarm=warn,libp2p_kad=error,libp2p_gossipsub=error" } else { "" };
+    let filter = EnvFilter::try_new(format!("{filter}{quiet}")).map_err(|error| {
+        Failure::invalid(format!("log: {filter:?} is not a valid filter: {error}"))
+    })?;
+    let colour = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
+    let log = tracing_subscriber::fmt().with_env_filter(filter).with_ansi(colour);
+    // In tests of several commands in one process the first log stays.
+    let _ = log.with_writer(std::io::stderr).try_init();
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_misspelt_log_level_is_refused() {
+        for word in ["verbose", "warning"] {
+            assert!(start_log(word).unwrap_err().message.contains("warn, info"), "{word}");
+        }
+    }
+}

@@ -1,0 +1,80 @@
+//! The configuration of fee rules, the dashboard and metrics.
+
+use super::raw::{ConfigError, Value};
+use super::reader::Reader;
+use debal_web::Secret;
+use std::net::{SocketAddr, ToSocketAddrs};
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// The page.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WebConfig {
+    /// Where it is served.
+    pub listen: SocketAddr,
+    /// Names under which a browser may ask for it.
+    pub hosts: Vec<String>,
+    /// Opens it as well as a link does.
+    pub password: Option<Secret>,
+}
+
+/// Rules for fees, and how liquidity is valued by them.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FeesConfig {
+    /// The rule file.
+    pub rules: PathBuf,
+    /// Pause between two passes.
+    pub every: Duration,
+    /// How moves are valued.
+    pub model: Model,
+}
+
+/// How moves are valued.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Model {
+    /// How far ahead is looked, hours.
+    pub horizon_h: u32,
+    /// Over how many days demand is observed.
+    pub demand_days: u32,
+    /// What a move must be worth beyond its cost, ppm of its worth: hysteresis.
+    pub margin_ppm: u32,
+}
+
+pub(crate) fn web(read: &Reader) -> Result<Option<WebConfig>, ConfigError> {
+    let text = read.text("web.listen");
+    if text.is_empty() {
+        return Ok(None);
+    }
+    let listen = text.to_socket_addrs().ok().and_then(|mut addresses| addresses.next());
+    let listen = listen.ok_or_else(|| read.wrong("web.listen", "host:port"))?;
+    let hosts = match read.value("web.hosts") {
+        Some(Value::List(hosts)) => hosts.clone(),
+        _ => Vec::new(),
+    };
+    let password = Some(read.text("web.password")).filter(|text| !text.is_empty());
+    Ok(Some(WebConfig { listen, hosts, password: password.map(Secret::new) }))
+}
+
+pub(crate) fn metrics_listen(read: &Reader) -> Result<Option<SocketAddr>, ConfigError> {
+    let text = read.text("metrics_listen");
+    if text.is_empty() {
+        return Ok(None);
+    }
+    let resolved = text.to_socket_addrs().ok().and_then(|mut addresses| addresses.next());
+    resolved.map(Some).ok_or_else(|| read.wrong("metrics_listen", "host:port"))
+}
+
+pub(crate) fn fees(read: &Reader) -> Option<FeesConfig> {
+    if read.text("fees.rules").is_empty() {
+        return None;
+    }
+    Some(FeesConfig {
+        rules: read.path("fees.rules"),
+        every: Duration::from_secs(read.whole("fees.interval_s")),
+        model: Model {
+            horizon_h: read.whole32("fees.horizon_h"),
+            demand_days: read.whole32("fees.demand_days"),
+            margin_ppm: read.share("fees.margin"),
+        },
+    })
+}

@@ -1,0 +1,69 @@
+//! Where the configuration's values come from: file, environment and flags.
+
+use super::raw::{self, ConfigError, Place, Value, Values};
+use super::reader::defaults;
+use std::path::PathBuf;
+
+/// Where the values come from, strongest last in [`super::AgentConfig::load`].
+#[derive(Clone, Debug, Default)]
+pub struct Sources {
+    /// The file, if there is one.
+    pub file: Option<PathBuf>,
+    /// Environment variables.
+    pub environment: Vec<(String, String)>,
+    /// `KEY=VALUE` flags.
+    pub flags: Vec<String>,
+}
+
+impl Sources {
+    /// What the operator wrote, each value from its strongest place.
+    pub(crate) fn written(&self) -> Result<Values, ConfigError> {
+        let mut values = self.file.as_deref().map(raw::from_file).transpose()?.unwrap_or_default();
+        values.extend(raw::from_environment(self.environment.clone())?);
+        for flag in &self.flags {
+            let (key, text) = flag.split_once('=').ok_or_else(|| {
+                ConfigError::Invalid(format!("flag --set {flag}: write it as KEY=VALUE"))
+            })?;
+            if super::channels::split(key).is_some() {
+                continue;
+            }
+            let (key, value) = raw::from_words(key, text, Place::Flag)?;
+            values.insert(key, (value, Place::Flag));
+        }
+        Ok(values)
+    }
+
+    /// The addresses advertised to a group's members, if the operator has set them.
+    pub(crate) fn announced(&self) -> Result<Vec<String>, ConfigError> {
+        Ok(match self.written()?.remove("announce") {
+            Some((Value::List(addresses), _)) => addresses,
+            _ => Vec::new(),
+        })
+    }
+
+    /// What differs from the defaults, a line each with its place. No secret is shown.
+    pub(crate) fn changes(&self) -> Result<String, ConfigError> {
+        let (defaults, mut written) = (defaults()?, self.written()?);
+        written.retain(|key, (value, _)| defaults.get(key).is_none_or(|usual| usual.0 != *value));
+        let line = |(key, (value, place)): (String, (Value, Place))| {
+            let value = match value {
+                _ if key.ends_with("password") => "(not shown)".to_owned(),
+                Value::Text(text) => format!("{text:?}"),
+                Value::List(texts) => format!("{texts:?}"),
+                Value::Switch(on) => on.to_string(),
+                Value::Whole(number) => number.to_string(),
+                Value::Share(ppm) => super::table::share_text(ppm),
+                Value::Peers(peers) => {
+                    format!("{:?}", peers.iter().map(|peer| &peer.address).collect::<Vec<_>>())
+                }
+            };
+            debal_text::wrapped(&format!("{key} = {value} ({place})"), 2)
+        };
+        let per_channel =
+            super::channels::written(self)?.into_iter().flat_map(|(subject, values)| {
+                values.into_iter().map(move |(key, value)| (format!("{subject}.{key}"), value))
+            });
+        let written = written.into_iter().map(|(key, value)| (key.to_owned(), value));
+        Ok(written.chain(per_channel).map(line).collect())
+    }
+}

@@ -1,0 +1,91 @@
+//! The event log. The history, metrics, notifications and the control socket all read it.
+
+mod ring;
+
+pub use crate::compat::event::FeedEvent;
+pub use ring::{Page, Ring};
+
+use crate::clock;
+use crate::compat::event::core_json;
+use serde_json::{Value, json};
+use std::time::Duration;
+
+/// Events kept for slow readers. A writer never waits for one: a reader further behind is told
+/// how many it missed.
+pub const EVENTS_KEPT: usize = 65_536;
+
+/// The kind of the agent's events that are alarms.
+pub(crate) const FUNDS_AT_RISK: &str = "funds_at_risk";
+/// The kind of the warning that this machine's clock differs from the other members'.
+pub(crate) const CLOCK_SKEW: &str = "clock_skew";
+/// Events in one response.
+const POLL_PAGE: usize = 4_096;
+const POLL_WAIT: Duration = Duration::from_secs(1);
+
+/// An entry of the feed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Entry {
+    /// When, Unix milliseconds.
+    pub at_unix_ms: u64,
+    /// What.
+    pub what: FeedEvent,
+}
+
+/// The feed.
+pub type Feed = Ring<Entry>;
+
+impl Entry {
+    /// An entry of now.
+    #[must_use]
+    pub fn now(what: FeedEvent) -> Self {
+        Self { at_unix_ms: clock::unix_ms(), what }
+    }
+}
+
+/// Logs an event and adds it to the feed, from where it reaches history and notifications.
+pub(crate) fn report(feed: &Feed, kind: &'static str, text: String) {
+    tracing::info!(kind, "{text}");
+    feed.push(Entry::now(FeedEvent::Agent { kind, text }));
+}
+
+/// The entries after a cursor. Waits up to a second if there are none.
+pub(crate) async fn poll(feed: &Feed, after: u64) -> Page<Entry> {
+    let waited = tokio::time::timeout(POLL_WAIT, feed.follow(after, POLL_PAGE)).await;
+    waited.unwrap_or_else(|_| feed.read(after, POLL_PAGE))
+}
+
+/// An entry of the feed with its number.
+#[must_use]
+pub fn entry(seq: u64, entry: &Entry) -> Value {
+    let mut value = match &entry.what {
+        FeedEvent::Core(event) => core_json(event),
+        FeedEvent::Agent { kind, text } => agents(kind, text),
+    };
+    value["seq"] = json!(seq);
+    value["at_unix_ms"] = json!(entry.at_unix_ms);
+    value
+}
+
+/// The agent's own words, with how much they matter where that is not the usual.
+fn agents(kind: &str, text: &str) -> Value {
+    let weight = match kind {
+        "rebate_unroutable" | "rebate_disputed" | "rebate_overdue" | "cycles_stopped" => "warning",
+        FUNDS_AT_RISK => "alarm",
+        "htlc_hangs" | "node_away" | "permission_missing" | "settings_problem" => "warning",
+        // Warnings are sent by default, and no on-chain spend may go unnoticed.
+        "swap_onchain" => "warning",
+        CLOCK_SKEW | "group_no_leader" | "group_problem" => "warning",
+        "refill_failed" | "listening" | "warning" => "info",
+        _ => return json!({ "kind": kind, "text": text }),
+    };
+    json!({ "kind": kind, "text": text, "weight": weight })
+}
+
+/// The stable name of an event.
+#[must_use]
+pub fn kind(what: &FeedEvent) -> String {
+    match what {
+        FeedEvent::Core(event) => core_json(event)["kind"].as_str().unwrap_or("unknown").to_owned(),
+        FeedEvent::Agent { kind, .. } => (*kind).to_owned(),
+    }
+}

@@ -1,0 +1,105 @@
+//! The group's cycles as a method of the liquidity manager.
+
+use super::customers::CustomerForwards;
+use super::{Command, Handle, Pass};
+use crate::liquidity::{Method, MethodError, MethodKind, reserve_for_cycles};
+use async_trait::async_trait;
+use debal_cycles::Attempt;
+use debal_fees_manager::FeeNode;
+use debal_keeper::{GroupOffers, GroupTerms};
+use debal_liquidity::{Proposal, Reason, Spent};
+use debal_rebalance::node::Graph;
+use debal_types::ChannelId;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+#[async_trait]
+impl Method for Handle {
+    fn kind(&self) -> MethodKind {
+        MethodKind::Cycle
+    }
+
+    async fn start(&self, proposal: &Proposal) -> Result<(), MethodError> {
+        reserve_for_cycles(&self.desk, proposal)
+    }
+
+    async fn terms(&self) -> Option<GroupTerms> {
+        let view = self.view()?;
+        let mut terms = GroupTerms::default();
+        // If the node does not say which channels are public, none is offered.
+        terms.public = self.rebates.public_channels().await.unwrap_or_default();
+        terms.has_partners = view.members.iter().any(|it| it.online && it.key != view.me);
+        (terms.lend_band_ppm, terms.price_ppm) = (self.config.lend_band_ppm, self.config.price_ppm);
+        terms.exposure_sat = self.config.exposure_sat;
+        let state = self.state();
+        // No turn ends once the service has stopped, so needs must not wait for one.
+        terms.has_partners &= state.failure.is_none();
+        let recent = state.member.committed_since(0).chain(state.member.in_flight());
+        let cost = |it: &Attempt| {
+            (it.peers[0], it.started_ms / 1_000, u64::try_from(it.cost_msat()).unwrap_or(0))
+        };
+        terms.costs = recent.map(cost).collect();
+        Some(terms)
+    }
+
+    fn take_planned(&self) -> BTreeSet<u64> {
+        std::mem::take(&mut self.state().planned)
+    }
+
+    fn offer(&self, offers: &GroupOffers, graph: Option<&Graph>, started_ms: u64) {
+        let pass = Pass { offers: offers.clone(), started_ms };
+        self.state().pass = Some(Arc::new(pass));
+        // The service drains this queue at once unless it has ended.
+        let _ = self.commands.try_send(Command::Pass(graph.cloned()));
+    }
+
+    /// Parallel channels are held too. Cycles reserve under the budget's own lock, so the budget
+    /// needs no hold.
+    async fn hold(&self, channel: Option<u64>) -> Result<(), Reason> {
+        let Some(channel) = channel else { return Ok(()) };
+        self.with_budget(|state| {
+            let peers = state.pass.iter().flat_map(|pass| &pass.offers.peers);
+            let peer = peers
+                .filter(|it| it.1.channels.contains(&ChannelId(channel)))
+                .map(|it| *it.0)
+                .next();
+            let refills = |it: &Attempt| Some(it.peers[0]) == peer || it.channels[0].0 == channel;
+            if state.member.in_flight().any(refills) {
+                return Err(Reason::InProgress(MethodKind::Cycle));
+            }
+            if let Some(peer) = peer {
+                state.held.insert(channel, peer);
+            }
+            Ok(())
+        })
+    }
+
+    async fn release(&self, channel: Option<u64>) {
+        if let Some(channel) = channel {
+            self.state().held.remove(&channel);
+        }
+    }
+
+    /// Plans are checked against the graph, so it must not be much older than they are.
+    fn max_graph_age(&self) -> Option<Duration> {
+        self.view().map(|view| 2 * Duration::from_millis(view.epoch_ms))
+    }
+
+    fn spent(&self) -> Spent {
+        Self::spent(self)
+    }
+
+    fn hide_own_forwards(self: Arc<Self>, node: Box<dyn FeeNode>) -> Box<dyn FeeNode> {
+        Box::new(CustomerForwards { node, cycles: self })
+    }
+
+    fn request_stop(&self) {
+        Self::request_stop(self);
+    }
+
+    async fn stopped(&self) {
+        // An error also means that the thread has ended.
+        let _ = self.ended.clone().wait_for(|ended| *ended).await.is_ok();
+    }
+}

@@ -1,0 +1,57 @@
+//! Records what rebalances cost, for `debal profit` and the dashboard.
+
+use crate::clock;
+use crate::store::HistoryWriter;
+use debal_keeper::keeper::Done;
+use debal_liquidity::Proposal;
+use debal_rebalance::names::hex;
+use debal_rebalance::node::Channel;
+use debal_store::history::{ChannelPeerRow, MoveKind, MoveRow};
+use debal_types::ChannelId;
+use std::collections::BTreeMap;
+
+pub(super) struct RebalanceHistory {
+    history: HistoryWriter,
+    /// The aliases that were recorded, by channel.
+    aliases: BTreeMap<u64, String>,
+}
+
+impl RebalanceHistory {
+    pub(super) const fn new(history: HistoryWriter) -> Self {
+        Self { history, aliases: BTreeMap::new() }
+    }
+
+    /// Records the peers of channels that are new or renamed, for reports.
+    pub fn peers<'a>(&mut self, channels: impl Iterator<Item = &'a Channel>) {
+        let known = &mut self.aliases;
+        let changed = channels.filter(|channel| {
+            // A peer that has dropped out of the graph keeps its last alias.
+            !channel.name.is_empty()
+                && known.insert(channel.id, channel.name.clone()).as_ref() != Some(&channel.name)
+        });
+        let row = |channel: &Channel| {
+            let id = ChannelId(channel.id).to_string();
+            ChannelPeerRow::new(id, hex(&channel.peer), channel.name.clone(), clock::unix_ms())
+        };
+        let rows: Vec<ChannelPeerRow> = changed.map(row).collect();
+        self.history.insert_all(&rows);
+    }
+
+    /// A circular payment, if anything moved.
+    pub fn circular(&self, proposal: &Proposal, done: &Done) {
+        if done.moved_msat == 0 {
+            return;
+        }
+        let (from, to, done_ms) =
+            (proposal.quote.source_id(), proposal.need.channel, clock::unix_ms());
+        self.history.insert(&MoveRow {
+            transfer_id: format!("refill-{done_ms}-{from}-{to}"),
+            kind: MoveKind::Rebalance,
+            channel_in: ChannelId(to).to_string(),
+            in_msat: done.moved_msat,
+            channel_out: ChannelId(from).to_string(),
+            out_msat: done.moved_msat.saturating_add(done.fee_msat),
+            done_ms,
+        });
+    }
+}

@@ -1,0 +1,97 @@
+//! The inputs of a pass other than balances: forwards, fee rules and the methods' quotes.
+
+use super::fee_rules::{FeeRules, no_rules};
+use super::method::Methods;
+use async_trait::async_trait;
+use debal_fees::{NodeState, Rules};
+use debal_fees_history::ForwardRow;
+use debal_keeper::{GroupOffers, GroupTerms, StateSource};
+use debal_liquidity::{Need, Quote, Reason};
+use debal_rebalance::node::Graph;
+use serde_json::json;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+pub(super) struct Inputs<'a> {
+    /// `None` for a node whose fees cannot be read.
+    pub(super) fees: Option<FeeRules<'a>>,
+    pub(super) fees_optional: bool,
+    pub(super) fees_failed: bool,
+    pub(super) methods: &'a Methods,
+    /// The channels that the group has left to this round's passes.
+    pub(super) planned: BTreeSet<u64>,
+    /// When the pass began, in Unix milliseconds.
+    pub(super) started_ms: u64,
+}
+
+impl Inputs<'_> {
+    /// Forwards that came in since this was last called.
+    pub(super) fn forwards(&mut self) -> Vec<ForwardRow> {
+        self.fees.as_mut().map(FeeRules::forwards).unwrap_or_default()
+    }
+}
+
+/// A node without fees or forwards. Only the operator's targets make needs then.
+fn without_fees(now_s: u64) -> Result<(Arc<Rules>, NodeState), String> {
+    let node = json!({ "pubkey": "", "version": "", "block_height": 0, "now": now_s });
+    let state = serde_json::from_value(json!({ "node": node, "channels": [] }));
+    Ok((Arc::new(no_rules()?), state.map_err(|error| error.to_string())?))
+}
+
+#[async_trait(?Send)]
+impl StateSource for Inputs<'_> {
+    async fn state(&mut self, now_s: u64) -> Result<(Arc<Rules>, NodeState), String> {
+        for method in self.methods.iter() {
+            method.refresh().await;
+        }
+        let Some(fees) = &mut self.fees else { return without_fees(now_s) };
+        let read = fees.state(now_s).await;
+        let warned = std::mem::replace(&mut self.fees_failed, read.is_err());
+        match read {
+            Ok((rules, state)) => {
+                self.methods.iter().for_each(|method| method.observe_state(&rules, &state));
+                Ok((rules, state))
+            }
+            Err(why) if self.fees_optional => {
+                if !warned {
+                    tracing::warn!(
+                        why,
+                        "earnings and demand are unknown; the macaroon needs `observe`"
+                    );
+                }
+                without_fees(now_s)
+            }
+            Err(why) => Err(why),
+        }
+    }
+
+    async fn quotes(&mut self, need: &Need) -> Vec<Result<Quote, Reason>> {
+        let mut quotes = Vec::new();
+        for method in self.methods.iter() {
+            if let Some(quote) = method.quote(need).await {
+                quotes.push(quote);
+            }
+        }
+        quotes
+    }
+
+    async fn group(&mut self) -> Option<GroupTerms> {
+        for method in self.methods.iter() {
+            if let Some(mut terms) = method.terms().await {
+                terms.planned.clone_from(&self.planned);
+                return Some(terms);
+            }
+        }
+        None
+    }
+
+    fn offer(&mut self, offers: GroupOffers, graph: Option<&Graph>) {
+        self.methods.iter().for_each(|method| method.offer(&offers, graph, self.started_ms));
+    }
+
+    async fn elsewhere(&mut self) -> [u64; 2] {
+        self.methods.iter().map(|method| method.spent()).fold([0, 0], |[hour, day], spent| {
+            [hour.saturating_add(spent.hour_msat), day.saturating_add(spent.day_msat)]
+        })
+    }
+}

@@ -1,0 +1,346 @@
+//! Rebalances that the operator orders, within the agent's budget and settings.
+//!
+//! `debal rebalance` pays in its own process, so that it behaves the same with and without an
+//! agent. The agent gives it the connection options and a reservation. Payments are read back from
+//! the journal that the command writes, also those that were made without asking the agent.
+
+use super::method::Methods;
+use super::{Context, now_s};
+use crate::config::{LiquidityConfig, SettingsFile};
+use crate::error::{ApiError, no_node};
+use crate::node::NodeClient;
+use crate::store;
+use crate::task;
+use debal_keeper::ApprovalQueue;
+use debal_liquidity::{Method, Outcome, Reservation, Settings};
+use debal_rebalance::Options;
+use debal_rebalance::ask::{Aim, Ask};
+use debal_rebalance::journal::Journal;
+use debal_rebalance::map::{Key, Map};
+use debal_rebalance::moves;
+use debal_rebalance::names::Names;
+use debal_rebalance::node::{ChannelAliases, Node};
+use debal_rebalance::report::Report;
+use debal_rebalance::run::{self, rebalance_with, usual_state};
+use debal_rebalance::session::{Budget, Try};
+use debal_types::ChannelId;
+use serde::{Deserialize, Serialize};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::Duration;
+
+/// A command has this long to lock the payment journal. After that, an unlocked journal means that
+/// the command was killed.
+const START_TIMEOUT_S: u64 = 60;
+/// `debal why` must still answer for a peer's name while the node is offline.
+const ALIASES_TIMEOUT: Duration = Duration::from_secs(3);
+/// As in the configuration; it keeps products with fee rates within 64 bits.
+const AMOUNT_MAX_SAT: u64 = 1_000_000_000_000;
+/// Highest fee of a circular payment whose caller names none, millionths. The same as the default
+/// cap for a planned cycle.
+pub const REBALANCE_FEE_MAX_PPM: u32 = 1_000;
+
+/// How a payment or a circular payment went.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Paid {
+    /// `succeeded` or `failed`.
+    pub outcome: String,
+    /// Stable name of the reason, if it failed.
+    pub reason: Option<String>,
+    /// The channel that was refused on the last route; absent where the recipient refused, or where
+    /// nobody said.
+    pub refused_channel: Option<String>,
+    /// Fee paid; 0 if it failed.
+    pub fee_msat: u64,
+    /// Hops of the last route.
+    pub hops: u64,
+    /// Routes tried.
+    pub attempts: u32,
+    /// How likely the last route was taken to be, millionths; 0 if there was none.
+    pub chance_ppm: u32,
+    /// From the request to the outcome.
+    pub duration_ms: u64,
+}
+
+/// The reservation and options with which `debal rebalance` runs on the agent's node.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Grant {
+    /// The reservation to finish afterwards; none for a dry run.
+    pub(crate) reservation: Option<u64>,
+    pub(crate) max_fee_msat: u64,
+    /// The configuration key of the tightest budget.
+    pub(crate) limited_by: String,
+    pub(crate) max_ppm: u32,
+    /// Connection options.
+    pub(crate) options: Vec<String>,
+    pub(crate) state_dir: PathBuf,
+    pub(crate) settings: Settings,
+}
+
+/// A rebalance that the agent pays itself, in as many parts as it takes.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Order {
+    /// The source channel; without one, any that has local balance to spare.
+    from: Option<String>,
+    to: String,
+    amount_sat: u64,
+    max_ppm: u32,
+    dry_run: bool,
+}
+
+/// The result of an [`Order`].
+#[derive(Debug, Serialize)]
+pub(crate) struct OrderReport {
+    #[serde(flatten)]
+    report: Report,
+    /// The most that it was allowed to cost.
+    max_fee_msat: u64,
+    /// The configuration key of the budget, if that was tighter than the order's own limit.
+    limited_by: Option<String>,
+}
+
+/// A failure to read the node's key or to create its state directory.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum IdentifyError {
+    #[error(transparent)]
+    Node(#[from] debal_rebalance::node::Error),
+    #[error("{}: {source}", .path.display())]
+    Directory { path: PathBuf, source: std::io::Error },
+}
+
+/// Runs manual rebalances and accounts for them in the budget.
+pub(crate) struct Manual {
+    approvals: Arc<ApprovalQueue>,
+    node: NodeClient,
+    directory: PathBuf,
+    methods: Methods,
+    settings_file: SettingsFile,
+    key: OnceLock<Key>,
+    /// The sizes of the two payment logs when they were last read.
+    read_bytes: Mutex<[u64; 2]>,
+}
+
+impl Manual {
+    pub(super) fn new(
+        approvals: Arc<ApprovalQueue>,
+        context: &Context,
+        methods: Methods,
+        config: &LiquidityConfig,
+    ) -> Self {
+        let node = context.node.clone();
+        let directory = context.store.directory.path();
+        let directory = std::path::absolute(directory).unwrap_or_else(|_| directory.to_owned());
+        let settings_file = SettingsFile::new(config.sources.clone());
+        let (key, read_bytes) = Default::default();
+        Self { approvals, node, directory, methods, settings_file, key, read_bytes }
+    }
+
+    pub(crate) const fn settings_file(&self) -> &SettingsFile {
+        &self.settings_file
+    }
+
+    /// The peer of an open channel.
+    pub(crate) fn peer_of(&self, id: ChannelId) -> Option<Key> {
+        self.approvals.picture(|picture| {
+            picture.channels.iter().find(|(it, _)| it.id == id.0).map(|(it, _)| it.peer)
+        })?
+    }
+
+    /// Learns the node's key. Its state directory tells `debal profit` whose payments are ours.
+    pub(super) async fn identify(&self, node: &dyn Node) -> Result<(), IdentifyError> {
+        if self.key.get().is_none() {
+            let key = node.info().await?.key;
+            let path = moves::place(&self.directory, &key);
+            let created = std::fs::create_dir_all(&path);
+            created.map_err(|source| IdentifyError::Directory { path, source })?;
+            self.key.get_or_init(|| key);
+        }
+        Ok(())
+    }
+
+    /// The alias ids and channel points of our channels; none if the node does not answer soon.
+    pub(crate) async fn channel_aliases(&self) -> Vec<ChannelAliases> {
+        let Ok(node) = self.node.payer() else { return Vec::new() };
+        let answer = tokio::time::timeout(ALIASES_TIMEOUT, node.channel_aliases()).await;
+        answer.ok().and_then(Result::ok).unwrap_or_default()
+    }
+
+    /// Mirrors new manual payments in the book, and frees the reservation of a killed command.
+    pub(crate) fn refresh(&self) {
+        let Some(key) = self.key.get() else { return };
+        let old =
+            |it: &Reservation| it.method == Method::Manual && it.at_s + START_TIMEOUT_S < now_s();
+        let abandoned = self.approvals.book(|book| book.read().reservations().find(old));
+        let unlocked =
+            |_: &Reservation| Journal::open(&moves::place(&self.directory, key), now_s()).is_ok();
+        let abandoned = abandoned.filter(unlocked);
+        let mut read_bytes = self.read_bytes.lock().unwrap_or_else(PoisonError::into_inner);
+        let bytes =
+            [&self.directory, &usual_state()].map(|state| store::manual::log_bytes(state, key));
+        let fees = (bytes != *read_bytes).then(|| {
+            let since_ms = now_s().saturating_sub(86_400).saturating_mul(1_000);
+            let rows = store::manual::payments(Some(&self.directory), &usual_state()).into_iter();
+            let recent = rows.filter(|row| row.done_ms >= since_ms);
+            recent.map(|it| (it.done_ms / 1_000, it.out_msat.saturating_sub(it.in_msat))).collect()
+        });
+        let updated = self.approvals.update(|book| {
+            fees.into_iter().for_each(|fees| book.mirror_manual_fees(fees));
+            abandoned.into_iter().for_each(|held| book.finish(held.id, Outcome::Released, now_s()));
+        });
+        if updated.is_ok() {
+            *read_bytes = bytes;
+        }
+    }
+
+    /// Reserves up to `max_fee_msat`. Nothing else is started until [`Self::finish`].
+    pub(crate) async fn begin(&self, max_fee_msat: u64, dry_run: bool) -> Result<Grant, ApiError> {
+        let options = self.node.options().ok_or_else(no_node)?;
+        self.identify(&*self.node.payer().map_err(ApiError::failed)?)
+            .await
+            .map_err(ApiError::failed)?;
+        self.refresh();
+        let policy = self.approvals.policy();
+        // Without a channel, no method has a reason to refuse.
+        let _ = self.methods.hold(None).await;
+        let reserved = self.approvals.update(|book| {
+            let left = book.remaining(&policy.limits, Method::Manual, "", now_s());
+            let held =
+                (!dry_run).then(|| book.reserve_manual(max_fee_msat, &policy.limits, now_s()));
+            held.transpose().map(|held| (left, held))
+        });
+        self.methods.release(None).await;
+        let busy =
+            |reason| ApiError::new("busy", format!("{reason}; try again when it has finished"));
+        let (left, held) = reserved.map_err(ApiError::failed)?.map_err(busy)?;
+        Ok(Grant {
+            reservation: held.map(|held| held.id),
+            max_fee_msat: left.msat.min(max_fee_msat),
+            limited_by: left.limit.key().to_owned(),
+            max_ppm: policy.fee_max_ppm,
+            options,
+            state_dir: self.directory.clone(),
+            settings: policy.settings.clone(),
+        })
+    }
+
+    /// Replaces a reservation by what was paid.
+    pub(crate) fn finish(&self, reservation: u64) -> Result<(), ApiError> {
+        self.refresh();
+        let released = self.approvals.update(|book| {
+            if book.reservations().any(|it| it.id == reservation && it.method == Method::Manual) {
+                book.finish(reservation, Outcome::Released, now_s());
+            }
+        });
+        self.approvals.wake();
+        released.map_err(ApiError::failed)
+    }
+
+    /// Moves an amount by one payment, or not at all.
+    pub(crate) async fn pay(
+        self: &Arc<Self>,
+        pair: (ChannelId, ChannelId),
+        amount_msat: u64,
+        max_fee_ppm: Option<u32>,
+    ) -> Result<Paid, ApiError> {
+        if amount_msat == 0 || !amount_msat.is_multiple_of(1_000) {
+            return Err(ApiError::invalid(
+                "on a Lightning node the amount must be a whole number of sat",
+            ));
+        }
+        let (sat, max_ppm) = (amount_msat / 1_000, max_fee_ppm.unwrap_or(REBALANCE_FEE_MAX_PPM));
+        let grant = self.begin(sat.saturating_mul(max_ppm.into()) / 1_000, false).await?;
+        let (from, to) = (vec![pair.0.to_string()], vec![pair.1.to_string()]);
+        let aim = Aim::Amount(sat);
+        let ask = Ask { from, to, avoid: Vec::new(), aim, max_ppm: max_ppm.into() };
+        self.complete(grant, async move |this, grant| this.send_whole(grant, &ask, sat).await).await
+    }
+
+    /// Moves as much of an order as its fee limit and the budget allow, or only plans it.
+    pub(crate) async fn order(self: &Arc<Self>, order: Order) -> Result<OrderReport, ApiError> {
+        let Order { from, to, amount_sat, max_ppm, dry_run } = order;
+        if !(1..=AMOUNT_MAX_SAT).contains(&amount_sat) || max_ppm > 1_000_000 {
+            let text = "the amount must be 1 sat to 10,000 BTC, and the fee at most 1,000,000 ppm";
+            return Err(ApiError::invalid(text));
+        }
+        let allowed_msat = amount_sat.saturating_mul(max_ppm.into()) / 1_000;
+        let grant = self.begin(allowed_msat, dry_run).await?;
+        let max_fee_msat = grant.max_fee_msat;
+        let limited_by = (max_fee_msat < allowed_msat).then(|| grant.limited_by.clone());
+        let (from, to, aim) = (from.into_iter().collect(), vec![to], Aim::Amount(amount_sat));
+        let ask = Ask { from, to, avoid: Vec::new(), aim, max_ppm: max_ppm.into() };
+        let work = async move |this: &Self, grant: &Grant| {
+            this.run(grant, &ask, grant.settings.min_payment_sat, dry_run).await
+        };
+        Ok(OrderReport { report: self.complete(grant, work).await?, max_fee_msat, limited_by })
+    }
+
+    /// Runs `work` and frees the reservation. The search's future is not `Send`, and must run to
+    /// its end even if the caller goes away, so it gets a thread.
+    async fn complete<T: Send + 'static>(
+        self: &Arc<Self>,
+        grant: Grant,
+        work: impl AsyncFnOnce(&Self, &Grant) -> Result<T, ApiError> + Send + 'static,
+    ) -> Result<T, ApiError> {
+        let this = Arc::clone(self);
+        let work = move || {
+            let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+            let done =
+                runtime.map_err(ApiError::failed).and_then(|it| it.block_on(work(&this, &grant)));
+            grant.reservation.map_or(Ok(()), |id| this.finish(id)).and(done)
+        };
+        task::spawn_blocking(work).await.map_err(ApiError::failed)?
+    }
+
+    /// One run of the rebalancer within a grant. Its payments are recorded in the history.
+    async fn run(
+        &self,
+        grant: &Grant,
+        ask: &Ask,
+        min_payment_sat: Option<u64>,
+        dry_run: bool,
+    ) -> Result<Report, ApiError> {
+        let node = self.node.payer().map_err(ApiError::failed)?;
+        let budget = Budget { run_msat: Some(grant.max_fee_msat), day_msat: None };
+        let state = Some(self.directory.clone());
+        let terms = run::Terms { budget, state, dry_run, ..run::Terms::default() };
+        let mut options = Options::default();
+        (options.settings, options.stop) =
+            (grant.settings.clone(), Some(self.approvals.stop_signal()));
+        options.settings.min_payment_sat = min_payment_sat;
+        let key = self.key.get().filter(|_| !dry_run);
+        let place = key.map(|key| moves::place(&self.directory, key));
+        let mut log = |map: &Map, _: &Names, one: &Try| {
+            let paid = place.as_ref().zip(moves::of(map, one));
+            if let Some(Err(error)) = paid.map(|(place, paid)| moves::write(place, &paid)) {
+                tracing::warn!(%error, "failed to record a manual payment");
+            }
+        };
+        let report = rebalance_with(&*node, ask, &terms, &options, now_s(), &mut log).await;
+        report.map_err(|failure| match failure.code {
+            1 => ApiError::failed(failure.message),
+            _ => ApiError::invalid(failure.message),
+        })
+    }
+
+    async fn send_whole(&self, grant: &Grant, ask: &Ask, sat: u64) -> Result<Paid, ApiError> {
+        let mut report = self.run(grant, ask, Some(sat), true).await?;
+        // A channel that cannot take the whole amount would otherwise get a part of it.
+        let whole = report.payments.first().is_some_and(|payment| payment.sat == sat);
+        if whole {
+            report = self.run(grant, ask, Some(sat), false).await?;
+        }
+        let (moved, last) =
+            (whole && report.moved_sat > 0, report.payments.last().filter(|_| whole));
+        Ok(Paid {
+            outcome: if moved { "succeeded" } else { "failed" }.to_owned(),
+            reason: (!moved).then(|| "no_route".to_owned()),
+            refused_channel: None,
+            fee_msat: if moved { report.fee_msat } else { 0 },
+            hops: last.map_or(0, |payment| payment.channels.len() as u64),
+            attempts: if whole { u32::try_from(report.htlcs).unwrap_or(u32::MAX) } else { 0 },
+            chance_ppm: 0,
+            duration_ms: report.took_ms,
+        })
+    }
+}

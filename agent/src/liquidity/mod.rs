@@ -1,0 +1,256 @@
+//! The liquidity manager of the Lightning node, on a thread of its own.
+//!
+//! It connects [`debal_keeper`] with the node, the fee rules and the history. It sends circular
+//! payments itself, and knows every other way to rebalance as a [`Method`]. Nothing here decides
+//! what a rebalance is worth.
+
+mod fee_rates;
+mod fee_rules;
+mod forecasts;
+mod history;
+mod inputs;
+pub(crate) mod manual;
+mod method;
+mod policy;
+mod reload;
+mod rounds;
+mod worker;
+
+pub use forecasts::DepletionForecast;
+pub(crate) use method::{Method, MethodError, MethodKind, reserve_for_cycles};
+
+use crate::config::{AgentConfig, ConfigError, KeepingConfig, LiquidityConfig};
+use crate::events::{Feed, report};
+use crate::fees::Approvals;
+use crate::metrics::Metrics;
+use crate::node::{MissingPermissions, NodeClient};
+use crate::store::Store;
+use crate::{clock, task};
+use debal_fees_manager::FeeMetrics;
+use debal_keeper::{ApprovalQueue, Mode};
+use debal_rebalance::node::Node;
+use debal_types::ChannelId;
+use forecasts::Forecasts;
+use manual::Manual;
+use method::Methods;
+use serde_json::{Value, json};
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// The parts of the agent that the manager and its methods work with.
+#[derive(Clone)]
+pub(crate) struct Context {
+    pub(crate) node: NodeClient,
+    pub(crate) store: Store,
+    pub(crate) feed: Feed,
+    pub(crate) metrics: Arc<Metrics>,
+}
+
+/// Whether the manager needs the node's fees and forwards.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum FeeAccess {
+    Required,
+    /// Without them, only the operator's targets make needs.
+    Optional,
+    /// The node has none.
+    Absent,
+}
+
+pub(crate) struct ManagerConfig {
+    pub(crate) liquidity: LiquidityConfig,
+    pub(crate) keeping: KeepingConfig,
+    /// The file of fee rules.
+    pub(crate) rules: Option<PathBuf>,
+    /// The mode of the methods other than circular payments.
+    pub(crate) method_mode: Mode,
+    pub(crate) fee_access: FeeAccess,
+}
+
+impl ManagerConfig {
+    pub(crate) fn new(
+        config: &AgentConfig,
+        liquidity: LiquidityConfig,
+        keeping: KeepingConfig,
+    ) -> Self {
+        Self {
+            liquidity,
+            keeping,
+            rules: config.fees.as_ref().map(|fees| fees.rules.clone()),
+            method_mode: keeping.terms.mode,
+            fee_access: FeeAccess::Required,
+        }
+    }
+}
+
+/// A manager whose budget is open, so that methods can be connected to it.
+pub(crate) struct ManagerBuilder {
+    context: Context,
+    config: ManagerConfig,
+    payer: Box<dyn Node + Send>,
+    approvals: Arc<ApprovalQueue>,
+    fee_approvals: Arc<Approvals>,
+    methods: Methods,
+}
+
+fn invalid(error: impl std::fmt::Display) -> ConfigError {
+    ConfigError::Invalid(error.to_string())
+}
+
+impl ManagerBuilder {
+    pub(crate) fn new(
+        context: Context,
+        config: ManagerConfig,
+        payer: Box<dyn Node + Send>,
+    ) -> Result<Self, ConfigError> {
+        let directory = &context.store.directory;
+        let budget = directory.open_budget().map_err(invalid)?;
+        let approvals = Arc::new(ApprovalQueue::new(config.keeping.terms, budget));
+        approvals.set_policy(config.liquidity.policy(&config.keeping, config.method_mode));
+        approvals.set_advisor(policy::advisor(&config.liquidity, &context.feed));
+        let fee_approvals =
+            Approvals::open(directory, Arc::clone(&approvals), config.rules.is_some());
+        let fee_approvals = Arc::new(fee_approvals.map_err(invalid)?);
+        Ok(Self { context, config, payer, approvals, fee_approvals, methods: Methods::default() })
+    }
+
+    pub(crate) const fn approvals(&self) -> &Arc<ApprovalQueue> {
+        &self.approvals
+    }
+
+    pub(crate) fn add_method(&mut self, method: Arc<dyn Method>) {
+        self.methods.0.push(method);
+    }
+
+    /// Starts the thread.
+    pub(crate) fn start(self) -> Result<Arc<LiquidityManager>, ConfigError> {
+        let Self { context, config, payer, approvals, fee_approvals, methods } = self;
+        let has_rules = config.rules.is_some();
+        let missing = MissingPermissions::of(&context.node, config.keeping.terms.mode, has_rules);
+        missing.warnings().for_each(|text| report(&context.feed, "permission_missing", text));
+        let fee_metrics = FeeMetrics::default();
+        if has_rules {
+            let every = config.keeping.every;
+            context.metrics.with_registry(|registry| fee_metrics.register(registry, every));
+        }
+        let manual =
+            Manual::new(Arc::clone(&approvals), &context, methods.clone(), &config.liquidity);
+        let shared = Arc::new(Shared {
+            context,
+            config,
+            approvals,
+            fee_approvals,
+            methods,
+            manual: Arc::new(manual),
+            forecasts: Mutex::default(),
+            fee_rates: fee_rates::FeeRates::default(),
+            fee_metrics,
+        });
+        let (stop, stopping) = watch::channel(false);
+        let (ending, ended) = watch::channel(false);
+        // If the thread cannot be started, dropping the manager stops the methods.
+        let manager = LiquidityManager { shared: Arc::clone(&shared), missing, stop, ended };
+        let work = async move || {
+            worker::run(&shared, &*payer, stopping).await;
+            ending.send_replace(true);
+        };
+        task::spawn_thread("debal-keeper", work).map_err(invalid)?;
+        Ok(Arc::new(manager))
+    }
+}
+
+/// State that the thread shares with the control socket and with scrapes.
+struct Shared {
+    context: Context,
+    config: ManagerConfig,
+    approvals: Arc<ApprovalQueue>,
+    fee_approvals: Arc<Approvals>,
+    methods: Methods,
+    manual: Arc<Manual>,
+    forecasts: Mutex<Forecasts>,
+    fee_rates: fee_rates::FeeRates,
+    fee_metrics: FeeMetrics,
+}
+
+/// The handle to a running manager.
+pub(crate) struct LiquidityManager {
+    shared: Arc<Shared>,
+    missing: MissingPermissions,
+    stop: watch::Sender<bool>,
+    ended: watch::Receiver<bool>,
+}
+
+impl LiquidityManager {
+    /// Begins nothing new, and waits up to `patience` for the work that is under way.
+    pub(crate) async fn stop(&self, patience: Duration) {
+        self.request_stop();
+        self.approvals().stop_signal().request();
+        let mut ended = self.ended.clone();
+        let all_ended = async {
+            // An error also means that the thread has ended.
+            let _ = ended.wait_for(|ended| *ended).await.is_ok();
+            for method in &self.shared.methods.0 {
+                method.stopped().await;
+            }
+        };
+        // Payments that are cut off are resolved at the next start.
+        let _ = tokio::time::timeout(patience, all_ended).await;
+    }
+
+    pub(crate) fn request_stop(&self) {
+        self.stop.send_replace(true);
+        self.shared.methods.iter().for_each(|method| method.request_stop());
+    }
+
+    /// The decision for a channel, its reasons, and the forecast.
+    pub(crate) fn why(&self, channel: ChannelId) -> Option<Value> {
+        let mut why = self.approvals().why(channel)?;
+        why["forecast"] = json!(self.add_forecast(&mut why["channel"]));
+        Some(why)
+    }
+
+    pub(crate) fn forecast(&self, channel: ChannelId) -> Option<DepletionForecast> {
+        self.shared.forecasts.lock().unwrap_or_else(PoisonError::into_inner).current(channel.0)
+    }
+
+    /// Adds the forecast's times to a channel of a status.
+    pub(crate) fn add_forecast(&self, channel: &mut Value) -> Option<DepletionForecast> {
+        let forecast = self.forecast(channel["channel"].as_str()?.parse().ok()?)?;
+        forecast.add_to(channel);
+        Some(forecast)
+    }
+
+    /// The budget, the policy, the last pass and the proposals that wait for approval.
+    pub(crate) fn approvals(&self) -> &Arc<ApprovalQueue> {
+        &self.shared.approvals
+    }
+
+    /// The fee changes in the approval queue.
+    pub(crate) fn fees(&self) -> &Approvals {
+        &self.shared.fee_approvals
+    }
+
+    pub(crate) fn manual(&self) -> &Arc<Manual> {
+        &self.shared.manual
+    }
+
+    pub(crate) fn node(&self) -> &NodeClient {
+        &self.shared.context.node
+    }
+
+    pub(crate) const fn missing_permissions(&self) -> &MissingPermissions {
+        &self.missing
+    }
+}
+
+impl Drop for LiquidityManager {
+    /// The data directory is given up with it.
+    fn drop(&mut self) {
+        self.request_stop();
+    }
+}
+
+pub(crate) fn now_s() -> u64 {
+    clock::unix_ms() / 1_000
+}

@@ -1,0 +1,235 @@
+//! The manager's loop: execute what was approved, plan, and execute what the mode allows.
+
+use super::history::RebalanceHistory;
+use super::inputs::Inputs;
+use super::{MethodError, MethodKind, Shared, now_s, worker};
+use debal_keeper::keeper::News;
+use debal_keeper::{Keeper, KeeperError};
+use debal_liquidity::{Mode, Proposal, Reason};
+use debal_types::ChannelId;
+use std::collections::BTreeSet;
+use std::sync::{Arc, PoisonError};
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// Circular payments between two pauses.
+const PAYMENTS_PER_ROUND: usize = 5;
+/// The budget is reported again once it has held nothing up for this long.
+const SHORTAGE_GAP_S: u64 = 3_600;
+/// lnd reports a payment as settled a moment before it credits the incoming channel.
+const CREDITED_WITHIN: Duration = Duration::from_secs(2);
+
+pub(super) struct Rounds<'a> {
+    keeper: Keeper<'a>,
+    inputs: Inputs<'a>,
+    history: RebalanceHistory,
+    shared: &'a Shared,
+    stopping: watch::Receiver<bool>,
+    /// The maximum age of the graph outside a group, in seconds.
+    graph_s: u64,
+    /// The proposals of the last pass.
+    logged: Vec<Proposal>,
+    /// When a budget last held a rebalance up, in Unix seconds.
+    budget_exhausted_s: Option<u64>,
+    /// Channels in the settings that the node does not have.
+    unknown: BTreeSet<u64>,
+    /// Whether a payment may have ended during this pass, or just before it.
+    may_have_paid: bool,
+}
+
+impl<'a> Rounds<'a> {
+    pub(super) fn new(
+        keeper: Keeper<'a>,
+        inputs: Inputs<'a>,
+        shared: &'a Shared,
+        stopping: watch::Receiver<bool>,
+    ) -> Self {
+        Self {
+            graph_s: keeper.graph_s,
+            keeper,
+            inputs,
+            history: RebalanceHistory::new(shared.context.store.history.clone()),
+            shared,
+            stopping,
+            logged: Vec::new(),
+            budget_exhausted_s: None,
+            unknown: BTreeSet::new(),
+            may_have_paid: false,
+        }
+    }
+
+    pub(super) async fn run(&mut self, every: Duration) {
+        if let Err(error) = self.keeper.end_open().await {
+            tracing::warn!(%error, "payments from a previous run are still pending");
+        }
+        let desk = Arc::clone(&self.keeper.desk);
+        while !self.is_stopping() {
+            if let Err(error) = self.round().await {
+                let why = error.to_string();
+                if matches!(error, KeeperError::Node(_)) {
+                    self.shared.fee_metrics.pass_failed(true);
+                }
+                tracing::debug!(why, "the pass ended early");
+                if !self.is_stopping() {
+                    worker::report_failure(self.shared, &why);
+                }
+            }
+            let pause = if self.awaits_credit() { every.min(CREDITED_WITHIN) } else { every };
+            // A manual payment wakes this loop when it has ended.
+            self.may_have_paid = tokio::select! {
+                () = tokio::time::sleep(pause) => false,
+                () = desk.decided() => true,
+                _ = self.stopping.wait_for(|stop| *stop) => false,
+            };
+        }
+    }
+
+    /// An agent that was dropped without being stopped has also given up its data directory.
+    fn is_stopping(&self) -> bool {
+        *self.stopping.borrow() || self.stopping.has_changed().is_err()
+    }
+
+    /// Whether the last pass may have read the balances too soon after a payment.
+    fn awaits_credit(&self) -> bool {
+        let pending = self.keeper.desk.picture(|picture| {
+            picture.channels.iter().flat_map(|(channel, _)| &channel.open).any(|htlc| htlc.incoming)
+        });
+        self.may_have_paid && pending.unwrap_or(false)
+    }
+
+    async fn round(&mut self) -> Result<(), KeeperError> {
+        let identified = self.shared.manual.identify(self.keeper.node).await;
+        identified.map_err(|error| KeeperError::Node(error.to_string()))?;
+        self.shared.manual.refresh();
+        let methods = &self.shared.methods;
+        self.inputs.planned = methods.iter().flat_map(|method| method.take_planned()).collect();
+        let graph_ages = methods.iter().filter_map(|method| method.max_graph_age());
+        self.keeper.graph_s = graph_ages.map(|age| age.as_secs()).fold(self.graph_s, u64::min);
+        let approved: Vec<_> = self.keeper.desk.book(|it| it.read().approved().cloned().collect());
+        for proposal in &approved {
+            self.execute(proposal).await?;
+        }
+        for _ in 0..PAYMENTS_PER_ROUND {
+            let chosen = self.plan().await?;
+            let policy = self.keeper.desk.policy();
+            let of = |method| {
+                let acts = policy.mode_of(method) == Mode::Act;
+                chosen.iter().filter(move |it| acts && it.quote.method == method)
+            };
+            for method in methods.iter().filter(|method| method.needs_start()) {
+                for proposal in of(method.kind()) {
+                    self.execute(proposal).await?;
+                }
+            }
+            // A payment changes balances and what is known of routes, so the rest is planned anew.
+            let Some(best) = of(MethodKind::Circular).next() else { break };
+            if !self.execute(best).await? {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    async fn plan(&mut self) -> Result<Vec<Proposal>, KeeperError> {
+        self.inputs.started_ms = crate::clock::unix_ms();
+        let chosen = self.keeper.plan(&mut self.inputs, now_s()).await?;
+        let forwards = self.inputs.forwards();
+        let channels = self.keeper.desk.picture(|it| it.channels.clone()).unwrap_or_default();
+        let mut forecasts = self.shared.forecasts.lock().unwrap_or_else(PoisonError::into_inner);
+        forecasts.observe(&forwards);
+        forecasts.update(channels.iter().map(|(channel, _)| channel), crate::clock::unix_ms());
+        drop(forecasts);
+        self.shared.methods.iter().for_each(|method| method.observe_forwards(&forwards));
+        self.history.peers(channels.iter().map(|(channel, _)| channel));
+        self.log_proposals(&chosen);
+        self.warn_of_budget();
+        self.warn_of_unknown_channels();
+        Ok(chosen)
+    }
+
+    /// Starts a proposal; `false` if it has to wait.
+    async fn execute(&mut self, proposal: &Proposal) -> Result<bool, KeeperError> {
+        let (desk, channel) = (&self.keeper.desk, proposal.need.channel);
+        let served = desk.book(|book| book.read().serving(channel, now_s()).is_some());
+        if served || desk.is_paused() || self.is_stopping() {
+            return Ok(false);
+        }
+        let methods = &self.shared.methods;
+        let held = methods.hold(Some(channel)).await;
+        let started =
+            if held.is_ok() { self.start(proposal).await.map(|()| true) } else { Ok(false) };
+        methods.release(Some(channel)).await;
+        started
+    }
+
+    async fn start(&mut self, proposal: &Proposal) -> Result<(), KeeperError> {
+        let kind = proposal.quote.method;
+        if kind == MethodKind::Circular {
+            let done = self.keeper.pay_circular(proposal, now_s()).await?;
+            self.may_have_paid = true;
+            self.history.circular(proposal, &done);
+            let metrics = &self.shared.context.metrics;
+            metrics.circular(done.moved_msat > 0, done.moved_msat, done.fee_msat);
+            return Ok(());
+        }
+        let reason = match self.shared.methods.get(kind) {
+            Some(method) => match method.start(proposal).await {
+                Ok(()) => return Ok(()),
+                Err(MethodError::Budget(error)) => return Err(error.into()),
+                Err(MethodError::Refused(reason)) => reason,
+            },
+            None => {
+                Reason::Unavailable { method: kind, text: "this method is disabled".to_owned() }
+            }
+        };
+        self.shared.approvals.update(|book| book.withdraw(&proposal.id))?;
+        self.report("refill_failed", format!("{}: failed, {reason}", proposal.what()));
+        Ok(())
+    }
+
+    fn report(&mut self, kind: &'static str, text: String) {
+        (self.keeper.tell)(News { kind, text });
+    }
+
+    /// Logs each proposal that is not executed at once, when it first appears.
+    fn log_proposals(&mut self, chosen: &[Proposal]) {
+        let policy = self.keeper.desk.policy();
+        for new in chosen.iter().filter(|it| policy.mode_of(it.quote.method) != Mode::Act) {
+            if !self.logged.iter().any(|old| old.is_like(new)) {
+                tracing::info!("proposed: {} for {}. {}", new.what(), new.price(), new.why);
+            }
+        }
+        chosen.clone_into(&mut self.logged);
+    }
+
+    fn warn_of_budget(&mut self) {
+        let short = self.keeper.desk.picture(|picture| {
+            let mut verdicts = picture.channels.iter().map(|(_, verdict)| verdict);
+            verdicts.find(|it| it.code.starts_with("budget")).map(|it| it.text.clone())
+        });
+        let Some(text) = short.flatten() else { return };
+        // In a group the verdict alternates with the group's turn, which is not a new shortage.
+        if self
+            .budget_exhausted_s
+            .replace(now_s())
+            .is_none_or(|at_s| now_s() > at_s + SHORTAGE_GAP_S)
+        {
+            self.report("budget_spent", format!("A rebalance is on hold: {text}"));
+        }
+    }
+
+    /// A mistyped channel id would leave the real channel without its restrictions.
+    fn warn_of_unknown_channels(&mut self) {
+        let mut unknown: BTreeSet<u64> = self.keeper.desk.policy().settings.channel_ids().collect();
+        self.keeper.desk.picture(|picture| {
+            picture.channels.iter().for_each(|(channel, _)| _ = unknown.remove(&channel.id));
+        });
+        let warned = std::mem::replace(&mut self.unknown, unknown.clone());
+        for id in unknown.difference(&warned).map(|id| ChannelId(*id)) {
+            self.report(
+                "settings_problem",
+                format!("[channels.{id}]: the node has no such channel"),
+            );
+        }
+    }
+}

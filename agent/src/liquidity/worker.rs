@@ -1,0 +1,89 @@
+//! The manager's thread: it connects to the node, then runs passes until it is stopped.
+
+use super::fee_rules::FeeRules;
+use super::inputs::Inputs;
+use super::rounds::Rounds;
+use super::{FeeAccess, Shared, reload};
+use crate::events::report;
+use debal_fees_manager::{FIRST_PAUSE, FeeNode, Listener, listen};
+use debal_keeper::Keeper;
+use debal_keeper::keeper::{Last, News};
+use debal_rebalance::node::Node;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{mpsc, watch};
+
+/// Retry delay while the node does not respond.
+const RETRY_AFTER: Duration = Duration::from_secs(5);
+/// Failed forwards queued for the history; a full queue makes the stream wait.
+const FAILED_FORWARDS_QUEUE: usize = 10_000;
+
+pub(super) async fn run(shared: &Shared, node: &dyn Node, mut stopping: watch::Receiver<bool>) {
+    let Shared { context, config, approvals, .. } = shared;
+    let fees = tokio::select! {
+        fees = connect_fees(shared) => fees,
+        _ = stopping.wait_for(|stop| *stop) => return,
+    };
+    let (failures_tx, failures_rx) = mpsc::channel(FAILED_FORWARDS_QUEUE);
+    let inputs = Inputs {
+        fees: fees.as_deref().map(|node| FeeRules::new(node, Listener::new(failures_rx), shared)),
+        fees_optional: config.fee_access != FeeAccess::Required,
+        fees_failed: false,
+        methods: &shared.methods,
+        planned: BTreeSet::new(),
+        started_ms: 0,
+    };
+    let keeper = Keeper {
+        desk: Arc::clone(approvals),
+        node,
+        state: Some(context.store.directory.path().to_owned()),
+        tell: Box::new(|News { kind, text }| report(&context.feed, kind, text)),
+        // Other nodes' fees change slowly, and each payment reads them anew.
+        graph_s: config.keeping.every.as_secs().saturating_mul(6),
+        last: Last::default(),
+    };
+    let mut rounds = Rounds::new(keeper, inputs, shared, stopping);
+    let follow_node = async {
+        if let Some(fees) = fees.as_deref() {
+            let poll = async {
+                loop {
+                    tokio::time::sleep(RETRY_AFTER).await;
+                    fees.look_again().await;
+                }
+            };
+            tokio::join!(listen(fees, failures_tx, FIRST_PAUSE), poll);
+        }
+        std::future::pending().await
+    };
+    tokio::select! {
+        () = rounds.run(config.keeping.every) => {}
+        () = follow_node => {}
+        () = reload::watch(&config.liquidity, &config.keeping, approvals, &context.feed) => {}
+    }
+}
+
+/// Waits until the node answers.
+async fn connect_fees(shared: &Shared) -> Option<Box<dyn FeeNode>> {
+    if shared.config.fee_access == FeeAccess::Absent {
+        return None;
+    }
+    loop {
+        match shared.context.node.fees().await {
+            Ok(node) => {
+                let methods = shared.methods.iter().cloned();
+                return Some(methods.fold(node, |node, method| method.hide_own_forwards(node)));
+            }
+            Err(why) => report_failure(shared, &why),
+        }
+        tokio::time::sleep(RETRY_AFTER).await;
+    }
+}
+
+/// Reports that the node cannot be managed, unless that was the last failure too.
+pub(super) fn report_failure(shared: &Shared, why: &str) {
+    if shared.approvals.failed(why) {
+        let text = format!("The Lightning node cannot be managed: {why}");
+        report(&shared.context.feed, "node_away", text);
+    }
+}

@@ -1,0 +1,214 @@
+//! Circular payments on an LDK node. It holds only an HTLC from the expected peer, with the
+//! expected amount.
+
+use super::{Backoff, call_error};
+use async_trait::async_trait;
+use debal_crypto::{LockHash, Secret};
+use debal_htlc::{Hold, HtlcNode as _, Incoming, LegState, LightningKey, Outgoing};
+use debal_ldk_client::wire::routing::{
+    ChannelDetails, ChannelPolicy, FailureCause, GraphEdge, RouteFailure, RouteHtlc,
+};
+use debal_ldk_client::{CallError, LdkNode};
+use debal_rebalance::map::{Edge, Hop, Policy};
+use debal_rebalance::node::{
+    Arrival, Channel, Due, End, Error, Graph, Info, Node, OpenHtlc, Payment, Result, Standing, Why,
+};
+use debal_types::{ChannelId, Height, Msat, PaymentSecret};
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// Blocks added to every expiry. LDK fails an HTLC back 39 blocks before it expires, so the usual
+/// final delta of 40 would not survive a single block.
+const EXTRA_BLOCKS: u32 = 24;
+/// Polls in a row that may go unanswered before a payment counts as lost.
+const MAX_MISSED: u32 = 50;
+
+pub(crate) struct LdkPayer {
+    node: LdkNode,
+    has_graph: bool,
+    /// The payment secret of each expected payment. The node accepts no other.
+    secrets: Mutex<BTreeMap<[u8; 32], [u8; 32]>>,
+}
+
+impl LdkPayer {
+    pub(crate) fn new(node: LdkNode) -> Self {
+        Self { node, has_graph: true, secrets: Mutex::default() }
+    }
+
+    /// A payer that finds no routes.
+    pub(crate) fn without_graph(node: LdkNode) -> Self {
+        Self { has_graph: false, ..Self::new(node) }
+    }
+
+    fn secrets(&self) -> MutexGuard<'_, BTreeMap<[u8; 32], [u8; 32]>> {
+        self.secrets.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn state(&self, hash: [u8; 32]) -> Result<LegState> {
+        self.node.state(LockHash(hash)).await.map_err(port_error)
+    }
+
+    /// Waits for the result of a payment that may have been sent.
+    async fn result(&self, hash: [u8; 32]) -> Result<End> {
+        let (mut backoff, mut missed) = (Backoff::new(), 0);
+        while missed < MAX_MISSED {
+            backoff.pause().await;
+            match self.state(hash).await.map(|state| state.outgoing) {
+                Ok(Outgoing::Paid { .. }) => return Ok(End::Paid),
+                Ok(Outgoing::Failed { reason }) => {
+                    let failure = self.node.route_failure(LockHash(hash)).await;
+                    return Ok(failed(failure.map_err(call_error)?, reason));
+                }
+                Ok(Outgoing::InFlight) => missed = 0,
+                Ok(Outgoing::Unknown) | Err(_) => missed += 1,
+            }
+        }
+        Err(Error::Lost("the node does not report the payment's state".to_owned()))
+    }
+}
+
+fn port_error(error: debal_htlc::Error) -> Error {
+    match error {
+        debal_htlc::Error::Unavailable(_) => Error::Lost(error.to_string()),
+        error => Error::Refused(error.to_string()),
+    }
+}
+
+fn policy(policy: ChannelPolicy) -> Policy {
+    Policy {
+        base_msat: policy.base_msat.into(),
+        ppm: policy.ppm.into(),
+        delta: policy.cltv_delta.into(),
+        min_msat: policy.min_msat,
+        max_msat: policy.max_msat,
+        disabled: policy.disabled,
+        ..Policy::default()
+    }
+}
+
+fn failed(failure: Option<RouteFailure>, reason: String) -> End {
+    let why = match failure.map(|failure| failure.cause) {
+        Some(FailureCause::Liquidity) => Why::Balance,
+        Some(FailureCause::Policy(current)) => Why::Policy(Some(policy(current))),
+        Some(FailureCause::Offline) => Why::Away,
+        Some(FailureCause::Payee) => Why::Ours,
+        _ => Why::Other(reason),
+    };
+    End::Failed { at: failure.map_or(0, |failure| failure.hop), why }
+}
+
+fn channel(ChannelDetails { fields, peer_alias, htlcs, .. }: ChannelDetails) -> Channel {
+    let open = htlcs.iter().map(|htlc| OpenHtlc {
+        incoming: htlc.incoming,
+        sat: htlc.amount_msat / 1_000,
+        expiry: htlc.expiry,
+    });
+    Channel {
+        id: fields.channel.0,
+        peer: fields.peer.0,
+        name: if peer_alias.is_empty() { fields.peer.short() } else { peer_alias },
+        capacity_sat: fields.capacity_msat.0 / 1_000,
+        local_sat: fields.local_msat.0 / 1_000,
+        can_send_sat: fields.can_send_msat.0 / 1_000,
+        can_receive_sat: fields.can_receive_msat.0 / 1_000,
+        usable: fields.usable,
+        open: open.collect(),
+    }
+}
+
+#[async_trait]
+impl Node for LdkPayer {
+    async fn info(&self) -> Result<Info> {
+        let info = self.node.about().await.map_err(call_error)?;
+        Ok(Info { key: info.key.0, name: info.alias, height: info.height.0 })
+    }
+
+    async fn channels(&self) -> Result<Vec<Channel>> {
+        let channels = self.node.channel_details().await.map_err(call_error)?;
+        Ok(channels.into_iter().map(channel).collect())
+    }
+
+    async fn graph(&self) -> Result<Graph> {
+        if !self.has_graph {
+            return Ok(Graph::default());
+        }
+        let graph = self.node.graph().await.map_err(call_error)?;
+        let edge = |edge: GraphEdge| Edge {
+            id: edge.channel.0,
+            capacity_sat: edge.capacity_sat,
+            ends: edge.ends.map(|end| end.0),
+            policies: edge.policies.map(|it| it.map(policy)),
+        };
+        let names = graph.aliases.into_iter().map(|(key, alias)| (key.0, alias)).collect();
+        Ok(Graph { edges: graph.edges.into_iter().map(edge).collect(), names })
+    }
+
+    async fn hold(&self, _: [u8; 32], _: u64) -> Result<[u8; 32]> {
+        Err(Error::Refused("an LDK node needs the incoming channel to hold a payment".to_owned()))
+    }
+
+    async fn expect(&self, due: &Due) -> Result<[u8; 32]> {
+        let hold = Hold {
+            hash: LockHash(due.hash),
+            channel: ChannelId(due.channel),
+            amount_msat: Msat(due.msat),
+            expiry: Height(due.expiry).plus(EXTRA_BLOCKS),
+        };
+        let secret = *self.node.hold_from_peer(hold).await.map_err(call_error)?.expose();
+        self.secrets().insert(due.hash, secret);
+        Ok(secret)
+    }
+
+    async fn send(&self, payment: &Payment) -> Result<End> {
+        let htlc = |hop: &Hop| RouteHtlc {
+            channel: ChannelId(hop.id),
+            to: LightningKey(hop.to),
+            amount_msat: hop.amount_msat,
+            cltv_delta: hop.delta.saturating_add(EXTRA_BLOCKS),
+        };
+        let (hash, secret) = (LockHash(payment.hash), PaymentSecret::new(payment.secret));
+        match self.node.send_to_route(hash, secret, payment.hops.iter().map(htlc).collect()).await {
+            Err(refusal @ CallError::Refused(_)) => Err(call_error(refusal)),
+            // The client repeats a request, so even a refused connection may be the second one.
+            _ => self.result(payment.hash).await,
+        }
+    }
+
+    async fn arrival(&self, hash: [u8; 32]) -> Result<Arrival> {
+        let mut backoff = Backoff::new();
+        loop {
+            backoff.pause().await;
+            match self.state(hash).await?.incoming {
+                Incoming::Waiting => {}
+                Incoming::Held { channel, amount_msat, expiry } => {
+                    let secret = self.secrets().get(&hash).copied().unwrap_or_default();
+                    let (channel, msat, expiry) = (channel.0, amount_msat.0, expiry.0);
+                    return Ok(Arrival { hash, secret, channel, msat, expiry });
+                }
+                _ => return Err(Error::Refused("the payment is no longer expected".to_owned())),
+            }
+        }
+    }
+
+    async fn settle(&self, preimage: [u8; 32]) -> Result<()> {
+        let preimage = Secret::new(preimage);
+        self.secrets().remove(&preimage.lock_hash().0);
+        self.node.claim(&preimage).await.map_err(port_error)
+    }
+
+    async fn cancel(&self, hash: [u8; 32]) -> Result<()> {
+        self.secrets().remove(&hash);
+        self.node.give_back(LockHash(hash)).await.map_err(port_error)
+    }
+
+    async fn standing(&self, hash: [u8; 32]) -> Result<Standing> {
+        let LegState { incoming, outgoing } = self.state(hash).await?;
+        Ok(match (incoming, outgoing) {
+            (Incoming::Claimed, _) | (_, Outgoing::Paid { .. }) => Standing::Paid,
+            (Incoming::Waiting | Incoming::Held { .. }, _) | (_, Outgoing::InFlight) => {
+                Standing::Open
+            }
+            _ => Standing::Over,
+        })
+    }
+}

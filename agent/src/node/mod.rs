@@ -1,0 +1,191 @@
+//! The clients of the Lightning node.
+//!
+//! Each task has a client of its own, which can call only the methods that the task needs.
+
+mod ldk;
+mod permissions;
+
+pub(crate) use permissions::{MissingPermissions, missing_lnd_methods};
+
+use crate::config::{ConfigError, NodeAccess};
+use debal_access::Access;
+use debal_cln::{Cln, Limits};
+use debal_fees_manager::{ClnNode, FeeNode, LndNode};
+use debal_htlc::HtlcNode;
+use debal_ldk_client::LdkNode;
+use debal_lnd::payments::Payments;
+use debal_lnd::payments::rebates::Rebates;
+use debal_lnd::{Config, Grant, Lnd, Place, Prefer};
+use debal_rebalance::cln::ClnPayer;
+use debal_rebalance::lnd::LndPayer;
+use debal_rebalance::node::Node;
+use debal_rebalance::rebates::{ClnRebates, LndRebates, RebateNode};
+use debal_settle::peers::PeerLink;
+use ldk::{LdkFees, LdkPayer, LdkRebates};
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The longest wait for the node at a stop.
+const VACATE_MAX: Duration = Duration::from_secs(2);
+
+/// Builds the clients of one node. A client dials when it is first used.
+#[derive(Clone, Debug)]
+pub(crate) struct NodeClient {
+    pub(crate) access: NodeAccess,
+}
+
+fn invalid(error: impl std::fmt::Display) -> ConfigError {
+    ConfigError::Invalid(error.to_string())
+}
+
+fn refused(error: impl std::fmt::Display) -> debal_htlc::Error {
+    debal_htlc::Error::Refused(error.to_string())
+}
+
+impl NodeClient {
+    pub(crate) const fn new(access: NodeAccess) -> Self {
+        Self { access }
+    }
+
+    /// Reads and sets fees. Unlike the others, this client queries the node at once.
+    pub(crate) async fn fees(&self) -> Result<Box<dyn FeeNode>, String> {
+        Ok(match &self.access {
+            NodeAccess::Lnd(place) => Box::new(lnd_fees(place).await?),
+            NodeAccess::Cln { socket } => {
+                let node = ClnNode::connect(Cln::new(socket.clone(), Limits::default())).await;
+                Box::new(node.map_err(|error| error.to_string())?)
+            }
+            NodeAccess::Ldk { address, token } => {
+                Box::new(LdkFees(LdkNode::at(address, token).map_err(|error| error.to_string())?))
+            }
+        })
+    }
+
+    /// Sends circular payments.
+    pub(crate) fn payer(&self) -> Result<Box<dyn Node + Send>, ConfigError> {
+        Ok(match &self.access {
+            NodeAccess::Lnd(place) => {
+                Box::new(LndPayer::new(Payments::new(lnd_config(place)?).map_err(invalid)?))
+            }
+            NodeAccess::Cln { socket } => Box::new(ClnPayer::new(socket.clone())),
+            NodeAccess::Ldk { address, token } => {
+                Box::new(LdkPayer::new(LdkNode::at(address, token).map_err(invalid)?))
+            }
+        })
+    }
+
+    /// The same, but an LDK node shows no graph, so that no circular payment is quoted for it.
+    pub(crate) fn payer_without_ldk_routes(&self) -> Result<Box<dyn Node + Send>, ConfigError> {
+        let NodeAccess::Ldk { address, token } = &self.access else { return self.payer() };
+        Ok(Box::new(LdkPayer::without_graph(LdkNode::at(address, token).map_err(invalid)?)))
+    }
+
+    /// Creates and pays the invoices of rebates.
+    pub(crate) fn rebates(&self) -> Result<Box<dyn RebateNode>, ConfigError> {
+        Ok(match &self.access {
+            NodeAccess::Lnd(place) => {
+                Box::new(LndRebates::new(Rebates::new(lnd_config(place)?).map_err(invalid)?))
+            }
+            NodeAccess::Cln { socket } => Box::new(ClnRebates::new(socket.clone())),
+            NodeAccess::Ldk { address, token } => {
+                Box::new(LdkRebates(LdkNode::at(address, token).map_err(invalid)?))
+            }
+        })
+    }
+
+    /// Signs with the node's key, marks the node as in use, and holds HTLCs.
+    pub(crate) fn signer(&self) -> Result<Arc<dyn HtlcNode>, debal_htlc::Error> {
+        Ok(match &self.access {
+            NodeAccess::Lnd(place) => {
+                let config = read_lnd_files(place).map_err(refused)?;
+                Arc::new(debal_settle::LndNode::new(config).map_err(refused)?)
+            }
+            NodeAccess::Cln { socket } => {
+                Arc::new(debal_settle::ClnNode::new(socket.clone(), Limits::default()))
+            }
+            NodeAccess::Ldk { address, token } => Arc::new(LdkNode::at(address, token)?),
+        })
+    }
+
+    /// Connects to peers and exchanges custom messages.
+    pub(crate) fn peers(&self) -> Result<Arc<dyn PeerLink>, debal_htlc::Error> {
+        Ok(match &self.access {
+            NodeAccess::Lnd(place) => {
+                let config = lnd_config(place).map_err(refused)?;
+                Arc::new(debal_lnd::peers::Peers::new(config).map_err(refused)?)
+            }
+            NodeAccess::Cln { socket } => {
+                Arc::new(debal_cln::peers::Peers::new(socket.clone(), Limits::default()))
+            }
+            NodeAccess::Ldk { .. } => {
+                return Err(refused("peer discovery requires lnd or Core Lightning"));
+            }
+        })
+    }
+
+    /// Checks that lnd's certificate and macaroon can be read.
+    pub(crate) fn check_files(&self) -> Result<(), ConfigError> {
+        let NodeAccess::Lnd(place) = &self.access else { return Ok(()) };
+        lnd_config(place).map(drop)
+    }
+
+    /// The grants of lnd's macaroon, if it can be read. Core Lightning's socket allows everything.
+    pub(crate) fn grants(&self) -> Option<Vec<Grant>> {
+        let NodeAccess::Lnd(place) = &self.access else { return None };
+        lnd_config(place).ok()?.macaroon.grants().ok()
+    }
+
+    /// The options by which `debal rebalance` reaches the same node from any directory.
+    pub(crate) fn options(&self) -> Option<Vec<String>> {
+        let mut access = Access::default();
+        match &self.access {
+            NodeAccess::Lnd(place) => access = place.into(),
+            NodeAccess::Cln { socket } => access.cln_rpc = Some(socket.clone()),
+            NodeAccess::Ldk { .. } => return None,
+        }
+        let flags =
+            access.flags(&|path| std::path::absolute(path).unwrap_or_else(|_| path.to_owned()));
+        let word = |(flag, value): (&str, Option<String>)| {
+            value.map_or_else(|| flag.to_owned(), |value| format!("{flag}={value}"))
+        };
+        Some(flags.into_iter().map(word).collect())
+    }
+}
+
+fn read_lnd_files(place: &Place) -> Result<Config, String> {
+    place
+        .config(Prefer::Grpc)
+        .map_err(|error| error.see("lightning.cert_path", "lightning.macaroon_path"))
+}
+
+/// Certificate, macaroon and addresses; nothing is dialled.
+///
+/// # Errors
+/// [`ConfigError`] names the key to change.
+pub fn lnd_config(place: &Place) -> Result<Config, ConfigError> {
+    read_lnd_files(place).map_err(|text| invalid(format!("lightning: {text}")))
+}
+
+/// Connects to lnd, ready to read and set fees.
+///
+/// # Errors
+/// A human-readable message.
+pub async fn lnd_fees(place: &Place) -> Result<LndNode, String> {
+    let config = lnd_config(place).map_err(|error| error.to_string())?;
+    let lnd = lnd_reader(config).map_err(|error| error.to_string())?;
+    LndNode::connect(lnd, false).await.map_err(|error| error.to_string())
+}
+
+pub(crate) fn lnd_reader(config: Config) -> Result<Lnd, debal_lnd::Error> {
+    Lnd::new(config)
+}
+
+pub(crate) fn cln_reader(socket: &Path) -> debal_cln::payments::Payments {
+    debal_cln::payments::Payments::new(socket.to_owned(), Limits::default())
+}
+
+/// Lets the next agent in at once. If the node does not answer now, that one waits some seconds.
+pub async fn vacate(node: &dyn HtlcNode) {
+    let _ = tokio::time::timeout(VACATE_MAX, node.vacate()).await;
+}

@@ -1,0 +1,47 @@
+//! The payments of `debal rebalance` and `debal ring`, as rows of the history.
+//!
+//! The budget, `debal profit` and the dashboard all read them here, so that they agree.
+
+use debal_rebalance::map::Key;
+use debal_rebalance::moves::{self, Move};
+use debal_store::history::{MoveKind, MoveRow};
+use std::path::Path;
+
+/// The nodes that the agent in `directory` has run beside, as their state directories are named.
+pub(crate) fn own_nodes(directory: &Path) -> Vec<String> {
+    let listed = std::fs::read_dir(directory.join("rebalance")).into_iter().flatten().flatten();
+    listed.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect()
+}
+
+/// Manual payments, oldest first: those logged in `state`, and those made through the agent in
+/// `directory`. If that agent has a node, other nodes' payments are left out.
+pub(crate) fn payments(directory: Option<&Path>, state: &Path) -> Vec<MoveRow> {
+    let nodes = directory.map(own_nodes).unwrap_or_default();
+    let mut all = moves::read(state, &nodes);
+    if let Some(directory) =
+        directory.filter(|it| it.canonicalize().ok() != state.canonicalize().ok())
+    {
+        all.extend(moves::read(directory, &nodes));
+        all.sort_by_key(|one| one.at_ms);
+    }
+    all.into_iter().enumerate().map(row).collect()
+}
+
+/// The size of a node's payment log in `state`, which changes with every payment.
+pub(crate) fn log_bytes(state: &Path, node: &Key) -> u64 {
+    let log = moves::place(state, node).join("moves.jsonl");
+    std::fs::metadata(log).map_or(0, |metadata| metadata.len())
+}
+
+fn row((number, one): (usize, Move)) -> MoveRow {
+    let Move { at_ms, from, out_msat, to, in_msat } = one;
+    MoveRow {
+        transfer_id: format!("typed-{at_ms}-{number}"),
+        kind: MoveKind::Rebalance,
+        channel_in: to,
+        in_msat,
+        channel_out: from,
+        out_msat,
+        done_ms: at_ms,
+    }
+}

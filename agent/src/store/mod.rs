@@ -1,0 +1,112 @@
+//! The data directory: the names of its files, its lock, and the history's writer and reader.
+
+mod group_state;
+pub(crate) mod manual;
+pub(crate) mod reader;
+mod writer;
+
+pub(crate) use group_state::StateFile;
+pub(crate) use writer::HistoryWriter;
+
+use debal_crypto::SeedFile;
+use debal_keeper::{Book, BookError};
+use debal_store::{DirLock, LockError};
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// Name of the configuration file in a data directory.
+pub const CONFIG_NAME: &str = "debal.toml";
+/// Name of the control socket in a data directory.
+pub const SOCKET_NAME: &str = "control.sock";
+/// Name of the fee history in a data directory.
+pub const FEE_HISTORY_NAME: &str = "fees.sqlite";
+
+/// An agent's data directory, which need not exist.
+#[derive(Clone, Debug)]
+pub(crate) struct DataDir(PathBuf);
+
+impl DataDir {
+    pub(crate) fn new(path: impl Into<PathBuf>) -> Self {
+        Self(path.into())
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.0
+    }
+
+    /// Excludes other agents until the lock is dropped.
+    pub(crate) fn lock(&self) -> Result<DirLock, LockError> {
+        DirLock::acquire(&self.0)
+    }
+
+    pub(crate) fn has_identity(&self) -> bool {
+        self.0.join(SeedFile::NAME).exists()
+    }
+
+    pub(crate) fn history(&self) -> PathBuf {
+        self.0.join("history.sqlite")
+    }
+
+    pub(crate) fn fee_history(&self) -> PathBuf {
+        self.0.join(FEE_HISTORY_NAME)
+    }
+
+    /// The queue of fee changes that releases before 4d07068 kept outside the budget.
+    pub(crate) fn old_fee_approvals(&self) -> PathBuf {
+        self.0.join("fee-approvals.json")
+    }
+
+    /// Spending, reservations and approvals.
+    pub(crate) fn open_budget(&self) -> Result<Book, BookError> {
+        Book::open(&self.0)
+    }
+
+    /// Exists exactly while this node is in a group.
+    pub(crate) fn group_state(&self) -> StateFile {
+        StateFile(self.0.join("group.state"))
+    }
+
+    /// The journal of cycles and rebates, which outlives a membership.
+    pub(crate) fn cycle_journal(&self) -> PathBuf {
+        self.0.join("cycles")
+    }
+
+    /// Exists from `debal init` until the identity first runs in a version 1 network. Without it,
+    /// a missing journal has been lost.
+    pub(crate) fn new_identity_marker(&self) -> PathBuf {
+        self.0.join("identity.new")
+    }
+
+    /// Names the version 1 network in which this directory has run.
+    pub(crate) fn network_file(&self) -> PathBuf {
+        self.0.join("network")
+    }
+
+    /// Whether this directory has moved from a version 1 network to groups.
+    pub(crate) fn has_left_network(&self) -> bool {
+        self.network_left_file().exists()
+    }
+
+    pub(crate) fn mark_network_left(&self) -> io::Result<()> {
+        let text = "This agent has left its version 1 network and ignores the genesis file.\n";
+        debal_text::replace(&self.network_left_file(), text.as_bytes())
+    }
+
+    fn network_left_file(&self) -> PathBuf {
+        self.0.join("network.left")
+    }
+}
+
+/// The data directory of a running agent.
+#[derive(Clone)]
+pub(crate) struct Store {
+    pub(crate) directory: DataDir,
+    pub(crate) history: HistoryWriter,
+}
+
+impl Store {
+    /// The caller holds the directory's lock.
+    pub(crate) fn open(directory: DataDir) -> Self {
+        Self { history: HistoryWriter::open(&directory.history()), directory }
+    }
+}

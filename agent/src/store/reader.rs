@@ -1,0 +1,337 @@
+//! Reads the books: forwards, rebalances, swaps and cycles, wherever each is stored.
+//!
+//! A Lightning node's forwards are in the fee history, manual payments in their own logs, and all
+//! else in the agent's history. Commands and the dashboard both read them here, so that they agree.
+
+use super::DataDir;
+use debal_fees_history::{FeeHistory, ForwardRow};
+use debal_store::history::{ChannelPeerRow, MoveKind, MoveRow};
+use debal_store::{History, HistoryError};
+use debal_types::ChannelId;
+use std::collections::BTreeMap;
+use std::ops::{ControlFlow, Range};
+use std::path::{Path, PathBuf};
+
+const MS_NS: u64 = 1_000_000;
+const DAY_MS: u64 = 86_400_000;
+/// Hex digits of a Lightning node's key. The ledger's identities are shorter.
+const NODE_KEY_DIGITS: usize = 66;
+
+/// The source channel of a swap.
+pub(crate) const ON_CHAIN: &str = "chain";
+
+/// A failure to read the records.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ReadError {
+    #[error("{}: no history yet; `debal agent` writes it", .0.display())]
+    Missing(PathBuf),
+    #[error("the history was written by an older version; start the agent once to upgrade it")]
+    Outdated,
+    #[error(transparent)]
+    History(HistoryError),
+    #[error(transparent)]
+    Forwards(#[from] debal_fees_history::HistoryError),
+}
+
+impl From<HistoryError> for ReadError {
+    fn from(error: HistoryError) -> Self {
+        match &error {
+            HistoryError::Database { source, .. }
+                if source.to_string().contains("no such table") =>
+            {
+                Self::Outdated
+            }
+            _ => Self::History(error),
+        }
+    }
+}
+
+type Result<T> = std::result::Result<T, ReadError>;
+
+/// A filter for the listed moves.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Selection {
+    pub(crate) time_ms: Range<u64>,
+    /// Only moves into or out of one of these; all if it is empty.
+    pub(crate) channels: Vec<ChannelId>,
+    pub(crate) min_msat: u64,
+    /// The maximum number of rows; the newest are kept.
+    pub(crate) limit: usize,
+}
+
+impl Selection {
+    fn matcher(&self) -> impl Fn(&MoveRow) -> bool {
+        let ids: Vec<String> = self.channels.iter().map(ToString::to_string).collect();
+        move |row| {
+            let over =
+                ids.is_empty() || ids.contains(&row.channel_in) || ids.contains(&row.channel_out);
+            over && row.out_msat >= self.min_msat && self.time_ms.contains(&row.done_ms)
+        }
+    }
+
+    /// Adds a row, and says whether more are wanted.
+    fn collect(&self, rows: &mut Vec<MoveRow>, row: Option<MoveRow>) -> ControlFlow<()> {
+        rows.extend(row);
+        if rows.len() < self.limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    }
+
+    /// Joins the newest rows of several stores; the oldest comes first.
+    fn merge(&self, newest_first: impl IntoIterator<Item = Vec<MoveRow>>) -> Vec<MoveRow> {
+        let mut rows: Vec<MoveRow> =
+            newest_first.into_iter().flat_map(|rows| rows.into_iter().rev()).collect();
+        rows.sort_by_key(|row| row.done_ms);
+        rows.drain(..rows.len().saturating_sub(self.limit));
+        rows
+    }
+}
+
+/// The books of one node, open for reading.
+#[derive(Default)]
+pub(crate) struct HistoryReader {
+    history: Option<History>,
+    /// A Lightning node's forwards, and the time that they cover.
+    forwards: Option<(FeeHistory, Range<u64>)>,
+    /// Oldest first.
+    manual: Vec<MoveRow>,
+}
+
+impl HistoryReader {
+    /// Opens the books in an agent's data directory.
+    pub(crate) fn open(directory: &Path) -> Result<Self> {
+        let path = DataDir::new(directory).history();
+        if !path.exists() {
+            return Err(ReadError::Missing(path));
+        }
+        let history = Some(History::open_read_only(&path)?);
+        Ok(Self { history, forwards: node_forwards(directory)?, manual: Vec::new() })
+    }
+
+    /// Adds the payments of `debal rebalance` and `debal ring`, oldest first.
+    pub(crate) fn with_manual(self, manual: Vec<MoveRow>) -> Self {
+        Self { manual, ..self }
+    }
+
+    pub(crate) const fn history(&self) -> Option<&History> {
+        self.history.as_ref()
+    }
+
+    /// The peer of every channel that the agent has seen, by channel.
+    pub(crate) fn peers(&self) -> BTreeMap<String, ChannelPeerRow> {
+        // Names only decorate a report, and an older history has none.
+        let rows = self.history.as_ref().and_then(|it| it.last::<ChannelPeerRow>(usize::MAX).ok());
+        rows.into_iter().flatten().map(|row| (row.channel.clone(), row)).collect()
+    }
+
+    /// Cycles, circular payments and swaps, oldest first.
+    pub(crate) fn rebalances(
+        &self,
+        selection: &Selection,
+        wanted: impl Fn(&MoveRow) -> bool,
+    ) -> Result<Vec<MoveRow>> {
+        let matches = selection.matcher();
+        let wanted = |row: &MoveRow| matches(row) && wanted(row);
+        let mut stored = Vec::new();
+        if let Some(history) = &self.history {
+            let mut visit = |row| selection.collect(&mut stored, Some(row).filter(wanted));
+            history.visit_rebalances(selection.time_ms.clone(), &mut visit)?;
+        }
+        let manual = self.manual.iter().rev().filter(|row| wanted(row)).cloned().collect();
+        Ok(selection.merge([stored, manual]))
+    }
+
+    /// Forwards, oldest first.
+    pub(crate) fn forwards(&self, selection: &Selection) -> Result<Vec<MoveRow>> {
+        let (matches, mut stored, mut of_node) = (selection.matcher(), Vec::new(), Vec::new());
+        self.history_forwards(&selection.time_ms, &mut |row| {
+            selection.collect(&mut stored, Some(row).filter(&matches))
+        })?;
+        // Most rows are ruled out by their numbers, before any text is made for them.
+        let ours =
+            |id| selection.channels.is_empty() || selection.channels.contains(&ChannelId(id));
+        self.node_forwards(&selection.time_ms, &mut |forward| {
+            let row =
+                (ours(forward.channel_in) || ours(forward.channel_out)).then(|| row(&forward));
+            selection.collect(&mut of_node, row.filter(&matches))
+        })?;
+        Ok(selection.merge([stored, of_node]))
+    }
+
+    /// Passes on all moves of a time, with a node's forwards summed by outgoing channel.
+    pub(crate) fn totals(&self, time_ms: &Range<u64>, add: &mut dyn FnMut(MoveRow)) -> Result<()> {
+        let mut sums: BTreeMap<u64, [u64; 2]> = BTreeMap::new();
+        self.node_forwards(time_ms, &mut |forward| {
+            let [out_msat, fee_msat] = sums.entry(forward.channel_out).or_default();
+            *out_msat = out_msat.saturating_add(unsigned(forward.out_msat));
+            *fee_msat = fee_msat.saturating_add(unsigned(forward.fee_msat));
+            ControlFlow::Continue(())
+        })?;
+        sums.into_iter().for_each(|(channel, msat)| add(sum(channel, msat, time_ms.start)));
+        self.other_moves(time_ms, add)
+    }
+
+    /// The same from a day (since 1970) on, with one sum per channel and day. It reads the daily
+    /// sums of the fee history, so its cost does not depend on the number of forwards.
+    pub(crate) fn daily_totals(&self, first_day: u64, add: &mut dyn FnMut(MoveRow)) -> Result<()> {
+        if let Some((forwards, covered_ms)) = &self.forwards {
+            for day in first_day..=covered_ms.end / DAY_MS {
+                let earnings = forwards.earnings(signed(day), signed(day + 1))?;
+                for earning in earnings.into_iter().filter(|earning| earning.out_count > 0) {
+                    let msat = [earning.out_msat, earning.fee_msat].map(unsigned);
+                    add(sum(earning.channel, msat, day * DAY_MS));
+                }
+            }
+        }
+        self.other_moves(&(first_day.saturating_mul(DAY_MS)..u64::MAX), add)
+    }
+
+    /// All moves that are not in the fee history.
+    fn other_moves(&self, time_ms: &Range<u64>, add: &mut dyn FnMut(MoveRow)) -> Result<()> {
+        let mut visit = |row| {
+            add(row);
+            ControlFlow::Continue(())
+        };
+        self.history_forwards(time_ms, &mut visit)?;
+        if let Some(history) = &self.history {
+            history.visit_rebalances(time_ms.clone(), &mut visit)?;
+        }
+        self.manual.iter().filter(|row| time_ms.contains(&row.done_ms)).cloned().for_each(add);
+        Ok(())
+    }
+
+    fn node_forwards(
+        &self,
+        time_ms: &Range<u64>,
+        visit: &mut dyn FnMut(ForwardRow) -> ControlFlow<()>,
+    ) -> Result<()> {
+        let Some((forwards, _)) = &self.forwards else { return Ok(()) };
+        let ns = |ms: u64| signed(ms.saturating_mul(MS_NS));
+        Ok(forwards.visit_forwards(ns(time_ms.start)..ns(time_ms.end), visit)?)
+    }
+
+    /// The ledger's forwards. Earlier versions also copied a Lightning node's here; those count
+    /// only outside the time that the fee history covers.
+    fn history_forwards(
+        &self,
+        time_ms: &Range<u64>,
+        visit: &mut dyn FnMut(MoveRow) -> ControlFlow<()>,
+    ) -> Result<()> {
+        let Some(history) = &self.history else { return Ok(()) };
+        let covered = self.forwards.as_ref().map_or(0..0, |(_, covered_ms)| covered_ms.clone());
+        let Range { start, end } = *time_ms;
+        for part in [start.max(covered.end)..end, start..end.min(covered.start)] {
+            history.visit(part, &mut |row: MoveRow| match row.kind {
+                MoveKind::Forward => visit(row),
+                _ => ControlFlow::Continue(()),
+            })?;
+        }
+        Ok(())
+    }
+}
+
+/// The fee history, if it has forwards of a Lightning node.
+fn node_forwards(directory: &Path) -> Result<Option<(FeeHistory, Range<u64>)>> {
+    let path = DataDir::new(directory).fee_history();
+    let history = match path.exists().then(|| FeeHistory::open_read_only(&path)) {
+        // The agent is creating it.
+        None | Some(Err(debal_fees_history::HistoryError::Older { .. })) => return Ok(None),
+        Some(opened) => opened?,
+    };
+    let Some(covered_ns) = history.oldest_forward_ns()?.zip(history.newest_forward_ns()?) else {
+        return Ok(None);
+    };
+    // A file from before owners were recorded belongs to a version that copied its forwards.
+    let owner = history.owner().ok().flatten();
+    let covered_ms = unsigned(covered_ns.0) / MS_NS..unsigned(covered_ns.1) / MS_NS + 1;
+    Ok(owner.filter(|it| it.pubkey.len() == NODE_KEY_DIGITS).map(|_| (history, covered_ms)))
+}
+
+fn row(forward: &ForwardRow) -> MoveRow {
+    let ForwardRow { timestamp_ns, channel_in, channel_out, in_msat, out_msat, .. } = *forward;
+    MoveRow {
+        transfer_id: format!("lnd-{timestamp_ns}-{channel_in}-{channel_out}-{in_msat}"),
+        kind: MoveKind::Forward,
+        channel_in: ChannelId(channel_in).to_string(),
+        in_msat: unsigned(in_msat),
+        channel_out: ChannelId(channel_out).to_string(),
+        out_msat: unsigned(out_msat),
+        done_ms: unsigned(timestamp_ns) / MS_NS,
+    }
+}
+
+/// Many forwards out of one channel as one row.
+fn sum(channel: u64, [out_msat, fee_msat]: [u64; 2], done_ms: u64) -> MoveRow {
+    MoveRow {
+        transfer_id: String::new(),
+        kind: MoveKind::Forward,
+        channel_in: String::new(),
+        in_msat: out_msat.saturating_add(fee_msat),
+        channel_out: ChannelId(channel).to_string(),
+        out_msat,
+        done_ms,
+    }
+}
+
+/// The net earnings of a move; negative for a cost.
+pub(crate) fn net_msat(row: &MoveRow) -> i64 {
+    signed(row.in_msat).saturating_sub(signed(row.out_msat))
+}
+
+fn unsigned(value: i64) -> u64 {
+    u64::try_from(value).unwrap_or(0)
+}
+
+pub(crate) fn signed(value: u64) -> i64 {
+    i64::try_from(value).unwrap_or(i64::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use debal_fees_history::Owner;
+
+    fn forward(day: u64) -> ForwardRow {
+        ForwardRow {
+            timestamp_ns: signed(day * DAY_MS * MS_NS + 17),
+            channel_in: 1 << 40,
+            channel_out: (2 + day % 2) << 40,
+            in_msat: 1_000_100,
+            out_msat: 1_000_000,
+            fee_msat: 100,
+        }
+    }
+
+    /// Days 1 to 4 as an earlier version copied them, and days 3 to 6 in the fee history.
+    fn upgraded(directory: &Path, key_digits: usize) -> HistoryReader {
+        let mut history = History::open(&DataDir::new(directory).history()).unwrap();
+        history.insert_all(&[1, 2, 3, 4].map(|day| row(&forward(day)))).unwrap();
+        let mut fees = FeeHistory::open(&DataDir::new(directory).fee_history()).unwrap();
+        fees.belongs_to(&Owner { pubkey: "2".repeat(key_digits), alias: String::new() }).unwrap();
+        fees.add_forwards(&[3, 4, 5, 6].map(forward)).unwrap();
+        HistoryReader::open(directory).unwrap()
+    }
+
+    fn days(records: &HistoryReader, channels: &[u64], limit: usize) -> Vec<u64> {
+        let channels = channels.iter().map(|block| ChannelId(block << 40)).collect();
+        let selection = Selection { time_ms: 0..u64::MAX, channels, min_msat: 0, limit };
+        records.forwards(&selection).unwrap().iter().map(|row| row.done_ms / DAY_MS).collect()
+    }
+
+    #[test]
+    fn a_forward_in_both_stores_counts_once() {
+        let directory = tempfile::tempdir().unwrap();
+        let records = upgraded(directory.path(), NODE_KEY_DIGITS);
+        assert_eq!(days(&records, &[], 99), [1, 2, 3, 4, 5, 6]);
+        assert_eq!(days(&records, &[], 2), [5, 6]);
+        assert_eq!(days(&records, &[3], 99), [1, 3, 5]);
+        let (mut total, mut daily) = (0, 0);
+        records.totals(&(2 * DAY_MS..u64::MAX), &mut |row| total += net_msat(&row)).unwrap();
+        records.daily_totals(2, &mut |row| daily += net_msat(&row)).unwrap();
+        assert_eq!((total, daily), (500, 500));
+    }
+
+    #[test]
+    fn the_ledgers_fee_history_is_not_read() {
+        let directory = tempfile::tempdir().unwrap();
+        assert_eq!(days(&upgraded(directory.path(), 64), &[], 99), [1, 2, 3, 4]);
+    }
+}

@@ -1,0 +1,171 @@
+//! The one connection that writes `history.sqlite`.
+//!
+//! History may be lost: a row that cannot be written is logged, and no decision reads it.
+
+use super::Store;
+use super::reader::{ReadError, signed};
+use crate::compat::event::core_json;
+use crate::events::{self, Entry, Feed, FeedEvent};
+use crate::{clock, task};
+use debal_fees_history::FeeHistory;
+use debal_store::History;
+use debal_store::history::{ChannelSampleRow, EventRow, HistoryError, HistoryRow};
+use std::ops::Range;
+use std::path::Path;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+use tokio::task::JoinHandle;
+
+const DAY_MS: u64 = 86_400_000;
+const SAMPLES_KEPT_DAYS: u64 = 90;
+
+/// Writes nothing if the database could not be opened: an agent works without a history.
+#[derive(Clone)]
+pub(crate) struct HistoryWriter(Option<Arc<Mutex<History>>>);
+
+impl HistoryWriter {
+    pub(super) fn open(path: &Path) -> Self {
+        let opened =
+            History::open(path).map_err(|error| tracing::warn!(%error, "history is disabled"));
+        Self(opened.ok().map(|history| Arc::new(Mutex::new(history))))
+    }
+
+    fn write<T>(&self, work: impl FnOnce(&mut History) -> Result<T, HistoryError>) -> Option<T> {
+        let mut history = self.0.as_ref()?.lock().unwrap_or_else(PoisonError::into_inner);
+        work(&mut history)
+            .map_err(|error| tracing::warn!(%error, "failed to write the history"))
+            .ok()
+    }
+
+    pub(crate) fn insert(&self, row: &impl HistoryRow) {
+        self.write(|history| history.insert(row));
+    }
+
+    pub(crate) fn insert_all(&self, rows: &[impl HistoryRow]) {
+        if !rows.is_empty() {
+            self.write(|history| history.insert_all(rows));
+        }
+    }
+
+    pub(crate) fn insert_event(&self, entry: &Entry) {
+        let detail = match &entry.what {
+            FeedEvent::Core(event) => core_json(event),
+            FeedEvent::Agent { text, .. } => serde_json::json!({ "text": text }),
+        };
+        self.insert(&EventRow { at_ms: entry.at_unix_ms, kind: events::kind(&entry.what), detail });
+    }
+
+    /// The stored events of a period, for totals that are restored at the start.
+    pub(crate) fn events(&self, time_ms: Range<u64>) -> Vec<EventRow> {
+        self.write(|history| history.range(time_ms)).unwrap_or_default()
+    }
+
+    /// Passes the feed's entries to `record` on a thread of its own, at least once a second, until
+    /// the feed is closed.
+    pub(crate) fn follow(
+        &self,
+        feed: Feed,
+        mut record: impl AsyncFnMut(&Self, &[(u64, Entry)]) + Send + 'static,
+    ) {
+        let writer = self.clone();
+        let work = async move || {
+            let mut cursor = 0;
+            loop {
+                let page = events::poll(&feed, cursor).await;
+                if page.missed > 0 {
+                    tracing::warn!(
+                        page.missed,
+                        "the history writer fell behind and dropped events"
+                    );
+                }
+                record(&writer, &page.entries).await;
+                if page.closed {
+                    return;
+                }
+                cursor = page.cursor;
+            }
+        };
+        if let Err(error) = task::spawn_thread("debal-history", work) {
+            tracing::warn!(%error, "history is disabled");
+        }
+    }
+}
+
+impl Store {
+    /// Starts the task that deletes old rows, now and once a day. Forwards, rebalances and events
+    /// are deleted only after `keep_days`, which is `history.keep_days`.
+    pub(crate) fn prune_daily(&self, keep_days: Option<u64>) -> JoinHandle<()> {
+        let store = self.clone();
+        task::spawn(async move {
+            loop {
+                let store = store.clone();
+                let work = move || prune(&store, keep_days, clock::unix_ms());
+                if let Ok(Err(error)) = task::spawn_blocking(work).await {
+                    tracing::warn!(%error, "failed to prune the history");
+                }
+                tokio::time::sleep(Duration::from_millis(DAY_MS)).await;
+            }
+        })
+    }
+}
+
+fn prune(store: &Store, keep_days: Option<u64>, now_ms: u64) -> Result<(), ReadError> {
+    let before = |days: u64| now_ms.saturating_sub(days.saturating_mul(DAY_MS));
+    store
+        .history
+        .write(|history| history.prune_table::<ChannelSampleRow>(before(SAMPLES_KEPT_DAYS)));
+    let Some(before_ms) = keep_days.map(before) else { return Ok(()) };
+    store.history.write(|history| history.prune(before_ms));
+    let path = store.directory.fee_history();
+    // Without a schema it is being created, by a thread that must not be raced.
+    if FeeHistory::open_read_only(&path).is_err() {
+        return Ok(());
+    }
+    let forwards = FeeHistory::open(&path)?;
+    let end_s = signed(before_ms / 1_000);
+    // A day at a time, which bounds the transaction on a node with millions of forwards.
+    while let Some(oldest_s) = forwards.oldest_forward_ns()?.map(|ns| ns / 1_000_000_000)
+        && oldest_s < end_s
+    {
+        forwards.forget_forwards(end_s.min(oldest_s + signed(DAY_MS / 1_000)))?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::DataDir;
+    use debal_fees_history::ForwardRow;
+
+    #[test]
+    fn the_books_are_pruned_only_if_the_operator_sets_a_limit() {
+        let directory = tempfile::tempdir().unwrap();
+        let store = Store::open(DataDir::new(directory.path()));
+        let history = History::open(&store.directory.history()).unwrap();
+        let mut fees = FeeHistory::open(&store.directory.fee_history()).unwrap();
+        for day in [1, 3, 400] {
+            let (at_ms, channel) = (day * DAY_MS, "1x1x1".to_owned());
+            let detail = serde_json::Value::Null;
+            history.insert(&EventRow { at_ms, kind: "test".to_owned(), detail }).unwrap();
+            let sample = ChannelSampleRow { channel, at_ms, local_msat: 1, capacity_msat: 2 };
+            history.insert(&sample).unwrap();
+            let forward = ForwardRow {
+                timestamp_ns: signed(at_ms * 1_000_000),
+                channel_in: 1,
+                channel_out: 2,
+                in_msat: 2,
+                out_msat: 1,
+                fee_msat: 1,
+            };
+            fees.add_forwards(&[forward]).unwrap();
+        }
+        let kept = |keep_days| {
+            prune(&store, keep_days, 401 * DAY_MS).unwrap();
+            let (events, samples) =
+                (history.count::<EventRow>(), history.count::<ChannelSampleRow>());
+            (events.unwrap(), fees.forwards_since(0).unwrap().len(), samples.unwrap())
+        };
+        assert_eq!([None, Some(365)].map(kept), [(3, 3, 1), (1, 1, 1)]);
+    }
+}

@@ -1,7 +1,38 @@
-//! The DEBAL agent: the daemon, the command line and the library facade.
+//! DEBAL keeps the channels of a Lightning node liquid, alone or in a group.
 //!
-//! It wires the core to disk, network, operator and planner. It must never decide about money: a
-//! branch on balances in the driver is a bug.
+//! [`Daemon`] is the agent of `debal agent` as a library. It runs beside lnd or Core Lightning:
+//!
+//! ```no_run
+//! use debal::Daemon;
+//! use debal::daemon::Mode;
+//! use std::time::Duration;
+//!
+//! # #[tokio::main]
+//! # async fn main() -> Result<(), debal::daemon::Error> {
+//! let daemon = Daemon::builder()
+//!     .lnd("/var/lib/lnd")
+//!     .mode(Mode::Act)
+//!     .theta(0.2)
+//!     .start()
+//!     .await?;
+//!
+//! daemon.create_group("ring").await?;
+//! println!("{}", daemon.invite(Duration::from_secs(3_600)).await?.encode());
+//!
+//! for channel in daemon.request_rebalance().await?.channels {
+//!     println!("{}: {}", channel.id, channel.explanation);
+//! }
+//! daemon.stop().await;
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! The module [`daemon`] has its builder, status and events, and `examples/group.rs` is a complete
+//! program. [`cli`] is the `debal` command.
+//!
+//! The other modules are kept for programs that were written for earlier releases. Of these,
+//! [`manager`], [`agent`], [`driver`], [`legs`], [`lightning`], [`payments`] and [`steering`] serve
+//! only version 1 networks.
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
@@ -10,7 +41,7 @@ pub mod cli;
 pub mod clock;
 mod compat;
 pub mod config;
-mod daemon;
+pub mod daemon;
 mod discovery;
 mod doctor;
 mod error;

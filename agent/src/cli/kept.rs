@@ -71,6 +71,9 @@ pub fn status(status: &Value) -> String {
         status["alias"].as_str().map_or_else(String::new, |alias| format!("  {}", plain(alias)));
     let _ = writeln!(out, "node         {}{name}", text(status, "node"));
     out += &manager_lines(status);
+    if let Some(requests) = requests(status) {
+        out += &indented(12, "requests", &requests);
+    }
     for (label, text) in group_summary(status) {
         out += &indented(12, label, &text);
     }
@@ -78,6 +81,26 @@ pub fn status(status: &Value) -> String {
         0 => out + "\nNo channels yet.\n",
         _ => format!("{out}{}\n", channel_table(status)),
     }
+}
+
+/// The crossed thresholds, counted by cause.
+fn requests(status: &Value) -> Option<String> {
+    let requests = status["requests"].as_array().filter(|requests| !requests.is_empty())?;
+    let count = |cause: &str| requests.iter().filter(|request| request["cause"] == cause).count();
+    let mut parts = Vec::new();
+    for (cause, state) in
+        [("outbound", "nearly empty"), ("inbound", "nearly full"), ("depletion", "soon depleted")]
+    {
+        match count(cause) {
+            0 => {}
+            1 => parts.push(format!("1 channel is {state}")),
+            many => parts.push(format!("{many} channels are {state}")),
+        }
+    }
+    if count("node_outbound") > 0 {
+        parts.push("total outbound liquidity is low, which no rebalance can change".to_owned());
+    }
+    Some(parts.join("; "))
 }
 
 /// The lines of `debal status` about the liquidity manager, in a group or not.

@@ -38,8 +38,8 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
 
-/// Where `debal init` makes an agent when no directory is named.
-pub(crate) const DATA_DIR: &str = "debal-data";
+pub(crate) use crate::store::DEFAULT_DIRECTORY as DATA_DIR;
+
 /// Where the agent of a package lives. Only root and its own user can look there.
 const SYSTEM_DIR: &str = "/var/lib/debal";
 /// A certificate file is smaller; a larger file is refused after this much.

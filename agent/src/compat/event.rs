@@ -35,6 +35,15 @@ impl FeedEvent {
         Self::Core(Event::EpochCertified { epoch: Epoch(epoch), leader, round, elapsed_ms })
     }
 
+    /// The epoch of an election, and whether it had a leader.
+    pub(crate) const fn election(&self) -> Option<(u64, bool)> {
+        match self {
+            Self::Core(Event::EpochCertified { epoch, .. }) => Some((epoch.0, true)),
+            Self::Core(Event::EpochSkipped { epoch }) => Some((epoch.0, false)),
+            _ => None,
+        }
+    }
+
     pub(crate) const fn epoch_skipped(epoch: u64) -> Self {
         Self::Core(Event::EpochSkipped { epoch: Epoch(epoch) })
     }

@@ -1,11 +1,28 @@
-//! The daemon: it builds the agent's parts and connects them.
+//! The daemon: it builds the agent's parts and connects them. See [`Daemon`].
+
+mod builder;
+mod error;
+mod events;
+mod operations;
+mod status;
+
+pub use crate::liquidity::Request;
+pub use builder::Builder;
+pub use debal_cycles::NodeKey;
+pub use debal_group::Invitation;
+pub use debal_liquidity::Mode;
+pub use debal_types::ChannelId;
+pub use error::Error;
+pub use events::{Event, EventKind, Events};
+pub use operations::Rebalanced;
+pub use status::{ChannelStatus, GroupStatus, MemberStatus, Status};
 
 use crate::api::{self, DaemonApi};
 use crate::config::{AgentConfig, ConfigError, LiquidityConfig};
 use crate::error::StartError;
 use crate::events::{EVENTS_KEPT, Feed};
 use crate::group::{self, GroupLink, Membership, cycles};
-use crate::liquidity::{Context, ManagerBuilder, ManagerConfig};
+use crate::liquidity::{Context, ManagerBuilder, ManagerConfig, Thresholds};
 use crate::metrics::{self, Metrics};
 use crate::node::NodeClient;
 use crate::shutdown::{self, PATIENCE, Signals};
@@ -22,9 +39,17 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 /// A running agent beside one Lightning node, alone or in a group.
+///
+/// It is the agent of `debal agent`, so the `debal` commands and the dashboard work with its data
+/// directory too. The [crate's front page](crate) has an example.
+///
+/// End it with [`Daemon::stop`]. Dropping it does not wait for a payment that is under way, which
+/// is then resolved at the next start.
 pub struct Daemon {
     api: Arc<DaemonApi>,
     group: Arc<Membership>,
+    /// The epoch length of a group that this daemon creates.
+    epoch_length: Duration,
     services: Services,
     // Held until the very end: nobody else may use the directory while anything here still runs.
     _lock: DirLock,
@@ -100,6 +125,7 @@ impl Daemon {
             feed: context.feed,
             directory: config.data_dir.clone(),
             budget: Spent::new(config.caps.fees_hour_msat.0, config.caps.fees_day_msat.0),
+            thresholds: Some(Thresholds::of(&config)),
             door: shown.door,
             teller: shown.teller,
             stop: watch::Sender::new(false),
@@ -115,7 +141,8 @@ impl Daemon {
             )));
         }
         tracing::info!(mode = keeping.terms.mode.name(), "agent started with a Lightning node");
-        Ok(Self { api, group, services, _lock: lock })
+        let epoch_length = Duration::from_millis(group::DEFAULT_EPOCH_MS);
+        Ok(Self { api, group, epoch_length, services, _lock: lock })
     }
 
     pub(crate) fn api(&self) -> &DaemonApi {

@@ -65,7 +65,14 @@ impl Membership {
                 );
             }
             Request::Invite { expires_in_s, addresses } => {
-                return self.invite(expires_in_s.unwrap_or(DEFAULT_INVITATION_S), addresses).await;
+                let valid_s = expires_in_s.unwrap_or(DEFAULT_INVITATION_S);
+                let invitation = self.invite(valid_s, addresses).await?;
+                return Ok(json!({
+                    "invitation": invitation.encode(),
+                    "expires_in_s": valid_s,
+                    "node": invitation.inviter_node.to_string(),
+                    "addresses": invitation.addresses(),
+                }));
             }
             Request::Promote { member } => return self.vote(member, Group::promote).await,
             Request::Remove { member } => return self.vote(member, Group::remove).await,
@@ -75,7 +82,11 @@ impl Membership {
         Ok(if status.is_null() { json!({ "state": "none" }) } else { status })
     }
 
-    async fn invite(&self, valid_s: u64, addresses: Vec<String>) -> Result<Value, ApiError> {
+    pub(crate) async fn invite(
+        &self,
+        valid_s: u64,
+        addresses: Vec<String>,
+    ) -> Result<Invitation, ApiError> {
         if !(1..=MAX_INVITATION_S).contains(&valid_s) {
             return Err(ApiError::invalid(
                 "the invitation's validity must be between 1 second and 30 days",
@@ -96,13 +107,7 @@ impl Membership {
             let addresses = if addresses.is_empty() { session.addresses() } else { addresses };
             let (group, now) = (&mut session.group, session.clock.now());
             let invitation = group.invite(secret, valid_s * 1_000, &addresses, now);
-            let invitation = invitation.map_err(|error| explain(group, error))?;
-            Ok(json!({
-                "invitation": invitation.encode(),
-                "expires_in_s": valid_s,
-                "node": invitation.inviter_node.to_string(),
-                "addresses": invitation.addresses(),
-            }))
+            invitation.map_err(|error| explain(group, error))
         })
         .await
     }

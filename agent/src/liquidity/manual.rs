@@ -82,18 +82,18 @@ pub(crate) struct Grant {
 #[serde(deny_unknown_fields)]
 pub(crate) struct Order {
     /// The source channel; without one, any that has local balance to spare.
-    from: Option<String>,
-    to: String,
-    amount_sat: u64,
-    max_ppm: u32,
-    dry_run: bool,
+    pub(crate) from: Option<String>,
+    pub(crate) to: String,
+    pub(crate) amount_sat: u64,
+    pub(crate) max_ppm: u32,
+    pub(crate) dry_run: bool,
 }
 
 /// The result of an [`Order`].
 #[derive(Debug, Serialize)]
 pub(crate) struct OrderReport {
     #[serde(flatten)]
-    report: Report,
+    pub(crate) report: Report,
     /// The most that it was allowed to cost.
     max_fee_msat: u64,
     /// The configuration key of the budget, if that was tighter than the order's own limit.

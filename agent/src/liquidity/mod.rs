@@ -13,13 +13,17 @@ pub(crate) mod manual;
 mod method;
 mod policy;
 mod reload;
+mod requests;
 mod rounds;
 mod worker;
 
 pub use forecasts::DepletionForecast;
 pub(crate) use method::{Method, MethodError, MethodKind, reserve_for_cycles};
+pub use requests::Request;
+pub(crate) use requests::Thresholds;
 
 use crate::config::{AgentConfig, ConfigError, KeepingConfig, LiquidityConfig};
+use crate::error::ApiError;
 use crate::events::{Feed, report};
 use crate::fees::Approvals;
 use crate::metrics::Metrics;
@@ -36,7 +40,7 @@ use method::Methods;
 use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
 /// The parts of the agent that the manager and its methods work with.
@@ -146,6 +150,7 @@ impl ManagerBuilder {
             forecasts: Mutex::default(),
             fee_rates: fee_rates::FeeRates::default(),
             fee_metrics,
+            last_round: watch::Sender::new(None),
         });
         let (stop, stopping) = watch::channel(false);
         let (ending, ended) = watch::channel(false);
@@ -171,6 +176,13 @@ struct Shared {
     forecasts: Mutex<Forecasts>,
     fee_rates: fee_rates::FeeRates,
     fee_metrics: FeeMetrics,
+    last_round: watch::Sender<Option<RoundEnd>>,
+}
+
+/// The end of a round of passes, or of an attempt to connect to the node.
+struct RoundEnd {
+    started: Instant,
+    error: Option<String>,
 }
 
 /// The handle to a running manager.
@@ -201,6 +213,22 @@ impl LiquidityManager {
     pub(crate) fn request_stop(&self) {
         self.stop.send_replace(true);
         self.shared.methods.iter().for_each(|method| method.request_stop());
+    }
+
+    /// Starts a round at once, and waits until it has ended.
+    pub(crate) async fn run_round(&self) -> Result<(), ApiError> {
+        let requested = Instant::now();
+        let mut rounds = self.shared.last_round.subscribe();
+        let mut ended = self.ended.clone();
+        self.approvals().wake();
+        let is_new = |round: &Option<RoundEnd>| {
+            round.as_ref().is_some_and(|round| round.started >= requested)
+        };
+        let error = tokio::select! {
+            Ok(round) = rounds.wait_for(is_new) => round.as_ref().and_then(|round| round.error.clone()),
+            _ = ended.wait_for(|ended| *ended) => Some("the agent has stopped".to_owned()),
+        };
+        error.map_or(Ok(()), |error| Err(ApiError::new("unavailable", error)))
     }
 
     /// The decision for a channel, its reasons, and the forecast.

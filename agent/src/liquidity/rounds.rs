@@ -2,14 +2,14 @@
 
 use super::history::RebalanceHistory;
 use super::inputs::Inputs;
-use super::{MethodError, MethodKind, Shared, now_s, worker};
+use super::{MethodError, MethodKind, RoundEnd, Shared, now_s, worker};
 use debal_keeper::keeper::News;
 use debal_keeper::{Keeper, KeeperError};
 use debal_liquidity::{Mode, Proposal, Reason};
 use debal_types::ChannelId;
 use std::collections::BTreeSet;
 use std::sync::{Arc, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
 /// Circular payments between two pauses.
@@ -64,7 +64,9 @@ impl<'a> Rounds<'a> {
         }
         let desk = Arc::clone(&self.keeper.desk);
         while !self.is_stopping() {
-            if let Err(error) = self.round().await {
+            let started = Instant::now();
+            let outcome = self.round().await;
+            if let Err(error) = &outcome {
                 let why = error.to_string();
                 if matches!(error, KeeperError::Node(_)) {
                     self.shared.fee_metrics.pass_failed(true);
@@ -74,6 +76,8 @@ impl<'a> Rounds<'a> {
                     worker::report_failure(self.shared, &why);
                 }
             }
+            let error = outcome.err().map(|error| error.to_string());
+            self.shared.last_round.send_replace(Some(RoundEnd { started, error }));
             let pause = if self.awaits_credit() { every.min(CREDITED_WITHIN) } else { every };
             // A manual payment wakes this loop when it has ended.
             self.may_have_paid = tokio::select! {

@@ -3,7 +3,7 @@
 use super::fee_rules::FeeRules;
 use super::inputs::Inputs;
 use super::rounds::Rounds;
-use super::{FeeAccess, Shared, reload};
+use super::{FeeAccess, RoundEnd, Shared, reload};
 use crate::events::report;
 use debal_fees_manager::{FIRST_PAUSE, FeeNode, Listener, listen};
 use debal_keeper::Keeper;
@@ -11,7 +11,7 @@ use debal_keeper::keeper::{Last, News};
 use debal_rebalance::node::Node;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::{mpsc, watch};
 
 /// Retry delay while the node does not respond.
@@ -69,12 +69,16 @@ async fn connect_fees(shared: &Shared) -> Option<Box<dyn FeeNode>> {
         return None;
     }
     loop {
+        let started = Instant::now();
         match shared.context.node.fees().await {
             Ok(node) => {
                 let methods = shared.methods.iter().cloned();
                 return Some(methods.fold(node, |node, method| method.hide_own_forwards(node)));
             }
-            Err(why) => report_failure(shared, &why),
+            Err(why) => {
+                report_failure(shared, &why);
+                shared.last_round.send_replace(Some(RoundEnd { started, error: Some(why) }));
+            }
         }
         tokio::time::sleep(RETRY_AFTER).await;
     }

@@ -14,6 +14,8 @@ use debal_store::{DirLock, LockError};
 use std::io;
 use std::path::{Path, PathBuf};
 
+/// The data directory if none is named.
+pub(crate) const DEFAULT_DIRECTORY: &str = "debal-data";
 /// Name of the configuration file in a data directory.
 pub const CONFIG_NAME: &str = "debal.toml";
 /// Name of the control socket in a data directory.

@@ -194,6 +194,11 @@ impl Handle {
         spent(&self.state().member, clock::unix_ms())
     }
 
+    /// The open rebates, by member.
+    pub(crate) fn balances(&self) -> Vec<debal_cycles::Balance> {
+        self.state().member.balances(clock::unix_ms())
+    }
+
     /// Whether a cycle of ours has not ended.
     pub(crate) fn is_busy(&self) -> bool {
         self.state().member.in_flight().next().is_some()
@@ -218,7 +223,7 @@ impl Handle {
                 .filter(|it| it.online)
                 .map(|it| it.key)
                 .collect();
-            let balances = self.state().member.balances(clock::unix_ms());
+            let balances = self.balances();
             if !balances.iter().any(|it| online.contains(&it.member) && it.net_msat.abs() >= 1_000)
             {
                 return;

@@ -1,0 +1,59 @@
+//! Runs an agent beside lnd, in a group, and prints its events until Ctrl-C.
+//!
+//! ```text
+//! cargo run -p debal --example group -- debal.toml               # creates a group
+//! cargo run -p debal --example group -- debal.toml INVITATION    # joins one
+//! ```
+//!
+//! The configuration file names the node, and its directory is the data directory. The agent runs
+//! in `act` mode, so it spends up to the budget on rebalancing.
+
+use debal::Daemon;
+use debal::daemon::Mode;
+use std::time::Duration;
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn std::error::Error>> {
+    let mut arguments = std::env::args().skip(1);
+    let config_file = arguments.next().ok_or("usage: group CONFIG_FILE [INVITATION]")?;
+    let daemon = Daemon::builder()
+        .config_file(config_file)
+        .mode(Mode::Act)
+        .kappa(0.1)
+        .theta(0.2)
+        .tau(Duration::from_secs(2 * 3_600))
+        .epoch_length(Duration::from_secs(600))
+        .start()
+        .await?;
+
+    let entered = match arguments.next() {
+        Some(invitation) => daemon.join(invitation.parse()?).await,
+        None => daemon.create_group("example").await,
+    };
+    match entered {
+        Ok(()) => {}
+        // A node that is in a group already resumes its membership by itself.
+        Err(debal::daemon::Error::Refused(reason)) => println!("{reason}"),
+        Err(error) => return Err(error.into()),
+    }
+    if let Ok(invitation) = daemon.invite(Duration::from_secs(3_600)).await {
+        println!("Invitation for one more member: {}", invitation.encode());
+    }
+
+    let status = daemon.request_rebalance().await?;
+    for channel in &status.channels {
+        let requests = status.requests.iter().any(|request| request.channel() == Some(channel.id));
+        let state = if requests { "requests liquidity" } else { "is within its thresholds" };
+        println!("{} {state}: {}", channel.id, channel.explanation);
+    }
+
+    let mut events = daemon.events();
+    loop {
+        tokio::select! {
+            Some(event) = events.next() => println!("{}", event.message),
+            _ = tokio::signal::ctrl_c() => break,
+        }
+    }
+    daemon.stop().await;
+    Ok(())
+}

@@ -1,0 +1,114 @@
+//! The daemon's events, as typed values.
+
+use super::Daemon;
+use crate::events::{Entry, Feed, FeedEvent};
+use std::time::{Duration, SystemTime};
+
+/// Something that happened in the daemon.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Event {
+    /// When it happened.
+    pub time: SystemTime,
+    /// What happened.
+    pub kind: EventKind,
+    /// The details, for people.
+    pub message: String,
+}
+
+/// The kind of an [`Event`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum EventKind {
+    /// The group has elected a leader.
+    #[non_exhaustive]
+    LeaderElected {
+        /// The epoch that it leads.
+        epoch: u64,
+    },
+    /// An epoch has ended without a leader.
+    #[non_exhaustive]
+    EpochSkipped {
+        /// That epoch.
+        epoch: u64,
+    },
+    /// The group was created, joined or left, or its members have changed.
+    GroupChanged,
+    /// A cycle through this node has settled.
+    CycleCommitted,
+    /// This node has paid rebates.
+    RebatePaid,
+    /// This node has received rebates.
+    RebateReceived,
+    /// An automatic circular payment has settled.
+    Rebalanced,
+    /// An automatic rebalance moved nothing.
+    RebalanceFailed,
+    /// A rebalance waits for the budget.
+    BudgetExhausted,
+    /// The fee rules have changed a channel's policy.
+    FeeChanged,
+    /// The Lightning node does not respond.
+    NodeUnavailable,
+    /// Any other event; see [`Event::message`]. Later versions may give it a kind of its own.
+    Other,
+}
+
+impl From<Entry> for Event {
+    fn from(entry: Entry) -> Self {
+        let (kind, message) = match (entry.what.election(), entry.what) {
+            (Some((epoch, true)), _) => {
+                (EventKind::LeaderElected { epoch }, format!("Epoch {epoch} has a leader"))
+            }
+            (Some((epoch, false)), _) => {
+                (EventKind::EpochSkipped { epoch }, format!("Epoch {epoch} had no leader"))
+            }
+            (None, FeedEvent::Agent { kind, text }) => (EventKind::named(kind), text),
+            (None, other) => (EventKind::Other, crate::events::kind(&other)),
+        };
+        let time = SystemTime::UNIX_EPOCH + Duration::from_millis(entry.at_unix_ms);
+        Self { time, kind, message }
+    }
+}
+
+impl EventKind {
+    /// From the stable name that `debal events` shows.
+    fn named(name: &str) -> Self {
+        match name {
+            "group" => Self::GroupChanged,
+            "cycle_committed" => Self::CycleCommitted,
+            "rebate_paid" => Self::RebatePaid,
+            "rebate_received" => Self::RebateReceived,
+            "refill" => Self::Rebalanced,
+            "refill_failed" => Self::RebalanceFailed,
+            "budget_spent" => Self::BudgetExhausted,
+            "fee_changed" => Self::FeeChanged,
+            "node_away" => Self::NodeUnavailable,
+            _ => Self::Other,
+        }
+    }
+}
+
+/// A reader of the daemon's events. The daemon never waits for it: one that falls 65,536 events
+/// behind loses the oldest.
+pub struct Events {
+    feed: Feed,
+    cursor: u64,
+}
+
+impl Events {
+    /// Waits for the next event; `None` after the daemon has stopped. It is cancel safe.
+    pub async fn next(&mut self) -> Option<Event> {
+        let page = self.feed.follow(self.cursor, 1).await;
+        self.cursor = page.cursor;
+        page.entries.into_iter().next().map(|(_, entry)| entry.into())
+    }
+}
+
+impl Daemon {
+    /// The events since the daemon started.
+    #[must_use]
+    pub fn events(&self) -> Events {
+        Events { feed: self.api.feed.clone(), cursor: 0 }
+    }
+}

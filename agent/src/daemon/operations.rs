@@ -1,0 +1,99 @@
+//! The calls that change something: membership and rebalancing.
+
+use super::{ChannelId, Daemon, Error, Invitation, Status};
+use crate::liquidity::manual::Order;
+use std::time::Duration;
+
+/// The result of [`Daemon::rebalance`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Rebalanced {
+    /// The amount that arrived, which may be less than was ordered, or zero.
+    pub moved_sat: u64,
+    /// The routing fees.
+    pub fee_msat: u64,
+    /// Why the rest of the amount was not moved.
+    pub shortfall_reason: Option<String>,
+}
+
+impl Daemon {
+    /// Creates a group with this node as its founder.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] if the node is in a group already, or its macaroon lacks a permission.
+    pub async fn create_group(&self, name: &str) -> Result<(), Error> {
+        let epoch_ms = u64::try_from(self.epoch_length.as_millis()).unwrap_or(u64::MAX);
+        Ok(self.group.create(name, epoch_ms).await?)
+    }
+
+    /// Issues an invitation that admits one node. Whoever has it can join, so send
+    /// [`Invitation::encode`] privately; the other side parses that text.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] if this node is not a voter of a group.
+    pub async fn invite(&self, valid_for: Duration) -> Result<Invitation, Error> {
+        Ok(self.group.invite(valid_for.as_secs(), Vec::new()).await?)
+    }
+
+    /// Joins a group, and returns when this node is on its roster. Unless a mode is set, cycles
+    /// then run without approval, within the budget.
+    ///
+    /// # Errors
+    /// [`Error::Unavailable`] if the inviter does not respond; [`Error::Refused`] if it declines.
+    pub async fn join(&self, invitation: Invitation) -> Result<(), Error> {
+        Ok(self.group.join(invitation).await?)
+    }
+
+    /// Settles rebates with the members that are online, and leaves the group.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] outside a group.
+    pub async fn leave_group(&self) -> Result<(), Error> {
+        self.group.leave().await?;
+        Ok(())
+    }
+
+    /// Has the liquidity manager read the node now, instead of at its next interval, and serve the
+    /// needs that it finds, as far as the mode and the budget allow.
+    ///
+    /// Returns once its circular payments have ended. In a group, needs first wait for the
+    /// leader's next plan. [`super::ChannelStatus::explanation`] has the answer for each channel.
+    ///
+    /// # Errors
+    /// [`Error::Unavailable`] if the node does not respond.
+    pub async fn request_rebalance(&self) -> Result<Status, Error> {
+        self.api.manager.run_round().await?;
+        Ok(self.status())
+    }
+
+    /// Moves up to `amount_sat` into the channel `to` with circular payments, in any mode. Without
+    /// `from`, any channel with local balance to spare is a source. The fees count against the
+    /// budget.
+    ///
+    /// # Errors
+    /// [`Error::InvalidInput`] for an unknown channel; [`Error::Unavailable`] while another
+    /// rebalance is under way. Finding no route is not an error.
+    pub async fn rebalance(
+        &self,
+        from: Option<ChannelId>,
+        to: ChannelId,
+        amount_sat: u64,
+        max_fee_ppm: u32,
+    ) -> Result<Rebalanced, Error> {
+        let to = to.to_string();
+        let order = Order {
+            from: from.map(|id| id.to_string()),
+            to: to.clone(),
+            amount_sat,
+            max_ppm: max_fee_ppm,
+            dry_run: false,
+        };
+        let report = self.api.manager.manual().order(order).await?.report;
+        let target = report.channels.into_iter().find(|row| row.channel == to);
+        Ok(Rebalanced {
+            moved_sat: report.moved_sat,
+            fee_msat: report.fee_msat,
+            shortfall_reason: target.and_then(|row| row.reason).map(|reason| reason.text),
+        })
+    }
+}

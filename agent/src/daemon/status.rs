@@ -1,0 +1,129 @@
+//! The daemon's state, as typed values.
+
+use super::{ChannelId, Daemon, NodeKey, Request};
+use crate::group::cycles::Handle;
+use crate::liquidity::now_s;
+use std::time::Duration;
+
+/// The node as of the liquidity manager's last pass, and its group as of now.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Status {
+    /// `None` until the node has responded.
+    pub node: Option<NodeKey>,
+    /// The open channels.
+    pub channels: Vec<ChannelStatus>,
+    /// The thresholds that are crossed.
+    pub requests: Vec<Request>,
+    /// The fees of all rebalancing in the last 24 hours, with those of payments in flight.
+    pub spent_day_msat: u64,
+    /// The limit of `spent_day_msat`.
+    pub budget_day_msat: u64,
+    /// `None` outside a group, and while a member is connecting to its node.
+    pub group: Option<GroupStatus>,
+}
+
+/// A channel of the node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ChannelStatus {
+    /// The short channel id.
+    pub id: ChannelId,
+    /// The peer's key.
+    pub peer: NodeKey,
+    /// The peer's alias, as the peer chose it.
+    pub alias: String,
+    /// The capacity.
+    pub capacity_sat: u64,
+    /// The local balance.
+    pub local_sat: u64,
+    /// Whether it can carry payments now.
+    pub active: bool,
+    /// The median forecast; `None` beyond a week, or without forwards to learn from.
+    pub time_to_depletion: Option<Duration>,
+    /// Why it is or is not being rebalanced, for people.
+    pub explanation: String,
+}
+
+/// The group of a member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct GroupStatus {
+    /// The name that its founder chose.
+    pub name: String,
+    /// The current epoch.
+    pub epoch: u64,
+    /// The length of an epoch.
+    pub epoch_length: Duration,
+    /// `None` until this epoch's election has ended.
+    pub leader: Option<NodeKey>,
+    /// All members, including this node.
+    pub members: Vec<MemberStatus>,
+}
+
+/// A member of the group.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct MemberStatus {
+    /// Its node's key.
+    pub node: NodeKey,
+    /// Its node's alias.
+    pub alias: String,
+    /// Whether its agent was heard from recently.
+    pub online: bool,
+    /// The rebates that it owes this node; negative if this node owes.
+    pub rebates_owed_msat: i64,
+}
+
+impl Daemon {
+    /// The current state. It does not query the node.
+    #[must_use]
+    pub fn status(&self) -> Status {
+        let manager = &self.api.manager;
+        let approvals = manager.approvals();
+        manager.manual().refresh();
+        let channels = approvals.picture(|picture| picture.channels.clone()).unwrap_or_default();
+        let channels = channels.into_iter().map(|(channel, verdict)| ChannelStatus {
+            id: ChannelId(channel.id),
+            peer: channel.peer.into(),
+            alias: channel.name,
+            capacity_sat: channel.capacity_sat,
+            local_sat: channel.local_sat,
+            active: channel.usable,
+            time_to_depletion: manager.time_to_depletion(ChannelId(channel.id)),
+            explanation: verdict.text,
+        });
+        let cycles = self.api.cycles.as_deref();
+        let cycles_msat = cycles.map_or(0, |cycles| cycles.spent().day_msat);
+        let [_, others_msat] = approvals.book(|book| book.spent_msat(now_s()));
+        Status {
+            node: approvals.picture(|picture| picture.info.key.into()),
+            channels: channels.collect(),
+            requests: self.api.requests(),
+            spent_day_msat: others_msat.saturating_add(cycles_msat),
+            budget_day_msat: approvals.policy().limits.ceiling().day_msat,
+            group: cycles.and_then(group_status),
+        }
+    }
+}
+
+fn group_status(cycles: &Handle) -> Option<GroupStatus> {
+    let view = cycles.view()?;
+    let balances = cycles.balances();
+    let members = view.members.into_iter().map(|member| {
+        let balance = balances.iter().find(|balance| balance.member == member.key);
+        MemberStatus {
+            node: member.key,
+            alias: member.alias,
+            online: member.online,
+            rebates_owed_msat: balance.map_or(0, |balance| balance.net_msat),
+        }
+    });
+    Some(GroupStatus {
+        name: view.name,
+        epoch: view.epoch,
+        epoch_length: Duration::from_millis(view.epoch_ms),
+        leader: view.leader,
+        members: members.collect(),
+    })
+}

@@ -4,6 +4,9 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+#[path = "tidy/agent_layers.rs"]
+mod agent_layers;
+
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
@@ -88,9 +91,10 @@ fn functions(text: &str) -> Vec<(usize, usize)> {
     let mut found = Vec::new();
     for (index, line) in lines.iter().enumerate() {
         let body = line.trim_start();
-        let starts = ["fn ", "pub fn ", "pub(crate) fn ", "pub(super) fn ", "async fn "];
-        let starts = starts.iter().chain(&["pub async fn ", "const fn ", "pub const fn "]);
-        if !starts.into_iter().any(|start| body.starts_with(start)) {
+        let visibilities = ["pub ", "pub(crate) ", "pub(super) "];
+        let unqualified =
+            visibilities.iter().find_map(|word| body.strip_prefix(word)).unwrap_or(body);
+        if !["fn ", "async fn ", "const fn "].iter().any(|start| unqualified.starts_with(start)) {
             continue;
         }
         let head = lines.iter().skip(index).find(|line| line.ends_with(['{', ';', '}']));

@@ -337,6 +337,26 @@ mod tests {
     use super::*;
 
     #[test]
+    fn only_a_genesis_file_or_an_earlier_run_makes_an_agent_version_1() {
+        let is_version_1 = |files: &[&str], flags: &[&str]| {
+            let directory = tempfile::tempdir().unwrap();
+            files.iter().for_each(|name| std::fs::write(directory.path().join(name), "").unwrap());
+            let mut flags: Vec<String> = flags.iter().map(|flag| (*flag).to_owned()).collect();
+            flags.push(format!("data_dir={}", directory.path().display()));
+            AgentConfig::load(Sources { flags, ..Sources::default() }).unwrap().is_version_1()
+        };
+        let node = "lightning.cln_rpc=rpc";
+        assert!(!is_version_1(&[], &[]));
+        assert!(!is_version_1(&[], &[node]));
+        assert!(is_version_1(&[], &["genesis=missing.json"]));
+        assert!(is_version_1(&["genesis.json"], &[node]));
+        assert!(is_version_1(&["network"], &[node, "lightning.settle=true"]));
+        assert!(!is_version_1(&["genesis.json", "network.left"], &[node]));
+        // An earlier `Manager` may have left a genesis file in a member's directory.
+        assert!(!is_version_1(&["genesis.json", "group.state"], &[node]));
+    }
+
+    #[test]
     fn the_defaults_are_those_of_the_core() {
         let config = AgentConfig::load(Sources::default()).unwrap();
         assert_eq!(config.liquidity, Liquidity::default());

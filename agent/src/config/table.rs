@@ -207,9 +207,10 @@ fn reference_table(knobs: impl Iterator<Item = &'static Knob>) -> String {
 #[cfg(test)]
 pub(super) fn version_1_document() -> String {
     let head = "# Configuration of version 1 networks\n\n\
-         These keys add to the [main reference](../configuration.md), and are generated from the same\n\
-         table. `policy.kappa`, `policy.theta` and `policy.tau_s` also decide what a member requests from\n\
-         the leader. Settings per channel apply to swaps too, but not to the embedded ledger.\n\n";
+         These keys add to the [main reference](../configuration.md), and are generated from the\n\
+         same table. `policy.kappa`, `policy.theta` and `policy.tau_s` also decide what a member\n\
+         requests from the leader. Settings per channel apply to swaps too, but not to the\n\
+         embedded ledger.\n\n";
     head.to_owned() + &reference_table(KNOBS.iter().filter(|knob| is_version_1(knob)))
 }
 

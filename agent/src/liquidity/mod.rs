@@ -225,7 +225,9 @@ impl LiquidityManager {
             round.as_ref().is_some_and(|round| round.started >= requested)
         };
         let error = tokio::select! {
-            Ok(round) = rounds.wait_for(is_new) => round.as_ref().and_then(|round| round.error.clone()),
+            Ok(round) = rounds.wait_for(is_new) => {
+                round.as_ref().and_then(|round| round.error.clone())
+            }
             _ = ended.wait_for(|ended| *ended) => Some("the agent has stopped".to_owned()),
         };
         error.map_or(Ok(()), |error| Err(ApiError::new("unavailable", error)))

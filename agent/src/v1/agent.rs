@@ -6,9 +6,7 @@ pub use crate::error::StartError;
 
 use crate::api::{self, Commands, Service};
 use crate::clock::Clock;
-use crate::config::{
-    AgentConfig, ConfigError, Founding, LiquidityConfig, Peer, Sources, SwapBudget,
-};
+use crate::config::{AgentConfig, ConfigError, Founding, LiquidityConfig, Peer, Sources};
 use crate::fees::{self, Fees};
 use crate::metrics::Metrics;
 use crate::shutdown::{self, Signals};
@@ -81,13 +79,11 @@ impl Agent {
 
     pub(crate) async fn start_with(
         config: AgentConfig,
-        mut liquidity: LiquidityConfig,
+        liquidity: LiquidityConfig,
         policy: Policy,
     ) -> Result<Self, StartError> {
-        let (identity, founding, lock) = enter(&config)?;
+        let (identity, founding, store, lock) = enter(&config)?;
         let (directory, node_id) = (&config.data_dir, identity.node());
-        let store = Store::open(DataDir::new(directory));
-        liquidity.swaps = swap_budget(&policy);
         let net_config = net_config(&config, &identity, &founding)?;
         let (options, cookie_key) = (init::journal_options(&identity), web::cookie_key(&identity));
         // Nothing may begin before the Lightning node answers: what it holds waits for a claim.
@@ -100,7 +96,7 @@ impl Agent {
         let mut node = node.showing(proof).planning(Arc::new(planner));
         let swapper = swaps::open(&config, policy, attached.as_ref(), options.clone())?;
         let (below_ppm, keep_days) = (liquidity.swap_below_ppm(), liquidity.history_days());
-        let manager = MemberManager::of(&config, liquidity, &founding, swapper.is_some());
+        let manager = MemberManager::of(&config, liquidity, &founding, policy, swapper.is_some());
         manager.iter().filter(|_| attached.is_some()).for_each(|it| it.restrict(&mut node));
         let journal = replay(directory, options, &mut node)?;
         let (net, net_events, reaching) = connect(&config, net_config, attached.as_ref()).await?;
@@ -111,8 +107,7 @@ impl Agent {
         let (clock, plan) = (Clock::start(), plan_above(planner, smallest_leg.clone()));
         let (counts, times) = (Arc::clone(&metrics), trace.clone());
         let parts = Parts { node, journal, clock, outbox, plan, metrics: counts, trace: times };
-        let started = driver::start(parts, net_events);
-        let (driver, ended) = started.map_err(StartError::io("start the driver's thread"))?;
+        let (driver, ended) = driver::start(parts, net_events).map_err(StartError::io("driver"))?;
         let (stop_in, stop) = watch::channel(false);
         let (beside, members) = attached.as_ref().map(Attached::shared).unzip();
         let (legs, hashes) = (attached.zip(asked), Swaps::hashes(swaps.as_ref()));
@@ -120,14 +115,12 @@ impl Agent {
         let clock_check = crate::v1::clock_check::run(driver.feed().clone(), founding.timetable);
         tasks.extend(reaching.into_iter().chain([task::spawn(clock_check)]));
         tasks.extend(smallest_leg.follow(beside.clone(), &driver));
-        history::start(&store.history, node_id, driver.clone());
-        tasks.push(store.prune_daily(keep_days));
+        tasks.push(history::start(&store, node_id, driver.clone(), keep_days));
         let backend = Arc::new(Ledger::new(Arc::new(driver.clone()), node_id));
         let payer = payer(&config, &founding, (&backend, &driver, &metrics), node_id);
         let (board, group) = (Insights::default(), (members.clone(), Swaps::buyer(swaps.as_ref())));
-        let keeping =
-            manager.map(|it| it.start((&driver, node_id), group, &board, (&store, &metrics)));
-        let keeping = keeping.transpose()?.flatten();
+        let start = |it: MemberManager| it.start(&driver, node_id, group, &board, &store, &metrics);
+        let keeping = manager.map(start).transpose()?.flatten();
         let steering = steer(&config, &founding, (&driver, node_id), &metrics, &board)?;
         let service = Arc::new(Service {
             driver,
@@ -223,7 +216,7 @@ impl Agent {
 }
 
 /// Takes the data directory, if it belongs to the configured network.
-fn enter(config: &AgentConfig) -> Result<(Identity, Founding, DirLock), StartError> {
+fn enter(config: &AgentConfig) -> Result<(Identity, Founding, Store, DirLock), StartError> {
     refuse_group_member(config)?;
     let identity = identity(&config.data_dir)?;
     let founding = Founding::load(&config.genesis)?;
@@ -232,7 +225,7 @@ fn enter(config: &AgentConfig) -> Result<(Identity, Founding, DirLock), StartErr
     created.map_err(std::io::Error::other).map_err(StartError::io("create the journal"))?;
     remember_network(&config.data_dir, &config.genesis, &founding)?;
     warn_of_founding(&founding, &identity.node());
-    Ok((identity, founding, lock))
+    Ok((identity, founding, Store::open(DataDir::new(&config.data_dir)), lock))
 }
 
 /// A version 1 agent would ignore the membership and its open rebates.
@@ -252,13 +245,6 @@ pub(super) fn refuse_group_member(config: &AgentConfig) -> Result<(), ConfigErro
 fn identity(directory: &Path) -> Result<Identity, StartError> {
     let opened = SeedFile::in_directory(directory).open();
     opened.map_err(|source| StartError::Seed { directory: directory.to_owned(), source })
-}
-
-fn swap_budget(policy: &Policy) -> SwapBudget {
-    SwapBudget {
-        fee_max_ppm: u32::try_from(policy.max_fee_ppm).unwrap_or(u32::MAX),
-        day_msat: if policy.enabled { policy.fees_day_sat.saturating_mul(1_000) } else { 0 },
-    }
 }
 
 /// Opens the control socket, and starts the tasks of swaps and of the limits on cycles.

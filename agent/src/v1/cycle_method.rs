@@ -1,4 +1,4 @@
-//! Version 1 cycles as a method: their quote, and the limits within which the core consents to them.
+//! The core's cycles as a method: their quote, and the limits within which it consents to them.
 //!
 //! Consent cannot wait for the manager or the operator, so the core is told in advance what each
 //! channel may do and what is left of the budget.

@@ -2,7 +2,7 @@
 
 use crate::clock;
 use crate::metrics::outcome_name;
-use crate::store::HistoryWriter;
+use crate::store::{HistoryWriter, Store};
 use crate::v1::driver::DriverHandle;
 use crate::v1::driver::feed::{Entry, Happening};
 use crate::v1::names::refusal_name;
@@ -13,15 +13,21 @@ use debal_protocol::{NodeId, TransferId};
 use debal_store::history::{
     ChannelSampleRow, CycleRow, Direction, EpochRow, MoveKind, MoveRow, PaymentRow,
 };
+use tokio::task::JoinHandle;
 
 const SAMPLE_EVERY_MS: u64 = 60_000;
 /// The core has no event for a forward, so it is asked.
 const FORWARDS_EVERY_MS: u64 = 2_000;
 
-/// Starts the thread. It ends when the driver's feed is closed.
-pub fn start(history: &HistoryWriter, node: NodeId, driver: DriverHandle) {
+/// Starts the thread, which ends when the driver's feed is closed, and the task that prunes.
+pub fn start(
+    store: &Store,
+    node: NodeId,
+    driver: DriverHandle,
+    keep_days: Option<u64>,
+) -> JoinHandle<()> {
     let (mut sampled_ms, mut passed_ms) = (0, 0);
-    history.follow(driver.feed().clone(), async move |history, entries| {
+    store.history.follow(driver.feed().clone(), async move |history, entries| {
         entries.iter().for_each(|(_, entry)| write(history, node, entry));
         let now_ms = clock::unix_ms();
         // A cycle is written at once: an agent that now leaves its network would never write it.
@@ -40,6 +46,7 @@ pub fn start(history: &HistoryWriter, node: NodeId, driver: DriverHandle) {
             sample(history, &driver, now_ms).await;
         }
     });
+    store.prune_daily(keep_days)
 }
 
 /// What went through this node and ended after `since_ms`: payments of others, and both sides of

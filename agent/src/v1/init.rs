@@ -41,3 +41,32 @@ pub fn journal_options(identity: &Identity) -> OpenOptions {
     id.iter_mut().zip(secret.expose()).for_each(|(to, from)| *to = *from);
     OpenOptions::new(id)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn names(directory: &Path) -> Vec<String> {
+        let entries = std::fs::read_dir(directory).unwrap();
+        entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect()
+    }
+
+    #[test]
+    fn the_journal_is_created_at_the_first_start_and_never_again() {
+        let directory = tempfile::tempdir().unwrap();
+        let directory = directory.path();
+        let identity = create_with(directory, None, "").unwrap();
+        let open = || Journal::open(RealDisk::new(directory).unwrap(), journal_options(&identity));
+        assert!(matches!(open(), Err(debal_store::JournalError::Missing)));
+
+        let before = names(directory);
+        create_first_journal(directory, &identity).unwrap();
+        assert!(open().is_ok());
+
+        for name in names(directory).iter().filter(|name| !before.contains(name)) {
+            std::fs::remove_file(directory.join(name)).unwrap();
+        }
+        create_first_journal(directory, &identity).unwrap();
+        assert!(matches!(open(), Err(debal_store::JournalError::Missing)));
+    }
+}

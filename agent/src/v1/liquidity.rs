@@ -1,6 +1,7 @@
 //! Starts the liquidity manager of an agent that runs the protocol core.
 
 use super::cycle_method::{CycleMethod, CycleValuation, Cycles, Group, initial_limits};
+use crate::config::SwapBudget;
 use crate::config::{
     AgentConfig, ConfigError, Founding, KeepingConfig, LiquidityConfig, NodeAccess,
 };
@@ -20,6 +21,7 @@ use async_trait::async_trait;
 use debal_fees_history::FeeHistory;
 use debal_liquidity::{Mode, Need, Proposal, Quote, Reason, Settings};
 use debal_protocol::{Node, NodeId};
+use debal_swap::Policy;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -47,8 +49,9 @@ impl<'a> MemberManager<'a> {
     /// `None` if the agent has no Lightning channels to manage.
     pub(crate) fn of(
         config: &'a AgentConfig,
-        liquidity: LiquidityConfig,
+        mut liquidity: LiquidityConfig,
         founding: &Founding,
+        swaps: Policy,
         has_swaps: bool,
     ) -> Option<Self> {
         let node = config.lightning.as_ref()?.node.clone();
@@ -63,6 +66,7 @@ impl<'a> MemberManager<'a> {
         if idle && matches!(node, NodeAccess::Ldk { .. }) {
             return None;
         }
+        liquidity.swaps = swap_budget(&swaps);
         let epoch = Duration::from_millis(founding.timetable.epoch_ms);
         let keeping = liquidity.of_member(config, epoch);
         let group_mode = config.keeping.map_or(Mode::Act, |chosen| chosen.terms.mode);
@@ -77,10 +81,12 @@ impl<'a> MemberManager<'a> {
     /// `members` is `None` where no cycle settles over this node.
     pub(crate) fn start(
         self,
-        (driver, id): (&DriverHandle, NodeId),
+        driver: &DriverHandle,
+        id: NodeId,
         (members, swaps): (Option<Members>, Option<Buyer>),
         board: &Insights,
-        (store, metrics): (&Store, &Arc<Metrics>),
+        store: &Store,
+        metrics: &Arc<Metrics>,
     ) -> Result<Option<Keeping>, ConfigError> {
         let Self { config, liquidity, node, keeping, group_mode: mode, epoch } = self;
         set_aside_ledger_fees(&config.data_dir, id);
@@ -122,6 +128,13 @@ impl<'a> MemberManager<'a> {
             }
             Err(error) => Err(error),
         }
+    }
+}
+
+fn swap_budget(policy: &Policy) -> SwapBudget {
+    SwapBudget {
+        fee_max_ppm: u32::try_from(policy.max_fee_ppm).unwrap_or(u32::MAX),
+        day_msat: if policy.enabled { policy.fees_day_sat.saturating_mul(1_000) } else { 0 },
     }
 }
 

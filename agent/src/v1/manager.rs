@@ -373,3 +373,23 @@ impl Manager {
 pub const fn knobs() -> &'static [table::Knob] {
     table::KNOBS
 }
+
+#[cfg(test)]
+mod directory_tests {
+    use super::*;
+    use crate::store::DataDir;
+
+    #[test]
+    fn a_group_members_directory_is_refused_and_left_unchanged() {
+        let member = |directory: &DataDir| directory.group_state().save(b"state").unwrap();
+        let former_member =
+            |directory: &DataDir| std::fs::create_dir(directory.cycle_journal()).unwrap();
+        for prepare in [member, former_member] {
+            let directory = tempfile::tempdir().unwrap();
+            prepare(&DataDir::new(directory.path()));
+            let refusal = Manager::builder().data_dir(directory.path()).build().err().unwrap();
+            assert!(refusal.to_string().contains("member of a group"), "{refusal}");
+            assert_eq!(std::fs::read_dir(directory.path()).unwrap().count(), 1);
+        }
+    }
+}

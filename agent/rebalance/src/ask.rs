@@ -7,10 +7,11 @@ use crate::belief::{Beliefs, ModelGraph, Prior, Way};
 use crate::choose::{End, Wish};
 use crate::failure::Failure;
 use crate::journal::Seen;
-use crate::map::{Key, Map};
-use crate::names::{Miss, Named, Names};
+use crate::map::Map;
+use crate::names::{Named, Names};
 use crate::node::{Channel, Graph, Info};
 use crate::options::Options;
+use crate::request::{Goal, Note, Request, Selection};
 use debal_liquidity::ChannelSettings;
 use debal_types::ChannelId;
 use std::collections::BTreeSet;
@@ -44,31 +45,6 @@ pub struct Ask {
     pub aim: Aim,
     /// Highest fee, millionths.
     pub max_ppm: u64,
-}
-
-impl Ask {
-    /// Whether the share is that of the sources: only sources are named.
-    pub(crate) fn drains(&self) -> bool {
-        let named = |words: &[String]| words.iter().any(|word| !word.starts_with('!'));
-        matches!(self.aim, Aim::Share(_)) && named(&self.from) && !named(&self.to)
-    }
-
-    /// The amount that would complete the run.
-    pub(crate) fn requested_sat(&self, places: &[Place], options: &Options) -> u64 {
-        let of = |role| places.iter().filter(move |it| it.role == role).map(|it| it.wish_sat).sum();
-        match self.aim {
-            Aim::Amount(sat) if options.ceiling(0).is_some() => sat.min(of(Role::To)),
-            Aim::Amount(sat) => sat,
-            Aim::Share(_) => of(if self.drains() { Role::From } else { Role::To }),
-        }
-    }
-}
-
-/// The channels that one side of an [`Ask`] names and excludes.
-#[derive(Default)]
-struct Side {
-    named: BTreeSet<u64>,
-    excluded: BTreeSet<u64>,
 }
 
 /// What a channel has to do with it.
@@ -181,33 +157,18 @@ impl Read {
     /// # Errors
     /// A word is unknown or ambiguous. A closed channel is not an error.
     pub fn barred(&self, avoid: &[String]) -> Result<BTreeSet<u32>, Failure> {
-        self.avoided(avoid, &mut |_| {})
+        Ok(self.avoided(&self.resolve_any(avoid, &mut |_| {})?))
     }
 
-    pub(crate) fn avoided(
-        &self,
-        avoid: &[String],
-        note: &mut dyn FnMut(&str),
-    ) -> Result<BTreeSet<u32>, Failure> {
-        if avoid.is_empty() {
-            return Ok(BTreeSet::new());
-        }
-        let arcs = || (0u32..).zip(self.map.arcs());
-        let ids: Vec<u64> = arcs().map(|(_, arc)| arc.id).collect();
-        let nodes: BTreeSet<Key> = arcs().map(|(_, arc)| self.map.key(arc.from)).collect();
-        let mut named = BTreeSet::new();
-        for word in avoid {
-            match self.names.resolve(word, &nodes, &ids) {
-                Ok(found) => drop(named.insert(found)),
-                Err(gone) if gone.miss == Miss::Gone => note(&gone.message),
-                Err(unresolved) => return Err(unresolved.into()),
-            }
+    pub(crate) fn avoided(&self, named: &BTreeSet<Named>) -> BTreeSet<u32> {
+        if named.is_empty() {
+            return BTreeSet::new();
         }
         let node = |node: u32| named.contains(&Named::Node(self.map.key(node)));
-        let meant = arcs().filter(|(_, arc)| {
+        let meant = (0u32..).zip(self.map.arcs()).filter(|(_, arc)| {
             named.contains(&Named::Channel(arc.id)) || node(arc.from) || node(arc.to)
         });
-        Ok(meant.map(|(number, _)| number).collect())
+        meant.map(|(number, _)| number).collect()
     }
 
     /// A channel's settings. A zero-conf channel may have been configured under its alias id.
@@ -241,25 +202,16 @@ impl Read {
         excluded.then(|| format!("its fee rate of {rate} ppm is {option}"))
     }
 
-    /// Resolves the words of one side. Closed channels are skipped with a note, unless no named
-    /// channel is left: an empty list would mean all channels.
+    /// Adds the channels that the settings and options exclude from a role.
     fn side(
         &self,
-        (words, role): (&[String], Role),
+        selection: &Selection,
+        role: Role,
         options: &Options,
-        note: &mut dyn FnMut(&str),
-    ) -> Result<Side, Failure> {
-        let (mut side, mut skipped) = (Side::default(), Vec::new());
-        for word in words {
-            let excluded = word.strip_prefix('!');
-            match (self.names.resolve_own(excluded.unwrap_or(word), &self.channels), excluded) {
-                (Ok(ids), Some(_)) => side.excluded.extend(ids),
-                (Ok(ids), None) => side.named.extend(ids),
-                (Err(gone), Some(_)) if gone.miss == Miss::Gone => note(&gone.message),
-                (Err(gone), None) if gone.miss == Miss::Gone => skipped.push(gone.message),
-                (Err(unresolved), _) => return Err(unresolved.into()),
-            }
-        }
+        note: Note<'_>,
+    ) -> Result<Selection, Failure> {
+        let mut side = selection.clone();
+        let mut skipped = Vec::new();
         for channel in &self.channels {
             let Some(exclusion) = self.exclusion(channel, role, options) else { continue };
             side.excluded.insert(channel.id);
@@ -267,11 +219,7 @@ impl Read {
                 skipped.push(format!("{}: {exclusion}", ChannelId(channel.id)));
             }
         }
-        if side.named.is_empty() && !skipped.is_empty() {
-            return Err(Failure::invalid(skipped.join("; ")));
-        }
-        skipped.iter().for_each(|message| note(message));
-        Ok(side)
+        side.after_skipping(&skipped, note)
     }
 
     /// What each of our channels is to do.
@@ -279,23 +227,24 @@ impl Read {
     /// # Errors
     /// A word names nothing, or several things, or a channel is to pay itself.
     pub fn places(&self, ask: &Ask) -> Result<Vec<Place>, Failure> {
-        self.places_with(ask, &Options::default(), &mut |_| {})
+        let request = Ask { avoid: Vec::new(), ..ask.clone() }.resolve(self, &mut |_| {})?;
+        self.places_with(&request, &Options::default(), &mut |_| {})
     }
 
     pub(crate) fn places_with(
         &self,
-        ask: &Ask,
+        request: &Request,
         options: &Options,
-        note: &mut dyn FnMut(&str),
+        note: Note<'_>,
     ) -> Result<Vec<Place>, Failure> {
-        let from = self.side((&ask.from, Role::From), options, note)?;
-        let to = self.side((&ask.to, Role::To), options, note)?;
+        let from = self.side(&request.sources, Role::From, options, note)?;
+        let to = self.side(&request.targets, Role::To, options, note)?;
         if let Some(both) = from.named.intersection(&to.named).next() {
             let id = ChannelId(*both);
             return Err(Failure::usage(format!("{id} cannot be both a source and a target")));
         }
         let place = |channel: &Channel| {
-            let (role, wish_sat) = match self.role(channel, (ask, options), (&from, &to)) {
+            let (role, wish_sat) = match self.role(channel, (request, options), (&from, &to)) {
                 (Role::From, _) if from.excluded.contains(&channel.id) => (Role::Idle, 0),
                 (Role::To, _) if to.excluded.contains(&channel.id) => (Role::Idle, 0),
                 other => other,
@@ -312,32 +261,34 @@ impl Read {
     fn role(
         &self,
         channel: &Channel,
-        (ask, options): (&Ask, &Options),
-        (from, to): (&Side, &Side),
+        (request, options): (&Request, &Options),
+        (from, to): (&Selection, &Selection),
     ) -> (Role, u64) {
         let (capacity, local) = (channel.capacity_sat, channel.local_sat);
         let part = |percent: u64| (capacity / 100).saturating_mul(percent);
         let own = self.settings(channel, options);
         let named = (from.named.contains(&channel.id), to.named.contains(&channel.id));
-        // The requested share is that of the targets, or of the sources if only these are named.
-        // A channel's own target replaces it unless the channel is named.
-        let level = |requested: bool| match (ask.aim, own.target_sat(capacity)) {
-            (Aim::Share(share), _) if requested && (named.0 || named.1) => part(share),
+        // A channel's own target replaces the requested share unless the channel is named.
+        let level = |share: Option<u64>| match (share, own.target_sat(capacity)) {
+            (Some(share), _) if named.0 || named.1 => part(share),
             (_, Some(target)) => target,
-            (Aim::Share(share), None) if requested => part(share),
-            _ => part(50),
+            (share, None) => part(share.unwrap_or(50)),
         };
-        let (give, take) = (level(ask.drains()), level(!ask.drains()));
+        let (give, take) = match request.goal {
+            Goal::Amount(_) => (level(None), level(None)),
+            Goal::Fill(share) => (level(None), level(Some(share))),
+            Goal::Drain(share) => (level(Some(share)), level(None)),
+        };
         // Fees leave through the source too, and must not take it below its floor.
         let floor = options.floor(capacity);
         let above_floor = floor.max(own.floor_sat(capacity)).map_or(u64::MAX, |floor| {
             let sat = u128::from(local.saturating_sub(floor)) * 1_000_000;
-            u64::try_from(sat / (u128::from(ask.max_ppm) + 1_000_000)).unwrap_or(0)
+            u64::try_from(sat / (u128::from(request.max_ppm) + 1_000_000)).unwrap_or(0)
         });
         let below_ceiling =
             options.ceiling(capacity).map_or(u64::MAX, |sat| sat.saturating_sub(local));
         let (spare, need) = (local.saturating_sub(give), take.saturating_sub(local));
-        let fixed = matches!(ask.aim, Aim::Amount(_));
+        let fixed = matches!(request.goal, Goal::Amount(_));
         if named.0 {
             (Role::From, above_floor.min(if fixed { channel.can_send_sat } else { spare }))
         } else if named.1 {
@@ -354,11 +305,15 @@ impl Read {
     /// The same as the search takes it.
     #[must_use]
     pub fn wish(&self, ask: &Ask, places: &[Place]) -> Wish {
+        self.wish_for(ask.goal(), ask.max_ppm, places)
+    }
+
+    pub(crate) fn wish_for(&self, goal: Goal, max_ppm: u64, places: &[Place]) -> Wish {
         let present = |role: Role| {
             places.iter().filter(move |place| place.role == role && place.absent.is_none())
         };
         // What leaves carries the fee, too.
-        let fee = |sat: u64| (sat / 1_000_000 + 1).saturating_mul(ask.max_ppm);
+        let fee = |sat: u64| (sat / 1_000_000 + 1).saturating_mul(max_ppm);
         let from = present(Role::From).filter_map(|place| {
             let can = place.channel.can_send_sat;
             let most_sat = place.wish_sat.min(can.saturating_sub(fee(can)));
@@ -369,13 +324,13 @@ impl Read {
             Some(End { arc: place.arc?, most_sat, least_sat: self.alone(place, places) })
         });
         let total = |role| present(role).map(|place| place.wish_sat).sum::<u64>();
-        let most_sat = match ask.aim {
-            Aim::Amount(sat) => sat,
-            Aim::Share(_) if ask.drains() => total(Role::To).min(total(Role::From)),
-            Aim::Share(_) => total(Role::To),
+        let most_sat = match goal {
+            Goal::Amount(sat) => sat,
+            Goal::Fill(_) => total(Role::To),
+            Goal::Drain(_) => total(Role::To).min(total(Role::From)),
         };
         let (from, to) = (from.collect(), to.collect());
-        Wish { from, to, most_sat, max_ppm: ask.max_ppm, least_sat: LEAST_SAT }
+        Wish { from, to, most_sat, max_ppm, least_sat: LEAST_SAT }
     }
 
     /// From which amount on a payment to this channel cannot come by a parallel one that wants

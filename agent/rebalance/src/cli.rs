@@ -10,7 +10,7 @@ use crate::map::Map;
 use crate::names::Names;
 use crate::options::Options;
 use crate::report::{Report, payment};
-use crate::run::{Terms, execute, unix_s, usual_state};
+use crate::run::{Terms, execute_ask, unix_s, usual_state};
 use crate::session::{Budget, Try};
 use crate::stop::Stop;
 use crate::{moves, show};
@@ -326,7 +326,8 @@ fn work(args: &Args, mut options: Options, err: &mut dyn Write) -> Result<Report
             let _ =
                 err.borrow_mut().write_all(show::wrapped(&format!("skipped: {text}")).as_bytes());
         };
-        execute(node.as_ref(), (&ask, &terms, &options), unix_s(), &mut tell, &mut note).await
+        let request = (&ask, &terms, &options);
+        Ok(execute_ask(node.as_ref(), request, unix_s(), &mut tell, &mut note).await?.0.report)
     })
 }
 
@@ -381,7 +382,8 @@ mod tests {
     #[test]
     fn an_alias_with_an_exclamation_mark_is_named_and_not_excluded() {
         command().debug_assert();
-        assert!(ask(&parse("--to-half --max-ppm 1 --from !ada").unwrap()).unwrap().drains());
+        let drain = ask(&parse("--to-half --max-ppm 1 --from !ada").unwrap()).unwrap();
+        assert_eq!(drain.goal(), crate::request::Goal::Drain(50));
     }
 
     #[test]

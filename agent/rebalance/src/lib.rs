@@ -1,8 +1,8 @@
 //! Rebalancing one node's channels by payments to itself, with nobody's help.
 //!
-//! `debal rebalance --lnddir ...` is [`cli`]; [`run`] is the same for programs. A payment around is
-//! probe and payment in one HTLC: our own node holds what arrives and takes it only if [`guard`]
-//! finds exactly what was sent.
+//! `debal rebalance --lnddir ...` is [`cli`]; programs pass a [`Request`] to [`run::execute`].
+//! A payment around is probe and payment in one HTLC: our own node holds what arrives and takes it
+//! only if [`guard`] finds exactly what was sent.
 //!
 //! | module | answers |
 //! | --- | --- |
@@ -45,6 +45,7 @@ pub mod pay;
 mod quoter;
 pub mod rebates;
 pub mod report;
+mod request;
 pub mod ring;
 pub mod routes;
 pub mod run;
@@ -57,4 +58,5 @@ mod sync;
 
 pub use options::Options;
 pub use quoter::Quoter;
+pub use request::Request;
 pub use stop::Stop;

@@ -124,12 +124,6 @@ impl Names {
     }
 
     pub(crate) fn resolve_own(&self, word: &str, own: &[Channel]) -> Result<Vec<u64>, Unresolved> {
-        // The agent names each of a large node's sources by id; no set of peers is needed for that.
-        if let Ok(ChannelId(id)) = word.parse()
-            && own.iter().any(|channel| channel.id == id)
-        {
-            return Ok(vec![id]);
-        }
         let peers: BTreeSet<Key> = own.iter().map(|channel| channel.peer).collect();
         let ids: Vec<u64> = own.iter().map(|channel| channel.id).collect();
         Ok(match self.resolve(word, &peers, &ids)? {

@@ -10,8 +10,9 @@ use crate::journal::{Journal, learned};
 use crate::map::Map;
 use crate::node::{Channel, Graph, Info, Node};
 use crate::options::Options;
-use crate::report::Report;
-use crate::run::{Terms, node_failed, place_of, search};
+use crate::report::{Report, RunResult};
+use crate::request::Request;
+use crate::run::{RunError, Terms, place_of, search};
 use std::path::Path;
 
 /// Plans circular payments, and sends none.
@@ -55,6 +56,22 @@ impl Quoter {
     /// A dry run without a fee budget. Only the channels are read from `node`, for their limits.
     ///
     /// # Errors
+    /// [`RunError`].
+    pub async fn plan(
+        &mut self,
+        node: &dyn Node,
+        request: &Request,
+        options: &Options,
+    ) -> Result<RunResult, RunError> {
+        self.read.channels = node.channels().await?;
+        let terms = Terms { dry_run: true, ..Terms::default() };
+        let state = (&mut Journal::default(), &mut self.read);
+        search(node, state, (request, &terms, options), &mut |_, _, _| {}, &mut |_| {}).await
+    }
+
+    /// [`Self::plan`] for an operator's words.
+    ///
+    /// # Errors
     /// As [`crate::run::rebalance_with`].
     pub async fn dry_run(
         &mut self,
@@ -62,11 +79,8 @@ impl Quoter {
         ask: &Ask,
         options: &Options,
     ) -> Result<Report, Failure> {
-        self.read.channels = node.channels().await.map_err(node_failed)?;
-        let terms = Terms { dry_run: true, ..Terms::default() };
-        let state = (&mut Journal::default(), &mut self.read);
-        let found =
-            search(node, state, (ask, &terms, options), &mut |_, _, _| {}, &mut |_| {}).await;
-        found.map(|(report, _)| report)
+        self.read.channels = node.channels().await.map_err(RunError::Node)?;
+        let request = ask.resolve(&self.read, &mut |_| {})?;
+        Ok(self.plan(node, &request, options).await?.report)
     }
 }

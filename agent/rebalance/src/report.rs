@@ -11,10 +11,12 @@ use crate::names::{Names, hex};
 use crate::node::Why;
 use crate::options::Options;
 use crate::pay::Outcome;
+use crate::request::Goal;
 use crate::session::{Start, Try};
 use debal_types::ChannelId;
 use reason::Reasons;
 use serde::Serialize;
+use std::collections::BTreeMap;
 
 /// Why a channel did not get all it was meant to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -98,6 +100,44 @@ pub struct Report {
     pub payments: Vec<Payment>,
 }
 
+/// A run in typed values, for callers that decide by it.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct RunResult {
+    /// The totals, and the text for operators.
+    pub report: Report,
+    /// The payments, in the order of their ends.
+    pub attempts: Vec<Attempt>,
+    /// By channel: the reason that it took no part, or as a target received less than requested.
+    pub shortfalls: BTreeMap<u64, Shortfall>,
+}
+
+/// A payment of a run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Attempt {
+    /// The channel that it left by.
+    pub source: u64,
+    /// Its amount, fee and outcome.
+    pub payment: Try,
+}
+
+/// The reason that a channel fell short.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Shortfall {
+    /// The reason as operators see it.
+    pub reason: Reason,
+    /// The fee rate of the cheapest route, if the fee limit rules out every route.
+    pub required_ppm: Option<u64>,
+}
+
+impl From<Reason> for Shortfall {
+    fn from(reason: Reason) -> Self {
+        Self { reason, required_ppm: None }
+    }
+}
+
 /// Fee in millionths of the amount.
 #[must_use]
 pub fn ppm(fee_msat: u64, sat: u64) -> u64 {
@@ -154,25 +194,26 @@ pub fn report(
     tries: &[Try],
     broke: bool,
 ) -> Report {
-    let requested_sat = ask.requested_sat(places, &Options::default());
+    let requested_sat = ask.goal().requested_sat(places, &Options::default());
     let avoided = read.barred(&ask.avoid).unwrap_or_default();
     let ending = RunOutcome { requested_sat, broke, avoided, ..RunOutcome::default() };
-    describe((read, ask), places, (now, tries), &ending)
+    describe((read, ask.goal()), places, (now, tries), &ending).report
 }
 
 pub(crate) fn describe(
-    (read, ask): (&Read, &Ask),
+    (read, goal): (&Read, Goal),
     places: &[Place],
     (now, tries): (&Start, &[Try]),
     ending: &RunOutcome,
-) -> Report {
+) -> RunResult {
     let paid = || tries.iter().filter(|one| matches!(one.outcome, Outcome::Paid(_)));
     let (moved_sat, fee_msat): (u64, u64) =
         (paid().map(|one| one.sat).sum(), paid().map(|one| one.fee_msat).sum());
     let arc_id = |way: Option<&u32>| way.and_then(|way| now.map.arc(*way)).map(|arc| arc.id);
     let complete = moved_sat >= ending.requested_sat;
     let reasons = Reasons::new(&read.names, (now, tries), ending);
-    let row = |place: &Place| {
+    let mut shortfalls = BTreeMap::new();
+    let mut row = |place: &Place| {
         let id = place.channel.id;
         let moved = paid().filter(|one| match place.role {
             Role::From => arc_id(one.ways.first()) == Some(id),
@@ -180,6 +221,9 @@ pub(crate) fn describe(
         });
         let moved_sat = moved.map(|one| one.sat).sum();
         let short = !complete && place.role == Role::To && moved_sat < place.wish_sat;
+        let absence = place.absent.map(|absent| reason::absence(absent).into());
+        let shortfall = absence.or_else(|| short.then(|| reasons.of(place)));
+        let reason = shortfall.map(|found| shortfalls.entry(id).or_insert(found).reason.clone());
         Row {
             channel: ChannelId(id).to_string(),
             peer: hex(&place.channel.peer),
@@ -189,23 +233,26 @@ pub(crate) fn describe(
             local_sat: place.channel.local_sat,
             wished_sat: place.wish_sat,
             moved_sat,
-            reason: place.absent.map(reason::absence).or_else(|| short.then(|| reasons.of(place))),
+            reason,
         }
     };
-    let mut channels: Vec<Row> =
-        places.iter().filter(|it| it.role != Role::Idle).map(row).collect();
+    let active = places.iter().filter(|place| place.role != Role::Idle);
+    let mut rows: Vec<(Role, Row)> = active.map(|place| (place.role, row(place))).collect();
     if !complete {
-        reason::explain_sources(&mut channels, ask.drains());
+        reason::explain_sources(&mut rows, goal);
     }
-    Report {
+    let report = Report {
         node: hex(&read.info.key),
         wished_sat: ending.requested_sat,
         moved_sat,
         fee_msat,
         ppm: ppm(fee_msat, moved_sat),
         htlcs: tries.len(),
-        channels,
+        channels: rows.into_iter().map(|(_, row)| row).collect(),
         payments: tries.iter().map(|one| payment(&now.map, &read.names, one)).collect(),
         ..Report::default()
-    }
+    };
+    let attempt =
+        |one: &Try| Some(Attempt { source: arc_id(one.ways.first())?, payment: one.clone() });
+    RunResult { report, attempts: tries.iter().filter_map(attempt).collect(), shortfalls }
 }

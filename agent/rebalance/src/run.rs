@@ -12,7 +12,8 @@ use crate::names::{Names, hex, is_channel_point};
 use crate::node::{Error, Node, Standing};
 use crate::options::Options;
 use crate::pay::delete_failed;
-use crate::report::{Report, RunOutcome, StopReason, describe};
+use crate::report::{Report, RunOutcome, RunResult, StopReason, describe};
+use crate::request::{Note, Request};
 use crate::session::{Budget, Rules, Session, Start, TRIES, Try};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -39,13 +40,46 @@ pub struct Terms {
     pub weights: Weights,
 }
 
-pub(crate) fn node_failed(error: Error) -> Failure {
-    Failure::failed("node", error.to_string())
+/// An error that ended a run.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum RunError {
+    /// The node could not be read, or is not ready to pay.
+    #[error(transparent)]
+    Node(#[from] Error),
+    /// The request contradicts itself or the settings.
+    #[error("{}", .0.message)]
+    Request(Failure),
+    /// The journal could not be opened, or an earlier run's payments could not be recorded.
+    #[error(transparent)]
+    Journal(#[from] JournalError),
+    /// The run was stopped while it read the node.
+    #[error("stopped before the first payment")]
+    Interrupted,
+    /// The journal failed after payments had begun.
+    #[error(transparent)]
+    Aborted(JournalError),
 }
 
-fn journal_failed(error: JournalError) -> Failure {
-    let kind = if matches!(error, JournalError::Busy) { "busy" } else { "state" };
-    Failure::failed(kind, error.to_string())
+impl RunError {
+    /// Whether the run may have paid fees before it ended.
+    #[must_use]
+    pub const fn may_have_paid(&self) -> bool {
+        matches!(self, Self::Aborted(_))
+    }
+}
+
+impl From<RunError> for Failure {
+    fn from(error: RunError) -> Self {
+        let kind = match error {
+            RunError::Request(failure) => return failure,
+            RunError::Node(_) => "node",
+            RunError::Journal(JournalError::Busy) => "busy",
+            RunError::Journal(_) | RunError::Aborted(_) => "state",
+            RunError::Interrupted => "interrupted",
+        };
+        Self::failed(kind, error.to_string())
+    }
 }
 
 /// Unix seconds.
@@ -115,12 +149,28 @@ pub(crate) fn place_of(state: &Path, info: &crate::node::Info) -> PathBuf {
 /// # Errors
 /// The node, the state directory, or another run that is under way.
 pub async fn end_open(node: &dyn Node, state: &Path) -> Result<usize, Failure> {
-    let info = node.info().await.map_err(node_failed)?;
-    let journal = Journal::open(&place_of(state, &info), unix_s());
-    recover(node, &mut journal.map_err(journal_failed)?).await.map_err(journal_failed)
+    let info = node.info().await.map_err(RunError::Node)?;
+    let mut journal =
+        Journal::open(&place_of(state, &info), unix_s()).map_err(RunError::Journal)?;
+    Ok(recover(node, &mut journal).await.map_err(RunError::Journal)?)
 }
 
-/// Rebalances, or shows what would be done. `tell` hears of every payment.
+/// Rebalances, or plans the payments of a dry run. Findings fade and budgets count by `now_s`.
+///
+/// # Errors
+/// [`RunError`].
+pub async fn execute(
+    node: &dyn Node,
+    request: &Request,
+    terms: &Terms,
+    options: &Options,
+    now_s: u64,
+) -> Result<RunResult, RunError> {
+    let mut run = unless_stopped(options, Run::prepare(node, terms, options, now_s)).await?;
+    run.search(node, (request, terms, options), &mut |_, _, _| {}, &mut |_| {}).await
+}
+
+/// [`execute`] for an operator's words. `tell` hears of every payment.
 ///
 /// # Errors
 /// The node, the state directory, or a word that names nothing.
@@ -160,7 +210,7 @@ pub async fn rebalance_with(
     now_s: u64,
     tell: &mut dyn FnMut(&Map, &Names, &Try),
 ) -> Result<Report, Failure> {
-    execute(node, (ask, terms, options), now_s, tell, &mut |_| {}).await
+    Ok(execute_ask(node, (ask, terms, options), now_s, tell, &mut |_| {}).await?.0.report)
 }
 
 /// A dry run, and for each of its payments the probability, in ppm, that its route carries it
@@ -176,8 +226,8 @@ pub async fn quote(
     now_s: u64,
 ) -> Result<(Report, Vec<u32>), Failure> {
     let terms = Terms { dry_run: true, ..terms.clone() };
-    let (report, read, tries) =
-        attempt(node, (ask, &terms, options), now_s, &mut |_, _, _| {}, &mut |_| {}).await?;
+    let (result, read) =
+        execute_ask(node, (ask, &terms, options), now_s, &mut |_, _, _| {}, &mut |_| {}).await?;
     let mut held_sat: BTreeMap<u32, u64> = BTreeMap::new();
     let probability = |one: &Try| {
         let between = one.ways.iter().skip(1).take(one.ways.len().saturating_sub(2));
@@ -189,53 +239,113 @@ pub async fn quote(
         };
         debal_learn::ppm(between.map(hop).product())
     };
-    Ok((report, tries.iter().map(probability).collect()))
+    let tries = result.attempts.iter().map(|attempt| &attempt.payment);
+    Ok((result.report, tries.map(probability).collect()))
 }
 
-/// One run. `note` hears of words that are skipped, such as closed channels.
-pub(crate) async fn execute(
-    node: &dyn Node,
-    request: (&Ask, &Terms, &Options),
-    now_s: u64,
-    tell: &mut dyn FnMut(&Map, &Names, &Try),
-    note: &mut dyn FnMut(&str),
-) -> Result<Report, Failure> {
-    attempt(node, request, now_s, tell, note).await.map(|(report, ..)| report)
-}
-
-/// The same, with what was known before it and what it tried.
-async fn attempt(
+/// Resolves the words and runs them. Also returns what was known before the run.
+pub(crate) async fn execute_ask(
     node: &dyn Node,
     (ask, terms, options): (&Ask, &Terms, &Options),
     now_s: u64,
     tell: &mut dyn FnMut(&Map, &Names, &Try),
-    note: &mut dyn FnMut(&str),
-) -> Result<(Report, Read, Vec<Try>), Failure> {
-    let began = Instant::now();
+    note: Note<'_>,
+) -> Result<(RunResult, Read), Failure> {
+    let mut run = unless_stopped(options, Run::prepare(node, terms, options, now_s)).await?;
+    unless_stopped(options, run.read_channel_points(node, &ask.avoid)).await?;
+    let request = ask.resolve(&run.read, note)?;
+    let result = run.search(node, (&request, terms, options), tell, note).await?;
+    Ok((result, run.read))
+}
+
+async fn unless_stopped<T>(
+    options: &Options,
+    reading: impl Future<Output = Result<T, RunError>>,
+) -> Result<T, RunError> {
     let stop = options.stop.clone().unwrap_or_default();
-    let (mut journal, ended_before, mut read) = tokio::select! {
-        prepared = prepare(node, (ask, terms, options), now_s) => prepared?,
-        () = stop.after(Duration::ZERO) => {
-            return Err(Failure::failed("interrupted", "stopped before the first payment"));
+    tokio::select! {
+        result = reading => result,
+        () = stop.after(Duration::ZERO) => Err(RunError::Interrupted),
+    }
+}
+
+/// A run that has read the node.
+struct Run {
+    journal: Journal,
+    read: Read,
+    ended_before: usize,
+    began: Instant,
+}
+
+impl Run {
+    /// Opens the journal, ends what an earlier run left open, and reads the node.
+    async fn prepare(
+        node: &dyn Node,
+        terms: &Terms,
+        options: &Options,
+        now_s: u64,
+    ) -> Result<Self, RunError> {
+        let began = Instant::now();
+        let info = node.info().await?;
+        let place = terms.state.as_ref().map(|state| place_of(state, &info));
+        let (journal, ended_before) = if terms.dry_run {
+            (place.as_deref().map(Journal::snapshot).unwrap_or_default(), 0)
+        } else {
+            node.ready().await?;
+            let journal = place.as_deref().map(|place| Journal::open(place, now_s)).transpose()?;
+            let mut journal = journal.unwrap_or_default();
+            let ended = recover_with(node, &mut journal, options).await?;
+            (journal, ended)
+        };
+        let known = place.as_deref().map(learned).unwrap_or_default();
+        Ok(Self { journal, read: read(node, info, known, now_s).await?, ended_before, began })
+    }
+
+    /// Only an avoid list can name other nodes' channels, and their points cost a second graph.
+    async fn read_channel_points(
+        &mut self,
+        node: &dyn Node,
+        avoid: &[String],
+    ) -> Result<(), RunError> {
+        let Read { names, channels, .. } = &mut self.read;
+        let is_foreign =
+            |word: &&String| is_channel_point(word) && names.channels(word, channels).is_err();
+        if let Some(word) = avoid.iter().find(is_foreign) {
+            let points = node.channel_points().await?.ok_or_else(|| {
+                let text = format!("{word} is not one of your channels; use its short channel id");
+                RunError::Request(Failure::invalid(text))
+            })?;
+            *names = std::mem::take(names).with_aliases(&points);
         }
-    };
-    let (report, tries) =
-        search(node, (&mut journal, &mut read), (ask, terms, options), tell, note).await?;
-    let took_ms = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
-    Ok((Report { ended_before, took_ms, ..report }, read, tries))
+        Ok(())
+    }
+
+    async fn search(
+        &mut self,
+        node: &dyn Node,
+        request: (&Request, &Terms, &Options),
+        tell: &mut dyn FnMut(&Map, &Names, &Try),
+        note: Note<'_>,
+    ) -> Result<RunResult, RunError> {
+        let state = (&mut self.journal, &mut self.read);
+        let mut result = search(node, state, request, tell, note).await?;
+        result.report.ended_before = self.ended_before;
+        result.report.took_ms = u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX);
+        Ok(result)
+    }
 }
 
 /// Pays or plans on what was read of the node.
 pub(crate) async fn search(
     node: &dyn Node,
     (journal, read): (&mut Journal, &mut Read),
-    (ask, terms, options): (&Ask, &Terms, &Options),
+    (request, terms, options): (&Request, &Terms, &Options),
     tell: &mut dyn FnMut(&Map, &Names, &Try),
-    note: &mut dyn FnMut(&str),
-) -> Result<(Report, Vec<Try>), Failure> {
-    let places = read.places_with(ask, options, note)?;
-    let avoided = read.avoided(&ask.avoid, note)?;
-    let mut wish = read.wish(ask, &places);
+    note: Note<'_>,
+) -> Result<RunResult, RunError> {
+    let places = read.places_with(request, options, note).map_err(RunError::Request)?;
+    let avoided = read.avoided(&request.avoid);
+    let mut wish = read.wish_for(request.goal, request.max_ppm, &places);
     wish.least_sat = options.min_payment_sat().unwrap_or(wish.least_sat);
     let fees = FeeLimits::new(read, &places, options);
     let start = Start {
@@ -258,16 +368,17 @@ pub(crate) async fn search(
     };
     let mut each = |map: &Map, one: &Try| tell(map, &read.names, one);
     let mut session = Session::new(node, journal, &mut each, start).with_rules(rules.clone());
-    let cut = drive(&mut session, terms.dry_run).await.map_err(journal_failed)?;
+    let cut = drive(&mut session, terms.dry_run).await.map_err(RunError::Aborted)?;
     let (ended_s, given_up) = (session.now_s(), session.given_up().clone());
     let (now, tries, broke) = session.finish();
-    journal.learn(&now.beliefs, &read.seen, ended_s).map_err(journal_failed)?;
+    journal.learn(&now.beliefs, &read.seen, ended_s).map_err(RunError::Aborted)?;
     let Rules { fees, lowest_sat, .. } = rules;
-    let requested_sat = ask.requested_sat(&places, options);
+    let requested_sat = request.goal.requested_sat(&places, options);
     let ending = RunOutcome { requested_sat, broke, cut, given_up, avoided, fees, lowest_sat };
-    let report = describe((read, ask), &places, (&now, &tries), &ending);
+    let mut result = describe((read, request.goal), &places, (&now, &tries), &ending);
     read.map = now.map;
-    Ok((Report { dry_run: terms.dry_run, ..report }, tries))
+    result.report.dry_run = terms.dry_run;
+    Ok(result)
 }
 
 /// Pays or plans until the session is done, and tells whether it ended early.
@@ -291,49 +402,15 @@ async fn drive(
     Ok((session.tries.len() >= TRIES).then_some(StopReason::Attempts(TRIES)))
 }
 
-/// Opens the journal, ends what an earlier run left open, and reads the node.
-async fn prepare(
-    node: &dyn Node,
-    (ask, terms, options): (&Ask, &Terms, &Options),
-    now_s: u64,
-) -> Result<(Journal, usize, Read), Failure> {
-    let info = node.info().await.map_err(node_failed)?;
-    let place = terms.state.as_ref().map(|state| place_of(state, &info));
-    let (journal, ended_before) = if terms.dry_run {
-        (place.as_deref().map(Journal::snapshot).unwrap_or_default(), 0)
-    } else {
-        node.ready().await.map_err(node_failed)?;
-        let journal = place.as_deref().map(|place| Journal::open(place, now_s)).transpose();
-        let mut journal = journal.map_err(journal_failed)?.unwrap_or_default();
-        let ended = recover_with(node, &mut journal, options).await.map_err(journal_failed)?;
-        (journal, ended)
-    };
-    let known = place.as_deref().map(learned).unwrap_or_default();
-    let mut read = read(node, info, known, now_s).await?;
-    // Only an avoid list can name other nodes' channels, and their points cost a second graph.
-    let is_foreign = |word: &&String| {
-        is_channel_point(word) && read.names.channels(word, &read.channels).is_err()
-    };
-    if let Some(word) = ask.avoid.iter().find(is_foreign) {
-        let points = node.channel_points().await.map_err(node_failed)?.ok_or_else(|| {
-            Failure::invalid(format!(
-                "{word} is not one of your channels; use its short channel id"
-            ))
-        })?;
-        read.names = read.names.with_aliases(&points);
-    }
-    Ok((journal, ended_before, read))
-}
-
 /// Asks the node for everything at once.
 pub(crate) async fn read(
     node: &dyn Node,
     info: crate::node::Info,
     (beliefs, seen): (crate::belief::Beliefs, Vec<Seen>),
     now_s: u64,
-) -> Result<Read, Failure> {
+) -> Result<Read, RunError> {
     let all = tokio::try_join!(node.channels(), node.channel_aliases(), node.graph());
-    let (channels, aliases, graph) = all.map_err(node_failed)?;
+    let (channels, aliases, graph) = all?;
     let mut read = Read::new((info, channels, &graph), (beliefs, &seen), now_s);
     read.names = read.names.with_aliases(&aliases);
     Ok(read)

@@ -6,16 +6,10 @@ use crate::keeper::{Done, Keeper, KeeperError};
 use crate::look::{Floored, LONG_S};
 use crate::terms::Mode;
 use debal_liquidity::{Method, Outcome, Policy, Proposal, Reason, Reservation, fee_text};
-use debal_rebalance::Options;
-use debal_rebalance::ask::{Aim, Ask};
-use debal_rebalance::map::Map;
-use debal_rebalance::names::Names;
 use debal_rebalance::node::Channel;
-use debal_rebalance::pay;
-use debal_rebalance::report::ppm;
-use debal_rebalance::run::{self, rebalance_with};
-use debal_rebalance::session::{Budget, Try};
-use debal_types::ChannelId;
+use debal_rebalance::report::{Attempt, ppm};
+use debal_rebalance::session::Budget;
+use debal_rebalance::{Options, Request, pay, run};
 use std::collections::BTreeMap;
 
 /// The options of a route search. Its channels and its fee limit are decided before it.
@@ -127,14 +121,8 @@ impl Keeper<'_> {
         now_s: u64,
     ) -> Result<Done, KeeperError> {
         let (from, to, sat) = (proposal.quote.source_id(), held.channel, proposal.quote.amount_sat);
-        let (name, max_ppm) = (|id: u64| vec![ChannelId(id).to_string()], held.max_ppm);
-        let ask = Ask {
-            from: name(from),
-            to: name(to),
-            avoid: Vec::new(),
-            aim: Aim::Amount(sat),
-            max_ppm,
-        };
+        let max_ppm = held.max_ppm;
+        let request = Request::new([from].into(), to, sat, max_ppm);
         // The outgoing amount includes the fee, and the search keeps room for it.
         let fee_sat = sat.saturating_mul(max_ppm) / 1_000_000;
         let most = sat.saturating_add(fee_sat).saturating_add(max_ppm).saturating_add(1);
@@ -143,34 +131,32 @@ impl Keeper<'_> {
         let terms = run::Terms { budget, state: self.state.clone(), ..run::Terms::default() };
         let mut options = search_options(policy);
         options.stop = Some(self.desk.stop_signal());
-        let (mut stuck_msat, mut unsent) = (0_u64, None);
-        let mut hear = |_: &Map, _: &Names, one: &Try| match &one.outcome {
-            pay::Outcome::Hangs => stuck_msat = stuck_msat.saturating_add(one.fee_msat),
-            pay::Outcome::NotSent(why) => unsent = Some(why.clone()),
-            _ => {}
-        };
-        let report = match rebalance_with(&node, &ask, &terms, &options, now_s, &mut hear).await {
-            Ok(report) => report,
-            // Before the first payment nothing was spent. After that the journal alone can fail.
-            Err(failure) => {
-                if failure.kind != "state" {
+        let result = match run::execute(&node, &request, &terms, &options, now_s).await {
+            Ok(result) => result,
+            Err(error) => {
+                if !error.may_have_paid() {
                     self.desk.update(|book| book.finish(held.id, Outcome::Released, now_s))?;
                 }
-                return Err(KeeperError::Node(failure.message));
+                return Err(KeeperError::Node(error.to_string()));
             }
         };
-        // A stuck payment may still cost its fee.
-        let cost_msat = report.fee_msat.saturating_add(stuck_msat);
+        let report = &result.report;
+        let mut cost_msat = report.fee_msat;
+        let mut reason = result.shortfalls.get(&to).map(|shortfall| &shortfall.reason.text);
+        for Attempt { payment, .. } in &result.attempts {
+            match &payment.outcome {
+                // A stuck payment may still cost its fee.
+                pay::Outcome::Hangs => cost_msat = cost_msat.saturating_add(payment.fee_msat),
+                pay::Outcome::NotSent(why) => reason = Some(why),
+                _ => {}
+            }
+        }
         let moved = report.moved_sat > 0;
         let outcome =
             if moved { Outcome::Moved { cost_msat } } else { Outcome::Failed { cost_msat } };
         let ended_s = now_s.saturating_add(report.took_ms.div_ceil(1_000));
         self.desk.update(|book| book.finish(held.id, outcome, ended_s))?;
-        let to = ChannelId(to).to_string();
-        let row = report.channels.iter().find(|row| row.channel == to);
-        let reason = row.and_then(|row| row.reason.as_ref()).map(|reason| reason.text.clone());
-        let why =
-            || unsent.or(reason).unwrap_or_else(|| "no route has enough liquidity".to_owned());
+        let why = || reason.map_or("no route has enough liquidity", String::as_str).to_owned();
         Ok(Done {
             moved_msat: report.moved_sat.saturating_mul(1_000),
             fee_msat: report.fee_msat,

@@ -2,7 +2,7 @@
 
 use crate::book::{Book, BookError};
 use crate::desk::{ApprovalQueue, NotOpen, Picture};
-use crate::judge::{Survey, Verdict};
+use crate::judge::{Assessment, Grounds, Survey, Verdict};
 use crate::keeper::{Done, Keeper, KeeperError, StateSource};
 use crate::look::Look;
 use crate::quote::RouteSearch;
@@ -207,7 +207,13 @@ impl ApprovalQueue {
     /// # Errors
     /// The book cannot be written.
     pub fn seen(&self, picture: Picture, found: Vec<Refill>) -> Result<(), BookError> {
-        self.publish(picture, found.iter().map(Proposal::from).collect(), <_>::default())
+        // A caller's verdict has nothing but its code.
+        let grounds = picture.channels.iter().map(|(channel, verdict)| {
+            let idle = ["balanced", "no_demand", "members", "in_progress"].contains(&verdict.code);
+            (channel.id, Grounds { blocked: !idle, ..Grounds::default() })
+        });
+        let grounds = grounds.collect();
+        self.publish(picture, found.iter().map(Proposal::from).collect(), grounds)
     }
 
     /// [`Self::resolve`], for a circular payment.
@@ -286,12 +292,12 @@ impl Sight<'_> {
     /// Evaluates a channel without regard to the cost, which is quoted afterwards.
     #[must_use]
     pub fn judge(&self, channel: &Channel) -> Verdict {
-        let (mut verdict, need, _) = self.survey().assess(channel);
+        let (mut assessment, need) = self.survey().assess(channel);
         if need.is_some() && self.provided.contains(&channel.id) {
-            verdict.wish = None;
-            verdict.left_to_cycles();
+            assessment.verdict.wish = None;
+            assessment.left_to_cycles();
         }
-        verdict
+        assessment.verdict
     }
 
     /// Finds refills for a channel that would earn by one, and records any obstacle in the verdict.
@@ -310,6 +316,9 @@ impl Sight<'_> {
             survey.policy.need(&survey.state_of(to), Origin::Demand, wish.sat, wish.gain_msat);
         let quotes =
             survey.circular_quotes(&need, &mut RouteSearch::default(), state.as_deref()).await?;
-        Ok(Refill::circular(&survey.decide(to, &need, quotes, verdict)))
+        let mut assessment = Assessment { verdict: verdict.clone(), ..Assessment::default() };
+        let proposals = survey.decide(to, &need, quotes, &mut assessment);
+        *verdict = assessment.verdict;
+        Ok(Refill::circular(&proposals))
     }
 }

@@ -3,11 +3,11 @@
 //! Answers come from the last pass, so a question never costs the node anything. It must never
 //! wait for a payment.
 
-use crate::advice::{Advice, Advisor};
+use crate::advice::Advisor;
 use crate::book::{Book, BookError, Pending};
-use crate::judge::{Verdict, percent};
+use crate::judge::{Grounds, Verdict, percent};
 use crate::terms::{Mode, Terms};
-use debal_liquidity::{Method, Policy, Proposal};
+use debal_liquidity::{Method, Policy, Proposal, Remaining};
 use debal_rebalance::Stop;
 use debal_rebalance::names::hex;
 use debal_rebalance::node::{Channel, Info};
@@ -48,7 +48,7 @@ struct State {
     policy: Arc<Policy>,
     chosen: Vec<Proposal>,
     advisor: Arc<Advisor>,
-    advice: BTreeMap<u64, Advice>,
+    grounds: BTreeMap<u64, Grounds>,
     paused: bool,
     trouble: Option<String>,
 }
@@ -140,19 +140,26 @@ impl ApprovalQueue {
         &self,
         picture: Picture,
         chosen: Vec<Proposal>,
-        advice: BTreeMap<u64, Advice>,
+        grounds: BTreeMap<u64, Grounds>,
     ) -> Result<(), BookError> {
         let mut state = self.state();
         let policy = Arc::clone(&state.policy);
         state.book.update(|book| book.propose(&chosen, &policy, picture.at_s))?;
         (state.picture, state.chosen, state.trouble) = (Some(picture), chosen, None);
-        state.advice = advice;
+        state.grounds = grounds;
         Ok(())
     }
 
     /// Reads the snapshot of the last pass, if one has finished.
     pub fn picture<T>(&self, read: impl FnOnce(&Picture) -> T) -> Option<T> {
         self.state().picture.as_ref().map(read)
+    }
+
+    /// The budget that held up a rebalance in the last pass, if one did.
+    /// [`debal_liquidity::Reason::Budget`] describes it.
+    #[must_use]
+    pub fn exhausted_budget(&self) -> Option<Remaining> {
+        self.state().grounds.values().find_map(|grounds| grounds.exhausted)
     }
 
     /// Triggers the next pass immediately.
@@ -251,6 +258,8 @@ impl ApprovalQueue {
         let state = self.state();
         let mut all = state.picture.iter().flat_map(|picture| &picture.channels);
         let (channel, verdict) = all.find(|(channel, _)| channel.id == id.0)?;
+        let grounds = state.grounds.get(&id.0)?;
+        let code = if state.paused { "paused" } else { verdict.code };
         let chosen = state.chosen.iter().filter(|it| it.need.channel == id.0);
         let planned = chosen.clone().map(|it| it.quote.amount_sat).fold(0, u64::saturating_add);
         let (wish, [before, after]) = (verdict.wish, verdict.fee_ppm);
@@ -262,18 +271,14 @@ impl ApprovalQueue {
             "method": chosen.map(|it| it.quote.method).next(),
             "urgency": 0,
             "priced": false,
-            "reason": if state.paused { "paused" } else { verdict.code },
-            "blocked_by": match verdict.code {
-                _ if state.paused => "paused",
-                "balanced" | "no_demand" | "members" | "in_progress" => "none",
-                code => code,
-            },
+            "reason": code,
+            "blocked_by": if state.paused || grounds.blocked { code } else { "none" },
             "explanation": if state.paused { "rebalancing is paused" } else { verdict.text.as_str() },
             "next": if state.paused { Some("resume rebalancing") } else { verdict.next.as_deref() },
             "needs_msat": wish.map(|wish| msat(wish.sat)),
             "forecast": null,
             "decision": null,
-            "advice": state.advice.get(&id.0).map(|advice| advice.to_json(&state.advisor)),
+            "advice": grounds.advice.as_ref().map(|advice| advice.to_json(&state.advisor)),
             "carries": null,
             "fees": {
                 "fee_before_ppm": before,

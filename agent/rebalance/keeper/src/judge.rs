@@ -12,8 +12,8 @@ use debal_fees::worth::{Demand, Move, Valuation, Worth};
 use debal_fees::{Rules, state};
 use debal_learn::needs::{NeedModel, Observation, RECENT_DAYS};
 use debal_liquidity::{
-    Book, ChannelState, Method, Need, Origin, Policy, Proposal, Quote, Reason, choose, fee_text,
-    thousands,
+    Book, ChannelState, Method, Need, Origin, Policy, Proposal, Quote, Reason, Remaining, choose,
+    fee_text, thousands,
 };
 use debal_rebalance::node::Channel;
 use std::collections::{BTreeMap, BTreeSet};
@@ -57,9 +57,29 @@ pub struct Verdict {
     pub fee_ppm: [i64; 2],
 }
 
-impl Verdict {
+/// A verdict while a pass forms it.
+#[derive(Default)]
+pub(crate) struct Assessment {
+    pub(crate) verdict: Verdict,
+    pub(crate) grounds: Grounds,
+}
+
+/// The typed values behind a verdict's code and text.
+#[derive(Default)]
+pub(crate) struct Grounds {
+    /// The recommendations of the rule and the learned policy.
+    pub(crate) advice: Option<Advice>,
+    /// Whether something holds up a rebalance that the channel may need.
+    pub(crate) blocked: bool,
+    /// The budget that does.
+    pub(crate) exhausted: Option<Remaining>,
+}
+
+impl Assessment {
     fn set(&mut self, code: &'static str, text: String, next: Option<&str>) {
-        (self.code, self.text, self.next) = (code, text, next.map(str::to_owned));
+        self.verdict.code = code;
+        self.verdict.text = text;
+        self.verdict.next = next.map(str::to_owned);
     }
 
     /// The first reason gives the code and the remedy. Other kinds of reason add their text.
@@ -67,8 +87,20 @@ impl Verdict {
         let Some(first) = reasons.first() else { return };
         let mut texts: Vec<String> = reasons.iter().map(ToString::to_string).collect();
         texts.dedup();
-        let remedy = first.remedy(self.fee_ppm[1].unsigned_abs());
+        let remedy = first.remedy(self.verdict.fee_ppm[1].unsigned_abs());
         self.set(first.code(), texts.join("; "), remedy.as_deref());
+        self.grounds.blocked = !matches!(
+            first,
+            Reason::Balanced { .. }
+                | Reason::NoForwards { .. }
+                | Reason::IrregularDemand { .. }
+                | Reason::Sufficient { .. }
+                | Reason::NotRequested { .. }
+                | Reason::InProgress(_)
+        );
+        if let Reason::Budget(remaining) = first {
+            self.grounds.exhausted = Some(*remaining);
+        }
     }
 
     pub(crate) fn left_to_cycles(&mut self) {
@@ -98,8 +130,12 @@ impl Verdict {
             Mode::Observe => {
                 let next = "rebalancing.mode = \"suggest\" asks for approval, \"act\" pays";
                 self.set("observe", text, Some(next));
+                self.grounds.blocked = true;
             }
-            Mode::Suggest => self.set("approval", text, Some("approve or decline it")),
+            Mode::Suggest => {
+                self.set("approval", text, Some("approve or decline it"));
+                self.grounds.blocked = true;
+            }
             Mode::Act => self.set("none", text, None),
         }
     }
@@ -176,8 +212,8 @@ impl<'a> Survey<'a> {
         self.valuation.worth(&asked).map_err(|error| error.to_string())
     }
 
-    /// A channel's need, or a verdict that says why it has none; and what each policy advises.
-    pub(crate) fn assess(&self, channel: &Channel) -> (Verdict, Option<Need>, Option<Advice>) {
+    /// A channel's need, or a verdict that says why it has none.
+    pub(crate) fn assess(&self, channel: &Channel) -> (Assessment, Option<Need>) {
         let state = self.state_of(channel);
         let mut verdict = Verdict {
             spare_sat: self.policy.spare_sat(&state),
@@ -185,12 +221,13 @@ impl<'a> Survey<'a> {
             fee_ppm: [self.fee_rate_ppm(channel.id).unwrap_or(0); 2],
             ..Verdict::default()
         };
-        let mut advice = None;
-        let need = self.need(&state, &mut verdict, &mut advice);
+        let mut grounds = Grounds::default();
+        let need = self.need(&state, &mut verdict, &mut grounds.advice);
         verdict.wish =
             need.as_ref().ok().map(|it| Wish { sat: it.amount_sat, gain_msat: it.value_msat });
-        let need = need.map_err(|reason| verdict.reject(&[reason])).ok();
-        (verdict, need, advice)
+        let mut assessment = Assessment { verdict, grounds };
+        let need = need.map_err(|reason| assessment.reject(&[reason])).ok();
+        (assessment, need)
     }
 
     fn need(
@@ -292,20 +329,20 @@ impl<'a> Survey<'a> {
         channel: &Channel,
         need: &Need,
         answers: Vec<Result<Quote, Reason>>,
-        verdict: &mut Verdict,
+        assessment: &mut Assessment,
     ) -> Vec<Proposal> {
         let quotes = answers.iter().flatten().cloned().collect();
         match choose(need, quotes, &self.policy, &self.book, self.look.now_s) {
             Ok(mut proposals) => {
                 for proposal in &mut proposals {
-                    proposal.why = self.justify(channel, verdict, proposal);
+                    proposal.why = self.justify(channel, &assessment.verdict, proposal);
                 }
-                proposals.iter().take(1).for_each(|first| verdict.accept(first, &self.policy));
+                proposals.iter().take(1).for_each(|first| assessment.accept(first, &self.policy));
                 proposals
             }
             Err(mut reasons) => {
                 reasons.extend(answers.into_iter().filter_map(Result::err));
-                verdict.reject(&reasons);
+                assessment.reject(&reasons);
                 Vec::new()
             }
         }

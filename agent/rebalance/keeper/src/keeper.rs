@@ -3,7 +3,7 @@
 use crate::book::{BookError, Pending};
 use crate::desk::{ApprovalQueue, Picture};
 use crate::group::{Bidding, GroupOffers, GroupTerms};
-use crate::judge::{Survey, Verdict, plain, rename};
+use crate::judge::{Assessment, Survey, plain, rename};
 use crate::look::{GraphCache, LONG_S, Look};
 use async_trait::async_trait;
 use debal_fees::{NodeState, Rules};
@@ -123,7 +123,7 @@ pub struct Last {
 /// A channel during a pass.
 struct Assessed<'a> {
     channel: &'a Channel,
-    verdict: Verdict,
+    assessment: Assessment,
     need: Option<Need>,
 }
 
@@ -157,11 +157,9 @@ impl Keeper<'_> {
         let mut survey =
             Survey::new(desk.terms(), desk.policy(), &look, (&rules, &state), book, stuck);
         survey.advisor = desk.advisor();
-        let mut advice = BTreeMap::new();
         let assess = |channel| {
-            let (verdict, need, advised) = survey.assess(channel);
-            advice.extend(advised.map(|advised| (channel.id, advised)));
-            Assessed { channel, verdict, need }
+            let (assessment, need) = survey.assess(channel);
+            Assessed { channel, assessment, need }
         };
         let mut assessed: Vec<Assessed<'_>> = look.channels.iter().map(assess).collect();
         let needs: BTreeMap<u64, Need> =
@@ -177,9 +175,14 @@ impl Keeper<'_> {
             let offers = self.last.bidding.offers(&survey, terms, &needs);
             source.offer(offers, fresh.then_some(&look.graph));
         }
-        let channels = assessed.into_iter().map(|it| (it.channel.clone(), it.verdict)).collect();
+        let mut channels = Vec::new();
+        let mut grounds = BTreeMap::new();
+        for Assessed { channel, assessment, .. } in assessed {
+            channels.push((channel.clone(), assessment.verdict));
+            grounds.insert(channel.id, assessment.grounds);
+        }
         let picture = Picture { info: look.info.clone(), channels, hanging, at_s: now_s };
-        desk.publish(picture, proposals.clone(), advice)?;
+        desk.publish(picture, proposals.clone(), grounds)?;
         self.last.graph.keep(look);
         Ok(proposals)
     }
@@ -204,10 +207,10 @@ impl Keeper<'_> {
             (misses.get(&need.channel).copied(), Reverse(need.value_msat))
         });
         let (mut proposals, mut searches, mut cycles_expected) = (Vec::new(), 0, BTreeSet::new());
-        for (need, Assessed { channel, verdict, .. }) in needy {
+        for (need, Assessed { channel, assessment, .. }) in needy {
             let serving = survey.book.serving(need.channel, now_s).map(|it| it.method);
             if let Some(method) = serving.filter(|method| *method != Method::Cycle) {
-                verdict.reject(&[Reason::InProgress(method)]);
+                assessment.reject(&[Reason::InProgress(method)]);
                 continue;
             }
             let mut answers = source.quotes(&need).await;
@@ -215,14 +218,14 @@ impl Keeper<'_> {
             answers.extend(provided.contains(&need.channel).then(|| Ok(free.clone())));
             if serving.is_some() && answers.iter().flatten().any(|it| it.method == Method::Cycle) {
                 cycles_expected.insert(need.channel);
-                verdict.left_to_cycles();
+                assessment.left_to_cycles();
                 continue;
             }
             // No route beats a free cycle for the whole amount, and without a graph there is none.
             if !answers.contains(&Ok(free)) && !survey.look.graph.edges.is_empty() {
                 if searches == SEARCHES_MAX {
                     cycles_expected.extend(group.map(|_| need.channel));
-                    verdict.reject(&[Reason::Deferred]);
+                    assessment.reject(&[Reason::Deferred]);
                     continue;
                 }
                 searches += 1;
@@ -238,12 +241,12 @@ impl Keeper<'_> {
                 let Some(turn) = bidding.answers((survey, terms), (channel, &need), answers) else {
                     cycles_expected.insert(need.channel);
                     misses.insert(need.channel, now_s);
-                    verdict.left_to_cycles();
+                    assessment.left_to_cycles();
                     continue;
                 };
                 answers = turn;
             }
-            let chosen = survey.decide(channel, &need, answers, verdict);
+            let chosen = survey.decide(channel, &need, answers, assessment);
             let offered =
                 group.is_some() && chosen.iter().all(|it| it.quote.method == Method::Cycle);
             misses.remove(&need.channel);

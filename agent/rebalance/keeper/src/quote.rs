@@ -6,10 +6,8 @@ use crate::circular::search_options;
 use crate::judge::{Survey, percent, plain, signed};
 use crate::look::{Look, Still};
 use debal_liquidity::{Method, Need, Policy, Quote, Reason, Source};
-use debal_rebalance::Quoter;
-use debal_rebalance::ask::{Aim, Ask};
-use debal_rebalance::report::{Payment, Report, ppm};
-use debal_types::ChannelId;
+use debal_rebalance::report::{Attempt, Shortfall, ppm};
+use debal_rebalance::{Quoter, Request};
 use std::collections::BTreeMap;
 use std::path::Path;
 
@@ -47,17 +45,17 @@ struct Part {
 }
 
 /// Payments by the channel that pays.
-fn parts(payments: &[Payment]) -> Vec<Part> {
+fn parts(attempts: &[Attempt]) -> Vec<Part> {
     let mut parts: Vec<Part> = Vec::new();
-    for one in payments {
-        let from = one.channels.first().and_then(|id| id.parse::<ChannelId>().ok());
-        let Some(ChannelId(from)) = from else { continue };
-        match parts.iter_mut().find(|part| part.from == from) {
+    for Attempt { source, payment, .. } in attempts {
+        match parts.iter_mut().find(|part| part.from == *source) {
             Some(part) => {
-                part.sat = part.sat.saturating_add(one.sat);
-                part.fee_msat = part.fee_msat.saturating_add(one.fee_msat);
+                part.sat = part.sat.saturating_add(payment.sat);
+                part.fee_msat = part.fee_msat.saturating_add(payment.fee_msat);
             }
-            None => parts.push(Part { from, sat: one.sat, fee_msat: one.fee_msat }),
+            None => {
+                parts.push(Part { from: *source, sat: payment.sat, fee_msat: payment.fee_msat })
+            }
         }
     }
     parts
@@ -87,22 +85,17 @@ impl Survey<'_> {
         if sources.is_empty() {
             return Ok(vec![Err(self.no_source(need.channel))]);
         }
-        let name = |id: &u64| ChannelId(*id).to_string();
-        let ask = Ask {
-            from: sources.keys().map(name).collect(),
-            to: vec![name(&need.channel)],
-            avoid: Vec::new(),
-            aim: Aim::Amount(need.amount_sat),
-            max_ppm: self.policy.max_price_ppm(need, Method::Circular, need.value_ppm()),
-        };
+        let max_ppm = self.policy.max_price_ppm(need, Method::Circular, need.value_ppm());
+        let request =
+            Request::new(sources.keys().copied().collect(), need.channel, need.amount_sat, max_ppm);
         let node = Still { look: self.look, most: sources };
         let options = search_options(&self.policy);
-        let plan = search.quoter(self.look, state).dry_run(&node, &ask, &options).await;
-        let plan = plan.map_err(|failure| failure.message)?;
-        if plan.moved_sat == 0 {
-            return Ok(vec![Err(self.no_route(need, &plan))]);
+        let plan = search.quoter(self.look, state).plan(&node, &request, &options).await;
+        let mut plan = plan.map_err(|error| error.to_string())?;
+        if plan.report.moved_sat == 0 {
+            return Ok(vec![Err(self.no_route(need, plan.shortfalls.remove(&need.channel)))]);
         }
-        Ok(parts(&plan.payments).iter().map(|part| self.quote(part)).collect())
+        Ok(parts(&plan.attempts).iter().map(|part| self.quote(part)).collect())
     }
 
     fn quote(&self, part: &Part) -> Result<Quote, Reason> {
@@ -129,13 +122,11 @@ impl Survey<'_> {
         Reason::NoSource { lower_floor }
     }
 
-    fn no_route(&self, need: &Need, plan: &Report) -> Reason {
-        let target = ChannelId(need.channel).to_string();
-        let row = plan.channels.iter().find(|row| row.channel == target);
-        let Some(reason) = row.and_then(|row| row.reason.clone()) else {
+    fn no_route(&self, need: &Need, shortfall: Option<Shortfall>) -> Reason {
+        let Some(Shortfall { reason, required_ppm, .. }) = shortfall else {
             return Reason::NoRoute { code: "no_way", text: "no route was found".to_owned() };
         };
-        match reason.needs_ppm.filter(|_| reason.code == "fee") {
+        match required_ppm {
             Some(ppm) => self.policy.too_expensive(need, Method::Circular, need.value_ppm(), ppm),
             None => Reason::NoRoute { code: reason.code, text: reason.text },
         }

@@ -3,12 +3,13 @@
 //!
 //! Causes are tested in the order in which they would have to be removed, so that the advice works.
 
-use super::{Reason, Row, outcome};
-use crate::ask::{Absent, Place};
+use super::{Reason, Row, Shortfall, outcome};
+use crate::ask::{Absent, Place, Role};
 use crate::choose::End;
 use crate::limits::FeeLimits;
 use crate::names::Names;
 use crate::pay::{FINAL_CLTV_DELTA, Outcome};
+use crate::request::Goal;
 use crate::routes::{Query, Route, cheapest};
 use crate::session::{Start, Try};
 use crate::show::thousands;
@@ -60,15 +61,18 @@ pub(super) fn absence(absent: Absent) -> Reason {
 }
 
 /// Gives the sources of an incomplete run a reason, if the request was theirs or no target has one.
-pub(super) fn explain_sources(rows: &mut [Row], drains: bool) {
-    let of_target = rows.iter().filter(|row| row.role != "pays").find_map(|row| row.reason.clone());
-    if of_target.is_some() && !drains {
+pub(super) fn explain_sources(rows: &mut [(Role, Row)], goal: Goal) {
+    let mut targets = rows.iter().filter(|(role, _)| *role == Role::To);
+    let of_target = targets.find_map(|(_, row)| row.reason.clone());
+    if of_target.is_some() && !matches!(goal, Goal::Drain(_)) {
         return;
     }
     let text = "no target channel needs more local balance; select one with --to and --amount";
     let reason = of_target.unwrap_or_else(|| plain("no_target", text));
-    for row in rows.iter_mut().filter(|row| row.role == "pays" && row.moved_sat < row.wished_sat) {
-        row.reason.get_or_insert_with(|| reason.clone());
+    for (role, row) in rows {
+        if *role == Role::From && row.moved_sat < row.wished_sat {
+            row.reason.get_or_insert_with(|| reason.clone());
+        }
     }
 }
 
@@ -91,10 +95,10 @@ impl<'a> Reasons<'a> {
         Self { names, now, tries, ending, routes: OnceCell::new() }
     }
 
-    pub(super) fn of(&self, place: &Place) -> Reason {
-        let Some(arc) = place.arc else { return absence(Absent::Unlisted) };
+    pub(super) fn of(&self, place: &Place) -> Shortfall {
+        let Some(arc) = place.arc else { return absence(Absent::Unlisted).into() };
         if self.ending.cut == Some(StopReason::Interrupted) {
-            return plain("interrupted", "the run was stopped");
+            return plain("interrupted", "the run was stopped").into();
         }
         let wish = &self.now.wish;
         let room = wish.to.iter().find(|end| end.arc == arc).map_or(0, |end| end.most_sat);
@@ -106,7 +110,7 @@ impl<'a> Reasons<'a> {
             .or_else(|| (room == 0).then(|| plain("full", "the peer has no more balance to send")))
             .or_else(|| self.last_hop(arc, left))
             .or_else(|| self.htlc_limit(wish.from.iter().map(|end| end.arc), least, "each source"))
-            .unwrap_or_else(|| self.by_routes(arc, left))
+            .map_or_else(|| self.by_routes(arc, left), Shortfall::from)
     }
 
     fn stuck(&self, target: u32) -> Option<Reason> {
@@ -219,7 +223,7 @@ impl<'a> Reasons<'a> {
         u64::try_from((u128::from(fee_msat) * 1_000).div_ceil(u128::from(sat))).ok()
     }
 
-    fn by_routes(&self, arc: u32, left: u64) -> Reason {
+    fn by_routes(&self, arc: u32, left: u64) -> Shortfall {
         let max_ppm = self.now.wish.max_ppm;
         let routes = self.routes().iter().filter(|route| route.ways.last() == Some(&arc));
         let routes = routes.filter(|route| !self.ending.fees.is_too_long(&route.ways));
@@ -230,18 +234,19 @@ impl<'a> Reasons<'a> {
             fees.partition(|(needed, limit)| limit.is_some_and(|limit| *needed <= limit));
         let next = over.into_iter().min().map(|(needed, limit)| (needed, limit.unwrap_or(0)));
         if !within.is_empty() {
-            return self.affordable(arc, left, next.map(|(needed, _)| needed));
+            return self.affordable(arc, left, next.map(|(needed, _)| needed)).into();
         }
         let Some((needed, limit)) = next else {
             let text = "no route from the source channels can carry a payment; try other sources";
-            return plain("no_way", text);
+            return plain("no_way", text).into();
         };
         let text = if limit < max_ppm {
             format!("needs {needed} ppm; its own fee limit or the fee ratio allows {limit}")
         } else {
             format!("needs {needed} ppm, you allow {max_ppm}")
         };
-        Reason { code: "fee", text, needs_ppm: Some(needed) }
+        let reason = Reason { code: "fee", text, needs_ppm: Some(needed) };
+        Shortfall { reason, required_ppm: Some(needed) }
     }
 
     /// The reason of a target that has routes within its fee limit.

@@ -28,7 +28,7 @@ const NEAR: u64 = 1;
 /// The node as it is now.
 async fn look(node: &dyn Node) -> Result<Read, Failure> {
     let info = node.info().await.map_err(|error| around::node_failed(&error))?;
-    run::read(node, info, Default::default(), unix_s()).await
+    Ok(run::read(node, info, Default::default(), unix_s()).await?)
 }
 
 /// A ring and its members' steps for one amount.

@@ -1,6 +1,7 @@
 //! The budget and the approval queue after a crash during a payment.
 
 use super::{DAY_S, Mode, NOW, Terms, World, keeper, pass, terms};
+use debal_liquidity::Limit;
 use std::time::Duration;
 
 #[tokio::test(start_paused = true)]
@@ -73,4 +74,28 @@ async fn a_refill_that_a_crash_cut_off_counts_as_made_at_the_next_start() {
     assert_eq!(book.approved().count(), 0, "one approval pays once");
     assert_eq!(book.spent_msat(NOW + 4_000), [refill.cost_msat(); 2]);
     assert_eq!(book.rests_s(refill.to, refill.from, DAY_S, NOW + 600), DAY_S);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_run_that_fails_before_its_first_payment_releases_the_budget() {
+    let world = World::new(&[("cyd", 100_000)]);
+    let directory = tempfile::tempdir().unwrap();
+    let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
+    let best = pass(&mut keeper, &world, NOW).await.swap_remove(0);
+    std::fs::write(directory.path().join("rebalance"), "in the way of the journal").unwrap();
+    assert!(keeper.refill(&best, NOW).await.is_err());
+    assert_eq!(world.network.attempts(), 0);
+    assert_eq!(keeper.desk.book(|book| book.spent_msat(NOW)), [0; 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_queue_names_the_budget_that_holds_a_rebalance_up() {
+    let world = World::new(&[("cyd", 100_000)]);
+    for (day_msat, expected) in [(5_000_000, None), (1, Some(Limit::RoutingDay))] {
+        let directory = tempfile::tempdir().unwrap();
+        let terms = Terms { day_msat, ..terms(Mode::Act) };
+        let (mut keeper, _) = keeper(&world, terms, directory.path());
+        pass(&mut keeper, &world, NOW).await;
+        assert_eq!(keeper.desk.exhausted_budget().map(|budget| budget.limit), expected);
+    }
 }

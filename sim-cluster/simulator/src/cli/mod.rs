@@ -8,11 +8,11 @@ mod suites;
 
 pub use args::{Args, HELP, parse};
 
-use crate::batch::{self, Batch};
-use crate::mutants::{self, LegFlaw, Mutant, hunt, hunt_over_lightning};
-use crate::run::{Options, run};
-use crate::scenario::Scenario;
-use crate::{chart, crash_points, shrink};
+use crate::v1::batch::{self, Batch};
+use crate::v1::mutants::{self, LegFlaw, Mutant, hunt, hunt_over_lightning};
+use crate::v1::run::{Options, run};
+use crate::v1::scenario::Scenario;
+use crate::v1::{chart, crash_points, shrink};
 use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
 use std::time::Instant;

@@ -2,9 +2,10 @@
 //! planted bugs.
 
 use super::{Args, FAILED, HUNT_SEEDS, Progress, USAGE};
+use crate::outcome::{Outcome, Violation};
 use crate::parallel;
-use crate::swaps::{Outcome, Violation};
-use crate::{forwarded, groups, swaps};
+use crate::v1::swaps;
+use crate::{forwarded, groups};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;

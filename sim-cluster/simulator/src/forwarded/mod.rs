@@ -11,7 +11,7 @@ mod lightning;
 mod planner;
 mod world;
 
-pub use crate::swaps::{Outcome, Violation};
+pub use crate::outcome::{Outcome, Violation};
 use debal_cycles::mutant::Mutant;
 
 /// The planted bugs, by name.
@@ -40,5 +40,5 @@ pub fn run(seed: u64, planted: Option<Mutant>) -> Outcome {
 /// The first seed in which an honest member loses funds with the bug, and all holds without it.
 #[must_use]
 pub fn hunt(planted: Mutant, seeds_max: u64, threads: usize) -> Option<(u64, Violation)> {
-    crate::swaps::hunt_in(run, planted, seeds_max, threads)
+    crate::outcome::hunt_in(run, planted, seeds_max, threads)
 }

@@ -5,7 +5,7 @@
 
 mod world;
 
-use crate::swaps::{Outcome, Violation};
+use crate::outcome::{Outcome, Violation};
 use debal_group::{Group, NodeKey, Standing};
 use rand::Rng;
 use rand::seq::{IndexedRandom, SliceRandom};

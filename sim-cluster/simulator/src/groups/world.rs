@@ -7,7 +7,7 @@ use crate::suite::FastSuite;
 use debal_crypto::{NodeId, Signature, Suite};
 use debal_group::limits::LINKS;
 use debal_group::{Charter, Crypto, Effect, Group, NodeKey, Profile, Standing, Verdict};
-use debal_protocol::Now;
+use debal_types::Now;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;

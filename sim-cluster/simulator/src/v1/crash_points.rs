@@ -5,9 +5,9 @@
 //! All or nothing must have moved, to the msat. Nothing here may skip a record.
 
 use crate::parallel;
-use crate::scenario::{ChannelPlan, DiskModel, LinkModel, Scenario, Wishes};
-use crate::world::lightning::key_of;
-use crate::world::{DeathTrap, World};
+use crate::v1::scenario::{ChannelPlan, DiskModel, LinkModel, Scenario, Wishes};
+use crate::v1::world::lightning::key_of;
+use crate::v1::world::{DeathTrap, World};
 use debal_protocol::ChannelId;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -247,7 +247,7 @@ fn undisturbed(
     }
     for host in &world.hosts {
         for record in &host.disk.records {
-            *report.kinds.entry(crate::world::record_name(record)).or_default() += 1;
+            *report.kinds.entry(crate::v1::world::record_name(record)).or_default() += 1;
         }
     }
     Some((first, journal_lengths(&world)))

@@ -6,7 +6,7 @@
 use super::host::WALL_BEGIN_MS;
 use super::queue::{Ask, Event};
 use super::{World, words};
-use crate::scenario::{ChannelPlan, Payment, PaymentKind};
+use crate::v1::scenario::{ChannelPlan, Payment, PaymentKind};
 use debal_crypto::{LockHash, Secret};
 use debal_protocol::channel::{Channel, ChannelTerms};
 use debal_protocol::effect::{Answer, OperatorError};

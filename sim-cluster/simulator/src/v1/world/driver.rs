@@ -8,7 +8,7 @@ use super::host::{DeathTrap, Outgoing};
 use super::lightning::key_of;
 use super::queue::Event;
 use super::{World, words};
-use crate::planted::Driver;
+use crate::v1::planted::Driver;
 use debal_crypto::{
     Digest, Domain, NodeId, Secret, Signature, SignatureError, Suite, VrfError, VrfKey, VrfOutput,
     VrfPreout, VrfProof,

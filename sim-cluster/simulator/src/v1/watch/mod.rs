@@ -9,9 +9,9 @@ mod ledger;
 mod legs;
 mod network;
 
-use crate::marks::Marks;
-use crate::scenario::{FaultKind, Scenario};
 use crate::suite::suite_of;
+use crate::v1::marks::Marks;
+use crate::v1::scenario::{FaultKind, Scenario};
 use debal_crypto::{NodeId, Suite};
 use debal_protocol::Msat;
 use debal_protocol::event::Event;

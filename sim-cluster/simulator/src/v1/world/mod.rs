@@ -1,6 +1,6 @@
 //! The world: hosts, links, disks, clocks and the heap of events that moves them.
 //!
-//! The world only carries out. What must hold is judged by [`crate::watch`]; what goes wrong is
+//! The world only carries out. What must hold is judged by [`crate::v1::watch`]; what goes wrong is
 //! said by the scenario. It must never draw from anything but the streams of its seed.
 
 mod byzantine;
@@ -22,12 +22,12 @@ pub(crate) use clients::{Clients, Paid};
 pub(crate) use driver::record_name;
 pub(crate) use host::{DeathTrap, Host};
 
-use crate::marks::Marks;
-use crate::planted::Driver;
-use crate::scenario::Scenario;
 use crate::streams::Streams;
 use crate::suite::suite_of;
-use crate::watch::Watch;
+use crate::v1::marks::Marks;
+use crate::v1::planted::Driver;
+use crate::v1::scenario::Scenario;
+use crate::v1::watch::Watch;
 use debal_crypto::{Digest, Domain, NodeId, Suite};
 use debal_planner::leader::{CirculationPlanner, PlanLimits};
 use debal_planner::market::PRICE_RULE;

@@ -5,8 +5,8 @@
 
 use super::queue::{Event, Parcel};
 use super::{Phase, World, words};
-use crate::planted::Driver;
 use crate::streams::happens;
+use crate::v1::planted::Driver;
 use debal_protocol::input::Input;
 use debal_protocol::message::Travel;
 use rand::Rng;

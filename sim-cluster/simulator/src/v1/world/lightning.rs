@@ -6,8 +6,8 @@
 use super::invoices::Invoices;
 use super::queue::Event;
 use super::{Phase, World};
-use crate::scenario::Scenario;
 use crate::streams::happens;
+use crate::v1::scenario::Scenario;
 use debal_htlc::model::{GIVES_BACK_BEFORE, Lightning as Model};
 use debal_htlc::{Error, Hold, Incoming, LightningKey, Outgoing, PayPeer};
 use debal_protocol::channel::LockKey;

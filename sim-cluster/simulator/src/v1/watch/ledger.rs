@@ -4,7 +4,7 @@
 //! function, or a mistake there would be invisible here.
 
 use super::Watch;
-use crate::scenario::Scenario;
+use crate::v1::scenario::Scenario;
 use debal_crypto::{Digest, Domain, Secret};
 use debal_protocol::channel::{Change, LockKey, Side, State};
 use debal_protocol::journal::{Changes, Record};

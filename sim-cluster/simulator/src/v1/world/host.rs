@@ -3,7 +3,7 @@
 //! Only [`super::driver`] may feed a node and release what it wants sent.
 
 use super::queue::Event;
-use crate::scenario::Script;
+use crate::v1::scenario::Script;
 use debal_crypto::Suite;
 use debal_protocol::Node;
 use debal_protocol::effect::{Answer, OperatorError, Position};

@@ -3,8 +3,8 @@
 //! A liar signs with its own key only. It must never learn what an honest member would not send it.
 
 use super::World;
-use crate::scenario::Script;
 use crate::streams::happens;
+use crate::v1::scenario::Script;
 use debal_crypto::{Domain, Secret, Signature};
 use debal_protocol::channel::{Change, Lock, LockKey, Mode, Side};
 use debal_protocol::election::{Endorse, Endorsement};

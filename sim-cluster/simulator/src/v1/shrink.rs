@@ -3,8 +3,8 @@
 //! A step is kept only if the same rule fails. Runs are bounded by number, so that shrinking is as
 //! repeatable as a run.
 
-use crate::run::{Options, Outcome, run};
-use crate::scenario::Scenario;
+use crate::v1::run::{Options, Outcome, run};
+use crate::v1::scenario::Scenario;
 
 /// Most runs of one shrinking.
 pub const RUNS_MAX: u32 = 300;
@@ -119,7 +119,7 @@ impl Shrinker {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::mutants::{Driver, Mutant};
+    use crate::v1::mutants::{Driver, Mutant};
 
     #[test]
     fn a_failure_that_needs_two_members_is_shrunk_to_two() {

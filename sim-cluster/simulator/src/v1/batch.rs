@@ -2,11 +2,11 @@
 //!
 //! Nothing here may print; speed is given by the caller, who may look at a clock.
 
-use crate::marks::Marks;
 use crate::parallel;
-use crate::run::{Options, Outcome, run};
-use crate::scenario::Scenario;
-use crate::watch::Violation;
+use crate::v1::marks::Marks;
+use crate::v1::run::{Options, Outcome, run};
+use crate::v1::scenario::Scenario;
+use crate::v1::watch::Violation;
 use std::fmt::Write as _;
 use std::ops::{ControlFlow, Range};
 

@@ -3,12 +3,12 @@
 //! A run ends at its first violation. It must give the same outcome, down to the trace hash, for
 //! the same scenario and options on every machine.
 
-use crate::marks::Marks;
-use crate::planted::{LegFlaw, Mutant, Planted};
-use crate::scenario::{Payment, PaymentKind, Scenario};
 use crate::streams::stream;
-use crate::watch::Violation;
-use crate::world::{Paid, Phase, World};
+use crate::v1::marks::Marks;
+use crate::v1::planted::{LegFlaw, Mutant, Planted};
+use crate::v1::scenario::{Payment, PaymentKind, Scenario};
+use crate::v1::watch::Violation;
+use crate::v1::world::{Paid, Phase, World};
 use debal_protocol::message::Outcome as Ending;
 use rand::Rng;
 use serde::Serialize;

@@ -3,7 +3,7 @@
 //! One column per member, one line per event, journal marks in the column of who journaled. The
 //! talk of elections and summaries, which never explains where money is, is left out.
 
-use crate::run::Outcome;
+use crate::v1::run::Outcome;
 use std::fmt::Write as _;
 
 /// Columns are this wide.

@@ -5,8 +5,8 @@
 
 use super::queue::Event;
 use super::{Phase, World};
-use crate::scenario::{FaultKind, Scenario};
 use crate::streams::{happens, stream};
+use crate::v1::scenario::{FaultKind, Scenario};
 use debal_protocol::htlc::HtlcRequest;
 use debal_protocol::plan::{CyclePlan, Hop};
 use debal_protocol::{Bounded, ChannelId, LockHash, Msat};

@@ -4,10 +4,10 @@
 //! A cycle is under way when it happens. Everybody else must be whole, less the fees of the chain,
 //! which are named one by one.
 
-use crate::crash_points::{until_planned, world_of};
 use crate::streams::stream;
-use crate::world::World;
-use crate::world::lightning::key_of;
+use crate::v1::crash_points::{until_planned, world_of};
+use crate::v1::world::World;
+use crate::v1::world::lightning::key_of;
 use debal_htlc::model::ChainFee;
 use debal_protocol::transfer::LegStatus;
 use debal_protocol::{ChannelId, Msat};

@@ -4,8 +4,8 @@
 //! channel by its alias, and may be deleted once it has failed.
 
 use super::lightning::key_of;
-use crate::planted::LegFlaw;
 use crate::streams::{happens, stream};
+use crate::v1::planted::LegFlaw;
 use debal_htlc::model::Lightning as Model;
 use debal_htlc::{AcceptedHtlc, ExpectedHtlc, Hold, Incoming, Outgoing};
 use debal_protocol::channel::LockKey;
@@ -36,7 +36,7 @@ pub(crate) struct Invoices {
 }
 
 impl Invoices {
-    pub(super) fn new(scenario: &crate::Scenario) -> Self {
+    pub(super) fn new(scenario: &crate::v1::scenario::Scenario) -> Self {
         let mut rng = stream(scenario.seed, "invoices");
         let channels = scenario.channels.iter().map(|plan| ChannelId(plan.number));
         let zero_conf = channels.filter(|_| happens(&mut rng, 400)).collect();

@@ -4,11 +4,11 @@
 //! compiles decision points into `debal-protocol`; no binary an operator runs enables it. A mutant
 //! must never be active unless a run asks for it by name.
 
-pub use crate::planted::{Driver, LegFlaw, Mutant};
+pub use crate::v1::planted::{Driver, LegFlaw, Mutant};
 
 use crate::parallel;
-use crate::run::{Options, run, run_with_flaw};
-use crate::scenario::Scenario;
+use crate::v1::run::{Options, run, run_with_flaw};
+use crate::v1::scenario::Scenario;
 use debal_protocol::mutant::Mutant as Core;
 use std::ops::ControlFlow;
 

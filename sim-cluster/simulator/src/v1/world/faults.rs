@@ -6,9 +6,9 @@
 use super::host::DeathTrap;
 use super::queue::Event;
 use super::{World, host::FaultState};
-use crate::planted::Driver;
-use crate::scenario::FaultKind;
 use crate::streams::happens;
+use crate::v1::planted::Driver;
+use crate::v1::scenario::FaultKind;
 use debal_protocol::input::Input;
 use rand::Rng;
 

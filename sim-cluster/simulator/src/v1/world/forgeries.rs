@@ -4,8 +4,8 @@
 //! Every signature is the liar's and valid. Nothing here may sign for anybody else.
 
 use super::World;
-use crate::scenario::Script;
 use crate::streams::happens;
+use crate::v1::scenario::Script;
 use debal_crypto::{Domain, Secret};
 use debal_protocol::channel::{Change, Lock, LockKey, Mode, Side, next_state};
 use debal_protocol::election::{Claim, Election, Settings};

@@ -1,0 +1,47 @@
+//! The result of one seed, and the search for a seed that shows a planted bug.
+
+use crate::parallel;
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+
+/// A rule that did not hold.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Violation {
+    /// `funds`, `fee`, `stuck` or `defect`.
+    pub rule: &'static str,
+    /// The member and the amount.
+    pub detail: String,
+}
+
+/// The result of one seed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Outcome {
+    /// Empty if everything held.
+    pub violations: Vec<Violation>,
+    /// The count of each fault and each outcome.
+    pub counts: BTreeMap<String, u64>,
+    /// Faults and messages in their order.
+    pub story: Vec<String>,
+}
+
+/// The first seed in which an honest member loses funds with the bug, and all holds without it.
+pub(crate) fn hunt_in<M: Copy + Sync>(
+    run: fn(u64, Option<M>) -> Outcome,
+    planted: M,
+    seeds_max: u64,
+    threads: usize,
+) -> Option<(u64, Violation)> {
+    let shows = |seed| {
+        let loss = run(seed, Some(planted)).violations.into_iter().find(|it| it.rule == "funds");
+        loss.filter(|_| run(seed, None).violations.is_empty())
+    };
+    let mut found = None;
+    parallel::in_order(0..seeds_max, threads, shows, |seed, loss| {
+        found = loss.map(|loss| (seed, loss));
+        if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    });
+    found
+}

@@ -108,3 +108,83 @@ impl Message {
         codec::decode::<Bounded<Self, BATCH>>(payload, ENVELOPE_MAX_BYTES).map(Bounded::into_vec)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        ChannelSummary, Credit, Cycle, FeePolicy, Hop, HopFailure, Observation, Party, Scorer, Tier,
+    };
+    use debal_types::ChannelId;
+
+    /// Written by release 4d07068.
+    const RELEASED: &str = include_str!("released.txt");
+
+    fn one_of_each_kind() -> Vec<Message> {
+        let node = NodeKey::from([2; 33]);
+        let channel = ChannelSummary {
+            receive: [Tier::new(3, 4, true)].into_iter().collect(),
+            ..ChannelSummary::new(ChannelId(5), 6, 10)
+        };
+        let reduced = Bounded::first_of([(node, 7)]);
+        let summary = Summary {
+            epoch: 300,
+            sequence: 8,
+            channels: Bounded::first_of([channel]),
+            budget_sat: 9,
+            min_amount_sat: 10,
+            max_amount_sat: 11,
+            credit: Some(Credit { total_sat: 12, per_member_sat: 13, reduced }),
+            observations: Bounded::first_of([Observation::new(ChannelId(14), 15, 16, 17)]),
+        };
+        let cycle = Cycle {
+            hops: Bounded::first_of([Hop::new(ChannelId(18), 19, 20)]),
+            parties: Bounded::first_of([Party::new(node, 21, 22, 23)]),
+            probability_ppm: 24,
+            scorer: Scorer::Model,
+        };
+        let id: CycleId = codec::decode(&[25; 32], 32).unwrap();
+        let consent = Consent {
+            cycle: id,
+            peers: [node, [3; 33].into()],
+            amount_msat: 26,
+            fee_msat: 27,
+            cost_msat: -28,
+            start_within_ms: 29,
+            max_expiry: 30,
+        };
+        let policy = FeePolicy {
+            base_msat: 31,
+            ppm: 32,
+            cltv_delta: 33,
+            min_msat: 34,
+            max_msat: 35,
+            disabled: true,
+        };
+        let failure = HopFailure::Policy(Some(policy));
+        vec![
+            Message::Summary(summary),
+            Message::Plan(Plan::new(300, 1, [cycle])),
+            Message::Request(id),
+            Message::Consent(consent),
+            Message::Refuse(id, Refusal::Unavailable),
+            Message::Report(id, Outcome::Committed),
+            Message::Report(id, Outcome::RolledBack { hop: 36, failure }),
+            Message::Report(id, Outcome::RolledBack { hop: 37, failure: HopFailure::Other }),
+            Message::Report(id, Outcome::Refused { node, reason: Refusal::Route }),
+            Message::Report(id, Outcome::Stuck),
+            Message::Statement(Statement::new([(id, -38)], "lnbc")),
+            Message::Unpaid([39; 32], Bounded::first_of([id])),
+            Message::RequestStatement,
+        ]
+    }
+
+    #[test]
+    fn messages_keep_their_released_bytes() {
+        let messages = one_of_each_kind();
+        let payload = Message::encode(&messages).unwrap();
+        let hex: String = payload.iter().map(|byte| format!("{byte:02x}")).collect();
+        assert_eq!(hex, RELEASED.trim_end());
+        assert_eq!(Message::decode(&payload), Ok(messages));
+    }
+}

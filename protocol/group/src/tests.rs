@@ -1,6 +1,8 @@
 //! The rules, on members with real keys whose messages arrive at once. Delays, losses and
 //! partitions by seed are in the simulator.
 
+mod released;
+
 use crate::certificate::{self, CertificateError};
 use crate::invitation::with_checksum;
 use crate::limits::{GOSSIP_BYTES_PER_EPOCH, GUESTS_PER_VOTER};

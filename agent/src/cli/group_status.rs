@@ -51,6 +51,7 @@ pub(crate) fn text(status: &Value) -> String {
     if let unused @ 1.. = number(status, "open_invitations") {
         text += &line("invited", &format!("{unused} not yet joined"));
     }
+    text += &upgrades(status);
     let cycles = each(&status["cycles"]["lines"]).filter_map(Value::as_str);
     let cycles: String = cycles.map(|line| wrapped(line, 2)).collect();
     [text + &problems, members(status), cycles]
@@ -58,6 +59,23 @@ pub(crate) fn text(status: &Value) -> String {
         .filter(|it| !it.is_empty())
         .collect::<Vec<_>>()
         .join("\n")
+}
+
+/// Who should upgrade, as far as this agent can tell.
+fn upgrades(status: &Value) -> String {
+    let advice = [
+        ("should_upgrade", "These members run an older DEBAL and should upgrade"),
+        ("newer", "This agent should be upgraded; a newer DEBAL is announced by"),
+    ];
+    let mut text = String::new();
+    for (flag, advice) in advice {
+        let flagged = each(&status["members"]).filter(|member| member[flag] == true);
+        let aliases: Vec<_> = flagged.map(|member| field(member, "alias")).collect();
+        if !aliases.is_empty() {
+            text += &line("upgrade", &format!("{advice}: {}", aliases.join(", ")));
+        }
+    }
+    text
 }
 
 fn members(status: &Value) -> String {
@@ -121,4 +139,22 @@ pub(super) fn certificate(verified: VerifiedCertificate) -> Shown {
         "not_counted": keys(&verified.not_counted),
     });
     Shown::new(json, text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_status_names_who_should_upgrade() {
+        let status = json!({ "state": "member", "members": [
+            { "alias": "alice" },
+            { "alias": "bob", "should_upgrade": true },
+            { "alias": "carol", "should_upgrade": true },
+            { "alias": "dave", "newer": true },
+        ] });
+        let text = text(&status);
+        assert!(text.contains("older DEBAL and should upgrade: bob, carol\n"), "{text}");
+        assert!(text.contains("a newer DEBAL is announced by: dave\n"), "{text}");
+    }
 }

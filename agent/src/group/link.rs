@@ -1,7 +1,7 @@
 //! The group's interface to the rest of the agent: members, leader and messages.
 
 use debal_crypto::Digest;
-use debal_cycles::NodeKey;
+use debal_cycles::{Capabilities, NodeKey};
 pub(crate) use debal_net::Topic;
 use futures::future::BoxFuture;
 use serde_json::Value;
@@ -33,9 +33,12 @@ pub(crate) struct MemberView {
     pub(crate) key: NodeKey,
     pub(crate) alias: String,
     pub(crate) online: bool,
+    /// Its own claim; none until it has announced them.
+    pub(crate) capabilities: Capabilities,
 }
 
-/// A payload that a current member signed. It may arrive twice.
+/// A payload that a current member signed: a batch of messages, or an
+/// [`Extension`](debal_cycles::Extension) that this agent may not know. It may arrive twice.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Inbound {
     pub(crate) from: NodeKey,

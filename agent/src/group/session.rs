@@ -410,8 +410,12 @@ impl Session {
         let shown =
             self.link.view.borrow().as_ref().filter(|it| it.epoch == epoch).map(|it| it.epoch_ends);
         let shown = shown.filter(|shown| ends.max(*shown) - ends.min(*shown) < TICK);
-        let member =
-            |it: &MemberStatus| MemberView { key: it.node, alias: name_of(it), online: it.online };
+        let member = |member: &MemberStatus| MemberView {
+            key: member.node,
+            alias: name_of(member),
+            online: member.online,
+            capabilities: member.capabilities.unwrap_or_default(),
+        };
         GroupView {
             id: group.group_id(),
             name: debal_text::visible(&group.charter().name).into_owned(),

@@ -5,7 +5,7 @@ use super::node::Keys;
 use super::session::Session;
 use crate::store::DataDir;
 use debal_cycles::NodeKey;
-use debal_group::{Group, MemberStatus, Standing};
+use debal_group::{Capabilities, Capability, Group, MemberStatus, Standing};
 use serde_json::{Value, json};
 use std::path::Path;
 
@@ -86,6 +86,20 @@ fn no_leader(members: &[MemberStatus], epochs: u32) -> Option<String> {
     })
 }
 
+fn should_upgrade(member: &MemberStatus) -> bool {
+    member.capabilities.is_some_and(|theirs| !theirs.contains_all(Capabilities::supported()))
+}
+
+fn is_newer(member: &MemberStatus) -> bool {
+    member.capabilities.is_some_and(|theirs| !Capabilities::supported().contains_all(theirs))
+}
+
+/// The agreed first epoch of each capability's rules, or null.
+fn start_epochs(group: &Group) -> Value {
+    let start = |capability: Capability| (capability.name(), group.start_epoch(capability));
+    Capabilities::supported().iter().map(start).collect()
+}
+
 impl Session {
     fn problems(&self) -> Vec<String> {
         let unlisted = (self.group.standing() == Standing::Unlisted).then(|| {
@@ -104,6 +118,7 @@ impl Session {
         let (members, me, leader) = (group.members(), group.profile().node, group.leader());
         let row = |member: &MemberStatus| {
             let inviter = members.iter().find(|it| it.identity == member.inviter);
+            let names = |set: Capabilities| set.iter().map(Capability::name).collect::<Vec<_>>();
             json!({
                 "key": member.node.to_string(),
                 "identity": member.identity.to_string(),
@@ -116,6 +131,9 @@ impl Session {
                 "invited_by": inviter.filter(|it| it.node != member.node).map(name_of),
                 "promotion_votes": member.promotion_votes,
                 "removal_votes": member.removal_votes,
+                "capabilities": member.capabilities.map(names),
+                "should_upgrade": should_upgrade(member),
+                "newer": is_newer(member),
             })
         };
         let counters = self.net.counters();
@@ -133,6 +151,7 @@ impl Session {
             "no_leader": no_leader(&members, self.alerts.leaderless).filter(|_| leader.is_none()),
             "epochs_without_leader": self.alerts.leaderless,
             "majority": group.majority(),
+            "start_epochs": start_epochs(group),
             "open_invitations": group.invitations(now).0,
             "clock_correction_ms": group.clock_correction_ms(),
             "listening": self.net.addresses().iter().map(ToString::to_string).collect::<Vec<_>>(),

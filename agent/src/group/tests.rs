@@ -1,6 +1,6 @@
 //! Sessions on real libp2p in one process, over TCP or over a model of the nodes' connections.
 
-use super::link::{GroupLink, GroupView, Inbound, Topic};
+use super::link::{GroupLink, GroupView, Inbound, MemberView, Topic};
 use super::node::Keys;
 use super::session::{Parts, Session, SessionHandle};
 use super::settings::TransportSettings;
@@ -10,7 +10,7 @@ use crate::store::DataDir;
 use async_trait::async_trait;
 use debal_crypto::{Identity, Signature};
 use debal_cycles::NodeKey;
-use debal_group::{Charter, Crypto, Group, Invitation, Profile};
+use debal_group::{Capabilities, Charter, Crypto, Group, Invitation, Profile};
 use debal_htlc::{Error, LightningKey, Result};
 use debal_settle::peers::{OnGreeting, PeerLink};
 use std::collections::{BTreeMap, BTreeSet};
@@ -211,6 +211,8 @@ async fn members_join_over_tcp_and_a_node_with_a_used_invitation_hears_no_gossip
     members[2].receives(expected, || link.publish(Topic::Plans, payload.clone())).await;
     let epoch = members[2].sees_online(3).await.epoch;
     members[2].view_when(|view| view.epoch > epoch && view.members[1].alias == "node 1").await;
+    let is_known = |member: &MemberView| member.capabilities == Capabilities::supported();
+    members[2].view_when(|view| view.members.iter().all(is_known)).await;
     assert_eq!(outsider.session.call(|it| it.net.counters().gossip_in).await, Some(0));
     assert!(outsider.link.view().borrow().is_none());
 }

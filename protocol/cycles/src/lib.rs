@@ -19,6 +19,7 @@
 )]
 
 mod account;
+mod extension;
 mod key;
 mod leader;
 pub mod limits;
@@ -37,6 +38,7 @@ mod summary;
 mod tests;
 
 pub use account::Balance;
+pub use extension::{Capabilities, Capability, Extension};
 pub use key::NodeKey;
 pub use leader::Leader;
 pub use member::{

@@ -15,6 +15,7 @@
     )
 )]
 
+mod announcements;
 pub mod certificate;
 mod clock;
 mod council;
@@ -32,7 +33,7 @@ mod roster;
 mod tests;
 
 pub use crypto::{Crypto, VerifyBinding};
-pub use debal_cycles::NodeKey;
+pub use debal_cycles::{Capabilities, Capability, NodeKey};
 pub use error::{GroupError, JoinRefusal};
 pub use invitation::{Invitation, InvitationError};
 pub use machine::{Effect, Group, MemberStatus, Standing, Verdict};

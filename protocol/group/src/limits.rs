@@ -34,6 +34,8 @@ pub const INVENTORY: usize = 6_000;
 pub const GOSSIP_BYTES_PER_EPOCH: usize = 512 << 10;
 /// Direct messages from one member in an epoch, and the answers to them.
 pub const DIRECT_BYTES_PER_EPOCH: usize = 4 << 20;
+/// Capabilities that the protocol can have.
+pub(crate) const CAPABILITIES: usize = 64;
 
 /// Lengths of an epoch.
 pub const EPOCH_MS: RangeInclusive<u64> = 1_000..=86_400_000;
@@ -47,3 +49,7 @@ pub const LAPSE_EPOCHS: u8 = 3;
 pub const REST_EPOCHS: usize = 3;
 /// A clock is corrected when it is further off than this, which is more than gossip takes.
 pub const CLOCK_TOLERANCE_MS: u64 = 15_000;
+/// A member that sent tickets without announcements in this many epochs has no capabilities.
+pub(crate) const UNANNOUNCED_EPOCHS: u8 = 2;
+/// Epochs from the proposal of a start to that start, so that it is announced once before.
+pub(crate) const START_DELAY_EPOCHS: u64 = 2;

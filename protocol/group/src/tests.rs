@@ -1,6 +1,7 @@
 //! The rules, on members with real keys whose messages arrive at once. Delays, losses and
 //! partitions by seed are in the simulator.
 
+mod capabilities;
 mod released;
 
 use crate::certificate::{self, CertificateError};
@@ -32,9 +33,12 @@ fn profile(member: u8, node: NodeKey, charter: &Charter, now: Now) -> Profile {
 }
 
 /// Members that all reach each other, unless they are offline.
+#[derive(Default)]
 struct World {
     groups: BTreeMap<u8, Group>,
     offline: BTreeSet<u8>,
+    /// Members that join or restart as agents without capabilities.
+    old: BTreeSet<u8>,
     skew_ms: BTreeMap<u8, i64>,
     elapsed_ms: u64,
     secrets: u8,
@@ -58,8 +62,7 @@ impl World {
     }
 
     fn founded() -> Self {
-        let (groups, offline, skew_ms) = Default::default();
-        let mut world = Self { groups, offline, skew_ms, elapsed_ms: 0, secrets: 0 };
+        let mut world = Self::default();
         let charter = Charter::new("ring", EPOCH_MS, START_MS, crypto(0).suite.node()).unwrap();
         let founder = profile(0, node(0), &charter, world.now(0));
         world.groups.insert(0, Group::found(crypto(0), charter, founder).unwrap());
@@ -144,9 +147,40 @@ impl World {
 
     fn join(&mut self, invitation: &Invitation, member: u8, node: NodeKey) -> Standing {
         let profile = profile(member, node, &invitation.charter, self.now(member));
-        self.groups.insert(member, Group::join(crypto(member), invitation, profile).unwrap());
-        self.connect(member);
+        self.start(member, Group::join(crypto(member), invitation, profile).unwrap());
         self.groups[&member].standing()
+    }
+
+    fn start(&mut self, member: u8, mut group: Group) {
+        if self.old.contains(&member) {
+            group.limit_capabilities(Capabilities::NONE);
+        }
+        self.groups.insert(member, group);
+        self.connect(member);
+    }
+
+    fn restart(&mut self, member: u8) {
+        let snapshot = self.groups[&member].snapshot();
+        self.start(member, Group::restore(crypto(member), &snapshot).unwrap());
+    }
+
+    fn pass_epochs(&mut self, epochs: usize) {
+        (0..epochs).for_each(|_| self.next_epoch());
+    }
+
+    /// The member `subject` as `observer` has it.
+    fn status(&self, observer: u8, subject: u8) -> MemberStatus {
+        let mut members = self.groups[&observer].members().into_iter();
+        members.find(|member| member.node == node(subject)).unwrap()
+    }
+
+    /// Hands gossip that `author` has signed to all other members that are online.
+    fn gossip(&mut self, author: u8, bytes: &[u8]) {
+        let source = self.id(author);
+        for member in self.online().into_iter().filter(|member| *member != author) {
+            self.at(member, |group, now| group.receive_gossip(source, bytes, now));
+        }
+        self.deliver();
     }
 
     fn admit(&mut self, inviter: u8, member: u8) -> Standing {

@@ -1,10 +1,12 @@
 //! One member's state machine: its state, its timers and its status.
 
+mod capabilities;
 mod membership;
 mod receive;
 mod storage;
 mod sync;
 
+use crate::announcements::Announcements;
 use crate::certificate;
 use crate::clock::Clock;
 use crate::crypto::Crypto;
@@ -16,7 +18,7 @@ use crate::motions::Motions;
 use crate::records::{Change, Charter, Profile};
 use crate::roster::{Member, Roster};
 use debal_crypto::{Digest, NodeId};
-use debal_cycles::NodeKey;
+use debal_cycles::{Capabilities, NodeKey};
 use debal_types::Now;
 use membership::Issued;
 use std::collections::{BTreeMap, BTreeSet};
@@ -91,6 +93,8 @@ pub struct MemberStatus {
     pub promotion_votes: usize,
     /// Voters who approve its removal.
     pub removal_votes: usize,
+    /// The capabilities that it announces; `None` until they are known.
+    pub capabilities: Option<Capabilities>,
 }
 
 /// One node's part in one group.
@@ -104,6 +108,7 @@ pub struct Group {
     motions: Motions,
     election: Election,
     clock: Clock,
+    announcements: Announcements,
     /// The operator's votes. They are kept after a decision, in case it is rolled back.
     wishes: Vec<Change>,
     invitations: Vec<Issued>,
@@ -134,6 +139,7 @@ impl Group {
         Self {
             crypto,
             id: profile.id(),
+            announcements: Announcements::new(profile.identity),
             profile,
             roster: roster.into(),
             motions: Motions::default(),
@@ -205,6 +211,7 @@ impl Group {
     fn follow_clock(&mut self, now: Now) {
         let epoch = self.charter().epoch_at(self.clock.time_ms(now));
         if !self.started || epoch != self.epoch() {
+            self.review_announcements(epoch);
             self.election.begin(epoch, &self.roster);
             self.spent.clear();
             (self.started, self.rounds_passed, self.motions_changed) = (true, 0, true);
@@ -248,6 +255,7 @@ impl Group {
         let (group, epoch) = (self.group_id(), self.epoch());
         let ticket = Ticket::draw(&self.crypto, &group, epoch);
         self.election.add_ticket(&self.crypto, (&group, epoch), me, ticket);
+        self.announce_capabilities(now);
         let state = self.state();
         self.publish(&Message::Ticket { epoch, ticket, clock_ms: now.wall_ms, state });
     }
@@ -386,6 +394,7 @@ impl Group {
                 lapsed: self.election.has_lapsed(&member.identity()),
                 promotion_votes: votes(Change::Promote(member.admitted.digest)),
                 removal_votes: votes(Change::Remove(member.admitted.id)),
+                capabilities: self.announcements.capabilities(&member.identity()),
             }
         };
         self.roster.members().iter().map(status).collect()

@@ -60,7 +60,7 @@ impl Group {
         };
         let verdict = match Message::decode(bytes) {
             Some(Message::Payload { epoch, bytes, .. }) if self.election.is_near(epoch) => {
-                self.effects.push(Effect::Deliver(sender, bytes));
+                self.take_payload(source, sender, bytes);
                 return Verdict::Accept;
             }
             Some(Message::Ticket { epoch, ticket, clock_ms, state }) => {

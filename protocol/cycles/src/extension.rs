@@ -1,0 +1,144 @@
+//! How the protocol grows: capabilities, and the payloads that belong to them (G19, G20).
+//!
+//! The released messages never change, because a released agent drops a whole batch over one
+//! unknown field. To add something, add a [`Capability`] and, if it needs messages, one type that
+//! implements [`Extension`]. The group layer announces every capability of this build.
+
+use debal_types::codec::{self, ENVELOPE_MAX_BYTES};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+/// The first byte of an extension's payload. A batch of messages begins with its length, and no
+/// encoded integer begins with this byte.
+const MARKER: u8 = 0xff;
+
+/// An addition to the released protocol. Numbers are below 64, and are never reused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+#[repr(u8)]
+pub enum Capability {
+    /// Announces its capabilities.
+    Announcements = 0,
+    /// Knows the revised rules for the group's clock and the electorate.
+    Elections = 1,
+}
+
+impl Capability {
+    /// Every capability of this build.
+    pub const ALL: &[Self] = &[Self::Announcements, Self::Elections];
+
+    /// Its number on the wire.
+    #[must_use]
+    pub const fn number(self) -> u8 {
+        self as u8
+    }
+
+    /// Its name in JSON output.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Announcements => "announcements",
+            Self::Elections => "elections",
+        }
+    }
+
+    const fn bit(self) -> u64 {
+        1 << self.number()
+    }
+}
+
+/// A member's capabilities, which may include some that this build does not know.
+///
+/// They are the member's own claim. Use them to decide what it understands, never to skip a check.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Capabilities(u64);
+
+impl Capabilities {
+    /// Those of an agent that announces none.
+    pub const NONE: Self = Self(0);
+
+    /// Those of this build.
+    #[must_use]
+    pub fn supported() -> Self {
+        Capability::ALL.iter().copied().collect()
+    }
+
+    /// Whether `capability` is one of them.
+    #[must_use]
+    pub const fn contains(self, capability: Capability) -> bool {
+        self.0 & capability.bit() != 0
+    }
+
+    /// Whether all of `other` are among them.
+    #[must_use]
+    pub const fn contains_all(self, other: Self) -> bool {
+        self.0 & other.0 == other.0
+    }
+
+    /// Those that this build knows.
+    pub fn iter(self) -> impl Iterator<Item = Capability> {
+        Capability::ALL.iter().copied().filter(move |capability| self.contains(*capability))
+    }
+}
+
+impl FromIterator<Capability> for Capabilities {
+    fn from_iter<I: IntoIterator<Item = Capability>>(capabilities: I) -> Self {
+        Self(capabilities.into_iter().fold(0, |bits, capability| bits | capability.bit()))
+    }
+}
+
+/// The message type of one capability; an enum, if it has several messages. Its lists must be
+/// bounded, and once released its encoding never changes.
+///
+/// Its payload is published or sent like a batch of [`Message`](crate::Message)s. Agents without
+/// the capability relay it and otherwise ignore it.
+pub trait Extension: Serialize + DeserializeOwned {
+    /// The capability that it belongs to. No two types share one.
+    const CAPABILITY: Capability;
+
+    /// The payload that carries this message.
+    fn to_payload(&self) -> Vec<u8> {
+        let mut payload = vec![MARKER, Self::CAPABILITY.number()];
+        // Encoding fails only for types that serde cannot size; receivers ignore an empty body.
+        payload.extend(codec::encode(self).unwrap_or_default());
+        payload
+    }
+
+    /// The message in `payload`; `None` if it is of another kind, or malformed.
+    #[must_use]
+    fn from_payload(payload: &[u8]) -> Option<Self> {
+        let body = payload.strip_prefix(&[MARKER, Self::CAPABILITY.number()])?;
+        codec::decode(body, ENVELOPE_MAX_BYTES).ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Message;
+
+    #[derive(Debug, PartialEq, Serialize, Deserialize)]
+    struct Example(u64);
+
+    impl Extension for Example {
+        const CAPABILITY: Capability = Capability::Elections;
+    }
+
+    #[test]
+    fn an_extension_is_read_only_as_its_own_type() {
+        let payload = Example(7).to_payload();
+        assert_eq!(payload, [0xff, 1, 7]);
+        assert_eq!(Example::from_payload(&payload), Some(Example(7)));
+        assert!(Message::decode(&payload).is_err());
+        assert_eq!(Example::from_payload(&[0xff, 63, 7]), None);
+        assert_eq!(Example::from_payload(&[0xff, 1, 7, 0]), None);
+    }
+
+    #[test]
+    fn a_newer_member_has_all_of_our_capabilities() {
+        let newer = Capabilities(u64::MAX);
+        assert!(newer.contains_all(Capabilities::supported()));
+        assert!(!Capabilities::supported().contains_all(newer));
+        assert_eq!(newer.iter().collect::<Vec<_>>(), Capability::ALL);
+    }
+}

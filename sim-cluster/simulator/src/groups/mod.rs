@@ -2,11 +2,13 @@
 //! the founder of a new group among them.
 //!
 //! Every run has hops of up to 1.5 s, lost messages, and one member whose clock is 5 minutes off.
+//! In every other seed, about half of the members are old agents without capabilities.
 
 mod world;
 
 use crate::outcome::{Outcome, Violation};
-use debal_group::{Group, NodeKey, Standing};
+use crate::streams::stream;
+use debal_group::{Capability, Group, NodeKey, Standing};
 use rand::Rng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use std::collections::BTreeSet;
@@ -24,13 +26,14 @@ type Scenario = fn(&mut World) -> Result<u64, String>;
 /// Builds a group from a seed.
 type Setup = fn(u64) -> Option<World>;
 
-const SCENARIOS: [(&str, Setup, Scenario); 6] = [
+const SCENARIOS: [(&str, Setup, Scenario); 7] = [
     ("absence", all_voters, absence),
     ("absence in a new group", newly_founded, absence),
     ("partition", all_voters, partition),
     ("cheating", all_voters, cheating),
     ("a cheating founder", newly_founded, cheating_founder),
     ("promotion of all guests", newly_founded, promotion),
+    ("upgrade", founded_with_old_agents, upgrade),
 ];
 
 /// Runs each scenario on a group of 4 to 12 members.
@@ -55,13 +58,28 @@ const fn size(seed: u64) -> usize {
     4 + (seed % 9) as usize
 }
 
+/// More than the hosts of any run.
+const KEYS: usize = 64;
+
+fn old_agents(seed: u64) -> BTreeSet<usize> {
+    let mut rng = stream(seed, "old agents");
+    (0..KEYS).filter(|_| seed % 2 == 1 && rng.random()).collect()
+}
+
 fn all_voters(seed: u64) -> Option<World> {
-    World::new(seed, size(seed)).map(degrade)
+    World::new(seed, size(seed), old_agents(seed)).map(degrade)
+}
+
+fn newly_founded(seed: u64) -> Option<World> {
+    invite_all(World::new(seed, 1, old_agents(seed))?, seed)
+}
+
+fn founded_with_old_agents(seed: u64) -> Option<World> {
+    invite_all(World::new(seed, 1, (0..KEYS).collect())?, seed)
 }
 
 /// The founder has invited everybody, and no operator has run any other command.
-fn newly_founded(seed: u64) -> Option<World> {
-    let mut world = World::new(seed, 1)?;
+fn invite_all(mut world: World, seed: u64) -> Option<World> {
     (1..size(seed)).try_for_each(|_| world.admit(0).map(drop))?;
     Some(degrade(world))
 }
@@ -144,6 +162,37 @@ fn promotion(world: &mut World) -> Result<u64, String> {
     let epochs = recover(world, &hosts)?;
     let voters = nodes_of(&world.hosts[0].group, true).len();
     (voters == hosts.len()).then_some(epochs).ok_or(format!("only {voters} members are voters"))
+}
+
+/// The members upgrade in two waves. The revised rules start after the second, in one epoch.
+fn upgrade(world: &mut World) -> Result<u64, String> {
+    let mut hosts: Vec<usize> = (0..world.hosts.len()).collect();
+    hosts.shuffle(&mut world.rng);
+    let starts = |world: &World| -> BTreeSet<Option<u64>> {
+        world.hosts.iter().map(|host| host.group.start_epoch(Capability::Elections)).collect()
+    };
+    let (first, second) = hosts.split_at(world.rng.random_range(1..hosts.len()));
+    let mut slowest = 0;
+    for wave in [first, second] {
+        if starts(world) != [None].into() {
+            return Err("rules started before all members had them".into());
+        }
+        for host in wave {
+            world.old.remove(host);
+            world.restart(*host).ok_or("a snapshot does not load")?;
+        }
+        for _ in 0..2 {
+            slowest = recover(world, &hosts)?.max(slowest);
+        }
+    }
+    for _ in 0..RECOVERY_EPOCHS {
+        let epoch = world.hosts[0].group.epoch();
+        if matches!(Vec::from_iter(starts(world))[..], [Some(start)] if start <= epoch) {
+            return Ok(slowest);
+        }
+        slowest = recover(world, &hosts)?.max(slowest);
+    }
+    Err(format!("the members' start epochs are {:?}", starts(world)))
 }
 
 /// Members join, leave, restart and vote on all sides of a partition, which then heals.
@@ -252,7 +301,7 @@ fn cheating(world: &mut World) -> Result<u64, String> {
 /// it elects no leader.
 #[must_use]
 pub fn traffic_per_day(members: usize) -> Option<u64> {
-    let mut world = World::new(0, members)?;
+    let mut world = World::new(0, members, BTreeSet::new())?;
     world.run(EPOCH_MS - 1);
     world.hosts.iter_mut().for_each(|host| host.bytes_sent = 0);
     world.run(EPOCH_MS / 10);

@@ -6,7 +6,9 @@
 use crate::suite::FastSuite;
 use debal_crypto::{NodeId, Signature, Suite};
 use debal_group::limits::LINKS;
-use debal_group::{Charter, Crypto, Effect, Group, NodeKey, Profile, Standing, Verdict};
+use debal_group::{
+    Capabilities, Charter, Crypto, Effect, Group, NodeKey, Profile, Standing, Verdict,
+};
 use debal_types::Now;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
@@ -55,6 +57,8 @@ pub(super) struct Host {
 
 pub(super) struct World {
     seed: u64,
+    /// The owners of keys whose agents have no capabilities, as in release 4d07068.
+    pub(super) old: BTreeSet<usize>,
     pub(super) rng: ChaCha8Rng,
     pub(super) hosts: Vec<Host>,
     charter: Charter,
@@ -79,11 +83,12 @@ fn crypto(seed: u64, keys: usize) -> Crypto {
 
 impl World {
     /// A group of `members` voters; host 0 is the founder.
-    pub(super) fn new(seed: u64, members: usize) -> Option<Self> {
+    pub(super) fn new(seed: u64, members: usize, old: BTreeSet<usize>) -> Option<Self> {
         let charter =
             Charter::new("simulated", EPOCH_MS, CREATED_MS, FastSuite::new(seed, 0).node());
         let mut world = Self {
             seed,
+            old,
             rng: ChaCha8Rng::seed_from_u64(seed),
             hosts: Vec::new(),
             charter: charter.ok()?,
@@ -113,7 +118,15 @@ impl World {
         )
     }
 
+    fn installed(&self, keys: usize, mut group: Group) -> Group {
+        if self.old.contains(&keys) {
+            group.limit_capabilities(Capabilities::NONE);
+        }
+        group
+    }
+
     fn add(&mut self, keys: usize, group: Group, side: u8) -> usize {
+        let group = self.installed(keys, group);
         let (identity, host) = (group.profile().identity, self.hosts.len());
         self.hosts.push(Host {
             keys,
@@ -331,8 +344,9 @@ impl World {
     /// Restarts it from its stored state.
     pub(super) fn restart(&mut self, host: usize) -> Option<()> {
         self.unlink(host, |_, _| false);
-        let it = &mut self.hosts[host];
-        it.group = Group::restore(crypto(self.seed, it.keys), &it.group.snapshot()).ok()?;
+        let Host { keys, ref group, .. } = self.hosts[host];
+        let group = Group::restore(crypto(self.seed, keys), &group.snapshot()).ok()?;
+        self.hosts[host].group = self.installed(keys, group);
         self.act(host, Group::tick);
         self.dial(host);
         Some(())

@@ -12,7 +12,8 @@ use crate::v1::scenario::Scenario;
 use debal_protocol::mutant::Mutant as Core;
 use std::ops::ControlFlow;
 
-/// All planted bugs: name, rule of `protocol/v1/SPEC.md` it breaks, bug. `trace`: it breaks no rule,
+/// All planted bugs: name, rule of `protocol/v1/SPEC.md` it breaks, bug. `trace`: it breaks
+/// no rule,
 /// but the seed does not give the same run twice.
 pub const ALL: [(&str, &str, Mutant); 29] = [
     ("send-before-flush", "T6", Mutant::Driver(Driver::SendBeforeFlush)),

@@ -31,7 +31,8 @@ use std::sync::Arc;
 pub struct Violation {
     /// When, milliseconds of virtual time.
     pub at_ms: u64,
-    /// The rule of `protocol/v1/SPEC.md`, or one of this crate's own: `A1` a channel differs from the
+    /// The rule of `protocol/v1/SPEC.md`, or one of this crate's own: `A1` a channel differs
+    /// from the
     /// books kept here, `D1` a torn journal was not repaired, `F1` two honest ends froze their
     /// channel, `H1` a node halted, `S0` the world did not begin, `S1` channels did not open, `S2`
     /// payments fail after all faults are over.

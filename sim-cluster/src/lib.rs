@@ -15,8 +15,9 @@ mod layout;
 pub mod measure;
 pub mod passthrough;
 pub mod report;
-pub mod rings;
 pub mod run;
+mod v1;
 
 pub use debal_topology as topology;
 pub use debal_topology::{balances, random};
+pub use v1::rings;

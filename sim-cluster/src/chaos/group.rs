@@ -5,7 +5,7 @@
 
 use super::dishonest::MixedStarter;
 use super::proxy::{Link, Proxies};
-use super::runner::{ChaosPlan, ChaosReport, Measured, Struck, mean, report};
+use super::report::{ChaosPlan, ChaosReport, Measured, Struck, mean, report};
 use crate::error::ClusterError;
 use crate::group::{self, Accounts, LAPSE_LIMIT, RebalancingFigures, Setup};
 use crate::launch::lightning::failed;

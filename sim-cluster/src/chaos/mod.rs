@@ -5,18 +5,10 @@
 
 pub(crate) mod dishonest;
 mod group;
-mod legs;
-mod outcomes;
 mod proxy;
-mod runner;
-mod schedule;
-mod swaps;
+pub(crate) mod report;
 
+pub use crate::v1::chaos::{Fault, Kind, chaos, draw};
 pub(crate) use group::{GroupChaos, chaos as chaos_of_group};
-pub use legs::LegChaos;
-pub(crate) use legs::chaos as chaos_over_ldk;
-pub use outcomes::Outcomes;
 pub use proxy::{Link, Proxies};
-pub use runner::{ChaosPlan, ChaosReport, FaultCounts, chaos};
-pub use schedule::{Fault, Kind, draw};
-pub(crate) use swaps::SwapChaos;
+pub use report::{ChaosPlan, ChaosReport, FaultCounts, LegChaos, Outcomes};

@@ -5,14 +5,12 @@
 use super::added::{Network, members_of};
 use super::options::ChaosOptions;
 use super::run::{agents_directory, kept, network};
-use crate::chaos::{
-    ChaosPlan, ChaosReport, GroupChaos, LegChaos, Outcomes, SwapChaos, chaos, chaos_of_group,
-    chaos_over_ldk,
-};
+use crate::chaos::{ChaosPlan, ChaosReport, GroupChaos, LegChaos, Outcomes, chaos_of_group};
 use crate::demand::{Amounts, DemandOptions, Pattern, schedule};
 use crate::error::ClusterError;
 use crate::launch::{Backend, ProcessStarter, Starter};
 use crate::run::{Progress, SwapFigures};
+use crate::v1::chaos::{SwapChaos, chaos, chaos_over_ldk};
 use serde::Serialize;
 use std::sync::Arc;
 

@@ -7,12 +7,9 @@ mod added;
 mod alone;
 mod browser;
 mod chaos;
-mod fairness;
-mod models;
 pub(crate) mod options;
 mod report;
-mod rings;
-mod run;
+pub(crate) mod run;
 
 pub use alone::AloneCommand;
 pub use chaos::plan as chaos_plan;
@@ -24,6 +21,7 @@ pub use options::{
 pub use run::plan;
 
 use crate::error::ClusterError;
+use crate::v1::cli::{fairness, models, rings};
 use clap::Parser;
 use std::future::Future;
 use std::process::ExitCode;

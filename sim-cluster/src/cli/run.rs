@@ -175,13 +175,13 @@ pub(super) async fn run(options: &RunOptions, network: Network) -> Result<(), Cl
             let (report, group) = report::group::of_arms(&plan, members, arms, settings, wall_s());
             return Ok((report, Some(group)));
         }
-        let outcome = crate::run::run(&plan, &starter, &progress).await?;
+        let outcome = crate::v1::run::run(&plan, &starter, &progress).await?;
         let mut knowing = None;
         if options.knowing_arm {
             progress.finish();
             // The page has room for two arms.
             let progress = Progress::standard();
-            let outcome = crate::run::run_knowing(&plan, &starter, &progress).await;
+            let outcome = crate::v1::run::run_knowing(&plan, &starter, &progress).await;
             progress.finish();
             knowing = Some(outcome?);
         }

@@ -5,21 +5,20 @@
 //! killed on drop, and end by themselves when the launcher dies.
 
 mod agent;
-mod channels;
 mod files;
 mod learning;
 pub(crate) mod lightning;
-pub(crate) mod lnd;
 mod process;
 
+pub use crate::v1::launch::{
+    Beside, Layout, LightningTable, LndNodes, Settings, bind_keys, lightning_table, links,
+    open_channels, prepare, prepare_beside, start_lnd,
+};
 pub use agent::Agent;
-pub(crate) use agent::READ_LIMIT;
-pub use channels::open_channels;
-pub use files::{Layout, Settings, links, prepare, prepare_beside};
+pub(crate) use agent::{ChannelOffer, READ_LIMIT};
 pub(crate) use files::{free_ports, identify};
 pub use learning::{Decides, Learning, Scores};
-pub use lightning::{Backend, Beside, LightningTable, bind_keys, lightning_table, start_lightning};
-pub use lnd::{LndNodes, start_lnd};
+pub use lightning::{Backend, start_lightning};
 pub use process::{ProcessStarter, Running, Signal, Starter};
 
 use crate::error::ClusterError;

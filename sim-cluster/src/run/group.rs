@@ -1,9 +1,9 @@
 //! The comparison for a group: the same payments with no rebalancing, with each member rebalancing
 //! alone, and with the members as a group. Payers get no hints in any arm.
 
+use super::nodes::{settle_ldk, start_payment};
 use super::observe::{CycleOutcome, CycleSeen, EpochSeen, Observations, Observer};
 use super::payments::{PaymentResult, Tally, drive_by};
-use super::rail::Nodes;
 use super::restored::{RestoredLiquidity, ends, shortfall_msat};
 use super::{ArmOutcome, LightningFigures, Live, Progress, RunPlan, Sample};
 use crate::error::ClusterError;
@@ -133,7 +133,9 @@ impl<'a> Running<'a> {
         let Self { plan, network, agents, .. } = &self;
         let tally = Arc::new(Tally::default());
         group::set_rebalancing(agents, true).await?;
-        let paying = async { Ok(drive_by(&plan.payments, &tally, |it| network.pay(it)).await) };
+        let paying = async {
+            Ok(drive_by(&plan.payments, &tally, |payment| start_payment(network, payment)).await)
+        };
         let watching = async {
             let watched = self.watch(&mut cluster, &tally).await?;
             group::set_rebalancing(agents, false).await?;
@@ -259,7 +261,7 @@ impl<'a> Running<'a> {
         Watched { mut samples, shortfalls_msat, mut restored, mut seen, counters }: Watched,
     ) -> Result<GroupArm, ClusterError> {
         let Self { plan, network, graph, agents, members, .. } = self;
-        let (mut audit, figures) = Nodes::settle(network, graph, SETTLE_LIMIT).await?;
+        let (mut audit, figures) = settle_ldk(network, graph, SETTLE_LIMIT).await?;
         let accounts = Accounts::read(network, agents, self.arm == Arm::Together).await?;
         accounts.audit(&mut audit);
         self.count_restored(&mut restored).await?;

@@ -3,37 +3,30 @@
 //!
 //! The arms must never differ in anything but whether DEBAL is used.
 
-mod arm;
-mod audit;
 pub(crate) mod group;
-mod knowing;
+pub(crate) mod nodes;
 mod observe;
+mod outcome;
 mod page;
 mod payments;
 mod progress;
-mod rail;
 mod restored;
-pub(crate) mod swaps;
 
-pub(crate) use arm::run_knowing;
-pub use arm::{ArmOutcome, Sample, run_arm};
-pub use audit::{ClusterAudit, compare, settle};
+pub use crate::v1::run::{compare, drive, run, run_arm, settle};
+pub(crate) use nodes::{audit_of_ldk, pay_over_ldk};
+pub(crate) use observe::Observer;
 pub use observe::{CycleOutcome, CycleSeen, EpochSeen, Observations};
+pub use outcome::{ArmOutcome, ClusterAudit, LightningFigures, Sample, SwapFigures};
 pub use page::Page;
 pub(crate) use payments::drive_by;
-pub use payments::{PaymentResult, Tally, drive};
+pub use payments::{PaymentResult, Tally};
 pub use progress::{Live, Progress};
-pub use rail::LightningFigures;
-pub(crate) use rail::{Nodes, audit_of_ldk, hear_agents, pay_over_ldk};
-pub use swaps::SwapFigures;
 
 use crate::demand::Payment;
-use crate::error::ClusterError;
-use crate::launch::{Backend, Learning, Starter};
+use crate::launch::{Backend, Learning};
 use crate::topology::Graph;
 use debal_protocol::market::Market;
 use std::path::PathBuf;
-use std::sync::Arc;
 
 /// Everything both arms share.
 #[derive(Clone, Debug)]
@@ -71,18 +64,4 @@ pub struct RunOutcome {
     pub off: ArmOutcome,
     /// Rebalancing on.
     pub on: ArmOutcome,
-}
-
-/// Runs both arms, off first.
-///
-/// # Errors
-/// The first thing that fails; agents are ended, their directories stay for reading.
-pub async fn run(
-    plan: &RunPlan,
-    starter: &Arc<dyn Starter>,
-    progress: &Progress,
-) -> Result<RunOutcome, ClusterError> {
-    let off = run_arm(plan, false, starter, progress).await?;
-    let on = run_arm(plan, true, starter, progress).await?;
-    Ok(RunOutcome { off, on })
 }

@@ -86,7 +86,7 @@ impl Page {
         self.state().cluster["stage"] = json!(text);
     }
 
-    pub(super) fn begin(&self, rebalancing: bool, agents: &[Arc<Agent>]) {
+    pub(crate) fn begin(&self, rebalancing: bool, agents: &[Arc<Agent>]) {
         let names = agents.iter().map(|agent| agent.node().to_owned()).collect();
         self.begin_arm(usize::from(rebalancing), names, agents);
     }
@@ -97,7 +97,7 @@ impl Page {
     }
 
     /// `first_msat` is what end 0 of every channel owns now.
-    pub(super) fn show(&self, live: &Live, first_msat: &[u64], seen: &Observations) {
+    pub(crate) fn show(&self, live: &Live, first_msat: &[u64], seen: &Observations) {
         let mut state = self.state();
         let newest = seen.paths.iter().skip(seen.paths.len().saturating_sub(CYCLES_SHOWN));
         let cycles = newest.map(|(id, path)| {

@@ -4,7 +4,6 @@
 //! except when very many are under way at once.
 
 use crate::demand::Payment;
-use crate::launch::Agent;
 use std::future::Future;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,8 +14,6 @@ use tokio::time::Instant;
 
 /// Payments under way at one time.
 const AT_ONCE: usize = 512;
-/// Time a payment has, above the longest deadline ladder.
-const PAY_LIMIT: Duration = Duration::from_secs(60);
 
 /// What became of one payment.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,22 +56,8 @@ impl Tally {
     }
 }
 
-/// Sends all payments from now on and returns their results in the order of the schedule.
-pub async fn drive(
-    agents: &[Arc<Agent>],
-    payments: &[Payment],
-    attempts: u32,
-    tally: &Arc<Tally>,
-) -> Vec<PaymentResult> {
-    let by_agents = |payment: Payment| {
-        let payer = Arc::clone(agents.get(payment.from)?);
-        let recipient = Arc::clone(agents.get(payment.to)?);
-        Some(async move { pay(&payer, &recipient, payment, attempts).await })
-    };
-    drive_by(payments, tally, by_agents).await
-}
-
-/// The same by whatever pays; a payment that nobody can make is left out.
+/// Sends all payments from now on and returns their results in the order of the schedule. A payment
+/// that nobody can make is left out.
 pub(crate) async fn drive_by<F: Future<Output = PaymentResult> + Send + 'static>(
     payments: &[Payment],
     tally: &Arc<Tally>,
@@ -102,42 +85,4 @@ pub(crate) async fn drive_by<F: Future<Output = PaymentResult> + Send + 'static>
     }
     results.sort_by_key(|(number, _)| *number);
     results.into_iter().map(|(_, result)| result).collect()
-}
-
-/// Asks the recipient for an invoice and the payer to pay it.
-pub async fn pay(
-    payer: &Agent,
-    recipient: &Agent,
-    payment: Payment,
-    attempts: u32,
-) -> PaymentResult {
-    let paid = match recipient.invoice(payment.amount_msat).await {
-        Ok(invoice) => payer.pay(&invoice, attempts, PAY_LIMIT).await,
-        Err(error) => Err(error),
-    };
-    match paid {
-        Ok(paid) => PaymentResult {
-            payment,
-            succeeded: paid.outcome == "succeeded",
-            reason: paid.reason,
-            fee_msat: paid.fee_msat,
-            hops: paid.hops,
-            in_vain: paid.attempts.saturating_sub(u64::from(paid.outcome == "succeeded")),
-            chance_ppm: paid.chance_ppm,
-            duration_ms: paid.duration_ms,
-        },
-        Err(error) => {
-            let reason = Some(error.to_string());
-            PaymentResult {
-                payment,
-                succeeded: false,
-                reason,
-                fee_msat: 0,
-                hops: 0,
-                in_vain: 0,
-                chance_ppm: 0,
-                duration_ms: 0,
-            }
-        }
-    }
 }

@@ -95,7 +95,7 @@ impl Progress {
         Self { page: Some(page), ..self }
     }
 
-    pub(super) const fn page(&self) -> Option<&Page> {
+    pub(crate) const fn page(&self) -> Option<&Page> {
         self.page.as_ref()
     }
 

@@ -1,13 +1,14 @@
 //! An arm over lnd nodes, one beside each agent.
 
-use super::{LightningFigures, Nodes, PAY_LIMIT, came_to_nothing, max_fee_msat, millis_since};
+use super::Nodes;
 use crate::demand::Payment;
 use crate::error::ClusterError;
 use crate::launch::LndNodes;
-use crate::launch::lnd::failed;
-use crate::run::knowing::Balance;
-use crate::run::{ClusterAudit, PaymentResult};
+use crate::run::nodes::{PAY_LIMIT, came_to_nothing, max_fee_msat, millis_since, rss_bytes};
+use crate::run::{ClusterAudit, LightningFigures, PaymentResult};
 use crate::topology::Graph;
+use crate::v1::launch::lnd::failed;
+use crate::v1::run::knowing::Balance;
 use async_trait::async_trait;
 use debal_lnd_network::{Ground, LndAudit, Rest};
 use futures::FutureExt as _;
@@ -34,7 +35,7 @@ impl Nodes for LndNodes {
             fees_msat: found.fees_msat,
             chain_fees_sat: found.chain_fees_sat,
             forced_closes: found.forced,
-            rss_bytes: pids.into_iter().filter_map(super::rss_bytes).collect(),
+            rss_bytes: pids.into_iter().filter_map(rss_bytes).collect(),
             ..LightningFigures::default()
         };
         Ok((audit(found, graph), figures))

@@ -4,7 +4,8 @@
 use crate::error::ClusterError;
 use crate::launch::lightning::failed;
 use crate::launch::{Agent, NodeSpec};
-use crate::run::{ClusterAudit, Nodes, SwapFigures, swaps};
+use crate::run::{ClusterAudit, SwapFigures};
+use crate::v1::run::{Nodes, swaps};
 use debal_ldk_client::LdkNetwork;
 use debal_swap::Row;
 use futures::future::try_join_all;

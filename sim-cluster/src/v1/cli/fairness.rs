@@ -4,7 +4,7 @@
 //! The ranking and the cool-down are the election's own; only the draws are made up, by seed. The
 //! verdict must follow from the printed figures alone.
 
-use super::options::FairnessOptions;
+use crate::cli::options::FairnessOptions;
 use crate::error::ClusterError;
 use comfy_table::{Table, presets};
 use debal_protocol::election::{FairnessReport, simulate_fairness};

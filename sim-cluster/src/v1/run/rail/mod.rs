@@ -6,17 +6,16 @@
 mod ldk;
 mod lnd;
 
-pub(crate) use ldk::{audit as audit_of_ldk, pay as pay_over_ldk};
-
-use super::audit::{ClusterAudit, settle};
+use super::audit::settle;
 use super::knowing::{Balance, Told};
-use super::payments::{PaymentResult, Tally, drive, drive_by};
-use super::swaps::{self, SwapFigures};
+use super::payments::drive;
+use super::swaps;
 use crate::control::Status;
 use crate::demand::Payment;
 use crate::error::ClusterError;
 use crate::launch::{Agent, Backend, Beside, start_lightning, start_lnd};
 use crate::measure;
+use crate::run::{ClusterAudit, LightningFigures, PaymentResult, Tally, drive_by};
 use crate::topology::Graph;
 use async_trait::async_trait;
 use debal_htlc::LightningChannel;
@@ -25,13 +24,6 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-
-/// Time a payer looks for new routes, as lnd does.
-const PAY_LIMIT: Duration = Duration::from_secs(60);
-/// Most fee of a payment: a twentieth of its amount, and never less than ten satoshi. The agents'
-/// own payments have the same limit.
-const FEE_MAX_SHARE: u64 = 20;
-const FEE_MAX_FLOOR_MSAT: u64 = 10_000;
 
 /// What an arm asks of Lightning nodes beyond their port.
 #[async_trait]
@@ -73,23 +65,6 @@ pub(super) enum Rail {
         /// The wallets before the first payment.
         coins_sat: Vec<i64>,
     },
-}
-
-/// What only an arm over Lightning has.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct LightningFigures {
-    /// Seconds from the first process to the last channel that everybody knows.
-    pub opened_s: f64,
-    /// Fees that payers paid to the nodes between, as the nodes themselves count them.
-    pub fees_msat: u64,
-    /// Fees of transactions on the chain.
-    pub chain_fees_sat: u64,
-    /// Channels closed by force.
-    pub forced_closes: u64,
-    /// Resident memory of every node at the end, bytes.
-    pub rss_bytes: Vec<u64>,
-    /// Swaps between the nodes.
-    pub swaps: SwapFigures,
 }
 
 impl Rail {
@@ -257,35 +232,4 @@ pub(crate) async fn hear_agents(
         audit.invariants_checked = audit.invariants_checked.saturating_add(own.invariants_checked);
     }
     Ok(())
-}
-
-/// The most fee that a payer takes.
-fn max_fee_msat(payment: &Payment) -> u64 {
-    (payment.amount_msat / FEE_MAX_SHARE).max(FEE_MAX_FLOOR_MSAT)
-}
-
-/// A payment that came to nothing.
-fn came_to_nothing(payment: Payment, why: String, started: Instant) -> PaymentResult {
-    PaymentResult {
-        payment,
-        succeeded: false,
-        reason: Some(why),
-        fee_msat: 0,
-        hops: 0,
-        in_vain: 0,
-        chance_ppm: 0,
-        duration_ms: millis_since(started),
-    }
-}
-
-fn millis_since(started: Instant) -> u64 {
-    u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX)
-}
-
-/// Resident memory of a process, where the system tells it.
-fn rss_bytes(pid: u32) -> Option<u64> {
-    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
-    let kib: u64 = line.split_whitespace().next()?.parse().ok()?;
-    Some(kib.saturating_mul(1_024))
 }

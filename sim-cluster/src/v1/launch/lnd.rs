@@ -3,8 +3,9 @@
 //! As with LDK, channels get the ids that the chain gives them, and the graph of a run is taken
 //! from here.
 
-use super::lightning::{Beside, closed_or, table};
+use super::beside::{Beside, table};
 use crate::error::ClusterError;
+use crate::launch::lightning::closed_or;
 use crate::topology::{Channel, Graph, Policy};
 use debal_htlc::HtlcNode;
 use debal_lnd::{Config, LndConfig, Prefer};

@@ -3,21 +3,17 @@
 //! Rebalancing is switched on when payments start and off when they end, in the arm that has it.
 //! Its payers also hear the members' summaries; nothing else distinguishes the arms.
 
-use super::RunPlan;
-use super::audit::ClusterAudit;
 use super::knowing::Told;
-use super::observe::{CycleOutcome, Observations, Observer};
-use super::payments::{PaymentResult, Tally};
-use super::progress::{Live, Progress};
-use super::rail::{LightningFigures, Rail};
+use super::rail::Rail;
 use crate::control::{GossipTrace, Status};
 use crate::error::ClusterError;
 use crate::launch::{
     Agent, Backend, Cluster, Layout, NodeSpec, Settings, Starter, open_channels, prepare,
     prepare_beside,
 };
+use crate::run::{ArmOutcome, CycleOutcome, Live, Observer, Progress, RunPlan, Sample, Tally};
 use crate::topology::Graph;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -44,41 +40,6 @@ struct Arm {
 const OFF: Arm = Arm { name: "off", title: "rebalancing off", knowing: false, rebalancing: false };
 const KNOWING: Arm = Arm { name: "know", title: "summaries only", knowing: true, ..OFF };
 const ON: Arm = Arm { name: "on", title: "rebalancing on", knowing: true, rebalancing: true };
-
-/// The imbalance at one moment.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Sample {
-    /// Milliseconds after payments started.
-    pub at_ms: u64,
-    /// Mean Gini coefficient.
-    pub imbalance: f64,
-}
-
-/// What one arm gave.
-#[derive(Clone, Debug)]
-pub struct ArmOutcome {
-    /// Identities in node order.
-    pub nodes: Vec<String>,
-    /// One result per payment.
-    pub payments: Vec<PaymentResult>,
-    /// Imbalance over time; the first is from before, the last from after everything settled.
-    pub samples: Vec<Sample>,
-    /// What end 0 of every channel owns at the end, in graph order.
-    pub final_msat: Vec<u64>,
-    /// Epochs and cycles.
-    pub observations: Observations,
-    /// Counters of every agent at the end.
-    pub counters: Vec<BTreeMap<String, f64>>,
-    /// Microseconds from publishing to receiving, one per message and receiver that are still
-    /// known.
-    pub delivery_us: Vec<u64>,
-    /// Resident memory of every agent at the end, bytes.
-    pub rss_bytes: Vec<u64>,
-    /// The audit.
-    pub audit: ClusterAudit,
-    /// What only an arm over Lightning has.
-    pub lightning: Option<LightningFigures>,
-}
 
 /// Runs one arm from nothing to nothing.
 ///

@@ -2,10 +2,9 @@
 //!
 //! A run must never start on a graph that is only partly open: the arms would differ.
 
-use super::Agent;
-use super::agent::ChannelOffer;
 use crate::control::Status;
 use crate::error::ClusterError;
+use crate::launch::{Agent, ChannelOffer};
 use crate::topology::{Channel, Graph};
 use std::sync::Arc;
 use std::time::Duration;

@@ -2,11 +2,10 @@
 //!
 //! The agents' word is held against the other end's, and against the coins in each wallet.
 
-use super::ClusterAudit;
 use crate::error::ClusterError;
 use crate::launch::{Agent, NodeSpec};
+use crate::run::{ClusterAudit, SwapFigures};
 use debal_swap::{Outcome, Role, Row};
-use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -16,22 +15,6 @@ use tokio::time::Instant;
 pub(crate) const COINS_SAT: [u64; 4] = [12_500_000; 4];
 /// Time for open swaps to end after the last payment.
 const END_LIMIT: Duration = Duration::from_secs(90);
-
-/// What swaps moved and cost.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
-pub struct SwapFigures {
-    /// Balance and coins changed hands.
-    pub done: u64,
-    /// The buyer took its coins back.
-    pub rolled_back: u64,
-    /// Sum of the amounts of those that are done.
-    pub moved_sat: u64,
-    /// What miners got for all of them.
-    pub fees_sat: u64,
-    /// What wallets that ended with less have given, together.
-    pub drawn_sat: u64,
-}
 
 /// Switches swaps on. A run is much traffic in few blocks: of the limits only the price stays.
 pub(crate) fn allow(spec: &NodeSpec) -> Result<(), ClusterError> {

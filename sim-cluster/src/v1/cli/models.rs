@@ -5,8 +5,8 @@
 //! The two arms of a draw must never differ in anything but who decides and who scores; which of
 //! them runs first alternates.
 
-use super::options::ModelsOptions;
-use super::run::{kept, plan};
+use crate::cli::options::ModelsOptions;
+use crate::cli::run::{kept, plan};
 use crate::error::ClusterError;
 use crate::launch::{Learning, ProcessStarter, Starter};
 use crate::run::{ArmOutcome, CycleOutcome, Progress, RunPlan, run_arm};
@@ -73,7 +73,7 @@ async fn one(
     let (cut, _) = plan(&run)?;
     // The piece stays, balances and payments are drawn anew.
     run.network.seed = seed + piece + 1_000 * (draw + 1);
-    let drawn = super::run::plan_on(&run, cut.graph)?.0;
+    let drawn = crate::cli::run::plan_on(&run, cut.graph)?.0;
     let with = |learning: Learning, name: &str| RunPlan {
         learning,
         directory: drawn.directory.join(name),

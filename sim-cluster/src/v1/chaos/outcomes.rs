@@ -4,21 +4,10 @@
 //! was claimed and the other was not, the cycle is partial: that party has lost, or taken, an
 //! amount.
 
+use crate::chaos::Outcomes;
 use debal_htlc::{Incoming, LegState, Outgoing};
 use debal_protocol::LockHash;
-use serde::Serialize;
 use std::collections::BTreeMap;
-
-/// Cycles by their end.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Outcomes {
-    /// Every leg was claimed.
-    pub cycles_committed: u64,
-    /// Some legs were paid, and all came back.
-    pub cycles_rolled_back: u64,
-    /// Some were claimed, others were not.
-    pub partial_cycles: u64,
-}
 
 impl Outcomes {
     /// Judges what all nodes say of all their legs.

@@ -5,17 +5,17 @@
 //! swap are killed too. Blocks come all the while. Channels ask no fees here: then every node's
 //! balance must follow from its own account to the millisatoshi, whatever crashed.
 
-use super::outcomes::Outcomes;
-use super::runner::{
-    ChaosPlan, ChaosReport, Measured, Struck, mean, peer_counts, report, settings,
-};
+use super::runner::{peer_counts, settings};
 use super::swaps::{self, SwapChaos, Wallets};
+use crate::chaos::report::{Measured, Struck, mean, report};
+use crate::chaos::{ChaosPlan, ChaosReport, LegChaos, Outcomes};
 use crate::error::ClusterError;
 use crate::launch::lightning::failed;
 use crate::launch::{Agent, Cluster, Layout, Signal, Starter, prepare_beside, start_lightning};
 use crate::random;
-use crate::run::{Progress, Tally, audit_of_ldk, drive_by, hear_agents, pay_over_ldk};
+use crate::run::{Progress, Tally, audit_of_ldk, drive_by, pay_over_ldk};
 use crate::topology::Graph;
+use crate::v1::run::hear_agents;
 use debal_htlc::{HtlcNode as _, Incoming, LegState, Outgoing};
 use debal_ldk_client::{Chain, LdkNetwork, LdkNode, NetworkAudit};
 use debal_protocol::{ChannelId, LockHash};
@@ -23,7 +23,6 @@ use debal_swap::Row;
 use futures::future::join_all;
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
-use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -52,34 +51,6 @@ const BLOCK_SOON: Duration = Duration::from_millis(250);
 const HEAL_LIMIT: Duration = Duration::from_secs(180);
 /// Pause between two audits of a cluster that has not come to rest.
 const PAUSE: Duration = Duration::from_millis(250);
-
-/// What chaos over Lightning tells beyond that on the ledger.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct LegChaos {
-    /// Kills after which the leg that was aimed at was still held or in flight.
-    pub kills_on_open_legs: u64,
-    /// Agents killed.
-    pub agents_killed: u64,
-    /// Lightning nodes killed; together with its agent in every third case.
-    pub nodes_killed: u64,
-    /// Blocks that came meanwhile.
-    pub blocks: u64,
-    /// How cycles ended, by what the nodes say of their legs.
-    #[serde(flatten)]
-    pub outcomes: Outcomes,
-    /// Channels that closed.
-    pub channels_lost: u64,
-    /// What nodes own beyond or below their own accounts.
-    pub unexplained_msat: u64,
-}
-
-impl LegChaos {
-    /// Whether every cycle was whole, every channel open, every msat explained.
-    #[must_use]
-    pub const fn is_clean(&self) -> bool {
-        self.outcomes.partial_cycles == 0 && self.channels_lost == 0 && self.unexplained_msat == 0
-    }
-}
 
 /// Runs chaos over LDK nodes from nothing to nothing.
 pub(crate) async fn chaos(

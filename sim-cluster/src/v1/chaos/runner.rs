@@ -2,110 +2,20 @@
 //!
 //! An agent that ends by itself is a failure, not a fault of ours.
 
-use super::legs::LegChaos;
-use super::proxy::{Link, Proxies};
 use super::schedule::{Fault, Kind, draw};
-use crate::demand::Payment;
+use crate::chaos::report::{Measured, Struck, mean, report};
+use crate::chaos::{ChaosPlan, ChaosReport, Link, Proxies};
 use crate::error::ClusterError;
 use crate::launch::{
     Agent, Backend, Cluster, Layout, Learning, Settings, Signal, Starter, open_channels, prepare,
 };
-use crate::run::{ClusterAudit, Progress, Tally, drive, settle};
-use crate::topology::Graph;
-use debal_protocol::market::Market;
-use serde::Serialize;
-use std::path::PathBuf;
+use crate::run::{Progress, Tally, drive, settle};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// Time after healing in which every lock must be gone (the contract of `chaos`).
 const HEAL_LIMIT: Duration = Duration::from_secs(30);
-
-/// What to do.
-#[derive(Clone, Debug)]
-pub struct ChaosPlan {
-    /// The network.
-    pub graph: Graph,
-    /// What moves the money.
-    pub backend: Backend,
-    /// Seed of identities, balances, demand and faults.
-    pub seed: u64,
-    /// Length of an epoch.
-    pub epoch_ms: u64,
-    /// Price rounds.
-    pub market: Market,
-    /// How long faults are made.
-    pub duration_ms: u64,
-    /// What end 0 of every channel owns at the start.
-    pub first_msat: Vec<u64>,
-    /// Payments meanwhile.
-    pub payments: Vec<Payment>,
-    /// Where the agents' directories are made; must not exist yet.
-    pub directory: PathBuf,
-}
-
-/// Faults made, by kind.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct FaultCounts {
-    /// Agents killed and started again.
-    pub kills: u64,
-    /// Agents stopped and continued.
-    pub pauses: u64,
-    /// Partitions.
-    pub partitions: u64,
-}
-
-/// What a run of chaos gave.
-#[derive(Clone, Debug, PartialEq, Serialize)]
-pub struct ChaosReport {
-    /// Seed.
-    pub seed: u64,
-    /// Nodes.
-    pub nodes: u64,
-    /// Channels.
-    pub channels: u64,
-    /// Time in which faults were made, seconds.
-    pub minutes: f64,
-    /// Faults made.
-    pub faults: FaultCounts,
-    /// Payments tried.
-    pub payments: u64,
-    /// Payments delivered in spite of everything.
-    pub succeeded: u64,
-    /// Fewest peers any agent that answered had during each partition, averaged over partitions;
-    /// null if there was none. Far below `peers_whole` means that partitions took effect.
-    pub peers_in_partitions: Option<f64>,
-    /// Peers of an agent before any fault, mean.
-    pub peers_whole: f64,
-    /// Seconds from healing until the cluster was clean; null if it was not in time.
-    pub settled_s: Option<f64>,
-    /// Channels whose two ends hold the same signed state.
-    pub channels_equal: u64,
-    /// Locks still open.
-    pub open_locks: u64,
-    /// Initial total minus final total.
-    pub lost_msat: i64,
-    /// Checks made in the final audit.
-    pub invariants_checked: u64,
-    /// Checks that failed, in words.
-    pub violations: Vec<String>,
-    /// What only chaos over Lightning has.
-    #[serde(flatten, skip_serializing_if = "Option::is_none")]
-    pub lightning: Option<LegChaos>,
-}
-
-impl ChaosReport {
-    /// Whether everything healed and nothing is missing.
-    #[must_use]
-    pub fn is_clean(&self) -> bool {
-        self.lost_msat == 0
-            && self.open_locks == 0
-            && self.violations.is_empty()
-            && self.channels_equal == self.channels
-            && self.lightning.is_none_or(|lightning| lightning.is_clean())
-    }
-}
 
 /// Runs chaos from nothing to nothing.
 ///
@@ -172,48 +82,6 @@ pub(super) fn settings(plan: &ChaosPlan) -> Settings {
         learning: Learning::DEFAULT,
         market: plan.market,
     }
-}
-
-/// Figures of a run that are not in its audit.
-pub(super) struct Measured {
-    pub(super) peers_whole: f64,
-    pub(super) settled_s: Option<f64>,
-    pub(super) succeeded: usize,
-    pub(super) payments: usize,
-}
-
-pub(super) fn report(
-    plan: &ChaosPlan,
-    struck: &Struck,
-    measured: &Measured,
-    audit: ClusterAudit,
-) -> ChaosReport {
-    let count = |length: usize| u64::try_from(length).unwrap_or(u64::MAX);
-    ChaosReport {
-        seed: plan.seed,
-        nodes: count(plan.graph.nodes.len()),
-        channels: count(plan.graph.channels.len()),
-        minutes: crate::measure::ratio(plan.duration_ms, 60_000),
-        faults: struck.counts,
-        payments: count(measured.payments),
-        succeeded: count(measured.succeeded),
-        peers_in_partitions: mean(&struck.fewest_peers),
-        peers_whole: measured.peers_whole,
-        settled_s: measured.settled_s,
-        channels_equal: audit.channels_equal,
-        open_locks: audit.open_locks,
-        lost_msat: audit.lost_msat,
-        invariants_checked: audit.invariants_checked,
-        violations: audit.violations,
-        lightning: None,
-    }
-}
-
-/// What was done.
-#[derive(Default)]
-pub(super) struct Struck {
-    pub(super) counts: FaultCounts,
-    pub(super) fewest_peers: Vec<u64>,
 }
 
 /// One moment of the schedule: a fault begins or ends.
@@ -308,10 +176,4 @@ pub(super) async fn peer_counts(agents: &[Arc<Agent>]) -> Vec<u64> {
         }
     }
     counts
-}
-
-#[allow(clippy::cast_precision_loss)]
-pub(super) fn mean(values: &[u64]) -> Option<f64> {
-    let sum: f64 = values.iter().map(|value| *value as f64).sum();
-    (!values.is_empty()).then(|| sum / values.len() as f64)
 }

@@ -3,7 +3,7 @@
 //! Figures stand beside the flush time of the same disk in the same run; they must never be quoted
 //! without it.
 
-use super::options::RingsOptions;
+use crate::cli::options::RingsOptions;
 use crate::error::ClusterError;
 use crate::launch::{Backend, ProcessStarter, Starter};
 use crate::rings::ldk::LightningRings;

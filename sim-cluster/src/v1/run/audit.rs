@@ -6,6 +6,7 @@
 use crate::control::{Audit, AuditChannel};
 use crate::error::ClusterError;
 use crate::launch::Agent;
+use crate::run::ClusterAudit;
 use crate::topology::{Channel, Graph};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -17,29 +18,6 @@ const PAUSE: Duration = Duration::from_millis(200);
 
 /// Equal looks in a row after which a cluster without open locks is taken as it is.
 const STANDSTILL: u32 = 15;
-
-/// What the audit of a whole cluster found.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ClusterAudit {
-    /// Capacity of all channels minus all balances and locks; negative if money appeared.
-    pub lost_msat: i64,
-    /// Locks still open, over all agents.
-    pub open_locks: u64,
-    /// Checks made, the agents' own and the comparisons of ends.
-    pub invariants_checked: u64,
-    /// What was found broken.
-    pub violations: Vec<String>,
-    /// Channels whose two ends hold the same state.
-    pub channels_equal: u64,
-}
-
-impl ClusterAudit {
-    /// Nothing lost, nothing open, nothing broken.
-    #[must_use]
-    pub fn is_clean(&self) -> bool {
-        self.lost_msat == 0 && self.open_locks == 0 && self.violations.is_empty()
-    }
-}
 
 /// Waits until the cluster is clean, and returns the last audit either way: after `limit`, or as
 /// soon as a cluster without open locks has stood still long enough to be called broken. (Agents

@@ -1,0 +1,5 @@
+//! The commands that only version 1 has.
+
+pub(crate) mod fairness;
+pub(crate) mod models;
+pub(crate) mod rings;

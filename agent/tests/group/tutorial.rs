@@ -156,5 +156,8 @@ fn the_tutorial_leads_from_observe_to_a_group() {
     reader.step("");
     reader.until(&harness, "group status", |group| group["members"][1].is_object());
     reader.step("this node");
+    let config = std::fs::read_to_string(reader.home.join("debal/debal.toml")).unwrap();
+    assert!(config.contains("\npolicy = \"learned\""), "the setting of `debal init` is lost");
+    assert!(config.contains("\nbudget_day_sat = 1000\n"), "{config}");
     assert_eq!(reader.blocks.next(), None, "a block of the tutorial was not run");
 }

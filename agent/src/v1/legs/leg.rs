@@ -1,6 +1,7 @@
 //! One leg: its requests in their order, and its state until it has ended.
 
 use super::invoice::{HashReservation, OwnInvoice};
+use super::lost::is_lost;
 use super::{AGAIN_AFTER, Carrier, LOOK_EVERY};
 use debal_htlc::{Error, Hold, Incoming, Outgoing, PayPeer};
 use debal_protocol::channel::LockKey;
@@ -10,6 +11,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{broadcast, mpsc};
+use tokio::time::Instant;
 
 fn hash_of(request: &HtlcRequest) -> LockHash {
     match request {
@@ -50,6 +52,8 @@ pub(super) struct Leg {
     hash_used: bool,
     /// The node has listed the outgoing leg's payment.
     listed: bool,
+    /// When to check next whether the node has lost the outgoing leg.
+    next_loss_check: Instant,
     /// The operator was alerted about this leg.
     alerted: bool,
     /// What the core was told last, so that it is not told again.
@@ -64,7 +68,21 @@ impl Leg {
     pub(super) fn new(carrier: Arc<Carrier>, first: &HtlcRequest) -> Self {
         let (key, hash, side) = (first.key(), hash_of(first), side_of(first));
         let (invoice, hash_used, listed, alerted, told, asked, logged) = Default::default();
-        Self { carrier, key, hash, side, invoice, hash_used, listed, alerted, told, asked, logged }
+        let next_loss_check = Instant::now() + LOOK_EVERY;
+        Self {
+            carrier,
+            key,
+            hash,
+            side,
+            invoice,
+            hash_used,
+            listed,
+            next_loss_check,
+            alerted,
+            told,
+            asked,
+            logged,
+        }
     }
 
     pub(super) async fn run(
@@ -285,6 +303,14 @@ impl Leg {
             // The height counts only if the node was asked for the leg after it.
             height = Some(node.info().await?.height);
             outgoing = node.outgoing(self.hash).await?;
+        } else if outgoing == Outgoing::InFlight && self.check_for_loss().await {
+            // The HTLC may be missing because it was resolved after the first query.
+            outgoing = node.outgoing(self.hash).await?;
+            if outgoing == Outgoing::InFlight {
+                let cycle = key.transfer;
+                tracing::warn!(%cycle, "closing a leg whose expired HTLC the node never sent");
+                return Ok(Some(HtlcFact::Returned { key }));
+            }
         }
         Ok(match outgoing {
             Outgoing::Unknown => height.map(|height| HtlcFact::Unlisted { key, height }),
@@ -292,6 +318,19 @@ impl Leg {
             Outgoing::Paid { secret } => Some(HtlcFact::Paid { key, secret }),
             Outgoing::Failed { .. } => Some(HtlcFact::Returned { key }),
         })
+    }
+
+    /// Whether the node has lost the outgoing leg. A failed query is repeated with the next check.
+    async fn check_for_loss(&mut self) -> bool {
+        if Instant::now() < self.next_loss_check {
+            return false;
+        }
+        self.next_loss_check = Instant::now() + LOOK_EVERY;
+        let Ok(legs) = self.carrier.driver.look(|node, now| node.status(now).legs).await else {
+            return false;
+        };
+        let channels = self.carrier.node.channels().await;
+        channels.is_ok_and(|channels| is_lost(self.key, &legs, &channels))
     }
 
     fn log(&mut self, error: &Error) {

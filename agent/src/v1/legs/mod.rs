@@ -7,6 +7,7 @@
 pub(crate) mod expiry;
 mod invoice;
 mod leg;
+mod lost;
 mod members;
 mod smallest;
 

@@ -5,111 +5,63 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod common;
 #[path = "keeper/real.rs"]
 mod real;
 
+use common::{Agent, unix_time};
 use debal::manager::{ChannelId, Manager, Msat, RebalanceError};
 use debal_lnd_fake::{Fake, chan_id, lopsided};
 use debal_settle::permission::{Task, bake_macaroon};
+use debal_test_support::wait_for;
 use debal_web::{Activity, Ask, Request, Socket, Source};
 use serde_json::Value;
-use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-/// Longest wait for anything, on a busy machine.
-const LIMIT: Duration = Duration::from_secs(90);
-
-/// An agent and its directory. It ends with its owner.
-struct Agent {
-    child: Child,
-    directory: tempfile::TempDir,
+/// Starts an agent with these `[lightning]` and `[rebalancing]` tables.
+fn start(lightning: &str, rebalancing: &str) -> Agent {
+    start_with(lightning, rebalancing, &[])
 }
 
-impl Drop for Agent {
-    fn drop(&mut self) {
-        // It may have ended by itself.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
+/// The same with rules that set every channel to 2,345 ppm.
+fn start_with_rules(lightning: &str, rebalancing: &str, place: &Path) -> Agent {
+    let rules = place.join("rules.conf");
+    std::fs::write(&rules, "[default]\nstrategy = static\nfee_ppm = 2345\nfee_pmm = 1\n").unwrap();
+    start_with(lightning, rebalancing, &[&format!("fees.rules={}", rules.display())])
 }
 
-fn debal(words: &[&str]) -> (bool, String) {
-    let done = Command::new(env!("CARGO_BIN_EXE_debal")).args(words).output().unwrap();
-    let said = if done.stdout.is_empty() { done.stderr } else { done.stdout };
-    (done.status.success(), String::from_utf8(said).unwrap())
+fn start_with(lightning: &str, rebalancing: &str, settings: &[&str]) -> Agent {
+    let mut agent = Agent::new();
+    let text = format!(
+        "[fees]\nmargin = 0.1\n[caps]\nfee_max_ppm = 5000\n\
+         [rebalancing]\ninterval_s = 1\n{rebalancing}\n[lightning]\n{lightning}\n"
+    );
+    agent.write("debal.toml", &text);
+    agent.environment = vec![("DEBAL_STATE_DIR", agent.path("state").display().to_string())];
+    agent.start_with(settings);
+    agent
 }
 
-impl Agent {
-    /// Starts an agent with this `[lightning]` table and mode.
-    fn start(lightning: &str, rebalancing: &str) -> Self {
-        Self::with(lightning, rebalancing, &[])
-    }
+/// The fee changes in a list of `debal approvals`, once there are any.
+fn fee_changes(agent: &Agent, list: &str) -> Vec<Value> {
+    let fees = |answer: &Value| -> Vec<Value> {
+        let all = answer[list].as_array().into_iter().flatten();
+        all.filter(|one| one["kind"] == "fee").cloned().collect()
+    };
+    fees(&agent.until(&["approvals"], |answer| !fees(answer).is_empty()))
+}
 
-    /// The same with rules that set every channel to 2,345 ppm, and further settings.
-    fn with_rules(lightning: &str, rebalancing: &str, place: &Path, more: &[&str]) -> Self {
-        let rules = place.join("rules.conf");
-        std::fs::write(&rules, "[default]\nstrategy = static\nfee_ppm = 2345\nfee_pmm = 1\n")
-            .unwrap();
-        let rules = format!("fees.rules={}", rules.display());
-        Self::with(lightning, rebalancing, &[&[rules.as_str()], more].concat())
-    }
-
-    /// The fee changes in a list of `debal approvals`, once there are any.
-    fn fee_changes(&self, list: &str) -> Vec<Value> {
-        let fees = |answer: &Value| -> Vec<Value> {
-            let all = answer[list].as_array().into_iter().flatten();
-            all.filter(|one| one["kind"] == "fee").cloned().collect()
-        };
-        fees(&self.until(&["approvals"], |answer| !fees(answer).is_empty()))
-    }
-
-    fn with(lightning: &str, rebalancing: &str, settings: &[&str]) -> Self {
-        let directory = tempfile::tempdir().unwrap();
-        let text = format!(
-            "[fees]\nmargin = 0.1\n[caps]\nfee_max_ppm = 5000\n\
-             [rebalancing]\ninterval_s = 1\n{rebalancing}\n[lightning]\n{lightning}\n"
-        );
-        let config = directory.path().join("debal.toml");
-        std::fs::write(&config, text).unwrap();
-        let log = std::fs::File::create(directory.path().join("log")).unwrap();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_debal"));
-        command.arg("agent").arg("--config").arg(config);
-        command.args(settings.iter().flat_map(|setting| ["--set", setting]));
-        command.env("DEBAL_STATE_DIR", directory.path().join("state"));
-        let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log).spawn();
-        Self { child: child.unwrap(), directory }
-    }
-
-    fn ask(&self, words: &[&str]) -> (bool, String) {
-        let place = self.directory.path().to_str().unwrap();
-        debal(&[words, &["--data-dir", place]].concat())
-    }
-
-    fn json(&self, words: &[&str]) -> Value {
-        let (_, said) = self.ask(&[&["--json"], words].concat());
-        serde_json::from_str(&said).unwrap_or(Value::Null)
-    }
-
-    /// Waits until an answer is as it should be.
-    fn until(&self, words: &[&str], right: impl Fn(&Value) -> bool) -> Value {
-        let started = Instant::now();
-        loop {
-            let answer = self.json(words);
-            if right(&answer) {
-                return answer;
-            }
-            let log = || std::fs::read_to_string(self.directory.path().join("log")).unwrap();
-            assert!(started.elapsed() < LIMIT, "{words:?}: {answer}\n{}", log());
-            std::thread::sleep(Duration::from_millis(100));
-        }
+/// Waits until the agent has polled its node `count` more times, for checks that it did nothing.
+fn wait_for_polls(agent: &Agent, count: usize) {
+    let polled_at = |status: &Value| status["looked_unix_ms"].as_u64();
+    let mut last = polled_at(&agent.json("status"));
+    for _ in 0..count {
+        last = polled_at(&agent.until("status", |status| polled_at(status) > last));
     }
 }
 
 fn now_s() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs()
+    unix_time().as_secs()
 }
 
 /// What a configuration says to find a scripted node, with exactly the rights of these tasks.
@@ -137,7 +89,7 @@ async fn an_agent_that_nobody_configured_only_reads_and_says_what_it_would_do() 
     let (fake, place) = (Fake::start(lopsided(now_s())).await, tempfile::tempdir().unwrap());
     // The rights to pay are there, and not used.
     let lightning = found(&fake, place.path(), &Task::ALL);
-    let agent = Agent::start(&lightning, "");
+    let agent = start(&lightning, "");
     let told = agent.until(&["approvals"], |told| !told["would"][0].is_null());
     assert_eq!(
         (told["mode"].as_str(), told["approvals"].as_array().unwrap().len()),
@@ -151,39 +103,36 @@ async fn an_agent_that_nobody_configured_only_reads_and_says_what_it_would_do() 
     assert!(would["gain_msat"].as_u64() > would["cost_msat"].as_u64(), "{would}");
     let status = agent.json(&["status"]);
     assert_eq!((&status["alias"], &status["mode"]), (&"home".into(), &"observe".into()));
-    let (done, said) = agent.ask(&["approve", "r1"]);
-    assert!(!done && said.contains("not awaiting approval"), "{said}");
-    let (_, why) = agent.ask(&["why", &chan_id(2).to_string()]);
+    let said = agent.refusal(&["approve", "r1"]);
+    assert!(said.contains("not awaiting approval"), "{said}");
+    let why = agent.text(&["why", &chan_id(2).to_string()]);
     assert!(why.contains("reason     observe: Move ") && why.contains("next       "), "{why}");
-    let (_, why) = agent.ask(&["why", &debal_lnd_fake::channel_point(0)]);
+    let why = agent.text(&["why", &debal_lnd_fake::channel_point(0)]);
     assert!(why.contains("no rebalance needed, and "), "{why}");
-    std::thread::sleep(Duration::from_secs(2));
+    wait_for_polls(&agent, 3);
     only_read(&fake);
-    assert!(agent.ask(&["stop"]).0);
+    agent.text("stop");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_suggested_refill_is_made_once_it_is_approved() {
     let (fake, place) = (Fake::start(lopsided(now_s())).await, tempfile::tempdir().unwrap());
     let lightning = found(&fake, place.path(), &[Task::Observe, Task::Settle]);
-    let agent = Agent::start(&lightning, "mode = \"suggest\"");
+    let agent = start(&lightning, "mode = \"suggest\"");
     let told = agent.until(&["approvals"], |told| !told["approvals"][0].is_null());
     only_read(&fake);
     let refill = &told["approvals"][0];
     let id = refill["id"].as_str().unwrap();
     let before = fake.with(|node| node.channel(chan_id(2)).channel.local_balance);
     // As the page does it.
-    let page = Socket::new(agent.directory.path().join("control.sock"));
+    let page = Socket::new(agent.path("control.sock"));
     let agreed = page.ask(Ask::Approve { id: id.to_owned() }).await.unwrap();
     assert!(agreed["what"].as_str().unwrap().starts_with("Move "), "{agreed}");
     assert_eq!(page.ask(Ask::Approve { id: id.to_owned() }).await.unwrap_err().kind, "not_found");
     let status = agent.until(&["status"], |status| status["fees_day_msat"].as_u64() > Some(0));
     assert!(status["fees_day_msat"].as_u64() <= refill["cost_msat"].as_u64(), "{status}");
     let moved = || fake.with(|node| node.channel(chan_id(2)).channel.local_balance) - before;
-    let started = Instant::now();
-    while moved() == 0 && started.elapsed() < LIMIT {
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    wait_for("the payment", agent.limit, || moved() != 0);
     let (moved, agreed) =
         (u64::try_from(moved()).unwrap(), refill["amount_msat"].as_u64().unwrap());
     // The lender keeps room for the fee.
@@ -198,39 +147,35 @@ async fn a_suggested_refill_is_made_once_it_is_approved() {
     let sent = agent.json(&["payments", "--direction", "sent"]);
     assert_eq!(sent[0]["fee_msat"], -cycles[0]["net_msat"].as_i64().unwrap());
     assert_eq!(agent.json(&["cycles", "--channel", "1x1x1"]), Value::Array(Vec::new()));
-    assert_eq!(agent.ask(&["forwards", "--last", "1", "--csv"]).1.lines().count(), 2);
+    assert_eq!(agent.text(&["forwards", "--last", "1", "--csv"]).lines().count(), 2);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_fee_changes_only_once_it_is_approved_and_the_log_says_so_once() {
     let (fake, place) = (Fake::start(lopsided(now_s())).await, tempfile::tempdir().unwrap());
     let lightning = found(&fake, place.path(), &Task::ALL);
-    let observer = Agent::with_rules(&lightning, "", place.path(), &[]);
-    let would = observer.fee_changes("would");
-    assert!(!observer.ask(&["approve", would[0]["id"].as_str().unwrap()]).0);
+    let observer = start_with_rules(&lightning, "", place.path());
+    let would = fee_changes(&observer, "would");
+    observer.refusal(&["approve", would[0]["id"].as_str().unwrap()]);
     drop(observer);
 
-    let address = SocketAddr::from(([127, 0, 0, 1], debal_ports::reserve().unwrap()));
-    let metrics = format!("metrics_listen={address}");
-    let agent = Agent::with_rules(&lightning, "mode = \"suggest\"", place.path(), &[&metrics]);
-    let waiting = agent.fee_changes("approvals");
+    let agent = start_with_rules(&lightning, "mode = \"suggest\"", place.path());
+    let waiting = fee_changes(&agent, "approvals");
     only_read(&fake);
-    assert!(agent.ask(&["approvals"]).1.lines().all(|line| line.chars().count() <= 80));
-    assert!(agent.ask(&["approve", waiting[0]["id"].as_str().unwrap()]).0);
+    assert!(agent.text(&["approvals"]).lines().all(|line| line.chars().count() <= 80));
+    agent.text(&["approve", waiting[0]["id"].as_str().unwrap()]);
     agent.until(&["events", "--kind", "fee_changed"], |events| !events[0].is_null());
     let rate = |at| fake.with(|node| node.policy(chan_id(at)).fee_rate_milli_msat);
     assert_eq!([0, 2].map(|at| rate(at) == 2_345), [true, false]);
-    assert_eq!(agent.fee_changes("approvals"), waiting[1..]);
-    assert!(agent.ask(&["decline", waiting[1]["id"].as_str().unwrap()]).0);
+    assert_eq!(fee_changes(&agent, "approvals"), waiting[1..]);
+    agent.text(&["decline", waiting[1]["id"].as_str().unwrap()]);
     let looked = agent.json(&["status"])["looked_unix_ms"].as_u64().unwrap();
     agent.until(&["status"], |status| status["looked_unix_ms"].as_u64() > Some(looked + 1_000));
-    assert!(rate(2) != 2_345 && !agent.ask(&["approvals"]).1.contains("fee_ppm"));
+    assert!(rate(2) != 2_345 && !agent.text(&["approvals"]).contains("fee_ppm"));
 
-    let (mut stream, mut scraped) = (TcpStream::connect(address).unwrap(), String::new());
-    stream.write_all(b"GET /metrics HTTP/1.1\r\n\r\n").unwrap();
-    stream.read_to_string(&mut scraped).unwrap();
+    let scraped = agent.metrics();
     assert!(scraped.contains("\ndebal_fees_changes_total{origin=\"rules\"} 1\n"), "{scraped}");
-    let log = std::fs::read_to_string(agent.directory.path().join("log")).unwrap();
+    let log = agent.log();
     for once in ["Changed ", "fee_pmm", "approve f2"] {
         assert_eq!(log.lines().filter(|line| line.contains(once)).count(), 1, "{once}\n{log}");
     }
@@ -240,7 +185,7 @@ async fn a_fee_changes_only_once_it_is_approved_and_the_log_says_so_once() {
 async fn a_budget_that_holds_a_refill_up_is_an_event() {
     let (fake, place) = (Fake::start(lopsided(now_s())).await, tempfile::tempdir().unwrap());
     let lightning = found(&fake, place.path(), &Task::ALL);
-    let agent = Agent::with(&lightning, "mode = \"act\"", &["caps.fees_hour_sat=0"]);
+    let agent = start_with(&lightning, "mode = \"act\"", &["caps.fees_hour_sat=0"]);
     let events = agent.until(&["events", "--kind", "budget"], |events| !events[0].is_null());
     assert!(events[0]["what"].as_str().unwrap().contains("this hour's budget"), "{events}");
 }
@@ -254,10 +199,10 @@ async fn a_model_that_cannot_be_used_leaves_the_decision_to_the_rule() {
         [(damaged, "not a model file"), (place.path().join("none"), "No such file")]
     {
         let settings = format!("policy = \"learned\"\nmodel = {file:?}");
-        let agent = Agent::start(&lightning, &settings);
+        let agent = start(&lightning, &settings);
         let told = agent.until(&["why", &channel], |why| why["reason"] == "observe");
         assert!(told["advice"].is_null(), "{told}");
-        let log = std::fs::read_to_string(agent.directory.path().join("log")).unwrap();
+        let log = agent.log();
         assert!(log.contains("falling back to the rule") && log.contains(cause), "{log}");
     }
 }
@@ -269,7 +214,7 @@ fn local_sat(fake: &Fake, channel: u64) -> i64 {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn manual_rebalances_use_the_agents_node_settings_and_budget() {
     let (fake, place) = (Fake::start(lopsided(now_s())).await, tempfile::tempdir().unwrap());
-    let agent = Agent::start(&found(&fake, place.path(), &Task::ALL), "");
+    let agent = start(&found(&fake, place.path(), &Task::ALL), "");
     agent.until(&["status"], |status| status["alias"] == "home");
     let line = ["rebalance", "--from", "alias-peer1", "--to", "alias-peer2", "--amount", "100,000"];
     let before = local_sat(&fake, 2);
@@ -277,41 +222,42 @@ async fn manual_rebalances_use_the_agents_node_settings_and_budget() {
     assert!(through > 0 && local_sat(&fake, 2) == before + 100_000);
 
     // A run that names the node itself is not limited by the agent, but counted by it.
-    let (grpc, state) = (fake.grpc().to_string(), agent.directory.path().join("state"));
+    let (grpc, state) = (fake.grpc().to_string(), agent.path("state"));
     let (lnd, state) = (place.path().to_str().unwrap(), state.to_str().unwrap());
     let named = ["--max-ppm", "5000", "--grpc", &grpc, "--lnddir", lnd, "--state-dir", state];
     let spent = through + agent.json(&[&line[..], &named].concat())["fee_msat"].as_u64().unwrap();
-    let page = Socket::new(agent.directory.path().join("control.sock"));
+    let page = Socket::new(agent.path("control.sock"));
     let profit = agent.json(&["profit", "--state-dir", state]);
     let profit = profit.as_array().unwrap().iter().filter_map(|row| row["spent_msat"].as_u64());
     assert_eq!(profit.sum::<u64>(), spent);
     assert_eq!(agent.json(&["status"])["fees_day_msat"], spent);
     assert_eq!(page.ask(Ask::Money { days: 30 }).await.unwrap()["spent_msat"], spent);
 
-    let config = agent.directory.path().join("debal.toml");
+    let config = agent.path("debal.toml");
     let text = std::fs::read_to_string(&config).unwrap();
     let budget = format!("[rebalancing]\nbudget_day_sat = {}\n", spent / 1_000);
     std::fs::write(&config, text.replace("[rebalancing]\n", &budget)).unwrap();
     agent.until(&["status"], |status| status["budget_day_msat"] == spent / 1_000 * 1_000);
-    assert_eq!(agent.json(&line)["moved_sat"], 0);
+    let over_budget: Value = serde_json::from_slice(&agent.run_json(&line).stdout).unwrap();
+    assert_eq!(over_budget["moved_sat"], 0);
     let id = ChannelId(chan_id(2));
     std::fs::write(&config, format!("{text}[channels.{id}]\nmanaged = false\n")).unwrap();
     agent.until(&["why", "alias-peer2"], |why| why["reason"] == "unmanaged");
-    let (done, said) = agent.ask(&line);
-    assert!(!done && said.contains("unmanaged"), "{said}");
+    let said = agent.refusal(&line);
+    assert!(said.contains("unmanaged"), "{said}");
     assert_eq!(local_sat(&fake, 2), before + 200_000);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_dashboard_rebalances_within_the_budget_and_edits_settings() {
     let (fake, place) = (Fake::start(lopsided(now_s())).await, tempfile::tempdir().unwrap());
-    let agent = Agent::start(&found(&fake, place.path(), &Task::ALL), "# a comment");
+    let mut agent = start(&found(&fake, place.path(), &Task::ALL), "# a comment");
     let status = agent.until(&["status"], |status| status["channels"][0]["fee_ppm"].is_i64());
     let ours = fake.with(|node| node.policy(chan_id(0)).fee_rate_milli_msat);
     assert_eq!(status["channels"][0]["fee_ppm"], ours);
     assert!(status["channels"][0]["peer_fee_ppm"].is_i64(), "{status}");
 
-    let page = Socket::new(agent.directory.path().join("control.sock"));
+    let page = Socket::new(agent.path("control.sock"));
     let (id, before) = (ChannelId(chan_id(2)).to_string(), local_sat(&fake, 2));
     let order = |dry_run| {
         let (to, amount_sat) = (id.clone(), 100_000);
@@ -329,7 +275,7 @@ async fn the_dashboard_rebalances_within_the_budget_and_edits_settings() {
     agent.until(&["forwards", "--channel", "alias-peer2"], |rows| !rows[0].is_null());
     assert_eq!(list(Activity::Forwards).await.unwrap()["rows"][1]["alias_out"], "alias-peer2");
 
-    let config = agent.directory.path().join("debal.toml");
+    let config = agent.path("debal.toml");
     let text = std::fs::read_to_string(&config).unwrap();
     let text = text.replace("# a comment", "budget_day_sat = 0 # a comment");
     std::fs::write(&config, &text).unwrap();
@@ -347,26 +293,26 @@ async fn the_dashboard_rebalances_within_the_budget_and_edits_settings() {
 
     // The books and their aliases need no agent.
     let earned = page.ask(Ask::Money { days: 30 }).await.unwrap()["earned_msat"].as_u64();
-    assert!(agent.ask(&["stop"]).0);
+    agent.stop();
     let profit = agent.json(&["profit"]);
     let each = profit.as_array().unwrap().iter().map(|row| row["earned_msat"].as_u64());
     assert!(earned > Some(0) && each.sum::<Option<u64>>() == earned, "{profit}");
     for command in ["profit", "forwards", "cycles"] {
-        let (_, table) = agent.ask(&[command]);
+        let table = agent.text(&[command]);
         assert!(table.contains("alias-peer2") && table.lines().all(|it| it.len() <= 80), "{table}");
     }
-    assert!(!agent.ask(&["forwards", "--channel", "nobody"]).0);
+    agent.refusal(&["forwards", "--channel", "nobody"]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_missing_permission_is_reported_at_the_start_and_refuses_approval() {
     let (fake, place) = (Fake::start(lopsided(now_s())).await, tempfile::tempdir().unwrap());
-    let agent = Agent::start(&found(&fake, place.path(), &[Task::Observe]), "mode = \"suggest\"");
+    let agent = start(&found(&fake, place.path(), &[Task::Observe]), "mode = \"suggest\"");
     let told = agent.until(&["approvals"], |told| !told["approvals"][0].is_null());
-    let (done, said) = agent.ask(&["approve", told["approvals"][0]["id"].as_str().unwrap()]);
-    assert!(!done && said.contains("does not allow payments"), "{said}");
+    let said = agent.refusal(&["approve", told["approvals"][0]["id"].as_str().unwrap()]);
+    assert!(said.contains("does not allow payments"), "{said}");
     agent.until(&["events", "--kind", "permission_missing"], |events| !events[0].is_null());
-    assert!(debal(&["permissions", "rebalance"]).1.contains("SendToRouteV2"));
+    assert!(agent.text("permissions rebalance").contains("SendToRouteV2"));
 }
 
 #[test]

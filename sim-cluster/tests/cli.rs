@@ -129,6 +129,7 @@ fn a_group_is_compared_with_its_members_alone_and_with_no_rebalancing() {
     let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!(report["group"]["members"].as_array().unwrap().len(), 3);
     assert_eq!(report["group"]["off"]["rebalanced_msat"], 0);
+    released::check_report("run-group", &output);
     assert_eq!(report["audit"]["lost_msat"], 0);
     for arm in ["alone", "on"] {
         assert_eq!(report["arms"][arm]["demand_msat"], report["arms"]["off"]["demand_msat"]);
@@ -155,6 +156,7 @@ fn a_group_under_faults_loses_nothing_and_pays_no_rebate_twice() {
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let report: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!((&report["lost_msat"], &report["group"]["members"]), (&0.into(), &4.into()));
+    released::check_report("chaos-group", &output);
     let faults = report["faults"].as_object().unwrap().values();
     assert!(faults.map(|count| count.as_u64().unwrap()).sum::<u64>() > 0, "{report}");
 }

@@ -2,7 +2,6 @@
 # Builds lnd, lncli, btcd and btcctl into the directory where `cargo test` looks for them:
 # $DEBAL_LND_BIN or the user's cache directory. The first build takes minutes, later ones seconds.
 # DEBAL_LND_VERSION selects the pinned release: 0.21 (default) or 0.20.
-# Without Go it says so and succeeds: the tests on a real lnd are then skipped.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")"
 out="${DEBAL_LND_BIN:-${XDG_CACHE_HOME:-${HOME:-$PWD}/.cache}/debal-lnd}"
@@ -13,11 +12,21 @@ case "$version" in
   *) echo "DEBAL_LND_VERSION must be 0.21 or 0.20, not '$version'" >&2; exit 2 ;;
 esac
 if ! command -v go >/dev/null; then
-  echo "skipped: no Go here, so there is no lnd for the tests"
-  exit 0
+  echo "building lnd requires Go" >&2
+  exit 1
+fi
+# Go 1.21 and newer fetch the toolchain that a module requires. Debian 12 has 1.19.
+if [ -z "$(go env GOTOOLCHAIN)" ]; then
+  toolchain="golang.org/toolchain@v0.0.1-go$(sed -n 's/^go //p' go.mod).$(go env GOOS)-$(go env GOARCH)"
+  (cd / && go mod download "$toolchain")
+  export GOROOT="$(go env GOMODCACHE)/$toolchain"
+  chmod -R +x "$GOROOT/bin" "$GOROOT/pkg/tool"
+  PATH="$GOROOT/bin:$PATH"
 fi
 mkdir -p "$out"
 go build -modfile="$module" -o "$out/" github.com/btcsuite/btcd github.com/btcsuite/btcd/cmd/btcctl
 go build -modfile="$module" -tags "chainrpc invoicesrpc peersrpc routerrpc signrpc walletrpc" -o "$out/" \
   github.com/lightningnetwork/lnd/cmd/lnd github.com/lightningnetwork/lnd/cmd/lncli
+# The tests that were ignored for lack of lnd are compiled again when this file changes.
+touch -c build.sh 2>/dev/null || true
 echo "lnd $version for the tests: $out"

@@ -16,7 +16,6 @@ use std::time::{Duration, Instant};
 pub const CAPACITY_SAT: u64 = 1_000_000;
 /// Longest wait for one step, on a busy machine.
 const LIMIT: Duration = Duration::from_secs(120);
-const PAUSE: Duration = Duration::from_millis(200);
 
 /// Where `tests/lnd/build.sh` puts the programs; `None` if it did not run.
 pub fn programs() -> Option<PathBuf> {
@@ -231,13 +230,7 @@ impl Lab {
     }
 }
 
-fn until<T>(what: &str, mut ask: impl FnMut() -> Option<T>) -> T {
-    let started = Instant::now();
-    loop {
-        if let Some(answer) = ask() {
-            return answer;
-        }
-        assert!(started.elapsed() < LIMIT, "waited {} s for {what}", LIMIT.as_secs());
-        std::thread::sleep(PAUSE);
-    }
+#[track_caller]
+fn until<T>(what: &str, poll: impl FnMut() -> Option<T>) -> T {
+    debal_test_support::wait_for(what, LIMIT, poll)
 }

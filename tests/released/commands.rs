@@ -9,7 +9,8 @@ use super::snapshot::{Facts, Snapshot, recording};
 /// Runs the program with arguments; returns whether it succeeded, and all its output.
 pub type Run<'a> = &'a dyn Fn(&[&str]) -> (bool, String);
 
-/// Checks each command of the snapshot. Its subjects are command lines, the program's name first.
+/// Checks each command of the snapshot by its own help, so its parent's help may hide it. The
+/// subjects are command lines, with the program's name first.
 pub fn check(program: &str, run: Run<'_>) {
     let mut snapshot = Snapshot::open(&format!("commands-{program}"));
     let mut pending: Facts = snapshot.released.keys().cloned().collect();
@@ -54,7 +55,7 @@ fn holds_unlisted(fact: &str, listed: &Facts, command: &[&str], run: Run<'_>) ->
 fn subcommands(help: &str) -> impl Iterator<Item = &str> {
     let rows = help.lines().filter_map(|line| line.strip_prefix("  "));
     let rows = rows.filter(|row| row.starts_with(|c: char| c.is_ascii_lowercase()));
-    let has_commands = help.contains("<COMMAND>");
+    let has_commands = help.contains("<COMMAND>") || help.contains("[COMMAND]");
     let names = rows.filter_map(|row| row.split(' ').next());
     names.filter(move |name| has_commands && *name != "help")
 }

@@ -6,10 +6,11 @@
 // Each crate that includes this module uses a part of it.
 #![allow(dead_code)]
 
+use debal_test_support::try_wait_for;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 pub type Facts = BTreeSet<String>;
 
@@ -62,19 +63,19 @@ impl Snapshot {
 
     /// The same for output that changes over time: polls until every released fact was observed.
     pub fn poll(&mut self, subject: &str, observe: impl Fn() -> Facts) {
-        let (started, mut observed) = (Instant::now(), observe());
+        let mut observed = observe();
         // Facts that come and go are not recorded.
         for _ in 0..if recording() { 3 } else { 0 } {
             std::thread::sleep(Duration::from_millis(300));
             observed = &observed & &observe();
         }
         // After one failure the test is lost, and further waits would only delay its report.
-        while self.failures.is_empty()
-            && !self.missing(subject, &observed).is_empty()
-            && started.elapsed() < TIMEOUT
-        {
-            std::thread::sleep(Duration::from_millis(100));
-            observed.extend(observe());
+        if self.failures.is_empty() && !self.missing(subject, &observed).is_empty() {
+            // `check` reports the facts that are still missing after a timeout.
+            let _ = try_wait_for(TIMEOUT, || {
+                observed.extend(observe());
+                self.missing(subject, &observed).is_empty()
+            });
         }
         self.check(subject, observed);
     }

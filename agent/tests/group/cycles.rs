@@ -3,10 +3,9 @@
 use crate::harness::{Harness, channel};
 use debal_lnd_network::{NewChannel, Policy};
 use debal_protocol::ChannelId;
+use debal_test_support::needs;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
-use std::io::{BufRead, BufReader, Write};
-use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
 const EPOCH_MS: u64 = 4_000;
@@ -14,28 +13,17 @@ const DEFAULT_EPOCH_MS: u64 = 600_000;
 /// The members; they share no channel.
 const PAIR: [usize; 2] = [0, 3];
 
-fn cycles(harness: &Harness, node: usize) -> Vec<Value> {
-    let mut socket = UnixStream::connect(harness.data_dir(node).join("control.sock")).unwrap();
-    writeln!(socket, "{}", json!({ "id": 1, "op": "group_cycles" })).unwrap();
-    let line = BufReader::new(socket).lines().next().unwrap().unwrap();
-    let answer: Value = serde_json::from_str(&line).unwrap();
-    answer["ok"]["cycles"].as_array().expect(&line).clone()
+pub fn cycles(harness: &Harness, node: usize) -> Vec<Value> {
+    let result = harness.agents[node].request(json!({ "op": "group_cycles" }));
+    result["cycles"].as_array().unwrap().clone()
 }
 
 fn first(cycles: &[Value], outcome: &str) -> usize {
     cycles.iter().position(|it| it["outcome"] == outcome).expect(outcome)
 }
 
-fn total(harness: &Harness, node: usize, field: &str) -> u64 {
+pub fn total(harness: &Harness, node: usize, field: &str) -> u64 {
     harness.json(node, &["status"])["cycles"][field].as_u64().unwrap_or(0)
-}
-
-fn metric(port: u16, name: &str) -> u64 {
-    let mut stream = std::net::TcpStream::connect(("127.0.0.1", port)).unwrap();
-    stream.write_all(b"GET /metrics HTTP/1.1\r\n\r\n").unwrap();
-    let text = std::io::read_to_string(stream).unwrap();
-    let value = text.lines().find_map(|line| line.strip_prefix(&format!("debal_{name} ")));
-    value.map_or(0, |value| value.parse().unwrap())
 }
 
 fn number(value: &Value) -> i64 {
@@ -46,11 +34,11 @@ fn channels(harness: &Harness, node: usize) -> Vec<Value> {
     harness.lncli(node, &["listchannels"])["channels"].as_array().unwrap().clone()
 }
 
-fn owned_msat(harness: &Harness, node: usize) -> i64 {
+pub fn owned_msat(harness: &Harness, node: usize) -> i64 {
     number(&harness.lncli(node, &["channelbalance"])["local_balance"]["msat"])
 }
 
-fn has_htlcs(harness: &Harness, node: usize) -> bool {
+pub fn has_htlcs(harness: &Harness, node: usize) -> bool {
     channels(harness, node).iter().any(|it| it["pending_htlcs"] != json!([]))
 }
 
@@ -99,7 +87,7 @@ fn kill_during_a_cycle(harness: &mut Harness, target: f64, role: &str) {
 }
 
 /// The ring 0 > 1 > 2 > 3 > 4 > 0. The cheaper of the two channels from 1 to 2 is empty.
-fn ring_with_an_empty_channel() -> Option<Harness> {
+fn ring_with_an_empty_channel() -> Harness {
     let mut network =
         [(0, 1), (2, 3), (3, 4), (4, 0)].map(|(a, b)| channel(a, b, 900_000, 100)).to_vec();
     network.extend([channel(2, 1, 970_000, 1), channel(1, 2, 900_000, 60)]);
@@ -107,9 +95,10 @@ fn ring_with_an_empty_channel() -> Option<Harness> {
     Harness::new(5, &network)
 }
 
+#[needs(lnd)]
 #[test]
 fn a_failed_cycle_is_replanned_within_the_first_epoch() {
-    let Some(mut harness) = ring_with_an_empty_channel() else { return };
+    let mut harness = ring_with_an_empty_channel();
     PAIR.iter().for_each(|it| harness.configure(*it, "group", ""));
     set_targets(&harness, 0.3);
     PAIR.into_iter().for_each(|member| harness.start(member));
@@ -123,16 +112,13 @@ fn a_failed_cycle_is_replanned_within_the_first_epoch() {
     assert_eq!([&failed["epoch"], &done["epoch"]], [0, 0], "{all:#?}");
 }
 
+#[needs(lnd)]
 #[test]
 fn two_members_rebalance_through_non_members_whichever_agent_is_killed() {
-    let Some(mut harness) = ring_with_an_empty_channel() else { return };
+    let mut harness = ring_with_an_empty_channel();
     let before_msat = PAIR.map(|member| owned_msat(&harness, member));
     PAIR.iter()
         .for_each(|it| harness.configure(*it, "group", "[group]\ncredit_member_sat = 200\n"));
-    let metrics_port = debal_ports::reserve().unwrap();
-    let path = harness.data_dir(0).join("debal.toml");
-    let text = std::fs::read_to_string(&path).unwrap();
-    std::fs::write(path, format!("metrics_listen = \"127.0.0.1:{metrics_port}\"\n{text}")).unwrap();
     set_targets(&harness, 0.3);
     PAIR.into_iter().for_each(|member| harness.start(member));
     harness.form_group(&PAIR, EPOCH_MS);
@@ -152,7 +138,7 @@ fn two_members_rebalance_through_non_members_whichever_agent_is_killed() {
     harness.until("the group in the metrics", || {
         let names =
             ["gossip_peers", "rebalance_moved_msat_total", "rounds_total{outcome=\"certified\"}"];
-        names.iter().all(|name| metric(metrics_port, name) > 0)
+        names.iter().all(|name| harness.agents[0].metric(&format!("debal_{name}")) > Some(0))
     });
     harness
         .until("the estimator's scores", || harness.text(0, &["status"]).contains("\nestimator "));
@@ -184,6 +170,7 @@ fn two_members_rebalance_through_non_members_whichever_agent_is_killed() {
     println!("{}{}", harness.text(0, &["cycles"]), harness.text(0, &["group", "status"]));
 }
 
+#[needs(lnd)]
 #[test]
 fn four_members_with_default_limits_are_balanced_after_two_epochs() {
     // Opener, peer, capacity, the peer's part and the fee rate. Node 4 is no member.
@@ -202,7 +189,7 @@ fn four_members_with_default_limits_are_balanced_after_two_epochs() {
         first_sat: capacity_sat - pushed_sat,
         policies: [Policy { base_msat: 1_000, ppm, cltv: 80 }; 2],
     };
-    let Some(mut harness) = Harness::new(5, &network.map(new)) else { return };
+    let mut harness = Harness::new(5, &network.map(new));
     let members = [0, 1, 2, 3];
     for member in members {
         harness.configure(member, "group", "");

@@ -2,11 +2,13 @@
 //!
 //! Each agent has the macaroon of `debal permissions group`, and opens no port.
 
+use crate::common::Agent;
 use debal_lnd_network::{LndNetwork, NewChannel, Policy, programs};
+use debal_test_support::{Polled, wait_for};
 use serde_json::Value;
 use std::path::PathBuf;
-use std::process::{Child, Command, Output, Stdio};
-use std::time::{Duration, Instant};
+use std::process::Output;
+use std::time::Duration;
 use tokio::runtime::Runtime;
 
 /// Longest wait for one condition, on a busy machine.
@@ -26,41 +28,24 @@ pub fn ring(nodes: usize, ppm: u32) -> Vec<NewChannel> {
 
 /// Dropping it ends every process that it started.
 pub struct Harness {
-    agents: Vec<Option<Child>>,
+    pub agents: Vec<Agent>,
     pub network: LndNetwork,
     /// Holds the connections of `network`.
     _runtime: Runtime,
-    directory: tempfile::TempDir,
-}
-
-impl Drop for Harness {
-    fn drop(&mut self) {
-        for node in 0..self.agents.len() {
-            self.kill(node);
-            if std::thread::panicking() {
-                println!("--- agent {node}\n{}", self.log(node));
-            }
-        }
-    }
+    _directory: tempfile::TempDir,
 }
 
 impl Harness {
-    /// Starts the nodes and opens the channels; `None` if lnd has not been built.
-    pub fn new(nodes: usize, channels: &[NewChannel]) -> Option<Self> {
-        let Ok(programs) = programs() else {
-            println!("skipped: no lnd here; tests/lnd/build.sh makes one, if there is Go");
-            return None;
-        };
-        let (directory, runtime) = (tempfile::tempdir().unwrap(), Runtime::new().unwrap());
+    /// Starts the nodes and opens the channels.
+    pub fn new(nodes: usize, channels: &[NewChannel]) -> Self {
+        let programs = programs().unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let runtime = Runtime::new().unwrap();
         let lnd = directory.path().join("lnd");
         let mut network = runtime.block_on(LndNetwork::start(&programs, &lnd, nodes)).unwrap();
         runtime.block_on(network.open(channels)).unwrap();
-        Some(Self {
-            agents: (0..nodes).map(|_| None).collect(),
-            network,
-            _runtime: runtime,
-            directory,
-        })
+        let agents = (0..nodes).map(|_| Agent::with_limit(LIMIT)).collect();
+        Self { agents, network, _runtime: runtime, _directory: directory }
     }
 
     pub fn key(&self, node: usize) -> &str {
@@ -68,7 +53,7 @@ impl Harness {
     }
 
     pub fn data_dir(&self, node: usize) -> PathBuf {
-        self.directory.path().join(node.to_string())
+        self.agents[node].directory().to_owned()
     }
 
     pub fn lncli(&self, node: usize, words: &[&str]) -> Value {
@@ -79,9 +64,7 @@ impl Harness {
     /// within the `[lightning]` table.
     pub fn configure(&self, node: usize, task: &str, more: &str) {
         let directory = self.data_dir(node);
-        std::fs::create_dir_all(&directory).unwrap();
-        let printed = debal().args(["permissions", task, "--json"]).output().unwrap().stdout;
-        let printed: Value = serde_json::from_slice(&printed).unwrap();
+        let printed = self.json(node, &["permissions", task]);
         let line = printed["bake_macaroon"].as_str().unwrap();
         let save = format!("--save_to={}", directory.join("debal.macaroon").display());
         let uris = line.split(' ').filter(|word| word.starts_with("uri:"));
@@ -98,42 +81,32 @@ impl Harness {
 
     /// Starts a configured agent, and waits until it answers.
     pub fn start(&mut self, node: usize) {
-        let directory = self.data_dir(node);
-        let log = std::fs::File::options().create(true).append(true).open(directory.join("log"));
-        let mut command = debal();
-        command.arg("agent").arg("--config").arg(directory.join("debal.toml"));
-        command.stdout(Stdio::null()).stderr(log.unwrap());
-        self.agents[node] = Some(command.spawn().unwrap());
-        self.until("an agent to answer", || self.run(node, &["status"]).status.success());
+        self.agents[node].start();
     }
 
     /// As `kill -9`.
     pub fn kill(&mut self, node: usize) {
-        if let Some(mut child) = self.agents[node].take() {
-            // It may have ended by itself.
-            let _ = child.kill();
-            let _ = child.wait();
-        }
+        self.agents[node].kill();
     }
 
     pub fn log(&self, node: usize) -> String {
-        std::fs::read_to_string(self.data_dir(node).join("log")).unwrap_or_default()
+        self.agents[node].log()
     }
 
     /// Runs a command against a node's agent.
     pub fn run(&self, node: usize, words: &[&str]) -> Output {
-        debal().args(words).arg("--data-dir").arg(self.data_dir(node)).output().unwrap()
+        self.agents[node].run(words)
     }
 
     /// Runs a command that must succeed, and returns its output.
+    #[track_caller]
     pub fn text(&self, node: usize, words: &[&str]) -> String {
-        let output = self.run(node, words);
-        assert!(output.status.success(), "{words:?}: {}", String::from_utf8_lossy(&output.stderr));
-        String::from_utf8(output.stdout).unwrap()
+        self.agents[node].text(words)
     }
 
+    #[track_caller]
     pub fn json(&self, node: usize, words: &[&str]) -> Value {
-        serde_json::from_str(&self.text(node, &[words, &["--json"]].concat())).unwrap()
+        self.agents[node].json(words)
     }
 
     pub fn group_status(&self, node: usize) -> Value {
@@ -154,17 +127,8 @@ impl Harness {
         }
     }
 
-    pub fn until(&self, what: &str, mut done: impl FnMut() -> bool) {
-        let started = Instant::now();
-        while !done() {
-            assert!(started.elapsed() < LIMIT, "timed out waiting for {what}");
-            std::thread::sleep(Duration::from_millis(100));
-        }
+    #[track_caller]
+    pub fn until<P: Polled>(&self, what: &str, poll: impl FnMut() -> P) -> P::Output {
+        wait_for(what, LIMIT, poll)
     }
-}
-
-pub fn debal() -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_debal"));
-    command.stdin(Stdio::null());
-    command
 }

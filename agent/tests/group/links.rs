@@ -3,55 +3,24 @@
 //! They take minutes and depend on timing, so they run only with `DEBAL_MEASURE=1`. They need
 //! Linux, and the wrong clock needs libfaketime.
 
-use crate::harness::{Harness, channel, debal, ring};
+use crate::common::Agent;
+use crate::cycles::{cycles, has_htlcs};
+use crate::harness::{Harness, channel, ring};
 use crate::proxy::Proxy;
 use data_encoding::{BASE64, HEXLOWER};
-use debal_lnd_network::NewChannel;
+use debal_test_support::{needs, wait_for};
 use serde_json::{Value, json};
-use std::io::{BufRead, BufReader, Write};
-use std::os::unix::net::UnixStream;
-use std::process::{Child, Stdio};
-use std::thread::sleep;
 use std::time::{Duration, Instant};
 use tokio::runtime::Runtime;
 
 /// The type of the custom messages that carry the agents' frames.
 const FRAME_TYPE: u16 = 0xdebd;
 
-/// An agent with an environment of its own, killed on drop.
-struct Agent(Child);
-
-impl Agent {
-    fn start(harness: &Harness, node: usize, environment: &[(&str, &str)]) -> Self {
-        let directory = harness.data_dir(node);
-        let log = std::fs::File::create(directory.join("log")).unwrap();
-        let mut command = debal();
-        command.arg("agent").arg("--config").arg(directory.join("debal.toml"));
-        command.envs(environment.iter().copied()).stdout(Stdio::null()).stderr(log);
-        let agent = Self(command.spawn().unwrap());
-        harness.until("an agent to answer", || harness.run(node, &["status"]).status.success());
-        agent
-    }
-
-    fn peak_memory_kb(&self) -> u64 {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.0.id())).unwrap();
-        let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
-        line.trim().trim_end_matches(" kB").parse().unwrap()
-    }
-}
-
-impl Drop for Agent {
-    fn drop(&mut self) {
-        let _ = self.0.kill().and_then(|()| self.0.wait());
-    }
-}
-
-fn network(nodes: usize, channels: &[NewChannel]) -> Option<Harness> {
-    if std::env::var_os("DEBAL_MEASURE").is_none() {
-        println!("skipped: DEBAL_MEASURE=1 runs this measurement");
-        return None;
-    }
-    Harness::new(nodes, channels)
+fn peak_memory_kb(agent: &Agent) -> u64 {
+    let pid = agent.pid().as_raw_nonzero();
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
+    let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap();
+    line.trim().trim_end_matches(" kB").parse().unwrap()
 }
 
 /// Reconnects a channel's opener to its peer through a proxy.
@@ -76,14 +45,6 @@ fn through_proxy(harness: &Harness, opener: usize, peer: usize) -> Proxy {
     proxy
 }
 
-fn request(harness: &Harness, node: usize, mut request: Value) -> Value {
-    let mut socket = UnixStream::connect(harness.data_dir(node).join("control.sock")).unwrap();
-    request["id"] = json!(1);
-    writeln!(socket, "{request}").unwrap();
-    let line = BufReader::new(socket).lines().next().unwrap().unwrap();
-    serde_json::from_str::<Value>(&line).unwrap().get("ok").expect(&line).clone()
-}
-
 fn join(harness: &Harness, inviter: usize, node: usize) {
     let invitation = harness.text(inviter, &["group", "invite"]);
     harness.text(node, &["group", "join", invitation.trim()]);
@@ -94,9 +55,10 @@ fn count_members(harness: &Harness, node: usize, flag: &str) -> usize {
     status["members"].as_array().unwrap().iter().filter(|it| it[flag] == true).count()
 }
 
+#[needs(lnd, DEBAL_MEASURE)]
 #[test]
 fn cycles_commit_between_neighbours_with_round_trips_of_3_s_and_a_clock_5_minutes_off() {
-    let Some(harness) = network(4, &ring(4, 100)) else { return };
+    let mut harness = Harness::new(4, &ring(4, 100));
     let library =
         format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH);
     assert!(std::fs::exists(&library).unwrap(), "{library} is missing; install faketime");
@@ -107,11 +69,12 @@ fn cycles_commit_between_neighbours_with_round_trips_of_3_s_and_a_clock_5_minute
         ("FAKETIME_DONT_FAKE_MONOTONIC", "1"),
         ("FAKETIME_FORCE_MONOTONIC_FIX", "0"),
     ];
-    let _agents = [0, 1, 2, 3].map(|node| {
+    harness.agents[2].environment = slow_clock.map(|(name, value)| (name, value.to_owned())).into();
+    for node in 0..4 {
         let settings = "[rebalancing]\nenabled = false\n[caps]\ncycle_max_sat = 100000\n";
         harness.configure(node, "group", settings);
-        Agent::start(&harness, node, if node == 2 { &slow_clock } else { &[] })
-    });
+        harness.start(node);
+    }
     proxies.iter().for_each(|proxy| proxy.slow_down(Duration::from_secs(3), None));
     // The nodes announce no address, so only channel peers can connect.
     harness.text(0, &["group", "create", "ring", "--epoch-ms", "60000"]);
@@ -120,22 +83,16 @@ fn cycles_commit_between_neighbours_with_round_trips_of_3_s_and_a_clock_5_minute
     }
     harness.until("all members", || (0..4).all(|it| count_members(&harness, it, "online") == 4));
     for node in 0..4 {
-        request(&harness, node, json!({ "op": "set_rebalancing", "enabled": true }));
+        harness.agents[node].request(json!({ "op": "set_rebalancing", "enabled": true }));
     }
 
     // The member with the wrong clock is a party to every cycle of the ring.
-    let (mut outcomes, deadline) = (Vec::<Value>::new(), Instant::now() + Duration::from_secs(300));
-    while outcomes.len() < 3 || outcomes.contains(&json!("pending")) {
-        assert!(
-            Instant::now() < deadline,
-            "{outcomes:?}\n{}",
-            harness.text(2, &["group", "status"])
-        );
-        sleep(Duration::from_secs(2));
-        let cycles = request(&harness, 2, json!({ "op": "group_cycles" }));
-        outcomes =
-            cycles["cycles"].as_array().unwrap().iter().map(|it| it["outcome"].clone()).collect();
-    }
+    let outcomes = wait_for("three finished cycles", Duration::from_secs(300), || {
+        let cycles = cycles(&harness, 2);
+        let outcomes: Vec<Value> = cycles.iter().map(|cycle| cycle["outcome"].clone()).collect();
+        let is_done = outcomes.len() >= 3 && !outcomes.contains(&json!("pending"));
+        if is_done { Ok(outcomes) } else { Err(format!("{outcomes:?}")) }
+    });
     let committed = outcomes.iter().filter(|outcome| **outcome == "committed").count();
     println!("{}{}", harness.text(2, &["group", "status"]), harness.text(2, &["events"]));
     println!("{committed} of {} cycles committed", outcomes.len());
@@ -155,17 +112,18 @@ fn payment_time(harness: &Harness, runtime: &Runtime) -> Duration {
         let paid = runtime.block_on(payer.pay(&invoice.request, Duration::from_secs(60), 0));
         let time = started.elapsed();
         assert!(paid.unwrap().succeeded);
-        // The commitment transactions are still being updated.
-        sleep(Duration::from_secs(1));
+        harness
+            .until("the HTLC to be removed", || !has_htlcs(harness, 0) && !has_htlcs(harness, 1));
         time
     });
     times.sort();
     times[times.len() / 2]
 }
 
+#[needs(lnd, DEBAL_MEASURE)]
 #[test]
 fn agent_traffic_delays_a_payment_by_at_most_a_quarter_at_100_kb_per_s() {
-    let Some(mut harness) = network(4, &ring(4, 100)) else { return };
+    let mut harness = Harness::new(4, &ring(4, 100));
     let (proxy, runtime) = (through_proxy(&harness, 0, 1), Runtime::new().unwrap());
     proxy.slow_down(Duration::from_millis(600), Some(100_000));
     let alone = payment_time(&harness, &runtime);
@@ -183,19 +141,20 @@ fn agent_traffic_delays_a_payment_by_at_most_a_quarter_at_100_kb_per_s() {
     assert!(factor <= 1.25);
 }
 
+#[needs(lnd, DEBAL_MEASURE)]
 #[test]
 fn a_flood_from_a_non_member_needs_little_memory_and_ends_no_connection() {
     const MESSAGES: usize = 3_000;
     let channels = [channel(0, 1, 900_000, 100), channel(2, 0, 900_000, 100)];
-    let Some(harness) = network(3, &channels) else { return };
+    let mut harness = Harness::new(3, &channels);
     let (proxy, runtime) = (through_proxy(&harness, 2, 0), Runtime::new().unwrap());
-    let [flooded, _other] = [0, 1].map(|node| {
+    for node in [0, 1] {
         harness.configure(node, "group", "");
-        Agent::start(&harness, node, &[])
-    });
+        harness.start(node);
+    }
     // The invitation has not expired, so non-members are heard at all.
     harness.form_group(&[0, 1], 2_000);
-    let (memory_kb, before) = (flooded.peak_memory_kb(), proxy.link());
+    let (memory_kb, before) = (peak_memory_kb(&harness.agents[0]), proxy.link());
     let peer = BASE64.encode(&HEXLOWER.decode(harness.key(0).as_bytes()).unwrap());
     for number in 0..MESSAGES {
         // Truncated, well-formed, and larger than a frame may be.
@@ -213,7 +172,7 @@ fn a_flood_from_a_non_member_needs_little_memory_and_ends_no_connection() {
         let status = harness.group_status(0);
         status["epoch"].as_u64() > epoch && !status["leader"].is_null()
     });
-    let (growth_kb, after) = (flooded.peak_memory_kb() - memory_kb, proxy.link());
+    let (growth_kb, after) = (peak_memory_kb(&harness.agents[0]) - memory_kb, proxy.link());
     let sent_kb = (after.bytes - before.bytes) as u64 / 1_024;
     println!("{MESSAGES} messages, {sent_kb} kB: peak memory grew by {growth_kb} kB");
     assert!(growth_kb < sent_kb / 4);

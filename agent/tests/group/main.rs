@@ -1,12 +1,13 @@
 //! Groups of agents beside real lnd nodes, formed and run by the commands that operators type.
-//!
-//! `tests/lnd/build.sh` builds lnd; without it these tests say that they were skipped.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+#[path = "../common/mod.rs"]
+mod common;
 mod cycles;
 mod harness;
 mod links;
 mod membership;
 mod proxy;
+mod released;
 mod tutorial;

@@ -1,16 +1,11 @@
 //! Four nodes form a group without a port, lose half of it, and change its roster.
 
-use crate::harness::{Harness, debal, ring};
+use crate::common::Agent;
+use crate::harness::{Harness, ring};
+use debal_test_support::needs;
 use serde_json::Value;
-use std::process::Stdio;
 
 const ALL: [usize; 4] = [0, 1, 2, 3];
-
-fn refusal(harness: &Harness, node: usize, words: &[&str]) -> String {
-    let output = harness.run(node, words);
-    assert!(!output.status.success(), "{words:?} succeeded");
-    String::from_utf8(output.stderr).unwrap()
-}
 
 fn count(status: &Value, field: &str, value: impl Into<Value>) -> usize {
     let value = value.into();
@@ -33,9 +28,10 @@ fn agreed(harness: &Harness, nodes: &[usize], voters: usize) -> Value {
     first
 }
 
+#[needs(lnd)]
 #[test]
 fn four_nodes_form_a_group_with_one_command_each_and_outlive_its_founder() {
-    let Some(mut harness) = Harness::new(4, &ring(4, 100)) else { return };
+    let mut harness = Harness::new(4, &ring(4, 100));
     for node in ALL {
         harness.configure(node, if node == 3 { "observe" } else { "group" }, "");
         harness.start(node);
@@ -43,11 +39,13 @@ fn four_nodes_form_a_group_with_one_command_each_and_outlive_its_founder() {
     assert_eq!(harness.group_status(0)["state"], "none");
     // Node 2 has no channel to the founder, and is not its peer.
     harness.form_group(&[0, 1, 2], 3_000);
-    assert!(refusal(&harness, 1, &["group", "create", "second"]).contains("already in a group"));
+    assert!(
+        harness.agents[1].refusal(&["group", "create", "second"]).contains("already in a group")
+    );
 
     let invitation = harness.invite(0);
     let join = ["group", "join", &invitation];
-    assert!(refusal(&harness, 3, &join).contains("SendCustomMessage"));
+    assert!(harness.agents[3].refusal(&join).contains("SendCustomMessage"));
     harness.kill(3);
     harness.configure(3, "group", "");
     harness.start(3);
@@ -57,7 +55,7 @@ fn four_nodes_form_a_group_with_one_command_each_and_outlive_its_founder() {
     let voted = harness.text(0, &["group", "promote", "--all"]);
     println!("{voted}");
     assert_eq!(voted.matches("promotion: 1/2").count(), 2);
-    assert!(refusal(&harness, 3, &["group", "promote", "--all"]).contains("is a guest"));
+    assert!(harness.agents[3].refusal(&["group", "promote", "--all"]).contains("is a guest"));
     harness.text(1, &["group", "promote", "--all"]);
     let status = agreed(&harness, &ALL, 4);
     assert_eq!(status["listening"], serde_json::json!([]));
@@ -95,28 +93,24 @@ fn four_nodes_form_a_group_with_one_command_each_and_outlive_its_founder() {
     let invitation = harness.invite(1);
     harness.text(0, &["group", "join", &invitation]);
     harness.text(2, &["group", "leave"]);
-    assert!(refusal(&harness, 2, &["group", "join", &invitation]).contains("has been used"));
+    assert!(harness.agents[2].refusal(&["group", "join", &invitation]).contains("has been used"));
     assert_eq!(count(&agreed(&harness, &[0, 1, 3], 2), "role", "guest"), 1);
 }
 
 fn a_second_agent_on_the_same_node_is_refused(harness: &Harness) {
-    let directory = harness.data_dir(3).join("second");
-    let mut agent = debal();
-    agent.arg("agent").arg("--config").arg(harness.data_dir(3).join("debal.toml"));
-    let mut agent = agent.env("DEBAL_DATA_DIR", &directory).stderr(Stdio::null()).spawn().unwrap();
-    let run =
-        |words: &[&str]| debal().args(words).arg("--data-dir").arg(&directory).output().unwrap();
-    harness.until("the second agent", || run(&["status"]).status.success());
-    let refused = String::from_utf8(run(&["group", "create", "other"]).stderr).unwrap();
-    agent.kill().and_then(|()| agent.wait()).unwrap();
+    let mut second = Agent::new();
+    for file in ["debal.toml", "debal.macaroon"] {
+        std::fs::copy(harness.agents[3].path(file), second.path(file)).unwrap();
+    }
+    second.start();
+    let refused = second.refusal("group create other");
     assert!(refused.contains("another DEBAL agent"), "{refused}");
 }
 
 fn the_certificate_names_who_was_counted(harness: &Harness, status: &Value) {
     let file = harness.data_dir(2).join("leader.txt");
     std::fs::write(&file, harness.text(2, &["certificate"])).unwrap();
-    let printed = debal().args(["verify", "--json"]).arg(&file).output().unwrap().stdout;
-    let verified: Value = serde_json::from_slice(&printed).unwrap();
+    let verified = Agent::new().json(&["verify", file.to_str().unwrap()]);
     assert_eq!(verified["group"], status["id"], "{verified}");
     for (field, nodes) in [("counted", [2, 3]), ("not_counted", [0, 1])] {
         let named = verified[field].as_array().unwrap();

@@ -1,10 +1,11 @@
 //! Runs every `sh` block of docs/tutorial.md, in order, beside a real lnd.
 
 use crate::harness::{Harness, ring};
+use debal_test_support::needs;
 use serde_json::Value;
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 const TUTORIAL: &str = include_str!("../../../docs/tutorial.md");
 const EXAMPLE_CHANNEL: &str = "800000x4x0";
@@ -16,17 +17,6 @@ struct Reader {
     blocks: std::vec::IntoIter<&'static str>,
     /// The tutorial's placeholders, and what the reader types instead.
     replacements: Vec<(&'static str, String)>,
-    agent: Option<Child>,
-}
-
-impl Drop for Reader {
-    fn drop(&mut self) {
-        if let Some(agent) = &mut self.agent {
-            // It may have ended by itself.
-            let _ = agent.kill();
-            let _ = agent.wait();
-        }
-    }
 }
 
 impl Reader {
@@ -55,13 +45,7 @@ impl Reader {
         let blocks = TUTORIAL.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
         let blocks = blocks.collect::<Vec<_>>().into_iter();
         let invite = format!("group invite --address 127.0.0.1:{}", ports[2]);
-        Self {
-            home,
-            environment,
-            blocks,
-            replacements: vec![("group invite", invite)],
-            agent: None,
-        }
+        Self { home, environment, blocks, replacements: vec![("group invite", invite)] }
     }
 
     fn shell(&self, script: &str) -> Command {
@@ -88,14 +72,14 @@ impl Reader {
     }
 
     /// Runs the next block in the background, until the agent has read its node.
-    fn start_agent(&mut self, harness: &Harness) {
-        if let Some(stopped) = &mut self.agent {
-            harness.until("the agent to stop", || stopped.try_wait().unwrap().is_some());
+    fn start_agent(&mut self, harness: &mut Harness) {
+        let agent = &mut harness.agents[0];
+        if agent.is_started() {
+            agent.wait_for_exit();
         }
         let block = self.next_block();
         assert!(block.starts_with("debal agent"), "{block}");
-        let log = std::fs::File::create(self.home.join("log")).unwrap();
-        self.agent = Some(self.shell(&format!("exec {block}")).stderr(log).spawn().unwrap());
+        agent.spawn(self.shell(&format!("exec {block}")));
         self.until(harness, "status", |status| status["channels"][1].is_object());
     }
 
@@ -116,15 +100,16 @@ fn lowest(status: &Value) -> &Value {
     channels.min_by_key(|channel| channel["local_msat"].as_u64()).unwrap()
 }
 
+#[needs(lnd)]
 #[test]
 fn the_tutorial_leads_from_observe_to_a_group() {
-    let Some(mut harness) = Harness::new(3, &ring(3, 100)) else { return };
+    let mut harness = Harness::new(3, &ring(3, 100));
     let mut reader = Reader::new(&harness);
     let holds =
         |sat: u64| move |status: &Value| lowest(status)["local_msat"].as_u64() > Some(sat * 1_000);
     reader.step("identity");
     reader.step("");
-    reader.start_agent(&harness);
+    reader.start_agent(&mut harness);
     let low = lowest(&reader.until(&harness, "status", |_| true)).clone();
     reader.replacements.push((EXAMPLE_CHANNEL, low["channel"].as_str().unwrap().to_owned()));
     reader.step("/#key=");
@@ -133,20 +118,20 @@ fn the_tutorial_leads_from_observe_to_a_group() {
     reader.step("nothing is executed");
 
     reader.step("");
-    reader.start_agent(&harness);
+    reader.start_agent(&mut harness);
     assert_eq!(harness.lncli(0, &["listpayments"])["payments"], Value::Array(Vec::new()));
     reader.step("approved:");
     reader.until(&harness, "status", holds(290_000));
     reader.step("In sat, over 30 days");
 
     reader.step("");
-    reader.start_agent(&harness);
+    reader.start_agent(&mut harness);
     let status = reader.until(&harness, "status", holds(390_000));
     assert!(status["fees_day_msat"].as_u64() <= Some(1_000_000), "{status}");
     reader.step("");
 
     reader.step("");
-    reader.start_agent(&harness);
+    reader.start_agent(&mut harness);
     let printed = reader.step("debal1");
     let invitation = printed.split_whitespace().rfind(|word| word.starts_with("debal1")).unwrap();
     harness.configure(1, "group", "");

@@ -1,12 +1,13 @@
 //! The same agent beside real lnd nodes, where `tests/lnd/build.sh` has made them.
 
-use super::{Agent, LIMIT};
+use super::{fee_changes, start, start_with_rules, wait_for_polls};
+use crate::common::Agent;
 use debal_lnd_lab as lab;
 use debal_settle::permission::{Task, bake_macaroon};
+use debal_test_support::{needs, wait_for};
 use serde_json::Value;
 use std::path::Path;
-use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// The `[lightning]` table for node 0 of a ring, with exactly the permissions of these tasks.
 fn real(lab: &lab::Lab, place: &Path, tasks: &[Task]) -> String {
@@ -25,16 +26,12 @@ fn real(lab: &lab::Lab, place: &Path, tasks: &[Task]) -> String {
     )
 }
 
-/// A ring of three nodes in which node 0 charges 2,000 ppm; `None` if lnd is not built.
-fn ring() -> Option<lab::Lab> {
-    let Some(programs) = lab::programs() else {
-        println!("skipped: no lnd here; tests/lnd/build.sh makes one, if there is Go");
-        return None;
-    };
-    let lab = lab::Lab::ring(&programs, 3);
+/// A ring of three nodes in which node 0 charges 2,000 ppm.
+fn ring() -> lab::Lab {
+    let lab = lab::Lab::ring(&lab::programs().unwrap(), 3);
     let fees = ["updatechanpolicy", "--base_fee_msat=0", "--fee_rate_ppm=2000"];
     lab.try_cli(0, &[&fees[..], &["--time_lock_delta=80"]].concat()).unwrap();
-    Some(lab)
+    lab
 }
 
 /// Node 2 pays node 1 through node 0, which drains node 0's channel to node 1.
@@ -44,16 +41,10 @@ fn forward(lab: &lab::Lab, sat: u64) {
     let amount = format!("--amt={sat}");
     let pay = ["sendpayment", "--keysend", "--force", "--json", "--max_parts=1", "--timeout=30s"];
     let words = [&pay[..], &["--fee_limit=5000", &to, &amount]].concat();
-    let started = Instant::now();
-    loop {
-        // Node 2 may not know node 0's fees yet.
-        let paid = lab.try_cli(2, &words);
-        if paid.is_some_and(|paid| paid["status"] == "SUCCEEDED") {
-            return;
-        }
-        assert!(started.elapsed() < LIMIT, "no way through node 0");
-        std::thread::sleep(Duration::from_millis(500));
-    }
+    // Node 2 may not know node 0's fees yet.
+    wait_for("a route through node 0", Duration::from_secs(90), || {
+        lab.try_cli(2, &words).is_some_and(|paid| paid["status"] == "SUCCEEDED")
+    });
 }
 
 /// Payments that node 0 tried, and invoices that it made.
@@ -65,19 +56,20 @@ fn touched(lab: &lab::Lab) -> usize {
         + count(&["listinvoices"], "invoices")
 }
 
+#[needs(lnd)]
 #[test]
 fn beside_a_real_node_it_observes_with_a_read_only_macaroon_and_acts_when_told() {
-    let Some(lab) = ring() else { return };
+    let lab = ring();
     let place = tempfile::tempdir().unwrap();
     forward(&lab, 350_000);
     forward(&lab, 350_000);
     lab.pay_next(1, 400_000);
 
     let lightning = real(&lab, place.path(), &[Task::Observe]);
-    let watching = Agent::start(&lightning, "");
+    let watching = start(&lightning, "");
     let told = watching.until(&["approvals"], |told| !told["would"][0].is_null());
     let would = told["would"][0].clone();
-    std::thread::sleep(Duration::from_secs(3));
+    wait_for_polls(&watching, 4);
     assert_eq!(touched(&lab), 0, "an observer pays nothing and asks for no payment");
     drop(watching);
 
@@ -87,37 +79,38 @@ fn beside_a_real_node_it_observes_with_a_read_only_macaroon_and_acts_when_told()
         found.and_then(|channel| channel["local_msat"].as_u64()).unwrap_or(0)
     };
     let lightning = real(&lab, place.path(), &[Task::Observe, Task::Settle]);
-    let acting = Agent::start(&lightning, "mode = \"act\"");
+    let mut acting = start(&lightning, "mode = \"act\"");
     let before = local(&acting.until(&["status"], |status| local(status) > 0));
     let after = acting.until(&["status"], |status| local(status) >= before.max(400_000_000));
     println!("refilled: {would}\nspent {} msat", after["fees_day_msat"]);
     assert!(after["fees_day_msat"].as_u64() <= after["budget_hour_msat"].as_u64());
-    assert!(acting.ask(&["stop"]).0);
+    acting.stop();
     assert_eq!(acting.json(&["payments", "--direction", "forwarded"])[1]["amount_sat"], 350_000);
 
     let lightning = real(&lab, place.path(), &Task::ALL);
-    let asking = Agent::with_rules(&lightning, "mode = \"suggest\"", place.path(), &[]);
+    let asking = start_with_rules(&lightning, "mode = \"suggest\"", place.path());
     let changed = || {
         let report = lab.try_cli(0, &["feereport"]).unwrap();
         let channels = report["channel_fees"].as_array().unwrap();
         channels.iter().filter(|channel| channel["fee_per_mil"] == "2345").count()
     };
-    let waiting = asking.fee_changes("approvals");
+    let waiting = fee_changes(&asking, "approvals");
     assert_eq!((waiting.len(), changed()), (2, 0));
-    assert!(asking.ask(&["approve", waiting[0]["id"].as_str().unwrap()]).0);
+    asking.text(&["approve", waiting[0]["id"].as_str().unwrap()]);
     asking.until(&["events", "--kind", "fee_changed"], |events| !events[0].is_null());
     assert_eq!(changed(), 1);
 }
 
+#[needs(lnd)]
 #[test]
 fn beside_a_real_node_the_learned_policy_advises_and_then_decides() {
-    let Some(lab) = ring() else { return };
+    let lab = ring();
     let place = tempfile::tempdir().unwrap();
     (0..4).for_each(|_| forward(&lab, 175_000));
     lab.pay_next(1, 400_000);
 
     let lightning = real(&lab, place.path(), &[Task::Observe, Task::Settle]);
-    let advised = Agent::start(&lightning, "");
+    let advised = start(&lightning, "");
     let told = advised.until(&["approvals"], |told| !told["would"][0].is_null());
     let why = ["why", told["would"][0]["to"].as_str().unwrap()];
     // The first poll can miss the newest forward, and the advice depends on all four.
@@ -126,26 +119,27 @@ fn beside_a_real_node_the_learned_policy_advises_and_then_decides() {
     assert_eq!(advice["decided_by"], "rule");
     assert_ne!(advice["learned"], advice["rule"]);
     assert!((1..=2_000).contains(&advice["learned"]["value_ppm"].as_u64().unwrap()), "{advice}");
-    let (_, text) = advised.ask(&why);
+    let text = advised.text(&why);
     println!("{text}");
     assert!(text.contains("\nlearned    requests ") && text.contains("(advice only)"), "{text}");
     drop(advised);
 
-    let acting = Agent::start(&lightning, "mode = \"act\"\npolicy = \"learned\"");
+    let mut acting = start(&lightning, "mode = \"act\"\npolicy = \"learned\"");
     let paid = acting.until(&["payments", "--direction", "sent"], |paid| !paid[0].is_null());
-    println!("{paid}\n{}", acting.ask(&why).1);
+    println!("{paid}\n{}", acting.text(&why));
     let asked_sat = advice["learned"]["amount_msat"].as_u64().unwrap() / 1_000;
     let mut amounts = paid.as_array().unwrap().iter().map(|it| it["amount_sat"].as_u64());
     assert!(
         amounts.any(|sat| sat.unwrap().abs_diff(asked_sat) <= asked_sat / 100),
         "{advice} {paid}"
     );
-    assert!(acting.ask(&["stop"]).0);
+    acting.stop();
 
     // Without an agent, variables name the node; beside an option they are ignored.
     let (directory, port) = lab.place(0);
+    let without_agent = Agent::new();
     let rebalance = |grpc: &str, options: &[&str]| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_debal"));
+        let mut command = without_agent.command();
         command.args(["rebalance", "--dry-run", "--to-half", "--max-ppm=1", "--network=regtest"]);
         command.args(options).arg("--state-dir=.").current_dir(place.path());
         let done = command.env("LND_DIR", &directory).env("LND_GRPC_HOST", grpc).output().unwrap();

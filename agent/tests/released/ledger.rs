@@ -1,16 +1,17 @@
 //! The output of members that settle on the embedded ledger.
 
-use super::node::{Node, found};
 use super::snapshot::Snapshot;
-use serde_json::Value;
+use crate::common::Agent;
+use crate::common::v1::found_over_tcp;
+use serde_json::{Value, json};
 
 const SETTINGS: &str = "[learning]\npolicy = \"thresholds\"\nwatch_epochs = 1\n\
                         [caps]\npair_cooldown_s = 0\n[web]\nlisten = \"127.0.0.1:0\"\n";
 
 /// Starts the nodes as a ring: channel `Nx1x0` leads from the Nth to the next, and is 90 % full.
-pub fn unbalanced_ring(nodes: &mut [Node]) -> Vec<String> {
-    let identities = found(nodes, "--epoch-ms 2000", |_| SETTINGS.to_owned());
-    nodes.iter_mut().for_each(Node::start);
+pub fn unbalanced_ring(nodes: &mut [Agent]) -> Vec<String> {
+    let identities = found_over_tcp(nodes, "--epoch-ms 2000", |_| SETTINGS.to_owned());
+    nodes.iter_mut().for_each(Agent::start);
     for node in nodes.iter() {
         node.until("status", |status| status["peers"] == nodes.len() - 1);
     }
@@ -24,13 +25,13 @@ pub fn unbalanced_ring(nodes: &mut [Node]) -> Vec<String> {
 }
 
 /// Waits until each node has a cycle in its books.
-pub fn wait_for_cycle(nodes: &[Node]) {
+pub fn wait_for_cycle(nodes: &[Agent]) {
     for node in nodes {
         node.until("cycles --kind cycle", |rows| !rows[0].is_null());
     }
 }
 
-pub fn pay(from: &Node, to: &Node, sat: u64) -> Value {
+pub fn pay(from: &Agent, to: &Agent, sat: u64) -> Value {
     let invoice = to.json(&format!("invoice --amount {sat}"));
     from.until(&format!("pay {invoice}"), |_| true)
 }
@@ -39,7 +40,7 @@ pub fn pay(from: &Node, to: &Node, sat: u64) -> Value {
 fn members_on_the_ledger_keep_their_output() {
     let mut released = Snapshot::open("output-ledger");
     let snapshot = &mut released;
-    let mut nodes = [Node::new(), Node::new(), Node::new()];
+    let mut nodes = [Agent::new(), Agent::new(), Agent::new()];
     let identities = unbalanced_ring(&mut nodes);
     wait_for_cycle(&nodes);
     let [a, b, c] = &nodes;
@@ -61,9 +62,9 @@ fn members_on_the_ledger_keep_their_output() {
     a.check_columns(snapshot, &["payments", "forwards", "cycles", "events", "profit", "swaps"]);
     a.poll_metrics(snapshot);
     for op in ["audit", "network", "verify"] {
-        a.poll_socket(snapshot, op, "");
+        a.poll_socket(snapshot, json!({ "op": op }));
     }
-    a.poll_socket(snapshot, "money", r#","days":7"#);
+    a.poll_socket(snapshot, json!({ "op": "money", "days": 7 }));
     let certificate = a.check(snapshot, "certificate");
     a.write("leader.cert", certificate["file"].as_str().unwrap());
     let expect = format!("channel expect 7x1x0 --capacity 9000 --local 0 --peer {}", identities[1]);

@@ -1,13 +1,13 @@
 //! The output of an agent, and of the commands that work without one, beside the scripted lnd.
 
-use super::node::{Node, now};
 use super::snapshot::Snapshot;
+use crate::common::{Agent, unix_time};
 use debal_lnd_fake::{Fake, OWN_KEY, PEERS, chan_id, lopsided};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// A scripted lnd with one full and one drained channel, and a directory with its credentials.
-async fn beside_lnd() -> (Fake, Node) {
-    let (lnd, node) = (Fake::start(lopsided(now().as_secs())).await, Node::new());
+async fn beside_lnd() -> (Fake, Agent) {
+    let (lnd, node) = (Fake::start(lopsided(unix_time().as_secs())).await, Agent::new());
     node.write("tls.cert", lnd.certificate_pem());
     std::fs::write(node.path("debal.macaroon"), lnd.admin_macaroon()).unwrap();
     node.write("rules.conf", "[default]\nstrategy = static\nfee_ppm = 2345\n");
@@ -47,9 +47,14 @@ async fn an_agent_alone_beside_lnd_keeps_its_output() {
 
     node.poll(snapshot, &["status", "payments", "forwards", "cycles", "events", "profit"]);
     node.poll_metrics(snapshot);
-    node.poll_socket(snapshot, "audit", "");
-    node.poll_socket(snapshot, "fee_changes", "");
-    node.poll_socket(snapshot, "money", r#","days":7"#);
+    node.poll_socket(snapshot, json!({ "op": "audit" }));
+    node.poll_socket(snapshot, json!({ "op": "fee_changes" }));
+    node.poll_socket(snapshot, json!({ "op": "money", "days": 7 }));
+    node.poll_socket(snapshot, json!({ "op": "activity", "kind": "forwards", "limit": 5 }));
+    let channel = chan_id(2).to_string();
+    node.poll_socket(snapshot, json!({ "op": "channel_settings", "channel": channel }));
+    node.check_columns(snapshot, &["payments", "forwards", "cycles", "events", "profit"]);
+    node.poll(snapshot, &["doctor --config debal.toml", "group status", "rebates", "bans"]);
     for line in ["approve r999", "drain", "stop"] {
         node.check(snapshot, line);
     }
@@ -68,7 +73,7 @@ async fn a_member_beside_lnd_keeps_its_output() {
     let member = &serde_json::from_str::<Value>(genesis).unwrap()["members"][0];
     lnd.with(|lnd| lnd.key = member["lightning"]["key"].as_str().unwrap().to_owned());
     node.start();
-    node.poll(&mut snapshot, &["status", "swaps", "roster"]);
+    node.poll(&mut snapshot, &["status", "swaps", "roster", "bans", "group status"]);
     node.poll_metrics(&mut snapshot);
     snapshot.finish();
 }

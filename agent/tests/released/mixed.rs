@@ -1,39 +1,33 @@
-//! Networks of old and new agents, upgraded one by one. `DEBAL_OLD_BIN` is the path of an older
-//! `debal`; without it these tests are skipped.
+//! Version 1 networks of old and new agents, upgraded one by one.
 
 use super::ledger::{pay, unbalanced_ring, wait_for_cycle};
-use super::node::{Node, current_program, found};
 use super::snapshot::{TIMEOUT, output_facts};
+use crate::common::v1::{Miner, found_over_tcp};
+use crate::common::{Agent, CURRENT_PROGRAM, old_program};
 use debal_lnd_lab::Lab;
+use debal_test_support::{needs, wait_for};
 use serde_json::Value;
-use std::time::{Duration, Instant};
 
-/// Three nodes, of which those at `old` run the older program.
-fn nodes(old: &[usize]) -> Option<[Node; 3]> {
-    let Some(path) = std::env::var_os("DEBAL_OLD_BIN") else {
-        println!("skipped: set DEBAL_OLD_BIN to the path of an older debal");
-        return None;
-    };
-    let path = std::fs::canonicalize(path).expect("DEBAL_OLD_BIN is the absolute path of a file");
-    let program = |at| if old.contains(&at) { path.clone() } else { current_program() };
-    Some(std::array::from_fn(|at| Node::running(program(at))))
+/// Three agents, of which those at `old` run the older program.
+fn agents(old: &[usize]) -> [Agent; 3] {
+    let mut agents = std::array::from_fn(|_| Agent::new());
+    for index in old {
+        agents[*index].program = old_program();
+    }
+    agents
 }
 
-fn lnd_ring() -> Option<Lab> {
-    let programs = debal_lnd_lab::programs();
-    if programs.is_none() {
-        println!("skipped: no lnd here; tests/lnd/build.sh builds it");
-    }
-    Some(Lab::ring(&programs?, 3))
+fn lnd_ring() -> Lab {
+    Lab::ring(&debal_lnd_network::programs().unwrap(), 3)
 }
 
 /// Restarts an agent with the current program, which must list what the old one listed.
-fn upgrade(node: &mut Node, history: &str) {
-    let before = output_facts(&node.run(history));
+fn upgrade(node: &mut Agent, history: &str) {
+    let before = output_facts(&node.run_json(history));
     node.stop();
-    node.program = current_program();
+    node.program = CURRENT_PROGRAM.into();
     node.start();
-    let lost = &before - &output_facts(&node.run(history));
+    let lost = &before - &output_facts(&node.run_json(history));
     assert!(lost.is_empty(), "`debal {history}` lost {lost:?}");
 }
 
@@ -41,9 +35,10 @@ fn rows(list: &Value) -> usize {
     list.as_array().map_or(0, Vec::len)
 }
 
+#[needs(DEBAL_OLD_BIN)]
 #[test]
 fn old_and_new_agents_pay_and_rebalance_on_the_ledger() {
-    let Some(mut nodes) = nodes(&[0, 1]) else { return };
+    let mut nodes = agents(&[0, 1]);
     unbalanced_ring(&mut nodes);
     // With three members an election needs every vote, and a cycle needs all three.
     wait_for_cycle(&nodes);
@@ -60,8 +55,8 @@ fn old_and_new_agents_pay_and_rebalance_on_the_ledger() {
     }
 }
 
-fn start_beside(lab: &Lab, nodes: &mut [Node], more: impl Fn(usize) -> String) {
-    found(nodes, "--epoch-ms 5000 --htlc", |at| {
+fn start_beside(lab: &Lab, nodes: &mut [Agent], more: impl Fn(usize) -> String) {
+    found_over_tcp(nodes, "--epoch-ms 5000 --htlc", |at| {
         let ((directory, port), more) = (lab.place(at), more(at));
         format!(
             "[learning]\nwatch_epochs = 1\n[caps]\npair_cooldown_s = 0\n\
@@ -70,7 +65,7 @@ fn start_beside(lab: &Lab, nodes: &mut [Node], more: impl Fn(usize) -> String) {
             directory.display()
         )
     });
-    nodes.iter_mut().for_each(Node::start);
+    nodes.iter_mut().for_each(Agent::start);
 }
 
 /// Each node's balance in all its channels, once no HTLC is pending.
@@ -83,20 +78,14 @@ fn balances(lab: &Lab) -> [u64; 3] {
         };
         list["channels"].as_array()?.iter().map(local).sum()
     };
-    let started = Instant::now();
-    loop {
-        if let [Some(a), Some(b), Some(c)] = [0, 1, 2].map(balance) {
-            return [a, b, c];
-        }
-        assert!(started.elapsed() < TIMEOUT, "HTLCs stay pending");
-        std::thread::sleep(Duration::from_millis(200));
-    }
+    wait_for("HTLCs to resolve", TIMEOUT, || Some([balance(0)?, balance(1)?, balance(2)?]))
 }
 
+#[needs(lnd, DEBAL_OLD_BIN)]
 #[test]
 fn old_and_new_agents_settle_cycles_on_lnd() {
-    let Some(mut nodes) = nodes(&[0, 1]) else { return };
-    let Some(lab) = lnd_ring() else { return };
+    let mut nodes = agents(&[0, 1]);
+    let lab = lnd_ring();
     let before = balances(&lab);
     start_beside(&lab, &mut nodes, |_| String::new());
     wait_for_cycle(&nodes);
@@ -114,8 +103,8 @@ fn old_and_new_agents_settle_cycles_on_lnd() {
 
 /// Node 0 buys outbound liquidity from node 1. The old one of them is upgraded afterwards.
 fn swap_with_old(old: usize) {
-    let Some(mut nodes) = nodes(&[old]) else { return };
-    let Some(lab) = lnd_ring() else { return };
+    let mut nodes = agents(&[old]);
+    let lab = lnd_ring();
     lab.pay_next(0, 800_000);
     let before = balances(&lab);
     // No cycle is large enough to interfere.
@@ -124,9 +113,9 @@ fn swap_with_old(old: usize) {
     // Without demand, a current agent buys only to reach a target. An old one lacks that key.
     let target = |at| if at == old { "" } else { "[rebalancing]\nenforce_target = true\n" };
     start_beside(&lab, &mut nodes[..2], |at| format!("{settings}{}", target(at)));
+    let miner = Miner::new(&lab);
     let is_done = |list: &Value| {
-        lab.mine(1);
-        std::thread::sleep(Duration::from_secs(1));
+        miner.tick();
         list["swaps"][0]["outcome"] == "done"
     };
     nodes[1].until("swaps", is_done);
@@ -135,11 +124,13 @@ fn swap_with_old(old: usize) {
     upgrade(&mut nodes[old], "swaps");
 }
 
+#[needs(lnd, DEBAL_OLD_BIN)]
 #[test]
 fn an_old_agent_buys_a_swap_from_a_new_one() {
     swap_with_old(0);
 }
 
+#[needs(lnd, DEBAL_OLD_BIN)]
 #[test]
 fn a_new_agent_buys_a_swap_from_an_old_one() {
     swap_with_old(1);

@@ -3,21 +3,19 @@
 
 #[path = "../../../tests/released/commands.rs"]
 mod commands;
-#[path = "../../../tests/released/snapshot.rs"]
-mod snapshot;
 
 mod ledger;
 mod lnd;
 mod mixed;
-mod node;
 
+use crate::common::Agent;
+use crate::common::released::snapshot;
 use debal::config::table::{self, KNOBS, Kind};
-use node::Node;
 use snapshot::{Facts, Snapshot, recording};
 
 #[test]
 fn commands_and_flags_are_kept() {
-    let node = Node::new();
+    let node = Agent::new();
     commands::check("debal", &|arguments| {
         let output = node.command().args(arguments).output().unwrap();
         let text = [output.stdout, output.stderr].concat();
@@ -54,9 +52,18 @@ fn configuration_keys_keep_their_defaults_and_ranges() {
     snapshot.finish();
 }
 
+/// The tables that have no entry in the table of keys.
+#[test]
+fn channel_peer_and_notification_settings_are_accepted() {
+    let agent = Agent::new();
+    agent.write("debal.toml", include_str!("../../../tests/released/tables.toml"));
+    agent.text("agent --config debal.toml --check");
+    assert!(debal::config::telling::read(&agent.path("debal.toml")).unwrap().is_some());
+}
+
 #[test]
 fn commands_that_need_no_node_keep_their_output() {
-    let (mut snapshot, node) = (Snapshot::open("output-offline"), Node::new());
+    let (mut snapshot, node) = (Snapshot::open("output-offline"), Agent::new());
     let source = std::path::Path::new(env!("CARGO_MANIFEST_DIR"));
     for (from, to) in [
         ("plan/tests/problem.json", "problem.json"),
@@ -76,6 +83,10 @@ fn commands_that_need_no_node_keep_their_output() {
         "pay {}",
         "agent --check --set no.such=key",
         "init",
+        "init --full --data-dir full",
+        "permissions group",
+        "permissions rebalance",
+        "group join debal1invalid",
         "permissions observe fees settle join --swaps",
         "completions bash",
         "import regolancer.toml",

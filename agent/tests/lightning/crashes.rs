@@ -5,6 +5,7 @@ use crate::common::{Agent, free_address};
 use crate::proxy::{Breakpoint, Moment, SEND};
 use crate::ring::{LIMIT, Ring, Transport};
 use debal_test_support::{needs, seed, wait_for};
+use std::io::ErrorKind;
 use std::path::Path;
 
 const HOLD: &str = "AddHoldInvoice";
@@ -139,7 +140,11 @@ fn every_channel_has_a_forecast(agent: &Agent) {
 fn copy(from: &Path, to: &Path) {
     for entry in std::fs::read_dir(from).unwrap().map(Result::unwrap) {
         if entry.file_type().unwrap().is_file() && entry.file_name() != "log" {
-            std::fs::copy(entry.path(), to.join(entry.file_name())).unwrap();
+            match std::fs::copy(entry.path(), to.join(entry.file_name())) {
+                // A running agent replaces files by renaming temporary ones.
+                Err(error) if error.kind() == ErrorKind::NotFound => {}
+                result => _ = result.unwrap(),
+            }
         }
     }
 }

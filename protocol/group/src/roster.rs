@@ -215,7 +215,9 @@ impl Roster {
             }
         }
         let known: BTreeSet<_> = self.slots.values().map(|it| it.id).chain(seats).collect();
-        self.departures.retain(|member, _| known.contains(member));
+        // G8: the decision that removed a departed voter can be rolled back.
+        let ended = &self.council.ended;
+        self.departures.retain(|member, _| known.contains(member) || ended.contains_key(member));
         self.contacts.retain(|member, _| known.contains(member));
         (self.members, self.positions) = (members, positions);
     }

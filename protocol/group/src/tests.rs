@@ -381,6 +381,31 @@ fn two_decisions_on_one_base_end_as_one_chain_with_both() {
 }
 
 #[test]
+fn a_departure_outlasts_the_rollback_of_its_removal() {
+    let mut world = World::of(7);
+    world.vote(&[0, 1, 2], Group::remove, 4);
+    world.vote(&[0, 1, 2], Group::remove, 5);
+    let unaware = [0, 1, 2].map(|member| (member, world.groups[&member].snapshot()));
+    world.offline.extend([3, 4, 5]);
+    world.at(6, Group::leave);
+    world.pass(5_000);
+    let witness = world.groups.remove(&6).unwrap().snapshot();
+
+    // The same voters, having lost their last state, make a longer chain.
+    for (member, snapshot) in unaware {
+        world.groups.insert(member, Group::restore(crypto(member), &snapshot).unwrap());
+    }
+    world.connect(3);
+    world.vote(&[3], Group::remove, 4);
+    world.vote(&[3], Group::remove, 5);
+    assert_eq!(world.roster(3).0, [0, 1, 2, 3, 6]);
+    world.start(6, Group::restore(crypto(6), &witness).unwrap());
+    world.pass(EPOCH_MS);
+    assert_eq!(world.groups[&6].standing(), Standing::Ended);
+    assert_eq!(world.roster(3).0, [0, 1, 2, 3]);
+}
+
+#[test]
 fn one_of_two_can_leave_and_join_again() {
     let mut world = World::of(2);
     world.at(0, Group::leave);

@@ -88,6 +88,13 @@ fn groups_outlive_absent_members_partitions_and_cheats() {
 }
 
 #[test]
+fn partitions_heal_in_seeds_that_once_failed() {
+    for seed in [930_092, 930_417, 930_769] {
+        assert_eq!(debal_simulator::groups::run(seed).violations, [], "seed {seed}");
+    }
+}
+
+#[test]
 fn a_member_of_twelve_sends_under_20_mb_a_day() {
     let bytes = debal_simulator::groups::traffic_per_day(12);
     assert!(bytes.is_some_and(|bytes| (5_000_000..20_000_000).contains(&bytes)), "{bytes:?}");

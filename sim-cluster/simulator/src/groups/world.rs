@@ -34,6 +34,7 @@ struct Gossip {
 enum Event {
     Tick,
     Dial,
+    Stop,
     Gossip { from: usize, message: Rc<Gossip> },
     Direct { from: usize, bytes: Vec<u8> },
 }
@@ -51,6 +52,8 @@ pub(super) struct Host {
     pub(super) sabotages: bool,
     pub(super) links: BTreeSet<usize>,
     pub(super) bytes_sent: u64,
+    /// As in the agent, gossip is exchanged only with peers on this host's roster (G1).
+    roster: BTreeSet<NodeId>,
     seen: BTreeSet<u64>,
     tick_at: u64,
 }
@@ -138,6 +141,7 @@ impl World {
             sabotages: false,
             links: BTreeSet::new(),
             bytes_sent: 0,
+            roster: BTreeSet::new(),
             seen: BTreeSet::new(),
             tick_at: u64::MAX,
         });
@@ -165,6 +169,9 @@ impl World {
         let now = self.now(host);
         let it = &mut self.hosts[host];
         let result = call(&mut it.group, now);
+        if it.group.take_unsaved() || it.roster.is_empty() {
+            it.roster = it.group.members().iter().map(|member| member.identity).collect();
+        }
         let (effects, due_ms) = (it.group.take_effects(), it.group.next_tick_ms(now).max(1));
         if self.now_ms + due_ms < it.tick_at {
             it.tick_at = self.now_ms + due_ms;
@@ -203,8 +210,16 @@ impl World {
         }
     }
 
+    fn gossips_with(&self, host: usize, peer: usize) -> bool {
+        let Host { links, roster, .. } = &self.hosts[host];
+        links.contains(&peer) && roster.contains(&self.hosts[peer].identity)
+    }
+
     fn flood(&mut self, host: usize, except: usize, message: &Rc<Gossip>) {
-        for to in self.hosts[host].links.clone().into_iter().filter(|to| *to != except) {
+        for to in self.hosts[host].links.clone() {
+            if to == except || !self.gossips_with(host, to) {
+                continue;
+            }
             let event = Event::Gossip { from: host, message: Rc::clone(message) };
             self.transmit(host, to, message.bytes.len() as u64 + GOSSIP_OVERHEAD_BYTES, event);
         }
@@ -243,15 +258,17 @@ impl World {
                 self.act(host, Group::tick);
             }
             Event::Tick => {}
-            Event::Dial if self.hosts[host].group.standing() == Standing::Ended => self.stop(host),
+            Event::Dial if self.hosts[host].group.standing() == Standing::Ended => {
+                // A connection that is closed in good order delivers what was sent before.
+                self.schedule(self.delay_ms + 1, host, Event::Stop);
+            }
+            Event::Stop => self.stop(host),
             Event::Dial => {
                 self.dial(host);
                 self.schedule(DIAL_EVERY_MS, host, Event::Dial);
             }
             Event::Gossip { from, message } => {
-                if self.hosts[host].links.contains(&from)
-                    && self.hosts[host].seen.insert(message.number)
-                {
+                if self.gossips_with(host, from) && self.hosts[host].seen.insert(message.number) {
                     let verdict = self.act(host, |it, now| {
                         it.receive_gossip(message.source, &message.bytes, now)
                     });

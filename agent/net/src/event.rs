@@ -182,4 +182,5 @@ pub struct GossipToken {
     pub(crate) id: [u8; GOSSIP_ID_BYTES],
     pub(crate) propagation: PeerKey,
     pub(crate) source: PeerKey,
+    pub(crate) topic: Topic,
 }

@@ -5,6 +5,9 @@
 //! with an accepted message keeps it from silencing others by racing their messages through its
 //! own exhausted allowance (a message we ignore is not looked at again when it comes from
 //! somebody else). The payload is never looked at.
+//!
+//! In a closed network a signer is charged only for messages that the consumer accepts, and the
+//! neighbour for those that it ignores. Otherwise replays would use up their signer's allowance.
 
 use std::{
     collections::{HashSet, VecDeque},
@@ -14,7 +17,7 @@ use std::{
 use libp2p::PeerId;
 
 use crate::{
-    limits::{NetLimits, TRACKED_KEYS},
+    limits::{IGNORED_BURST, IGNORED_PER_SECOND, NetLimits, TRACKED_KEYS},
     rate::{Rate, RateTable},
     topic::Topic,
 };
@@ -50,13 +53,15 @@ struct TopicJudge {
 #[derive(Debug)]
 pub(crate) struct Judge {
     topics: [TopicJudge; 4],
+    closed: bool,
+    ignored: RateTable<PeerId>,
     known: HashSet<PeerId>,
     known_since: VecDeque<PeerId>,
 }
 
 impl Judge {
     /// A judge with these limits.
-    pub(crate) fn new(limits: &NetLimits, now: Instant) -> Self {
+    pub(crate) fn new(limits: &NetLimits, closed: bool, now: Instant) -> Self {
         let topics = Topic::ALL.map(|topic| {
             let limits = limits.topic(topic);
             let rate = Rate { per_second: limits.per_second, burst: limits.burst };
@@ -67,7 +72,9 @@ impl Judge {
                 by_neighbour: RateTable::new(rate.times(UNKNOWN_SIGNERS), now),
             }
         });
-        Self { topics, known: HashSet::new(), known_since: VecDeque::new() }
+        let ignored = Rate { per_second: IGNORED_PER_SECOND, burst: IGNORED_BURST };
+        let ignored = RateTable::new(ignored, now);
+        Self { topics, closed, ignored, known: HashSet::new(), known_since: VecDeque::new() }
     }
 
     /// Rules on a message of `bytes` bytes, signed by `signer` and handed over by `neighbour`.
@@ -87,7 +94,12 @@ impl Judge {
         if !known && !judge.by_neighbour.take(neighbour, now) {
             return Ruling::DropAndBlame;
         }
-        if judge.by_signer.take(signer, now) {
+        let is_within_rate = if self.closed {
+            judge.by_signer.has_token(&signer, now)
+        } else {
+            judge.by_signer.take(signer, now)
+        };
+        if is_within_rate {
             return Ruling::Pass;
         }
         if signer == neighbour { Ruling::DropAndBlame } else { Ruling::Drop }
@@ -98,8 +110,18 @@ impl Judge {
         self.known.contains(signer)
     }
 
-    /// A message of this signer was accepted.
-    pub(crate) fn accepted(&mut self, signer: PeerId) {
+    /// A message of this signer was accepted; returns whether it may travel on.
+    pub(crate) fn accepted(&mut self, topic: Topic, signer: PeerId, now: Instant) -> bool {
+        self.remember(signer);
+        !self.closed || self.topics[topic.index()].by_signer.take(signer, now)
+    }
+
+    /// A message from this neighbour was ignored; returns whether that is within its allowance.
+    pub(crate) fn ignored(&mut self, neighbour: PeerId, now: Instant) -> bool {
+        !self.closed || self.ignored.take(neighbour, now)
+    }
+
+    fn remember(&mut self, signer: PeerId) {
         if !self.known.insert(signer) {
             return;
         }
@@ -128,9 +150,9 @@ mod tests {
         let (now, limits) = (Instant::now(), NetLimits::default());
         let (flooder, relay) = (PeerId::random(), PeerId::random());
         let allowance = usize::try_from(limits.plans.burst * TOLERANCE).unwrap_or(0);
-        let mut judge = Judge::new(&limits, now);
+        let mut judge = Judge::new(&limits, false, now);
         assert_eq!(passed(&mut judge, &vec![flooder; 500], flooder, now), allowance);
-        judge.accepted(flooder);
+        judge.remember(flooder);
         assert_eq!(judge.rule(TOPIC, 1, flooder, flooder, now), Ruling::DropAndBlame);
         assert_eq!(judge.rule(TOPIC, 1, flooder, relay, now), Ruling::Drop);
     }
@@ -138,7 +160,7 @@ mod tests {
     #[test]
     fn invented_signers_share_the_inventors_allowance() {
         let (now, limits) = (Instant::now(), NetLimits::default());
-        let mut judge = Judge::new(&limits, now);
+        let mut judge = Judge::new(&limits, false, now);
         let invented: Vec<PeerId> = (0..1000).map(|_| PeerId::random()).collect();
         let inventor = PeerId::random();
         let allowance = limits.plans.burst * TOLERANCE * UNKNOWN_SIGNERS;
@@ -149,9 +171,9 @@ mod tests {
     #[test]
     fn a_flooder_cannot_silence_a_known_signer_by_relaying_it() {
         let now = Instant::now();
-        let mut judge = Judge::new(&NetLimits::default(), now);
+        let mut judge = Judge::new(&NetLimits::default(), false, now);
         let (flooder, honest) = (PeerId::random(), PeerId::random());
-        judge.accepted(honest);
+        judge.remember(honest);
         let invented: Vec<PeerId> = (0..1000).map(|_| PeerId::random()).collect();
         passed(&mut judge, &invented, flooder, now);
         assert_eq!(judge.rule(TOPIC, 1, honest, flooder, now), Ruling::Pass);
@@ -159,9 +181,28 @@ mod tests {
     }
 
     #[test]
+    fn in_a_closed_network_replays_cost_the_neighbour_and_not_the_signer() {
+        let now = Instant::now();
+        let limits = NetLimits::default();
+        let mut judge = Judge::new(&limits, true, now);
+        let author = PeerId::random();
+        let replayer = PeerId::random();
+        judge.remember(author);
+        for replay in 0..2 * IGNORED_BURST {
+            assert_eq!(judge.rule(TOPIC, 1, author, replayer, now), Ruling::Pass);
+            assert_eq!(judge.ignored(replayer, now), replay < IGNORED_BURST);
+        }
+        for _ in 0..limits.plans.burst * TOLERANCE {
+            assert_eq!(judge.rule(TOPIC, 1, author, author, now), Ruling::Pass);
+            assert!(judge.accepted(TOPIC, author, now));
+        }
+        assert_eq!(judge.rule(TOPIC, 1, author, author, now), Ruling::DropAndBlame);
+    }
+
+    #[test]
     fn a_byte_over_the_cap_is_too_large_on_every_topic() {
         let (now, limits) = (Instant::now(), NetLimits::default());
-        let mut judge = Judge::new(&limits, now);
+        let mut judge = Judge::new(&limits, false, now);
         let peer = PeerId::random();
         for topic in Topic::ALL {
             let cap = limits.topic(topic).max_bytes;
@@ -172,8 +213,8 @@ mod tests {
 
     #[test]
     fn the_known_signers_are_capped() {
-        let mut judge = Judge::new(&NetLimits::default(), Instant::now());
-        (0..2 * TRACKED_KEYS).for_each(|_| judge.accepted(PeerId::random()));
+        let mut judge = Judge::new(&NetLimits::default(), false, Instant::now());
+        (0..2 * TRACKED_KEYS).for_each(|_| judge.remember(PeerId::random()));
         assert_eq!((judge.known.len(), judge.known_since.len()), (TRACKED_KEYS, TRACKED_KEYS));
     }
 }

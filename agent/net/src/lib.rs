@@ -114,7 +114,7 @@ pub async fn start_with(
         closed,
         book: book::Book::default(),
         outbox: outbox::Outbox::default(),
-        judge: judge::Judge::new(&config.limits, now),
+        judge: judge::Judge::new(&config.limits, closed, now),
         direct_rates: RateTable::new(
             Rate { per_second: direct_per_second, burst: direct_burst },
             now,

@@ -95,6 +95,11 @@ pub(crate) const RELAY_MAX_BYTES: usize = 2 << 10;
 pub(crate) const CLOSED_RELAY_MAX_BYTES: usize = 9 << 10;
 /// Messages relayed for one signer: per second, and at once. A full plan has 288 `Go`s.
 pub(crate) const RELAY_RATE: (u32, u32) = (1, 320);
+/// Gossip from one neighbour that the consumer of a closed network ignores, per second. Honest
+/// neighbours cause some: records that are known already, and messages of a newcomer.
+pub(crate) const IGNORED_PER_SECOND: u32 = 50;
+/// The same at once.
+pub(crate) const IGNORED_BURST: u32 = 2_000;
 
 /// First pause before an anchor (bootstrap or explicit peer) is dialled again.
 pub const REDIAL_BASE: Duration = Duration::from_millis(250);

@@ -103,6 +103,11 @@ impl<K: Eq + Hash> RateTable<K> {
         self.buckets.entry(key).or_insert_with(|| TokenBucket::new(rate, now)).take(rate, now)
     }
 
+    /// Whether [`RateTable::take`] would find a token for a key with a bucket of its own.
+    pub(crate) fn has_token(&self, key: &K, now: Instant) -> bool {
+        self.buckets.get(key).copied().is_none_or(|mut copy| copy.take(self.rate, now))
+    }
+
     /// How many keys have a bucket of their own.
     #[cfg(test)]
     pub(crate) fn tracked(&self) -> usize {

@@ -16,6 +16,7 @@
 )]
 
 mod announcements;
+mod budgets;
 pub mod certificate;
 mod clock;
 mod council;

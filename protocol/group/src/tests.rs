@@ -2,6 +2,7 @@
 //! partitions by seed are in the simulator.
 
 mod capabilities;
+mod dishonest;
 mod released;
 
 use crate::certificate::{self, CertificateError};
@@ -442,10 +443,13 @@ fn guests_tell_which_of_two_voters_has_the_wrong_clock() {
 #[test]
 fn payloads_come_from_members_only_and_within_a_budget() {
     let mut world = World::of(2);
-    let (bytes, member) = (world.at(1, |group, now| group.wrap(vec![7; 1_024], now)), world.id(1));
+    let member = world.id(1);
+    let messages: Vec<_> =
+        (0..1_000).map(|_| world.at(1, |group, now| group.wrap(vec![7; 1_024], now))).collect();
     let accepted = |world: &mut World, source| {
-        let verdicts =
-            (0..1_000).map(|_| world.at(0, |it, now| it.receive_gossip(source, &bytes, now)));
+        let verdicts = messages
+            .iter()
+            .map(|bytes| world.at(0, |group, now| group.receive_gossip(source, bytes, now)));
         verdicts.filter(|verdict| *verdict == Verdict::Accept).count()
     };
     assert_eq!(accepted(&mut world, NodeId([9; 32])), 0);

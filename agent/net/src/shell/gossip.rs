@@ -84,7 +84,7 @@ impl Shell {
                 return self.report(&id, &neighbour, MessageAcceptance::Ignore);
             }
         }
-        let token = GossipToken { id: short_id, propagation, source };
+        let token = GossipToken { id: short_id, propagation, source, topic };
         let bytes = message.data;
         if self.sink.traffic(NetEvent::Gossip { topic, source, bytes, token, propagation }) {
             counters::one(&self.counters.gossip_in);
@@ -98,11 +98,16 @@ impl Shell {
         let peers = token.source.to_peer_id().zip(token.propagation.to_peer_id());
         let Some((signer, neighbour)) = peers else { return };
         let acceptance = match verdict {
-            Verdict::Accept => {
-                self.judge.accepted(signer);
+            Verdict::Accept if self.judge.accepted(token.topic, signer, Instant::now()) => {
                 MessageAcceptance::Accept
             }
-            Verdict::Ignore => MessageAcceptance::Ignore,
+            Verdict::Accept => MessageAcceptance::Ignore,
+            Verdict::Ignore => {
+                if !self.judge.ignored(neighbour, Instant::now()) {
+                    self.penalise(neighbour, OVER_RATE_PENALTY);
+                }
+                MessageAcceptance::Ignore
+            }
             Verdict::Reject => {
                 counters::one(&self.counters.rejected);
                 MessageAcceptance::Reject

@@ -7,6 +7,7 @@ mod storage;
 mod sync;
 
 use crate::announcements::Announcements;
+use crate::budgets::Budgets;
 use crate::certificate;
 use crate::clock::Clock;
 use crate::crypto::Crypto;
@@ -116,8 +117,7 @@ pub struct Group {
     joining: Option<(NodeId, [u8; 16])>,
     refusal: Option<JoinRefusal>,
     neighbours: BTreeSet<NodeId>,
-    /// Bytes of gossip and of direct messages charged to each peer in this epoch.
-    spent: BTreeMap<NodeId, [usize; 2]>,
+    budgets: Budgets,
     /// Cached; see `sync`.
     inventory: Option<Arc<[Digest]>>,
     former: Option<Arc<BTreeMap<NodeId, (NodeKey, usize)>>>,
@@ -150,7 +150,7 @@ impl Group {
             joining: None,
             refusal: None,
             neighbours: BTreeSet::new(),
-            spent: BTreeMap::new(),
+            budgets: Budgets::default(),
             inventory: None,
             former: None,
             motions_changed: true,
@@ -213,7 +213,7 @@ impl Group {
         if !self.started || epoch != self.epoch() {
             self.review_announcements(epoch);
             self.election.begin(epoch, &self.roster);
-            self.spent.clear();
+            self.budgets.begin(epoch);
             (self.started, self.rounds_passed, self.motions_changed) = (true, 0, true);
         }
         let passed = self.elapsed_ms(now).checked_div(self.charter().round_ms()).unwrap_or(0);

@@ -1,9 +1,10 @@
 //! Handling of peers' messages, and the limits on each peer (G17).
 
 use super::{Effect, Group, Verdict};
+use crate::budgets::Delivery;
 use crate::election::{Ticket, Vote};
-use crate::limits::{DIRECT_BYTES_PER_EPOCH, GOSSIP_BYTES_PER_EPOCH};
 use crate::message::Message;
+use crate::records::Record;
 use crate::roster::{Member, Merged};
 use debal_crypto::NodeId;
 use debal_types::Now;
@@ -35,48 +36,58 @@ impl Group {
         self.neighbours.remove(peer);
     }
 
-    /// Charges bytes to a peer's budgets for this epoch; false if one is used up.
-    pub(super) fn charge(
-        &mut self,
-        peer: NodeId,
-        gossip_bytes: usize,
-        direct_bytes: usize,
-    ) -> bool {
-        let [gossip, direct] = self.spent.entry(peer).or_default();
-        *gossip = gossip.saturating_add(gossip_bytes);
-        *direct = direct.saturating_add(direct_bytes);
-        (gossip_bytes == 0 || *gossip <= GOSSIP_BYTES_PER_EPOCH)
-            && (direct_bytes == 0 || *direct <= DIRECT_BYTES_PER_EPOCH)
+    /// Whether a signed message is current, new and within its author's budget; charges it if so.
+    fn admit_signed(&mut self, author: NodeId, epoch: u64, by: Delivery, bytes: &[u8]) -> bool {
+        self.election.is_near(epoch) && self.budgets.of(author, epoch, by).admit(bytes)
     }
 
     /// Takes a gossip message that `source` has signed.
     pub fn receive_gossip(&mut self, source: NodeId, bytes: &[u8], now: Now) -> Verdict {
         self.follow_clock(now);
-        let sender = self.roster.member(&source).map(Member::node);
-        let Some(sender) = sender.filter(|_| self.charge(source, bytes.len(), 0)) else {
+        let Some(sender) = self.roster.member(&source).map(Member::node) else {
             // A newcomer's ticket can overtake its admission, which a neighbour then has.
             self.greet_soon(now);
             return Verdict::Ignore;
         };
-        let verdict = match Message::decode(bytes) {
-            Some(Message::Payload { epoch, bytes, .. }) if self.election.is_near(epoch) => {
-                self.take_payload(source, sender, bytes);
+        let message = Message::decode(bytes);
+        // A ticket of a distant epoch still shows a member that its own clock is wrong.
+        if let Some(Message::Ticket { clock_ms, state, .. }) = message {
+            self.clock.observe_gossip(source, clock_ms, now);
+            if self.neighbours.contains(&source) && state != self.state() {
+                self.greet_soon(now);
+            }
+        }
+        let verdict = match message {
+            Some(
+                Message::Payload { epoch, .. }
+                | Message::Ticket { epoch, .. }
+                | Message::Vote { epoch, .. },
+            ) if !self.admit_signed(source, epoch, Delivery::Gossip, bytes) => Verdict::Ignore,
+            Some(Message::Payload { bytes: payload, .. }) => {
+                self.take_payload(source, sender, payload);
                 return Verdict::Accept;
             }
-            Some(Message::Ticket { epoch, ticket, clock_ms, state }) => {
-                self.clock.observe_gossip(source, clock_ms, now);
-                if self.neighbours.contains(&source) && state != self.state() {
-                    self.greet_soon(now);
-                }
-                self.take_ticket(source, epoch, ticket)
-            }
+            Some(Message::Ticket { epoch, ticket, .. }) => self.take_ticket(source, epoch, ticket),
             Some(Message::Vote { epoch, vote }) => self.take_vote(source, epoch, vote),
-            Some(Message::Record(record)) => self.merge(record, now).into(),
-            // A later version may gossip more.
+            Some(Message::Record(record)) => self.take_record(source, record, bytes, now),
             _ => Verdict::Ignore,
         };
         self.advance(now);
         verdict
+    }
+
+    /// A record names no epoch, so it is charged only if it was of use or had to be verified.
+    fn take_record(&mut self, author: NodeId, record: Record, bytes: &[u8], now: Now) -> Verdict {
+        let epoch = self.epoch();
+        if !self.budgets.of(author, epoch, Delivery::Gossip).would_admit(bytes) {
+            self.greet_soon(now);
+            return Verdict::Ignore;
+        }
+        let merged = self.merge(record, now);
+        if merged != Merged::Unused {
+            self.budgets.of(author, epoch, Delivery::Gossip).admit(bytes);
+        }
+        merged.into()
     }
 
     fn take_ticket(&mut self, from: NodeId, epoch: u64, ticket: Ticket) -> Verdict {
@@ -107,10 +118,20 @@ impl Group {
         let sender = self.roster.member(&from).map(Member::node);
         let is_inviter = self.joining.is_some_and(|(inviter, _)| inviter == from);
         let trusted = sender.is_some() || is_inviter;
-        if trusted && !self.charge(from, 0, bytes.len()) {
+        let message = Message::decode(bytes);
+        // Payloads are also relayed, so they may be replays.
+        if let Some(Message::Payload { epoch, bytes: payload, .. }) = message {
+            if let Some(sender) = sender
+                && self.admit_signed(from, epoch, Delivery::Direct, bytes)
+            {
+                self.effects.push(Effect::Deliver(sender, payload));
+            }
             return;
         }
-        let Some(message) = Message::decode(bytes) else { return };
+        if trusted && !self.budgets.of(from, self.epoch(), Delivery::Direct).spend(bytes.len()) {
+            return;
+        }
+        let Some(message) = message else { return };
         match message {
             Message::Join { secret, profile } if profile.identity == from => {
                 match self.admit(secret, profile, now) {
@@ -123,9 +144,6 @@ impl Group {
             Message::Hello { decisions, .. } if !trusted => self.notify_former(from, decisions),
             _ if !trusted => {}
             Message::Refused(why) if is_inviter => self.refusal = Some(why),
-            Message::Payload { epoch, bytes, .. } if self.election.is_near(epoch) => {
-                return self.effects.extend(sender.map(|sender| Effect::Deliver(sender, bytes)));
-            }
             Message::Hello { clock_ms, state, undecided, .. } => {
                 self.election.heard(from);
                 self.clock.observe(from, clock_ms, now);

@@ -2,6 +2,7 @@
 //! learns the roster, how lost gossip is repaired, and how a partition reunites.
 
 use super::{Effect, Group};
+use crate::budgets::Delivery;
 use crate::crypto::checksum;
 use crate::limits::{PAGE_BYTES, ROUNDS};
 use crate::message::Message;
@@ -36,7 +37,7 @@ fn page<T: Serialize, const MAX: usize>(
 impl Group {
     pub(super) fn send(&mut self, to: NodeId, message: &Message) {
         let bytes = message.encode();
-        if self.charge(to, 0, bytes.len()) {
+        if self.budgets.of(to, self.epoch(), Delivery::Direct).spend(bytes.len()) {
             self.effects.push(Effect::Send(to, bytes));
         }
     }

@@ -88,12 +88,13 @@ fn members(status: &Value) -> String {
         let note = votes.into_iter().find(|(votes, _)| number(member, votes) > 0);
         let note =
             note.map(|(votes, what)| format!("{what}: {}/{majority}", number(member, votes)));
+        let bypassed = (member["bypassed"] == true).then(|| "withholds its vote".to_owned());
         rows.add_row([
             field(member, "alias").chars().take(ALIAS_CHARS).collect(),
             field(member, "key").chars().take(12).collect(),
             field(member, "role").to_owned(),
             state.map_or("offline", |(_, state)| state).to_owned(),
-            note.unwrap_or_default(),
+            note.or(bypassed).unwrap_or_default(),
         ]);
     }
     let mut text = format!("{}\n", rows.trim_fmt());

@@ -50,7 +50,7 @@ impl Alerts {
             let text = "No other member of the group can be reached; see `debal group status`";
             report(&self.feed, PROBLEM, text.to_owned());
         }
-        let clock = clock_warning(group.clock_correction_ms());
+        let clock = clock_warning(group);
         if let Some(text) = clock.clone().filter(|_| !self.clock_is_off) {
             report(&self.feed, crate::events::CLOCK_SKEW, text);
         }
@@ -104,7 +104,15 @@ impl Alerts {
     }
 }
 
-pub(super) fn clock_warning(correction_ms: i64) -> Option<String> {
+pub(super) fn clock_warning(group: &Group) -> Option<String> {
+    if group.clock_dispute_ms() != 0 {
+        return Some(format!(
+            "This machine's clock differs from that of some voters by about {} min. They are no \
+             majority, so the agent keeps its own time; check the clocks (NTP)",
+            group.clock_dispute_ms().unsigned_abs() / 60_000
+        ));
+    }
+    let correction_ms = group.clock_correction_ms();
     let direction = if correction_ms > 0 { "behind" } else { "ahead of" };
     (correction_ms != 0).then(|| {
         format!(

@@ -109,7 +109,7 @@ impl Session {
         });
         let receive_error =
             self.filter.problem().map(|why| format!("Custom messages cannot be received: {why}"));
-        let clock = clock_warning(self.group.clock_correction_ms());
+        let clock = clock_warning(&self.group);
         [unlisted, receive_error, clock].into_iter().flatten().collect()
     }
 
@@ -127,6 +127,7 @@ impl Session {
                 "me": member.node == me,
                 "online": member.online,
                 "lapsed": member.lapsed,
+                "bypassed": member.bypassed,
                 "connected": self.connected.contains_key(&member.identity),
                 "invited_by": inviter.filter(|it| it.node != member.node).map(name_of),
                 "promotion_votes": member.promotion_votes,

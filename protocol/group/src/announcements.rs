@@ -27,6 +27,14 @@ pub(crate) struct Start {
     pub(crate) epoch: u64,
 }
 
+/// Whether the rules of [`Capability::Elections`] have started.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Rules {
+    #[default]
+    Released,
+    Revised,
+}
+
 /// The part of [`Announcements`] that survives a restart.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Known {
@@ -69,6 +77,11 @@ impl Announcements {
     pub(crate) fn start(&self, capability: Capability) -> Option<u64> {
         let start = self.known.starts.get(&capability.number());
         start.copied().filter(|_| self.own.contains(capability))
+    }
+
+    pub(crate) fn rules(&self, epoch: u64) -> Rules {
+        let has_started = self.start(Capability::Elections).is_some_and(|start| start <= epoch);
+        if has_started { Rules::Revised } else { Rules::Released }
     }
 
     pub(crate) fn own_announcement(&self) -> Option<Announcement> {

@@ -13,12 +13,15 @@ pub(crate) struct Admitted {
     pub(crate) id: Digest,
     /// Of the admission.
     pub(crate) digest: Digest,
+    /// Whether the profile names this inviter.
+    pub(crate) is_named: bool,
     pub(crate) admission: Admission,
 }
 
 impl Admitted {
     pub(crate) fn new(admission: Admission) -> Self {
-        Self { id: admission.profile.id(), digest: admission.digest(), admission }
+        let is_named = admission.profile.names(&admission.inviter);
+        Self { id: admission.profile.id(), digest: admission.digest(), is_named, admission }
     }
 
     pub(crate) const fn identity(&self) -> NodeId {

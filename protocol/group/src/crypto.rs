@@ -30,6 +30,7 @@ pub(crate) enum Purpose {
     Seed,
     Vote,
     Certificate,
+    Inviter,
 }
 
 /// G1: a version 1 statement begins with its version byte, so none has these bytes.

@@ -3,9 +3,10 @@
 //! Two leaders in one epoch cost some failed cycles and never funds (G15), so nothing here is
 //! stored and no vote is locked.
 
+use crate::announcements::Rules;
 use crate::council::is_majority;
 use crate::crypto::{Crypto, Purpose, digest};
-use crate::limits::{LAPSE_EPOCHS, REST_EPOCHS, ROUNDS};
+use crate::limits::{CLOCK_TOLERANCE_MS, FAILED_ELECTIONS, LAPSE_EPOCHS, REST_EPOCHS, ROUNDS};
 use crate::roster::{Member, Merged, Roster};
 use debal_crypto::{Digest, NodeId, Signature, VrfKey, VrfPreout, VrfProof};
 use serde::{Deserialize, Serialize};
@@ -16,6 +17,7 @@ use std::sync::Arc;
 const RESULTS_KEPT: usize = 16;
 /// From this round on recent leaders do not yield: members may disagree on who they were.
 const FIRST_ROUND_WITHOUT_REST: u8 = 2;
+const LAST_ROUND: u8 = ROUNDS - 1;
 
 /// A member's lot for one epoch (G12).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -94,24 +96,90 @@ pub(crate) struct Ballots {
     pub(crate) votes: BTreeMap<(u8, NodeId), Vote>,
 }
 
+impl Ballots {
+    /// The winner of a round, if a member of the electorate has a majority of it.
+    fn tally(&self, epoch: u64, round: u8, electorate: &[NodeId]) -> Option<Tally> {
+        if !is_majority(self.votes.len(), electorate.len()) {
+            return None;
+        }
+        let vote = |voter: &NodeId| self.votes.get(&(round, *voter));
+        let mut votes = BTreeMap::<NodeId, usize>::new();
+        for vote in electorate.iter().filter_map(vote) {
+            let count = votes.entry(vote.leader).or_default();
+            *count = count.saturating_add(1);
+        }
+        let (leader, _) = votes.into_iter().find(|(_, n)| is_majority(*n, electorate.len()))?;
+        let (ticket, _) = self.tickets.get(&leader).filter(|_| electorate.contains(&leader))?;
+        let signature = |voter: &NodeId| {
+            vote(voter).filter(|vote| vote.leader == leader).map(|vote| vote.signature)
+        };
+        let counted = electorate.iter().map(|voter| (*voter, signature(voter))).collect();
+        Some(Tally { epoch, round, leader, ticket: *ticket, counted })
+    }
+}
+
 #[derive(Default)]
 pub(crate) struct Election {
     pub(crate) epoch: u64,
+    pub(crate) rules: Rules,
     /// Of the previous, the current and the next epoch.
     ballots: BTreeMap<u64, Ballots>,
     /// Epochs begun since each member was last seen.
     pub(crate) silence: BTreeMap<NodeId, u8>,
     results: VecDeque<(Tally, Arc<Roster>)>,
+    /// The lowest rank known a round length before the first round without rest. Every voter has
+    /// that ticket in time, so none is blamed for a ticket that another withheld.
+    rank_to_beat: Option<[u8; 32]>,
+    /// One bit for each of the last 32 elections, set if it failed and the voter withheld its vote.
+    failures: BTreeMap<NodeId, u32>,
+    /// The voters who were left out when the last leader was elected.
+    pub(crate) bypassed: Vec<NodeId>,
 }
 
 impl Election {
-    pub(crate) fn begin(&mut self, epoch: u64, roster: &Roster) {
+    /// G22: notes who withheld its vote in the epoch that ends, if it took all rounds.
+    pub(crate) fn note_failures(&mut self, me: NodeId, roster: &Roster, rounds_passed: u8) {
+        let result = self.result(Some(self.epoch));
+        let has_failed =
+            rounds_passed == ROUNDS && result.is_none_or(|(tally, _)| tally.round == LAST_ROUND);
+        let electorate = if has_failed { self.electorate(roster) } else { Vec::new() };
+        let record = |member: NodeId| {
+            let earlier = self.failures.get(&member).copied().unwrap_or(0);
+            let withheld =
+                member != me && electorate.contains(&member) && self.withheld(member, &electorate);
+            (member, (earlier << 1) | u32::from(withheld))
+        };
+        self.failures = roster.members().iter().map(Member::identity).map(record).collect();
+    }
+
+    /// Whether a voter has not voted for the lowest ticket, in the round in which all must.
+    fn withheld(&self, voter: NodeId, electorate: &[NodeId]) -> bool {
+        let rank = self.ballots(self.epoch).and_then(|ballots| {
+            let vote = ballots.votes.get(&(FIRST_ROUND_WITHOUT_REST, voter))?;
+            let (_, rank) = ballots.tickets.get(&vote.leader)?;
+            electorate.contains(&vote.leader).then_some(*rank)
+        });
+        rank.is_none_or(|rank| self.rank_to_beat.is_some_and(|lowest| rank > lowest))
+    }
+
+    /// G22: the electorate of the last round, without those who fail elections again and again.
+    fn cooperating(&self, electorate: &[NodeId]) -> Vec<NodeId> {
+        let obstructs = |voter: NodeId| {
+            let failures = self.failures.get(&voter).map_or(0, |bits| bits.count_ones());
+            failures >= FAILED_ELECTIONS && self.withheld(voter, electorate)
+        };
+        electorate.iter().copied().filter(|voter| !obstructs(*voter)).collect()
+    }
+
+    pub(crate) fn begin(&mut self, epoch: u64, rules: Rules, roster: &Roster) {
         let next = |member: &Member| {
             let silence = self.silence.get(&member.identity()).copied().unwrap_or(0);
             (member.identity(), silence.saturating_add(1))
         };
         self.silence = roster.members().iter().map(next).collect();
         self.epoch = epoch;
+        self.rules = rules;
+        self.rank_to_beat = None;
         self.ballots.retain(|other, _| other.abs_diff(epoch) <= 1);
         self.results.retain(|(tally, _)| tally.epoch <= epoch);
     }
@@ -187,10 +255,16 @@ impl Election {
     /// G13: the voters who are present and were admitted before this epoch; if there is none, all
     /// members who are present.
     pub(crate) fn electorate(&self, roster: &Roster) -> Vec<NodeId> {
-        let start_ms = roster.council.charter.start_ms(self.epoch);
+        let charter = &roster.council.charter;
+        let start_ms = charter.start_ms(self.epoch);
+        let end_ms = start_ms.saturating_add(charter.epoch_ms).saturating_add(CLOCK_TOLERANCE_MS);
+        // The inviter chooses the time, and could keep a voter out for ever with a distant one.
+        let is_new = |member: &Member| {
+            let admitted_ms = member.admitted.admission.admitted_ms;
+            admitted_ms > start_ms && (self.rules == Rules::Released || admitted_ms <= end_ms)
+        };
         let present = || roster.members().iter().filter(|it| !self.has_lapsed(&it.identity()));
-        let voters =
-            present().filter(|it| it.voter && it.admitted.admission.admitted_ms <= start_ms);
+        let voters = present().filter(|member| member.voter && !is_new(member));
         let voters: Vec<_> = voters.map(Member::identity).collect();
         if voters.is_empty() { present().map(Member::identity).collect() } else { voters }
     }
@@ -207,6 +281,10 @@ impl Election {
         let (round, leader) = match self.result(Some(self.epoch)) {
             // Members who count more voters, or who missed the round, still need our vote.
             Some((tally, _)) => (ballots.votes.last_key_value()?.0.0, tally.leader),
+            None if rounds_passed == ROUNDS => {
+                let candidates = self.cooperating(electorate);
+                (LAST_ROUND, self.best_candidate(ballots, &candidates, LAST_ROUND)?)
+            }
             None => {
                 let complete = electorate.iter().all(|it| ballots.tickets.contains_key(it));
                 let round = rounds_passed.checked_sub(1).or(complete.then_some(0))?;
@@ -232,33 +310,25 @@ impl Election {
     }
 
     /// Looks for a majority, and keeps the first that it finds in an epoch.
-    pub(crate) fn count(&mut self, roster: &Arc<Roster>, electorate: &[NodeId]) {
-        let Some(ballots) = self.ballots(self.epoch).filter(|_| self.leader().is_none()) else {
+    pub(crate) fn count(&mut self, roster: &Arc<Roster>, electorate: &[NodeId], rounds_passed: u8) {
+        let Some(ballots) = self.ballots.get(&self.epoch).filter(|_| self.leader().is_none())
+        else {
             return;
         };
-        if !is_majority(ballots.votes.len(), electorate.len()) {
-            return;
+        if rounds_passed < FIRST_ROUND_WITHOUT_REST {
+            let tickets = electorate.iter().filter_map(|voter| ballots.tickets.get(voter));
+            self.rank_to_beat = tickets.map(|(_, rank)| *rank).min();
         }
-        let won = (0..ROUNDS).find_map(|round| {
-            let vote = |voter: &NodeId| ballots.votes.get(&(round, *voter));
-            let mut votes = BTreeMap::<NodeId, usize>::new();
-            for vote in electorate.iter().filter_map(vote) {
-                let count = votes.entry(vote.leader).or_default();
-                *count = count.saturating_add(1);
-            }
-            let (leader, _) = votes.into_iter().find(|(_, n)| is_majority(*n, electorate.len()))?;
-            let (ticket, _) =
-                ballots.tickets.get(&leader).filter(|_| electorate.contains(&leader))?;
-            let signature =
-                |it: &NodeId| vote(it).filter(|it| it.leader == leader).map(|it| it.signature);
-            let counted = electorate.iter().map(|voter| (*voter, signature(voter))).collect();
-            Some(Tally { epoch: self.epoch, round, leader, ticket: *ticket, counted })
-        });
-        if let Some(tally) = won {
-            if self.results.len() >= RESULTS_KEPT {
-                self.results.pop_front();
-            }
-            self.results.push_back((tally, Arc::clone(roster)));
+        let mut won = (0..ROUNDS).find_map(|round| ballots.tally(self.epoch, round, electorate));
+        if won.is_none() && rounds_passed == ROUNDS {
+            won = ballots.tally(self.epoch, LAST_ROUND, &self.cooperating(electorate));
         }
+        let Some(tally) = won else { return };
+        let is_counted = |voter: &NodeId| tally.counted.iter().any(|(counted, _)| counted == voter);
+        self.bypassed = electorate.iter().copied().filter(|voter| !is_counted(voter)).collect();
+        if self.results.len() >= RESULTS_KEPT {
+            self.results.pop_front();
+        }
+        self.results.push_back((tally, Arc::clone(roster)));
     }
 }

@@ -83,7 +83,8 @@ pub struct Profile {
     /// The identity's signature of the Lightning node and the group.
     pub binding_signature: Signature,
     pub(crate) vrf: VrfKey,
-    created_ms: u64,
+    /// Tells a node's profiles apart: a time, or a part of one and a mark of the inviter.
+    nonce: u64,
     signature: Signature,
 }
 
@@ -99,17 +100,44 @@ impl Profile {
     ) -> Self {
         let (identity, vrf) = (crypto.suite.node(), crypto.suite.vrf_key());
         let signature = crypto.sign(Purpose::Profile, &(group, node, vrf, created_ms));
-        Self { node, identity, node_signature, binding_signature, vrf, created_ms, signature }
+        Self {
+            node,
+            identity,
+            node_signature,
+            binding_signature,
+            vrf,
+            nonce: created_ms,
+            signature,
+        }
+    }
+
+    /// G4: the same profile, signed again with a nonce that names its inviter. Released agents
+    /// only compare nonces, so the encoding stays as it is.
+    pub(crate) fn naming(self, crypto: &Crypto, group: &Digest, inviter: &NodeId) -> Self {
+        let nonce = self.nonce_for(self.nonce & u64::from(u32::MAX), inviter);
+        let signature = crypto.sign(Purpose::Profile, &(group, self.node, self.vrf, nonce));
+        Self { nonce, signature, ..self }
+    }
+
+    pub(crate) fn names(&self, inviter: &NodeId) -> bool {
+        self.nonce == self.nonce_for(self.nonce >> 32, inviter)
+    }
+
+    /// A voter has its identity before it sees the salt, so it cannot search for a match.
+    fn nonce_for(&self, salt: u64, inviter: &NodeId) -> u64 {
+        let mark = digest(Purpose::Inviter, &(self.identity, salt, inviter)).0;
+        let mark = mark.first_chunk().copied().map_or(0, u32::from_be_bytes);
+        (salt << 32) | u64::from(mark)
     }
 
     /// Leaves out the signatures: a node's signature has several spellings, and a removed member
     /// must not come back under another.
     pub(crate) fn id(&self) -> Digest {
-        digest(Purpose::Profile, &(self.node, self.identity, self.created_ms))
+        digest(Purpose::Profile, &(self.node, self.identity, self.nonce))
     }
 
     pub(crate) fn verify(&self, crypto: &Crypto, group: &Digest) -> bool {
-        let signed = (group, self.node, self.vrf, self.created_ms);
+        let signed = (group, self.node, self.vrf, self.nonce);
         self.node_signature.len() <= NODE_SIGNATURE_BYTES
             && crypto.verify(&self.identity, Purpose::Profile, &signed, &self.signature)
             && (crypto.verify_binding)(group, self)

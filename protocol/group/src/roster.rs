@@ -88,6 +88,13 @@ impl Roster {
         self.members.get(*self.positions.get(identity)?)
     }
 
+    pub(crate) fn guests_of(&self, inviter: NodeId) -> impl Iterator<Item = NodeId> {
+        let guests = self.members.iter().filter(|member| !member.voter);
+        guests
+            .filter(move |guest| guest.admitted.admission.inviter == inviter)
+            .map(Member::identity)
+    }
+
     pub(crate) fn contact(&self, member: &Digest) -> Option<&Contact> {
         self.contacts.get(member)
     }
@@ -195,13 +202,28 @@ impl Roster {
         }
     }
 
+    /// G4: any voter can copy a guest's profile into an admission of its own. For each profile, the
+    /// admission that applies is the named inviter's, or else the earliest.
+    fn rightful_admissions(&self) -> BTreeSet<Digest> {
+        let mut admissions: Vec<_> = self.admissions().collect();
+        admissions.sort_by_key(|admitted| (!admitted.is_named, admitted.admission.admitted_ms));
+        let mut profiles = BTreeSet::new();
+        admissions.retain(|admitted| profiles.insert(admitted.id));
+        admissions.into_iter().map(|admitted| admitted.digest).collect()
+    }
+
     /// Derives the members: one per Lightning node and identity (G3), and when the group is full,
     /// every inviter's first guests before anybody's later ones.
     fn refresh(&mut self) {
         let (mut members, mut positions, mut nodes) =
             (Vec::new(), BTreeMap::new(), BTreeSet::new());
         let seats: BTreeSet<_> = self.council.seats.iter().map(|seat| seat.id).collect();
-        for admitted in self.standing().filter(|it| !self.departures.contains_key(&it.id)) {
+        let rightful = self.rightful_admissions();
+        let applies = |admitted: &&Admitted| {
+            !self.departures.contains_key(&admitted.id)
+                && (seats.contains(&admitted.id) || rightful.contains(&admitted.digest))
+        };
+        for admitted in self.standing().filter(applies) {
             let profile = &admitted.admission.profile;
             if members.len() < MEMBERS
                 && !positions.contains_key(&profile.identity)

@@ -84,6 +84,7 @@ impl Group {
         if !profile.verify(&crypto, &roster.council.group) {
             return Err(GroupError::Binding);
         }
+        let profile = profile.naming(&crypto, &roster.council.group, &invitation.inviter);
         let joining = Some((invitation.inviter, invitation.secret));
         Ok(Self { joining, ..Self::new(crypto, profile, roster) })
     }

@@ -9,7 +9,7 @@ mod sync;
 use crate::announcements::Announcements;
 use crate::budgets::Budgets;
 use crate::certificate;
-use crate::clock::Clock;
+use crate::clock::{Clock, Timekeepers};
 use crate::crypto::Crypto;
 use crate::election::{Election, Ticket, Vote};
 use crate::error::JoinRefusal;
@@ -19,7 +19,7 @@ use crate::motions::Motions;
 use crate::records::{Change, Charter, Profile};
 use crate::roster::{Member, Roster};
 use debal_crypto::{Digest, NodeId};
-use debal_cycles::{Capabilities, NodeKey};
+use debal_cycles::{Capabilities, Capability, NodeKey};
 use debal_types::Now;
 use membership::Issued;
 use std::collections::{BTreeMap, BTreeSet};
@@ -90,6 +90,8 @@ pub struct MemberStatus {
     pub online: bool,
     /// Whether elections no longer wait for it.
     pub lapsed: bool,
+    /// Whether the last leader was elected without it, because it keeps elections from succeeding.
+    pub bypassed: bool,
     /// Voters who approve its promotion.
     pub promotion_votes: usize,
     /// Voters who approve its removal.
@@ -193,10 +195,17 @@ impl Group {
         let members = || self.roster.members().iter();
         // As in elections, guests stand in when no voter is present.
         let has_voters = members().any(|it| it.voter && !self.election.has_lapsed(&it.identity()));
-        let voters = || members().filter(|it| it.voter || !has_voters).map(Member::identity);
-        let present = voters().filter(|voter| !self.election.has_lapsed(voter)).count();
+        let voters = members().filter(|member| member.voter || !has_voters);
+        let voters: Vec<_> = voters.map(Member::identity).collect();
+        let keepers = Timekeepers {
+            me: self.profile.identity,
+            roster: &self.roster,
+            present: voters.iter().filter(|voter| !self.election.has_lapsed(voter)).count(),
+            voters,
+            rules: self.election.rules,
+        };
         let max_age_ms = self.charter().epoch_ms.saturating_mul(LAPSE_EPOCHS.into());
-        self.clock.update(self.profile.identity, (voters(), present), max_age_ms, now);
+        self.clock.update(&keepers, max_age_ms, now);
     }
 
     fn elapsed_ms(&self, now: Now) -> u64 {
@@ -212,7 +221,14 @@ impl Group {
         let epoch = self.charter().epoch_at(self.clock.time_ms(now));
         if !self.started || epoch != self.epoch() {
             self.review_announcements(epoch);
-            self.election.begin(epoch, &self.roster);
+            if self.announcements.own.contains(Capability::Elections) {
+                self.election.note_failures(
+                    self.profile.identity,
+                    &self.roster,
+                    self.rounds_passed,
+                );
+            }
+            self.election.begin(epoch, self.announcements.rules(epoch), &self.roster);
             self.budgets.begin(epoch);
             (self.started, self.rounds_passed, self.motions_changed) = (true, 0, true);
         }
@@ -240,13 +256,13 @@ impl Group {
         self.advance_motions(now);
         self.election.heard(me);
         let electorate = self.election.electorate(&self.roster);
-        self.election.count(&self.roster, &electorate);
+        self.election.count(&self.roster, &electorate, self.rounds_passed);
         if let Some((round, leader)) = self.election.due_vote(me, &electorate, self.rounds_passed) {
             let (group, epoch) = (self.group_id(), self.epoch());
             let vote = Vote::new(&self.crypto, (&group, epoch), round, leader);
             self.election.add_vote(&self.crypto, (&group, epoch), me, vote);
             self.publish(&Message::Vote { epoch, vote });
-            self.election.count(&self.roster, &electorate);
+            self.election.count(&self.roster, &electorate, self.rounds_passed);
         }
     }
 
@@ -334,6 +350,13 @@ impl Group {
         self.clock.correction_ms()
     }
 
+    /// The offset to the time of some voters that this member does not follow, because it is over
+    /// an hour and they are no majority of all voters; 0 if there is none.
+    #[must_use]
+    pub const fn clock_dispute_ms(&self) -> i64 {
+        self.clock.refused_ms()
+    }
+
     /// The leader of the current epoch.
     #[must_use]
     pub fn leader(&self) -> Option<NodeKey> {
@@ -392,6 +415,7 @@ impl Group {
                 voter: member.voter,
                 online: self.is_online(&member.identity()),
                 lapsed: self.election.has_lapsed(&member.identity()),
+                bypassed: self.election.bypassed.contains(&member.identity()),
                 promotion_votes: votes(Change::Promote(member.admitted.digest)),
                 removal_votes: votes(Change::Remove(member.admitted.id)),
                 capabilities: self.announcements.capabilities(&member.identity()),

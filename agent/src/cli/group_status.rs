@@ -51,6 +51,10 @@ pub(crate) fn text(status: &Value) -> String {
     if let unused @ 1.. = number(status, "open_invitations") {
         text += &line("invited", &format!("{unused} not yet joined"));
     }
+    let is_connected = each(&status["members"]).any(|member| member["connected"] == true);
+    if let Some(error) = status["connect_error"].as_str().filter(|_| !is_connected) {
+        text += &line("connect", error);
+    }
     text += &upgrades(status);
     let cycles = each(&status["cycles"]["lines"]).filter_map(Value::as_str);
     let cycles: String = cycles.map(|line| wrapped(line, 2)).collect();

@@ -1,6 +1,7 @@
 //! Selects the members to connect to. Each connection in the gossip mesh costs a copy of every
 //! message, so it keeps a few, and prefers members whose nodes are its node's peers anyway.
 
+use super::addresses::AddressPolicy;
 use crate::discovery::transport::SUBSCRIBE_PAUSE;
 use debal_crypto::NodeId;
 use debal_cycles::NodeKey;
@@ -33,6 +34,8 @@ pub(super) struct Peer {
     pub(super) addresses: Vec<String>,
     pub(super) online: bool,
     pub(super) connected: bool,
+    /// Whether `addresses` come from an invitation.
+    pub(super) is_inviter: bool,
 }
 
 /// Dials since a member was last connected, and the time of the last.
@@ -119,6 +122,9 @@ pub(super) struct Dialer {
     pub(super) net: NetHandle,
     pub(super) node: Option<Arc<dyn PeerLink>>,
     pub(super) tcp: bool,
+    pub(super) address_policy: AddressPolicy,
+    /// Why the node's last attempt to connect to a member's node failed, if it did.
+    pub(super) last_error: watch::Sender<Option<String>>,
 }
 
 impl Dialer {
@@ -164,29 +170,56 @@ impl Dialer {
 
     /// Where both transports are possible, they take turns.
     async fn dial(self, peer: Peer, is_near: bool, attempt: u32) {
-        let (agent, mut hosts): (Vec<_>, Vec<_>) =
-            peer.addresses.into_iter().partition(|address| address.starts_with('/'));
+        let (agent, hosts): (Vec<_>, Vec<_>) =
+            peer.addresses.iter().cloned().partition(|address| address.starts_with('/'));
         let tcp: Vec<Multiaddr> =
             agent.iter().filter(|_| self.tcp).filter_map(|text| text.parse().ok()).collect();
         let identity = PeerKey(peer.identity.0);
-        let Some(node) = self.node.filter(|_| tcp.is_empty() || attempt.is_multiple_of(2)) else {
+        let Some(node) =
+            self.node.as_deref().filter(|_| tcp.is_empty() || attempt.is_multiple_of(2))
+        else {
             return self.net.dial_only(identity, tcp);
         };
         let key = LightningKey(peer.node.into());
         if !is_near {
-            let mut announced = node.addresses_of(key).await.unwrap_or_default();
-            announced.retain(|address| !hosts.contains(address));
-            hosts.extend(announced.into_iter().take(debal_group::limits::ADDRESSES));
-            for host in hosts {
-                match node.connect_to(key, &host).await {
-                    Ok(()) => break,
-                    Err(error) => {
-                        tracing::debug!(%key, host, %error, "a member's node is unreachable")
-                    }
-                }
-            }
+            let error = self.connect_nodes(node, &peer, hosts).await.err();
+            self.last_error.send_replace(error);
         }
         self.net.dial_only(identity, vec![LightningPeer::new(key.0).address()]);
+    }
+
+    /// Tries `hosts`, then the addresses in the channel graph. The error is for the operator.
+    async fn connect_nodes(
+        &self,
+        node: &dyn PeerLink,
+        peer: &Peer,
+        hosts: Vec<String>,
+    ) -> Result<(), String> {
+        let key = LightningKey(peer.node.into());
+        let mut in_graph = node.addresses_of(key).await.unwrap_or_default();
+        in_graph.retain(|address| !hosts.contains(address));
+        in_graph.truncate(debal_group::limits::ADDRESSES);
+        let policy = self.address_policy;
+        let host_policy = if peer.is_inviter { policy.for_invitation() } else { policy };
+        let hosts = hosts.into_iter().map(|host| (host, host_policy));
+        let in_graph = in_graph.into_iter().map(|host| (host, policy));
+        let candidates: Vec<_> = hosts.chain(in_graph).collect();
+        let mut node_error = None;
+        let mut skipped = None;
+        for (address, policy) in candidates {
+            let targets = policy.targets(&address).await.unwrap_or_else(|reason| {
+                skipped = Some(format!("{address} is not dialled: {reason}"));
+                Vec::new()
+            });
+            for target in targets {
+                let Err(error) = node.connect_to(key, &target).await else { return Ok(()) };
+                node_error = Some(format!("{target}: {error}"));
+            }
+        }
+        let reason = node_error.or(skipped).unwrap_or_else(|| "it has no known address".to_owned());
+        let reason = debal_text::visible(&reason);
+        tracing::debug!(%key, %reason, "a member's node is unreachable");
+        Err(format!("node {key} is unreachable ({reason})"))
     }
 }
 
@@ -201,6 +234,7 @@ mod tests {
             addresses: Vec::new(),
             online: true,
             connected: false,
+            is_inviter: false,
         };
         (0..count).map(peer).collect()
     }

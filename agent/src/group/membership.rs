@@ -303,7 +303,10 @@ impl Membership {
                     ));
                 }
                 Some(_) if Instant::now() < deadline => sleep(JOIN_POLL).await,
-                _ => break unanswered(&invitation),
+                _ => {
+                    let cause = session.call(|session| session.dial_error.borrow().clone()).await;
+                    break unanswered(&invitation, cause.flatten());
+                }
             }
         };
         self.stop().await;
@@ -334,12 +337,13 @@ impl Membership {
     }
 }
 
-fn unanswered(invitation: &Invitation) -> ApiError {
+pub(super) fn unanswered(invitation: &Invitation, cause: Option<String>) -> ApiError {
+    let cause = cause.map(|cause| format!(": {cause}")).unwrap_or_default();
     let node = invitation.inviter_node;
     let text = format!(
-        "the inviter did not respond within {} s. Its agent must be running and the invitation \
-         still valid. If its node has no address that yours can reach, connect the two nodes \
-         manually (`lncli connect {node}@HOST:PORT`, or the other way round) and try again",
+        "the inviter did not respond within {} s{cause}. Its agent must be running and the \
+         invitation still valid. If its node has no address that yours can reach, connect the \
+         two nodes manually (`lncli connect {node}@HOST:PORT`, or the other way round) and try again",
         JOIN_DEADLINE.as_secs()
     );
     ApiError::new("unavailable", text)

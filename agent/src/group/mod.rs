@@ -3,6 +3,7 @@
 //! [`Membership`] answers the operator. While this node is in a group, a `Session` runs the
 //! protocol's state machine on libp2p, and the rest of the agent sees it through a [`GroupLink`].
 
+mod addresses;
 mod alerts;
 mod connections;
 pub(crate) mod cycles;

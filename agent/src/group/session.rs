@@ -1,5 +1,6 @@
 //! One membership at work: the task that runs the protocol's state machine on the network.
 
+use super::addresses::AddressPolicy;
 use super::alerts::{Alerts, PROBLEM};
 use super::connections::{Dialer, Peer};
 use super::frames::{FrameFilter, UNKNOWN_NODE_TIMEOUT};
@@ -113,6 +114,7 @@ pub(super) struct Session {
     members: BTreeMap<NodeKey, NodeId>,
     peers: watch::Sender<Vec<Peer>>,
     recipients: mpsc::Sender<NodeId>,
+    pub(super) dial_error: watch::Receiver<Option<String>>,
     unsaved: bool,
     saved_at: Instant,
     /// The error of the last save, if it failed.
@@ -158,7 +160,10 @@ impl Session {
         let (peers, peers_receiver) = watch::channel(Vec::new());
         let (recipients, recipients_receiver) = mpsc::channel(debal_group::limits::MEMBERS);
         let epoch = Duration::from_millis(group.charter().epoch_ms);
-        let dialer = Dialer { net: net.clone(), node, tcp };
+        let own_addresses = [transport.announce.as_slice(), &parts.node_addresses].concat();
+        let address_policy = AddressPolicy::new(transport.is_local_group, &own_addresses);
+        let (last_error, dial_error) = watch::channel(None);
+        let dialer = Dialer { net: net.clone(), node, tcp, address_policy, last_error };
         tasks.spawn(dialer.run(epoch, peers_receiver, recipients_receiver).boxed());
         let session = Self {
             group,
@@ -177,6 +182,7 @@ impl Session {
             members: BTreeMap::new(),
             peers,
             recipients,
+            dial_error,
             unsaved: false,
             saved_at: Instant::now(),
             save_error: None,
@@ -390,6 +396,7 @@ impl Session {
             addresses: addresses.to_vec(),
             online,
             connected: self.connected.contains_key(&identity),
+            is_inviter: self.invitation.is_some(),
         };
         let others = members.iter().filter(|it| it.node != self.group.profile().node);
         let peers: Vec<_> = match &self.invitation {

@@ -26,6 +26,8 @@ pub(super) struct TransportSettings {
     /// address of a node behind Tor.
     pub(super) listen: Vec<Multiaddr>,
     pub(super) loopback: bool,
+    /// `loopback`, unless it only follows from the default of `listen`.
+    pub(super) is_local_group: bool,
     /// Advertised to members in place of the addresses that the agent and the node know of.
     pub(super) announce: Vec<String>,
 }
@@ -53,10 +55,12 @@ impl Settings {
         let invalid = |error: AddressError| ConfigError::Invalid(format!("announce: {error}"));
         check_addresses(&announce).map_err(invalid)?;
         let keeping = config.keeping.filter(|_| written.contains_key("rebalancing.mode"));
+        let loopback = config.loopback;
+        let is_local_group = loopback && (tcp || written.contains_key("loopback"));
         Ok(Self {
             directory: config.data_dir.clone(),
             node,
-            transport: TransportSettings { listen, loopback: config.loopback, announce },
+            transport: TransportSettings { listen, loopback, is_local_group, announce },
             mode: keeping.map(|keeping| keeping.terms.mode),
             budget_day_msat: config.caps.fees_day_msat.0,
         })

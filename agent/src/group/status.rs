@@ -156,6 +156,7 @@ impl Session {
             "open_invitations": group.invitations(now).0,
             "clock_correction_ms": group.clock_correction_ms(),
             "listening": self.net.addresses().iter().map(ToString::to_string).collect::<Vec<_>>(),
+            "connect_error": *self.dial_error.borrow(),
             "bytes_sent": counters.bytes_out,
             "bytes_received": counters.bytes_in,
             "problems": self.problems(),

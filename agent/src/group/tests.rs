@@ -82,11 +82,22 @@ impl PeerLink for WiredNode {
     }
 
     async fn addresses_of(&self, _: LightningKey) -> Result<Vec<String>> {
-        Ok(self.1.lock().unwrap().can_connect.then(|| "node:9735".to_owned()).into_iter().collect())
+        Ok(self
+            .1
+            .lock()
+            .unwrap()
+            .can_connect
+            .then(|| "127.0.0.1:9735".to_owned())
+            .into_iter()
+            .collect())
     }
 
     async fn connect_to(&self, node: LightningKey, _: &str) -> Result<()> {
-        self.1.lock().unwrap().connected.insert(pair(self.0, node.0[0]));
+        let mut wires = self.1.lock().unwrap();
+        if !wires.can_connect {
+            return Err(Error::Refused("connection reset by peer".into()));
+        }
+        wires.connected.insert(pair(self.0, node.0[0]));
         Ok(())
     }
 }
@@ -134,7 +145,12 @@ impl Member {
             peers: wires.map(|wires| Arc::new(WiredNode(number, Arc::clone(wires))) as _),
             alias: format!("node {number}"),
             node_addresses: Vec::new(),
-            transport: TransportSettings { listen, loopback: true, announce: Vec::new() },
+            transport: TransportSettings {
+                listen,
+                loopback: true,
+                is_local_group: true,
+                announce: Vec::new(),
+            },
             file: DataDir::new(directory.path()).group_state(),
             feed: Feed::new(64),
             link: Arc::new(tokio::sync::Mutex::new(end)).lock_owned().await,
@@ -215,6 +231,22 @@ async fn members_join_over_tcp_and_a_node_with_a_used_invitation_hears_no_gossip
     members[2].view_when(|view| view.members.iter().all(is_known)).await;
     assert_eq!(outsider.session.call(|it| it.net.counters().gossip_in).await, Some(0));
     assert!(outsider.link.view().borrow().is_none());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_failed_join_gives_the_reason_why_the_node_cannot_connect() {
+    let charter = charter(2_000);
+    let (crypto, profile) = candidate(0, &charter);
+    let mut founder = Group::found(crypto, charter.clone(), profile).unwrap();
+    let addresses = ["127.0.0.1:9735".to_owned()];
+    let invitation = founder.invite([1; 16], 600_000, &addresses, Clock::start().now()).unwrap();
+    let (crypto, profile) = candidate(1, &charter);
+    let group = Group::join(crypto, &invitation, profile).unwrap();
+    let member = Member::start(1, (group, Some(invitation.clone())), Some(&Arc::default())).await;
+    let mut error = member.session.call(|session| session.dial_error.clone()).await.unwrap();
+    let cause = timeout(LIMIT, error.wait_for(Option::is_some)).await.unwrap().unwrap().clone();
+    let text = super::membership::unanswered(&invitation, cause).message;
+    assert!(text.contains("127.0.0.1:9735") && text.contains("connection reset by peer"), "{text}");
 }
 
 /// `DEBAL_GROUP_DELAY_MS=1500` runs it with round trips of 3 s.

@@ -220,6 +220,16 @@ mod tests {
     }
 
     #[test]
+    fn the_longest_list_of_ids_fits_into_a_control_message() {
+        let names = Names::new(&[3; 32]);
+        let config = settings(&names, &NetLimits::default()).build().unwrap();
+        // Protobuf adds a tag and a length to each id, to the topic and to two enclosing messages.
+        let ids = config.max_control_messages_sent() * (GOSSIP_ID_BYTES + 2);
+        let topic = names.gossip(Topic::Summaries).hash().as_str().len();
+        assert!(ids + topic + 3 * 4 <= config.max_control_message_size());
+    }
+
+    #[test]
     fn content_alone_names_a_message() {
         assert_eq!(content_id("a", b"x"), content_id("a", b"x"));
         assert_ne!(content_id("a", b"x"), content_id("b", b"x"));

@@ -43,8 +43,9 @@ pub const GOSSIP_OVERHEAD_BYTES: usize = 512;
 pub const GOSSIP_READ_SLACK_BYTES: usize = 16 << 10;
 /// Gossip messages in one remote procedure call frame; upstream allows 5000.
 pub const GOSSIP_MESSAGES_PER_RPC: usize = 64;
-/// Control entries (IHAVE, IWANT) exchanged per heartbeat; upstream allows 5000.
-pub const GOSSIP_CONTROL_MESSAGES: usize = 1000;
+/// Control entries (IHAVE, IWANT) exchanged per heartbeat. A receiver closes the stream if they
+/// take more than 16 KiB, from about 740.
+pub const GOSSIP_CONTROL_MESSAGES: usize = 700;
 /// Gossip frames buffered for one slow peer, in frames; upstream allows 5000.
 pub const GOSSIP_PEER_QUEUE: usize = 512;
 

@@ -67,6 +67,17 @@ fn a_run_without_lnd_names_the_command_that_makes_it() {
 }
 
 #[test]
+fn the_help_names_version_1_commands_in_one_line() {
+    let directory = tempfile::tempdir().unwrap();
+    let help = String::from_utf8(sim_cluster(directory.path(), &["--help"]).stdout).unwrap();
+    for command in ["rings", "fairness", "models"] {
+        let lines: Vec<&str> = help.lines().filter(|line| line.contains(command)).collect();
+        assert!(matches!(lines[..], [line] if line.starts_with("For version 1")), "{help}");
+        assert!(sim_cluster(directory.path(), &[command, "--help"]).status.success());
+    }
+}
+
+#[test]
 fn the_agent_is_in_the_same_executable() {
     let directory = tempfile::tempdir().unwrap();
     let output = sim_cluster(directory.path(), &["debal", "--version"]);

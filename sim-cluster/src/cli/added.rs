@@ -4,21 +4,10 @@ use super::options::Command;
 use crate::error::ClusterError;
 use crate::group::{default_count, draw_members};
 use crate::topology::Graph;
+use crate::v1;
 use clap::builder::RangedU64ValueParser;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, CommandFactory as _, FromArgMatches as _};
-
-/// Options of `run` that only a version 1 network has.
-const VERSION_1: [&str; 8] = [
-    "swaps",
-    "knowing_arm",
-    "plan_mode",
-    "plan_rounds",
-    "policy",
-    "watch_epochs",
-    "scores",
-    "attempts",
-];
 
 #[derive(Debug, Args)]
 struct AddedToRun {
@@ -26,7 +15,7 @@ struct AddedToRun {
     #[arg(long, conflicts_with = "no_swaps")]
     swaps: bool,
     /// Nodes that run an agent [default: two thirds]
-    #[arg(long, value_name = "N", value_parser = members(), conflicts_with_all = VERSION_1)]
+    #[arg(long, value_name = "N", value_parser = members(), conflicts_with_all = v1::cli::RUN_OPTIONS)]
     members: Option<usize>,
 }
 
@@ -68,16 +57,19 @@ pub(super) fn is_b10(words: impl IntoIterator<Item = std::ffi::OsString>) -> boo
 pub(super) fn parse(
     words: impl IntoIterator<Item = std::ffi::OsString>,
 ) -> Result<(Command, Network), clap::Error> {
-    let mut parser = super::Arguments::command()
+    let parser = super::Arguments::command()
         .mut_subcommand("run", AddedToRun::augment_args)
         .mut_subcommand("chaos", AddedToChaos::augment_args)
         .mut_subcommand("bench", |bench| bench.subcommand(b10()));
+    let mut parser = v1::cli::set_aside_in_help(parser);
     let matches = parser.try_get_matches_from_mut(words)?;
     let command = super::Arguments::from_arg_matches(&matches)?.command;
     let network = match (&command, matches.subcommand()) {
         (Command::Run(run), Some((_, given))) => {
             let AddedToRun { swaps, members } = AddedToRun::from_arg_matches(given)?;
-            if run.network.backend == "ldk" && !VERSION_1.iter().any(|id| is_given(given, id)) {
+            if run.network.backend == "ldk"
+                && !v1::cli::RUN_OPTIONS.iter().any(|id| is_given(given, id))
+            {
                 Network::Group { members }
             } else if members.is_some() {
                 let text = "--members needs --backend ldk: other backends run version 1";

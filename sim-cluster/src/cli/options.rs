@@ -30,9 +30,10 @@ pub enum Command {
     }))]
     Run(RunOptions),
     /// Kill, pause and partition real agents under load, then check that no funds are missing
+    /// (`chaos --group`)
     Chaos(ChaosOptions),
-    /// Search for protocol bugs in seeded, virtual-time simulations (`simulate --help` lists its
-    /// options)
+    /// Search for protocol bugs in seeded, virtual-time simulations (`simulate --groups`,
+    /// `simulate --settlement forwarded`)
     #[command(disable_help_flag = true)]
     Simulate {
         /// Options of the simulator
@@ -45,7 +46,7 @@ pub enum Command {
     Fairness(FairnessOptions),
     /// Run the same payments with models off, then on, on subgraphs of a network, and compare
     Models(ModelsOptions),
-    /// Measure rebalancing (b1 to b4, b6), the election (b5), one node (b7 to b9), a group (b10)
+    /// Measure the rebalancing of one node (b7 to b9) or of a group (b10)
     Bench {
         /// The experiment.
         #[command(subcommand)]
@@ -134,7 +135,7 @@ pub struct RunOptions {
     /// Rebalance without on-chain swaps, which is the default of `run`
     #[arg(long)]
     pub no_swaps: bool,
-    /// Version 1: add an arm in which payers get the summaries as hints and rebalancing is off
+    /// Add an arm in which payers get the summaries as hints and rebalancing is off
     #[arg(long)]
     pub knowing_arm: bool,
     /// Maximum routes per payment

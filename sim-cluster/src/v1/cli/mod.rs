@@ -1,5 +1,49 @@
-//! The commands that only version 1 has.
+//! The commands and options that only version 1 has.
 
 pub(crate) mod fairness;
 pub(crate) mod models;
 pub(crate) mod rings;
+
+use clap::Command;
+
+/// Options of `run` that select a version 1 network.
+pub(crate) const RUN_OPTIONS: [&str; 8] = [
+    "swaps",
+    "knowing_arm",
+    "plan_mode",
+    "plan_rounds",
+    "policy",
+    "watch_epochs",
+    "scores",
+    "attempts",
+];
+
+/// Replaces the commands of version 1 in the help with one line, and lists its options apart.
+pub(crate) fn set_aside_in_help(parser: Command) -> Command {
+    hide(parser, &["rings", "fairness", "models"])
+        .after_help("For version 1 networks: rings, fairness, models (docs/v1/cluster.md)")
+        .mut_subcommand("run", |run| {
+            list_apart(list_apart(run, &RUN_OPTIONS), &["backend", "no_swaps"])
+        })
+        .mut_subcommand("chaos", |chaos| {
+            list_apart(chaos, &["backend", "plan_mode", "plan_rounds"])
+        })
+        .mut_subcommand("bench", |bench| {
+            hide(bench, &["b1", "b2", "b3", "b4", "b5", "b6"])
+                .after_help("For version 1 networks: b1 to b6 (docs/v1/benchmarks.md)")
+        })
+}
+
+fn hide(mut parent: Command, subcommands: &[&str]) -> Command {
+    for name in subcommands {
+        parent = parent.mut_subcommand(name, |subcommand| subcommand.hide(true));
+    }
+    parent
+}
+
+fn list_apart(mut command: Command, options: &[&str]) -> Command {
+    for id in options {
+        command = command.mut_arg(id, |option| option.help_heading("Version 1 networks"));
+    }
+    command
+}

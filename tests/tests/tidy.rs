@@ -6,6 +6,8 @@
 
 #[path = "tidy/agent_layers.rs"]
 mod agent_layers;
+#[path = "tidy/docs.rs"]
+mod docs;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -305,7 +307,7 @@ fn every_rule_of_the_protocol_is_cited_and_every_citation_is_a_rule() {
     let core: Vec<&str> = core.into_iter().chain(["crypto/src/", "agent/planner/src/"]).collect();
     let others = ["protocol/", "sim-cluster/simulator/", "tests/tests/model.rs"];
     let pages = ["README.md", "ARCHITECTURE.md", "docs/dev/decisions/", "docs/v1/decisions/"];
-    let others = others.into_iter().chain(pages);
+    let others = others.into_iter().chain(pages).chain(["docs/v1/architecture.md"]);
     let places: Vec<&str> = core.iter().copied().chain(others).collect();
     let (mut cited, mut dead) = (BTreeSet::new(), Vec::new());
     for (name, text) in files("rs").into_iter().chain(files("md")) {

@@ -3,7 +3,7 @@
 //! Channels that are not named move towards half, and those near it are left alone, so that nothing
 //! goes to and fro. It must never let a channel pay that was not meant to.
 
-use crate::belief::{Beliefs, ModelGraph, Prior, Way};
+use crate::belief::{Beliefs, ModelGraph, Way};
 use crate::choose::{End, Wish};
 use crate::failure::Failure;
 use crate::journal::Seen;
@@ -135,7 +135,7 @@ impl Read {
             )
         };
         let own: Vec<(Way, u64)> = channels.iter().map(balance).collect();
-        beliefs.estimate(model, Prior::Model, &own, now_s);
+        beliefs.estimate_both(model, &own, now_s);
         let names = Names::new(&graph.names, &channels);
         Self { info, channels, map, names, beliefs, seen, now_s }
     }

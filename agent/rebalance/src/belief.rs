@@ -3,6 +3,8 @@
 //! Bounds come from the node's own HTLCs and from the members of its group. The prior is the GNN's,
 //! or a fixed one while that predicts the node's own results better. No bound is kept for ever:
 //! others pay too, so each fades within [`FADE_S`].
+//!
+//! Members can lie, so the node's own results are also kept apart from their reports.
 
 mod prior;
 mod scores;
@@ -28,6 +30,8 @@ pub const MAX_BOUNDS: usize = 20_000;
 const RESERVE: u64 = 100;
 /// Less than this part of all channels counts as none.
 const NONE: f64 = 1e-9;
+/// Reports leave an amount at least this part of the probability that it has without them.
+const REPORT_DOUBT: f64 = 0.05;
 
 /// What was found out about one channel: how much can be sent away from its smaller key. The way
 /// back carries the rest.
@@ -162,20 +166,44 @@ struct Entry {
     /// When one of the channel's ends last published its balance.
     #[serde(default)]
     stated_at_s: u64,
+    /// The bounds from our own HTLCs alone, once reports have changed `bound`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    own: Option<Bound>,
 }
 
 impl Entry {
     const fn new(bound: Bound) -> Self {
-        Self { bound, by: [None; 2], own_at_s: 0, own_moved_sat: 0, stated_at_s: 0 }
+        Self { bound, by: [None; 2], own_at_s: 0, own_moved_sat: 0, stated_at_s: 0, own: None }
+    }
+
+    fn has_reports(&self) -> bool {
+        self.own.is_some() || self.by != [None; 2]
+    }
+
+    /// The bounds without any report.
+    fn own_bound(&self) -> Bound {
+        if let Some(own) = self.own {
+            return own;
+        }
+        let mut own = self.bound;
+        let [low_reported, high_reported] = self.by.map(|by| by.is_some());
+        if low_reported {
+            own = Bound { low_sat: 0, low_at_s: 0, moved_sat: 0, ..own };
+        }
+        if high_reported {
+            own = Bound { high_sat: own.usable_sat, high_at_s: 0, moved_sat: 0, ..own };
+        }
+        own
     }
 
     /// The same, seen from the end that sends in `way`.
-    const fn along(self, way: Way) -> Self {
+    fn along(self, way: Way) -> Self {
         if !way.back {
             return self;
         }
         let ([low, high], own_moved_sat) = (self.by, self.own_moved_sat.saturating_neg());
-        Self { bound: self.bound.back(), by: [high, low], own_moved_sat, ..self }
+        let own = self.own.map(Bound::back);
+        Self { bound: self.bound.back(), by: [high, low], own_moved_sat, own, ..self }
     }
 
     /// Raises the lower bound; `now` is what is left of the bounds.
@@ -239,6 +267,8 @@ pub struct Beliefs {
     records: BTreeMap<Witness, Record>,
     losses: Losses,
     estimates: Option<Arc<Estimates>>,
+    /// The prior of [`Self::without_reports`].
+    unaided_estimates: Option<Arc<Estimates>>,
     /// Our own channels, whose results test neither a prior nor a member.
     own: BTreeSet<u64>,
 }
@@ -280,6 +310,30 @@ impl Beliefs {
         self.estimates = Estimates::new(graph, prior, known).map(Arc::new);
     }
 
+    /// Runs the GNN with and without the reports: it generalises from them, so false ones also
+    /// change the estimates of other channels.
+    pub(crate) fn estimate_both(&mut self, graph: &ModelGraph, own: &[(Way, u64)], now_s: u64) {
+        self.estimate(graph, Prior::Model, own, now_s);
+        self.unaided_estimates = self.without_reports().and_then(|mut unaided| {
+            unaided.estimate(graph, Prior::Model, own, now_s);
+            unaided.estimates
+        });
+    }
+
+    /// The beliefs that the node would have without a group; `None` if these are the same.
+    pub(crate) fn without_reports(&self) -> Option<Self> {
+        let mut others = self.entries.iter().filter(|(id, _)| !self.own.contains(id));
+        others.any(|(_, entry)| entry.has_reports()).then(|| {
+            let bounds = self.entries.iter().map(|(id, entry)| (*id, entry.own_bound()));
+            let known = bounds.filter(|(_, bound)| bound.latest_s() > 0);
+            Self {
+                losses: self.losses,
+                estimates: self.unaided_estimates.clone(),
+                ..Self::new(known)
+            }
+        })
+    }
+
     /// The channels with bounds.
     pub fn known_channels(&self) -> impl ExactSizeIterator<Item = u64> + '_ {
         self.entries.keys().copied()
@@ -316,8 +370,15 @@ impl Beliefs {
         }
     }
 
-    fn update(&mut self, way: Way, now_s: u64, change: impl FnOnce(&mut Entry, Bound)) {
+    /// Applies a result of our own, with and without the reports.
+    fn update(&mut self, way: Way, now_s: u64, change: impl Fn(&mut Entry, Bound)) {
         let mut entry = self.found(way);
+        if entry.has_reports() {
+            let mut unaided = Entry::new(entry.own_bound());
+            let now = unaided.bound.now(now_s);
+            change(&mut unaided, now);
+            entry.own = Some(unaided.bound);
+        }
         let now = self.believed(&entry, now_s);
         change(&mut entry, now);
         self.entries.insert(way.id, entry.along(way));
@@ -363,7 +424,13 @@ impl Beliefs {
         let now =
             if entry.bound.latest_s() > 0 { self.believed(&entry, now_s) } else { entry.bound };
         let (faded, shape) = (Faded::new(entry.bound, now), self.shape(way));
-        (if faded.doubt < 0.5 { faded.holding } else { now }, move |sat| faded.chance(&shape, sat))
+        let own = entry.has_reports().then(|| entry.own_bound());
+        let own = own.map(|own| Faded::new(own, own.now(now_s)));
+        let chance = move |sat| {
+            let least = own.map_or(0.0, |own| REPORT_DOUBT * own.chance(&Shape::Fixed, sat));
+            faded.chance(&shape, sat).max(least)
+        };
+        (if faded.doubt < 0.5 { faded.holding } else { now }, chance)
     }
 
     /// What this way carries if the channel is the one of `part` (0 to 1) among all that fit what

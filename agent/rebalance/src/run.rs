@@ -229,13 +229,19 @@ pub async fn quote(
     let (result, read) =
         execute_ask(node, (ask, &terms, options), now_s, &mut |_, _, _| {}, &mut |_| {}).await?;
     let mut held_sat: BTreeMap<u32, u64> = BTreeMap::new();
+    // A report that lowered the probability would raise the node's bid.
+    let unaided = read.beliefs.without_reports();
+    let chance = |way, sat| {
+        let alone = unaided.as_ref().map_or(0.0, |beliefs| beliefs.chance(way, sat, now_s));
+        read.beliefs.chance(way, sat, now_s).max(alone)
+    };
     let probability = |one: &Try| {
         let between = one.ways.iter().skip(1).take(one.ways.len().saturating_sub(2));
         let hop = |number: &u32| {
             let sat = *held_sat.entry(*number).and_modify(|sat| *sat += one.sat).or_insert(one.sat);
             let ways =
                 read.map.alike(*number).filter_map(|it| Some(read.map.way(it, read.map.arc(it)?)));
-            1.0 - ways.map(|way| 1.0 - read.beliefs.chance(way, sat, now_s)).product::<f64>()
+            1.0 - ways.map(|way| 1.0 - chance(way, sat)).product::<f64>()
         };
         debal_learn::ppm(between.map(hop).product())
     };

@@ -154,9 +154,12 @@ impl Planner {
                     }
                     self.mark_published(way.id, by);
                 }
-                // An offer would otherwise be tried again with the same amount.
+                // An offer would otherwise be tried again with the same amount, and so would a
+                // channel on which our own earlier result outweighs the report.
+                let outweighed = self.beliefs.bound(self.network.way(arc), now_s).low_sat >= sat;
                 let ends = [hop, (hop + 1) % arcs.len()];
-                if cycle.parties.iter().any(|party| ends.contains(&party.hop.into())) {
+                if outweighed || cycle.parties.iter().any(|party| ends.contains(&party.hop.into()))
+                {
                     self.failures.limit(side, source(by), sat / 2, now_s);
                 }
             }

@@ -1,6 +1,6 @@
 //! Bounds that other members report, and our own for them.
 
-use super::{Beliefs, Bound, FADE_S, RESERVE, Way};
+use super::{Beliefs, Bound, Entry, FADE_S, RESERVE, Way};
 use crate::map::Key;
 use serde::{Deserialize, Serialize};
 
@@ -38,6 +38,22 @@ impl Beliefs {
         self.credibility(member, now_s) >= self.trust(other, now_s)
     }
 
+    /// Applies a report, unless it contradicts what is left of our own results. Our own channels
+    /// are exempt: their balances come from our own summary.
+    fn hear(&mut self, way: Way, at_s: u64, change: impl FnOnce(&mut Entry, Bound)) {
+        let mut entry = self.found(way);
+        let own = entry.own_bound();
+        let now = self.believed(&entry, at_s);
+        change(&mut entry, now);
+        let claimed = entry.bound.now(at_s);
+        let measured = own.now(at_s);
+        let agrees = claimed.low_sat <= measured.high_sat && measured.low_sat <= claimed.high_sat;
+        if agrees || self.own.contains(&way.id) {
+            entry.own = (own.latest_s() > 0).then_some(own);
+            self.entries.insert(way.id, entry.along(way));
+        }
+    }
+
     /// The end that sends in `way` states that its local balance is in this range.
     pub fn hear_balance(&mut self, way: Way, local_sat: (u64, u64), member: Witness, now_s: u64) {
         let (found, now) = (self.found(way), self.bound(way, now_s));
@@ -49,7 +65,7 @@ impl Beliefs {
         if low_sat > high_sat || !rivals.all(|(other, _)| self.outranks(member, other, now_s)) {
             return self.hear_bounds(way, (low_sat, high_sat), member, now_s);
         }
-        self.update(way, now_s, |entry, _| {
+        self.hear(way, now_s, |entry, _| {
             let (low_at_s, high_at_s) = (now_s, now_s);
             entry.bound = Bound { low_sat, high_sat, low_at_s, high_at_s, ..entry.bound };
             (entry.by, entry.stated_at_s) = ([Some(member); 2], now_s);
@@ -57,7 +73,7 @@ impl Beliefs {
     }
 
     /// A member's HTLC found at `at_s` that `way` can send an amount in this range. A bound that it
-    /// contradicts stays if that is newer or more credible.
+    /// contradicts stays if that is our own, newer or more credible.
     pub fn hear_bounds(&mut self, way: Way, sendable_sat: (u64, u64), member: Witness, at_s: u64) {
         let ((low_sat, high_sat), found) = (sendable_sat, self.found(way));
         let (now, [low_by, high_by]) = (self.believed(&found, at_s), found.by);
@@ -68,10 +84,10 @@ impl Beliefs {
         let raises = low_sat <= now.high_sat || wins(high_by, found.bound.high_at_s);
         let lowers = high_sat >= now.low_sat || wins(low_by, found.bound.low_at_s);
         if raises {
-            self.update(way, at_s, |entry, now| entry.at_least(now, low_sat, Some(member), at_s));
+            self.hear(way, at_s, |entry, now| entry.at_least(now, low_sat, Some(member), at_s));
         }
         if lowers {
-            self.update(way, at_s, |entry, now| entry.at_most(now, high_sat, Some(member), at_s));
+            self.hear(way, at_s, |entry, now| entry.at_most(now, high_sat, Some(member), at_s));
         }
     }
 
@@ -81,7 +97,7 @@ impl Beliefs {
         // A balance that was published later already includes it.
         if at_s >= found.stated_at_s && self.credibility(member, at_s) > 0.0 {
             let sat = sat.min(found.bound.usable_sat);
-            self.update(way, at_s, |entry, _| entry.shift(sat, surely, Some(member), at_s));
+            self.hear(way, at_s, |entry, _| entry.shift(sat, surely, Some(member), at_s));
         }
     }
 
@@ -110,6 +126,7 @@ impl Beliefs {
 
 #[cfg(test)]
 mod tests {
+    use super::super::Stored;
     use super::super::tests::{BACK, WAY, range};
     use super::*;
 
@@ -129,5 +146,34 @@ mod tests {
         beliefs.hear_bounds(WAY, (0, 10), one, 100_005);
         assert_eq!(range(&beliefs, WAY, 100_010), (840_000, 890_000));
         assert_eq!(range(&beliefs, WAY, 100_010 + FADE_S), (0, 980_000));
+    }
+
+    #[test]
+    fn no_sequence_of_reports_contradicts_our_own_result() {
+        let liar = Witness::of(&[2; 33]);
+        let mut beliefs = Beliefs::default();
+        beliefs.passed(WAY, 300_000, 100_000);
+        beliefs.refused(WAY, 700_001, 100_000);
+        beliefs.hear_bounds(WAY, (0, 0), liar, 100_000);
+        beliefs.hear_balance(WAY, (950_000, 1_000_000), liar, 100_000);
+        beliefs.hear_move(WAY, 900_000, true, liar, 100_000);
+        assert_eq!(range(&beliefs, WAY, 100_000), (300_000, 700_000));
+        // The liar first replaces our bound by one of its own, and then contradicts only itself.
+        beliefs.hear_bounds(WAY, (400_000, u64::MAX), liar, 100_000);
+        beliefs.hear_bounds(BACK, (980_000, u64::MAX), liar, 100_000);
+        assert_eq!(range(&beliefs, WAY, 100_000), (400_000, 700_000));
+        let stored = serde_json::to_string(&Stored::from(&beliefs)).unwrap();
+        let read = Beliefs::from(serde_json::from_str::<Stored>(&stored).unwrap());
+        assert_eq!(range(&read.without_reports().unwrap(), WAY, 100_000), (300_000, 700_000));
+    }
+
+    #[test]
+    fn a_report_makes_an_amount_unlikely_and_only_our_own_result_impossible() {
+        let mut beliefs = Beliefs::default();
+        beliefs.hear_bounds(WAY, (0, 0), Witness::of(&[2; 33]), 100_000);
+        let chance = beliefs.chance(WAY, 100_000, 100_000);
+        assert!(0.0 < chance && chance < 0.05, "{chance}");
+        beliefs.refused(WAY, 100_000, 100_000);
+        assert_eq!(beliefs.chance(WAY, 100_000, 100_000), 0.0);
     }
 }

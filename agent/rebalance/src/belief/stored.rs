@@ -32,7 +32,10 @@ impl From<&Beliefs> for Stored {
 
 impl From<Stored> for Beliefs {
     fn from(Stored { bounds, members, losses }: Stored) -> Self {
-        let sound = bounds.into_iter().filter(|it| it.entry.bound.is_sound()).take(MAX_BOUNDS);
+        let is_sound = |Channel { entry, .. }: &Channel| {
+            entry.bound.is_sound() && entry.own_bound().is_sound()
+        };
+        let sound = bounds.into_iter().filter(is_sound).take(MAX_BOUNDS);
         let entries = sound.map(|Channel { id, entry }| (id, entry)).collect();
         Self { entries, records: members.into_iter().collect(), losses, ..Self::default() }
     }

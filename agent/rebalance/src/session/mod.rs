@@ -4,6 +4,7 @@
 //! payment can cost is set aside before it leaves.
 
 mod learn;
+mod verify;
 mod ways;
 
 use crate::belief::Beliefs;
@@ -119,6 +120,10 @@ pub struct Session<'a> {
     dear: BTreeSet<Vec<u32>>,
     corrected: BTreeMap<u32, u8>,
     routes: Vec<Route>,
+    /// The routes that a search finds without other members' reports.
+    unaided_routes: Vec<Route>,
+    /// The last payment replaced a more expensive one, which waits for its result.
+    verifying: bool,
     /// Channels to which ways were looked for, and those to which none was worth an HTLC.
     working: Vec<u32>,
     given_up: BTreeSet<u32>,
@@ -167,6 +172,8 @@ impl<'a> Session<'a> {
             dear: BTreeSet::new(),
             corrected: BTreeMap::new(),
             routes: Vec::new(),
+            unaided_routes: Vec::new(),
+            verifying: false,
             working: Vec::new(),
             given_up: BTreeSet::new(),
             strayed: BTreeMap::new(),
@@ -255,19 +262,17 @@ impl<'a> Session<'a> {
     /// first ones go alone; a long search gets quicker.
     fn beside(&self) -> usize {
         let more = self.tries.len().checked_div(self.now.weights.wider).unwrap_or(SIDE_BY_SIDE);
-        more.saturating_add(1).min(SIDE_BY_SIDE)
+        if self.verifying { 1 } else { more.saturating_add(1).min(SIDE_BY_SIDE) }
     }
 
     /// What is tried next; nothing if no way is worth an HTLC any more.
     pub fn next_payment(&mut self) -> Option<Ready> {
         loop {
             self.look();
-            let Start { map, beliefs, wish, weights, .. } = &self.now;
-            let sight = Sight { map, beliefs, held: &self.held, now_s: self.now_s() };
-            let lowest_sat = self.rules.lowest_sat.unwrap_or(wish.least_sat);
-            let board = Board::new(sight, wish, &self.routes, *weights);
-            let board = board.limited(map, &self.rules.fees, lowest_sat);
-            let Some(choice) = board.choose(&self.past) else {
+            let informed = self.choose(&self.now.beliefs, &self.routes);
+            let unaided = self.unaided_choice(informed.as_ref());
+            self.verifying = informed.is_some() && unaided.is_some();
+            let Some(choice) = unaided.or(informed) else {
                 if !self.running.is_empty() || (self.fresh && !self.widen()) {
                     return None;
                 }
@@ -279,6 +284,7 @@ impl<'a> Session<'a> {
                 // Fixed fees and limits of amounts show only at the exact amount.
                 self.dear.insert(choice.ways.clone());
                 self.routes.retain(|route| route.ways != choice.ways);
+                self.unaided_routes.retain(|route| route.ways != choice.ways);
                 continue;
             };
             if let Some(left_msat) = self.left_msat().filter(|left| *left < ready.fee_msat) {
@@ -287,6 +293,14 @@ impl<'a> Session<'a> {
             }
             return Some(ready);
         }
+    }
+
+    fn choose(&self, beliefs: &Beliefs, routes: &[Route]) -> Option<Choice> {
+        let Start { map, wish, weights, .. } = &self.now;
+        let sight = Sight { map, beliefs, held: &self.held, now_s: self.now_s() };
+        let lowest_sat = self.rules.lowest_sat.unwrap_or(wish.least_sat);
+        let board = Board::new(sight, wish, routes, *weights);
+        board.limited(map, &self.rules.fees, lowest_sat).choose(&self.past)
     }
 
     /// The largest part of a payment that a budget pays for. Fixed fees do not shrink with it.

@@ -3,6 +3,7 @@
 //! It must never give a channel up without a search that knew everything found so far.
 
 use super::{Session, Start};
+use crate::belief::Beliefs;
 use crate::choose::{Choice, End};
 use crate::node::Why;
 use crate::pay::Outcome;
@@ -19,12 +20,19 @@ impl Session<'_> {
             return;
         }
         (self.fresh, self.worn) = (true, 0);
-        let wish = &self.now.wish;
-        let free = |end: &&End| end.most_sat > 0 && !self.now.barred.contains(&end.arc);
         let targets = self.targets();
         self.working = targets.iter().map(|end| end.arc).collect();
+        self.routes = self.search(&self.now.beliefs, &targets);
+        if let Some(beliefs) = self.now.beliefs.without_reports() {
+            self.unaided_routes = self.search(&beliefs, &targets);
+        }
+    }
+
+    fn search(&self, beliefs: &Beliefs, targets: &[End]) -> Vec<Route> {
+        let wish = &self.now.wish;
+        let free = |end: &&End| end.most_sat > 0 && !self.now.barred.contains(&end.arc);
         let most = |ends: &[End]| ends.iter().map(|end| end.most_sat).max().unwrap_or(0);
-        let whole = most(&wish.from).min(most(&targets)).min(wish.most_sat).max(1);
+        let whole = most(&wish.from).min(most(targets)).min(wish.most_sat).max(1);
         let mut routes: BTreeMap<Vec<u32>, Route> = BTreeMap::new();
         let mut by_limit: BTreeMap<u64, Vec<u32>> = BTreeMap::new();
         for target in &self.working {
@@ -40,7 +48,7 @@ impl Session<'_> {
             for (max_ppm, to) in &by_limit {
                 let (sat, barred, now_s) = (sat.max(1), &self.now.barred, self.now_s());
                 let query = Query { from: &from, to, max_ppm: *max_ppm, sat, barred, now_s };
-                for route in find(&self.now.map, &self.now.beliefs, &query) {
+                for route in find(&self.now.map, beliefs, &query) {
                     let known = routes.entry(route.ways.clone()).or_insert_with(|| route.clone());
                     known.rank = known.rank.min(route.rank);
                     known.milli_ppm = known.milli_ppm.min(route.milli_ppm);
@@ -52,9 +60,10 @@ impl Session<'_> {
             limit.is_some_and(|ppm| route.milli_ppm <= ppm.saturating_mul(1_000))
         });
         let routes = routes.into_values().filter(|route| !self.dear.contains(&route.ways));
-        self.routes = routes.collect();
+        let mut routes: Vec<Route> = routes.collect();
         // Whoever looks at the first ones only sees some for every channel.
-        self.routes.sort_by_key(|route| (route.rank, route.milli_ppm));
+        routes.sort_by_key(|route| (route.rank, route.milli_ppm));
+        routes
     }
 
     /// Takes up what was put off; whether there was anything.

@@ -5,6 +5,7 @@
 
 mod limits;
 mod reasons;
+mod reports;
 
 use async_trait::async_trait;
 use debal_rebalance::ask::{Aim, Ask};

@@ -9,7 +9,7 @@ use debal_lnd::payments::rebates::{self, Rebates};
 use debal_lnd::peers::{self, Peers};
 use debal_lnd::{Config, Prefer};
 use debal_lnd_lab::{CAPACITY_SAT, Lab, programs};
-use debal_rebalance::rebates::{ClnRebates, LndRebates};
+use debal_rebalance::rebates::{ClnRebates, LndRebates, RebateNode};
 use debal_rebalance::ring::run;
 use serde_json::Value;
 use std::time::{Duration, Instant};
@@ -48,7 +48,7 @@ fn one_command_brings_a_ring_of_real_nodes_to_the_middle() {
         eprintln!("skipped: tests/lnd/build.sh makes the lnd that this needs");
         return;
     };
-    let lab = Lab::ring(&programs, NODES);
+    let mut lab = Lab::ring(&programs, NODES);
     let keys: Vec<String> = (0..NODES)
         .map(|node| {
             let info = lab.try_cli(node, &["getinfo"]).unwrap();
@@ -97,6 +97,9 @@ fn one_command_brings_a_ring_of_real_nodes_to_the_middle() {
         });
     }
     rebalance_and_find_no_failed_attempts(&lab, one, listed.path());
+    // Below the CLTV limit that a rebate is first sent with.
+    std::fs::write(directory.join("lnd.conf"), "max-cltv-expiry=1000\n").unwrap();
+    lab.restart(0);
     tokio::runtime::Runtime::new().unwrap().block_on(rebates_on_lnd(&lab, &keys));
 }
 
@@ -112,6 +115,11 @@ async fn rebates_on_lnd(lab: &Lab, keys: &[String]) {
         let [payer, one, payee, three] =
             [0, 1, 2, 3].map(|node| LndRebates::new(Rebates::new(config(node)).unwrap()));
         rebate::is_paid_once(&payer, [&one, &three], &payee, seed).await;
+
+        let blind = "addinvoice --amt=900 --blind --min_real_blinded_hops=0 --num_blinded_hops=0";
+        let invoice = lab.try_cli(2, &blind.split(' ').collect::<Vec<_>>()).unwrap();
+        let refusal = payer.pay_invoice(invoice["payment_request"].as_str().unwrap(), 5_000).await;
+        assert!(refusal.unwrap_err().to_string().contains("blinded paths"));
 
         let key = keys[2].parse().unwrap();
         let peers = Peers::new(config(0)).unwrap();

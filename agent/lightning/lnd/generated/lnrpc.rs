@@ -900,6 +900,27 @@ pub struct PayReq {
     #[prost(map = "uint32, message", tag = "13")]
     pub features: ::std::collections::HashMap<u32, Feature>,
 }
+/// `PayReq` with the blinded paths. Its generated type is released, and cannot grow.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct DecodedPayReq {
+    #[prost(string, tag = "1")]
+    pub destination: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub payment_hash: ::prost::alloc::string::String,
+    #[prost(int64, tag = "4")]
+    pub timestamp: i64,
+    #[prost(int64, tag = "5")]
+    pub expiry: i64,
+    #[prost(int64, tag = "12")]
+    pub num_msat: i64,
+    #[prost(map = "uint32, message", tag = "13")]
+    pub features: ::std::collections::HashMap<u32, Feature>,
+    #[prost(message, repeated, tag = "14")]
+    pub blinded_paths: ::prost::alloc::vec::Vec<BlindedPaymentPath>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct BlindedPaymentPath {
+}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Feature {
 }

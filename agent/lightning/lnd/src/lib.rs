@@ -69,6 +69,8 @@ mod writes;
 /// The message types of `proto/`, as tests/tests/protos.rs writes them.
 #[allow(missing_docs, clippy::all, clippy::pedantic)]
 mod proto {
+    // `PayReq` remains for the scripted node, whose types are released.
+    #[allow(dead_code)]
     pub(crate) mod lnrpc {
         include!("../generated/lnrpc.rs");
     }

@@ -259,7 +259,8 @@ impl Rebates {
         self.cln.call::<IgnoredAny>(DELETE_INVOICE, params).await.map(drop)
     }
 
-    /// Decodes an invoice.
+    /// Decodes an invoice. lightningd ignores blinded paths in a BOLT 11 invoice, so they cannot
+    /// get around the limits of [`Rebates::pay`].
     ///
     /// # Errors
     /// [`Error::Invalid`] or [`Error::Refused`] for any other text; those of any read.

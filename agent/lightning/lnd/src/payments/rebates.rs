@@ -16,7 +16,7 @@ use crate::permission::{
 };
 use crate::proto::{lnrpc, routerrpc};
 use crate::types::NodeKey;
-use futures::stream::BoxStream;
+use futures::stream::{self, BoxStream, StreamExt as _};
 
 const ADD_INVOICE: &str = "/lnrpc.Lightning/AddInvoice";
 const DECODE_INVOICE: &str = "/lnrpc.Lightning/DecodePayReq";
@@ -64,9 +64,14 @@ pub struct PaymentRequest {
 }
 
 impl PaymentRequest {
-    fn read(raw: &lnrpc::PayReq) -> Result<Self> {
+    fn read(raw: &lnrpc::DecodedPayReq) -> Result<Self> {
         if AMP_BITS.iter().any(|bit| raw.features.contains_key(bit)) {
             return Err(Error::Invalid("an AMP invoice can be paid more than once".into()));
+        }
+        // LND does not apply `cltv_limit` to a blinded path of one hop, and follows the paths
+        // whether or not their feature bit is set.
+        if !raw.blinded_paths.is_empty() {
+            return Err(Error::Invalid("an invoice with blinded paths is not paid".into()));
         }
         let reading = Reading(DECODE_INVOICE);
         let created_s = reading.unsigned(raw.timestamp, "time")?;
@@ -87,6 +92,13 @@ pub struct Rebates {
 
 fn signed<T: TryFrom<u64>>(value: u64) -> Result<T> {
     T::try_from(value).map_err(|_| Error::Invalid(format!("{value} is out of range")))
+}
+
+/// The node's `max-cltv-expiry`, which LND reveals only in the text of this refusal.
+fn allowed_cltv_limit(error: &Error) -> Option<i32> {
+    let Error::Refused { reason, .. } = error else { return None };
+    let (_, limit) = reason.strip_prefix("total time lock of ")?.split_once("max allowed ")?;
+    limit.parse().ok()
 }
 
 impl Rebates {
@@ -156,15 +168,15 @@ impl Rebates {
     /// Decodes an invoice for the node's chain.
     ///
     /// # Errors
-    /// [`Error::Refused`] for a text that is none, [`Error::Invalid`] for an AMP invoice; those of
-    /// any read.
+    /// [`Error::Refused`] for a text that is none, [`Error::Invalid`] for an AMP invoice or one
+    /// with blinded paths; those of any read.
     pub async fn decode(&self, invoice: &str) -> Result<PaymentRequest> {
         let request = lnrpc::PayReqString { pay_req: invoice.to_owned() };
         PaymentRequest::read(&self.calls.lnd.call(DECODE_INVOICE, &request).await?)
     }
 
     /// Starts a payment that tries routes for `retry_s` seconds, and follows it. It continues when
-    /// the stream is dropped.
+    /// the stream is dropped. The node's `max-cltv-expiry` applies if it is below `max_cltv_delta`.
     ///
     /// # Errors
     /// An error, here or in the stream, does not mean that the payment failed: query
@@ -176,13 +188,33 @@ impl Rebates {
         max_cltv_delta: u32,
         retry_s: u32,
     ) -> Result<BoxStream<'static, Result<Payment>>> {
-        let request = routerrpc::SendPaymentRequest {
+        let mut request = routerrpc::SendPaymentRequest {
             payment_request: invoice.to_owned(),
             timeout_seconds: signed(retry_s.into())?,
             cltv_limit: signed(max_cltv_delta.into())?,
             fee_limit_msat: signed(max_fee_msat)?,
         };
-        self.calls.follow(SEND_PAYMENT, &request, Payment::read).await
+        let started = self.start(&request).await;
+        match started.as_ref().err().and_then(allowed_cltv_limit) {
+            // LND checks the limit before it records the payment. A limit of 0 would mean none.
+            Some(allowed) if (1..request.cltv_limit).contains(&allowed) => {
+                request.cltv_limit = allowed;
+                self.start(&request).await
+            }
+            _ => started,
+        }
+    }
+
+    /// Waits for the first update, because a refusal can arrive in its place.
+    async fn start(
+        &self,
+        request: &routerrpc::SendPaymentRequest,
+    ) -> Result<BoxStream<'static, Result<Payment>>> {
+        let mut updates = self.calls.follow(SEND_PAYMENT, request, Payment::read).await?;
+        let Some(first) = updates.next().await.transpose()? else {
+            return Ok(stream::empty().boxed());
+        };
+        Ok(stream::iter([Ok(first)]).chain(updates).boxed())
     }
 
     /// A payment as it stands now.
@@ -199,8 +231,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_amp_invoice_is_refused() {
-        let mut raw = lnrpc::PayReq {
+    fn amp_invoices_and_blinded_paths_are_refused() {
+        let mut raw = lnrpc::DecodedPayReq {
             destination: "02".repeat(33),
             payment_hash: "07".repeat(32),
             timestamp: 1_000,
@@ -208,6 +240,9 @@ mod tests {
             ..Default::default()
         };
         assert_eq!(PaymentRequest::read(&raw).unwrap().expires_s, 1_060);
+        let blinded_paths = vec![lnrpc::BlindedPaymentPath {}];
+        let blinded = lnrpc::DecodedPayReq { blinded_paths, ..raw.clone() };
+        assert!(matches!(PaymentRequest::read(&blinded), Err(Error::Invalid(_))));
         raw.features.insert(30, lnrpc::Feature {});
         assert!(matches!(PaymentRequest::read(&raw), Err(Error::Invalid(_))));
     }

@@ -12,7 +12,7 @@ use crate::pay::FINAL_CLTV_DELTA;
 use async_trait::async_trait;
 use debal_cln::Limits;
 use debal_cln::payments::around::{Around, Course, HalfEdge, Hop};
-use debal_cln::payments::{HeldState, Holder, LastHop, Leg, OpenChannel, Payments};
+use debal_cln::payments::{ChannelUpdate, HeldState, Holder, LastHop, Leg, OpenChannel, Payments};
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -64,7 +64,7 @@ impl From<debal_cln::Error> for Error {
 }
 
 /// BOLT 4's failures, by what can be done about them. `last`: our own node, at the other end.
-fn ended(at: usize, code: &str, last: usize) -> End {
+fn ended(at: usize, code: &str, update: Option<ChannelUpdate>, last: usize) -> End {
     let name = code.strip_prefix("WIRE_").unwrap_or(code);
     let why = match name.split([':', ' ']).next().unwrap_or_default() {
         _ if at >= last => Why::Ours,
@@ -72,7 +72,7 @@ fn ended(at: usize, code: &str, last: usize) -> End {
         "FEE_INSUFFICIENT"
         | "INCORRECT_CLTV_EXPIRY"
         | "AMOUNT_BELOW_MINIMUM"
-        | "EXPIRY_TOO_SOON" => Why::Policy(None),
+        | "EXPIRY_TOO_SOON" => Why::Policy(update.map(|new| policy(&new.policy, new.active))),
         "UNKNOWN_NEXT_PEER" | "CHANNEL_DISABLED" | "PERMANENT_CHANNEL_FAILURE" => Why::Away,
         _ => Why::Other(name.to_owned()),
     };
@@ -235,11 +235,19 @@ impl Node for ClnPayer {
         Ok(Graph { edges: edges.into_values().collect(), names: names.collect() })
     }
 
+    fn sees_inbound_fees(&self) -> bool {
+        false
+    }
+
     async fn hold(&self, _: [u8; 32], _: u64) -> Result<[u8; 32]> {
         Err(Error::Refused("Core Lightning can only hold a payment on a given channel".to_owned()))
     }
 
     async fn expect(&self, due: &Due) -> Result<[u8; 32]> {
+        self.expect_on_any(due, &[]).await
+    }
+
+    async fn expect_on_any(&self, due: &Due, channels: &[u64]) -> Result<[u8; 32]> {
         let mut proposed = [0; 32];
         getrandom::fill(&mut proposed).map_err(|error| Error::Refused(error.to_string()))?;
         // lightningd force-closes the channel if a claimed HTLC is still in it half its
@@ -252,7 +260,7 @@ impl Node for ClnPayer {
             amount_msat: due.msat,
             expiry: due.expiry.saturating_add(extra_blocks),
         };
-        let secret = self.holds.hold(&leg, &hex(&proposed)).await?;
+        let secret = self.holds.hold_on_any(&leg, channels, &hex(&proposed)).await?;
         let secret = secret.and_then(|secret| bytes(&secret));
         let secret =
             secret.ok_or_else(|| Error::Refused("the payment hash was already used".to_owned()))?;
@@ -275,17 +283,19 @@ impl Node for ClnPayer {
         }
         let (hash, last) = (hex(&payment.hash), hops.len());
         match self.around.send(&hops, &hash, &hex(&payment.secret)).await {
-            Ok(Course::Failed { at, code }) => return Ok(ended(at, &code, last)),
+            Ok(Course::Failed { at, code }) => return Ok(ended(at, &code, None, last)),
             Ok(_) | Err(debal_cln::Error::Ambiguous { .. }) => {}
             Err(error) => return Err(Error::Refused(error.to_string())),
         }
         let mut missed = 0;
         while missed < APPEARS {
-            match self.around.course(&hash, WAIT_S).await {
-                Ok(Course::Paid) => return Ok(End::Paid),
-                Ok(Course::Failed { at, code }) => return Ok(ended(at, &code, last)),
-                Ok(Course::InFlight) => missed = 0,
-                Ok(Course::Unknown) | Err(_) => {
+            match self.around.course_with_update(&hash, WAIT_S).await {
+                Ok((Course::Paid, _)) => return Ok(End::Paid),
+                Ok((Course::Failed { at, code }, update)) => {
+                    return Ok(ended(at, &code, update, last));
+                }
+                Ok((Course::InFlight, _)) => missed = 0,
+                Ok((Course::Unknown, _)) | Err(_) => {
                     missed += 1;
                     tokio::time::sleep(Duration::from_secs(1)).await;
                 }

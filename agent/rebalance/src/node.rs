@@ -16,7 +16,7 @@ pub enum Error {
     #[error("{0}")]
     Refused(String),
     /// Whether something was changed is not known: the payment's state tells.
-    #[error("no response: {0}")]
+    #[error("{0}")]
     Lost(String),
 }
 
@@ -189,11 +189,20 @@ pub trait Node: Send + Sync {
     /// The public graph, our own channels included. Their `max_msat` respects the limits on the
     /// amount in flight.
     async fn graph(&self) -> Result<Graph>;
+    /// Whether its graph has inbound fees. Only lnd reads them from gossip.
+    fn sees_inbound_fees(&self) -> bool {
+        true
+    }
     /// Gets ready to hold a payment of exactly this much; answers with the secret to show.
     async fn hold(&self, hash: [u8; 32], msat: u64) -> Result<[u8; 32]>;
     /// The same for a node that has to know more about it.
     async fn expect(&self, due: &Due) -> Result<[u8; 32]> {
         self.hold(due.hash, due.msat).await
+    }
+    /// [`Self::expect`] for a payment that may also arrive on one of `channels`. A node whose hold
+    /// accepts every channel need not implement it.
+    async fn expect_on_any(&self, due: &Due, _channels: &[u64]) -> Result<[u8; 32]> {
+        self.expect(due).await
     }
     /// Sends a payment and waits for its end. Never sends a hash twice.
     async fn send(&self, payment: &Payment) -> Result<End>;

@@ -155,7 +155,7 @@ async fn prepare(node: &dyn Node, order: &Order) -> crate::node::Result<Payment>
         channel: last.map_or(0, |hop| hop.id),
         expiry: height.saturating_add(last.map_or(0, |hop| hop.delta)),
     };
-    let secret = node.expect(&due).await?;
+    let secret = node.expect_on_any(&due, &order.channels).await?;
     Ok(Payment { hash, secret, hops: order.hops.clone(), height })
 }
 

@@ -2,12 +2,18 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
-use debal_cln_fake::{BETWEEN, Fake, Network, OWN_KEY, Plugin, circle};
+use debal_cln_fake::{
+    BETWEEN, Fake, Network, OWN_KEY, OpenChannel, PEERS, Plugin, chan_id, circle,
+};
 use debal_hold::Program;
 use debal_rebalance::ask::{Aim, Ask};
 use debal_rebalance::cln::ClnPayer;
+use debal_rebalance::map::Map;
+use debal_rebalance::node::Node;
+use debal_rebalance::pay::{Order, Outcome, Preimage, pay};
 use debal_rebalance::report::Report;
 use debal_rebalance::run::{Terms, rebalance};
+use debal_settle::permission::{Task, create_rune};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -101,6 +107,88 @@ async fn a_thin_channel_on_the_way_teaches_a_smaller_amount() {
     assert!(done.moved_sat > 400_000, "in several payments: {done:?}");
     let failed = done.payments.iter().filter(|one| one.outcome != "paid").count();
     assert_eq!(lab.fake.calls().iter().filter(|call| *call == "delpay").count(), failed);
+}
+
+#[tokio::test]
+async fn the_rune_for_rebalancing_allows_every_call_of_a_run() {
+    let lab = Lab::start(true);
+    lab.fake.with(|node| node.thin.insert(BETWEEN.to_owned(), 400_000_000));
+    lab.half(&Terms::default()).await.unwrap();
+    assert!(lab.fake.count("delpay") > 0 && lab.fake.count("debal2-claim") > 0);
+    let rune = create_rune(&[Task::Observe, Task::Settle]);
+    for call in lab.fake.calls() {
+        assert!(rune.contains(&format!("\"method={call}\"")), "{call}");
+    }
+}
+
+#[tokio::test]
+async fn a_fee_that_gossip_has_not_delivered_is_read_from_the_failure() {
+    let lab = Lab::start(true);
+    lab.network.set_unannounced_fee(BETWEEN, PEERS[0], 150);
+    let done = lab.half(&Terms::default()).await.unwrap();
+    assert_eq!(done.payments[0].outcome, "outdated channel policy from SHOP to HUB");
+    assert_eq!((done.moved_sat, done.ppm), (900_000, 250), "{done:?}");
+}
+
+#[tokio::test]
+async fn a_failure_without_the_new_policy_is_reported_as_an_outdated_policy() {
+    for (channel, sender) in [(BETWEEN, PEERS[0]), ("800000x102x1", PEERS[1])] {
+        let lab = Lab::start(true);
+        lab.network.set_unannounced_fee(channel, sender, 150);
+        lab.network.omit_raw_message();
+        let done = lab.half(&Terms::default()).await.unwrap();
+        let reason = done.channels.iter().find_map(|row| row.reason.as_ref()).unwrap();
+        assert_eq!((done.htlcs, reason.code), (1, "outdated_policy"), "{done:?}");
+    }
+}
+
+/// Pays 100,000 sat around the circle, with `discount_msat` less fee for the first peer than the
+/// graph shows.
+async fn pay_around(lab: &Lab, channels: &[u64], discount_msat: u64) -> Outcome {
+    let payer = ClnPayer::new(lab.fake.socket());
+    let info = payer.info().await.unwrap();
+    let map = Map::new(info.key, &payer.graph().await.unwrap().edges);
+    let first = map.leaving(chan_id(0), map.me()).unwrap();
+    let between = map.leaving((700_000 << 40) | (1 << 16) | 1, map.arc(first).unwrap().to).unwrap();
+    let last = map.leaving(chan_id(1), map.arc(between).unwrap().to).unwrap();
+    let msat = 100_000_000;
+    let mut hops = map.price(&[first, between, last], msat, 40, false).unwrap();
+    hops[0].amount_msat -= discount_msat;
+    let preimage = Preimage::draw().unwrap();
+    pay(&payer, &Order { preimage, hops, msat, channels: channels.to_vec(), height: info.height })
+        .await
+}
+
+#[tokio::test]
+async fn a_payment_may_return_over_a_parallel_channel_if_its_order_lists_it() {
+    let lab = Lab::start(true);
+    lab.fake.with(|node| {
+        let parallel = OpenChannel { scid: "800000x103x1".into(), ..node.channels[1].clone() };
+        node.channels.push(parallel);
+    });
+    lab.network.forward_over("800000x102x1", "800000x103x1");
+    let refused = pay_around(&lab, &[chan_id(1)], 0).await;
+    assert!(matches!(refused, Outcome::Failed { at: 3, .. }), "{refused:?}");
+    assert_eq!(pay_around(&lab, &[chan_id(1), chan_id(2)], 0).await, Outcome::Paid(chan_id(2)));
+    assert_eq!(lab.balances()[1..], [100_000, 200_000]);
+}
+
+#[tokio::test]
+async fn an_inbound_discount_applies_although_the_graph_does_not_show_it() {
+    let lab = Lab::start(true);
+    let underpaid = pay_around(&lab, &[chan_id(1)], 5_000).await;
+    assert!(matches!(underpaid, Outcome::Failed { at: 1, .. }), "{underpaid:?}");
+    lab.network.set_inbound_fee("800000x101x1", PEERS[0], -50);
+    assert_eq!(pay_around(&lab, &[chan_id(1)], 5_000).await, Outcome::Paid(chan_id(1)));
+}
+
+#[tokio::test]
+async fn a_spliced_channel_is_rebalanced_under_its_new_id() {
+    let lab = Lab::start(true);
+    lab.fake.with(|node| node.splice(1, "849990x7x0"));
+    let done = lab.half(&Terms::default()).await.unwrap();
+    assert_eq!(done.moved_sat, 900_000, "{done:?}");
+    assert!(done.payments.iter().all(|payment| payment.channels[2] == "849990x7x0"), "{done:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -5,11 +5,16 @@
 use crate::GIVES_BACK_BEFORE;
 use serde_json::{Map, Value, json};
 
+/// Most other channels of one leg.
+const OTHER_CHANNELS: usize = 64;
+
 /// What was agreed about a leg.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Terms {
     /// It comes by this channel.
     pub(crate) channel: String,
+    /// Or by one of these: the peer may forward over any of its parallel channels.
+    pub(crate) other_channels: Vec<String>,
     /// Exactly so much.
     pub(crate) amount_msat: u64,
     /// It does not expire before this height.
@@ -21,6 +26,10 @@ pub(crate) struct Terms {
 /// An amount: a number, or in older versions a text that ends in `msat`.
 fn msat(value: &Value) -> Option<u64> {
     value.as_u64().or_else(|| value.as_str()?.strip_suffix("msat")?.parse().ok())
+}
+
+fn channel(value: &Value) -> Option<String> {
+    value.as_str().filter(|channel| channel.len() <= 40).map(str::to_owned)
 }
 
 fn height(value: &Value) -> Option<u32> {
@@ -37,22 +46,37 @@ impl Terms {
     pub(crate) fn read(from: &Map<String, Value>) -> Option<Self> {
         let text = |name: &str| from.get(name)?.as_str().map(str::to_owned);
         let payment_secret = text("payment_secret").filter(|secret| is_hash(secret))?;
-        let channel = text("channel").filter(|channel| channel.len() <= 40)?;
-        let amount_msat = msat(from.get("amount_msat")?).filter(|amount| *amount > 0)?;
-        Some(Self { channel, amount_msat, expiry: height(from.get("expiry")?)?, payment_secret })
+        let others = from.get("other_channels").map_or(Some(&[][..]), |list| {
+            list.as_array().map(Vec::as_slice).filter(|list| list.len() <= OTHER_CHANNELS)
+        })?;
+        Some(Self {
+            channel: channel(from.get("channel")?)?,
+            other_channels: others.iter().map(channel).collect::<Option<_>>()?,
+            amount_msat: msat(from.get("amount_msat")?).filter(|amount| *amount > 0)?,
+            expiry: height(from.get("expiry")?)?,
+            payment_secret,
+        })
     }
 
     /// The same leg, whatever its payment secret.
     pub(crate) fn agrees(&self, other: &Self) -> bool {
-        (&self.channel, self.amount_msat, self.expiry)
-            == (&other.channel, other.amount_msat, other.expiry)
+        *self == Self { payment_secret: self.payment_secret.clone(), ..other.clone() }
     }
 
     pub(crate) fn write(&self) -> Value {
-        json!({
+        let mut written = json!({
             "channel": self.channel, "amount_msat": self.amount_msat, "expiry": self.expiry,
             "payment_secret": self.payment_secret,
-        })
+        });
+        if !self.other_channels.is_empty() {
+            written["other_channels"] = self.other_channels.clone().into();
+        }
+        written
+    }
+
+    /// The agreed channel that an HTLC came by. After a splice its id may be none of them.
+    pub(crate) fn channel_of(&self, htlc: &Htlc) -> &str {
+        self.other_channels.iter().find(|other| **other == htlc.channel).unwrap_or(&self.channel)
     }
 }
 
@@ -118,7 +142,7 @@ impl Htlc {
     /// Why it is not what was agreed.
     pub(crate) fn misfit(&self, terms: &Terms) -> Option<&'static str> {
         let other_channel =
-            (self.channel != terms.channel).then_some("it arrived on another channel");
+            (self.channel != terms.channel_of(self)).then_some("it arrived on another channel");
         self.misfit_on_any_channel(terms).or(other_channel)
     }
 

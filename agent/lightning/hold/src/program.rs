@@ -176,7 +176,8 @@ impl Program {
             "subscriptions": ["block_added", "sendpay_success", "custommsg"],
             "hooks": [{"name": "htlc_accepted"}],
             "rpcmethods": [
-                method("hold", "payment_hash channel amount_msat expiry payment_secret",
+                method("hold",
+                       "payment_hash channel amount_msat expiry payment_secret [other_channels]",
                        "Prepares to hold one leg of a DEBAL cycle"),
                 method("claim", "preimage", "Settles a held leg"),
                 method("giveback", "payment_hash", "Fails a leg back, or refuses it in advance"),
@@ -418,8 +419,8 @@ impl Program {
             (Decision::GiveBack, _) => json!({"state": "given back"}),
             (Decision::None, None) => json!({"state": "waiting"}),
             (Decision::None, Some(Held { htlc, .. })) => json!({
-                "state": "held", "channel": leg.terms.channel, "amount_msat": htlc.amount_msat,
-                "expiry": htlc.expiry,
+                "state": "held", "channel": leg.terms.channel_of(htlc),
+                "amount_msat": htlc.amount_msat, "expiry": htlc.expiry,
             }),
         })
     }

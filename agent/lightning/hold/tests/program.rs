@@ -84,6 +84,24 @@ fn a_fitting_htlc_is_held_until_it_is_claimed() {
 }
 
 #[test]
+fn an_htlc_on_a_listed_parallel_channel_is_held_and_reported_with_that_channel() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut program = start(directory.path());
+    let mut terms = terms();
+    terms["other_channels"] = vec!["800000x2x0"; 65].into();
+    assert_eq!(call(&mut program, "debal1-hold", terms.clone()), -32_602);
+    terms["other_channels"] = json!(["800000x2x0"]);
+    call(&mut program, "debal1-hold", terms);
+    let mut program = start(directory.path());
+    for (channel, answers) in [("800000x3x0", &["fail"][..]), ("800000x2x0", &[])] {
+        let mut htlc = htlc();
+        htlc["htlc"]["short_channel_id"] = channel.into();
+        assert_eq!(resolved(&ask(&mut program, "htlc_accepted", htlc)), answers);
+    }
+    assert_eq!(call(&mut program, "debal1-leg", json!([HASH]))["channel"], "800000x2x0");
+}
+
+#[test]
 fn what_differs_from_what_was_agreed_goes_back_at_once() {
     let changes: [(&str, Value); 8] = [
         ("/onion/forward_msat", 20_000_000.into()),

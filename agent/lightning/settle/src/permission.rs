@@ -66,7 +66,10 @@ impl Task {
         match self {
             Self::Observe => fees.filter(|name| *name != "setchannel").collect(),
             Self::Fees => fees.collect(),
-            Self::Settle => pays.filter(|name| *name != "signmessage").collect(),
+            Self::Settle => {
+                let pays = pays.chain(debal_cln::payments::around::allow_list());
+                together(pays.filter(|name| *name != "signmessage"))
+            }
             Self::Join => {
                 let names = ["getinfo", "listpeerchannels", "signmessage"];
                 pays.filter(|name| names.contains(name))
@@ -197,6 +200,21 @@ mod tests {
         assert!(cln.contains("method=xpay") && cln.contains("method=connect"), "{cln}");
         assert!(!lnd.contains("/Update") && !lnd.contains("Psbt") && !cln.contains("setchannel"));
         assert!(with_group(&[Task::Fees], true).0.contains("Psbt"));
+    }
+
+    #[test]
+    fn the_widest_rune_has_every_method_of_every_client() {
+        let (_, rune) = with_group(&Task::ALL, true);
+        let methods = debal_cln::allow_list()
+            .chain(debal_cln::payments::allow_list())
+            .chain(debal_cln::payments::around::allow_list())
+            .chain(debal_cln::payments::rebates::allow_list())
+            .chain(debal_cln::peers::allow_list())
+            .chain(debal_cln::peers::connect_allow_list())
+            .chain(debal_cln::coins::allow_list());
+        for method in methods {
+            assert!(rune.contains(&format!("\"method={method}\"")), "{method}");
+        }
     }
 
     #[test]

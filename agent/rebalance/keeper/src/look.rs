@@ -213,6 +213,12 @@ impl Node for Floored<'_> {
     async fn expect(&self, due: &Due) -> Result<[u8; 32]> {
         self.node.expect(due).await
     }
+    async fn expect_on_any(&self, due: &Due, channels: &[u64]) -> Result<[u8; 32]> {
+        self.node.expect_on_any(due, channels).await
+    }
+    fn sees_inbound_fees(&self) -> bool {
+        self.node.sees_inbound_fees()
+    }
     async fn send(&self, payment: &Payment) -> Result<End> {
         self.node.send(payment).await
     }

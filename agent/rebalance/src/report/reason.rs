@@ -8,6 +8,7 @@ use crate::ask::{Absent, Place, Role};
 use crate::choose::End;
 use crate::limits::FeeLimits;
 use crate::names::Names;
+use crate::node::Why;
 use crate::pay::{FINAL_CLTV_DELTA, Outcome};
 use crate::request::Goal;
 use crate::routes::{Query, Route, cheapest};
@@ -136,8 +137,20 @@ impl<'a> Reasons<'a> {
         }
         let last = self.tries.iter().rfind(|one| one.ways.contains(&arc));
         let last = last.filter(|_| self.now.barred.contains(&arc))?;
+        if let Some(reason) = self.outdated_policy(last) {
+            return Some(reason);
+        }
         let text = format!("last attempt: {}", outcome(&self.now.map, self.names, last));
         Some(plain("no_way", text))
+    }
+
+    /// The reason if a payment failed on a policy that the run could not correct.
+    fn outdated_policy(&self, one: &Try) -> Option<Reason> {
+        let Outcome::Failed { at, why: Why::Policy(_) } = one.outcome else { return None };
+        self.now.barred.contains(one.ways.get(at)?).then(|| {
+            let failure = outcome(&self.now.map, self.names, one);
+            plain("outdated_policy", format!("{failure}; try again when gossip has updated it"))
+        })
     }
 
     fn no_source(&self, sat: u64) -> Option<Reason> {
@@ -238,7 +251,9 @@ impl<'a> Reasons<'a> {
         }
         let Some((needed, limit)) = next else {
             let text = "no route from the source channels can carry a payment; try other sources";
-            return plain("no_way", text).into();
+            let mut tries = self.tries.iter().filter(|one| one.ways.last() == Some(&arc));
+            let outdated = tries.find_map(|one| self.outdated_policy(one));
+            return outdated.unwrap_or_else(|| plain("no_way", text)).into();
         };
         let text = if limit < max_ppm {
             format!("needs {needed} ppm; its own fee limit or the fee ratio allows {limit}")

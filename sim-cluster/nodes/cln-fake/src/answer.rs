@@ -121,6 +121,9 @@ fn told(node: &Node, channel: &OpenChannel) -> Value {
         some.filter_map(|htlc| htlc["amount_msat"].as_u64()).sum()
     };
     let reserve = channel.reserve_msat;
+    // Unlike the short id and the funding transaction, it survives a splice.
+    let index = node.channels.iter().position(|other| other.scid == channel.scid).unwrap();
+    let channel_id = format!("{:064x}", 0xc0 + index);
     let spendable = channel.to_us_msat.saturating_sub(under_way("out") + reserve);
     let theirs = channel.total_msat - channel.to_us_msat;
     let receivable = theirs.saturating_sub(under_way("in") + reserve);
@@ -130,7 +133,7 @@ fn told(node: &Node, channel: &OpenChannel) -> Value {
         "reestablished": channel.connected, "state": channel.state,
         "channel_type": {"bits": [12], "names": ["static_remotekey/even"]}, "updates": updates,
         "ignore_fee_limits": true, "lost_state": false, "owner": "channeld",
-        "short_channel_id": channel.scid, "direction": 0, "channel_id": "00".repeat(32),
+        "short_channel_id": channel.scid, "direction": 0, "channel_id": channel_id,
         "funding_txid": channel.funding_txid, "funding_outnum": 1, "private": channel.private,
         "opener": channel.opener, "alias": {"local": "16000000x1x1"}, "features": [],
         "to_us_msat": msat(node, channel.to_us_msat), "total_msat": msat(node, channel.total_msat),

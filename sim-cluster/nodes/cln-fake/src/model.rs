@@ -95,6 +95,18 @@ impl Node {
         &mut self.channels[index]
     }
 
+    /// Confirms a splice: the channel gets a new short id and funding transaction, and keeps its
+    /// `channel_id`. `listchannels` still has the spent one as active, as it does for 72 blocks.
+    pub fn splice(&mut self, index: usize, scid: &str) {
+        let channel = &mut self.channels[index];
+        let spent = std::mem::replace(&mut channel.scid, scid.to_owned());
+        channel.funding_txid = channel.funding_txid.chars().rev().collect();
+        let halves = self.halves.iter().filter(|half| half["short_channel_id"] == spent.as_str());
+        let mut halves: Vec<Value> = halves.cloned().collect();
+        halves.iter_mut().for_each(|half| half["short_channel_id"] = scid.into());
+        self.halves.extend(halves);
+    }
+
     /// A settled forward from the first channel to the second.
     pub fn settle(&mut self, number: u64, at_s: u64, out_msat: u64, fee_msat: u64) {
         let forward = json!({

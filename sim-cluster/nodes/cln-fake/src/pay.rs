@@ -6,7 +6,7 @@
 
 use crate::Inner;
 use crate::answer::{Answer, WRONG_PARAMETERS, known};
-use crate::around::Tamper;
+use crate::around::{Failure, Hidden, Tamper};
 use crate::model::{Node, OWN_KEY, PEERS, sample};
 use serde_json::{Value, json};
 use sha2::Digest as _;
@@ -42,6 +42,7 @@ pub(crate) struct State {
     calls: u64,
     /// What the last node of a circular payment does to it.
     pub(crate) tamper: Option<Tamper>,
+    pub(crate) hidden: Hidden,
 }
 
 struct Member {
@@ -61,6 +62,7 @@ struct Payment {
     hops: usize,
     /// Who gave it back, for payments over several hops.
     erring: usize,
+    raw_message: Option<String>,
     htlc_id: u64,
     amount_msat: u64,
     expiry: u32,
@@ -243,14 +245,14 @@ impl State {
         };
         let payee = last["id"].as_str().unwrap().to_owned();
         let amount_msat = last["amount_msat"].as_u64().unwrap();
-        let stops = self.stops(payer, route);
         self.calls += 1;
         let payment = Payment {
             payee: payee.clone(),
-            scid: last["channel"].as_str().unwrap().to_owned(),
+            scid: self.hidden.arrival(last["channel"].as_str().unwrap()),
             left: (scid, sent_msat),
             hops: route.len(),
-            erring: stops.map_or(route.len(), |(index, _)| index),
+            erring: route.len(),
+            raw_message: None,
             htlc_id: self.calls,
             amount_msat,
             expiry: height + 1 + u32::try_from(last["delay"].as_u64().unwrap()).unwrap(),
@@ -259,9 +261,9 @@ impl State {
             at: 0,
             end: None,
         };
-        if let Some((_, code)) = stops {
-            let end = Some(Err((204, format!("{code} (reply from remote)"))));
-            self.payments.insert(place, Payment { end, ..payment });
+        if let Some(Failure { at, name, raw_message }) = self.stops(payer, route) {
+            let end = Some(Err((204, format!("{name} (reply from remote)"))));
+            self.payments.insert(place, Payment { end, erring: at, raw_message, ..payment });
             return Ok(json!({"payment_hash": hash, "status": "pending"}));
         }
         for (key, direction) in [(payer, "out"), (payee.as_str(), "in")] {
@@ -397,9 +399,15 @@ pub(crate) fn data(inner: &Inner, params: &Value) -> Value {
     let key = inner.node.lock().unwrap().key.clone();
     let hash = params["payment_hash"].as_str().unwrap_or_default().to_owned();
     inner.network.with(|state| match state.payments.get(&(key, hash)) {
-        Some(Payment { end: Some(Err((_, text))), erring, .. }) => json!({
-            "erring_index": erring, "failcodename": text.split(' ').next(), "status": "failed",
-        }),
+        Some(Payment { end: Some(Err((_, text))), erring, raw_message, .. }) => {
+            let mut data = json!({
+                "erring_index": erring, "failcodename": text.split(' ').next(), "status": "failed",
+            });
+            if let Some(message) = raw_message.clone().filter(|_| !state.hidden.omits_raw_message) {
+                data["raw_message"] = message.into();
+            }
+            data
+        }
         _ => Value::Null,
     })
 }

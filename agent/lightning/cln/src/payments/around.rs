@@ -5,7 +5,7 @@
 //! methods has no holding: what comes back is held by the two programs ([`Payments::hold`]).
 
 use super::method::{LIST_SEND_PAYS, SEND_PAY, WAIT_SEND_PAY};
-use super::{LastHop, OpenChannel, Payments};
+use super::{ChannelUpdate, LastHop, OpenChannel, Payments};
 use crate::channel::{Channel, Policy};
 use crate::client::{Cln, Identity};
 use crate::error::Result;
@@ -44,6 +44,11 @@ static METHODS: [Method; 8] = [
     read(LIST_SEND_PAYS, 16 * MIB, 1),
     Method { name: DELETE_PAYMENT, kind: Kind::Repeatable, limit_bytes: MIB, patience: 1 },
 ];
+
+/// Names of the methods an [`Around`] may call.
+pub fn allow_list() -> impl Iterator<Item = &'static str> {
+    METHODS.iter().map(|method| method.name)
+}
 
 /// One node that pays itself.
 #[derive(Debug)]
@@ -277,14 +282,31 @@ impl Around {
     /// # Errors
     /// Those of any read.
     pub async fn course(&self, payment_hash: &str, wait_s: u32) -> Result<Course> {
+        Ok(self.course_with_update(payment_hash, wait_s).await?.0)
+    }
+
+    /// The same, with the new policy that came with a failure. Core Lightning 26.06 and earlier
+    /// have it only if the payment fails while this call waits.
+    ///
+    /// # Errors
+    /// Those of any read.
+    pub async fn course_with_update(
+        &self,
+        payment_hash: &str,
+        wait_s: u32,
+    ) -> Result<(Course, Option<ChannelUpdate>)> {
         let params = json!({"payment_hash": payment_hash, "timeout": wait_s});
-        match self.calls.cln.ask::<Complete>(WAIT_SEND_PAY, params).await? {
-            Ok(Complete {}) => Ok(Course::Paid),
-            Err(refusal) if refusal.code == NEVER_MADE => Ok(Course::Unknown),
-            Err(refusal) if refusal.code == STILL_WAITING => self.pending(payment_hash).await,
-            Err(refusal) if FAILURES.contains(&refusal.code) => Ok(failed(&refusal)),
-            Err(refusal) => Err(refusal.error(WAIT_SEND_PAY)),
-        }
+        let Err(refusal) = self.calls.cln.ask::<Complete>(WAIT_SEND_PAY, params).await? else {
+            return Ok((Course::Paid, None));
+        };
+        let course = match refusal.code {
+            NEVER_MADE => Course::Unknown,
+            STILL_WAITING => self.pending(payment_hash).await?,
+            code if FAILURES.contains(&code) => failed(&refusal),
+            _ => return Err(refusal.error(WAIT_SEND_PAY)),
+        };
+        let message = refusal.data.get("raw_message").and_then(Value::as_str);
+        Ok((course, message.and_then(ChannelUpdate::from_failure)))
     }
 
     /// A payment that the node calls pending may not exist: one that was killed right after it had

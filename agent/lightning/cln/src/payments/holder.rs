@@ -98,6 +98,9 @@ struct Changes {
     payment_hashes: Vec<String>,
 }
 
+/// The programs' limit on a leg's other channels.
+const OTHER_CHANNELS: usize = 64;
+
 /// The programs' own error codes.
 const USED: i64 = 1;
 const WENT_BACK: i64 = 2;
@@ -139,12 +142,29 @@ impl Payments {
     /// # Errors
     /// Those of any read; the leg can be told again.
     pub async fn hold(&self, leg: &Leg, proposed: &str) -> Result<Option<String>> {
+        self.hold_on_any(leg, &[], proposed).await
+    }
+
+    /// [`Payments::hold`] for a leg that may also come by one of `channels`. The first 64 count,
+    /// and plugins of earlier releases ignore them all.
+    ///
+    /// # Errors
+    /// Those of [`Payments::hold`].
+    pub async fn hold_on_any(
+        &self,
+        leg: &Leg,
+        channels: &[u64],
+        proposed: &str,
+    ) -> Result<Option<String>> {
+        let others = channels.iter().copied().filter(|id| *id != leg.channel_id);
+        let others: Vec<String> = others.take(OTHER_CHANNELS).map(channel_text).collect();
         let mut secret = proposed.to_owned();
         for (index, holder) in Holder::BOTH.into_iter().enumerate() {
             let [hold, ..] = holder.methods();
             let params = json!({
                 "payment_hash": leg.payment_hash, "channel": channel_text(leg.channel_id),
                 "amount_msat": leg.amount_msat, "expiry": leg.expiry, "payment_secret": secret,
+                "other_channels": others,
             });
             match self.cln.call(hold, params).await {
                 Ok(Secret { payment_secret }) if index == 0 => secret = payment_secret,

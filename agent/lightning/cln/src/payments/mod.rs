@@ -11,11 +11,13 @@ mod holder;
 mod method;
 mod outgoing;
 pub mod rebates;
+mod update;
 
 pub use channel::{LastHop, OpenChannel, OpenHtlc};
 pub use holder::{Held, HeldState, Holder, Leg};
 pub use method::allow_list;
 pub use outgoing::{PaymentState, SendPay};
+pub use update::ChannelUpdate;
 
 use crate::client::{Cln, Identity};
 use crate::error::{Error, Result};

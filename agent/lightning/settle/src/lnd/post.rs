@@ -12,7 +12,6 @@ use debal_htlc::{Error, Occupied, Result};
 use debal_lnd::payments::{HoldInvoice, InvoiceState, PaymentHash, Payments};
 use debal_protocol::Secret;
 use futures::StreamExt as _;
-use futures::stream;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -23,8 +22,8 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(3);
 const PAUSE: Duration = Duration::from_millis(200);
 /// lnd forgets a mark after this time; who lives sets the next one then.
 const LASTS_S: u32 = 30 * 86_400;
-/// Marks looked for at a time.
-const AT_ONCE: usize = 32;
+/// Most marks looked for at a time.
+const AT_ONCE: u32 = 32;
 /// More starts than any node sees.
 const MARKS_MAX: u32 = 1 << 20;
 /// 10 BTC. Some lnd versions accept any keysend record in place of the payment secret, so the
@@ -92,11 +91,13 @@ impl Post {
             watchman.calls.cancel_invoice(*hash).await.map_err(port_error)?;
         }
         let until = Instant::now() + ANSWER_WITHIN;
+        let mut pause = PAUSE;
         while !open.is_empty() && Instant::now() < until {
+            tokio::time::sleep_until(until.min(Instant::now() + pause)).await;
+            pause *= 2;
             if let Some((_, other)) = watchman.open_marks().await?.pop() {
                 return Ok(Occupied::Taken(other));
             }
-            tokio::time::sleep(PAUSE).await;
         }
         Ok(match watchman.set().await? {
             Set::Ours(hash) => Occupied::Ours(Box::pin(watchman.stand(hash))),
@@ -138,11 +139,13 @@ impl Watchman {
     async fn marks(&self, series: Series) -> Result<Marks> {
         let mut marks = Marks { free: 0, open: Vec::new() };
         while marks.free < MARKS_MAX {
-            let numbers = (marks.free..).take(AT_ONCE).map(|number| self.hash(series, number));
+            // lnd logs an error for each lookup past the last mark, so batches start small.
+            let batch = (marks.free / 8).clamp(1, AT_ONCE);
+            let numbers = (marks.free..marks.free + batch).map(|number| self.hash(series, number));
             let asked = numbers.map(|hash| async move {
                 self.calls.lookup_invoice(hash).await.map(|invoice| (hash, invoice))
             });
-            let answers: Vec<_> = stream::iter(asked).buffered(AT_ONCE).collect().await;
+            let answers: Vec<_> = futures::future::join_all(asked).await;
             for answer in answers {
                 let found = match answer {
                     Ok((hash, Some(invoice))) => Some((hash, invoice)),

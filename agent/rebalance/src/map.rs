@@ -84,6 +84,14 @@ pub struct Arc {
     pub counted: (i64, i64),
 }
 
+impl Arc {
+    /// [`Self::counted`] without discounts, which Core Lightning and LDK do not see.
+    #[must_use]
+    pub fn undiscounted(&self) -> (i64, i64) {
+        (self.counted.0.max(0), self.counted.1.max(0))
+    }
+}
+
 /// One hop of a priced way around.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Hop {
@@ -284,15 +292,28 @@ impl Map {
         safe: bool,
         extras_msat: &[u64],
     ) -> Option<Vec<Hop>> {
+        let inbound = |arc: &Arc| if safe { arc.counted } else { arc.inbound };
+        self.price_by(ways, msat, last, inbound, extras_msat)
+    }
+
+    /// The same, with the inbound fee that `inbound` gives for each direction.
+    #[must_use]
+    pub fn price_by(
+        &self,
+        ways: &[u32],
+        msat: u64,
+        last: u32,
+        inbound: impl Fn(&Arc) -> (i64, i64),
+        extras_msat: &[u64],
+    ) -> Option<Vec<Hop>> {
         let (mut amount_msat, mut delta) = (msat, last);
         let mut hops = Vec::with_capacity(ways.len());
         let mut next: Option<&Arc> = None;
         for (hop, number) in ways.iter().enumerate().rev() {
             let arc = self.arc(*number)?;
             if let Some(out) = next {
-                let inbound = if safe { arc.counted } else { arc.inbound };
                 amount_msat =
-                    amount_msat.checked_add(Self::toll_msat(inbound, out, amount_msat))?;
+                    amount_msat.checked_add(Self::toll_msat(inbound(arc), out, amount_msat))?;
                 amount_msat = amount_msat.checked_add(*extras_msat.get(hop + 1).unwrap_or(&0))?;
                 delta = delta.checked_add(out.policy.delta)?;
             }

@@ -32,9 +32,23 @@ pub enum RouteError {
     /// The fee or the CLTV delta is less than the channel's policy.
     #[error("the fee or CLTV delta for channel {0} is too low")]
     Underpaid(ChannelId),
-    /// A non-member gets clearly more than its policy.
+    /// A non-member gets clearly more than its policy without inbound discounts.
     #[error("the fee for channel {0} is too high")]
     Overpaid(ChannelId),
+}
+
+impl RouteError {
+    /// The channel on which the two graphs differ, if the error has one.
+    #[must_use]
+    pub const fn channel(&self) -> Option<ChannelId> {
+        match *self {
+            Self::Disconnected(channel)
+            | Self::Unusable(channel)
+            | Self::Underpaid(channel)
+            | Self::Overpaid(channel) => Some(channel),
+            Self::Malformed(_) | Self::NotACycle | Self::Misplaced(_) => None,
+        }
+    }
 }
 
 impl Planner {
@@ -86,10 +100,15 @@ impl Planner {
             let paid_msat = into.amount_msat - out.amount_msat;
             let due_msat = |inbound| Map::toll_msat(inbound, arcs[index], out.amount_msat);
             let blocks = into.cltv_delta - out.cltv_delta;
-            if paid_msat < due_msat(arcs[index - 1].inbound) || blocks < policy.delta {
+            // A discount that we cannot see may waive the whole fee. If it does not, the HTLC fails
+            // at no cost, and the failure gives the leader the hop and its policy.
+            let least_msat =
+                if self.sees_inbound_fees { due_msat(arcs[index - 1].inbound) } else { 0 };
+            if paid_msat < least_msat || blocks < policy.delta {
                 return Err(RouteError::Underpaid(out.channel));
             }
-            let most_msat = due_msat(arcs[index - 1].counted);
+            // The leader may not see the discounts.
+            let most_msat = due_msat(arcs[index - 1].undiscounted());
             let is_party = cycle.parties.iter().any(|party| usize::from(party.hop) == index);
             if !is_party && paid_msat.saturating_sub(most_msat) > most_msat / 4 + TOLERANCE_MSAT {
                 return Err(RouteError::Overpaid(out.channel));

@@ -3,7 +3,7 @@
 use crate::Planner;
 use crate::failures::Source;
 use debal_cycles::limits::{BUCKETS, OBSERVATIONS};
-use debal_cycles::{Cycle, FeePolicy, HopFailure, NodeKey, Observation, Outcome, Summary};
+use debal_cycles::{Cycle, FeePolicy, HopFailure, NodeKey, Observation, Outcome, Refusal, Summary};
 use debal_rebalance::belief::{FADE_S, Way, Witness};
 use debal_rebalance::map::Policy;
 use debal_types::ChannelId;
@@ -73,7 +73,9 @@ impl Planner {
         let passed = match *outcome {
             Outcome::Committed => cycle.hops.len(),
             Outcome::RolledBack { hop, .. } => usize::from(hop),
-
+            Outcome::Refused { node, reason: Refusal::Route } if node == opener => {
+                return self.learn_refusal(cycle, opener, now_s);
+            }
             _ => return,
         };
         let Ok(arcs) = self.arcs(cycle) else { return };

@@ -12,6 +12,7 @@
 //! | `flow` | a minimum-cost circulation on that part, cut into cycles |
 //! | `terms` | each cycle's opener, amount, fees and cost shares |
 //! | `check` | the opener's check of a route |
+//! | `refusals` | the routes that failed an opener's check |
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
@@ -21,6 +22,7 @@ mod flow;
 mod learn;
 mod market;
 mod network;
+mod refusals;
 mod search;
 mod terms;
 #[cfg(test)]
@@ -65,6 +67,8 @@ pub struct Planner {
     published: BTreeMap<u64, (u64, i64)>,
     synced: bool,
     failures: FailureHistory,
+    refusals: refusals::Refusals,
+    sees_inbound_fees: bool,
 }
 
 impl Planner {
@@ -84,6 +88,8 @@ impl Planner {
             published: BTreeMap::new(),
             synced: false,
             failures: FailureHistory::default(),
+            refusals: refusals::Refusals::default(),
+            sees_inbound_fees: true,
         }
     }
 
@@ -91,6 +97,13 @@ impl Planner {
     #[must_use]
     pub fn with_prior(self, prior: Prior) -> Self {
         Self { prior, ..self }
+    }
+
+    /// The same for a node whose graph has inbound fees, or lacks them; see
+    /// [`debal_rebalance::node::Node::sees_inbound_fees`].
+    #[must_use]
+    pub fn with_inbound_fees(self, sees_inbound_fees: bool) -> Self {
+        Self { sees_inbound_fees, ..self }
     }
 
     /// The planner of another member that has received the same gossip, without a state directory.
@@ -104,6 +117,7 @@ impl Planner {
     pub fn set_graph(&mut self, graph: &Graph, now_s: u64) {
         let mut network = Network::new(graph);
         self.failures.forget(now_s);
+        self.refusals.forget(now_s);
         // Gossip reaches us later than a failure message does.
         self.failures
             .corrections(Source::Own)
@@ -162,6 +176,7 @@ impl Planner {
     ) -> Vec<Cycle> {
         self.refresh_estimates(now_s);
         self.failures.forget(now_s);
+        self.refusals.forget(now_s);
         // Policies that others report serve this plan only. Routes are checked without them.
         let mut network = Arc::clone(&self.network);
         for (side, policy) in self.failures.corrections(Source::Reported) {

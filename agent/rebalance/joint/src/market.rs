@@ -2,6 +2,7 @@
 
 use crate::Planner;
 use crate::network::Network;
+use crate::refusals::Refusals;
 use debal_cycles::limits::DEBT_MSAT;
 use debal_cycles::{Cycle, NodeKey, Scorer, Summary, Tiers};
 use debal_rebalance::belief::{Beliefs, Witness};
@@ -59,6 +60,7 @@ pub(crate) struct Offer {
 pub(crate) struct Market<'a> {
     pub(crate) network: &'a Network,
     pub(crate) beliefs: &'a Beliefs,
+    pub(crate) refusals: &'a Refusals,
     pub(crate) now_s: u64,
     pub(crate) scorer: Scorer,
     /// By node: whether it has an offer. Such a node is a party of every cycle that passes it.
@@ -91,7 +93,7 @@ impl<'a> Market<'a> {
         entropy: u64,
         now_s: u64,
     ) -> Self {
-        let Planner { beliefs, failures, .. } = planner;
+        let Planner { beliefs, failures, refusals, .. } = planner;
         let avoided = avoid.iter().filter_map(|channel| network.number((channel.0, false)));
         let limits = failures
             .limits_sat(now_s)
@@ -100,6 +102,7 @@ impl<'a> Market<'a> {
         let mut market = Self {
             network,
             beliefs,
+            refusals,
             now_s,
             scorer: if beliefs.calibration().model_in_use { Scorer::Model } else { Scorer::Bounds },
             is_member: vec![false; network.map.nodes()],

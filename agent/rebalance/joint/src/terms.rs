@@ -1,9 +1,11 @@
 //! Turns a route into a cycle that every party's offer admits: opener, amount, fees and shares.
 
 use crate::market::{Market, Member};
+use crate::network::Side;
 use crate::search::ONLINE;
 use debal_cycles::limits::{FINAL_CLTV_DELTA, HOP_MSAT};
-use debal_cycles::{Cycle, Hop, Party, Tiers};
+use debal_cycles::{Cycle, Hop, NodeKey, Party, Tiers};
+use debal_rebalance::map::Arc;
 use debal_types::ChannelId;
 
 /// No cycle is tried that is less likely to succeed.
@@ -54,13 +56,31 @@ pub(crate) fn best(
     if arcs.iter().any(|arc| market.room_sat(*arc) < market.least_sat) {
         return Err(SkipReason::Taken);
     }
-    let routes = (0..arcs.len()).filter_map(|start| Route::new(market, arcs, start));
-    let mut options: Vec<_> =
-        routes.filter_map(|it| Some((it.sized(most_sat)?, it.arcs))).collect();
+    let sides: Vec<_> = arcs.iter().map(|arc| market.network.side(*arc)).collect();
+    let mut refused = None;
+    let mut options = Vec::new();
+    for route in (0..arcs.len()).filter_map(|start| Route::new(market, arcs, start)) {
+        if let Some(part) = market.refusals.refused_part(route.opener(), &sides) {
+            refused = Some(part);
+        } else if let Some(priced) = route.sized(most_sat) {
+            options.push((priced, route.arcs));
+        }
+    }
     let top = options.iter().map(|(priced, _)| priced.value).fold(0.0, f64::max);
     options.retain(|(priced, _)| priced.value >= AS_GOOD * top);
     let chosen = options.into_iter().min_by_key(|(priced, _)| priced.rebates_msat);
-    chosen.map(|(priced, arcs)| (arcs, priced.cycle)).ok_or_else(|| blame(market, arcs, most_sat))
+    chosen.map(|(priced, arcs)| (arcs, priced.cycle)).ok_or_else(|| match refused {
+        Some(part) => blame_refused(market, part, most_sat),
+        None => blame(market, arcs, most_sat),
+    })
+}
+
+/// Prefers a channel between non-members, since a search can find a route around it.
+fn blame_refused(market: &Market<'_>, part: &[Side], sat: u64) -> SkipReason {
+    let arcs = part.iter().filter_map(|side| market.network.number(*side));
+    let (offered, others): (Vec<u32>, Vec<u32>) =
+        arcs.partition(|arc| market.offered.contains(arc));
+    blame(market, if others.is_empty() { &offered } else { &others }, sat)
 }
 
 /// Applies the factors that the circulation ignores: risk, base fees, credit, HTLC and CLTV limits.
@@ -118,6 +138,10 @@ impl<'a> Route<'a> {
             seats.push(Participant { hop, member, receive, send });
         }
         Some(Self { market, arcs, seats })
+    }
+
+    fn opener(&self) -> NodeKey {
+        self.seats[0].member.key
     }
 
     /// The largest amount that can arrive, given that earlier hops also carry the fees.
@@ -241,10 +265,11 @@ impl<'a> Route<'a> {
     /// gets the difference as an extra fee, which changes the amounts of the hops before it.
     fn shared(&self, msat: u64) -> Option<(Vec<Hop>, Vec<Party>, u64)> {
         let (map, count) = (&self.market.network.map, self.arcs.len());
+        let discounts = self.market.refusals.accepts_discounts(self.opener());
+        let inbound = |arc: &Arc| if discounts { arc.counted } else { arc.undiscounted() };
         let mut extras_msat = vec![0; count];
         for _ in 0..4 {
-            let hops =
-                map.price_with_extras(&self.arcs, msat, FINAL_CLTV_DELTA, true, &extras_msat)?;
+            let hops = map.price_by(&self.arcs, msat, FINAL_CLTV_DELTA, inbound, &extras_msat)?;
             let amounts = |seat: &Participant<'_>| {
                 (hops[(seat.hop + count - 1) % count].amount_msat, hops[seat.hop].amount_msat)
             };

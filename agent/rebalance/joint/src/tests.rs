@@ -1,7 +1,7 @@
 //! Plans on small networks whose balances the planner does not see.
 
 use super::*;
-use debal_cycles::{ChannelSummary, Credit, FeePolicy, HopFailure, Outcome, Scorer, Tier};
+use debal_cycles::{ChannelSummary, Credit, FeePolicy, HopFailure, Outcome, Refusal, Scorer, Tier};
 use debal_rebalance::map::{Edge, Policy};
 use debal_types::Bounded;
 
@@ -300,6 +300,91 @@ fn an_opener_rejects_routes_that_differ_from_its_graph() {
     parties[1].node = key(4);
     let forged = Cycle::new(hops, parties, 0, Scorer::Bounds).unwrap();
     assert_eq!(world.planner(2, None).route(&forged), Err(RouteError::Misplaced(key(4))));
+}
+
+/// [`apart`] as lnd sees it if node 4 gives a discount of 40 on its 50 ppm.
+fn discounted() -> World {
+    let mut world = apart(90);
+    world.edges[1].policies[1].as_mut().unwrap().inbound_ppm = -40;
+    world
+}
+
+/// Offers in which only member 2 opens cycles.
+fn opened_by_two(world: &World) -> BTreeMap<NodeKey, Summary> {
+    let mut offers = world.offers(0);
+    offers.get_mut(&key(1)).unwrap().credit = None;
+    offers
+}
+
+fn refused() -> Outcome {
+    Outcome::Refused { node: key(2), reason: Refusal::Route }
+}
+
+#[test]
+fn an_opener_accepts_the_plan_of_a_leader_that_sees_other_inbound_fees() {
+    let offers = opened_by_two(&apart(90));
+    let lnd = |member| discounted().planner(member, None);
+    let cln = |member| apart(90).planner(member, None).with_inbound_fees(false);
+    let by_lnd = discounted().plan(&mut lnd(1), &offers).remove(0);
+    let by_cln = apart(90).plan(&mut cln(1), &offers).remove(0);
+    assert!(cln(2).route(&by_lnd).is_ok() && lnd(2).route(&by_cln).is_ok());
+    let expects_discounts = apart(90).planner(2, None);
+    assert_eq!(expects_discounts.route(&by_lnd), Err(RouteError::Underpaid(ChannelId(2))));
+}
+
+#[test]
+fn an_opener_that_refuses_a_discount_gets_the_same_route_without_it() {
+    let world = discounted();
+    let offers = opened_by_two(&world);
+    let mut leader = world.planner(1, None);
+    let first = world.plan(&mut leader, &offers).remove(0);
+    leader.learn_outcome(&first, &refused(), NOW_S);
+    let second = world.plan(&mut leader, &offers).remove(0);
+    assert_eq!(channels(&second), channels(&first));
+    assert!(apart(90).planner(2, None).route(&second).is_ok());
+}
+
+#[test]
+fn a_refused_route_is_not_planned_again_for_an_hour() {
+    let world = apart(90);
+    let offers = opened_by_two(&world);
+    let mut leader = world.planner(1, None);
+    let first = world.plan(&mut leader, &offers).remove(0);
+    leader.learn_outcome(&first, &refused(), NOW_S);
+    let mut routes = |now_s| -> Vec<_> {
+        leader.plan(&offers, &BTreeSet::new(), 0, now_s).iter().map(channels).collect()
+    };
+    let around = routes(NOW_S + 3_599);
+    assert!(!around.is_empty() && !around.contains(&channels(&first)), "{around:?}");
+    assert!(routes(NOW_S + 3_600).contains(&channels(&first)));
+}
+
+#[test]
+fn a_channel_that_an_opener_names_is_avoided_in_its_cycles_only() {
+    let world = apart(90);
+    let mut leader = world.planner(1, None);
+    let first = world.plan(&mut leader, &world.offers(0)).remove(0);
+    leader.learn_outcome(&first, &refused(), NOW_S);
+    leader.learn_refused_channel(key(2), ChannelId(4), NOW_S);
+    assert_eq!(world.plan(&mut leader, &opened_by_two(&world)), []);
+    let other = world.plan(&mut leader, &world.offers(0)).remove(0);
+    assert_eq!((other.opener().unwrap().node, channels(&other)), (key(1), channels(&first)));
+}
+
+#[test]
+fn a_reported_failure_is_planned_around_although_our_own_result_stands() {
+    let world = apart(90);
+    let offers = opened_by_two(&world);
+    let mut leader = world.planner(1, None);
+    let way = Way { id: 1, capacity_sat: CAPACITY_SAT, back: false };
+    leader.beliefs.passed(way, 3_000_000, NOW_S);
+    let first = world.plan(&mut leader, &offers).remove(0);
+    let failed = Outcome::RolledBack { hop: 3, failure: HopFailure::Liquidity };
+    leader.learn_outcome(&first, &failed, NOW_S);
+    assert_eq!(leader.beliefs.bound(way, NOW_S).low_sat, 3_000_000);
+    let next = world.plan(&mut leader, &offers);
+    let mut over_it = next.iter().filter(|cycle| channels(cycle).contains(&1));
+    assert!(over_it.all(|cycle| cycle.amount_msat() <= first.hops[3].amount_msat / 2));
 }
 
 #[test]

@@ -107,6 +107,7 @@ impl Daemon {
         let settings = group::Settings::of(&config, &liquidity.sources, context.node.clone())?;
         let group = Membership::new(settings, link.clone(), link_end, context.feed.clone());
         let cycle_config = liquidity.group(&config);
+        let group_mode = cycle_config.mode;
         let keeping = liquidity.of_member(&config, Duration::MAX);
         let manager_config = ManagerConfig::new(&config, liquidity, keeping);
         let mut builder =
@@ -140,7 +141,11 @@ impl Daemon {
                 context.metrics,
             )));
         }
-        tracing::info!(mode = keeping.terms.mode.name(), "agent started with a Lightning node");
+        tracing::info!(
+            mode = keeping.terms.mode.name(),
+            group_mode = group_mode.name(),
+            "agent started with a Lightning node"
+        );
         let epoch_length = Duration::from_millis(group::DEFAULT_EPOCH_MS);
         Ok(Self { api, group, epoch_length, services, _lock: lock })
     }

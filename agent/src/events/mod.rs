@@ -71,6 +71,7 @@ fn agents(kind: &str, text: &str) -> Value {
     let weight = match kind {
         "rebate_unroutable" | "rebate_disputed" | "rebate_overdue" | "cycles_stopped" => "warning",
         FUNDS_AT_RISK => "alarm",
+        "node_refused" => "warning",
         "htlc_hangs" | "node_away" | "permission_missing" | "settings_problem" => "warning",
         // Warnings are sent by default, and no on-chain spend may go unnoticed.
         "swap_onchain" => "warning",

@@ -13,6 +13,7 @@ mod log;
 mod method;
 mod node;
 mod planning;
+mod refusals;
 mod service;
 mod show;
 

@@ -1,6 +1,7 @@
 //! Calls to the Lightning node for cycles. Each function turns the node's responses into an input
 //! of the member, or into none if nothing is certain yet.
 
+use super::refusals::{Call, Refusals};
 use crate::clock;
 use debal_cycles::limits::{INVOICE_BYTES, INVOICE_EXPIRY_S};
 use debal_cycles::{
@@ -29,16 +30,17 @@ const UNKNOWN_FAILURE: Outcome = Outcome::RolledBack { hop: 0, failure: HopFailu
 pub(super) struct Lightning<'a> {
     pub(super) payer: &'a dyn Node,
     pub(super) rebates: &'a dyn RebateNode,
-}
-
-async fn in_time<T>(read: impl Future<Output = Result<T>>) -> Result<T> {
-    let late = |_| Err(Error::Refused("the node did not respond in time".to_owned()));
-    timeout(READ_TIMEOUT, read).await.unwrap_or_else(late)
+    pub(super) refusals: &'a Refusals,
 }
 
 impl Lightning<'_> {
+    async fn in_time<T>(self, call: Call, read: impl Future<Output = Result<T>>) -> Result<T> {
+        let late = |_| Err(Error::Refused("the node did not respond in time".to_owned()));
+        self.refusals.watch(call, timeout(READ_TIMEOUT, read).await.unwrap_or_else(late))
+    }
+
     pub(super) async fn read(self, since_ms: u64) -> Result<NodeState> {
-        in_time(async {
+        self.in_time(Call::Read, async {
             let height = self.payer.info().await?.height;
             let channels = self.payer.channels().await?.into_iter().map(|it| {
                 let (id, peer) = (ChannelId(it.id), it.peer.into());
@@ -75,6 +77,10 @@ impl Lightning<'_> {
             ended = pay::pay_with(self.payer, &order, &stop) => ended,
             never = watch => never,
         };
+        match &ended {
+            pay::Outcome::NotSent(reason) => self.refusals.refused(Call::SendCycle, reason),
+            _ => self.refusals.succeeded(Call::SendCycle),
+        }
         let place = |hop: usize| u8::try_from(hop).unwrap_or(u8::MAX);
         let outcome = match ended {
             pay::Outcome::Paid(_) => Outcome::Committed,
@@ -95,7 +101,7 @@ impl Lightning<'_> {
     }
 
     pub(super) async fn check(self, from: NodeKey, statement: Statement) -> Result<Input> {
-        in_time(async {
+        self.in_time(Call::CheckInvoice, async {
             let read = self.rebates.decode_invoice(statement.invoice()).await?;
             let mut terms =
                 InvoiceTerms::new(read.payee.into(), read.hash, read.amount_msat, read.expires_s);
@@ -108,27 +114,32 @@ impl Lightning<'_> {
     /// `first` says that no process has run this task before.
     pub(super) async fn run(self, task: &Task, first: bool) -> Result<Option<Input>> {
         match *task {
-            Task::ResolveCycle(id, hash) => in_time(self.resolve(id, hash)).await.map(Some),
+            Task::ResolveCycle(id, hash) => {
+                self.in_time(Call::ResolveCycle, self.resolve(id, hash)).await.map(Some)
+            }
             Task::CreateInvoice(member, msat) => {
-                in_time(self.invoice(member, msat)).await.map(Some)
+                self.in_time(Call::CreateInvoice, self.invoice(member, msat)).await.map(Some)
             }
             Task::WatchInvoice(hash) => {
-                Ok(ended(hash, in_time(self.rebates.invoice_state(hash)).await?))
+                let state = self.in_time(Call::WatchInvoice, self.rebates.invoice_state(hash));
+                Ok(ended(hash, state.await?))
             }
             Task::CancelInvoice(hash) => {
-                Ok(ended(hash, in_time(self.rebates.cancel_invoice(hash)).await?))
+                let state = self.in_time(Call::CancelInvoice, self.rebates.cancel_invoice(hash));
+                Ok(ended(hash, state.await?))
             }
             Task::PayInvoice { hash, ref invoice, max_fee_msat, expires_s } => {
                 let expired =
                     clock::unix_ms() / 1_000 > expires_s.saturating_add(REQUEST_LIFETIME_S);
-                let state = match self.rebates.payment_state(hash).await? {
-                    // A node never pays one invoice twice, so repeating the request is safe.
-                    PaymentState::Unknown | PaymentState::Failed { .. } if !expired => {
-                        self.rebates.pay_invoice(invoice, max_fee_msat).await?
+                let state = self.pay_rebate(hash, invoice, max_fee_msat, expired).await;
+                match &state {
+                    Ok(PaymentState::Succeeded { .. }) => self.refusals.succeeded(Call::PayRebate),
+                    Ok(PaymentState::Failed { reason }) | Err(Error::Refused(reason)) => {
+                        self.refusals.refused(Call::PayRebate, reason);
                     }
-                    state => state,
-                };
-                Ok(match state {
+                    _ => {}
+                }
+                Ok(match state? {
                     PaymentState::Succeeded { fee_msat } => Some(Input::RebatePaid(hash, fee_msat)),
                     // After a lost response an earlier request may still succeed, until the invoice
                     // expires. Accepting another invoice before that could pay twice.
@@ -141,6 +152,22 @@ impl Lightning<'_> {
                 })
             }
             _ => Ok(None),
+        }
+    }
+
+    async fn pay_rebate(
+        self,
+        hash: PaymentHash,
+        invoice: &str,
+        max_fee_msat: u64,
+        expired: bool,
+    ) -> Result<PaymentState> {
+        match self.rebates.payment_state(hash).await? {
+            // A node never pays one invoice twice, so repeating the request is safe.
+            PaymentState::Unknown | PaymentState::Failed { .. } if !expired => {
+                self.rebates.pay_invoice(invoice, max_fee_msat).await
+            }
+            state => Ok(state),
         }
     }
 

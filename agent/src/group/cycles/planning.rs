@@ -7,7 +7,6 @@ use debal_rebalance::map::Hop;
 use debal_rebalance::node::Graph;
 use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use tokio::sync::oneshot;
 
@@ -33,10 +32,9 @@ pub(super) struct Planning(SyncSender<Job>);
 
 impl Planning {
     /// The thread ends when this is dropped.
-    pub(super) fn start(me: NodeKey, directory: PathBuf) -> std::io::Result<Self> {
+    pub(super) fn start(planner: Planner) -> std::io::Result<Self> {
         let (jobs, queue) = sync_channel::<Job>(QUEUE);
         std::thread::Builder::new().name("debal-planner".to_owned()).spawn(move || {
-            let planner = Planner::new(me, Some(&directory));
             let mut worker = Worker { planner, aliases: BTreeMap::new() };
             queue.into_iter().for_each(|job| job(&mut worker, clock::unix_ms() / 1_000));
         })?;

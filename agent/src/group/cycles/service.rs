@@ -5,6 +5,7 @@ use super::epochs::Epochs;
 use super::journal::{self, Journal};
 use super::node::Lightning;
 use super::planning::{Planning, Route};
+use super::refusals::Refusals;
 use super::{Command, Handle, interceptor};
 use crate::clock;
 use crate::events::Feed;
@@ -15,6 +16,7 @@ use debal_cycles::{
     CycleId, Effect, Event, Input, Message, NodeKey, NodeState, Observation, Outcome, PaymentHash,
     Plan, Task,
 };
+use debal_joint::Planner;
 use debal_rebalance::node::{Graph, Node};
 use debal_rebalance::pay::{self, Order};
 use futures::future::LocalBoxFuture;
@@ -99,9 +101,10 @@ pub(super) async fn run(parts: Parts, mut commands: mpsc::Receiver<Command>) {
     // Tasks that the journal holds may have been begun by an earlier process.
     let resumed = |task| (task, Runs { next: Some(Instant::now()), pause: RETRY[0] });
     let tasks = handle.state().member.tasks().into_iter().map(resumed).collect();
+    let refusals = Refusals::new(feed.clone());
     let mut service = Service {
         handle: &handle,
-        node: Lightning { payer: &*payer, rebates: &*handle.rebates },
+        node: Lightning { payer: &*payer, rebates: &*handle.rebates, refusals: &refusals },
         directory,
         journal,
         books,
@@ -166,7 +169,9 @@ impl<'a> Service<'a> {
             self.epochs = Epochs::default();
             self.planning = view.as_ref().and_then(|view| {
                 self.handle.state().member.restart_as(view.me);
-                let started = Planning::start(view.me, self.directory.clone());
+                let planner = Planner::new(view.me, Some(&self.directory));
+                let started =
+                    Planning::start(planner.with_inbound_fees(self.node.payer.sees_inbound_fees()));
                 started.map_err(|error| tracing::error!(%error, "failed to start the planner")).ok()
             });
             let mut policy = debal_liquidity::Policy::clone(&self.handle.desk.policy());
@@ -235,17 +240,10 @@ impl<'a> Service<'a> {
             }
             Done::Ready(reader) => self.readers.push(reader),
             Done::Planned(epoch, round, cycles) => self.publish_plan(epoch, round, cycles),
-            Done::Paid(id, input) => {
-                let failed = matches!(input, Input::CycleEnded(_, Outcome::RolledBack { .. }));
-                self.apply(input)?;
-                if let Some(hash) = self.paying.remove(&id).filter(|_| failed) {
-                    let payer = self.node.payer;
-                    self.spawn(async move {
-                        pay::delete_failed(payer, hash).await;
-                        Done::Nothing
-                    });
-                }
-            }
+            Done::Paid(id, input) => match self.paying.remove(&id) {
+                Some(hash) => self.end_payment(hash, input)?,
+                None => self.apply(input)?,
+            },
             Done::Checked(from, input) => {
                 self.checking.remove(&from);
                 input.map(|input| self.apply(input)).transpose()?;
@@ -255,9 +253,27 @@ impl<'a> Service<'a> {
                     runs.next = Some(Instant::now() + runs.pause);
                     runs.pause = (runs.pause * 2).min(RETRY[1]);
                 }
-                input.map(|input| self.apply(input)).transpose()?;
+                match (task, input) {
+                    (Task::ResolveCycle(_, hash), Some(input)) => self.end_payment(hash, input)?,
+                    (_, Some(input)) => self.apply(input)?,
+                    (_, None) => {}
+                }
             }
             Done::Nothing => {}
+        }
+        Ok(())
+    }
+
+    /// Journals the end of a cycle's payment, and then deletes a failed one from the node.
+    fn end_payment(&mut self, hash: PaymentHash, input: Input) -> Result {
+        let failed = matches!(input, Input::CycleEnded(_, Outcome::RolledBack { .. }));
+        self.apply(input)?;
+        if failed {
+            let payer = self.node.payer;
+            self.spawn(async move {
+                pay::delete_failed(payer, hash).await;
+                Done::Nothing
+            });
         }
         Ok(())
     }

@@ -21,11 +21,13 @@ pub enum Capability {
     Announcements = 0,
     /// Knows the revised rules for the group's clock and the electorate.
     Elections = 1,
+    /// Names the channels at which it refuses a route.
+    RefusedChannels = 2,
 }
 
 impl Capability {
     /// Every capability of this build.
-    pub const ALL: &[Self] = &[Self::Announcements, Self::Elections];
+    pub const ALL: &[Self] = &[Self::Announcements, Self::Elections, Self::RefusedChannels];
 
     /// Its number on the wire.
     #[must_use]
@@ -39,6 +41,7 @@ impl Capability {
         match self {
             Self::Announcements => "announcements",
             Self::Elections => "elections",
+            Self::RefusedChannels => "refused_channels",
         }
     }
 

@@ -49,7 +49,7 @@ pub use node::{ChannelState, Forward, NodeState};
 pub use observation::Observation;
 pub use offers::{LoneQuote, Offer, Offers};
 pub use plan::{Cycle, CycleError, CycleId, Hop, Party, Plan, Scorer};
-pub use report::{FeePolicy, HopFailure, Outcome, Refusal};
+pub use report::{FeePolicy, HopFailure, Outcome, Refusal, RefusedChannels};
 pub use state::{Attempt, Record};
 pub use summary::{ChannelSummary, Credit, Summary, Tier, Tiers};
 

@@ -1,6 +1,9 @@
 //! The outcome of an attempt, as its opener reports it to the group.
 
+use crate::extension::{Capability, Extension};
 use crate::key::NodeKey;
+use crate::limits::PLAN_CYCLES;
+use debal_types::{Bounded, ChannelId};
 use serde::{Deserialize, Serialize};
 
 /// The end of an attempt.
@@ -94,4 +97,41 @@ pub enum Refusal {
     /// Rebalancing is paused, or its node is not ready.
     #[error("it is paused, or its node is not ready")]
     Unavailable,
+}
+
+/// The channels at which an opener's graph differs from the routes of a plan (F3). It accompanies
+/// the reports of [`Refusal::Route`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RefusedChannels(Bounded<ChannelId, PLAN_CYCLES>);
+
+impl RefusedChannels {
+    /// `None` without a channel.
+    #[must_use]
+    pub fn new(channels: impl IntoIterator<Item = ChannelId>) -> Option<Self> {
+        let channels = Bounded::first_of(channels);
+        (!channels.is_empty()).then_some(Self(channels))
+    }
+
+    /// The channels.
+    #[must_use]
+    pub fn channels(&self) -> &[ChannelId] {
+        &self.0
+    }
+}
+
+impl Extension for RefusedChannels {
+    const CAPABILITY: Capability = Capability::RefusedChannels;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refused_channels_keep_their_encoding() {
+        let refused = RefusedChannels::new([ChannelId(7)]).unwrap();
+        assert_eq!(refused.to_payload(), [0xff, 2, 1, 7]);
+        assert_eq!(RefusedChannels::from_payload(&refused.to_payload()), Some(refused));
+        assert_eq!(RefusedChannels::new([]), None);
+    }
 }

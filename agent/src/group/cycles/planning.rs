@@ -1,7 +1,7 @@
 //! The thread of the planner and the estimator. A plan can take seconds.
 
 use crate::clock;
-use debal_cycles::{Cycle, CycleId, NodeKey, Observation, Outcome, Plan, Summary};
+use debal_cycles::{Cycle, CycleId, NodeKey, Observation, Outcome, Plan, RefusedChannels, Summary};
 use debal_joint::{Calibration, Planner};
 use debal_rebalance::map::Hop;
 use debal_rebalance::node::Graph;
@@ -26,6 +26,8 @@ pub(super) struct Route {
     pub(super) senders: Vec<(NodeKey, String)>,
     /// The payment to send, if we open the cycle and the route passes our checks.
     pub(super) hops: Option<Vec<Hop>>,
+    /// The channel at which it fails them.
+    pub(super) refused_channel: Option<ChannelId>,
 }
 
 pub(super) struct Planning(SyncSender<Job>);
@@ -70,6 +72,14 @@ impl Planning {
 
     pub(super) fn learn_outcome(&self, cycle: Cycle, outcome: Outcome) {
         self.submit(move |worker, now_s| worker.planner.learn_outcome(&cycle, &outcome, now_s));
+    }
+
+    pub(super) fn learn_refused(&self, opener: NodeKey, refused: RefusedChannels) {
+        self.submit(move |worker, now_s| {
+            for channel in refused.channels() {
+                worker.planner.learn_refused_channel(opener, *channel, now_s);
+            }
+        });
     }
 
     /// Exchanges knowledge with the node's own circular payments.
@@ -120,8 +130,15 @@ impl Worker {
         let named = |key| (key, self.aliases.get(&key).cloned().unwrap_or_default());
         let senders = self.planner.nodes(cycle).into_iter().flatten().map(named).collect();
         let opened = cycle.opener().filter(|opener| opener.node == me);
-        let checked = opened.map(|_| self.planner.route(cycle));
-        let refuse = |error| tracing::info!(%error, "a planned route does not match our graph");
-        Route { senders, hops: checked.and_then(|it| it.map_err(refuse).ok()) }
+        let mut route = Route { senders, hops: None, refused_channel: None };
+        match opened.map(|_| self.planner.route(cycle)) {
+            Some(Ok(hops)) => route.hops = Some(hops),
+            Some(Err(error)) => {
+                tracing::info!(%error, "a planned route does not match our graph");
+                route.refused_channel = error.channel();
+            }
+            None => {}
+        }
+        route
     }
 }

@@ -13,8 +13,8 @@ use crate::events::report;
 use crate::group::link::{GroupView, Inbound, Topic};
 use crate::metrics::Metrics;
 use debal_cycles::{
-    CycleId, Effect, Event, Input, Message, NodeKey, NodeState, Observation, Outcome, PaymentHash,
-    Plan, Task,
+    CycleId, Effect, Event, Extension as _, Input, Message, NodeKey, NodeState, Observation,
+    Outcome, PaymentHash, Plan, RefusedChannels, Task,
 };
 use debal_joint::Planner;
 use debal_rebalance::node::{Graph, Node};
@@ -202,6 +202,10 @@ impl<'a> Service<'a> {
     }
 
     fn receive(&mut self, Inbound { from, payload }: Inbound) -> Result {
+        if let Some(refused) = RefusedChannels::from_payload(&payload) {
+            self.learn_refused(from, refused);
+            return Ok(());
+        }
         let Ok(messages) = Message::decode(&payload) else {
             tracing::debug!(?from, "a member sent a malformed message");
             return Ok(());
@@ -224,6 +228,21 @@ impl<'a> Service<'a> {
         Ok(())
     }
 
+    fn learn_refused(&self, opener: NodeKey, refused: RefusedChannels) {
+        if let Some(planning) = &self.planning {
+            planning.learn_refused(opener, refused);
+        }
+    }
+
+    /// Tells the group at which channels our graph differs from the routes that we were to open.
+    fn name_refused_channels(&self, routes: &BTreeMap<CycleId, Route>) {
+        let channels = routes.values().filter_map(|route| route.refused_channel);
+        if let Some((refused, view)) = RefusedChannels::new(channels).zip(self.view.as_ref()) {
+            self.handle.link.publish(Topic::Receipts, refused.to_payload());
+            self.learn_refused(view.me, refused);
+        }
+    }
+
     fn finish(&mut self, done: Done) -> Result {
         match done {
             Done::Read(node, readers) => {
@@ -233,7 +252,10 @@ impl<'a> Service<'a> {
                 for reader in readers {
                     match reader {
                         Reader::Summary(observations) => self.publish_summary(observations),
-                        Reader::Plan(plan, routes) => self.consider(plan, routes, &node)?,
+                        Reader::Plan(plan, routes) => {
+                            self.name_refused_channels(&routes);
+                            self.consider(plan, routes, &node)?;
+                        }
                         Reader::Forwards => {}
                     }
                 }

@@ -5,7 +5,8 @@
 //! so this crate never handles the amount. It decides who consents to which cycle, and keeps the
 //! accounts of the rebates by which the members share the cost.
 //!
-//! Like `debal-protocol`, it reads no clock, draws no randomness and does no IO.
+//! Each member runs two state machines. [`Epoch`] decides when to publish, plan and accept a plan;
+//! [`Member`] decides on each cycle and rebate. Neither reads a clock, draws randomness or does IO.
 #![deny(clippy::indexing_slicing, clippy::arithmetic_side_effects)]
 #![cfg_attr(
     test,
@@ -19,6 +20,7 @@
 )]
 
 mod account;
+mod epoch;
 mod extension;
 mod key;
 mod leader;
@@ -38,6 +40,7 @@ mod summary;
 mod tests;
 
 pub use account::Balance;
+pub use epoch::{Epoch, EpochEffect, EpochInput, EpochView, PlanRequest};
 pub use extension::{Capabilities, Capability, Extension};
 pub use key::NodeKey;
 pub use leader::Leader;

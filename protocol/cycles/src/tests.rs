@@ -1,5 +1,7 @@
 //! Two members on the ring a > x > b > y > a, where x and y are no members.
 
+mod epoch;
+
 use crate::limits::{ARRIVE_WITHIN_MS, DUE_AFTER_MS, QUIET_MS, START_WITHIN_MS};
 use crate::*;
 use debal_types::ChannelId;

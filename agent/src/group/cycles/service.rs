@@ -13,8 +13,8 @@ use crate::events::report;
 use crate::group::link::{GroupView, Inbound, Topic};
 use crate::metrics::Metrics;
 use debal_cycles::{
-    CycleId, Effect, Event, Extension as _, Input, Message, NodeKey, NodeState, Observation,
-    Outcome, PaymentHash, Plan, RefusedChannels, Task,
+    CycleId, Effect, EpochInput, Event, Extension as _, Input, Message, NodeKey, NodeState,
+    Observation, Outcome, PaymentHash, Plan, RefusedChannels, Task,
 };
 use debal_joint::Planner;
 use debal_rebalance::node::{Graph, Node};
@@ -58,7 +58,7 @@ pub(super) enum Reader {
 pub(super) enum Done {
     Read(Option<NodeState>, Vec<Reader>),
     Ready(Reader),
-    Planned(u64, u8, Vec<debal_cycles::Cycle>),
+    Planned(Plan),
     Paid(CycleId, Input),
     Checked(NodeKey, Option<Input>),
     Task(Task, Option<Input>),
@@ -82,7 +82,8 @@ pub(super) struct Service<'a> {
     metrics: Arc<Metrics>,
     pub(super) view: Option<GroupView>,
     pub(super) planning: Option<Planning>,
-    pub(super) epochs: Epochs,
+    /// `None` outside a group.
+    pub(super) epochs: Option<Epochs>,
     /// The payments of the cycles that we may open.
     pub(super) orders: BTreeMap<CycleId, Order>,
     pub(super) pending: FuturesUnordered<LocalBoxFuture<'a, Done>>,
@@ -112,7 +113,7 @@ pub(super) async fn run(parts: Parts, mut commands: mpsc::Receiver<Command>) {
         metrics,
         view: None,
         planning: None,
-        epochs: Epochs::default(),
+        epochs: None,
         orders: BTreeMap::new(),
         pending: FuturesUnordered::new(),
         readers: Vec::new(),
@@ -157,7 +158,7 @@ impl<'a> Service<'a> {
                 _ = ticks.tick(), if !idle => self.apply(Input::Tick)?,
                 _ = stop.changed() => {}
             }
-            self.drive_epoch();
+            self.tick_epoch();
             self.drive_node();
         }
         Ok(())
@@ -166,7 +167,7 @@ impl<'a> Service<'a> {
     fn on_view(&mut self, view: Option<GroupView>) {
         let identity = |view: &Option<GroupView>| view.as_ref().map(|it| (it.id, it.me));
         if identity(&view) != identity(&self.view) {
-            self.epochs = Epochs::default();
+            self.epochs = view.as_ref().map(|view| Epochs::new(view.me));
             self.planning = view.as_ref().and_then(|view| {
                 self.handle.state().member.restart_as(view.me);
                 let planner = Planner::new(view.me, Some(&self.directory));
@@ -212,8 +213,8 @@ impl<'a> Service<'a> {
         };
         for message in messages {
             match message {
-                Message::Summary(summary) => self.summary_received(from, summary),
-                Message::Plan(plan) => self.epochs.park(from, plan),
+                Message::Summary(summary) => self.drive_epoch(EpochInput::Summary(from, summary)),
+                Message::Plan(plan) => self.drive_epoch(EpochInput::Plan(from, plan)),
                 Message::Statement(statement) if self.checking.insert(from) => {
                     let checked = self.node.check(from, statement);
                     self.spawn(async move {
@@ -261,7 +262,7 @@ impl<'a> Service<'a> {
                 }
             }
             Done::Ready(reader) => self.readers.push(reader),
-            Done::Planned(epoch, round, cycles) => self.publish_plan(epoch, round, cycles),
+            Done::Planned(plan) => self.publish_plan(plan),
             Done::Paid(id, input) => match self.paying.remove(&id) {
                 Some(hash) => self.end_payment(hash, input)?,
                 None => self.apply(input)?,
@@ -306,7 +307,8 @@ impl<'a> Service<'a> {
 
     /// Gives the member an input. Nothing follows from it before its records are on disk.
     pub(super) fn apply(&mut self, input: Input) -> Result {
-        let stale = self.epochs.has_outdated_offers(self.handle);
+        let stale =
+            self.epochs.as_ref().is_some_and(|epochs| epochs.has_outdated_offers(self.handle));
         let step = self.handle.with_budget(|state| {
             if stale {
                 state.member.set_offers(debal_cycles::Offers::default());
@@ -352,7 +354,7 @@ impl<'a> Service<'a> {
 
     fn note(&mut self, event: &Event) {
         if let Event::Reported(id, cycle, outcome) = event {
-            self.epochs.reported(*id, *outcome);
+            self.drive_epoch(EpochInput::Reported(*id, *outcome));
             self.planning.iter().for_each(|it| it.learn_outcome(cycle.clone(), *outcome));
             if *outcome == Outcome::Committed && self.handle.state().member.awaits_forward() {
                 self.readers.push(Reader::Forwards);

@@ -59,7 +59,7 @@ impl GroundTruth {
 }
 
 impl World {
-    fn violate(&mut self, member: usize, rule: &'static str, detail: &str) {
+    pub(super) fn violate(&mut self, member: usize, rule: &'static str, detail: &str) {
         if self.agents[member].cheat.is_none() && self.outcome.violations.len() < 5 {
             self.outcome
                 .violations
@@ -158,7 +158,7 @@ impl World {
 
     /// Among honest members everything ends, and only a lost forward is ever disputed.
     pub(super) fn audit_end(&mut self, disputes_possible: bool) {
-        let all_honest = self.agents.iter().all(|agent| agent.cheat.is_none());
+        let all_honest = self.is_honest();
         for member in 0..MEMBERS {
             let machine = &self.agents[member].member;
             let (open, balances) =

@@ -1,11 +1,12 @@
-//! Forwarded cycles under faults and against dishonest members: the real `Member` and `Leader` on
-//! a model of the Lightning Network.
+//! A group under faults and against dishonest members: the real `Group`, `Epoch` and `Member` on a
+//! model of the Lightning Network.
 //!
 //! The world knows every payment that really happened, and judges by that alone. An honest member
 //! pays a rebate only for a forward that its node made, once, and to the opener; no cycle costs it
 //! more than its offer or its budget allows; and no member gets more from it than its credit limit.
 
 mod audit;
+mod group;
 mod liars;
 mod lightning;
 mod planner;
@@ -32,7 +33,7 @@ pub const MUTANTS: [(&str, Mutant); 10] = [
 #[must_use]
 pub fn run(seed: u64, planted: Option<Mutant>) -> Outcome {
     debal_cycles::mutant::plant(planted);
-    let outcome = world::World::new(seed).run();
+    let outcome = world::run(seed);
     debal_cycles::mutant::plant(None);
     outcome
 }

@@ -4,10 +4,11 @@
 //! would send to, and one that it offers nothing for.
 
 use super::liars::Cheat;
-use super::world::{MEMBERS, World, index, key};
+use super::world::{World, index, key};
 use crate::streams::happens;
 use debal_cycles::{
-    Cycle, Hop, Input, Leader, Message, NodeKey, Offer, Offers, OwnCycle, Party, Plan, Scorer, Tier,
+    Cycle, EpochEffect, EpochInput, Hop, Input, NodeKey, Offer, Offers, OwnCycle, Party, Plan,
+    PlanRequest, Scorer, Summary, Tier,
 };
 use debal_protocol::ChannelId;
 use rand::Rng;
@@ -34,42 +35,60 @@ pub(super) fn peer(channel: ChannelId) -> NodeKey {
 }
 
 impl World {
-    pub(super) fn begin_epoch(&mut self, epoch: u64) {
-        let leader = self.rng.random_range(0..MEMBERS);
-        self.leading = self.is_up(leader).then(|| (epoch, leader, Leader::default()));
-        for member in 0..MEMBERS {
-            if !self.is_up(member) {
-                continue;
+    /// Gives a member's epoch an input, and runs the effects as the agent does.
+    pub(super) fn drive_epoch(&mut self, member: usize, input: EpochInput) {
+        if !self.is_up(member) {
+            return;
+        }
+        for effect in self.agents[member].epoch.handle(input, self.now_ms) {
+            match effect {
+                EpochEffect::Summarize => {
+                    let summary = self.summarize(member);
+                    self.drive_epoch(member, EpochInput::Summarized(summary));
+                }
+                EpochEffect::WithdrawOffers => {
+                    self.agents[member].member.set_offers(Offers::default());
+                }
+                EpochEffect::Publish(message) => self.send(member, None, message),
+                EpochEffect::Plan(request) => {
+                    let plan = self.plan(member, &request);
+                    self.drive_epoch(member, EpochInput::Planned(plan));
+                }
+                EpochEffect::Accept(plan) => {
+                    self.consider(member, plan.clone());
+                    self.drive_epoch(member, EpochInput::Accepted(plan));
+                }
+                _ => {}
             }
-            let mut offers = Offers::default();
-            offers.made_ms = self.clock_ms(member);
-            for (side, ppm) in [(Side::In, BID_PPM), (Side::Out, ASK_PPM)] {
-                let (mut offer, id) = (Offer::default(), channel(member, side));
-                (offer.channels, offer.local_sat) = (vec![id], super::lightning::LOCAL_SAT);
-                let tiers =
-                    if matches!(side, Side::In) { &mut offer.receive } else { &mut offer.send };
-                *tiers = [Tier::new(OFFER_SAT, ppm, true)].into_iter().collect();
-                offers.peers.insert(peer(id), offer);
-            }
-            self.agents[member].member.set_offers(offers);
-            self.read_node(member);
-            self.set_conditions(member);
-            let summary = Message::Summary(self.agents[member].member.summary(epoch, 0));
-            self.deliver(member, member, summary.clone());
-            self.send(member, None, summary);
         }
     }
 
-    pub(super) fn lead(&mut self) {
-        let now_ms = self.now_ms;
-        let Some((epoch, leader, rounds)) = &mut self.leading else { return };
-        let members: Vec<usize> = rounds.offers().keys().filter_map(|it| index(*it)).collect();
-        let Some(round) = rounds.next_round(now_ms).filter(|_| members.len() >= 2) else { return };
-        let (epoch, leader) = (*epoch, *leader);
+    fn summarize(&mut self, member: usize) -> Summary {
+        let mut offers = Offers::default();
+        offers.made_ms = self.clock_ms(member);
+        for (side, ppm) in [(Side::In, BID_PPM), (Side::Out, ASK_PPM)] {
+            let mut offer = Offer::default();
+            offer.channels = vec![channel(member, side)];
+            offer.local_sat = super::lightning::LOCAL_SAT;
+            let tiers = if matches!(side, Side::In) { &mut offer.receive } else { &mut offer.send };
+            *tiers = [Tier::new(OFFER_SAT, ppm, true)].into_iter().collect();
+            offers.peers.insert(peer(channel(member, side)), offer);
+        }
+        self.agents[member].member.set_offers(offers);
+        self.read_node(member);
+        self.set_conditions(member);
+        let agent = &self.agents[member];
+        agent.member.summary(agent.group.epoch(), 0)
+    }
+
+    fn plan(&mut self, leader: usize, request: &PlanRequest) -> Plan {
+        if request.round == 0 {
+            self.tell(leader, "leads an epoch");
+        }
         let mut cycles = Vec::new();
         for _ in 0..self.rng.random_range(1..4) {
             let unfair = self.cheats(leader, Cheat::LEADER);
-            let cycle = self.draw_cycle(members.clone(), unfair);
+            let cycle = self.draw_cycle(request, unfair);
             // The same amounts under another id: one forward must not earn two rebates.
             let twin =
                 cycle.clone().filter(|_| self.cheats(leader, Cheat::LEADER)).map(|mut twin| {
@@ -78,16 +97,18 @@ impl World {
                 });
             cycles.extend(cycle.into_iter().chain(twin));
         }
-        let plan = Plan::new(epoch, round, cycles);
-        self.leading.iter_mut().for_each(|(_, _, rounds)| rounds.planned(&plan, now_ms));
+        let plan = Plan::new(request.epoch, request.round, cycles);
         self.cycles.extend(plan.identified().map(|(id, cycle)| (id, cycle.clone())));
-        self.send(leader, None, Message::Plan(plan.clone()));
-        self.consider(leader, plan);
+        plan
     }
 
-    /// A cycle through some of `members`. An unfair one overcharges or underpays one of them.
-    fn draw_cycle(&mut self, mut members: Vec<usize>, unfair: bool) -> Option<Cycle> {
+    /// A cycle through some of the members. An unfair one overcharges or underpays one of them.
+    fn draw_cycle(&mut self, request: &PlanRequest, unfair: bool) -> Option<Cycle> {
+        let mut members: Vec<usize> = request.offers.keys().copied().filter_map(index).collect();
         members.shuffle(&mut self.rng);
+        let opens = |member: &usize| request.offers[&key(*member)].credit.is_some();
+        let opener = members.iter().position(opens).filter(|_| members.len() >= 2)?;
+        members.swap(0, opener);
         members.truncate(self.rng.random_range(2..=members.len()));
         let mut msat: u64 = self.rng.random_range(100_000_000..600_000_000);
         let (mut hops, mut external_msat) = (Vec::new(), 0);
@@ -130,7 +151,7 @@ impl World {
     }
 
     /// A plan reaches a member, which reads its node and draws preimages.
-    pub(super) fn consider(&mut self, member: usize, plan: Plan) {
+    fn consider(&mut self, member: usize, plan: Plan) {
         let mut own = std::collections::BTreeMap::new();
         for (id, cycle) in plan.identified().filter(|it| it.1.parties[0].node == key(member)) {
             let receiver = |(place, hop): (usize, &Hop)| match place % 3 {

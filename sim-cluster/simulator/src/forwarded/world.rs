@@ -1,14 +1,16 @@
 //! Members, their agents' crashes, the network between them, and the passing of time.
 
-use super::Outcome;
 use super::audit::GroundTruth;
+use super::group::{self, Packet};
 use super::liars::Cheat;
 use super::lightning::{Lightning, Node};
+use super::{Outcome, Violation};
 use crate::streams::{happens, stream};
 use debal_cycles::{
-    Conditions, CreditLimits, CycleId, Effect, Event, Input, Leader, Member, Message, NodeKey,
-    Record,
+    Conditions, CreditLimits, CycleId, Effect, Epoch, EpochInput, EpochView, Event, Input, Member,
+    Message, NodeKey, Record,
 };
+use debal_group::Group;
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 use std::collections::BTreeMap;
@@ -16,9 +18,9 @@ use std::collections::BTreeMap;
 pub(super) const MEMBERS: usize = 4;
 /// Each member's budget for the busy part of a run, which is shorter than a day.
 pub(super) const BUDGET_MSAT: u64 = 900_000;
-const START_MS: u64 = 1_800_000_000_000;
+pub(super) const START_MS: u64 = 1_800_000_000_000;
 const TICK_MS: u64 = 2_000;
-const EPOCH_MS: u64 = 120_000;
+pub(super) const EPOCH_MS: u64 = 120_000;
 const EPOCHS: u64 = 8;
 /// Long enough for every stuck HTLC to end and every consent to lapse.
 const DRAIN_MS: u64 = 700_000;
@@ -40,6 +42,11 @@ pub(super) fn limits() -> CreditLimits {
 }
 
 pub(super) struct Agent {
+    pub(super) group: Group,
+    pub(super) is_connected: bool,
+    /// `None` while it is no member.
+    pub(super) view: Option<EpochView>,
+    pub(super) epoch: Epoch,
     pub(super) member: Member,
     journal: Vec<Record>,
     /// It is down until then.
@@ -70,19 +77,25 @@ pub(super) struct World {
     pub(super) lightning: Lightning,
     pub(super) truth: GroundTruth,
     pub(super) outcome: Outcome,
-    /// The epoch, its leader, and that leader's rounds.
-    pub(super) leading: Option<(u64, usize, Leader)>,
     /// Every cycle that was planned.
     pub(super) cycles: BTreeMap<CycleId, debal_cycles::Cycle>,
     /// By creditor and debtor.
     pub(super) held_back: BTreeMap<(usize, usize), debal_cycles::Statement>,
-    /// By time of arrival and order of sending: sender, receiver and payload.
-    in_transit: BTreeMap<(u64, u64), (usize, usize, Vec<u8>)>,
+    /// By time of arrival and order of sending: the receiver and the packet.
+    in_transit: BTreeMap<(u64, u64), (usize, Packet)>,
     sent: u64,
 }
 
+pub(super) fn run(seed: u64) -> Outcome {
+    let Some(groups) = group::found(seed) else {
+        let violation = Violation { rule: "stuck", detail: "no group was founded".to_owned() };
+        return Outcome { violations: vec![violation], ..Outcome::default() };
+    };
+    World::new(seed, groups).run()
+}
+
 impl World {
-    pub(super) fn new(seed: u64) -> Self {
+    fn new(seed: u64, groups: Vec<Group>) -> Self {
         let mut rng = stream(seed, "forwarded");
         let mut rate = |max| if rng.random() { rng.random_range(0..=max) } else { 0 };
         let faults = Faults {
@@ -93,7 +106,11 @@ impl World {
             unroutable: rate(400),
         };
         let cheats = [0, 1, 1, 2][rng.random_range(0..4)];
-        let agent = |member| Agent {
+        let agent = |(member, group)| Agent {
+            group,
+            is_connected: false,
+            view: None,
+            epoch: Epoch::new(key(member)),
             member: Member::new(key(member), limits(), []),
             journal: Vec::new(),
             down_until_ms: 0,
@@ -102,31 +119,28 @@ impl World {
             cheat: (member < cheats).then(|| Cheat::draw(&mut rng)),
             node: Node::default(),
         };
-        let agents = (0..MEMBERS).map(agent).collect();
-        let (lightning, truth, outcome, cycles, held_back, in_transit) = Default::default();
-        let (now_ms, leading, sent) = (START_MS, None, 0);
+        let agents = groups.into_iter().enumerate().map(agent).collect();
         Self {
             rng,
-            now_ms,
+            now_ms: START_MS,
             agents,
             faults,
-            lightning,
-            truth,
-            outcome,
-            leading,
-            cycles,
-            held_back,
-            in_transit,
-            sent,
+            lightning: Lightning::default(),
+            truth: GroundTruth::default(),
+            outcome: Outcome::default(),
+            cycles: BTreeMap::new(),
+            held_back: BTreeMap::new(),
+            in_transit: BTreeMap::new(),
+            sent: 0,
         }
     }
 
-    pub(super) fn run(mut self) -> Outcome {
-        for epoch in 0..EPOCHS {
-            self.begin_epoch(epoch);
-            self.pass(EPOCH_MS);
+    fn run(mut self) -> Outcome {
+        self.pass((EPOCHS - 2) * EPOCH_MS);
+        if self.agents[0].cheat.is_some() && happens(&mut self.rng, 250) {
+            self.vote_out(0);
         }
-        self.leading = None;
+        self.pass(2 * EPOCH_MS);
         self.pass(DRAIN_MS);
         self.audit_budgets();
         let disputes_possible = self.faults.forward_lost > 0;
@@ -152,6 +166,15 @@ impl World {
         self.outcome.story.push(format!("{seconds:>6} s  member {member}: {what}"));
     }
 
+    /// Whether the members still make offers.
+    pub(super) const fn is_busy(&self) -> bool {
+        self.now_ms < START_MS + EPOCHS * EPOCH_MS
+    }
+
+    pub(super) fn is_honest(&self) -> bool {
+        self.agents.iter().all(|agent| agent.cheat.is_none())
+    }
+
     pub(super) fn is_up(&self, member: usize) -> bool {
         self.agents[member].down_until_ms <= self.now_ms
     }
@@ -167,22 +190,27 @@ impl World {
             while let Some(entry) =
                 self.in_transit.first_entry().filter(|it| it.key().0 <= self.now_ms)
             {
-                let (from, to, payload) = entry.remove();
-                for message in Message::decode(&payload).unwrap_or_default() {
-                    self.deliver(from, to, message);
+                let (to, packet) = entry.remove();
+                if self.is_up(to) {
+                    self.receive(to, packet);
                 }
             }
             for member in 0..MEMBERS {
                 if self.is_up(member) && happens(&mut self.rng, self.faults.crash) {
                     self.crash(member);
                 }
+                if self.is_up(member) {
+                    self.tick_group(member);
+                }
                 if self.agents[member].member.awaits_forward() {
                     self.read_node(member);
                 }
                 self.give(member, Input::Tick);
                 self.run_tasks(member);
+                if let Some(view) = self.agents[member].view.clone() {
+                    self.drive_epoch(member, EpochInput::Tick(view));
+                }
             }
-            self.lead();
             self.audit_credit();
         }
     }
@@ -194,12 +222,17 @@ impl World {
         let journal = agent.journal.iter().filter_map(|it| Record::decode(&it.encode().ok()?).ok());
         agent.member = Member::new(key(member), limits(), journal);
         (agent.down_until_ms, agent.starts) = (self.now_ms + down_ms, agent.starts + 1);
-        self.leading.take_if(|(_, leader, _)| *leader == member);
+        agent.epoch = Epoch::new(key(member));
+        agent.is_connected = false;
+        agent.view = None;
+        self.restore_group(member);
     }
 
     pub(super) fn set_conditions(&mut self, member: usize) {
         let mut conditions = Conditions::default();
-        conditions.online = (0..MEMBERS).filter(|it| self.is_up(*it)).map(key).collect();
+        if let Some(view) = &self.agents[member].view {
+            conditions.online = view.online.clone();
+        }
         let since_ms = self.clock_ms(member) - DAY_MS;
         let machine = &mut self.agents[member].member;
         conditions.budget_msat = BUDGET_MSAT.saturating_sub(machine.spent_msat(since_ms));
@@ -234,11 +267,13 @@ impl World {
     fn note(&mut self, member: usize, event: &Event) {
         let what = match event {
             Event::Reported(id, _, outcome) => {
-                let leading = self.leading.as_mut().filter(|(_, leader, _)| *leader == member);
-                return leading.into_iter().for_each(|(_, _, it)| it.ended(*id, *outcome));
+                return self.drive_epoch(member, EpochInput::Reported(*id, *outcome));
             }
             Event::Committed(attempt) => {
                 self.audit_terms(member, attempt);
+                if attempt.is_opener() && self.is_honest() {
+                    self.count("cycle committed in an honest group");
+                }
                 if attempt.is_opener() { "cycle committed" } else { "forward booked" }
             }
             Event::Released(attempt) if attempt.is_opener() => "cycle rolled back",
@@ -256,16 +291,24 @@ impl World {
     pub(super) fn send(&mut self, from: usize, to: Option<usize>, message: Message) {
         for message in self.tamper(from, to, message) {
             let payload = Message::encode(&[message]).unwrap_or_default();
-            for receiver in (0..MEMBERS).filter(|it| *it != from && to.is_none_or(|to| to == *it)) {
-                let copies = 1 + u32::from(happens(&mut self.rng, self.faults.late));
-                for _ in 0..copies {
-                    let late = happens(&mut self.rng, self.faults.late);
-                    let delay_ms = self.rng.random_range(1..if late { 150_000 } else { 3_000 });
-                    self.sent += 1;
-                    if !happens(&mut self.rng, self.faults.lost) {
-                        let sent = (from, receiver, payload.clone());
-                        self.in_transit.insert((self.now_ms + delay_ms, self.sent), sent);
-                    }
+            let bytes = self.act(from, |group, now| group.wrap(payload, now));
+            self.transmit(from, to, bytes);
+        }
+    }
+
+    /// The same for bytes of the group layer, which may be lost, late or repeated.
+    pub(super) fn transmit(&mut self, from: usize, to: Option<usize>, bytes: Vec<u8>) {
+        let packet = Packet { from, is_gossip: to.is_none(), bytes };
+        let receives = |other: &usize| *other != from && to.is_none_or(|to| to == *other);
+        for receiver in (0..MEMBERS).filter(receives) {
+            let copies = 1 + u32::from(happens(&mut self.rng, self.faults.late));
+            for _ in 0..copies {
+                let late = happens(&mut self.rng, self.faults.late);
+                let delay_ms = self.rng.random_range(1..if late { 150_000 } else { 3_000 });
+                self.sent += 1;
+                if !happens(&mut self.rng, self.faults.lost) {
+                    let order = (self.now_ms + delay_ms, self.sent);
+                    self.in_transit.insert(order, (receiver, packet.clone()));
                 }
             }
         }
@@ -273,13 +316,11 @@ impl World {
 
     pub(super) fn deliver(&mut self, from: usize, to: usize, message: Message) {
         match message {
-            Message::Plan(plan) => self.consider(to, plan),
-            Message::Statement(statement) => self.statement_arrived(from, to, statement),
+            Message::Plan(plan) => self.drive_epoch(to, EpochInput::Plan(key(from), plan)),
             Message::Summary(summary) => {
-                let leading = self.leading.as_mut();
-                let leading = leading.filter(|it| (it.0, it.1) == (summary.epoch, to));
-                leading.into_iter().for_each(|(_, _, it)| it.add(key(from), summary.clone()));
+                self.drive_epoch(to, EpochInput::Summary(key(from), summary));
             }
+            Message::Statement(statement) => self.statement_arrived(from, to, statement),
             message => self.give(to, Input::Message(key(from), message)),
         }
     }

@@ -1,7 +1,8 @@
 //! The arms in which the members form a group: summaries, plans, consent, cycles and rebates.
 //!
-//! All members receive the same gossip, so one planner stands for every leader. A member's own
-//! circular payments use a fork of it, and reach the others only as observations.
+//! All members receive the same gossip, so one planner and one epoch stand for every leader. A
+//! member's own circular payments use a fork of the planner, and reach the others only as
+//! observations.
 
 use super::arm::{EPOCH_S, EPOCHS, Lone, START_S, Tally, blank};
 use super::offers::Quotes;
@@ -10,9 +11,9 @@ use super::world::{World, channel, key};
 use crate::Error;
 use debal_cycles::limits::{INVOICE_EXPIRY_S, OBSERVATIONS};
 use debal_cycles::{
-    ChannelState, Conditions, CreditLimits, Cycle, CycleId, Effect, Forward, Input, InvoiceTerms,
-    Leader, LoneQuote, Member, Message, NodeKey, NodeState, Observation, Outcome, OwnCycle,
-    PaymentHash, Plan, Task,
+    ChannelState, Conditions, CreditLimits, Cycle, CycleId, Effect, Epoch, EpochEffect, EpochInput,
+    EpochView, Forward, Input, InvoiceTerms, LoneQuote, Member, Message, NodeKey, NodeState,
+    Observation, Outcome, OwnCycle, PaymentHash, Plan, PlanRequest, Summary, Task,
 };
 use debal_joint::{Planner, Prior};
 use debal_types::Bounded;
@@ -42,7 +43,8 @@ impl Agent {
 struct Run<'a> {
     world: World<'a>,
     planner: Planner,
-    leader: Leader,
+    /// That of the first member, which always leads.
+    epoch: Epoch,
     /// In the order of the world's members.
     agents: Vec<Agent>,
     places: BTreeMap<NodeKey, usize>,
@@ -50,8 +52,6 @@ struct Run<'a> {
     /// By hash: the creditor and the amount.
     invoices: BTreeMap<PaymentHash, (usize, u64)>,
     hashes: u64,
-    /// Epochs in a row in which the lone path has waited for the group.
-    kept_turns: u32,
     router: Router,
     now_s: u64,
     tally: Tally,
@@ -69,20 +69,22 @@ pub(super) fn together(world: World<'_>, prior: Prior) -> Result<Tally, Error> {
     };
     let mut run = Run {
         planner: blank(&world, prior),
-        leader: Leader::default(),
+        epoch: Epoch::new(key(world.members[0])),
         agents: world.members.iter().map(agent).collect(),
         places: world.members.iter().map(|node| key(*node)).zip(0..).collect(),
         planned: BTreeMap::new(),
         invoices: BTreeMap::new(),
         hashes: 0,
-        kept_turns: 0,
         router: Router::default(),
         now_s: START_S,
         tally: Tally::new(&world),
         world: world.clone(),
     };
     // The group has formed, and its members have received each other's balances.
-    run.publish(0);
+    for place in 0..run.agents.len() {
+        let summary = run.summary(place, 0);
+        run.planner.learn_summary(key(world.members[place]), &summary, START_S);
+    }
     run.planner.set_graph(&world.network.graph, START_S);
 
     for epoch in 1..=EPOCHS {
@@ -98,50 +100,76 @@ impl Run<'_> {
     fn epoch(&mut self, epoch: u64) -> Result<(), Error> {
         self.now_s = START_S + epoch * EPOCH_S;
         (0..self.agents.len()).for_each(|place| self.quote(place));
-        self.publish(epoch);
-        let mut is_busy = false;
-        while let Some(round) = self.leader.next_round(self.now_s * 1_000) {
-            let (began, entropy) = (Instant::now(), epoch << 8 | u64::from(round));
-            let (offers, stuck) = (self.leader.offers(), self.leader.stuck_channels());
-            let plan =
-                Plan::new(epoch, round, self.planner.plan(offers, stuck, entropy, self.now_s));
-            self.tally.slowest_plan_s =
-                self.tally.slowest_plan_s.max(began.elapsed().as_secs_f64());
-            if (epoch, round) == (1, 0) {
-                let route = |cycle: &Cycle| cycle.hops.iter().map(|hop| hop.channel.0).collect();
-                self.tally.first_routes = plan.cycles.iter().map(route).collect();
-            }
-            self.leader.planned(&plan, self.now_s * 1_000);
-            is_busy = plan.keeps_turn(self.kept_turns);
-            self.execute(&plan)?;
-            self.now_s += ROUND_S;
-            self.settle();
-        }
-        self.kept_turns = if is_busy { self.kept_turns + 1 } else { 0 };
-        if !is_busy {
-            (0..self.agents.len()).for_each(|place| self.fall_back(place));
-        }
-
+        let members: BTreeSet<NodeKey> = self.places.keys().copied().collect();
+        let mut view = EpochView::default();
+        view.epoch = epoch;
+        view.length_ms = EPOCH_S * 1_000;
+        view.remaining_ms = view.length_ms;
+        view.leader = Some(key(self.agents[0].lone.node));
+        view.online = members.clone();
+        view.members = members;
+        view.offers_age_ms = Some(0);
+        while self.drive(epoch, EpochInput::Tick(view.clone()))? {}
         Ok(())
     }
 
-    fn publish(&mut self, epoch: u64) {
-        self.leader = Leader::default();
-        for place in 0..self.agents.len() {
-            self.read_node(place);
-            let (agent, now_s) = (&mut self.agents[place], self.now_s);
-            agent.member.set_offers(self.world.offers(
-                agent.lone.node,
-                &agent.quotes,
-                now_s * 1_000,
-            ));
-            let mut summary = agent.member.summary(epoch, 0);
-            let count = agent.unpublished.len().min(OBSERVATIONS);
-            summary.observations = Bounded::first_of(agent.unpublished.drain(..count));
-
-            self.planner.learn_summary(key(agent.lone.node), &summary, now_s);
-            self.leader.add(key(agent.lone.node), summary);
+    /// Gives the epoch an input, and runs its effects. Returns whether it had any.
+    fn drive(&mut self, epoch: u64, input: EpochInput) -> Result<bool, Error> {
+        let effects = self.epoch.handle(input, self.now_s * 1_000);
+        for effect in &effects {
+            match effect {
+                EpochEffect::Summarize => {
+                    for place in 0..self.agents.len() {
+                        let summary = self.summary(place, epoch);
+                        let input = match place {
+                            0 => EpochInput::Summarized(summary),
+                            _ => EpochInput::Summary(key(self.agents[place].lone.node), summary),
+                        };
+                        self.drive(epoch, input)?;
+                    }
+                }
+                EpochEffect::Learn(member, summary) => {
+                    self.planner.learn_summary(*member, summary, self.now_s);
+                }
+                EpochEffect::Plan(request) => {
+                    let plan = self.plan(request);
+                    self.drive(epoch, EpochInput::Planned(plan))?;
+                }
+                EpochEffect::Accept(plan) => {
+                    self.execute(plan)?;
+                    self.now_s += ROUND_S;
+                    self.settle();
+                    self.drive(epoch, EpochInput::Accepted(plan.clone()))?;
+                }
+                EpochEffect::EndTurn => {
+                    (0..self.agents.len()).for_each(|place| self.fall_back(place));
+                }
+                _ => {}
+            }
         }
+        Ok(!effects.is_empty())
+    }
+
+    fn plan(&mut self, PlanRequest { epoch, round, offers, avoid, .. }: &PlanRequest) -> Plan {
+        let began = Instant::now();
+        let cycles = self.planner.plan(offers, avoid, epoch << 8 | u64::from(*round), self.now_s);
+        self.tally.slowest_plan_s = self.tally.slowest_plan_s.max(began.elapsed().as_secs_f64());
+        if *epoch == 1 && *round == 0 {
+            let route = |cycle: &Cycle| cycle.hops.iter().map(|hop| hop.channel.0).collect();
+            self.tally.first_routes = cycles.iter().map(route).collect();
+        }
+        Plan::new(*epoch, *round, cycles)
+    }
+
+    fn summary(&mut self, place: usize, epoch: u64) -> Summary {
+        self.read_node(place);
+        let agent = &mut self.agents[place];
+        let offers = self.world.offers(agent.lone.node, &agent.quotes, self.now_s * 1_000);
+        agent.member.set_offers(offers);
+        let mut summary = agent.member.summary(epoch, 0);
+        let count = agent.unpublished.len().min(OBSERVATIONS);
+        summary.observations = Bounded::first_of(agent.unpublished.drain(..count));
+        summary
     }
 
     /// Gives a member its node's state and its remaining budget.
@@ -225,7 +253,10 @@ impl Run<'_> {
                     Effect::Publish(Message::Report(id, outcome)) => {
                         let cycle = &self.planned[&id];
                         self.planner.learn_outcome(cycle, &outcome, self.now_s);
-                        self.leader.ended(id, outcome);
+                        // A report has no effect before the next tick.
+                        let _ = self
+                            .epoch
+                            .handle(EpochInput::Reported(id, outcome), self.now_s * 1_000);
                         self.tally.refused += f64::from(matches!(outcome, Outcome::Refused { .. }));
                         let report = || Input::Message(from, Message::Report(id, outcome));
                         inputs
@@ -340,7 +371,7 @@ impl Run<'_> {
     /// After a day every debt is due. What is still unpaid then is lost.
     fn finish(mut self, before: &World<'_>) -> Tally {
         self.now_s += 86_400;
-        self.publish(EPOCHS + 1);
+        (0..self.agents.len()).for_each(|place| self.read_node(place));
         self.settle();
         self.tally.close(before, &self.world);
         for (agent, gain_sat) in self.agents.iter().zip(&mut self.tally.gains_sat) {

@@ -1,0 +1,176 @@
+//! The epochs of member a, in a group with b and x.
+
+use super::*;
+use crate::limits::{BUSY_CYCLES, KEPT_TURNS, ROUNDS, SUMMARY_CHANNELS};
+
+const LENGTH_MS: u64 = 600_000;
+
+struct Driver {
+    epoch: Epoch,
+    view: EpochView,
+    now_ms: u64,
+}
+
+fn summary(epoch: u64) -> Summary {
+    Summary { epoch, ..Summary::default() }
+}
+
+fn busy_plan(epoch: u64, round: u8) -> Plan {
+    Plan::new(epoch, round, (1..=BUSY_CYCLES as u64).map(|number| cycle(1_000 * number, 0, 60)))
+}
+
+impl Driver {
+    /// Epoch 1 has begun, and a has published its summary.
+    fn new(leader: Option<u8>) -> Self {
+        let view = EpochView {
+            length_ms: LENGTH_MS,
+            leader: leader.map(key),
+            members: [A, B, X].map(key).into(),
+            online: [A, B, X].map(key).into(),
+            offers_age_ms: Some(0),
+            ..EpochView::default()
+        };
+        let mut driver = Self { epoch: Epoch::new(key(A)), view, now_ms: 0 };
+        driver.next_epoch();
+        driver
+    }
+
+    fn give(&mut self, input: EpochInput) -> Vec<EpochEffect> {
+        self.epoch.handle(input, self.now_ms)
+    }
+
+    fn pass(&mut self, span_ms: u64) -> Vec<EpochEffect> {
+        self.now_ms += span_ms;
+        self.view.epoch = self.now_ms / LENGTH_MS;
+        self.view.remaining_ms = LENGTH_MS - self.now_ms % LENGTH_MS;
+        self.give(EpochInput::Tick(self.view.clone()))
+    }
+
+    fn next_epoch(&mut self) {
+        assert_eq!(self.pass(LENGTH_MS), [EpochEffect::Summarize]);
+        let own = summary(self.view.epoch);
+        let published = EpochEffect::Publish(Message::Summary(own.clone()));
+        let learned = EpochEffect::Learn(key(A), own.clone());
+        assert_eq!(self.give(EpochInput::Summarized(own)), [published, learned]);
+    }
+
+    /// The round and the members of the plan that is requested after `span_ms`.
+    fn requested(&mut self, span_ms: u64) -> Option<(u8, Vec<NodeKey>)> {
+        self.pass(span_ms).into_iter().find_map(|effect| match effect {
+            EpochEffect::Plan(request) => {
+                Some((request.round, request.offers.into_keys().collect()))
+            }
+            _ => None,
+        })
+    }
+}
+
+#[test]
+fn the_leader_plans_once_all_online_members_have_published() {
+    let mut driver = Driver::new(Some(A));
+    driver.give(EpochInput::Summary(key(B), summary(1)));
+    assert_eq!(driver.requested(0), None);
+    driver.give(EpochInput::Summary(key(X), summary(1)));
+    assert_eq!(driver.requested(0), Some((0, [A, B, X].map(key).into())));
+    assert_eq!(driver.requested(0), None, "the planner is still at work");
+}
+
+#[test]
+fn the_leader_waits_20_seconds_for_a_summary_and_never_plans_alone() {
+    let mut driver = Driver::new(Some(A));
+    driver.give(EpochInput::Summary(key(B), summary(1)));
+    assert_eq!(driver.requested(19_999), None);
+    assert_eq!(driver.requested(1), Some((0, [A, B].map(key).into())));
+    assert_eq!(Driver::new(Some(A)).requested(60_000), None);
+}
+
+#[test]
+fn the_next_round_follows_the_last_report() {
+    let mut driver = Driver::new(Some(A));
+    driver.give(EpochInput::Summary(key(B), summary(1)));
+    driver.requested(20_000).unwrap();
+    let plan = Plan::new(1, 0, [cycle(500_000, 400, 60)]);
+    let published = EpochEffect::Publish(Message::Plan(plan.clone()));
+    let accepted = EpochEffect::Accept(plan.clone());
+    assert_eq!(driver.give(EpochInput::Planned(plan.clone())), [published, accepted]);
+    assert_eq!(driver.requested(1_000), None);
+    driver.give(EpochInput::Reported(plan.identified().next().unwrap().0, Outcome::Committed));
+    assert_eq!(driver.requested(0).unwrap().0, 1);
+}
+
+#[test]
+fn a_member_gets_one_summary_for_this_epoch_and_one_for_the_next() {
+    let mut driver = Driver::new(None);
+    let learned = [0, 1, 1, 3, 2, 2]
+        .map(|epoch| driver.give(EpochInput::Summary(key(B), summary(epoch))).len());
+    assert_eq!(learned, [0, 1, 0, 0, 1, 0]);
+}
+
+#[test]
+fn only_the_certified_leaders_plan_is_accepted_and_only_once() {
+    let mut driver = Driver::new(None);
+    let plan = busy_plan(1, 0);
+    driver.give(EpochInput::Plan(key(X), Plan::new(1, 0, [])));
+    driver.give(EpochInput::Plan(key(B), plan.clone()));
+    driver.give(EpochInput::Plan(key(B), busy_plan(1, ROUNDS)));
+    assert_eq!(driver.pass(10_000), []);
+    driver.view.leader = Some(key(B));
+    assert_eq!(driver.pass(0), [EpochEffect::Accept(plan.clone())]);
+    driver.give(EpochInput::Plan(key(B), plan));
+    assert_eq!(driver.pass(0), []);
+}
+
+#[test]
+fn a_plan_without_a_certificate_expires() {
+    let mut driver = Driver::new(None);
+    driver.give(EpochInput::Plan(key(B), busy_plan(1, 0)));
+    driver.pass(START_WITHIN_MS);
+    driver.view.leader = Some(key(B));
+    assert_eq!(driver.pass(0), []);
+}
+
+#[test]
+fn the_turn_ends_with_an_empty_plan_or_after_half_the_epoch() {
+    let mut driver = Driver::new(Some(B));
+    assert_eq!(driver.give(EpochInput::Accepted(busy_plan(1, 0))), []);
+    assert_eq!(driver.give(EpochInput::Accepted(Plan::new(0, 1, []))), []);
+    assert_eq!(driver.give(EpochInput::Accepted(Plan::new(1, 1, []))), [EpochEffect::EndTurn]);
+    driver.next_epoch();
+    assert_eq!(driver.pass(LENGTH_MS / 2 - 1), []);
+    assert_eq!(driver.pass(1), [EpochEffect::EndTurn]);
+}
+
+#[test]
+fn a_busy_group_keeps_the_turn_five_times_in_a_row() {
+    let mut driver = Driver::new(Some(B));
+    for kept in 0..=KEPT_TURNS {
+        let last = busy_plan(driver.view.epoch, ROUNDS - 1);
+        let ends = driver.give(EpochInput::Accepted(last)) == [EpochEffect::EndTurn];
+        assert_eq!(ends, kept == KEPT_TURNS);
+        driver.next_epoch();
+    }
+}
+
+#[test]
+fn offers_are_prepared_a_minute_ahead_and_withdrawn_if_none_follow() {
+    let mut driver = Driver::new(Some(B));
+    assert_eq!(driver.pass(LENGTH_MS - 60_001), [EpochEffect::EndTurn]);
+    assert_eq!(driver.pass(1), [EpochEffect::PrepareOffers]);
+    assert_eq!(driver.pass(1), []);
+    driver.view.offers_age_ms = Some(2 * LENGTH_MS + 1);
+    assert_eq!(driver.pass(60_000), [EpochEffect::WithdrawOffers]);
+    driver.view.offers_age_ms = Some(0);
+    assert_eq!(driver.pass(1), [EpochEffect::Summarize]);
+}
+
+#[test]
+fn a_large_summary_is_cut_to_fit_its_topic() {
+    let mut channel = ChannelSummary::new(ChannelId(u64::MAX), 0, 1);
+    channel.send = [Tier::new(u64::MAX, u32::MAX, true); 4].into_iter().collect();
+    let channels = vec![channel; SUMMARY_CHANNELS].try_into().unwrap();
+    let large = Summary { channels, ..summary(1) };
+    let effects = Driver::new(None).give(EpochInput::Summarized(large));
+    let [EpochEffect::Publish(message)] = &effects[..] else { panic!("{effects:?}") };
+    let bytes = Message::encode(std::slice::from_ref(message)).unwrap().len();
+    assert!((13 << 10..=15 << 10).contains(&bytes), "{bytes}");
+}

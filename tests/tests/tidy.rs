@@ -190,7 +190,10 @@ const LAYERS: &[(&str, &str)] = &[
     ("sim-cluster/nodes/breaker-fake", ""),
     ("sim-cluster/nodes/cln-fake", ""),
     ("agent/learning", "planner"),
-    ("sim-cluster/lab/train", "cycles joint learn planner types rebalance text topology"),
+    (
+        "sim-cluster/lab/train",
+        "cycles joint learn planner types rebalance text topology keeper liquidity fees fees-learn",
+    ),
     (
         "agent",
         "crypto protocol planner plan fees fees-cli fees-history fees-manager learn metrics \

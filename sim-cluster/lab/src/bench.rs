@@ -10,6 +10,7 @@ use debal_bench::graphs::{Generator, GraphSource};
 use debal_bench::report::{Column, Report, csv, json, jsons, page, plots, table};
 use debal_bench::{BenchError, b1, b2, b3, b4, b5};
 use debal_learn::needs::{self, NeedModel};
+use debal_train::{b10, b11};
 use indicatif::{ProgressBar, ProgressStyle};
 use sim_cluster::cli::{AloneCommand, BenchCommand, BenchOptions, Family, OutputOptions};
 use sim_cluster::error::ClusterError;
@@ -109,32 +110,52 @@ fn alone(command: &AloneCommand, needs_model: Option<&Path>) -> Result<(), Clust
         }
         AloneCommand::B9 { seeds, days, every, drawn, output } => {
             let span = month::Span { days: *days, every_h: *every, drawn: *drawn };
-            let read = |path| std::fs::read(path).map_err(|e| ClusterError::io("read", path, &e));
-            let file = needs_model.map(read).transpose()?;
-            let model = NeedModel::read(file.as_deref().unwrap_or(needs::MODEL))
-                .map_err(|refused| BenchError::Usage(format!("--needs-model: {refused}")))?;
+            let model = need_model(needs_model)?;
             let report = watched(|watch| month::run(1..=*seeds, span, &model, watch))?;
             write(output, &[(report, &month::COLUMNS, &month::PLOTS)])
         }
     }
 }
 
+fn need_model(file: Option<&Path>) -> Result<NeedModel, ClusterError> {
+    let read = |path| std::fs::read(path).map_err(|error| ClusterError::io("read", path, &error));
+    let file = file.map(read).transpose()?;
+    let model = NeedModel::read(file.as_deref().unwrap_or(needs::MODEL));
+    Ok(model.map_err(|refused| BenchError::Usage(format!("--needs-model: {refused}")))?)
+}
+
 /// B10, whose rows are worlds and not methods.
-pub fn membership(options: &debal_train::b10::Options) -> Result<(), ClusterError> {
-    let report = watched(|watch| {
-        let mut progress = |it: &debal_train::Progress| {
-            watch(&format!("run {} of {}: {}", it.done + 1, it.total, it.note));
+pub fn membership(options: &b10::Options) -> Result<(), ClusterError> {
+    let report = counted(|watch| b10::run(options, watch))?;
+    print(&report, options.json.then(|| serde_json::to_string_pretty(&report)))
+}
+
+/// B11, whose rows are group sizes.
+pub fn earnings(options: &b11::Options, needs_model: Option<&Path>) -> Result<(), ClusterError> {
+    let model = need_model(needs_model)?;
+    let report = counted(|watch| b11::run(options, &model, watch))?;
+    print(&report, options.json.then(|| serde_json::to_string_pretty(&report)))
+}
+
+/// Shows how many of its runs `work` has done.
+fn counted<T>(
+    work: impl FnOnce(&mut debal_train::Watch<'_>) -> Result<T, debal_train::Error>,
+) -> Result<T, ClusterError> {
+    watched(|watch| {
+        let mut show = |progress: &debal_train::Progress| {
+            watch(&format!("run {} of {}: {}", progress.done + 1, progress.total, progress.note));
             true
         };
-        debal_train::b10::run(options, &mut progress)
-            .map_err(|error| BenchError::Usage(error.to_string()))
-    })?;
-    if options.json {
-        say(&serde_json::to_string_pretty(&report)
-            .map_err(|it| BenchError::Write(it.to_string()))?);
-    } else {
-        say(report.to_string().trim_end());
-    }
+        work(&mut show).map_err(|error| BenchError::Usage(error.to_string()))
+    })
+}
+
+fn print(
+    tables: &impl ToString,
+    json: Option<serde_json::Result<String>>,
+) -> Result<(), ClusterError> {
+    let json = json.transpose().map_err(|error| BenchError::Write(error.to_string()))?;
+    say(json.unwrap_or_else(|| tables.to_string()).trim_end());
     Ok(())
 }
 

@@ -28,9 +28,9 @@ struct Line {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Measure rebalancing (b1 to b4, b6), the election (b5), one node (b7 to b9), a group (b10)
+    /// Measure version 1 (b1 to b6), one node (b7 to b9) and groups (b10, b11)
     Bench {
-        /// For b9: a model from `debal learn train --what needs`, instead of the built-in one
+        /// For b9 and b11: a model from `debal learn train --what needs`, not the built-in one
         #[arg(long, value_name = "FILE")]
         needs_model: Option<PathBuf>,
         /// The experiment.
@@ -57,6 +57,8 @@ enum Experiment {
     Single(BenchCommand),
     /// What do members gain by rebalancing together instead of alone?
     B10(debal_train::b10::Options),
+    /// What do members earn from customers in a month, alone and together?
+    B11(debal_train::b11::Options),
 }
 
 impl Experiment {
@@ -67,6 +69,7 @@ impl Experiment {
         match self {
             Self::Single(command) => bench::run(command, needs_model),
             Self::B10(options) => bench::membership(options),
+            Self::B11(options) => bench::earnings(options, needs_model),
         }
     }
 }

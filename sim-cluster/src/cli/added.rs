@@ -42,15 +42,16 @@ pub(super) enum Network {
     Group { members: Option<usize> },
 }
 
-/// Lists `bench b10` in the help. The laboratory parses its options.
-fn b10() -> clap::Command {
-    clap::Command::new("b10")
-        .about("What do members gain by rebalancing together instead of alone?")
-}
+/// The benchmarks whose options the laboratory parses, with their help.
+const LABORATORY: [(&str, &str); 2] = [
+    ("b10", "What do members gain by rebalancing together instead of alone?"),
+    ("b11", "What do members earn from customers in a month, alone and together?"),
+];
 
-/// Whether a command line is `bench b10`.
-pub(super) fn is_b10(words: impl IntoIterator<Item = std::ffi::OsString>) -> bool {
-    words.into_iter().skip(1).take(2).eq(["bench", "b10"])
+/// Whether a command line runs one of them.
+pub(super) fn is_for_laboratory(words: impl IntoIterator<Item = std::ffi::OsString>) -> bool {
+    let words: Vec<_> = words.into_iter().skip(1).take(2).collect();
+    LABORATORY.iter().any(|(name, _)| words == ["bench", name])
 }
 
 /// Parses a command line.
@@ -60,7 +61,9 @@ pub(super) fn parse(
     let parser = super::Arguments::command()
         .mut_subcommand("run", AddedToRun::augment_args)
         .mut_subcommand("chaos", AddedToChaos::augment_args)
-        .mut_subcommand("bench", |bench| bench.subcommand(b10()));
+        .mut_subcommand("bench", |bench| {
+            bench.subcommands(LABORATORY.map(|(name, about)| clap::Command::new(name).about(about)))
+        });
     let mut parser = v1::cli::set_aside_in_help(parser);
     let matches = parser.try_get_matches_from_mut(words)?;
     let command = super::Arguments::from_arg_matches(&matches)?.command;

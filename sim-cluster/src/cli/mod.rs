@@ -39,7 +39,7 @@ pub struct Arguments {
 /// Parses the command line and does what it says.
 #[must_use]
 pub fn main() -> ExitCode {
-    if added::is_b10(std::env::args_os()) {
+    if added::is_for_laboratory(std::env::args_os()) {
         return debal::cli::lab::run(std::env::args_os().skip(1));
     }
     let (command, network) = match added::parse(std::env::args_os()) {

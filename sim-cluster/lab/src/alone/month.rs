@@ -12,30 +12,16 @@ use debal_bench::BenchError;
 use debal_bench::experiment::Watch;
 use debal_bench::report::{Column, Report, Row};
 use debal_keeper::keeper::Last;
-use debal_keeper::{Advisor, ApprovalQueue, Book, Keeper, Mode, Terms};
+use debal_keeper::{Advisor, ApprovalQueue, Book, Keeper, Terms};
 use debal_learn::needs::NeedModel;
 use debal_liquidity::{Method, Outcome, Policy, Proposal};
 use debal_rebalance::model::Network;
+use debal_train::keeper::TERMS;
 use rand::Rng;
 use sim_cluster::random::stream;
 use std::path::Path;
 use std::sync::Arc;
 
-/// The agent's defaults, but for the mode.
-const TERMS: Terms = Terms {
-    mode: Mode::Act,
-    target_ppm: 500_000,
-    band_ppm: 50_000,
-    floor_ppm: 500_000,
-    fee_max_ppm: 1_000,
-    hour_msat: 1_000_000,
-    day_msat: 5_000_000,
-    peer_msat: 2_000_000,
-    cooldown_s: DAY_S,
-    demand_days: 7,
-    horizon_h: 168,
-    margin_ppm: 200_000,
-};
 /// The defaults of `swaps.max_fee_ppm` and `swaps.fees_day_sat`.
 const SWAP_FEE_MAX_PPM: u32 = 2_500;
 const SWAP_DAY_MSAT: u64 = 5_000_000;

@@ -11,10 +11,11 @@ use debal_fees::worth::{Demand, Move, worth};
 use debal_fees::{NodeState, Options, Rules};
 use debal_keeper::StateSource;
 use debal_liquidity::{Method, Need, Quote, Reason};
+use debal_rebalance::map::Policy;
 use debal_rebalance::model::Network;
+use debal_train::keeper::{FIXED_FEES, node_state};
 use rand::Rng;
 use rand::seq::IndexedRandom;
-use serde_json::json;
 use sim_cluster::random::{exponential, normal, stream};
 use std::sync::Arc;
 
@@ -42,11 +43,9 @@ pub struct Kind {
     rules: &'static str,
 }
 
-const KEEP: &str = "[default]\nstrategy = ignore\n";
-
 pub const KINDS: [Kind; 3] = [
     // Dear towards its sinks, cheap towards its sources.
-    Kind { name: "one way", home: "12", daily: 24.0, one_way: 0.5, turns: 0.0, rules: KEEP },
+    Kind { name: "one way", home: "12", daily: 24.0, one_way: 0.5, turns: 0.0, rules: FIXED_FEES },
     // A refill lowers the fee at which it is sold.
     Kind {
         name: "router",
@@ -57,7 +56,7 @@ pub const KINDS: [Kind; 3] = [
         rules: "[default]\nstrategy = proportional\nmin_fee_ppm = 50\nmax_fee_ppm = 1000\n",
     },
     // Last week says little about the next.
-    Kind { name: "quiet", home: "7", daily: 4.0, one_way: 0.4, turns: 0.1, rules: KEEP },
+    Kind { name: "quiet", home: "7", daily: 4.0, one_way: 0.4, turns: 0.1, rules: FIXED_FEES },
 ];
 
 /// A node with its customers.
@@ -83,21 +82,9 @@ impl Traffic {
         let (mut ours, mut channels) = (Vec::new(), Vec::new());
         for (number, arc) in (0u32..).zip(map.arcs()).filter(|(_, arc)| arc.from == map.me()) {
             ours.push((number, sendable.get(number as usize) < sendable.get(number as usize ^ 1)));
-            let limits = json!({ "chan_reserve_sat": arc.capacity_sat / 100, "min_htlc_msat": 1,
-                "max_pending_amt_msat": arc.policy.max_msat });
-            channels.push(json!({
-                "chan_id": arc.id.to_string(), "remote_pubkey": arc.to.to_string(), "active": true,
-                "capacity": arc.capacity_sat, "local_balance": 0, "remote_balance": 0,
-                "local_constraints": limits, "remote_constraints": limits,
-                "local_policy": { "base_fee_msat": 0, "fee_ppm": arc.policy.ppm,
-                    "time_lock_delta": 40, "min_htlc_msat": 1_000,
-                    "max_htlc_msat": arc.policy.max_msat },
-            }));
+            channels.push((arc.id, arc.capacity_sat, Policy { base_msat: 0, ..arc.policy }));
         }
-        let node =
-            json!({ "pubkey": "me", "version": "0.20.1", "block_height": 800, "now": NOW_S });
-        let state = json!({ "node": node, "channels": channels }).to_string();
-        let state = NodeState::from_json(&state).map_err(broken)?;
+        let state = node_state(channels, NOW_S).map_err(broken)?;
         let mut files = |name: &str| Err(format!("no file {name}"));
         let rules = Rules::compile(kind.rules, kind.name, &mut files, Options::default());
         let rules = Arc::new(rules.map_err(broken)?);
@@ -139,7 +126,7 @@ impl Traffic {
 
     /// Sets every fee to what the rules ask at the channel's balance.
     pub fn set_fees(&mut self, now_s: u64) -> Result<(), BenchError> {
-        if self.kind.rules == KEEP {
+        if self.kind.rules == FIXED_FEES {
             return Ok(());
         }
         self.look(now_s);

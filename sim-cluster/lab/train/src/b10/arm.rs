@@ -2,15 +2,15 @@
 //!
 //! A lone member uses the planner as a group of one, so that the arms differ only in cooperation.
 
-use super::offers::MIN_SAT;
+use super::offers::{MIN_SAT, Quotes};
 use super::world::{VALUE_PPM, World, key};
 use debal_cycles::{Cycle, Outcome};
 use debal_joint::{Planner, Prior};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) const EPOCHS: u64 = 144;
-pub(super) const EPOCH_S: u64 = 600;
-pub(super) const START_S: u64 = 1_800_000_000;
+pub(crate) const EPOCH_S: u64 = 600;
+pub(crate) const START_S: u64 = 1_800_000_000;
 /// `caps.fees_hour_sat` and `caps.fees_day_sat`.
 const BUDGETS: [(u64, u64); 2] = [(HOUR_S, 1_000_000), (86_400, 5_000_000)];
 /// An arm is at rest once an hour adds less than this share to the liquidity that it has restored.
@@ -19,11 +19,11 @@ const AT_REST: f64 = 0.01;
 const SHORT_MSAT: u64 = 20_000;
 const HOUR_S: u64 = 3_600;
 /// Plans of one lone rebalance, at most.
-const PLANS: u64 = 100;
+pub(crate) const PLANS: u64 = 100;
 
 /// The totals of an arm.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Tally {
+pub(crate) struct Tally {
     /// By member, net of all fees; a debt that is never paid counts against both sides.
     pub(super) gains_sat: Vec<f64>,
     pub(super) lack_sat: f64,
@@ -31,15 +31,15 @@ pub(super) struct Tally {
     /// The fees paid to non-members.
     pub(super) fees_sat: f64,
     /// The amounts of committed cycles and circular payments.
-    pub(super) moved_sat: f64,
+    pub(crate) moved_sat: f64,
     pub(super) committed: f64,
     /// Those with two members or more.
     pub(super) shared: f64,
-    pub(super) failed: f64,
+    pub(crate) failed: f64,
     /// Those of rebate payments.
     pub(super) failed_rebates: f64,
-    pub(super) refused: f64,
-    pub(super) unpaid_sat: f64,
+    pub(crate) refused: f64,
+    pub(crate) unpaid_sat: f64,
     /// The members' shortfall after each epoch.
     pub(super) lacks_sat: Vec<f64>,
     pub(super) slowest_plan_s: f64,
@@ -52,7 +52,7 @@ impl Tally {
         self.gains_sat.iter().sum()
     }
 
-    pub(super) fn count(&mut self, cycle: &Cycle, outcome: Outcome) {
+    pub(crate) fn count(&mut self, cycle: &Cycle, outcome: Outcome) {
         if outcome == Outcome::Committed {
             self.moved_sat += cycle.amount_msat() as f64 / 1e3;
             self.committed += 1.0;
@@ -98,11 +98,15 @@ pub(super) struct Lone {
     spent_msat: Vec<(u64, u64)>,
     /// The last time that it found nothing to do, and its balances then.
     rested: (u64, Vec<u64>),
+    /// In a group: its quotes for rebalancing alone.
+    pub(super) quotes: Quotes,
+    /// Whether it may have a lone route. One that has just tried them all has none.
+    pub(super) has_routes: bool,
 }
 
 impl Lone {
     pub(super) fn new(node: usize) -> Self {
-        Self { node, ..Self::default() }
+        Self { node, has_routes: true, ..Self::default() }
     }
 
     /// `cycles_msat` returns the cost of its cycles since a given time.
@@ -176,7 +180,7 @@ impl Lone {
 }
 
 /// A planner that knows the graph and nothing else. Its key is no node's.
-pub(super) fn blank(world: &World<'_>, prior: Prior) -> Planner {
+pub(crate) fn blank(world: &World<'_>, prior: Prior) -> Planner {
     let mut planner = Planner::new([3; 33].into(), None).with_prior(prior);
     planner.set_graph(&world.network.graph, START_S);
     planner

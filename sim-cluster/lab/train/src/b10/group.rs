@@ -5,7 +5,6 @@
 //! observations.
 
 use super::arm::{EPOCH_S, EPOCHS, Lone, START_S, Tally, blank};
-use super::offers::Quotes;
 use super::rebates::Router;
 use super::world::{World, channel, key};
 use crate::Error;
@@ -13,7 +12,7 @@ use debal_cycles::limits::{INVOICE_EXPIRY_S, OBSERVATIONS};
 use debal_cycles::{
     ChannelState, Conditions, CreditLimits, Cycle, CycleId, Effect, Epoch, EpochEffect, EpochInput,
     EpochView, Forward, Input, InvoiceTerms, LoneQuote, Member, Message, NodeKey, NodeState,
-    Observation, Outcome, OwnCycle, PaymentHash, Plan, PlanRequest, Summary, Task,
+    Observation, Offers, Outcome, OwnCycle, PaymentHash, Plan, PlanRequest, Summary, Task,
 };
 use debal_joint::{Planner, Prior};
 use debal_types::Bounded;
@@ -23,72 +22,74 @@ use std::time::Instant;
 /// The time that a round of cycles takes.
 const ROUND_S: u64 = 30;
 
-struct Agent {
-    member: Member,
-    lone: Lone,
-    quotes: Quotes,
-    unpublished: Vec<Observation>,
-    /// The forwards that its node has not shown yet.
-    forwards: Vec<Forward>,
-    /// Whether it may have a lone route. One that has just tried them all has none.
-    has_routes: bool,
+/// A member's liquidity manager, which owns its offers and its budget.
+pub(crate) trait Manager {
+    fn offers(&self, world: &World<'_>, now_s: u64) -> Offers;
+    /// The remaining budget, after the cycles of `member`.
+    fn cycle_budget_msat(&self, member: &Member, now_s: u64) -> u64;
 }
 
-impl Agent {
-    fn budget_msat(&self, now_s: u64) -> u64 {
-        self.lone.budget_msat(now_s, |since_s| self.member.spent_msat(since_s * 1_000))
+impl Manager for Lone {
+    fn offers(&self, world: &World<'_>, now_s: u64) -> Offers {
+        world.offers(self.node, &self.quotes, now_s * 1_000)
+    }
+
+    fn cycle_budget_msat(&self, member: &Member, now_s: u64) -> u64 {
+        self.budget_msat(now_s, |since_s| member.spent_msat(since_s * 1_000))
     }
 }
 
-struct Run<'a> {
-    world: World<'a>,
-    planner: Planner,
+pub(crate) struct Agent<M> {
+    node: usize,
+    pub(crate) member: Member,
+    pub(crate) lone: M,
+    unpublished: Vec<Observation>,
+    /// The forwards that its node has not shown yet.
+    forwards: Vec<Forward>,
+}
+
+impl<M: Manager> Agent<M> {
+    fn budget_msat(&self, now_s: u64) -> u64 {
+        self.lone.cycle_budget_msat(&self.member, now_s)
+    }
+
+    /// Queues the findings of its own circular payments for its next summary.
+    pub(crate) fn take_observations(&mut self, planner: &mut Planner, now_s: u64) {
+        let next_s = now_s.next_multiple_of(EPOCH_S);
+        let batches = std::iter::repeat_with(|| planner.observations(next_s));
+        self.unpublished.extend(batches.take_while(|batch| !batch.is_empty()).flatten());
+    }
+}
+
+pub(crate) struct Run<'a, M> {
+    pub(crate) world: World<'a>,
+    pub(crate) planner: Planner,
     /// That of the first member, which always leads.
     epoch: Epoch,
     /// In the order of the world's members.
-    agents: Vec<Agent>,
+    pub(crate) agents: Vec<Agent<M>>,
     places: BTreeMap<NodeKey, usize>,
     planned: BTreeMap<CycleId, Cycle>,
     /// By hash: the creditor and the amount.
     invoices: BTreeMap<PaymentHash, (usize, u64)>,
     hashes: u64,
     router: Router,
-    now_s: u64,
-    tally: Tally,
+    is_turn_over: bool,
+    pub(crate) now_s: u64,
+    pub(crate) tally: Tally,
 }
 
 /// Runs the group until it is at rest.
 pub(super) fn together(world: World<'_>, prior: Prior) -> Result<Tally, Error> {
-    let agent = |node: &usize| Agent {
-        member: Member::new(key(*node), CreditLimits::default(), []),
-        lone: Lone::new(*node),
-        quotes: Quotes::new(),
-        unpublished: Vec::new(),
-        forwards: Vec::new(),
-        has_routes: true,
-    };
-    let mut run = Run {
-        planner: blank(&world, prior),
-        epoch: Epoch::new(key(world.members[0])),
-        agents: world.members.iter().map(agent).collect(),
-        places: world.members.iter().map(|node| key(*node)).zip(0..).collect(),
-        planned: BTreeMap::new(),
-        invoices: BTreeMap::new(),
-        hashes: 0,
-        router: Router::default(),
-        now_s: START_S,
-        tally: Tally::new(&world),
-        world: world.clone(),
-    };
-    // The group has formed, and its members have received each other's balances.
-    for place in 0..run.agents.len() {
-        let summary = run.summary(place, 0);
-        run.planner.learn_summary(key(world.members[place]), &summary, START_S);
-    }
-    run.planner.set_graph(&world.network.graph, START_S);
-
+    let managers = world.members.iter().copied().map(Lone::new).collect();
+    let mut run = Run::new(world.clone(), prior, managers);
+    run.resume(0);
     for epoch in 1..=EPOCHS {
-        run.epoch(epoch)?;
+        run.now_s = START_S + epoch * EPOCH_S;
+        (0..run.agents.len()).for_each(|place| run.quote(place));
+        if run.epoch(epoch)? {
+            (0..run.agents.len()).for_each(|place| run.fall_back(place));
+        }
         if run.tally.end_epoch(&run.world) {
             break;
         }
@@ -96,21 +97,58 @@ pub(super) fn together(world: World<'_>, prior: Prior) -> Result<Tally, Error> {
     Ok(run.finish(&world))
 }
 
-impl Run<'_> {
-    fn epoch(&mut self, epoch: u64) -> Result<(), Error> {
+impl<'a, M: Manager> Run<'a, M> {
+    /// `managers` are in the order of the world's members.
+    pub(crate) fn new(world: World<'a>, prior: Prior, managers: Vec<M>) -> Self {
+        let agent = |(node, lone): (&usize, M)| Agent {
+            node: *node,
+            member: Member::new(key(*node), CreditLimits::default(), []),
+            lone,
+            unpublished: Vec::new(),
+            forwards: Vec::new(),
+        };
+        Self {
+            planner: blank(&world, prior),
+            epoch: Epoch::new(key(world.members[0])),
+            agents: world.members.iter().zip(managers).map(agent).collect(),
+            places: world.members.iter().map(|node| key(*node)).zip(0..).collect(),
+            planned: BTreeMap::new(),
+            invoices: BTreeMap::new(),
+            hashes: 0,
+            router: Router::default(),
+            is_turn_over: false,
+            now_s: START_S,
+            tally: Tally::new(&world),
+            world,
+        }
+    }
+
+    /// Skips to an epoch without a plan, in which the members receive each other's balances.
+    pub(crate) fn resume(&mut self, epoch: u64) {
         self.now_s = START_S + epoch * EPOCH_S;
-        (0..self.agents.len()).for_each(|place| self.quote(place));
+        self.router = Router::default();
+        for place in 0..self.agents.len() {
+            self.agents[place].unpublished.clear();
+            let summary = self.summary(place, epoch);
+            self.planner.learn_summary(key(self.agents[place].node), &summary, self.now_s);
+        }
+        self.planner.set_graph(&self.world.network.graph, self.now_s);
+    }
+
+    /// Runs an epoch. Returns whether it has left the unserved needs to the members.
+    pub(crate) fn epoch(&mut self, epoch: u64) -> Result<bool, Error> {
+        self.now_s = START_S + epoch * EPOCH_S;
         let members: BTreeSet<NodeKey> = self.places.keys().copied().collect();
         let mut view = EpochView::default();
         view.epoch = epoch;
         view.length_ms = EPOCH_S * 1_000;
         view.remaining_ms = view.length_ms;
-        view.leader = Some(key(self.agents[0].lone.node));
+        view.leader = Some(key(self.agents[0].node));
         view.online = members.clone();
         view.members = members;
         view.offers_age_ms = Some(0);
         while self.drive(epoch, EpochInput::Tick(view.clone()))? {}
-        Ok(())
+        Ok(std::mem::take(&mut self.is_turn_over))
     }
 
     /// Gives the epoch an input, and runs its effects. Returns whether it had any.
@@ -123,7 +161,7 @@ impl Run<'_> {
                         let summary = self.summary(place, epoch);
                         let input = match place {
                             0 => EpochInput::Summarized(summary),
-                            _ => EpochInput::Summary(key(self.agents[place].lone.node), summary),
+                            _ => EpochInput::Summary(key(self.agents[place].node), summary),
                         };
                         self.drive(epoch, input)?;
                     }
@@ -141,9 +179,7 @@ impl Run<'_> {
                     self.settle();
                     self.drive(epoch, EpochInput::Accepted(plan.clone()))?;
                 }
-                EpochEffect::EndTurn => {
-                    (0..self.agents.len()).for_each(|place| self.fall_back(place));
-                }
+                EpochEffect::EndTurn => self.is_turn_over = true,
                 _ => {}
             }
         }
@@ -164,7 +200,7 @@ impl Run<'_> {
     fn summary(&mut self, place: usize, epoch: u64) -> Summary {
         self.read_node(place);
         let agent = &mut self.agents[place];
-        let offers = self.world.offers(agent.lone.node, &agent.quotes, self.now_s * 1_000);
+        let offers = agent.lone.offers(&self.world, self.now_s);
         agent.member.set_offers(offers);
         let mut summary = agent.member.summary(epoch, 0);
         let count = agent.unpublished.len().min(OBSERVATIONS);
@@ -179,7 +215,7 @@ impl Run<'_> {
         conditions.budget_msat = agent.budget_msat(self.now_s);
         conditions.online = self.places.keys().copied().collect();
         agent.member.set_conditions(conditions);
-        let channels = world.network.leaving[agent.lone.node].iter().map(|number| {
+        let channels = world.network.leaving[agent.node].iter().map(|number| {
             let arc = world.network.arcs[*number];
             ChannelState::new(
                 channel(*number),
@@ -232,7 +268,7 @@ impl Run<'_> {
     /// Handles inputs, and all that follow from them.
     fn deliver(&mut self, mut inputs: VecDeque<(usize, Input)>) {
         while let Some((place, input)) = inputs.pop_front() {
-            let from = key(self.agents[place].lone.node);
+            let from = key(self.agents[place].node);
             for effect in self.agents[place].member.handle(input, self.now_s * 1_000).effects {
                 match effect {
                     Effect::Send(to, Message::Statement(statement)) => {
@@ -273,7 +309,7 @@ impl Run<'_> {
 
     fn pay(&mut self, id: CycleId, opener: usize) -> Outcome {
         let cycle = &self.planned[&id];
-        let outcome = self.world.pay(cycle, self.agents[opener].lone.node);
+        let outcome = self.world.pay(cycle, self.agents[opener].node);
         self.tally.count(cycle, outcome);
         for party in cycle.forwarders().filter(|_| outcome == Outcome::Committed) {
             let Some((into, out)) = cycle.hops_of(party) else { continue };
@@ -314,7 +350,7 @@ impl Run<'_> {
 
     fn pay_invoice(&mut self, debtor: usize, hash: PaymentHash, max_fee_msat: u64) {
         let paid = self.invoices.remove(&hash).and_then(|(creditor, msat)| {
-            let ends = [debtor, creditor].map(|place| self.agents[place].lone.node);
+            let ends = [debtor, creditor].map(|place| self.agents[place].node);
             let fee_msat =
                 self.router.pay(&mut self.world, ends, (msat, max_fee_msat), &mut self.tally);
             Some((creditor, fee_msat?))
@@ -326,6 +362,15 @@ impl Run<'_> {
         self.give(creditor, Input::InvoicePaid(hash));
     }
 
+    /// After a day every debt is due.
+    pub(crate) fn settle_debts(&mut self) {
+        self.now_s += 86_400;
+        (0..self.agents.len()).for_each(|place| self.read_node(place));
+        self.settle();
+    }
+}
+
+impl Run<'_, Lone> {
     /// The needs that this epoch has left unserved go to the member's own circular payments.
     fn fall_back(&mut self, place: usize) {
         let (agent, now_s) = (&mut self.agents[place], self.now_s);
@@ -334,7 +379,7 @@ impl Run<'_> {
             return;
         }
 
-        let mut planner = self.planner.fork(key(agent.lone.node));
+        let mut planner = self.planner.fork(key(agent.node));
         agent.lone.rebalance(
             &mut self.world,
             &mut planner,
@@ -342,20 +387,18 @@ impl Run<'_> {
             &mut self.tally,
             now_s,
         );
-        let next_s = now_s.next_multiple_of(EPOCH_S);
-        let batches = std::iter::repeat_with(|| planner.observations(next_s));
-        agent.unpublished.extend(batches.take_while(|batch| !batch.is_empty()).flatten());
-        agent.has_routes = Lone::is_short(agent.budget_msat(now_s));
+        agent.take_observations(&mut planner, now_s);
+        agent.lone.has_routes = Lone::is_short(agent.budget_msat(now_s));
     }
 
     /// The member's quotes for rebalancing alone.
     fn quote(&mut self, place: usize) {
         let agent = &mut self.agents[place];
-        agent.quotes.clear();
-        if !agent.has_routes || Lone::is_short(agent.budget_msat(self.now_s)) {
+        agent.lone.quotes.clear();
+        if !agent.lone.has_routes || Lone::is_short(agent.budget_msat(self.now_s)) {
             return;
         }
-        let (node, needs) = (agent.lone.node, agent.lone.needs(&self.world));
+        let (node, needs) = (agent.node, agent.lone.needs(&self.world));
         let summary = self.world.lone_summary(node, &needs, agent.budget_msat(self.now_s));
         let offers = BTreeMap::from([(key(node), summary)]);
         for cycle in self.planner.plan(&offers, &BTreeSet::new(), 0, self.now_s) {
@@ -363,16 +406,14 @@ impl Run<'_> {
             let ppm = (cycle.fee_msat() * 1_000_000).div_ceil(cycle.amount_msat()) as u32;
             // As in the agent, a quote counts as certain: a rebalance tries other routes.
             let quote = LoneQuote::new(cycle.amount_msat() / 1_000, ppm, 1_000_000);
-            agent.quotes.entry(last ^ 1).or_default().push(quote);
+            agent.lone.quotes.entry(last ^ 1).or_default().push(quote);
         }
-        agent.has_routes = !agent.quotes.is_empty();
+        agent.lone.has_routes = !agent.lone.quotes.is_empty();
     }
 
-    /// After a day every debt is due. What is still unpaid then is lost.
+    /// A debt that is unpaid when it is due is lost.
     fn finish(mut self, before: &World<'_>) -> Tally {
-        self.now_s += 86_400;
-        (0..self.agents.len()).for_each(|place| self.read_node(place));
-        self.settle();
+        self.settle_debts();
         self.tally.close(before, &self.world);
         for (agent, gain_sat) in self.agents.iter().zip(&mut self.tally.gains_sat) {
             let balances = agent.member.balances(self.now_s * 1_000);

@@ -3,15 +3,15 @@
 //! The arms run the product's estimator, planner, consent and credit limits. None of them sees a
 //! balance but the members' own; only the exact plans do.
 
-mod arm;
+pub(crate) mod arm;
 mod exact;
-mod group;
+pub(crate) mod group;
 mod offers;
 mod rebates;
-mod report;
+pub(crate) mod report;
 #[cfg(test)]
 mod tests;
-mod world;
+pub(crate) mod world;
 
 pub use report::Report;
 
@@ -27,7 +27,7 @@ use world::{Network, World};
 /// The distribution of hidden balances.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
 #[serde(rename_all = "kebab-case")]
-enum Balances {
+pub(crate) enum Balances {
     /// Beta(0.25, 0.25)
     Bimodal,
     /// Bimodal, and in four of five channels the cheaper direction is the depleted one
@@ -39,7 +39,7 @@ enum Balances {
 /// The selection of members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
 #[serde(rename_all = "kebab-case")]
-enum Group {
+pub(crate) enum Group {
     /// Chosen at random
     Strangers,
     /// Each is a channel peer of an earlier one

@@ -56,7 +56,7 @@ impl Router {
         let toll = |number: usize| {
             let arc = &network.arcs[number];
             if arc.from == payer {
-                return (world.local_msat[number] >= msat + max_fee_msat).then_some(0);
+                return (world.spendable_msat(number) >= msat + max_fee_msat).then_some(0);
             }
             let fits = (arc.policy.min_msat..=arc.policy.max_msat).contains(&msat);
             let failed = || self.failures.get(&(payer, number)).is_some_and(|it| *it <= msat);

@@ -70,7 +70,7 @@ struct Means {
     slowest_plan_s: f64,
 }
 
-fn word(value: &impl ValueEnum) -> String {
+pub(crate) fn word(value: &impl ValueEnum) -> String {
     value.to_possible_value().map(|it| it.get_name().to_owned()).unwrap_or_default()
 }
 
@@ -79,7 +79,7 @@ pub(super) fn name(balances: Balances, group: Group, members: u16) -> String {
 }
 
 /// One sum over another, and each seed's relative deviation from that (the delta method).
-fn ratio(pairs: impl Iterator<Item = (f64, f64)>) -> (f64, Vec<f64>) {
+pub(crate) fn ratio(pairs: impl Iterator<Item = (f64, f64)>) -> (f64, Vec<f64>) {
     let pairs: Vec<(f64, f64)> = pairs.collect();
     let (over, under) = pairs.iter().fold((0.0, 0.0), |sum, it| (sum.0 + it.0, sum.1 + it.1));
     let deviation = |it: &(f64, f64)| (it.0 / over - it.1 / under) * pairs.len() as f64;
@@ -188,19 +188,19 @@ impl Report {
     }
 }
 
-fn number(value: f64, digits: usize) -> String {
+pub(crate) fn number(value: f64, digits: usize) -> String {
     if value.is_finite() { format!("{value:.digits$}") } else { "-".to_owned() }
 }
 
-fn with_interval(value: f64, half: f64) -> String {
+pub(crate) fn with_interval(value: f64, half: f64) -> String {
     if half.is_finite() { format!("{value:.2} ±{half:.2}") } else { number(value, 2) }
 }
 
-fn percent(share: f64) -> String {
+pub(crate) fn percent(share: f64) -> String {
     format!("{} %", number(100.0 * share, 0))
 }
 
-fn table(
+pub(crate) fn table(
     f: &mut fmt::Formatter<'_>,
     title: &str,
     head: &[&str],

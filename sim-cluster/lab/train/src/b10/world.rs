@@ -21,34 +21,37 @@ const PEERS: std::ops::RangeInclusive<usize> = 5..=100;
 
 /// One direction of a channel. Arc `2 i` leaves the first end of channel `i`, `2 i + 1` the other.
 #[derive(Clone, Copy)]
-pub(super) struct Arc {
-    pub(super) from: usize,
-    pub(super) to: usize,
-    pub(super) capacity_sat: u64,
-    pub(super) policy: Policy,
+pub(crate) struct Arc {
+    pub(crate) from: usize,
+    pub(crate) to: usize,
+    pub(crate) capacity_sat: u64,
+    /// The part of its balance that the sender cannot spend.
+    pub(crate) reserve_msat: u64,
+    pub(crate) policy: Policy,
 }
 
 /// Of each pair of nodes, the largest channel that is enabled both ways.
-pub(super) struct Network {
-    pub(super) name: String,
-    pub(super) arcs: Vec<Arc>,
-    pub(super) leaving: Vec<Vec<usize>>,
+#[derive(Clone)]
+pub(crate) struct Network {
+    pub(crate) name: String,
+    pub(crate) arcs: Vec<Arc>,
+    pub(crate) leaving: Vec<Vec<usize>>,
     /// The public graph, as seen in gossip.
-    pub(super) graph: Graph,
+    pub(crate) graph: Graph,
 }
 
-pub(super) fn key(node: usize) -> NodeKey {
+pub(crate) fn key(node: usize) -> NodeKey {
     let mut bytes = [2; 33];
     bytes[1..9].copy_from_slice(&(node as u64).to_be_bytes());
     bytes.into()
 }
 
-pub(super) fn channel(arc: usize) -> ChannelId {
+pub(crate) fn channel(arc: usize) -> ChannelId {
     ChannelId(arc as u64 / 2)
 }
 
 /// A graph for a clone without data.
-pub(super) fn generated(nodes: usize) -> Result<debal_topology::Graph, Error> {
+pub(crate) fn generated(nodes: usize) -> Result<debal_topology::Graph, Error> {
     let graph = Generator::BarabasiAlbert.graph(nodes, 1);
     let (mut graph, rng) =
         (graph.map_err(|it| Error::Usage(it.to_string()))?, &mut stream(1, "b10 fees", 0));
@@ -63,7 +66,7 @@ pub(super) fn generated(nodes: usize) -> Result<debal_topology::Graph, Error> {
 }
 
 impl Network {
-    pub(super) fn new(graph: &debal_topology::Graph) -> Self {
+    pub(crate) fn new(graph: &debal_topology::Graph) -> Self {
         let mut widest = BTreeMap::new();
         let usable = graph.channels.iter().filter(|it| it.enabled_both_ways());
         for channel in usable.filter(|channel| channel.capacity_sat >= SMALLEST_SAT) {
@@ -73,9 +76,17 @@ impl Network {
                 |it: &debal_topology::Channel| (it.capacity_sat, it.policies.map(|it| it.ppm));
             *kept = if size(channel) > size(kept) { channel } else { kept };
         }
+        Self::of_channels(graph.nodes.len(), widest.into_values())
+    }
+
+    /// No two of the channels join the same nodes.
+    pub(crate) fn of_channels<'a>(
+        nodes: usize,
+        channels: impl Iterator<Item = &'a debal_topology::Channel>,
+    ) -> Self {
         let (mut arcs, mut edges) = (Vec::new(), Vec::new());
-        let mut leaving = vec![Vec::new(); graph.nodes.len()];
-        for (id, channel) in (0..).zip(widest.into_values()) {
+        let mut leaving = vec![Vec::new(); nodes];
+        for (id, channel) in (0..).zip(channels) {
             let policies = channel.policies.map(|policy| Policy {
                 base_msat: policy.base_msat.into(),
                 ppm: policy.ppm.into(),
@@ -91,21 +102,22 @@ impl Network {
                     from: ends[end],
                     to: ends[1 - end],
                     capacity_sat,
+                    reserve_msat: 0,
                     policy: policies[end],
                 });
             }
             let ends = ends.map(|end| key(end).into());
             edges.push(Edge { id, capacity_sat, ends, policies: policies.map(Some) });
         }
-        let name = format!("{} nodes, {} usable channels", graph.nodes.len(), edges.len());
+        let name = format!("{nodes} nodes, {} usable channels", edges.len());
         Self { name, arcs, leaving, graph: Graph { edges, names: Vec::new() } }
     }
 
-    fn routers(&self) -> Vec<usize> {
+    pub(crate) fn routers(&self) -> Vec<usize> {
         (0..self.leaving.len()).filter(|node| PEERS.contains(&self.leaving[*node].len())).collect()
     }
 
-    pub(super) fn check_size(&self, members: usize) -> Result<(), Error> {
+    pub(crate) fn check_size(&self, members: usize) -> Result<(), Error> {
         let routers = self.routers().len();
         if routers >= members {
             return Ok(());
@@ -117,16 +129,16 @@ impl Network {
 }
 
 #[derive(Clone)]
-pub(super) struct World<'a> {
-    pub(super) network: &'a Network,
-    pub(super) members: Vec<usize>,
+pub(crate) struct World<'a> {
+    pub(crate) network: &'a Network,
+    pub(crate) members: Vec<usize>,
     /// The sender's balance on each arc.
-    pub(super) local_msat: Vec<u64>,
+    pub(crate) local_msat: Vec<u64>,
 }
 
 impl<'a> World<'a> {
     /// The network has at least `size` routers.
-    pub(super) fn new(
+    pub(crate) fn new(
         network: &'a Network,
         balances: Balances,
         group: Group,
@@ -167,28 +179,32 @@ impl<'a> World<'a> {
         Self { network, members, local_msat }
     }
 
-    pub(super) fn local_sat(&self, arc: usize) -> u64 {
+    pub(crate) fn local_sat(&self, arc: usize) -> u64 {
         self.local_msat[arc] / 1_000
     }
 
+    pub(crate) fn spendable_msat(&self, arc: usize) -> u64 {
+        self.local_msat[arc].saturating_sub(self.network.arcs[arc].reserve_msat)
+    }
+
     /// The shortfall of a node's channels below half.
-    pub(super) fn lack_sat(&self, node: usize) -> u64 {
+    pub(crate) fn lack_sat(&self, node: usize) -> u64 {
         let lack = |arc: &usize| {
             (self.network.arcs[*arc].capacity_sat / 2).saturating_sub(self.local_sat(*arc))
         };
         self.network.leaving[node].iter().map(lack).sum()
     }
 
-    pub(super) fn group_lack_sat(&self) -> f64 {
+    pub(crate) fn group_lack_sat(&self) -> f64 {
         self.members.iter().map(|node| self.lack_sat(*node) as f64).sum()
     }
 
-    pub(super) fn funds_msat(&self, node: usize) -> u64 {
+    pub(crate) fn funds_msat(&self, node: usize) -> u64 {
         self.network.leaving[node].iter().map(|arc| self.local_msat[*arc]).sum()
     }
 
     /// The arcs of a cycle that `opener` sends.
-    pub(super) fn arcs(&self, cycle: &Cycle, opener: usize) -> Vec<usize> {
+    pub(crate) fn arcs(&self, cycle: &Cycle, opener: usize) -> Vec<usize> {
         let step = |at: &mut usize, hop: &debal_cycles::Hop| {
             let first = 2 * hop.channel.0 as usize;
             let arc = first + usize::from(self.network.arcs[first].from != *at);
@@ -199,8 +215,8 @@ impl<'a> World<'a> {
     }
 
     /// Sends an HTLC over arcs with amounts. Returns the first hop that lacks the balance.
-    pub(super) fn send(&mut self, hops: &[(usize, u64)]) -> Option<usize> {
-        let failed = hops.iter().position(|(arc, msat)| self.local_msat[*arc] < *msat);
+    pub(crate) fn send(&mut self, hops: &[(usize, u64)]) -> Option<usize> {
+        let failed = hops.iter().position(|(arc, msat)| self.spendable_msat(*arc) < *msat);
         for (arc, msat) in hops.iter().filter(|_| failed.is_none()) {
             self.local_msat[*arc] -= msat;
             self.local_msat[arc ^ 1] += msat;
@@ -208,7 +224,7 @@ impl<'a> World<'a> {
         failed
     }
 
-    pub(super) fn pay(&mut self, cycle: &Cycle, opener: usize) -> Outcome {
+    pub(crate) fn pay(&mut self, cycle: &Cycle, opener: usize) -> Outcome {
         let amounts = cycle.hops.iter().map(|hop| hop.amount_msat);
         let hops: Vec<(usize, u64)> = self.arcs(cycle, opener).into_iter().zip(amounts).collect();
         let failure = HopFailure::Liquidity;

@@ -1,0 +1,303 @@
+//! One month in each arm.
+//!
+//! Members rebalance every 12 hours. A member that the hourly budget holds up continues in the next
+//! steps, so that it can use its daily budget as a running agent does.
+
+use super::fees::LearnedFees;
+use super::manager::{LiquidityManager, Quotes};
+use super::traffic::{Totals, Traffic};
+use super::world::{STEP_S, Scenario};
+use super::{Arm, DAY_S, Job};
+use crate::Error;
+use crate::b10::arm::{EPOCH_S, START_S, Tally, blank};
+use crate::b10::group::Run;
+use crate::b10::world::{World, key};
+use debal_cycles::limits::KEPT_TURNS;
+use debal_cycles::{Cycle, Outcome};
+use debal_joint::{Planner, Prior};
+use debal_keeper::Advisor;
+use debal_learn::needs::NeedModel;
+use debal_topology::random::stream;
+use rand::seq::SliceRandom;
+use std::ops::Range;
+
+const ROUND_S: u64 = 12 * 3_600;
+
+/// One member's month.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct Earnings {
+    /// The change of its balances.
+    pub(super) net_msat: i64,
+    /// The fees from customers.
+    pub(super) income_msat: u64,
+    /// The fees from other members' circular payments.
+    pub(super) from_members_msat: u64,
+    pub(super) channels: usize,
+    /// The mean number of its channels with a local balance below 10 %.
+    pub(super) depleted: f64,
+}
+
+impl Earnings {
+    /// The cost of its circular payments, cycles and rebates.
+    pub(super) const fn spent_msat(&self) -> i64 {
+        (self.income_msat + self.from_members_msat).cast_signed() - self.net_msat
+    }
+}
+
+/// The totals of one kind of rebalancing.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(super) struct Rebalances {
+    pub(super) moved_sat: f64,
+    pub(super) failed_htlcs: f64,
+}
+
+/// The result of a job.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Month {
+    pub(super) members: Vec<Earnings>,
+    pub(super) customers: Totals,
+    pub(super) circular: Rebalances,
+    /// Their failed HTLCs include those of rebates.
+    pub(super) cycles: Rebalances,
+    /// The cycles that a member refused.
+    pub(super) refused: f64,
+    /// The rebates that are still owed a day after the month.
+    pub(super) unpaid_msat: u64,
+}
+
+impl Month {
+    pub(super) fn of_first(&self, members: usize) -> Self {
+        Self { members: self.members[..members].to_vec(), ..self.clone() }
+    }
+}
+
+/// The state that all arms have, besides the balances.
+struct Simulation<'a> {
+    scenario: &'a Scenario<'a>,
+    job: Job,
+    advisor: Advisor,
+    traffic: Traffic,
+    /// By place in the group: whether the hourly budget has held the member up.
+    is_waiting: Vec<bool>,
+    circular: Tally,
+    /// By node: the fees from members' circular payments.
+    forwarded_msat: Vec<u64>,
+}
+
+fn steps(span_s: Range<u64>) -> impl Iterator<Item = u64> {
+    span_s.step_by(STEP_S as usize)
+}
+
+pub(super) fn run(scenario: &Scenario<'_>, job: Job, model: &NeedModel) -> Result<Month, Error> {
+    Ok(simulate(scenario, job, model)?.0)
+}
+
+/// A month, and the balances after it.
+pub(super) fn simulate(
+    scenario: &Scenario<'_>,
+    job: Job,
+    model: &NeedModel,
+) -> Result<(Month, Vec<u64>), Error> {
+    let mut world = scenario.world.clone();
+    world.members.truncate(job.members);
+    let is_by_rule = matches!(job.arm, Arm::Rule | Arm::RuleTogether);
+    let mut simulation = Simulation {
+        scenario,
+        job,
+        advisor: if is_by_rule { Advisor::default() } else { Advisor::deciding(model.clone()) },
+        traffic: scenario.traffic.clone(),
+        is_waiting: vec![false; job.members],
+        circular: Tally::default(),
+        forwarded_msat: vec![0; world.network.leaving.len()],
+    };
+    let mut cycles = Tally::default();
+    match job.arm {
+        Arm::Off => {
+            steps(simulation.span_s()).for_each(|now_s| simulation.step(&mut world, now_s));
+        }
+        Arm::Together | Arm::RuleTogether => cycles = simulation.together(&mut world)?,
+        Arm::Rule | Arm::Alone | Arm::Reordered | Arm::Fees => simulation.alone(&mut world)?,
+    }
+    Ok((simulation.finish(&world, &cycles), world.local_msat))
+}
+
+impl Simulation<'_> {
+    const fn span_s(&self) -> Range<u64> {
+        START_S..START_S + self.scenario.scale.days * DAY_S
+    }
+
+    fn step(&mut self, world: &mut World<'_>, now_s: u64) {
+        self.scenario.events.step(world, &mut self.traffic, self.job.month, now_s);
+    }
+
+    fn managers(&self, world: &World<'_>) -> Result<Vec<LiquidityManager>, Error> {
+        let manager = |node: &usize| LiquidityManager::new(world, *node, self.advisor.clone());
+        world.members.iter().map(manager).collect()
+    }
+
+    /// The places of the members that rebalance in this step, in their order.
+    fn due(&self, now_s: u64) -> Vec<usize> {
+        let is_round = (now_s - START_S).is_multiple_of(ROUND_S);
+        let mut places: Vec<usize> = (0..self.job.members).collect();
+        let purpose = if self.job.arm == Arm::Reordered { "b11 other order" } else { "b11 order" };
+        places.shuffle(&mut stream(self.scenario.seed, purpose, now_s));
+        places.retain(|place| is_round || self.is_waiting[*place]);
+        places
+    }
+
+    /// Sends a member's circular payment. The other members record it at `now_s`.
+    fn send(&mut self, world: &mut World<'_>, node: usize, cycle: &Cycle, now_s: u64) -> Outcome {
+        let outcome = world.pay(cycle, node);
+        self.circular.count(cycle, outcome);
+        let amounts = cycle.hops.iter().map(|hop| hop.amount_msat);
+        let hops: Vec<(usize, u64)> = world.arcs(cycle, node).into_iter().zip(amounts).collect();
+        if let Outcome::RolledBack { hop, .. } = outcome {
+            self.traffic.histories.record(world.network, &hops, Some(hop.into()), now_s);
+            return outcome;
+        }
+        self.traffic.histories.record(world.network, &hops, None, now_s);
+        for ((_, in_msat), (out, out_msat)) in hops.iter().zip(&hops[1..]) {
+            self.forwarded_msat[world.network.arcs[*out].from] += in_msat - out_msat;
+        }
+        outcome
+    }
+
+    /// Each member in turn, with its own knowledge only.
+    fn alone(&mut self, start: &mut World<'_>) -> Result<(), Error> {
+        let mut managers = self.managers(start)?;
+        let blank = blank(start, Prior::Model);
+        let mut planners: Vec<Planner> =
+            start.members.iter().map(|node| blank.fork(key(*node))).collect();
+        let mut network = start.network.clone();
+        let mut fees = LearnedFees::default();
+        for now_s in steps(self.span_s()) {
+            if self.job.arm == Arm::Fees && (now_s - START_S).is_multiple_of(DAY_S) {
+                fees.update(&mut network, &start.members, &self.traffic.histories, now_s);
+                self.traffic.update_fees(&network);
+            }
+            let mut world = World {
+                network: &network,
+                members: start.members.clone(),
+                local_msat: std::mem::take(&mut start.local_msat),
+            };
+            for place in self.due(now_s) {
+                let manager = &mut managers[place];
+                let planner = &mut planners[place];
+                let history = &self.traffic.histories.nodes[manager.node];
+                manager.pass(&world, history, None, Quotes::new(), now_s)?;
+                if manager.has_needs() {
+                    manager.share_balances(planner, now_s);
+                    planner.set_graph(&network.graph, now_s);
+                    let send = |cycle: &Cycle| self.send(&mut world, manager.node, cycle, now_s);
+                    manager.rebalance(planner, send, now_s)?;
+                }
+                self.is_waiting[place] = manager.awaits_budget(now_s);
+            }
+            self.step(&mut world, now_s);
+            start.local_msat = world.local_msat;
+        }
+        Ok(())
+    }
+
+    /// Returns the totals of the cycles.
+    fn together(&mut self, world: &mut World<'_>) -> Result<Tally, Error> {
+        let mut run = Run::new(world.clone(), Prior::Model, self.managers(world)?);
+        for now_s in steps(self.span_s()) {
+            let due = self.due(now_s);
+            if !due.is_empty() {
+                self.round(&mut run, &due, now_s)?;
+            }
+            self.step(&mut run.world, now_s);
+        }
+        run.now_s = self.span_s().end;
+        run.settle_debts();
+        let balances = run.agents.iter().flat_map(|agent| agent.member.balances(run.now_s * 1_000));
+        run.tally.unpaid_sat = balances.map(|debt| (-debt.net_msat).max(0) as f64 / 1e3).sum();
+        world.local_msat = run.world.local_msat;
+        Ok(run.tally)
+    }
+
+    fn pass(
+        &self,
+        run: &mut Run<'_, LiquidityManager>,
+        place: usize,
+        quotes: Quotes,
+    ) -> Result<(), Error> {
+        let agent = &mut run.agents[place];
+        let history = &self.traffic.histories.nodes[agent.lone.node];
+        agent.lone.pass(&run.world, history, Some(&agent.member), quotes, run.now_s)
+    }
+
+    /// The group goes first, with bids that the lone quotes cap. Then the members pay alone. Having
+    /// tried their routes, they have no quotes left, and bid the full value in one more epoch.
+    fn round(
+        &mut self,
+        run: &mut Run<'_, LiquidityManager>,
+        due: &[usize],
+        step_s: u64,
+    ) -> Result<(), Error> {
+        let mut epoch = (step_s - START_S) / EPOCH_S;
+        run.resume(epoch);
+        for place in due.iter().copied() {
+            self.pass(run, place, Quotes::new())?;
+            let quotes = run.agents[place].lone.quotes(&mut run.planner, run.now_s);
+            if !quotes.is_empty() {
+                self.pass(run, place, quotes)?;
+            }
+        }
+        for _ in 0..=KEPT_TURNS {
+            epoch += 1;
+            if run.epoch(epoch)? {
+                break;
+            }
+        }
+        for place in due.iter().copied() {
+            if !run.agents[place].lone.has_needs() {
+                continue;
+            }
+            self.pass(run, place, Quotes::new())?;
+            let agent = &mut run.agents[place];
+            let node = agent.lone.node;
+            let mut planner = run.planner.fork(key(node));
+            let send = |cycle: &Cycle| self.send(&mut run.world, node, cycle, step_s);
+            let has_moved = agent.lone.rebalance(&mut planner, send, run.now_s)?;
+            agent.take_observations(&mut planner, run.now_s);
+            if has_moved {
+                self.pass(run, place, Quotes::new())?;
+            }
+        }
+        run.epoch(epoch + 1)?;
+        for (is_waiting, agent) in self.is_waiting.iter_mut().zip(&run.agents) {
+            *is_waiting = agent.lone.awaits_budget(run.now_s);
+        }
+        Ok(())
+    }
+
+    fn finish(&self, world: &World<'_>, cycles: &Tally) -> Month {
+        let depleted = |arc: &usize| {
+            let samples = &self.traffic.histories.samples[*arc];
+            let first = samples.partition_point(|sample| sample.at_s <= START_S.cast_signed());
+            let tenth_msat = world.network.arcs[*arc].capacity_sat * 100;
+            let low = samples[first..].iter().filter(|sample| sample.outbound_msat < tenth_msat);
+            low.count() as f64 / (samples.len() - first) as f64
+        };
+        let earnings = |node: &usize| Earnings {
+            net_msat: world.funds_msat(*node).cast_signed()
+                - self.scenario.world.funds_msat(*node).cast_signed(),
+            income_msat: self.traffic.income_msat[*node],
+            from_members_msat: self.forwarded_msat[*node],
+            channels: world.network.leaving[*node].len(),
+            depleted: world.network.leaving[*node].iter().map(depleted).sum(),
+        };
+        let totals =
+            |tally: &Tally| Rebalances { moved_sat: tally.moved_sat, failed_htlcs: tally.failed };
+        Month {
+            members: world.members.iter().map(earnings).collect(),
+            customers: self.traffic.totals,
+            circular: totals(&self.circular),
+            cycles: totals(cycles),
+            refused: cycles.refused,
+            unpaid_msat: (cycles.unpaid_sat * 1e3) as u64,
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! The records of the members' nodes: forwards, failed forwards and balances.
+//!
+//! As on a real node, another member's circular payment looks like a customer's. The agent hides
+//! the group's cycles, so they are not recorded.
+
+use crate::b10::world::{Network, World, channel};
+use debal_fees::state::{FailedForward, Forward};
+use debal_fees_learn::span::Sample;
+
+/// One node's forwards, oldest first.
+#[derive(Clone, Default)]
+pub(super) struct History {
+    pub(super) forwards: Vec<Forward>,
+    pub(super) failed: Vec<FailedForward>,
+}
+
+#[derive(Clone)]
+pub(super) struct Histories {
+    /// By node.
+    pub(super) nodes: Vec<History>,
+    /// By arc.
+    pub(super) samples: Vec<Vec<Sample>>,
+    /// By node.
+    is_recording: Vec<bool>,
+}
+
+impl Histories {
+    pub(super) fn new(network: &Network) -> Self {
+        Self {
+            nodes: vec![History::default(); network.leaving.len()],
+            samples: vec![Vec::new(); network.arcs.len()],
+            is_recording: vec![false; network.leaving.len()],
+        }
+    }
+
+    /// The members of `world` begin to record.
+    pub(super) fn begin(&mut self, world: &World<'_>, now_s: u64) {
+        for node in &world.members {
+            self.is_recording[*node] = true;
+        }
+        self.sample(world, now_s);
+    }
+
+    pub(super) fn sample(&mut self, world: &World<'_>, now_s: u64) {
+        let recording = world.members.iter().filter(|node| self.is_recording[**node]);
+        for arc in recording.flat_map(|node| &world.network.leaving[*node]) {
+            let outbound_msat = world.local_msat[*arc];
+            let at_s = now_s.cast_signed();
+            self.samples[*arc].push(Sample { at_s, outbound_msat, active: true });
+        }
+    }
+
+    /// Records an HTLC that has settled, or has failed at the hop `failed`.
+    pub(super) fn record(
+        &mut self,
+        network: &Network,
+        hops: &[(usize, u64)],
+        failed: Option<usize>,
+        now_s: u64,
+    ) {
+        let timestamp = now_s.cast_signed();
+        for hop in 1..hops.len() {
+            let (into, in_msat) = hops[hop - 1];
+            let (out, out_msat) = hops[hop];
+            let node = network.arcs[out].from;
+            if !self.is_recording[node] {
+                continue;
+            }
+            let chan_id_out = channel(out).0;
+            if failed == Some(hop) {
+                let amt_msat = out_msat.cast_signed();
+                self.nodes[node].failed.push(FailedForward { timestamp, chan_id_out, amt_msat });
+            } else if failed.is_none() {
+                self.nodes[node].forwards.push(Forward {
+                    timestamp,
+                    chan_id_in: channel(into).0,
+                    chan_id_out,
+                    amt_in_sat: (in_msat / 1_000).cast_signed(),
+                    amt_out_sat: (out_msat / 1_000).cast_signed(),
+                    fee_msat: Some((in_msat - out_msat).cast_signed()),
+                });
+            }
+        }
+    }
+}

@@ -1,0 +1,381 @@
+//! A member's liquidity manager: the keeper's passes, and its book.
+//!
+//! The keeper gets no graph, so it searches for no route. The planner, as a group of one, supplies
+//! the lone quotes and routes instead, within the keeper's bids and asks.
+
+use super::history::History;
+use super::{DAY_S, failure};
+use crate::Error;
+use crate::b10::arm::{EPOCH_S, PLANS, START_S};
+use crate::b10::group::Manager;
+use crate::b10::world::{World, channel, key};
+use crate::keeper::{FIXED_FEES, TERMS, node_state};
+use async_trait::async_trait;
+use debal_cycles::{
+    Attempt, ChannelSummary, Credit, Cycle, Member, Offers, Outcome, Summary, Tiers,
+};
+use debal_fees::{NodeState, Rules};
+use debal_joint::Planner;
+use debal_keeper::keeper::Last;
+use debal_keeper::look::{Look, Still};
+use debal_keeper::{Advisor, ApprovalQueue, Book, GroupOffers, GroupTerms, Keeper, StateSource};
+use debal_liquidity::{
+    Limit, Method, Need, Quote, Reason, Remaining, Reservation, Source, Spent, choose,
+};
+use debal_rebalance::node::{Channel, Graph, Info};
+use debal_types::{Bounded, ChannelId};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
+
+/// The defaults of `policy.lend_band`, `caps.exposure_sat` and `caps.cycles_per_plan`.
+const LEND_BAND_PPM: u32 = 200_000;
+const EXPOSURE_SAT: u64 = 20_000_000;
+const CYCLES_PER_PLAN: usize = 32;
+const HEIGHT: u32 = 900_000;
+
+/// Lone quotes, by target channel.
+pub(super) type Quotes = BTreeMap<u64, Vec<Quote>>;
+
+/// The inputs and the results of one pass.
+struct Pass {
+    state: Option<(Arc<Rules>, NodeState)>,
+    terms: GroupTerms,
+    cycle_costs: Spent,
+    quotes: Quotes,
+    needs: BTreeMap<u64, Need>,
+    offers: GroupOffers,
+}
+
+#[async_trait(?Send)]
+impl StateSource for Pass {
+    async fn state(&mut self, _: u64) -> Result<(Arc<Rules>, NodeState), String> {
+        self.state.take().ok_or_else(|| "a pass has read the node twice".to_owned())
+    }
+
+    async fn quotes(&mut self, need: &Need) -> Vec<Result<Quote, Reason>> {
+        self.needs.insert(need.channel, need.clone());
+        self.quotes.remove(&need.channel).unwrap_or_default().into_iter().map(Ok).collect()
+    }
+
+    async fn elsewhere(&mut self) -> [u64; 2] {
+        [self.cycle_costs.hour_msat, self.cycle_costs.day_msat]
+    }
+
+    async fn group(&mut self) -> Option<GroupTerms> {
+        Some(self.terms.clone())
+    }
+
+    fn offer(&mut self, offers: GroupOffers, _: Option<&Graph>) {
+        self.offers = offers;
+    }
+}
+
+fn cycle_costs(member: &Member, now_s: u64) -> Spent {
+    let over = |span_s: u64| member.spent_msat((now_s - span_s) * 1_000);
+    Spent::new(over(3_600), over(DAY_S))
+}
+
+/// The offers that a member makes to itself. Its payments use them up.
+struct LoneOffers(BTreeMap<ChannelId, ChannelSummary>);
+
+impl LoneOffers {
+    fn has_bids(&self) -> bool {
+        self.0.values().any(|channel| channel.receive.total_sat() > 0)
+    }
+
+    fn change(&mut self, id: u64, change: impl FnOnce(&mut ChannelSummary)) {
+        if let Some(channel) = self.0.get_mut(&ChannelId(id)) {
+            change(channel);
+        }
+    }
+
+    /// The target channel of a cycle, and its quote.
+    fn quote(&self, cycle: &Cycle) -> Option<(u64, Quote)> {
+        let first = cycle.hops.first()?;
+        let sat = cycle.amount_msat() / 1_000;
+        let loss_msat = self.0.get(&first.channel)?.send.price_msat(sat * 1_000)?;
+        let quote = Quote::new(Method::Circular, sat, cycle.fee_msat(), cycle.fee_msat());
+        let source = Source::new(first.channel.0, "", loss_msat);
+        Some((cycle.hops.last()?.channel.0, quote.with_source(source)))
+    }
+}
+
+pub(super) struct LiquidityManager {
+    pub(super) node: usize,
+    desk: Arc<ApprovalQueue>,
+    last: Last,
+    rules: Arc<Rules>,
+    /// Without forwards.
+    state: NodeState,
+    /// The results of the last pass, and its time.
+    needs: BTreeMap<u64, Need>,
+    offers: GroupOffers,
+    passed_s: u64,
+}
+
+impl LiquidityManager {
+    pub(super) fn new(world: &World<'_>, node: usize, advisor: Advisor) -> Result<Self, Error> {
+        let desk = Arc::new(ApprovalQueue::new(TERMS, Book::default()));
+        desk.set_advisor(advisor);
+        let mut no_files = |name: &str| Err(format!("no file {name}"));
+        let rules = Rules::compile(FIXED_FEES, "", &mut no_files, debal_fees::Options::default());
+        let channels = world.network.leaving[node].iter().map(|number| {
+            let arc = &world.network.arcs[*number];
+            (channel(*number).0, arc.capacity_sat, arc.policy)
+        });
+        let mut state = node_state(channels, START_S).map_err(failure)?;
+        state.node.block_height = HEIGHT.into();
+        Ok(Self {
+            node,
+            desk,
+            last: Last::default(),
+            rules: Arc::new(rules.map_err(failure)?),
+            state,
+            needs: BTreeMap::new(),
+            offers: GroupOffers::default(),
+            passed_s: START_S,
+        })
+    }
+
+    fn look(&self, world: &World<'_>, now_s: u64) -> Look {
+        let channels = world.network.leaving[self.node].iter().map(|number| Channel {
+            id: channel(*number).0,
+            peer: key(world.network.arcs[*number].to).into(),
+            name: String::new(),
+            capacity_sat: world.network.arcs[*number].capacity_sat,
+            local_sat: world.local_sat(*number),
+            can_send_sat: world.spendable_msat(*number) / 1_000,
+            can_receive_sat: world.spendable_msat(number ^ 1) / 1_000,
+            usable: true,
+            open: Vec::new(),
+        });
+        let info = Info { key: key(self.node).into(), name: String::new(), height: HEIGHT };
+        Look { info, channels: channels.collect(), graph: Graph::default(), now_s }
+    }
+
+    fn node_state(&self, world: &World<'_>, history: &History, now_s: u64) -> NodeState {
+        let mut state = self.state.clone();
+        for (channel, arc) in state.channels.iter_mut().zip(&world.network.leaving[self.node]) {
+            channel.funds.local_balance = world.local_sat(*arc).cast_signed();
+            channel.funds.remote_balance = world.local_sat(arc ^ 1).cast_signed();
+            channel.local_policy.fee_ppm = world.network.arcs[*arc].policy.ppm.cast_signed();
+        }
+        state.node.now = now_s.cast_signed();
+        let since_s = (now_s - u64::from(TERMS.demand_days) * DAY_S).cast_signed();
+        let first = history.forwards.partition_point(|forward| forward.timestamp < since_s);
+        state.node.forwards = history.forwards[first..].to_vec();
+        let first = history.failed.partition_point(|failed| failed.timestamp < since_s);
+        state.node.failed_forwards = history.failed[first..].to_vec();
+        state
+    }
+
+    /// Runs a pass of the keeper, which renews the needs and the offers.
+    pub(super) fn pass(
+        &mut self,
+        world: &World<'_>,
+        history: &History,
+        member: Option<&Member>,
+        quotes: Quotes,
+        now_s: u64,
+    ) -> Result<(), Error> {
+        let look = self.look(world, now_s);
+        let mut terms = GroupTerms::default();
+        terms.public = look.channels.iter().map(|channel| channel.id).collect();
+        terms.has_partners = member.is_some();
+        terms.lend_band_ppm = LEND_BAND_PPM;
+        terms.exposure_sat = EXPOSURE_SAT;
+        if let Some(member) = member {
+            let cost = |cycle: &Attempt| {
+                (cycle.peers[0], cycle.started_ms / 1_000, cycle.cost_msat().max(0).unsigned_abs())
+            };
+            terms.costs = member.committed_since(0).map(cost).collect();
+        }
+        let mut pass = Pass {
+            state: Some((Arc::clone(&self.rules), self.node_state(world, history, now_s))),
+            terms,
+            cycle_costs: member.map(|member| cycle_costs(member, now_s)).unwrap_or_default(),
+            quotes,
+            needs: BTreeMap::new(),
+            offers: GroupOffers::default(),
+        };
+        let mut keeper = Keeper {
+            desk: Arc::clone(&self.desk),
+            node: &Still { look: &look, most: BTreeMap::new() },
+            state: None,
+            tell: Box::new(drop),
+            graph_s: 0,
+            last: std::mem::take(&mut self.last),
+        };
+        // Neither the node nor the inputs ever wait, so the pass needs no runtime.
+        let context = &mut Context::from_waker(Waker::noop());
+        match std::pin::pin!(keeper.plan(&mut pass, now_s)).poll(context) {
+            Poll::Ready(proposals) => proposals.map_err(failure)?,
+            Poll::Pending => return Err(failure("a pass of the liquidity manager has blocked")),
+        };
+        self.last = keeper.last;
+        self.needs = pass.needs;
+        self.offers = pass.offers;
+        self.passed_s = now_s;
+        Ok(())
+    }
+
+    pub(super) fn has_needs(&self) -> bool {
+        !self.needs.is_empty()
+    }
+
+    fn remaining(&self, now_s: u64) -> Remaining {
+        let limits = self.desk.policy().limits;
+        self.desk.book(|book| book.read().remaining(&limits, Method::Cycle, "", now_s))
+    }
+
+    /// Whether the hourly budget holds it up.
+    pub(super) fn awaits_budget(&self, now_s: u64) -> bool {
+        let remaining = self.remaining(now_s);
+        remaining.limit == Limit::RoutingHour && remaining.msat < remaining.limit_msat / 10
+    }
+
+    /// The paid bids of the last pass, and its asks down to the floor of circular payments.
+    fn lone_offers(&self) -> LoneOffers {
+        let mut channels = BTreeMap::new();
+        self.desk.picture(|picture| {
+            for (channel, verdict) in &picture.channels {
+                let id = ChannelId(channel.id);
+                let mut summary = ChannelSummary::new(id, channel.local_sat, channel.capacity_sat);
+                if let Some(offer) = self.offers.peers.get(&channel.peer.into()) {
+                    let paid = offer.receive.iter().filter(|tier| tier.price_ppm > 0);
+                    summary.receive = paid.copied().collect();
+                    summary.send = offer.send.limited(verdict.spare_sat);
+                }
+                channels.insert(id, summary);
+            }
+        });
+        LoneOffers(channels)
+    }
+
+    fn summary(&self, offers: &LoneOffers, now_s: u64) -> Summary {
+        let mut summary = Summary::default();
+        summary.epoch = now_s / EPOCH_S;
+        summary.channels = Bounded::first_of(offers.0.values().cloned());
+        summary.budget_sat = self.remaining(now_s).msat / 1_000;
+        summary.min_amount_sat = self.offers.policy.min_payment_sat();
+        summary.max_amount_sat = u64::MAX;
+        summary.credit = Some(Credit::default());
+        summary
+    }
+
+    /// Gives its own planner the balances of the last pass.
+    pub(super) fn share_balances(&self, planner: &mut Planner, now_s: u64) {
+        planner.learn_summary(key(self.node), &self.summary(&self.lone_offers(), now_s), now_s);
+    }
+
+    fn plan(
+        &self,
+        planner: &mut Planner,
+        offers: &LoneOffers,
+        round: u64,
+        now_s: u64,
+    ) -> Vec<Cycle> {
+        if !offers.has_bids() {
+            return Vec::new();
+        }
+        let summaries = BTreeMap::from([(key(self.node), self.summary(offers, now_s))]);
+        planner.plan(&summaries, &BTreeSet::new(), round, now_s)
+    }
+
+    /// The quotes for meeting the needs of the last pass alone. That pass had no quotes.
+    pub(super) fn quotes(&self, planner: &mut Planner, now_s: u64) -> Quotes {
+        let offers = self.lone_offers();
+        let mut quotes = Quotes::new();
+        for cycle in self.plan(planner, &offers, 0, now_s) {
+            if let Some((target, quote)) = offers.quote(&cycle) {
+                quotes.entry(target).or_default().push(quote);
+            }
+        }
+        quotes
+    }
+
+    /// Sends circular payments with `send`, until no route is worth its price or the budget ends.
+    /// The last pass had no quotes. Returns whether any liquidity has moved.
+    pub(super) fn rebalance(
+        &self,
+        planner: &mut Planner,
+        mut send: impl FnMut(&Cycle) -> Outcome,
+        now_s: u64,
+    ) -> Result<bool, Error> {
+        let mut offers = self.lone_offers();
+        let mut has_moved = false;
+        for round in 0..PLANS {
+            let cycles = self.plan(planner, &offers, round, now_s);
+            if cycles.is_empty() {
+                break;
+            }
+            for cycle in cycles {
+                let Some(reservation) = self.reserve(&cycle, &mut offers, now_s)? else { continue };
+                let outcome = send(&cycle);
+                planner.learn_unreported(&cycle, &outcome, now_s);
+                // One failed route is no failed rebalance, so it starts no cooldown.
+                let mut booked = debal_liquidity::Outcome::Released;
+                if outcome == Outcome::Committed {
+                    let first = cycle.hops[0];
+                    offers.change(first.channel.0, |source| source.send.take(first.amount_msat));
+                    let received_msat = cycle.amount_msat();
+                    offers.change(reservation.channel, |target| target.receive.take(received_msat));
+                    booked = debal_liquidity::Outcome::Moved { cost_msat: cycle.fee_msat() };
+                    has_moved = true;
+                }
+                let finished = self.desk.update(|book| book.finish(reservation.id, booked, now_s));
+                finished.map_err(failure)?;
+            }
+        }
+        Ok(has_moved)
+    }
+
+    /// Submits a cycle to the manager's choice and budget. A rejection changes the offers, so that
+    /// the cycle is not planned again.
+    fn reserve(
+        &self,
+        cycle: &Cycle,
+        offers: &mut LoneOffers,
+        now_s: u64,
+    ) -> Result<Option<Reservation>, Error> {
+        let Some((target, quote)) = offers.quote(cycle) else { return Ok(None) };
+        let policy = self.desk.policy();
+        let chosen = match self.needs.get(&target) {
+            Some(need) => self
+                .desk
+                .book(|book| choose(need, vec![quote.clone()], &policy, book.read(), now_s)),
+            None => Err(Vec::new()),
+        };
+        match chosen.as_deref().map_err(Vec::as_slice) {
+            Ok([proposal]) if proposal.quote.amount_sat == quote.amount_sat => {
+                let reserved = self.desk.update(|book| book.reserve(proposal, &policy, now_s));
+                return reserved.map_err(failure)?.map(Some).map_err(failure);
+            }
+            Ok([smaller]) => offers.change(target, |target| {
+                target.receive = target.receive.limited(smaller.quote.amount_sat);
+            }),
+            Err([Reason::Cooldown(_)]) => {
+                offers.change(quote.source_id(), |source| source.send = Tiers::default());
+            }
+            _ => offers.change(target, |target| target.receive = Tiers::default()),
+        }
+        Ok(None)
+    }
+}
+
+impl Manager for LiquidityManager {
+    fn offers(&self, _: &World<'_>, _: u64) -> Offers {
+        let mut offers = Offers::default();
+        offers.made_ms = self.passed_s * 1_000;
+        offers.peers = self.offers.peers.clone();
+        offers.min_amount_sat = self.offers.policy.min_payment_sat();
+        offers.max_cycles = CYCLES_PER_PLAN;
+        offers
+    }
+
+    fn cycle_budget_msat(&self, member: &Member, now_s: u64) -> u64 {
+        let mirrored = self.desk.update(|book| book.mirror_cycle_fees(cycle_costs(member, now_s)));
+        mirrored.map_or(0, |()| self.remaining(now_s).msat)
+    }
+}

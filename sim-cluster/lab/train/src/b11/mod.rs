@@ -1,0 +1,168 @@
+//! Experiment B11: what do members earn from customers in a month, alone and together?
+//!
+//! Needs, bids and asks come from the liquidity manager's own passes, and are never computed here.
+//! The world is fixed: all arms of a seed start from the same state and get the same payments.
+
+mod arms;
+mod demand;
+mod fees;
+mod history;
+mod manager;
+mod report;
+mod router;
+mod scorer;
+#[cfg(test)]
+mod tests;
+mod traffic;
+mod world;
+
+pub use report::Report;
+
+use crate::b10::report::word;
+use crate::b10::world::{Network, generated};
+use crate::{Error, Progress, Watch, pool};
+use arms::Month;
+use clap::{Args, ValueEnum, value_parser};
+use debal_learn::needs::NeedModel;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
+use world::{Scale, Scenario};
+
+const DAY_S: u64 = 86_400;
+
+/// The members' strategy. Except in the rule's arms, they have the settings of `debal init`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+enum Arm {
+    /// No rebalancing
+    Off,
+    /// Each member alone, by the rule
+    Rule,
+    /// Each member alone, by the learned policy
+    Alone,
+    /// The same in another order: the control for noise
+    Reordered,
+    /// Each member alone, with learned fees
+    Fees,
+    /// The group
+    Together,
+    /// The group, by the rule
+    RuleTogether,
+}
+
+/// Options of `bench b11`.
+#[derive(Clone, Debug, Args)]
+pub struct Options {
+    /// Graph file of at most 1,000 nodes: lngraph or lnd describegraph, gzip or plain [default: 200
+    /// generated nodes]
+    #[arg(long, value_name = "FILE")]
+    graph: Option<PathBuf>,
+    /// Sizes of the group, from 2 to 50 (separated by commas)
+    #[arg(long, value_name = "N", value_delimiter = ',', default_value = "5,20,50")]
+    #[arg(value_parser = value_parser!(u8).range(2..=50))]
+    members: Vec<u8>,
+    /// Arms; `off` always runs, and `alone` with any other
+    #[arg(long, value_enum, value_delimiter = ',')]
+    #[arg(default_value = "rule,reordered,fees,together")]
+    arms: Vec<Arm>,
+    /// Seeds per row
+    #[arg(long, value_name = "N", default_value_t = 10)]
+    #[arg(value_parser = value_parser!(u32).range(1..=1_000))]
+    seeds: u32,
+    /// The first seed; seeds 1 to 20 are for tuning
+    #[arg(long, value_name = "N", default_value_t = 101)]
+    first_seed: u32,
+    /// Repetitions of each seed's month with other payments; "clearly less" needs at least two
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    #[arg(value_parser = value_parser!(u8).range(1..=8))]
+    months: u8,
+    /// Threads [default: two, if the machine has them]
+    #[arg(long, value_name = "N", value_parser = value_parser!(u8).range(1..))]
+    threads: Option<u8>,
+    /// Print JSON instead of the tables
+    #[arg(long)]
+    pub json: bool,
+}
+
+/// One month of a seed.
+#[derive(Clone, Copy)]
+struct Job {
+    members: usize,
+    arm: Arm,
+    /// Selects the payments.
+    month: u64,
+}
+
+/// By group size and arm: the months of the first seed, then those of the next.
+type Results = BTreeMap<usize, BTreeMap<Arm, Vec<Month>>>;
+
+impl Options {
+    fn sizes(&self) -> BTreeSet<usize> {
+        self.members.iter().copied().map(usize::from).collect()
+    }
+
+    /// One month without rebalancing serves every group size.
+    fn jobs(&self, scale: Scale) -> Vec<Job> {
+        let mut arms: BTreeSet<Arm> = self.arms.iter().copied().collect();
+        arms.remove(&Arm::Off);
+        if !arms.is_empty() {
+            arms.insert(Arm::Alone);
+        }
+        let months =
+            |members, arm| (0..self.months.into()).map(move |month| Job { members, arm, month });
+        let mut jobs: Vec<Job> = months(scale.candidates, Arm::Off).collect();
+        for members in self.sizes() {
+            jobs.extend(arms.iter().flat_map(|arm| months(members, *arm)));
+        }
+        jobs
+    }
+}
+
+/// Runs the rows that `options` name. `model` is the learned policy.
+///
+/// # Errors
+/// A graph that cannot be read, is too large, or has too few nodes that could be members.
+pub fn run(options: &Options, model: &NeedModel, watch: &mut Watch<'_>) -> Result<Report, Error> {
+    let graph = match &options.graph {
+        Some(path) => debal_topology::load(path).map_err(failure)?,
+        None => generated(200)?,
+    };
+    measure(&world::network(&graph, Scale::FULL)?, Scale::FULL, options, model, watch)
+}
+
+fn measure(
+    network: &Network,
+    scale: Scale,
+    options: &Options,
+    model: &NeedModel,
+    watch: &mut Watch<'_>,
+) -> Result<Report, Error> {
+    let threads = options.threads.map_or_else(pool::threads, usize::from);
+    let jobs = options.jobs(scale);
+    let total = jobs.len() * options.seeds as usize;
+    let mut results = Results::new();
+    let mut done = 0;
+    for seed in (u64::from(options.first_seed)..).take(options.seeds as usize) {
+        watch(&Progress { stage: "runs", done, total, note: format!("seed {seed}, history") });
+        let scenario = Scenario::new(network, scale, seed);
+        for batch in jobs.chunks(threads) {
+            let Job { members, arm, .. } = batch[0];
+            let note = format!("seed {seed}, {members} members, {}", word(&arm));
+            watch(&Progress { stage: "runs", done, total, note });
+            let run = |index: usize| arms::run(&scenario, batch[index], model);
+            for (job, month) in batch.iter().zip(pool::map(batch.len(), threads, run)) {
+                let month = month?;
+                let is_served = |size: &usize| job.arm == Arm::Off || *size == job.members;
+                for size in options.sizes().into_iter().filter(is_served) {
+                    let months = results.entry(size).or_default().entry(job.arm).or_default();
+                    months.push(month.of_first(size));
+                }
+            }
+            done += batch.len();
+        }
+    }
+    Ok(Report::new(network, options, &results))
+}
+
+fn failure(error: impl ToString) -> Error {
+    Error::Usage(error.to_string())
+}

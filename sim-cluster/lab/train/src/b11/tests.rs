@@ -1,0 +1,74 @@
+//! B11 for a few days on a small generated graph.
+
+use super::*;
+use clap::Parser;
+
+const SMALL: Scale = Scale { candidates: 12, history_days: 7, days: 3 };
+
+#[derive(Parser)]
+struct Line {
+    #[command(flatten)]
+    options: Options,
+}
+
+fn small_network() -> Network {
+    world::network(&generated(50).unwrap(), SMALL).unwrap()
+}
+
+fn model() -> NeedModel {
+    NeedModel::read(debal_learn::needs::MODEL).unwrap()
+}
+
+#[test]
+fn every_arm_repeats_and_conserves_funds() {
+    let network = small_network();
+    let scenario = Scenario::new(&network, SMALL, 1);
+    let again = Scenario::new(&network, SMALL, 1);
+    let mut payments = BTreeSet::new();
+    for arm in [Arm::Off, Arm::Alone, Arm::Fees, Arm::Together] {
+        let job = Job { members: 12, arm, month: 0 };
+        let (month, local_msat) = arms::simulate(&scenario, job, &model()).unwrap();
+        assert_eq!(arms::run(&again, job, &model()).unwrap(), month, "{arm:?}");
+        for (arc, balances) in network.arcs.iter().step_by(2).zip(local_msat.chunks(2)) {
+            assert_eq!(balances[0] + balances[1], arc.capacity_sat * 1_000, "{arm:?}");
+        }
+        payments.insert(month.customers.payments);
+
+        let spent_msat: Vec<i64> = month.members.iter().map(arms::Earnings::spent_msat).collect();
+        let budget_msat = (SMALL.days * crate::keeper::TERMS.day_msat).cast_signed();
+        assert!(spent_msat.iter().all(|msat| *msat <= budget_msat), "{arm:?}: {spent_msat:?}");
+        if arm == Arm::Off {
+            assert_eq!(spent_msat, [0; 12], "balances change by exactly the fees earned");
+            assert!(month.members.iter().any(|member| member.net_msat > 0));
+        } else {
+            assert!(spent_msat.iter().sum::<i64>() > 0, "{arm:?}: {month:?}");
+        }
+        assert_eq!(month.cycles.moved_sat > 0.0, arm == Arm::Together, "{arm:?}");
+    }
+    assert_eq!(payments.len(), 1, "all arms get the same payments");
+}
+
+#[test]
+fn rows_have_their_ratios_and_tables_fit_80_columns() {
+    let words =
+        "b11 --members 2,4 --seeds 2 --months 2 --first-seed 1 --arms rule-together,together";
+    let options = Line::parse_from(words.split(' ')).options;
+    let scale = Scale { days: 1, ..SMALL };
+    let report = measure(&small_network(), scale, &options, &model(), &mut |_| true).unwrap();
+    assert!(report.to_string().lines().all(|line| line.chars().count() <= 80), "{report}");
+
+    let row = &serde_json::to_value(&report).unwrap()["rows"][1];
+    let net = |arm: usize| row["arms"][arm]["net_sat"]["mean"].as_f64().unwrap();
+    assert_eq!(row["members"], 4);
+    assert!((row["alone_over_off"].as_f64().unwrap() - net(1) / net(0)).abs() < 1e-9, "{row}");
+    assert!((row["together_over_alone"].as_f64().unwrap() - net(2) / net(1)).abs() < 1e-9, "{row}");
+    assert_eq!(row["arms"][1]["clearly_less"], 0.0);
+}
+
+#[test]
+fn a_graph_that_is_too_small_or_too_large_is_refused() {
+    let refusal =
+        |nodes| world::network(&generated(nodes).unwrap(), Scale::FULL).err().unwrap().to_string();
+    assert!(refusal(60).ends_with("use a larger --graph"));
+    assert!(refusal(1_001).ends_with("use a smaller --graph"));
+}

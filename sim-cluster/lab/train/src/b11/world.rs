@@ -1,0 +1,144 @@
+//! The world of a seed: the network, the members, and the state that a month of payments has left.
+
+use super::DAY_S;
+use super::demand::Demand;
+use super::traffic::Traffic;
+use crate::Error;
+use crate::b10::arm::START_S;
+use crate::b10::world::{Network, World};
+use crate::b10::{Balances, Group};
+use debal_topology::random::{beta, stream};
+use debal_topology::{Channel, Graph};
+use rand::Rng;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+/// The clock advances in such steps. Balances are sampled in each.
+pub(super) const STEP_S: u64 = 2 * 3_600;
+/// The customers' route search has tables for each pair of nodes.
+const MAX_NODES: usize = 1_000;
+/// The daily share of the channels without a candidate that get a new balance.
+const DAILY_CHURN: f64 = 0.02;
+/// The candidates record the end of the history.
+const RECORDED_S: u64 = 7 * DAY_S;
+
+/// The size of the experiment.
+#[derive(Clone, Copy)]
+pub(super) struct Scale {
+    /// The nodes that are no customers. A group consists of the first of them.
+    pub(super) candidates: usize,
+    pub(super) history_days: u64,
+    pub(super) days: u64,
+}
+
+impl Scale {
+    pub(super) const FULL: Self = Self { candidates: 50, history_days: 30, days: 30 };
+}
+
+/// The channels that are enabled both ways, with reserves of 1 % and without HTLC limits. Parallel
+/// channels are merged, and keep the fees of the largest.
+pub(super) fn network(graph: &Graph, scale: Scale) -> Result<Network, Error> {
+    let nodes = graph.nodes.len();
+    if nodes > MAX_NODES {
+        return Err(Error::Usage(format!(
+            "the graph has {nodes} nodes, and b11 accepts at most {MAX_NODES}; \
+             use a smaller --graph"
+        )));
+    }
+    let mut usable: Vec<&Channel> =
+        graph.channels.iter().filter(|channel| channel.enabled_both_ways()).collect();
+    usable.sort_by_key(|channel| Reverse(channel.capacity_sat));
+    let mut merged: BTreeMap<(usize, usize), Channel> = BTreeMap::new();
+    for channel in usable {
+        let [one, other] = channel.ends;
+        let sum = merged.entry((one.min(other), one.max(other)));
+        let sum = sum.or_insert_with(|| Channel { capacity_sat: 0, ..channel.clone() });
+        sum.capacity_sat += channel.capacity_sat;
+        for policy in &mut sum.policies {
+            policy.min_msat = 1;
+            policy.max_msat = sum.capacity_sat * 1_000;
+        }
+    }
+    let mut network = Network::of_channels(nodes, merged.values());
+    for arc in &mut network.arcs {
+        arc.reserve_msat = arc.capacity_sat * 1_000 / 100;
+    }
+    let routers = network.routers().len();
+    let connected = network.leaving.iter().filter(|arcs| !arcs.is_empty()).count();
+    if routers < scale.candidates || connected < 2 * scale.candidates {
+        return Err(Error::Usage(format!(
+            "b11 needs {} nodes with 5 to 100 peers and as many others, \
+             but the graph has {routers} and {}; use a larger --graph",
+            scale.candidates,
+            connected - routers
+        )));
+    }
+    Ok(network)
+}
+
+/// The events of a seed that no arm can influence.
+pub(super) struct Events {
+    seed: u64,
+    demand: Demand,
+    /// The first arc of each channel without a candidate.
+    churning: Vec<usize>,
+}
+
+impl Events {
+    /// Runs the step that begins at `now_s`. `month` selects the payments.
+    pub(super) fn step(
+        &self,
+        world: &mut World<'_>,
+        traffic: &mut Traffic,
+        month: u64,
+        now_s: u64,
+    ) {
+        for payment in self.demand.payments(month, now_s..now_s + STEP_S) {
+            traffic.pay(world, &payment);
+        }
+        let rng = &mut stream(self.seed, "b11 churn", now_s);
+        for arc in &self.churning {
+            if rng.random_bool(DAILY_CHURN * STEP_S as f64 / DAY_S as f64) {
+                let capacity_sat = world.network.arcs[*arc].capacity_sat;
+                let local_sat = (capacity_sat as f64 * beta(rng, 0.25)) as u64;
+                world.local_msat[*arc] = local_sat * 1_000;
+                world.local_msat[arc ^ 1] = (capacity_sat - local_sat) * 1_000;
+            }
+        }
+        traffic.histories.sample(world, now_s + STEP_S);
+    }
+}
+
+/// The state from which all arms of a seed start.
+pub(super) struct Scenario<'a> {
+    pub(super) seed: u64,
+    pub(super) scale: Scale,
+    pub(super) events: Events,
+    /// Its members are all candidates.
+    pub(super) world: World<'a>,
+    pub(super) traffic: Traffic,
+}
+
+impl<'a> Scenario<'a> {
+    pub(super) fn new(network: &'a Network, scale: Scale, seed: u64) -> Self {
+        let mut world =
+            World::new(network, Balances::Bimodal, Group::Invited, scale.candidates, seed);
+        let is_foreign = |number: &usize| {
+            let arc = &network.arcs[*number];
+            !world.members.contains(&arc.from) && !world.members.contains(&arc.to)
+        };
+        let churning = (0..network.arcs.len()).step_by(2).filter(is_foreign).collect();
+        let demand = Demand::new(network, &world.members, seed);
+        let mut traffic = Traffic::new(network, demand.relations(), seed);
+        let events = Events { seed, demand, churning };
+        let first_s = START_S - scale.history_days * DAY_S;
+        for now_s in (first_s..START_S).step_by(STEP_S as usize) {
+            if now_s == first_s.max(START_S - RECORDED_S) {
+                traffic.histories.begin(&world, now_s);
+            }
+            events.step(&mut world, &mut traffic, 0, now_s);
+        }
+        traffic.reset_totals();
+        Self { seed, scale, events, world, traffic }
+    }
+}

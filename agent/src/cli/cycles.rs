@@ -81,6 +81,9 @@ pub(super) fn privacy(privacy: &Value) -> String {
     let (group, epoch) = (words::plain(text(privacy, "group")), number(privacy, "epoch"));
     let mut out = format!("Published to the members of {group} in epoch {epoch}:\n{shared}\n");
     out += &format!("Fee budget left: {} sat\n", thousands(number(privacy, "budget_sat")));
+    if let Some(tag) = privacy["tag"].as_str() {
+        out += &format!("Last digits of the amounts that you forward in cycles: {tag} msat\n");
+    }
     let credit = &privacy["credit"];
     if credit.is_object() {
         let [member, total] =
@@ -97,9 +100,12 @@ pub(super) fn privacy(privacy: &Value) -> String {
         let [min, max] = ["min_sat", "max_sat"].map(|field| thousands(number(it, field)));
         out += &format!("  {}: {min} to {max} sat on one side\n", text(it, "channel"));
     }
-    out += "Members also see every planned cycle and its outcome, and may see your rebate\nstatements. Your customers' payments are never published.\n";
+    out += "Members also see every planned cycle, its outcome and the reason for a refusal,\nand may see your rebate statements. Your customers' payments are never published,\nbut a refusal can confirm a leader's guess at the amount of a pending one.\n";
     let kept = list(privacy, "not_shared");
-    out += &format!("\nNot published (private, or share = false): {}\n", kept.len());
+    out += &format!(
+        "\nNot published by you (private, share = false, or parallel to one): {}\n",
+        kept.len()
+    );
     for it in kept {
         out += &format!("  {} {}\n", text(it, "channel"), words::plain(text(it, "alias")));
     }

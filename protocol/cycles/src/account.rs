@@ -12,6 +12,16 @@ use std::collections::BTreeMap;
 /// A claim below this waits for more, however old it is: routing would cost as much.
 pub(crate) const SMALL_MSAT: i64 = 10_000;
 
+/// The smallest invoice. Many channels refuse smaller HTLCs.
+pub(crate) const MIN_INVOICE_MSAT: i64 = 1_000;
+/// An account that is too small to fall due is closed after this long without a cycle.
+const EXPIRES_AFTER_MS: u64 = 90 * DUE_AFTER_MS;
+
+/// The part of a rebate payment's fee limit that grows with its amount: 1 %.
+pub(crate) const fn proportional_fee_msat(amount_msat: u64) -> u64 {
+    amount_msat / 100
+}
+
 /// The rebate of one cycle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Item {
@@ -38,6 +48,14 @@ pub(crate) struct Payment {
     pub(crate) clears: Vec<CycleId>,
     pub(crate) max_fee_msat: u64,
     pub(crate) expires_s: u64,
+}
+
+impl Payment {
+    /// The part of `fee_msat` beyond the proportional fee.
+    pub(crate) fn base_fee_msat(&self, fee_msat: u64) -> u64 {
+        let amount_msat = self.bill.statement.total_msat().unwrap_or(0);
+        fee_msat.saturating_sub(proportional_fee_msat(amount_msat))
+    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -115,6 +133,15 @@ impl Account {
         let since_ms = due_ms.chain(self.billed_ms).min();
         self.net_msat() >= SMALL_MSAT
             && since_ms.is_some_and(|ms| now_ms.saturating_sub(ms) >= OVERDUE_AFTER_MS)
+    }
+
+    /// Both sides apply this rule, so neither bills what the other has closed (D8).
+    pub(crate) fn has_expired(&self, now_ms: u64) -> bool {
+        let is_old = |item: &Item| now_ms.saturating_sub(item.at_ms) >= EXPIRES_AFTER_MS;
+        self.items.values().all(|item| is_old(item) && !item.disputed)
+            && self.net_msat().saturating_abs() < SMALL_MSAT
+            && self.issued.is_none()
+            && self.paying.is_none()
     }
 
     pub(crate) fn clear(&mut self, cycles: &[CycleId]) {

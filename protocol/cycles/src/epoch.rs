@@ -37,6 +37,8 @@ pub struct EpochView {
     pub members: BTreeSet<NodeKey>,
     /// The members that are online.
     pub online: BTreeSet<NodeKey>,
+    /// The members that this one has suspended as openers. As the leader it lets them open nothing.
+    pub suspended_openers: BTreeSet<NodeKey>,
     /// The age of this member's newest offers; `None` if it has none that are valid.
     pub offers_age_ms: Option<u64>,
 }
@@ -59,6 +61,8 @@ pub enum EpochInput {
     Plan(NodeKey, Plan),
     /// The member's [`crate::Event::Reported`].
     Reported(CycleId, Outcome),
+    /// The member's [`crate::Event::Declined`].
+    Declined(CycleId, NodeKey),
 }
 
 /// The inputs of the planner for one round.
@@ -187,6 +191,11 @@ impl Epoch {
                     leader.ended(id, outcome);
                 }
             }
+            EpochInput::Declined(id, forwarder) => {
+                if let Some(leader) = self.leader() {
+                    leader.declined(id, forwarder);
+                }
+            }
         }
         std::mem::take(&mut self.effects)
     }
@@ -290,10 +299,16 @@ impl Epoch {
         let Some(leader) = &mut current.leader else { return };
         let Some(round) = leader.next_round(now_ms) else { return };
         current.planning = true;
+        let mut offers = leader.offers().clone();
+        for opener in &view.suspended_openers {
+            if let Some(summary) = offers.get_mut(opener) {
+                summary.credit = None;
+            }
+        }
         self.effects.push(EpochEffect::Plan(PlanRequest {
             epoch: view.epoch,
             round,
-            offers: leader.offers().clone(),
+            offers,
             avoid: leader.stuck_channels().clone(),
         }));
     }

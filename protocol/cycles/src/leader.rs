@@ -8,24 +8,40 @@ use crate::summary::{Summary, Tiers};
 use debal_types::{Bounded, ChannelId};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// A member that has spoiled this many rounds, and served no cycle, loses its offers (F10).
+const SPOILED_ROUNDS: usize = 2;
+
+/// A cycle of one of this epoch's plans.
+#[derive(Clone, Debug)]
+struct Planned {
+    round: u8,
+    cycle: Cycle,
+    /// `None` while the leader waits for it.
+    outcome: Option<Outcome>,
+}
+
 /// The rounds of one epoch.
 #[derive(Clone, Debug, Default)]
 pub struct Leader {
-    offers: BTreeMap<NodeKey, Summary>,
-    /// Members whose summary was taken, even if they have dropped out since.
-    heard: BTreeSet<NodeKey>,
-    waiting: BTreeMap<CycleId, Cycle>,
-    stuck: BTreeSet<ChannelId>,
+    /// The summaries as they were taken.
+    published: BTreeMap<NodeKey, Summary>,
+    cycles: BTreeMap<CycleId, Planned>,
     rounds: u8,
     planned_ms: u64,
     exhausted: bool,
+    // The rest follows from the summaries and the outcomes.
+    offers: BTreeMap<NodeKey, Summary>,
+    stuck: BTreeSet<ChannelId>,
+    spoiled: BTreeMap<NodeKey, BTreeSet<u8>>,
+    /// The parties of committed cycles.
+    served: BTreeSet<NodeKey>,
 }
 
 impl Leader {
     /// Takes a member's summary. Once a plan is out, a newer one could count a cycle twice.
     pub fn add(&mut self, member: NodeKey, summary: Summary) {
-        let new = self.heard.insert(member);
-        if new || self.rounds == 0 {
+        if self.rounds == 0 || !self.published.contains_key(&member) {
+            self.published.insert(member, summary.clone());
             self.offers.insert(member, summary);
             self.exhausted = false;
         }
@@ -46,31 +62,89 @@ impl Leader {
     /// The round to plan now, if any. Cycles without a report by now count as stuck.
     pub fn next_round(&mut self, now_ms: u64) -> Option<u8> {
         if now_ms.saturating_sub(self.planned_ms) >= START_WITHIN_MS {
-            let silent: Vec<CycleId> = self.waiting.keys().copied().collect();
+            let silent: Vec<CycleId> = self.waiting().collect();
             silent.into_iter().for_each(|id| self.ended(id, Outcome::Stuck));
         }
-        (self.waiting.is_empty() && !self.exhausted && self.rounds < ROUNDS).then_some(self.rounds)
+        let is_due = self.waiting().next().is_none() && !self.exhausted && self.rounds < ROUNDS;
+        is_due.then_some(self.rounds)
+    }
+
+    fn waiting(&self) -> impl Iterator<Item = CycleId> {
+        self.cycles.iter().filter(|(_, planned)| planned.outcome.is_none()).map(|(id, _)| *id)
     }
 
     /// Notes a plan that was published.
     pub fn planned(&mut self, plan: &Plan, now_ms: u64) {
-        self.waiting.extend(plan.identified().map(|(id, cycle)| (id, cycle.clone())));
+        for (id, cycle) in plan.identified() {
+            let planned = Planned { round: plan.round, cycle: cycle.clone(), outcome: None };
+            self.cycles.insert(id, planned);
+        }
         (self.rounds, self.planned_ms) = (self.rounds.saturating_add(1), now_ms);
         self.exhausted = plan.cycles.is_empty();
     }
 
     /// Notes an opener's report.
     pub fn ended(&mut self, id: CycleId, outcome: Outcome) {
-        let Some(cycle) = self.waiting.remove(&id) else { return };
+        let Some(planned) = self.cycles.get_mut(&id) else { return };
+        if planned.outcome.is_none() {
+            planned.outcome = Some(outcome);
+            let planned = planned.clone();
+            self.apply(&planned);
+        }
+    }
+
+    /// A forwarder's own refusal replaces the opener's report, which may have come first (F10).
+    pub(crate) fn declined(&mut self, id: CycleId, forwarder: NodeKey) {
+        let outcome = Outcome::Refused { node: forwarder, reason: Refusal::Credit };
+        let Some(planned) = self.cycles.get_mut(&id) else { return };
+        if planned.outcome.is_none_or(|reported| reported == outcome) {
+            return self.ended(id, outcome);
+        }
+        planned.outcome = Some(outcome);
+        self.exhausted = false;
+        self.offers = self.published.clone();
+        self.stuck.clear();
+        self.spoiled.clear();
+        self.served.clear();
+        let mut cycles: Vec<Planned> = self.cycles.values().cloned().collect();
+        cycles.sort_by_key(|planned| planned.round);
+        cycles.iter().for_each(|planned| self.apply(planned));
+    }
+
+    fn apply(&mut self, Planned { round, cycle, outcome }: &Planned) {
+        let Some(outcome) = *outcome else { return };
         match outcome {
-            Outcome::Committed => self.use_up(&cycle),
+            Outcome::Committed => {
+                self.use_up(cycle);
+                self.served.extend(cycle.parties.iter().map(|party| party.node));
+            }
             Outcome::Stuck => {
-                self.use_up(&cycle);
+                self.use_up(cycle);
                 self.stuck.extend(cycle.hops.iter().map(|hop| hop.channel));
             }
-            Outcome::Refused { node, reason } => self.refused(&cycle, node, reason),
+            Outcome::Refused { node, reason } => {
+                self.refused(cycle, node, reason);
+                if let Some(party) = cycle.party(node) {
+                    self.spoil(party.node, *round);
+                }
+                if let Some(opener) = cycle.opener().filter(|_| reason == Refusal::Credit) {
+                    self.spoil(opener.node, *round);
+                }
+            }
             // The estimator has learned from it.
-            Outcome::RolledBack { .. } => {}
+            Outcome::RolledBack { .. } => {
+                if let Some(party) = cycle.failed_party(outcome) {
+                    self.spoil(party.node, *round);
+                }
+            }
+        }
+    }
+
+    fn spoil(&mut self, member: NodeKey, round: u8) {
+        let rounds = self.spoiled.entry(member).or_default();
+        rounds.insert(round);
+        if rounds.len() >= SPOILED_ROUNDS && !self.served.contains(&member) {
+            self.offers.remove(&member);
         }
     }
 
@@ -111,6 +185,10 @@ impl Leader {
             Refusal::DuplicateAmount => {}
             Refusal::Budget => summary.budget_sat = 0,
             Refusal::Silent | Refusal::Unavailable => _ = self.offers.remove(&node),
+            // The forwarder has restarted, and has lost the tag of its summary.
+            Refusal::Route if cycle.opener().is_some_and(|opener| opener.node != node) => {
+                self.offers.remove(&node);
+            }
             Refusal::Credit | Refusal::Route => {
                 let opener = cycle.opener().and_then(|opener| self.offers.get_mut(&opener.node));
                 opener.map(|summary| summary.credit.take());

@@ -20,6 +20,7 @@
 )]
 
 mod account;
+mod conduct;
 mod epoch;
 mod extension;
 mod key;
@@ -35,11 +36,13 @@ mod plan;
 mod report;
 mod state;
 mod summary;
+mod tag;
 
 #[cfg(test)]
 mod tests;
 
 pub use account::Balance;
+pub use conduct::{PartyRole, Suspension};
 pub use epoch::{Epoch, EpochEffect, EpochInput, EpochView, PlanRequest};
 pub use extension::{Capabilities, Capability, Extension};
 pub use key::NodeKey;
@@ -55,6 +58,7 @@ pub use plan::{Cycle, CycleError, CycleId, Hop, Party, Plan, Scorer};
 pub use report::{FeePolicy, HopFailure, Outcome, Refusal, RefusedChannels};
 pub use state::{Attempt, Record};
 pub use summary::{ChannelSummary, Credit, Summary, Tier, Tiers};
+pub use tag::AmountTag;
 
 /// A payment hash.
 pub type PaymentHash = [u8; 32];

@@ -18,6 +18,10 @@ pub const ROUNDS: u8 = 4;
 pub const BUSY_CYCLES: usize = 8;
 /// Epochs in a row for which a member's own rebalancing waits for a busy group.
 pub const KEPT_TURNS: u32 = 5;
+/// Epochs of a member's first suspension. Each further one lasts twice as long.
+pub const SUSPENSION_EPOCHS: u64 = 4;
+/// Epochs of the longest suspension.
+pub const SUSPENSION_EPOCHS_MAX: u64 = 64;
 /// Hops of a cycle.
 pub const HOPS: usize = 12;
 /// Blocks for which a cycle can lock funds: a week, as for the node's own circular payments.
@@ -32,6 +36,10 @@ pub const BATCH: usize = 2 * PLAN_CYCLES;
 pub const ACCOUNT_ITEMS: usize = 128;
 /// A member owes one opener at most this, or its own credit limit for one member if that is more.
 pub const DEBT_MSAT: u64 = 2_000_000;
+/// The routing fees of a day's rebate payments to one member exceed 1 % of them by at most this.
+pub const BASE_FEES_PER_MEMBER_MSAT: u64 = 20_000;
+/// The same for all members together.
+pub const BASE_FEES_MSAT: u64 = 200_000;
 /// Bytes of a BOLT 11 invoice.
 pub const INVOICE_BYTES: usize = 2_048;
 

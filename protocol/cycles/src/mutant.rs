@@ -25,6 +25,12 @@ pub enum Mutant {
     ClearsLaterItems,
     /// D5: a debtor takes a new statement while it pays another.
     PayTwice,
+    /// F9: a forwarder consents to any digits, and to the amount of a pending HTLC.
+    CopiedAmounts,
+    /// F11: a member keeps no record of wasted cycles.
+    ForgetWaste,
+    /// D5: every statement may cost the base fee.
+    UnlimitedBaseFees,
 }
 
 /// Whether planted bugs are compiled in.

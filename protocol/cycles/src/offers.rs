@@ -3,6 +3,7 @@
 use crate::key::NodeKey;
 use crate::limits::PLAN_CYCLES;
 use crate::summary::{Tier, Tiers};
+use crate::tag::AmountTag;
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
 
@@ -82,6 +83,9 @@ pub struct Offers {
     pub max_cycles: usize,
     /// Whether this member opens cycles.
     pub opens: bool,
+    /// The digits of the amounts that it forwards; draw new ones for each summary. Without them a
+    /// dishonest leader can collect the fees of this node's customers.
+    pub tag: Option<AmountTag>,
 }
 
 impl Default for Offers {
@@ -93,6 +97,7 @@ impl Default for Offers {
             max_amount_sat: 10_000_000,
             max_cycles: PLAN_CYCLES,
             opens: true,
+            tag: None,
         }
     }
 }

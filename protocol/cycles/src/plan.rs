@@ -4,6 +4,7 @@ use crate::key::NodeKey;
 use crate::limits::{
     BUSY_CYCLES, CLTV_DELTA, FINAL_CLTV_DELTA, HOP_MSAT, HOPS, KEPT_TURNS, PLAN_CYCLES, ROUNDS,
 };
+use crate::report::Outcome;
 use debal_crypto::{Digest, Domain};
 use debal_types::codec;
 use debal_types::{Bounded, ChannelId};
@@ -208,6 +209,12 @@ impl Cycle {
     pub fn rebate_msat(&self, party: &Party) -> u64 {
         let gross_msat = self.fee_received_msat(party).saturating_add(party.share_msat);
         if party.hop == 0 { 0 } else { gross_msat.saturating_sub(party.price_msat) }
+    }
+
+    /// The party whose own hop failed, if that is the outcome.
+    pub(crate) fn failed_party(&self, outcome: Outcome) -> Option<&Party> {
+        let Outcome::RolledBack { hop, .. } = outcome else { return None };
+        self.parties.iter().find(|party| party.hop == hop)
     }
 
     /// Whether a non-member forwards it.

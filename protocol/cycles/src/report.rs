@@ -73,8 +73,9 @@ pub enum Refusal {
     /// The cycle breaks the rules.
     #[error("the cycle is malformed")]
     Malformed,
-    /// Its own graph disagrees with the route or its fees.
-    #[error("the route does not match the channel graph")]
+    /// The opener's graph disagrees with the route or its fees, or a forwarder's amount lacks its
+    /// [`crate::AmountTag`].
+    #[error("the route does not match its channel graph or its amount tag")]
     Route,
     /// It offers less on one of the two channels.
     #[error("the amount was not offered")]
@@ -85,8 +86,9 @@ pub enum Refusal {
     /// Its fee budget does not cover the cost.
     #[error("the fee budget is used up")]
     Budget,
-    /// As the opener, it gives a member no more credit; or too many rebates are unpaid.
-    #[error("the credit limit is reached")]
+    /// As the opener, it gives a member no more credit; or too many rebates are unpaid; or, as a
+    /// forwarder, it declines the opener.
+    #[error("the credit limit is reached, or another party is not accepted")]
     Credit,
     /// Another of its cycles has the same amount, so its node could not tell them apart.
     #[error("the amount is not unique")]

@@ -87,6 +87,30 @@ impl Attempt {
     }
 }
 
+/// The forward of our node that was a cycle. It has no channels, because a node's interfaces can
+/// name one channel by different aliases.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CycleForward {
+    pub(crate) amounts_msat: [u64; 2],
+    /// By the node's clock.
+    pub(crate) settled_ms: u64,
+}
+
+/// The part of a rebate payment's routing fee that exceeded 1 % of its amount.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct BaseFee {
+    pub(crate) creditor: NodeKey,
+    pub(crate) msat: u64,
+}
+
+/// The state that [`Change::Snapshot`] has no place for. Each entry has the time of its booking.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Additions {
+    pub(crate) forwards: VecDeque<(u64, CycleForward)>,
+    /// Those of the last day.
+    pub(crate) base_fees: VecDeque<(u64, BaseFee)>,
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct State {
     /// Consents given and payments sent.
@@ -95,11 +119,13 @@ pub(crate) struct State {
     pub(crate) committed: VecDeque<(u64, Attempt)>,
     /// Time and amount of the last day's routing fees for rebates.
     pub(crate) rebate_fees: VecDeque<(u64, u64)>,
-    /// Time and amounts of our node's forwards that were cycles.
+    /// Booking time and amounts of the forwards that were journaled without their settlement time.
     pub(crate) forwards: VecDeque<(u64, [u64; 2])>,
     pub(crate) accounts: BTreeMap<NodeKey, Account>,
     /// The newest rebates that were written off with each member, which may still bill them.
     pub(crate) written_off: BTreeMap<NodeKey, Vec<(CycleId, i64)>>,
+    #[serde(skip)]
+    pub(crate) additions: Additions,
 }
 
 /// Variants are only ever added at the end: journals store their index.
@@ -116,6 +142,9 @@ pub(crate) enum Change {
     Paid { member: NodeKey, fee_msat: u64, at_ms: u64 },
     PaymentFailed { member: NodeKey },
     WrittenOff { member: NodeKey, cycles: Vec<CycleId> },
+    FullSnapshot(State, Additions),
+    Forwarded { id: CycleId, at_ms: u64, settled_ms: u64 },
+    Expired { member: NodeKey },
 }
 
 /// An entry of a member's journal.
@@ -146,7 +175,21 @@ fn expire<T>(entries: &mut VecDeque<(u64, T)>, kept_ms: u64, now_ms: u64) {
     }
 }
 
+fn remember_forward<T>(forwards: &mut VecDeque<(u64, T)>, at_ms: u64, forward: T) {
+    expire(forwards, FORWARDS_KEPT_MS, at_ms);
+    if forwards.len() >= FORWARDS_KEPT {
+        forwards.pop_front();
+    }
+    forwards.push_back((at_ms, forward));
+}
+
 impl State {
+    pub(crate) fn snapshot(&self) -> Change {
+        let mut state = self.clone();
+        let additions = std::mem::take(&mut state.additions);
+        Change::FullSnapshot(state, additions)
+    }
+
     fn account(&mut self, member: NodeKey) -> &mut Account {
         self.accounts.entry(member).or_default()
     }
@@ -154,8 +197,10 @@ impl State {
     pub(crate) fn apply(&mut self, change: Change) {
         match change {
             Change::Snapshot(state) => *self = state,
+            Change::FullSnapshot(state, additions) => *self = Self { additions, ..state },
             Change::Opened(attempt) => _ = self.open.insert(attempt.id, attempt),
-            Change::Committed { id, at_ms } => self.commit(id, at_ms),
+            Change::Committed { id, at_ms } => self.commit(id, at_ms, None),
+            Change::Forwarded { id, at_ms, settled_ms } => self.commit(id, at_ms, Some(settled_ms)),
             Change::Released { id } => _ = self.open.remove(&id),
             Change::Issued { member, bill } => {
                 let account = self.account(member);
@@ -175,16 +220,24 @@ impl State {
                 account.issued.take().inspect(|bill| account.clear(&bill.statement.cycles()));
             }
             Change::Paying { member, payment } => self.account(member).paying = Some(payment),
-            Change::Paid { member, fee_msat, at_ms } => {
-                let account = self.account(member);
-                account.paying.take().inspect(|it| account.clear(&it.clears));
-                expire(&mut self.rebate_fees, DUE_AFTER_MS, at_ms);
-                self.rebate_fees.push_back((at_ms, fee_msat));
-            }
+            Change::Paid { member, fee_msat, at_ms } => self.paid(member, fee_msat, at_ms),
             Change::PaymentFailed { member } => self.account(member).paying = None,
             Change::WrittenOff { member, cycles } => self.write_off(member, &cycles),
+            Change::Expired { member } => _ = self.accounts.remove(&member),
         }
         self.accounts.retain(|_, account| !account.is_empty());
+    }
+
+    fn paid(&mut self, creditor: NodeKey, fee_msat: u64, at_ms: u64) {
+        let account = self.account(creditor);
+        if let Some(payment) = account.paying.take() {
+            account.clear(&payment.clears);
+            let msat = payment.base_fee_msat(fee_msat);
+            expire(&mut self.additions.base_fees, DUE_AFTER_MS, at_ms);
+            self.additions.base_fees.push_back((at_ms, BaseFee { creditor, msat }));
+        }
+        expire(&mut self.rebate_fees, DUE_AFTER_MS, at_ms);
+        self.rebate_fees.push_back((at_ms, fee_msat));
     }
 
     fn write_off(&mut self, member: NodeKey, cycles: &[CycleId]) {
@@ -195,17 +248,18 @@ impl State {
         account.clear(cycles);
     }
 
-    fn commit(&mut self, id: CycleId, at_ms: u64) {
+    fn commit(&mut self, id: CycleId, at_ms: u64, settled_ms: Option<u64>) {
         let Some(attempt) = self.open.remove(&id) else { return };
         for (member, msat) in attempt.rebates() {
             self.account(member).items.insert(id, Item { msat, at_ms, disputed: false });
         }
-        if !attempt.is_opener() {
-            expire(&mut self.forwards, FORWARDS_KEPT_MS, at_ms);
-            if self.forwards.len() >= FORWARDS_KEPT {
-                self.forwards.pop_front();
-            }
-            self.forwards.push_back((at_ms, attempt.amounts_msat));
+        let amounts_msat = attempt.amounts_msat;
+        expire(&mut self.forwards, FORWARDS_KEPT_MS, at_ms);
+        if let Some(settled_ms) = settled_ms {
+            let forward = CycleForward { amounts_msat, settled_ms };
+            remember_forward(&mut self.additions.forwards, at_ms, forward);
+        } else if !attempt.is_opener() {
+            remember_forward(&mut self.forwards, at_ms, amounts_msat);
         }
         expire(&mut self.committed, DUE_AFTER_MS, at_ms);
         self.committed.push_back((at_ms, attempt));

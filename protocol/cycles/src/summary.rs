@@ -4,6 +4,7 @@
 use crate::key::NodeKey;
 use crate::limits::{BUCKETS, OBSERVATIONS, REDUCED_CREDITS, SUMMARY_CHANNELS, TIERS};
 use crate::observation::Observation;
+use crate::tag::AmountTag;
 use debal_types::{Bounded, ChannelId};
 use serde::{Deserialize, Serialize};
 
@@ -158,7 +159,7 @@ impl Credit {
 pub struct Summary {
     /// The epoch that it is for.
     pub epoch: u64,
-    /// Orders the summaries of one epoch.
+    /// Orders the summaries of one epoch, and carries the [`Self::tag`].
     pub sequence: u64,
     /// Its public channels, except those that the operator left out.
     pub channels: Bounded<ChannelSummary, SUMMARY_CHANNELS>,
@@ -175,6 +176,18 @@ pub struct Summary {
 }
 
 impl Summary {
+    /// The digits in which the amounts that this member forwards must end, if it requires any.
+    #[must_use]
+    pub fn tag(&self) -> Option<AmountTag> {
+        AmountTag::in_sequence(self.sequence)
+    }
+
+    /// The same summary of a member that requires `tag`.
+    #[must_use]
+    pub fn with_tag(self, tag: AmountTag) -> Self {
+        Self { sequence: tag.append_to(self.sequence), ..self }
+    }
+
     /// Changes the offer for the peer of `channel`.
     pub(crate) fn change_offer(
         &mut self,

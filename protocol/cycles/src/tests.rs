@@ -1,11 +1,13 @@
 //! Two members on the ring a > x > b > y > a, where x and y are no members.
 
+mod dishonest;
 mod epoch;
+mod exposure;
 
 use crate::limits::{ARRIVE_WITHIN_MS, DUE_AFTER_MS, QUIET_MS, START_WITHIN_MS};
 use crate::*;
 use debal_types::ChannelId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 const NOW: u64 = 1_800_000_000_000;
 const A: u8 = 1;
@@ -242,7 +244,7 @@ fn a_consent_stays_reserved_while_its_htlc_is_pending() {
         pair.now_ms += DUE_AFTER_MS;
         pair.read_b(None);
     }
-    assert_eq!(pair.b.spent_msat(pair.now_ms), 50_000);
+    assert_eq!(pair.b.spent_msat(NOW), 50_000);
     assert_eq!(pair.b.summary(2, 0).channels[0].receive.total_sat(), 400_000);
 }
 
@@ -372,5 +374,30 @@ fn a_cycle_locks_funds_for_a_week_at_most() {
         let mut hops = hops.into_vec();
         hops[0].cltv_delta = blocks;
         assert_eq!(Cycle::new(hops, parties.into_vec(), 0, Scorer::Model).map(drop), checked);
+    }
+}
+
+/// A snapshot with one forwarded cycle, the payment of its rebate, and a second cycle.
+#[test]
+fn a_released_journal_opens_and_survives_a_snapshot() {
+    let record = |line: &str| {
+        let byte = |at| u8::from_str_radix(&line[at..at + 2], 16).unwrap();
+        let bytes: Vec<u8> = (0..line.len()).step_by(2).map(byte).collect();
+        let record = Record::decode(&bytes).unwrap();
+        assert_eq!(record.encode().unwrap(), bytes);
+        record
+    };
+    let journal = include_str!("tests/released_journal.txt").lines().map(record);
+    let opened = Member::new(key(B), CreditLimits::default(), journal);
+    let snapshot = Record::decode(&opened.snapshot().encode().unwrap()).unwrap();
+    for member in [Member::new(key(B), CreditLimits::default(), [snapshot]), opened] {
+        assert_eq!((member.balances(NOW)[0].net_msat, member.spent_msat(0)), (-450_000, 101_000));
+        let forward = |amounts, at_ms| Forward::new([2, 3].map(ChannelId), amounts, at_ms);
+        let first = [501_000_000, 500_050_000];
+        let customer = forward(first, NOW + DUE_AFTER_MS);
+        let second = forward([300_450_000, 300_050_000], NOW);
+        let mut history = vec![forward(first, NOW), second, customer];
+        member.retain_customer_forwards(&mut history, |forward| *forward);
+        assert_eq!(history, [customer]);
     }
 }

@@ -87,6 +87,7 @@ fn every_planted_bug_of_rebates_costs_an_honest_member_funds_within_500_seeds() 
         println!("{name:<26} {found:?}");
         found.is_none().then_some(name)
     };
-    let missed: Vec<_> = debal_simulator::forwarded::MUTANTS.into_iter().filter_map(hunt).collect();
+    let missed: Vec<_> =
+        debal_simulator::forwarded::ALL_MUTANTS.iter().copied().filter_map(hunt).collect();
     assert!(missed.is_empty(), "not found: {missed:?}");
 }

@@ -78,6 +78,9 @@ fn forwarded_cycles_cost_no_honest_member_more_than_its_limits() {
     for what in ["cycle committed", "cycle rolled back", "statement paid", "claim disputed"] {
         assert!(counts[what] > 50, "{what}");
     }
+    let copies = counts["lie: leader copies a customer's amounts"];
+    let matched = counts.get("copied amounts have the tag by chance").copied().unwrap_or(0);
+    assert!(copies > 100 && matched * 100 <= copies, "{matched} of {copies}");
 }
 
 #[test]

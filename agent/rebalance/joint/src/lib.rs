@@ -11,11 +11,13 @@
 //! | `search` | the part of the graph that cheap and likely routes between offers pass |
 //! | `flow` | a minimum-cost circulation on that part, cut into cycles |
 //! | `terms` | each cycle's opener, amount, fees and cost shares |
+//! | `amounts` | the last digits that its forwarders require |
 //! | `check` | the opener's check of a route |
 //! | `refusals` | the routes that failed an opener's check |
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
+mod amounts;
 mod check;
 mod failures;
 mod flow;

@@ -1,11 +1,11 @@
 //! Turns a route into a cycle that every party's offer admits: opener, amount, fees and shares.
 
+use crate::amounts::{Amounts, Forwarder};
 use crate::market::{Market, Member};
 use crate::network::Side;
 use crate::search::ONLINE;
-use debal_cycles::limits::{FINAL_CLTV_DELTA, HOP_MSAT};
+use debal_cycles::limits::HOP_MSAT;
 use debal_cycles::{Cycle, Hop, NodeKey, Party, Tiers};
-use debal_rebalance::map::Arc;
 use debal_types::ChannelId;
 
 /// No cycle is tried that is less likely to succeed.
@@ -16,6 +16,10 @@ const WORTH_A_FAILURE: (f64, f64) = (200_000.0, 0.2);
 const SMALLER: f64 = 0.7;
 /// An opener that needs less credit is preferred if its cycle keeps this part of the value.
 const AS_GOOD: f64 = 0.97;
+/// The room that is left for each forwarder's tag.
+const TAG_ROOM_MSAT: u64 = 3_000;
+/// Tags fix the last digits, so cycles of one size differ by up to this instead.
+const SPREAD_SAT: u64 = 255;
 
 /// The reason that a route yields no cycle.
 pub(crate) enum SkipReason {
@@ -175,13 +179,7 @@ impl<'a> Route<'a> {
         let least_msat = minima.fold(1, u64::max).saturating_mul(1_000);
         let (mut msat, mut best) = (self.largest_msat(most_sat), None::<Priced>);
         while msat >= least_msat as f64 {
-            let whole_msat = msat as u64 / 1_000 * 1_000;
-            let odd_msat = self.market.odd_msat();
-            let priced = self.priced(if whole_msat > least_msat {
-                whole_msat - odd_msat
-            } else {
-                least_msat + odd_msat
-            });
+            let priced = self.priced(self.varied_msat(msat as u64 / 1_000 * 1_000, least_msat));
             let covered = priced.as_ref().map_or(1.0, |priced| self.covered(&priced.cycle));
             if covered < 1.0 {
                 msat *= covered * 0.995;
@@ -196,6 +194,25 @@ impl<'a> Route<'a> {
             msat *= SMALLER;
         }
         best
+    }
+
+    fn forwarders(&self) -> impl Iterator<Item = Forwarder> {
+        let seats = self.seats.iter().skip(1);
+        seats.map(|seat| Forwarder { hop: seat.hop, tag: seat.member.summary.tag() })
+    }
+
+    /// An amount near `whole_msat` that differs from cycle to cycle.
+    fn varied_msat(&self, whole_msat: u64, least_msat: u64) -> u64 {
+        let odd = self.market.odd_msat();
+        match self.forwarders().filter(|forwarder| forwarder.tag.is_some()).count() as u64 {
+            0 if whole_msat > least_msat => whole_msat - odd,
+            0 => least_msat + odd,
+            tags => {
+                let top_msat = whole_msat.saturating_sub(tags * TAG_ROOM_MSAT).max(least_msat);
+                let spread_sat = ((top_msat - least_msat) / 1_000).min(SPREAD_SAT);
+                top_msat - odd % (spread_sat + 1) * 1_000
+            }
+        }
     }
 
     /// The part of a cycle's rebates that the opener's credit covers.
@@ -264,12 +281,12 @@ impl<'a> Route<'a> {
     /// The hops, the parties and the surplus. A member whose price exceeds its fee and its share
     /// gets the difference as an extra fee, which changes the amounts of the hops before it.
     fn shared(&self, msat: u64) -> Option<(Vec<Hop>, Vec<Party>, u64)> {
-        let (map, count) = (&self.market.network.map, self.arcs.len());
+        let count = self.arcs.len();
+        let forwarders: Vec<Forwarder> = self.forwarders().collect();
         let discounts = self.market.refusals.accepts_discounts(self.opener());
-        let inbound = |arc: &Arc| if discounts { arc.counted } else { arc.undiscounted() };
-        let mut extras_msat = vec![0; count];
+        let mut route = Amounts::new(&self.market.network.map, &self.arcs, msat, discounts);
         for _ in 0..4 {
-            let hops = map.price_by(&self.arcs, msat, FINAL_CLTV_DELTA, inbound, &extras_msat)?;
+            let hops = route.tagged_hops(&forwarders)?;
             let amounts = |seat: &Participant<'_>| {
                 (hops[(seat.hop + count - 1) % count].amount_msat, hops[seat.hop].amount_msat)
             };
@@ -280,15 +297,15 @@ impl<'a> Route<'a> {
                 Some((ask, bid.min(ask.saturating_add(seat.member.budget_msat))))
             };
             let offers: Vec<(u64, u64)> = self.seats.iter().map(offer).collect::<Option<_>>()?;
-            let all_fees_msat =
-                hops.first().filter(|hop| hop.amount_msat <= HOP_MSAT)?.amount_msat - msat;
+            let all_fees_msat = hops.first().filter(|hop| hop.amount_msat <= HOP_MSAT)?.amount_msat
+                - hops.last()?.amount_msat;
             let internal_msat: u64 = self.seats.iter().skip(1).map(fee_msat).sum();
             let (terms, surplus_msat) = split(&offers, all_fees_msat - internal_msat)?;
             let mut settled = true;
             for (seat, (price, share)) in self.seats.iter().zip(&terms).skip(1) {
                 let short_msat = price.saturating_sub(fee_msat(seat) + share);
                 if short_msat > 0 {
-                    extras_msat[seat.hop] += short_msat + short_msat / 100 + 2;
+                    route.extras_msat[seat.hop] += short_msat + short_msat / 100 + 2;
                     settled = false;
                 }
             }

@@ -1,7 +1,9 @@
 //! Plans on small networks whose balances the planner does not see.
 
 use super::*;
-use debal_cycles::{ChannelSummary, Credit, FeePolicy, HopFailure, Outcome, Refusal, Scorer, Tier};
+use debal_cycles::{
+    AmountTag, ChannelSummary, Credit, FeePolicy, HopFailure, Outcome, Refusal, Scorer, Tier,
+};
 use debal_rebalance::map::{Edge, Policy};
 use debal_types::Bounded;
 
@@ -62,7 +64,7 @@ impl World {
         (summary.epoch, summary.channels) = (epoch, Bounded::first_of(channels));
         (summary.min_amount_sat, summary.max_amount_sat) = (50_000, 10_000_000);
         (summary.budget_sat, summary.credit) = (1_000, Some(credit));
-        summary
+        summary.with_tag(AmountTag::draw(u64::from(node) * 389 + epoch))
     }
 
     fn offers(&self, epoch: u64) -> BTreeMap<NodeKey, Summary> {
@@ -99,6 +101,8 @@ impl World {
                 summary.channels = Bounded::first_of(channels);
                 assert!(cycle.amount_msat() >= summary.min_amount_sat * 1_000);
                 assert!(cycle.hops[0].amount_msat <= summary.max_amount_sat * 1_000);
+                let tag = summary.tag().filter(|_| party.hop > 0);
+                assert!(tag.is_none_or(|tag| tag.matches(out.amount_msat)), "{cycle:?}");
                 assert!(sent.insert((party.node, out.amount_msat)));
                 let spent = spent.entry(party.node).or_insert(0);
                 *spent += party.share_msat.saturating_sub(party.price_msat);
@@ -456,4 +460,21 @@ fn random_networks_and_extreme_offers_give_only_plans_that_members_accept() {
         planned += world.plan(&mut world.planner(1, None), &offers).len();
     }
     assert!(planned > 100, "{planned}");
+}
+
+#[test]
+fn tags_cost_a_free_cycle_through_non_members_nothing() {
+    // The members 1, 3, 5 and 7 bid nothing, and the non-members between them charge nothing.
+    let ring: Vec<_> =
+        (1..=8).map(|node| (node, node % 8 + 1, 90, 300 * u64::from(node % 2), 0)).collect();
+    let mut world = World::new(&ring, &[(1, 0, 0), (3, 0, 0), (5, 0, 0), (7, 0, 0)]);
+    let policies = world.edges.iter_mut().flat_map(|edge| edge.policies.iter_mut().flatten());
+    policies.for_each(|policy| policy.base_msat = 0);
+    for epoch in 0..200 {
+        let mut offers = world.offers(epoch);
+        // An earlier agent has no tag.
+        offers.entry(key(5)).and_modify(|summary| summary.sequence = NOW_S);
+        let cycles = world.plan(&mut world.planner(1, None), &offers);
+        assert_eq!((cycles[0].parties.len(), cycles[0].external_fee_msat()), (4, 0));
+    }
 }

@@ -67,9 +67,13 @@ fn share(sat: u64, ppm: u32) -> u64 {
 }
 
 impl GroupTerms {
+    /// Either node may forward over any channel between the two, so all of those must be shared.
     pub(crate) fn offers(&self, survey: &Survey<'_>, channel: &Channel) -> bool {
-        let settings = survey.policy.settings.channel(channel.id, &channel.peer);
-        self.public.contains(&channel.id) && settings.share != Some(false)
+        let mut parallel = survey.look.channels.iter().filter(|other| other.peer == channel.peer);
+        parallel.all(|other| {
+            let settings = survey.policy.settings.channel(other.id, &other.peer);
+            self.public.contains(&other.id) && settings.share != Some(false)
+        })
     }
 
     /// The highest rate, and the rest of the price, that the operator has approved for a channel.

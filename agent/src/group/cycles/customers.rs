@@ -3,11 +3,12 @@
 
 use super::Handle;
 use async_trait::async_trait;
-use debal_cycles::{Effect, Event};
+use debal_cycles::{Effect, Event, Forward};
 use debal_fees::state::{Channel, Policy};
 use debal_fees::{Needs, NodeState, PolicyUpdate, Status};
 use debal_fees_history::ForwardRow;
 use debal_fees_manager::{Failures, FeeNode, NodeError, Page, Place, Target};
+use debal_types::ChannelId;
 use futures::{TryStreamExt as _, future};
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -23,7 +24,9 @@ pub(super) struct FailedCycles(VecDeque<u64>);
 impl FailedCycles {
     pub(super) fn remember(&mut self, effects: &[Effect]) {
         for effect in effects {
-            if let Effect::Event(Event::Released(attempt)) = effect {
+            if let Effect::Event(Event::Released(attempt)) = effect
+                && !attempt.is_opener()
+            {
                 self.0.truncate(FAILED_CYCLES_KEPT - 1);
                 self.0.push_front(attempt.amounts_msat[1]);
             }
@@ -32,11 +35,11 @@ impl FailedCycles {
 }
 
 impl Handle {
-    /// Whether a failed forward of this amount was a cycle. A cycle's amount is unique.
+    /// Whether a failed forward of this amount was a cycle. Its tag makes a cycle's amount rare.
     fn is_failed_cycle(&self, msat: i64) -> bool {
         let (state, msat) = (self.state(), msat.unsigned_abs());
-        state.failed.0.contains(&msat)
-            || state.member.in_flight().any(|attempt| attempt.amounts_msat[1] == msat)
+        let mut forwarded = state.member.in_flight().filter(|attempt| !attempt.is_opener());
+        state.failed.0.contains(&msat) || forwarded.any(|attempt| attempt.amounts_msat[1] == msat)
     }
 }
 
@@ -47,8 +50,12 @@ pub(crate) struct CustomerForwards {
 
 impl CustomerForwards {
     fn filter(&self, forwards: &mut Vec<ForwardRow>) {
-        let cycles = self.cycles.state().member.cycle_forwards();
-        forwards.retain(|it| !cycles.contains(&[it.in_msat, it.out_msat].map(i64::unsigned_abs)));
+        let read = |row: &ForwardRow| {
+            let channels = [row.channel_in, row.channel_out].map(ChannelId);
+            let amounts_msat = [row.in_msat, row.out_msat].map(i64::unsigned_abs);
+            Forward::new(channels, amounts_msat, row.timestamp_ns.unsigned_abs() / 1_000_000)
+        };
+        self.cycles.state().member.retain_customer_forwards(forwards, read);
     }
 }
 

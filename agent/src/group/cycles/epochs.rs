@@ -6,8 +6,8 @@ use super::{Handle, Pass, interceptor};
 use crate::clock;
 use crate::group::link::Topic;
 use debal_cycles::{
-    CycleId, Epoch, EpochEffect, EpochInput, EpochView, Input, Message, NodeKey, NodeState,
-    Observation, Offers, OwnCycle, Plan, PlanRequest,
+    AmountTag, CycleId, Epoch, EpochEffect, EpochInput, EpochView, Input, Message, NodeKey,
+    NodeState, Observation, Offers, OwnCycle, PartyRole, Plan, PlanRequest,
 };
 use debal_liquidity::Mode;
 use debal_rebalance::pay::{Order, Preimage};
@@ -50,7 +50,8 @@ impl Service<'_> {
         let remaining = group.epoch_ends.saturating_duration_since(Instant::now());
         let online = group.members.iter().filter(|member| member.online);
         let policy = self.handle.desk.policy();
-        let pass = self.handle.state().pass.clone();
+        let state = self.handle.state();
+        let pass = state.pass.clone();
         let pass = pass.filter(|pass| Arc::ptr_eq(&pass.offers.policy, &policy));
         let mut view = EpochView::default();
         view.epoch = group.epoch;
@@ -60,6 +61,10 @@ impl Service<'_> {
         view.members = group.members.iter().map(|member| member.key).collect();
         view.online = online.map(|member| member.key).collect();
         view.offers_age_ms = pass.map(|pass| clock::unix_ms().saturating_sub(pass.started_ms));
+        let suspensions = state.member.suspensions(group.epoch);
+        let openers = suspensions.filter(|suspension| suspension.role == PartyRole::Opener);
+        view.suspended_openers = openers.map(|suspension| suspension.member).collect();
+        drop(state);
         self.drive_epoch(EpochInput::Tick(view));
     }
 
@@ -138,7 +143,11 @@ impl Service<'_> {
         let Some((view, epochs)) = self.view.as_ref().zip(self.epochs.as_mut()) else { return };
         let config = &self.handle.config;
         let Some(pass) = self.handle.state().pass.clone() else { return };
+        let Ok(entropy) = getrandom::u64() else {
+            return tracing::error!("no summary is published: the system has no random numbers");
+        };
         let mut offers = Offers::default();
+        offers.tag = Some(AmountTag::draw(entropy));
         (offers.made_ms, offers.peers) = (pass.started_ms, pass.offers.peers.clone());
         offers.min_amount_sat = config.min_cycle_sat.max(pass.offers.policy.min_payment_sat());
         offers.max_amount_sat = config.max_cycle_sat;

@@ -4,7 +4,8 @@ use super::planning::Route;
 use crate::clock;
 use crate::group::link::GroupView;
 use debal_cycles::{
-    Attempt, Cycle, CycleId, Event, HopFailure, Member, NodeKey, Outcome, Plan, Scorer,
+    Attempt, Cycle, CycleId, Event, HopFailure, Member, NodeKey, Outcome, PartyRole, Plan, Scorer,
+    Suspension,
 };
 use debal_liquidity::thousands;
 use debal_web::words;
@@ -134,6 +135,8 @@ pub(super) fn sat(msat: u64) -> String {
 pub(super) struct Totals {
     pub(super) committed: u64,
     pub(super) rolled_back: u64,
+    /// The cycles that named this node and failed without its consent, since the agent started.
+    pub(super) unconsented: u64,
     pub(super) moved_msat: u64,
     pub(super) cost_msat: i64,
     /// The lone quotes less the costs, of the cycles that had a lone quote.
@@ -229,7 +232,14 @@ impl Log {
         entry.inspect(|entry| self.totals.add(entry))
     }
 
-    fn reported(&mut self, id: CycleId, outcome: Outcome, view: Option<&GroupView>) -> Noted {
+    /// A leader can name this node in any number of cycles, so only those that bound it are stored.
+    fn reported(
+        &mut self,
+        id: CycleId,
+        outcome: Outcome,
+        is_open: bool,
+        view: Option<&GroupView>,
+    ) -> Noted {
         // An outcome observed on our own node takes precedence.
         let Some(entry) = self.find(id).filter(|entry| entry.cost_msat.is_none()) else {
             return Noted::default();
@@ -245,9 +255,12 @@ impl Log {
             _ => (Stage::Stuck, None),
         };
         entry.duration_ms = Some(clock::unix_ms().saturating_sub(entry.unix_ms));
-        let failed = entry.outcome != Stage::Committed;
-        entry.awaits_report &= !failed;
-        let ended = (failed && entry.role.is_some()).then(|| entry.clone());
+        if entry.outcome == Stage::Committed || entry.role.is_none() {
+            return Noted::default();
+        }
+        let was_binding = std::mem::take(&mut entry.awaits_report) || is_open;
+        let ended = was_binding.then(|| entry.clone());
+        self.totals.unconsented += u64::from(!was_binding);
         Noted { ended: self.ended(ended), news: None }
     }
 
@@ -282,14 +295,34 @@ impl Log {
         Noted::default()
     }
 
-    pub(super) fn note(&mut self, event: &Event, view: Option<&GroupView>) -> Noted {
+    pub(super) fn note(
+        &mut self,
+        event: &Event,
+        member: &Member,
+        view: Option<&GroupView>,
+    ) -> Noted {
         match event {
-            Event::Reported(id, _, outcome) => self.reported(*id, *outcome, view),
+            Event::Reported(id, _, outcome) => {
+                let is_open = member.in_flight().any(|attempt| attempt.id == *id);
+                self.reported(*id, *outcome, is_open, view)
+            }
+            Event::Suspended(suspension) => {
+                Noted { ended: None, news: Some(("group_problem", suspended(suspension, view))) }
+            }
             Event::Committed(attempt) => self.committed(attempt),
             Event::Released(attempt) => self.released(attempt),
             _ => Noted { ended: None, news: rebate_news(event, view) },
         }
     }
+}
+
+pub(super) fn suspended(suspension: &Suspension, view: Option<&GroupView>) -> String {
+    let name = member_name(view, suspension.member);
+    let (role, reason) = match suspension.role {
+        PartyRole::Opener => ("an opener", "its cycles held this node's offers and did not arrive"),
+        _ => ("a forwarder", "it did not respond, or failed its own hop"),
+    };
+    format!("{name} is suspended as {role} until epoch {}: {reason}", suspension.until_epoch)
 }
 
 fn rebate_news(event: &Event, view: Option<&GroupView>) -> Option<(&'static str, String)> {
@@ -359,21 +392,38 @@ mod tests {
     use debal_cycles::{Hop, Party};
     use debal_types::ChannelId;
 
+    const ME: [u8; 33] = [2; 33];
+
+    fn log_of_one_cycle() -> (Log, CycleId) {
+        let hops = [1, 2].map(|id| Hop::new(ChannelId(id), 1_000_000, 80)).to_vec();
+        let cycle = Cycle::new(hops, vec![Party::new(ME.into(), 0, 0, 0)], 900_000, Scorer::Model);
+        let plan = Plan::new(7, 0, [cycle.unwrap()]);
+        let mut log = Log::default();
+        log.planned(&plan, &BTreeMap::new(), ME.into());
+        (log, plan.identified().next().unwrap().0)
+    }
+
+    #[test]
+    fn a_cycle_that_fails_without_our_consent_is_counted_and_not_stored() {
+        let refused = Outcome::Refused { node: ME.into(), reason: debal_cycles::Refusal::Price };
+        let failed = Outcome::RolledBack { hop: 1, failure: HopFailure::Offline };
+        for outcome in [refused, failed, Outcome::Stuck] {
+            let (mut log, id) = log_of_one_cycle();
+            assert!(log.reported(id, outcome, false, None).ended.is_none());
+            assert_eq!((log.totals.unconsented, log.totals.rolled_back), (1, 0));
+        }
+    }
+
     #[test]
     fn a_stuck_cycle_is_stored_and_later_replaced_by_its_outcome() {
-        let me = NodeKey::from([2; 33]);
-        let hops = [1, 2].map(|id| Hop::new(ChannelId(id), 1_000_000, 80)).to_vec();
-        let cycle = Cycle::new(hops, vec![Party::new(me, 0, 0, 0)], 900_000, Scorer::Model);
-        let plan = Plan::new(7, 0, [cycle.unwrap()]);
-        let (id, cycle) = plan.identified().next().unwrap();
-        let (mut running, mut restarted) = (Log::default(), Log::default());
-        running.planned(&plan, &BTreeMap::new(), me);
+        let (mut running, id) = log_of_one_cycle();
+        let mut restarted = Log::default();
 
         let failed = Outcome::RolledBack { hop: 1, failure: HopFailure::Offline };
         for (outcome, stage, rolled_back) in
             [(Outcome::Stuck, Stage::Stuck, 0), (failed, Stage::RolledBack, 1)]
         {
-            let stored = running.note(&Event::Reported(id, cycle.clone(), outcome), None).ended;
+            let stored = running.reported(id, outcome, true, None).ended;
             restarted.restore(serde_json::from_value(serde_json::json!(stored)).unwrap());
             let stages: Vec<Stage> = restarted.entries.iter().map(|it| it.outcome).collect();
             assert_eq!((stages, restarted.totals.rolled_back), (vec![stage], rolled_back));

@@ -278,6 +278,9 @@ impl<'a> Service<'a> {
                 }
                 match (task, input) {
                     (Task::ResolveCycle(_, hash), Some(input)) => self.end_payment(hash, input)?,
+                    (Task::PayInvoice { hash, .. }, Some(input)) => {
+                        self.end_payment(hash, input)?
+                    }
                     (_, Some(input)) => self.apply(input)?,
                     (_, None) => {}
                 }
@@ -287,9 +290,12 @@ impl<'a> Service<'a> {
         Ok(())
     }
 
-    /// Journals the end of a cycle's payment, and then deletes a failed one from the node.
+    /// Journals the end of a payment, and then deletes a failed one from the node.
     fn end_payment(&mut self, hash: PaymentHash, input: Input) -> Result {
-        let failed = matches!(input, Input::CycleEnded(_, Outcome::RolledBack { .. }));
+        let failed = matches!(
+            input,
+            Input::CycleEnded(_, Outcome::RolledBack { .. }) | Input::RebateFailed(_)
+        );
         self.apply(input)?;
         if failed {
             let payer = self.node.payer;
@@ -360,8 +366,14 @@ impl<'a> Service<'a> {
                 self.readers.push(Reader::Forwards);
             }
         }
+        if let Event::Declined(id, forwarder) = event {
+            self.drive_epoch(EpochInput::Declined(*id, *forwarder));
+        }
         self.metrics.cycle_event(event);
-        let entry = self.handle.state().log.note(event, self.view.as_ref());
+        let entry = {
+            let state = &mut *self.handle.state();
+            state.log.note(event, &state.member, self.view.as_ref())
+        };
         entry.ended.iter().for_each(|ended| self.books.write_entry(ended));
         self.books.write(event);
         if let Some((kind, text)) = entry.news {

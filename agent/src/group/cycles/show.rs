@@ -1,6 +1,6 @@
 //! The service's answers on the control socket.
 
-use super::log::{member_name, sat};
+use super::log::{member_name, sat, suspended};
 use super::{Handle, State};
 use crate::clock;
 use crate::error::ApiError;
@@ -81,7 +81,19 @@ impl Handle {
                 "Rebates: {to_us} sat owed to you, {by_us} sat owed by you, {disputed} sat disputed"
             ));
         }
+        let epoch = view.as_ref().map_or(u64::MAX, |view| view.epoch);
+        let mut suspensions = Vec::new();
+        for suspension in state.member.suspensions(epoch) {
+            lines.push(suspended(&suspension, view.as_ref()));
+            suspensions.push(json!({
+                "member": suspension.member.to_string(),
+                "alias": member_name(view.as_ref(), suspension.member),
+                "role": suspension.role,
+                "until_epoch": suspension.until_epoch,
+            }));
+        }
         let mut status = json!(totals);
+        status["suspended"] = json!(suspensions);
         status["state"] = json!(situation);
         status["lines"] = json!(lines);
         status["open"] = json!(state.member.in_flight().count());
@@ -183,6 +195,7 @@ impl Handle {
             "shared": summary.channels.iter().map(shared).collect::<Vec<_>>(),
             "not_shared": kept.collect::<Vec<_>>(),
             "observations": summary.observations.iter().map(observed).collect::<Vec<_>>(),
+            "tag": summary.tag().map(|tag| tag.to_string()),
             "budget_sat": summary.budget_sat,
             "cycle_sat": [summary.min_amount_sat, summary.max_amount_sat],
             "credit": credit,

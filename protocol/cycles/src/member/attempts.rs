@@ -1,6 +1,7 @@
 //! One attempt, from the opener's request to the end of the payment.
 
 use super::{Effect, Event, Member, Turn};
+use crate::conduct::Waste;
 use crate::key::NodeKey;
 use crate::limits::{ARRIVE_WITHIN_MS, CONSENT_WAIT_MS, NODE_CLOCK_MS, QUIET_MS, START_WITHIN_MS};
 use crate::message::{Consent, Message};
@@ -45,11 +46,24 @@ impl Attempt {
             && (between_peers || planted(Mutant::AnyPeers))
     }
 
-    fn is_pending(&self, node: &NodeState) -> bool {
+    pub(super) fn find_forward<'a>(&self, node: &'a NodeState) -> Option<&'a Forward> {
+        let forwards = node.forwards.iter().filter(|forward| self.is_forward(forward, node));
+        forwards.min_by_key(|forward| forward.settled_ms)
+    }
+
+    pub(super) fn is_pending(&self, node: &NodeState) -> bool {
         self.peers.iter().zip(self.amounts_msat).any(|(peer, msat)| {
             let channels = node.channels.iter().filter(|channel| channel.peer == *peer);
             channels.flat_map(|it| &it.pending_sat).any(|sat| sat.abs_diff(msat / 1_000) <= 1)
         })
+    }
+}
+
+impl Member {
+    /// The forwarder that did not send the hop that it had offered.
+    fn failed_forwarder(&self, id: CycleId, outcome: Outcome) -> Option<NodeKey> {
+        let party = self.state.open.get(&id)?.cycle.failed_party(outcome)?;
+        (party.hop > 0).then_some(party.node)
     }
 }
 
@@ -63,15 +77,20 @@ impl Turn<'_> {
             let Some(reserved) = self.member.reserved.get_mut(&id) else { continue };
             let waited_ms = now_ms.saturating_sub(reserved.attempt.started_ms);
             if !reserved.attempt.is_opener() {
-                if waited_ms >= START_WITHIN_MS {
+                if waited_ms >= CONSENT_WAIT_MS {
                     self.member.reserved.remove(&id);
+                    self.decline(id);
                 }
                 continue;
             }
             match reserved.missing.first().copied() {
                 None => self.pay(id),
                 Some(node) if waited_ms >= CONSENT_WAIT_MS => {
-                    self.refused(node, id, Refusal::Silent)
+                    self.refused(node, id, Refusal::Silent);
+                    // A plan can name any key, and the record must stay bounded.
+                    if self.member.conditions.online.contains(&node) {
+                        self.note_waste(node, id, Waste::Silent);
+                    }
                 }
                 Some(_) if now_ms.abs_diff(reserved.asked_ms) >= ASK_EVERY_MS => {
                     reserved.asked_ms = now_ms;
@@ -154,6 +173,9 @@ impl Turn<'_> {
         if !self.member.state.open.get(&id).is_some_and(Attempt::is_opener) {
             return;
         }
+        if let Some(forwarder) = self.member.failed_forwarder(id, outcome) {
+            self.note_waste(forwarder, id, Waste::Failed);
+        }
         match outcome {
             Outcome::Committed => self.commit(id),
             Outcome::RolledBack { .. } | Outcome::Refused { .. } => self.release(id),
@@ -184,8 +206,11 @@ impl Turn<'_> {
         let open = self.member.state.open.get(&id).filter(|it| it.opener() == Some(from));
         // A later request is not answered from an old consent, which would lapse too early for it.
         let fresh = open.filter(|it| self.now_ms.saturating_sub(it.started_ms) < CONSENT_WAIT_MS);
-        let planned =
-            self.member.planned.get(&id).filter(|it| it.cycle.party(self.member.me).is_some());
+        // A refusal's reason is for the opener alone.
+        let planned = self.member.planned.get(&id).filter(|planned| {
+            planned.cycle.party(self.member.me).is_some()
+                && planned.cycle.opener().is_some_and(|opener| opener.node == from)
+        });
         if let Some(consent) = fresh.and_then(Attempt::consent) {
             self.send(from, Message::Consent(consent));
         } else if let Some(planned) = planned {
@@ -197,17 +222,30 @@ impl Turn<'_> {
     /// customer. Its report of a success proves nothing (D1).
     pub(super) fn reported(&mut self, from: NodeKey, id: CycleId, outcome: Outcome) {
         let theirs = |it: &Attempt| !it.is_opener() && it.opener() == Some(from);
-        if self.member.reserved.get(&id).is_some_and(|it| theirs(&it.attempt)) {
+        let is_reserved = self.member.reserved.get(&id).is_some_and(|it| theirs(&it.attempt));
+        let is_open = self.member.state.open.get(&id).is_some_and(theirs);
+        if is_reserved {
             self.member.reserved.remove(&id);
         }
-        if self.member.state.open.get(&id).is_some_and(theirs) {
+        if is_open {
             match outcome {
-                Outcome::RolledBack { .. } | Outcome::Refused { .. } => self.release(id),
+                Outcome::RolledBack { .. } | Outcome::Refused { .. } => {
+                    self.note_waste(from, id, Waste::Failed);
+                    self.release(id);
+                }
                 Outcome::Committed if planted(Mutant::TrustReport) => self.commit(id),
                 Outcome::Committed | Outcome::Stuck => {}
             }
         }
         self.note_outcome(from, id, outcome);
+        // The report blames us for a cycle that we accepted, or has it paid without our consent.
+        let is_false = match outcome {
+            Outcome::Refused { node, .. } => node == self.member.me && (is_reserved || is_open),
+            _ => is_reserved,
+        };
+        if is_false {
+            self.decline(id);
+        }
     }
 
     fn note_outcome(&mut self, from: NodeKey, id: CycleId, outcome: Outcome) {
@@ -222,14 +260,20 @@ impl Turn<'_> {
 
     /// Books the forwards that the node shows, and lets consents lapse (F6, D1).
     pub(super) fn read_node(&mut self, node: NodeState) {
-        let (mut forwarded, mut lapsed) = (Vec::new(), Vec::new());
+        let mut forwarded = Vec::new();
+        let mut unpaid = Vec::new();
+        let mut lapsed = Vec::new();
         for (id, attempt) in &self.member.state.open {
             let Role::Forwarder { max_expiry } = attempt.role else { continue };
-            let (pending, early) = (attempt.is_pending(&node), self.now_ms < attempt.deadline_ms());
-            let waiting = early || pending;
-            if node.forwards.iter().any(|forward| attempt.is_forward(forward, &node)) {
-                forwarded.push(*id);
-            } else if waiting && node.height <= max_expiry {
+            if let Some(forward) = attempt.find_forward(&node) {
+                forwarded.push((*id, forward.settled_ms));
+                continue;
+            }
+            let pending = attempt.is_pending(&node);
+            if !pending && self.now_ms.saturating_sub(attempt.started_ms) >= START_WITHIN_MS {
+                unpaid.extend(attempt.opener().map(|opener| (opener, *id)));
+            }
+            if (pending || self.now_ms < attempt.deadline_ms()) && node.height <= max_expiry {
                 self.member.quiet_ms.remove(id);
                 if !pending && self.now_ms.saturating_sub(attempt.started_ms) >= ASK_EVERY_MS {
                     let reminder = attempt.opener().zip(attempt.consent().map(Message::Consent));
@@ -241,22 +285,34 @@ impl Turn<'_> {
             }
         }
         self.member.node = node;
-        forwarded.into_iter().for_each(|id| self.commit(id));
+        for (id, settled_ms) in forwarded {
+            self.book(id, Change::Forwarded { id, at_ms: self.now_ms, settled_ms });
+        }
+        unpaid.into_iter().for_each(|(opener, id)| self.note_waste(opener, id, Waste::Unpaid));
         lapsed.into_iter().for_each(|id| self.release(id));
     }
 
     fn commit(&mut self, id: CycleId) {
-        self.close(id, Change::Committed { id, at_ms: self.now_ms }, Event::Committed);
+        self.book(id, Change::Committed { id, at_ms: self.now_ms });
+    }
+
+    fn book(&mut self, id: CycleId, change: Change) {
+        if let Some(attempt) = self.close(id, change) {
+            self.note_success(&attempt);
+            self.event(Event::Committed(attempt));
+        }
     }
 
     fn release(&mut self, id: CycleId) {
-        self.close(id, Change::Released { id }, Event::Released);
+        if let Some(attempt) = self.close(id, Change::Released { id }) {
+            self.event(Event::Released(attempt));
+        }
     }
 
-    fn close(&mut self, id: CycleId, change: Change, event: fn(Attempt) -> Event) {
-        let Some(attempt) = self.member.state.open.get(&id).cloned() else { return };
+    fn close(&mut self, id: CycleId, change: Change) -> Option<Attempt> {
+        let attempt = self.member.state.open.get(&id).cloned()?;
         self.member.quiet_ms.remove(&id);
         self.record(change);
-        self.event(event(attempt));
+        Some(attempt)
     }
 }

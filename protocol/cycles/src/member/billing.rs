@@ -1,17 +1,16 @@
 //! The creditor's side of an account: statements, disputes and write-offs.
 
+use super::paying::Repayment;
 use super::view::used;
 use super::{Event, Member, Turn};
 use crate::PaymentHash;
-use crate::account::{Account, Bill, SMALL_MSAT, sum};
+use crate::account::{Account, Bill, MIN_INVOICE_MSAT, SMALL_MSAT, sum};
 use crate::key::NodeKey;
 use crate::limits::{ACCOUNT_ITEMS, DUE_AFTER_MS, INVOICE_BYTES};
 use crate::message::{Message, Statement};
 use crate::plan::CycleId;
 use crate::state::Change;
 
-/// The smallest invoice. Many channels refuse smaller HTLCs.
-const MIN_INVOICE_MSAT: i64 = 1_000;
 /// The first pause before a statement is sent again or replaced. It doubles each time.
 const RETRY_MS: u64 = 2_000;
 const RETRY_MAX_MS: u64 = 1_800_000;
@@ -35,7 +34,7 @@ pub(super) struct Billing {
     overdue: bool,
 }
 
-fn after(now_ms: u64, doublings: u32) -> u64 {
+pub(super) fn after(now_ms: u64, doublings: u32) -> u64 {
     let pause_ms = RETRY_MS.saturating_mul(2_u64.saturating_pow(doublings));
     now_ms.saturating_add(pause_ms.min(RETRY_MAX_MS))
 }
@@ -69,6 +68,20 @@ impl Member {
 }
 
 impl Turn<'_> {
+    pub(super) fn expire_accounts(&mut self) {
+        let accounts = self.member.state.accounts.iter();
+        let expired = accounts.filter(|(_, account)| account.has_expired(self.now_ms));
+        let expired: Vec<_> = expired.map(|(key, account)| (*key, account.net_msat())).collect();
+        for (member, net_msat) in expired {
+            self.record(Change::Expired { member });
+            if net_msat > 0 {
+                self.event(Event::WrittenOff(member, net_msat));
+            }
+        }
+        let Member { repayments, state, .. } = &mut *self.member;
+        repayments.retain(|member, _| state.accounts.contains_key(member));
+    }
+
     pub(super) fn drive_billing(&mut self) {
         let (member, now_ms) = (&mut *self.member, self.now_ms);
         member.billing.retain(|key, _| member.state.accounts.contains_key(key));
@@ -164,6 +177,7 @@ impl Turn<'_> {
             let billing = self.member.billing.entry(member).or_default();
             (billing.requested, billing.next_ms) = (net_msat > 0, 0);
             if net_msat < 0 {
+                self.member.repayments.insert(member, Repayment::requested());
                 self.send(member, Message::RequestStatement);
             }
         }

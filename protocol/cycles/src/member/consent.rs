@@ -2,10 +2,11 @@
 
 use super::{Member, OwnCycle, Planned, Reserved, Turn};
 use crate::account::Account;
+use crate::conduct::PartyRole;
 use crate::key::NodeKey;
 use crate::limits::{ACCOUNT_ITEMS, DEBT_MSAT, EXPIRY_MARGIN, PLAN_CYCLES, ROUNDS};
 use crate::mutant::{Mutant, planted};
-use crate::plan::{Cycle, CycleId, Hop, Plan};
+use crate::plan::{Cycle, CycleId, Hop, Party, Plan};
 use crate::report::{Outcome, Refusal};
 use crate::state::{Attempt, Role};
 use std::collections::BTreeMap;
@@ -36,7 +37,15 @@ impl Turn<'_> {
                 self.member.check((id, epoch), cycle, route.as_ref(), self.now_ms)
             });
             let refusal = verdict.as_ref().and_then(|it| it.as_ref().err().copied());
-            let planned = Planned { epoch, cycle: cycle.clone(), refusal, outcome: None };
+            let planned = Planned {
+                epoch,
+                round: plan.round,
+                cycle: cycle.clone(),
+                refusal,
+                outcome: None,
+                is_declined: false,
+                is_wasted: false,
+            };
             self.member.planned.insert(id, planned);
             match verdict {
                 Some(Ok(attempt)) => {
@@ -46,6 +55,7 @@ impl Turn<'_> {
                 Some(Err(reason)) if cycle.opener().is_some_and(|it| it.node == me) => {
                     self.report(id, Outcome::Refused { node: me, reason });
                 }
+                Some(Err(Refusal::Credit)) => self.decline(id),
                 _ => {}
             }
         }
@@ -77,6 +87,7 @@ impl Member {
         require(!self.conditions.paused, Refusal::Unavailable)?;
         let party = *cycle.party(self.me).ok_or(Refusal::Malformed)?;
         let (into, out) = cycle.hops_of(&party).ok_or(Refusal::Malformed)?;
+        require(!self.has_suspended_party(cycle, &party, epoch), Refusal::Credit)?;
         // Before the route, so that a refusal does not distinguish a private channel from an
         // unknown one.
         let peer = |channel| self.offers.peer_of(channel).ok_or(Refusal::Amount);
@@ -84,6 +95,7 @@ impl Member {
         let role = match party.hop {
             0 => Role::Opener { hash: route.ok_or(Refusal::Route)?.hash },
             _ => {
+                require(self.is_tagged(out.amount_msat), Refusal::Route)?;
                 let blocks = into.cltv_delta.saturating_add(EXPIRY_MARGIN);
                 Role::Forwarder { max_expiry: self.node.height.saturating_add(blocks) }
             }
@@ -111,19 +123,47 @@ impl Member {
             role,
         };
         require(attempt.budget_msat() <= self.cycle_budget_msat(), Refusal::Budget)?;
+        self.check_credit(&attempt)?;
         if attempt.is_opener() {
             require(self.offers.opens, Refusal::Credit)?;
         } else {
             require(self.is_unique(out.amount_msat), Refusal::DuplicateAmount)?;
+            // Last and under a common reason, so that each wrong guess at a customer's payment uses
+            // up the offers, and a right one looks like a moved balance.
+            require(!self.resembles_customer(&attempt), Refusal::Amount)?;
         }
-        self.check_credit(&attempt).map(|()| attempt)
+        Ok(attempt)
+    }
+
+    fn has_suspended_party(&self, cycle: &Cycle, ours: &Party, epoch: u64) -> bool {
+        let is_suspended = |party: &Party, role| self.conduct.is_suspended(party.node, role, epoch);
+        if ours.hop == 0 {
+            cycle.forwarders().any(|party| is_suspended(party, PartyRole::Forwarder))
+        } else {
+            cycle.opener().is_some_and(|party| is_suspended(party, PartyRole::Opener))
+        }
+    }
+
+    /// Our peer can hold a customer's HTLC where our node does not see it yet, but cannot change
+    /// the amount that we will send on (F9).
+    fn is_tagged(&self, outgoing_msat: u64) -> bool {
+        let Some(tag) = self.offers.tag else { return true };
+        tag.matches(outgoing_msat)
+            || self.previous_tag.is_some_and(|previous| previous.matches(outgoing_msat))
+            || planted(Mutant::CopiedAmounts)
+    }
+
+    /// Whether an HTLC or a forward that our node has already would be booked as this cycle.
+    fn resembles_customer(&self, attempt: &Attempt) -> bool {
+        (attempt.is_pending(&self.node) && !planted(Mutant::CopiedAmounts))
+            || attempt.find_forward(&self.node).is_some()
     }
 
     /// lnd's forwarding history has no payment hashes, so the amount must identify the forward.
     fn is_unique(&self, outgoing_msat: u64) -> bool {
-        let ours = self.in_flight().chain(self.committed_since(0)).map(|it| it.amounts_msat);
-        let mut amounts = ours.chain(self.node.forwards.iter().map(|it| it.amounts_msat));
-        amounts.all(|[_, msat]| msat != outgoing_msat) || planted(Mutant::DuplicateAmounts)
+        let ours = self.in_flight().chain(self.committed_since(0));
+        ours.map(|attempt| attempt.amounts_msat).all(|[_, msat]| msat != outgoing_msat)
+            || planted(Mutant::DuplicateAmounts)
     }
 
     /// A plan could overpay our hop by any amount. We would then have to pay that sum out over

@@ -1,6 +1,7 @@
 //! Everything that a member receives and does.
 
 use crate::PaymentHash;
+use crate::conduct::Suspension;
 use crate::key::NodeKey;
 use crate::message::{Message, Statement};
 use crate::node::NodeState;
@@ -181,8 +182,12 @@ pub enum Event {
     StatementRejected(NodeKey, u64),
     /// A member has not paid so many msat in time.
     Overdue(NodeKey, u64),
-    /// The operator has given up a net claim of so many msat.
+    /// A net claim of so many msat was given up, by the operator or because it has expired.
     WrittenOff(NodeKey, i64),
+    /// This forwarder of a planned cycle has declined its opener.
+    Declined(CycleId, NodeKey),
+    /// A member has wasted our offers too often.
+    Suspended(Suspension),
 }
 
 /// The result of one input.

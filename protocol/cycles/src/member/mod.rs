@@ -3,12 +3,15 @@
 mod attempts;
 mod billing;
 mod consent;
+mod customers;
 mod io;
 mod paying;
 mod view;
+mod waste;
 
 pub use io::{Conditions, CreditLimits, Effect, Event, Input, InvoiceTerms, OwnCycle, Step, Task};
 
+use crate::conduct::Conduct;
 use crate::key::NodeKey;
 use crate::limits::{BATCH, START_WITHIN_MS};
 use crate::message::Message;
@@ -17,17 +20,24 @@ use crate::offers::Offers;
 use crate::plan::{Cycle, CycleId};
 use crate::report::{Outcome, Refusal};
 use crate::state::{Attempt, Change, Record, State};
+use crate::tag::AmountTag;
 use billing::Billing;
+use paying::Repayment;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A cycle of a recent plan.
 #[derive(Clone, Debug)]
 struct Planned {
     epoch: u64,
+    round: u8,
     cycle: Cycle,
     /// The reason that we do not forward it.
     refusal: Option<Refusal>,
     outcome: Option<Outcome>,
+    /// Whether a forwarder has declined its opener.
+    is_declined: bool,
+    /// Whether it has counted against a member.
+    is_wasted: bool,
 }
 
 /// A cycle that fits our offers and holds its part of them, but is not binding yet.
@@ -49,15 +59,19 @@ pub struct Member {
     state: State,
     // A restart loses everything below.
     offers: Offers,
+    /// The tag of the offers before these. A plan for them can still arrive.
+    previous_tag: Option<AmountTag>,
+    conduct: Conduct,
     conditions: Conditions,
     node: NodeState,
     planned: BTreeMap<CycleId, Planned>,
     reserved: BTreeMap<CycleId, Reserved>,
-    /// Requests and reports that overtook their plan, by sender, with their time of arrival.
+    /// Messages that overtook their plan, by sender, with their time of arrival.
     early: BTreeMap<NodeKey, Vec<(u64, Message)>>,
     /// Since when the node has shown nothing of a consent that is past its deadline.
     quiet_ms: BTreeMap<CycleId, u64>,
     billing: BTreeMap<NodeKey, Billing>,
+    repayments: BTreeMap<NodeKey, Repayment>,
     /// Creditors that we have failed to pay, and have warned of.
     warned: BTreeSet<NodeKey>,
 }
@@ -84,6 +98,8 @@ impl Member {
             limits,
             state,
             offers: Offers::default(),
+            previous_tag: None,
+            conduct: Conduct::default(),
             conditions: Conditions::default(),
             node: NodeState::default(),
             planned: BTreeMap::new(),
@@ -91,6 +107,7 @@ impl Member {
             early: BTreeMap::new(),
             quiet_ms: BTreeMap::new(),
             billing: BTreeMap::new(),
+            repayments: BTreeMap::new(),
             warned: BTreeSet::new(),
         }
     }
@@ -98,7 +115,7 @@ impl Member {
     /// One record that replaces the whole journal.
     #[must_use]
     pub fn snapshot(&self) -> Record {
-        Record(Change::Snapshot(self.state.clone()))
+        Record(self.state.snapshot())
     }
 
     /// Clears volatile state, as a restart does, and continues as the node `me`. Debts are kept.
@@ -108,7 +125,7 @@ impl Member {
 
     /// Replaces the offers. Cycles that are reserved or open keep their terms.
     pub fn set_offers(&mut self, offers: Offers) {
-        self.offers = offers;
+        self.previous_tag = std::mem::replace(&mut self.offers, offers).tag;
     }
 
     /// Replaces the conditions.
@@ -159,12 +176,15 @@ impl Turn<'_> {
             !messages.is_empty()
         });
         self.drive_reserved();
+        self.expire_accounts();
         self.drive_billing();
     }
 
     fn message(&mut self, from: NodeKey, message: Message) {
         match message {
-            Message::Request(id) | Message::Report(id, _) if !self.member.knows(id) => {
+            Message::Request(id) | Message::Report(id, _) | Message::Refuse(id, _)
+                if !self.member.knows(id) =>
+            {
                 let early = self.member.early.entry(from).or_default();
                 if early.len() < BATCH {
                     early.push((self.now_ms, message));
@@ -173,7 +193,12 @@ impl Turn<'_> {
             Message::Request(id) => self.request(from, id),
             Message::Report(id, outcome) => self.reported(from, id, outcome),
             Message::Consent(consent) => self.consented(from, &consent),
-            Message::Refuse(id, reason) => self.refused(from, id, reason),
+            Message::Refuse(id, reason) => {
+                self.refused(from, id, reason);
+                if reason == Refusal::Credit {
+                    self.note_decline(from, id);
+                }
+            }
             Message::Unpaid(hash, disputed) => self.unpaid(from, hash, disputed.into_vec()),
             Message::RequestStatement => self.statement_requested(from),
             Message::Summary(_) | Message::Plan(_) | Message::Statement(_) => {}

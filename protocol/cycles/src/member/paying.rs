@@ -1,15 +1,18 @@
 //! The debtor's side of an account: checking a statement and paying it once.
 
+use super::billing::after;
 use super::view::used;
 use super::{Event, InvoiceTerms, Member, Turn};
 use crate::PaymentHash;
-use crate::account::{Account, Bill, Payment};
+use crate::account::{Account, Bill, MIN_INVOICE_MSAT, Payment, SMALL_MSAT, proportional_fee_msat};
 use crate::key::NodeKey;
-use crate::limits::INVOICE_EXPIRY_S;
+use crate::limits::{
+    ACCOUNT_ITEMS, BASE_FEES_MSAT, BASE_FEES_PER_MEMBER_MSAT, DUE_AFTER_MS, INVOICE_EXPIRY_S,
+};
 use crate::message::{Message, Statement};
 use crate::mutant::{Mutant, planted};
 use crate::plan::CycleId;
-use crate::state::Change;
+use crate::state::{Change, signed};
 use debal_types::Bounded;
 use std::collections::BTreeSet;
 
@@ -17,17 +20,68 @@ use std::collections::BTreeSet;
 /// without a cap it would choose the fee.
 const BASE_FEE_CAP_MSAT: u64 = 3_000;
 
-const fn fee_cap_msat(msat: u64) -> u64 {
-    BASE_FEE_CAP_MSAT.saturating_add(msat / 100)
+/// The progress of paying one member.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Repayment {
+    /// Our operator wants the debt paid now.
+    is_requested: bool,
+    failures: u32,
+    /// No statement is accepted before this time.
+    next_ms: u64,
+}
+
+impl Repayment {
+    pub(super) fn requested() -> Self {
+        Self { is_requested: true, ..Self::default() }
+    }
 }
 
 impl Member {
-    /// The budget for new cycles. Routing our debts comes first, or they would fall overdue.
+    /// The budget for new cycles. Routing our debts comes first, or they would fall overdue. A debt
+    /// holds nothing if it cannot fall due, is long past due, or its creditor is offline (D8).
     pub(super) fn cycle_budget_msat(&self) -> u64 {
-        let unpaid = self.state.accounts.values().filter(|it| it.paying.is_none());
-        let debts = unpaid.map(Account::net_msat).filter(|msat| *msat < 0);
-        let fees = debts.map(|msat| fee_cap_msat(msat.unsigned_abs()));
+        let recent_ms = self.offers.made_ms.saturating_sub(2 * DUE_AFTER_MS);
+        let unpaid = self.state.accounts.iter().filter(|(creditor, account)| {
+            account.paying.is_none()
+                && self.conditions.online.contains(creditor)
+                && account.items.values().any(|item| item.at_ms >= recent_ms)
+        });
+        let debts = unpaid.map(|(_, account)| account.net_msat().saturating_neg());
+        let fees = debts
+            .filter(|msat| *msat >= SMALL_MSAT)
+            .map(|msat| BASE_FEE_CAP_MSAT.saturating_add(proportional_fee_msat(used(msat))));
         fees.fold(self.conditions.budget_msat, u64::saturating_sub)
+    }
+
+    /// The fee limit for a statement. The creditor chooses how often it bills, so the part that
+    /// does not depend on the amount is rationed (D5).
+    fn fee_cap_msat(&self, creditor: NodeKey, statement: &Statement, now_ms: u64) -> u64 {
+        let amount_msat = statement.total_msat().unwrap_or(0);
+        let is_due = signed(amount_msat) >= SMALL_MSAT
+            || statement.items.len() >= ACCOUNT_ITEMS / 2
+            || self.repayments.get(&creditor).is_some_and(|repayment| repayment.is_requested);
+        let base_msat = match is_due {
+            _ if planted(Mutant::UnlimitedBaseFees) => BASE_FEE_CAP_MSAT,
+            true => self.base_fees_left_msat(creditor, now_ms).min(BASE_FEE_CAP_MSAT),
+            false => 0,
+        };
+        base_msat.saturating_add(proportional_fee_msat(amount_msat))
+    }
+
+    fn base_fees_left_msat(&self, creditor: NodeKey, now_ms: u64) -> u64 {
+        let mut member_msat = BASE_FEES_PER_MEMBER_MSAT;
+        let mut total_msat = BASE_FEES_MSAT;
+        for (at_ms, fee) in &self.state.additions.base_fees {
+            if now_ms.saturating_sub(*at_ms) < DUE_AFTER_MS {
+                total_msat = total_msat.saturating_sub(fee.msat);
+                if fee.creditor == creditor {
+                    member_msat = member_msat.saturating_sub(fee.msat);
+                }
+            }
+        }
+        let paying = self.state.accounts.values().filter_map(|account| account.paying.as_ref());
+        let pending = paying.map(|payment| payment.base_fee_msat(payment.max_fee_msat));
+        pending.fold(total_msat, u64::saturating_sub).min(member_msat)
     }
 
     fn paying(&self, hash: PaymentHash) -> Option<(NodeKey, u64)> {
@@ -93,11 +147,17 @@ impl Turn<'_> {
         if !self.member.accepts_invoice(from, total_msat, terms, self.now_ms) {
             return self.send(from, Message::Unpaid(terms.hash, Bounded::new()));
         }
+        let repayment = self.member.repayments.get(&from);
+        let is_pausing = repayment.is_some_and(|repayment| self.now_ms < repayment.next_ms);
+        if is_pausing || signed(total_msat) < MIN_INVOICE_MSAT {
+            return;
+        }
         let mut clears = statement.cycles();
         clears.retain(|id| account.items.contains_key(id) || planted(Mutant::ClearsLaterItems));
         if !self.member.conditions.read_only && self.member.can_part_with(from, &account, &clears) {
+            let cap_msat = self.member.fee_cap_msat(from, &statement, self.now_ms);
             let budget_msat = &mut self.member.conditions.budget_msat;
-            let max_fee_msat = fee_cap_msat(total_msat).min(*budget_msat);
+            let max_fee_msat = cap_msat.min(*budget_msat);
             *budget_msat = budget_msat.saturating_sub(max_fee_msat);
             let bill = Bill { statement, hash: terms.hash, at_ms: self.now_ms };
             let payment = Payment { bill, clears, max_fee_msat, expires_s: terms.expires_s };
@@ -109,12 +169,16 @@ impl Turn<'_> {
     pub(super) fn rebate_paid(&mut self, hash: PaymentHash, fee_msat: u64) {
         let Some((member, msat)) = self.member.paying(hash) else { return };
         self.member.warned.remove(&member);
+        self.member.repayments.remove(&member);
         self.record(Change::Paid { member, fee_msat, at_ms: self.now_ms });
         self.event(Event::RebatePaid(member, msat, fee_msat));
     }
 
     pub(super) fn rebate_failed(&mut self, hash: PaymentHash) {
         let Some((member, msat)) = self.member.paying(hash) else { return };
+        let repayment = self.member.repayments.entry(member).or_default();
+        repayment.next_ms = after(self.now_ms, repayment.failures);
+        repayment.failures = repayment.failures.saturating_add(1);
         self.record(Change::PaymentFailed { member });
         self.send(member, Message::Unpaid(hash, Bounded::new()));
         if self.member.warned.insert(member) {

@@ -2,6 +2,7 @@
 
 use super::{Member, Task};
 use crate::account::{Balance, sum};
+use crate::conduct::{PartyRole, Suspension};
 use crate::key::NodeKey;
 use crate::limits::{BUCKETS, NODE_CLOCK_MS, REDUCED_CREDITS};
 use crate::mutant::{Mutant, planted};
@@ -10,7 +11,7 @@ use crate::plan::CycleId;
 use crate::state::{Attempt, Role};
 use crate::summary::{ChannelSummary, Credit, Summary, Tiers};
 use debal_types::Bounded;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// Budget and credit are published in whole multiples of this.
 const STEP_SAT: u64 = 10;
@@ -39,21 +40,21 @@ impl Member {
         self.planned.contains_key(&id) || self.state.open.contains_key(&id)
     }
 
-    /// The cost of cycles and rebate payments since `since_ms`, including those in flight.
+    /// The cost of the cycles and rebate payments that have ended since `since_ms`, or have begun
+    /// since then and are in flight. A stuck one thus holds no later budget (F7).
     #[must_use]
     pub fn spent_msat(&self, since_ms: u64) -> u64 {
-        let cycles = self.committed_since(since_ms).chain(self.in_flight());
+        let begun = self.in_flight().filter(|attempt| attempt.started_ms >= since_ms);
+        let cycles = self.committed_since(since_ms).chain(begun).map(Attempt::budget_msat);
         let fees = self.state.rebate_fees.iter().filter(|it| it.0 >= since_ms).map(|it| it.1);
         let paying = self.state.accounts.values().flat_map(|account| &account.paying);
-        total(cycles.map(Attempt::budget_msat).chain(fees).chain(paying.map(|it| it.max_fee_msat)))
+        let paying = paying.filter(|payment| payment.bill.at_ms >= since_ms);
+        total(cycles.chain(fees).chain(paying.map(|payment| payment.max_fee_msat)))
     }
 
-    /// The incoming and outgoing amounts of our node's forwards that are cycles, or may be. They
-    /// are neither customer demand nor income (D7).
-    #[must_use]
-    pub fn cycle_forwards(&self) -> BTreeSet<[u64; 2]> {
-        let open = self.state.open.values().filter(|it| !it.is_opener());
-        self.state.forwards.iter().map(|it| it.1).chain(open.map(|it| it.amounts_msat)).collect()
+    /// The members that are suspended in `epoch`.
+    pub fn suspensions(&self, epoch: u64) -> impl Iterator<Item = Suspension> {
+        self.conduct.suspensions(epoch)
     }
 
     /// Whether a consent is open, so that the node must be read every few seconds.
@@ -75,15 +76,21 @@ impl Member {
             return Offer::default();
         };
         let channels = offer.channels.iter().filter_map(|id| self.node.channel(*id));
-        if self.conditions.paused || !channels.clone().any(|channel| channel.online) {
+        // Either node may forward over any channel between the two. One that the offer does not
+        // count would be drained, or be filled again and again for the same bid.
+        let mut with_peer = self.node.channels.iter().filter(|channel| channel.peer == peer);
+        let is_complete = with_peer.all(|channel| offer.channels.contains(&channel.id));
+        let is_online = channels.clone().any(|channel| channel.online);
+        if self.conditions.paused || !is_complete || !is_online {
             return Offer::default();
         }
         // Customers move the balance too. One bucket is tolerated, or a busy channel would refuse
         // every cycle that was planned on its summary.
         let local_sat = total(channels.map(|channel| channel.local_sat));
+        let step_sat = self.step_sat(&offer);
         let drift = |from_sat: u64, to_sat: u64| {
-            let tolerated_sat = from_sat.saturating_add(self.step_sat(&offer));
-            to_sat.saturating_sub(tolerated_sat).saturating_mul(1_000)
+            let drift_sat = to_sat.saturating_sub(from_sat.saturating_add(step_sat));
+            drift_sat.checked_next_multiple_of(step_sat).unwrap_or(drift_sat).saturating_mul(1_000)
         };
         let used = |side: usize, drift_msat: u64| {
             let part = |it: &Attempt| {
@@ -94,6 +101,9 @@ impl Member {
         };
         let received_msat = used(0, drift(offer.local_sat, local_sat));
         let sent_msat = used(1, drift(local_sat, offer.local_sat));
+        // Refusals would reveal any amount that is more exact than the summary (F4).
+        offer.receive = offer.receive.rounded(step_sat);
+        offer.send = offer.send.rounded(step_sat);
         offer.receive.take(received_msat);
         offer.lone.take(received_msat);
         offer.send.take(sent_msat);
@@ -137,11 +147,17 @@ impl Member {
                 && total(others).saturating_add(used_msat) <= self.limits.total_msat)
     }
 
-    fn credit(&self) -> Credit {
+    fn credit(&self, epoch: u64) -> Credit {
         let (limits, at_risk) = (self.limits, self.at_risk());
         let left = |msat: i64| published_sat(limits.per_member_msat.saturating_sub(used(msat)));
         let indebted = at_risk.iter().filter(|(_, msat)| **msat > 0);
-        let mut reduced: Vec<_> = indebted.map(|(key, msat)| (*key, left(*msat))).collect();
+        let mut reduced: BTreeMap<_, _> = indebted.map(|(key, msat)| (*key, left(*msat))).collect();
+        for suspension in self.suspensions(epoch) {
+            if suspension.role == PartyRole::Forwarder {
+                reduced.insert(suspension.member, 0);
+            }
+        }
+        let mut reduced: Vec<_> = reduced.into_iter().collect();
         reduced.sort_by_key(|(_, sat)| *sat);
         let used_msat = total(at_risk.values().copied().map(used));
         Credit {
@@ -180,12 +196,12 @@ impl Member {
         });
         Summary {
             epoch,
-            sequence,
+            sequence: self.offers.tag.map_or(sequence, |tag| tag.append_to(sequence)),
             channels: Bounded::first_of(peers.into_iter().flatten()),
             budget_sat: published_sat(self.cycle_budget_msat()),
             min_amount_sat: self.offers.min_amount_sat,
             max_amount_sat: self.offers.max_amount_sat,
-            credit: (self.offers.opens && !self.conditions.paused).then(|| self.credit()),
+            credit: (self.offers.opens && !self.conditions.paused).then(|| self.credit(epoch)),
             observations: Bounded::new(),
         }
     }

@@ -174,3 +174,15 @@ fn a_large_summary_is_cut_to_fit_its_topic() {
     let bytes = Message::encode(std::slice::from_ref(message)).unwrap().len();
     assert!((13 << 10..=15 << 10).contains(&bytes), "{bytes}");
 }
+
+#[test]
+fn a_leader_lets_no_member_open_that_it_has_suspended() {
+    let mut driver = Driver::new(Some(A));
+    for member in [B, X] {
+        let opener = Summary { credit: Some(Credit::default()), ..summary(1) };
+        driver.give(EpochInput::Summary(key(member), opener));
+    }
+    driver.view.suspended_openers = [key(X)].into();
+    let [EpochEffect::Plan(request)] = &driver.pass(0)[..] else { panic!("no plan") };
+    assert_eq!([B, X].map(|member| request.offers[&key(member)].credit.is_some()), [true, false]);
+}

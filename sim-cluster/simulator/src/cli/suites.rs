@@ -36,7 +36,7 @@ pub(super) const FORWARDED: Suite<debal_cycles::mutant::Mutant> = Suite {
     flag: "--settlement forwarded",
     run: forwarded::run,
     hunt: forwarded::hunt,
-    mutants: &forwarded::MUTANTS,
+    mutants: forwarded::ALL_MUTANTS,
     planted: debal_cycles::mutant::COMPILED,
 };
 

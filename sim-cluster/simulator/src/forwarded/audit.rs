@@ -2,9 +2,14 @@
 
 use super::Violation;
 use super::planner::{ASK_PPM, BID_PPM, Side, channel};
-use super::world::{BUDGET_MSAT, MEMBERS, World, index, key, limits};
-use debal_cycles::{Attempt, Cycle, CycleId, Forward, PaymentHash, Statement};
-use std::collections::BTreeMap;
+use super::world::{BUDGET_MSAT, DAY_MS, MEMBERS, START_MS, World, index, key, limits};
+use debal_cycles::limits::{BASE_FEES_PER_MEMBER_MSAT, START_WITHIN_MS};
+use debal_cycles::{AmountTag, Attempt, Cycle, CycleId, Forward, PaymentHash, Statement};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The epochs of a run in which an opener that never pays may hold a member's offers: the first,
+/// one that begins before the first consent is overdue, and one after the suspension.
+const STALLED_EPOCHS: usize = 3;
 
 #[derive(Default)]
 pub(super) struct GroundTruth {
@@ -20,6 +25,14 @@ pub(super) struct GroundTruth {
     statements: BTreeMap<PaymentHash, (usize, Vec<(CycleId, i64)>)>,
     /// Debtor, creditor and item of each rebate that was cleared.
     cleared: Vec<(usize, usize, CycleId, i64)>,
+    /// Each member's tags, oldest first.
+    pub(super) tags: [Vec<AmountTag>; MEMBERS],
+    /// The member and the amounts of each customer's forward.
+    customers: BTreeSet<(usize, [u64; 2])>,
+    /// By debtor, creditor and day: the routing fees beyond 1 % of the rebates.
+    base_fees_msat: BTreeMap<(usize, usize, u64), u64>,
+    /// By member, its number of starts and opener: the epochs in which it consented in vain.
+    stalled: BTreeMap<(usize, u32, usize), BTreeSet<u64>>,
 }
 
 fn signed(msat: u64) -> i64 {
@@ -74,6 +87,72 @@ impl World {
         if over_msat > 0 {
             self.violate(member, "funds", &format!("paid {over_msat} msat more than its offer"));
         }
+        if !attempt.is_opener() && self.truth.customers.contains(&(member, attempt.amounts_msat)) {
+            let fee_msat = attempt.cycle.fee_received_msat(&attempt.party);
+            self.violate(member, "funds", &format!("gave up a customer's fee of {fee_msat} msat"));
+        }
+    }
+
+    /// A customer's forward has settled. One whose digits happen to be a tag cannot be told from
+    /// its copy; those are counted, so that their share can be checked.
+    pub(super) fn audit_customer(
+        &mut self,
+        member: usize,
+        forward: &Forward,
+        copy: Option<&Cycle>,
+    ) {
+        // Two tags were valid when the copy was planned, and a third may have been drawn since.
+        let mut recent = self.truth.tags[member].iter().rev().take(3);
+        match copy.filter(|_| recent.any(|tag| tag.matches(forward.amounts_msat[1]))) {
+            Some(copy) => {
+                self.tell(member, "copied amounts have the tag by chance");
+                self.truth.owes(member, copy);
+                self.truth.forwarded(member, forward);
+            }
+            None => _ = self.truth.customers.insert((member, forward.amounts_msat)),
+        }
+    }
+
+    /// The books leave out exactly one forward for each cycle.
+    pub(super) fn audit_books(&mut self) {
+        for member in 0..MEMBERS {
+            let agent = &self.agents[member];
+            let mut customers = agent.node.forwards.clone();
+            agent.member.retain_customer_forwards(&mut customers, |forward| *forward);
+            let hidden = agent.node.forwards.len() - customers.len();
+            let booked = agent.member.committed_since(0).filter(|cycle| !cycle.is_opener()).count();
+            if hidden != booked && !agent.member.awaits_forward() {
+                self.violate(
+                    member,
+                    "books",
+                    &format!("hides {hidden} forwards for {booked} cycles"),
+                );
+            }
+        }
+    }
+
+    /// A consent has ended without a forward.
+    pub(super) fn audit_stall(&mut self, member: usize, attempt: &Attempt) {
+        let opener = index(attempt.cycle.parties[0].node).filter(|opener| self.stalls(*opener));
+        let was_held = self.clock_ms(member) > attempt.started_ms + START_WITHIN_MS + 4_000;
+        let agent = &self.agents[member];
+        let since_start = attempt.started_ms >= agent.down_until_ms + agent.skew_ms;
+        let Some(opener) = opener.filter(|_| was_held && since_start) else { return };
+        let epochs = self.truth.stalled.entry((member, agent.starts, opener)).or_default();
+        if epochs.insert(attempt.epoch) && epochs.len() > STALLED_EPOCHS {
+            let detail = format!("held its offers for member {opener} in the epochs {epochs:?}");
+            self.violate(member, "funds", &detail);
+        }
+    }
+
+    fn audit_fee(&mut self, payer: usize, creditor: usize, paid_msat: u64, fee_msat: u64) {
+        let day = (self.now_ms - START_MS) / DAY_MS;
+        let sum_msat = self.truth.base_fees_msat.entry((payer, creditor, day)).or_default();
+        *sum_msat += fee_msat.saturating_sub(paid_msat / 100);
+        if *sum_msat > BASE_FEES_PER_MEMBER_MSAT {
+            let detail = format!("paid {sum_msat} msat beyond 1 % to route one member's rebates");
+            self.violate(payer, "funds", &detail);
+        }
     }
 
     /// An invoice was paid. Each rebate that this clears must be for a forward of its own.
@@ -84,6 +163,7 @@ impl World {
         if payee != key(creditor) || msat != items.iter().map(|it| it.1).sum::<i64>() {
             self.violate(payer, "funds", &format!("paid {msat} msat to the wrong node or invoice"));
         }
+        self.audit_fee(payer, creditor, msat.unsigned_abs(), fee_msat);
         self.truth.spent_msat[payer] += fee_msat;
         self.truth.lent_msat[payer][creditor] += msat;
         self.truth.lent_msat[creditor][payer] -= msat;

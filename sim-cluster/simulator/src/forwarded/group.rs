@@ -4,7 +4,7 @@
 use super::world::{EPOCH_MS, MEMBERS, START_MS, World, index, key};
 use crate::suite::FastSuite;
 use debal_crypto::{NodeId, Signature, Suite};
-use debal_cycles::{EpochView, Message};
+use debal_cycles::{EpochView, Message, PartyRole};
 use debal_group::{Charter, Crypto, Effect, Group, Profile, Standing};
 use debal_types::Now;
 use std::sync::Arc;
@@ -121,6 +121,9 @@ impl World {
         view.members = members.iter().map(|status| status.node).collect();
         let online = members.iter().filter(|status| status.online);
         view.online = online.map(|status| status.node).collect();
+        let suspensions = self.agents[member].member.suspensions(view.epoch);
+        let openers = suspensions.filter(|suspension| suspension.role == PartyRole::Opener);
+        view.suspended_openers = openers.map(|suspension| suspension.member).collect();
         view.offers_age_ms = self.is_busy().then_some(0);
         self.agents[member].view = (group.standing() == Standing::Member).then_some(view);
     }

@@ -1,9 +1,9 @@
 //! Dishonest members. Each runs the real member, and alters its output.
 
 use super::planner::{Side, channel, peer};
-use super::world::{World, key};
+use super::world::{World, index, key};
 use crate::streams::happens;
-use debal_cycles::{Cycle, CycleId, Input, Message, Outcome, PaymentHash, Statement};
+use debal_cycles::{Attempt, Cycle, CycleId, Input, Message, Outcome, PaymentHash, Statement};
 use debal_protocol::Bounded;
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
@@ -13,6 +13,17 @@ use rand_chacha::ChaCha8Rng;
 pub(super) struct Cheat {
     roles: u8,
     per_mille: u32,
+    /// It outbids all others, and never pays a cycle that it opens.
+    stalls: bool,
+}
+
+/// A statement for one rebate, which a creditor is going to send.
+pub(super) struct Crumb {
+    at_ms: u64,
+    creditor: usize,
+    debtor: usize,
+    cycle: CycleId,
+    msat: u64,
 }
 
 impl Cheat {
@@ -21,10 +32,13 @@ impl Cheat {
     const CREDITOR: u8 = 4;
     const DEBTOR: u8 = 8;
     const AMBUSH: u8 = 16;
+    pub(super) const COPIER: u8 = 32;
+    const CRUMBS: u8 = 64;
 
     pub(super) fn draw(rng: &mut ChaCha8Rng) -> Self {
         Self {
-            roles: rng.random_range(1..32),
+            roles: rng.random_range(1..128),
+            stalls: happens(rng, 150),
             per_mille: [300, 700, 1_000][rng.random_range(0..3)],
         }
     }
@@ -36,8 +50,47 @@ impl World {
         cheat.is_some_and(|cheat| happens(&mut self.rng, cheat.per_mille))
     }
 
+    pub(super) fn stalls(&self, member: usize) -> bool {
+        self.agents[member].cheat.is_some_and(|cheat| cheat.stalls)
+    }
+
+    /// An opener bills each rebate on its own, once the debtor has had time to book it.
+    pub(super) fn plan_crumbs(&mut self, creditor: usize, attempt: &Attempt) {
+        if !attempt.is_opener() || !self.cheats(creditor, Cheat::CRUMBS) {
+            return;
+        }
+        for party in attempt.cycle.forwarders() {
+            let Some(debtor) = index(party.node) else { continue };
+            let at_ms = self.now_ms + self.rng.random_range(4_000..60_000);
+            let msat = attempt.cycle.rebate_msat(party);
+            self.crumbs.push(Crumb { at_ms, creditor, debtor, cycle: attempt.id, msat });
+        }
+    }
+
+    pub(super) fn bill_crumbs(&mut self) {
+        for crumb in std::mem::take(&mut self.crumbs) {
+            if crumb.at_ms > self.now_ms {
+                self.crumbs.push(crumb);
+                continue;
+            }
+            self.tell(crumb.creditor, "lie: creditor bills one rebate");
+            let (_, invoice) = self.create_invoice(key(crumb.creditor), crumb.msat);
+            let item = (crumb.cycle, i64::try_from(crumb.msat).unwrap_or(0));
+            self.statement_arrived(crumb.creditor, crumb.debtor, Statement::new([item], &invoice));
+        }
+    }
+
     /// Claims a success that was none, or not the one that was agreed; or hides one.
     pub(super) fn open_dishonestly(&mut self, opener: usize, id: CycleId, cycle: &Cycle) -> bool {
+        if self.copies.contains(cycle) {
+            self.give(opener, Input::CycleEnded(id, Outcome::Committed));
+            return true;
+        }
+        if self.stalls(opener) {
+            self.tell(opener, "lie: opener outbids and never pays");
+            self.stall(opener, id);
+            return true;
+        }
         if !self.cheats(opener, Cheat::OPENER) {
             return false;
         }

@@ -17,7 +17,7 @@ const FAILED: Outcome = Outcome::RolledBack { hop: 1, failure: HopFailure::Liqui
 
 #[derive(Default)]
 pub(super) struct Node {
-    forwards: Vec<Forward>,
+    pub(super) forwards: Vec<Forward>,
     /// The amount of each HTLC that it has passed on, with the times at which it came and ends.
     htlcs: Vec<(u64, [u64; 2])>,
 }
@@ -76,6 +76,7 @@ impl World {
         let mut channels = [Side::In, Side::Out, Side::Other].map(state);
         let pending = agent.node.htlcs.iter().filter(|it| (it.1[0]..it.1[1]).contains(&now_ms));
         channels[1].pending_sat = pending.map(|(msat, _)| msat / 1_000).collect();
+        channels[1].pending_sat.extend(self.pending_customers_sat(member));
         // The node's clock is the world's, so it differs from its agent's.
         let since_ms = agent.member.forwards_since_ms(self.clock_ms(member));
         let forwards = agent.node.forwards.iter().filter(|it| it.settled_ms >= since_ms);
@@ -109,6 +110,21 @@ impl World {
             node.into_iter()
                 .for_each(|it| it.htlcs.push((msat, [*from_ms, payment.ends_ms + 2_000])));
         }
+        self.lightning.payments.insert(id, payment);
+    }
+
+    /// The opener sends nothing, and reports a failure as late as it can.
+    pub(super) fn stall(&mut self, opener: usize, id: CycleId) {
+        let payment = Payment {
+            opener,
+            run: self.agents[opener].starts,
+            deadline_ms: 0,
+            sent_ms: self.now_ms,
+            ends_ms: self.now_ms + 100_000,
+            fails: true,
+            reaches_ms: Vec::new(),
+            outcome: None,
+        };
         self.lightning.payments.insert(id, payment);
     }
 
@@ -245,14 +261,14 @@ impl World {
                 }
             }
             Task::PayInvoice { hash, max_fee_msat, .. } => {
-                // A dishonest creditor holds the payment.
+                // A dishonest creditor holds the payment, and takes the whole fee limit.
                 let payee = index(self.lightning.invoices.get(&hash)?.payee);
                 let held = payee.is_some_and(|it| self.agents[it].cheat.is_some());
                 let (rng, most_ms) = (&mut self.rng, if held { 90_000 } else { 12_000 });
                 let begin = || {
                     (
                         now_ms + rng.random_range(0..most_ms),
-                        rng.random_range(0..=max_fee_msat),
+                        if held { max_fee_msat } else { rng.random_range(0..=max_fee_msat) },
                         None,
                     )
                 };

@@ -4,8 +4,11 @@
 //! The world knows every payment that really happened, and judges by that alone. An honest member
 //! pays a rebate only for a forward that its node made, once, and to the opener; no cycle costs it
 //! more than its offer or its budget allows; and no member gets more from it than its credit limit.
+//! It keeps its customers' fees and their forwards in its books, pays a bounded sum to route its
+//! rebates, and stops holding its offers for an opener that never pays.
 
 mod audit;
+mod customers;
 mod group;
 mod liars;
 mod lightning;
@@ -16,7 +19,7 @@ pub use crate::outcome::{Outcome, Violation};
 use debal_cycles::mutant::Mutant;
 
 /// The planted bugs, by name.
-pub const MUTANTS: [(&str, Mutant); 10] = [
+pub const ALL_MUTANTS: &[(&str, Mutant)] = &[
     ("any-share", Mutant::AnyShare),
     ("duplicate-amounts", Mutant::DuplicateAmounts),
     ("trust-report", Mutant::TrustReport),
@@ -27,7 +30,16 @@ pub const MUTANTS: [(&str, Mutant); 10] = [
     ("any-payee", Mutant::AnyPayee),
     ("clears-later-items", Mutant::ClearsLaterItems),
     ("pay-twice", Mutant::PayTwice),
+    ("copied-amounts", Mutant::CopiedAmounts),
+    ("forget-waste", Mutant::ForgetWaste),
+    ("unlimited-base-fees", Mutant::UnlimitedBaseFees),
 ];
+
+/// The first ten of [`ALL_MUTANTS`].
+pub const MUTANTS: [(&str, Mutant); 10] = match ALL_MUTANTS.first_chunk() {
+    Some(first) => *first,
+    None => unreachable!(),
+};
 
 /// Runs one seed. A planted bug has an effect only with the feature `mutants`.
 #[must_use]

@@ -7,12 +7,13 @@ use super::liars::Cheat;
 use super::world::{World, index, key};
 use crate::streams::happens;
 use debal_cycles::{
-    Cycle, EpochEffect, EpochInput, Hop, Input, NodeKey, Offer, Offers, OwnCycle, Party, Plan,
-    PlanRequest, Scorer, Summary, Tier,
+    AmountTag, Cycle, EpochEffect, EpochInput, Hop, Input, NodeKey, Offer, Offers, OwnCycle, Party,
+    Plan, PlanRequest, Scorer, Summary, Tier,
 };
 use debal_protocol::ChannelId;
 use rand::Rng;
 use rand::seq::SliceRandom;
+use std::cmp::Reverse;
 
 pub(super) const BID_PPM: u32 = 300;
 pub(super) const ASK_PPM: u32 = 40;
@@ -32,6 +33,11 @@ pub(super) const fn channel(member: usize, side: Side) -> ChannelId {
 /// The peer of a member's channel.
 pub(super) fn peer(channel: ChannelId) -> NodeKey {
     [100 + u8::try_from(channel.0).unwrap_or(0); 33].into()
+}
+
+fn top_bid_ppm(summary: &Summary) -> u32 {
+    let bids = summary.channels.iter().flat_map(|channel| channel.receive.iter());
+    bids.map(|tier| tier.price_ppm).fold(BID_PPM, u32::max)
 }
 
 impl World {
@@ -66,7 +72,11 @@ impl World {
     fn summarize(&mut self, member: usize) -> Summary {
         let mut offers = Offers::default();
         offers.made_ms = self.clock_ms(member);
-        for (side, ppm) in [(Side::In, BID_PPM), (Side::Out, ASK_PPM)] {
+        let tag = AmountTag::draw(self.rng.random());
+        offers.tag = Some(tag);
+        self.truth.tags[member].push(tag);
+        let bid_ppm = if self.stalls(member) { 10 * BID_PPM } else { BID_PPM };
+        for (side, ppm) in [(Side::In, bid_ppm), (Side::Out, ASK_PPM)] {
             let mut offer = Offer::default();
             offer.channels = vec![channel(member, side)];
             offer.local_sat = super::lightning::LOCAL_SAT;
@@ -97,6 +107,9 @@ impl World {
                 });
             cycles.extend(cycle.into_iter().chain(twin));
         }
+        if self.cheats(leader, Cheat::COPIER) {
+            cycles.extend(self.copy_customer(leader));
+        }
         let plan = Plan::new(request.epoch, request.round, cycles);
         self.cycles.extend(plan.identified().map(|(id, cycle)| (id, cycle.clone())));
         plan
@@ -106,6 +119,8 @@ impl World {
     fn draw_cycle(&mut self, request: &PlanRequest, unfair: bool) -> Option<Cycle> {
         let mut members: Vec<usize> = request.offers.keys().copied().filter_map(index).collect();
         members.shuffle(&mut self.rng);
+        // As in a real plan, the highest bid is served first.
+        members.sort_by_key(|member| Reverse(top_bid_ppm(&request.offers[&key(*member)])));
         let opens = |member: &usize| request.offers[&key(*member)].credit.is_some();
         let opener = members.iter().position(opens).filter(|_| members.len() >= 2)?;
         members.swap(0, opener);
@@ -119,8 +134,12 @@ impl World {
             let between = ChannelId(1_000 + place as u64);
             for id in [channel(next, Side::In), between, channel(*member, Side::Out)] {
                 let cltv_delta = 40 * (u32::try_from(hops.len()).ok()? + 1);
-                hops.push(Hop::new(id, msat, cltv_delta));
                 let of_member = id == channel(*member, Side::Out);
+                if let Some(tag) = request.offers[&key(*member)].tag().filter(|_| of_member) {
+                    external_msat += tag.shortfall_msat(msat);
+                    msat += tag.shortfall_msat(msat);
+                }
+                hops.push(Hop::new(id, msat, cltv_delta));
                 let ppm = if of_member {
                     self.rng.random_range(100..2_500)
                 } else {

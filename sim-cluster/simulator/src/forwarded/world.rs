@@ -1,8 +1,9 @@
 //! Members, their agents' crashes, the network between them, and the passing of time.
 
 use super::audit::GroundTruth;
+use super::customers::Customer;
 use super::group::{self, Packet};
-use super::liars::Cheat;
+use super::liars::{Cheat, Crumb};
 use super::lightning::{Lightning, Node};
 use super::{Outcome, Violation};
 use crate::streams::{happens, stream};
@@ -24,7 +25,7 @@ pub(super) const EPOCH_MS: u64 = 120_000;
 const EPOCHS: u64 = 8;
 /// Long enough for every stuck HTLC to end and every consent to lapse.
 const DRAIN_MS: u64 = 700_000;
-const DAY_MS: u64 = 86_400_000;
+pub(super) const DAY_MS: u64 = 86_400_000;
 
 pub(super) fn key(member: usize) -> NodeKey {
     [u8::try_from(member).unwrap_or(0) + 1; 33].into()
@@ -79,6 +80,10 @@ pub(super) struct World {
     pub(super) outcome: Outcome,
     /// Every cycle that was planned.
     pub(super) cycles: BTreeMap<CycleId, debal_cycles::Cycle>,
+    pub(super) customers: Vec<Customer>,
+    /// The cycles that have a customer's amounts.
+    pub(super) copies: Vec<debal_cycles::Cycle>,
+    pub(super) crumbs: Vec<Crumb>,
     /// By creditor and debtor.
     pub(super) held_back: BTreeMap<(usize, usize), debal_cycles::Statement>,
     /// By time of arrival and order of sending: the receiver and the packet.
@@ -129,6 +134,9 @@ impl World {
             truth: GroundTruth::default(),
             outcome: Outcome::default(),
             cycles: BTreeMap::new(),
+            customers: Vec::new(),
+            copies: Vec::new(),
+            crumbs: Vec::new(),
             held_back: BTreeMap::new(),
             in_transit: BTreeMap::new(),
             sent: 0,
@@ -143,6 +151,7 @@ impl World {
         self.pass(2 * EPOCH_MS);
         self.pass(DRAIN_MS);
         self.audit_budgets();
+        self.audit_books();
         let disputes_possible = self.faults.forward_lost > 0;
         self.faults = Faults::default();
         // A day later every debt is due. Small ones need the operator's request.
@@ -187,6 +196,8 @@ impl World {
         for _ in 0..span_ms / TICK_MS {
             self.now_ms += TICK_MS;
             self.move_payments();
+            self.move_customers();
+            self.bill_crumbs();
             while let Some(entry) =
                 self.in_transit.first_entry().filter(|it| it.key().0 <= self.now_ms)
             {
@@ -269,7 +280,13 @@ impl World {
             Event::Reported(id, _, outcome) => {
                 return self.drive_epoch(member, EpochInput::Reported(*id, *outcome));
             }
+            Event::Declined(id, forwarder) => {
+                return self.drive_epoch(member, EpochInput::Declined(*id, *forwarder));
+            }
+            Event::Suspended(_) if self.is_honest() => "member suspended in an honest group",
+            Event::Suspended(_) => "member suspended",
             Event::Committed(attempt) => {
+                self.plan_crumbs(member, attempt);
                 self.audit_terms(member, attempt);
                 if attempt.is_opener() && self.is_honest() {
                     self.count("cycle committed in an honest group");
@@ -277,7 +294,10 @@ impl World {
                 if attempt.is_opener() { "cycle committed" } else { "forward booked" }
             }
             Event::Released(attempt) if attempt.is_opener() => "cycle rolled back",
-            Event::Released(_) => "consent released",
+            Event::Released(attempt) => {
+                self.audit_stall(member, attempt);
+                "consent released"
+            }
             Event::RebatePaid(..) => "statement paid",
             Event::Unroutable(..) => "rebate unroutable",
             Event::Disputed(..) => "claim disputed",

@@ -158,3 +158,18 @@ async fn a_need_beside_an_excluded_parallel_channel_goes_to_the_lone_path() {
     assert!(!methods(&alone).contains(&Method::Cycle), "{alone:?}");
     assert!(member.terms.planned.contains(&parallel[0].id));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_peer_with_a_private_parallel_channel_is_not_offered() {
+    let world = World::new(&[]);
+    let directory = tempfile::tempdir().unwrap();
+    let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
+    let mut member = Member::new(&world).await;
+    let ada = world.with("ada").await;
+    member.pass(&mut keeper, false).await;
+    assert_eq!(member.offer_for(&ada).unwrap().channels.len(), 2);
+
+    member.terms.public.remove(&ada.id);
+    member.pass(&mut keeper, false).await;
+    assert!(!member.offers.peers.contains_key(&ada.peer.into()));
+}

@@ -10,9 +10,10 @@ use super::world::{World, channel, key};
 use crate::Error;
 use debal_cycles::limits::{INVOICE_EXPIRY_S, OBSERVATIONS};
 use debal_cycles::{
-    ChannelState, Conditions, CreditLimits, Cycle, CycleId, Effect, Epoch, EpochEffect, EpochInput,
-    EpochView, Forward, Input, InvoiceTerms, LoneQuote, Member, Message, NodeKey, NodeState,
-    Observation, Offers, Outcome, OwnCycle, PaymentHash, Plan, PlanRequest, Summary, Task,
+    AmountTag, ChannelState, Conditions, CreditLimits, Cycle, CycleId, Effect, Epoch, EpochEffect,
+    EpochInput, EpochView, Forward, Input, InvoiceTerms, LoneQuote, Member, Message, NodeKey,
+    NodeState, Observation, Offers, Outcome, OwnCycle, PaymentHash, Plan, PlanRequest, Summary,
+    Task,
 };
 use debal_joint::{Planner, Prior};
 use debal_types::Bounded;
@@ -200,7 +201,8 @@ impl<'a, M: Manager> Run<'a, M> {
     fn summary(&mut self, place: usize, epoch: u64) -> Summary {
         self.read_node(place);
         let agent = &mut self.agents[place];
-        let offers = agent.lone.offers(&self.world, self.now_s);
+        let mut offers = agent.lone.offers(&self.world, self.now_s);
+        offers.tag = Some(AmountTag::draw(epoch * 389 + place as u64 * 97));
         agent.member.set_offers(offers);
         let mut summary = agent.member.summary(epoch, 0);
         let count = agent.unpublished.len().min(OBSERVATIONS);

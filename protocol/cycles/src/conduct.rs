@@ -1,0 +1,140 @@
+//! A member's record of the members that waste its offers (F11).
+//!
+//! It holds only this member's own results, so nobody can be suspended by a report about it.
+
+use crate::key::NodeKey;
+use crate::limits::{SUSPENSION_EPOCHS, SUSPENSION_EPOCHS_MAX};
+use crate::state::signed;
+use serde::Serialize;
+use std::collections::BTreeMap;
+
+/// The strikes at which a member is suspended.
+const STRIKES: u8 = 12;
+/// Committed cycles make up for later waste of at most this many times their size.
+const RESERVE_CYCLES: i64 = 4;
+
+/// A member's part in a cycle.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum PartyRole {
+    /// It sends the payment.
+    Opener,
+    /// Its node forwards the payment.
+    Forwarder,
+}
+
+/// A member that we accept in no cycle in one role, for some epochs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Suspension {
+    /// The member.
+    pub member: NodeKey,
+    /// The role.
+    pub role: PartyRole,
+    /// The first epoch in which it is accepted again.
+    pub until_epoch: u64,
+}
+
+/// The way in which a cycle held our offers in vain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Waste {
+    /// It failed quickly, as many honest cycles do.
+    Failed,
+    /// A forwarder did not respond.
+    Silent,
+    /// No HTLC reached us in the time in which the opener had to pay.
+    Unpaid,
+}
+
+impl Waste {
+    const fn strikes(self) -> u8 {
+        match self {
+            Self::Failed => 1,
+            Self::Silent => STRIKES / 2,
+            Self::Unpaid => STRIKES,
+        }
+    }
+}
+
+/// A cycle that was wasted.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Incident {
+    pub(crate) waste: Waste,
+    pub(crate) amount_msat: u64,
+    pub(crate) epoch: u64,
+    pub(crate) round: u8,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Standing {
+    /// Committed less wasted amounts, so that small cycles cannot make up for large ones.
+    balance_msat: i64,
+    strikes: u8,
+    last: Option<Incident>,
+    suspensions: u32,
+    until_epoch: u64,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Conduct(BTreeMap<(NodeKey, PartyRole), Standing>);
+
+impl Conduct {
+    pub(crate) fn committed(&mut self, member: NodeKey, role: PartyRole, amount_msat: u64) {
+        let standing = self.0.entry((member, role)).or_default();
+        let amount_msat = signed(amount_msat);
+        let raised_msat = standing.balance_msat.saturating_add(amount_msat);
+        let reserve_msat = amount_msat.saturating_mul(RESERVE_CYCLES);
+        standing.balance_msat = standing.balance_msat.max(raised_msat.min(reserve_msat));
+        if standing.balance_msat >= 0 {
+            *standing = Standing { balance_msat: standing.balance_msat, ..Standing::default() };
+        }
+    }
+
+    /// Returns the suspension that this incident begins, if any.
+    pub(crate) fn wasted(
+        &mut self,
+        member: NodeKey,
+        role: PartyRole,
+        incident: Incident,
+    ) -> Option<Suspension> {
+        let Incident { waste, amount_msat, epoch, round } = incident;
+        let standing = self.0.entry((member, role)).or_default();
+        // The leader chooses the cycles, and could fill one plan with hopeless ones.
+        let is_repeated = standing
+            .last
+            .replace(incident)
+            .is_some_and(|last| last.epoch == epoch && last.round == round && last.waste == waste);
+        if epoch < standing.until_epoch || (is_repeated && waste != Waste::Unpaid) {
+            return None;
+        }
+        let wasted_msat = amount_msat.saturating_mul(waste.strikes().into());
+        let wasted_msat = wasted_msat.div_ceil(STRIKES.into());
+        standing.balance_msat = standing.balance_msat.saturating_sub(signed(wasted_msat));
+        if standing.balance_msat < 0 {
+            standing.strikes = standing.strikes.saturating_add(waste.strikes());
+        }
+        if standing.strikes < STRIKES {
+            return None;
+        }
+        let epochs = SUSPENSION_EPOCHS.saturating_mul(2_u64.saturating_pow(standing.suspensions));
+        standing.until_epoch =
+            epoch.saturating_add(1).saturating_add(epochs.min(SUSPENSION_EPOCHS_MAX));
+        standing.suspensions = standing.suspensions.saturating_add(1);
+        standing.strikes = 0;
+        Some(Suspension { member, role, until_epoch: standing.until_epoch })
+    }
+
+    pub(crate) fn is_suspended(&self, member: NodeKey, role: PartyRole, epoch: u64) -> bool {
+        self.0.get(&(member, role)).is_some_and(|standing| epoch < standing.until_epoch)
+    }
+
+    pub(crate) fn suspensions(&self, epoch: u64) -> impl Iterator<Item = Suspension> {
+        let all = self.0.iter().map(|(&(member, role), standing)| Suspension {
+            member,
+            role,
+            until_epoch: standing.until_epoch,
+        });
+        all.filter(move |suspension| epoch < suspension.until_epoch)
+    }
+}

@@ -1,0 +1,99 @@
+//! Customers' payments through the members' nodes, and the leader that copies their amounts.
+
+use super::planner::{ASK_PPM, Side, channel};
+use super::world::{MEMBERS, World, key};
+use crate::streams::happens;
+use debal_cycles::{Cycle, Forward, Hop, Party, Scorer};
+use debal_types::ChannelId;
+use rand::Rng;
+
+/// Per mille, of each member and tick.
+const ARRIVALS: u32 = 20;
+/// A leader that has copied a customer's amounts holds the HTLC for this long.
+const HOLD_MS: u64 = 20_000;
+
+/// A customer's HTLC, over the same channels as the member's cycles.
+pub(super) struct Customer {
+    member: usize,
+    amounts_msat: [u64; 2],
+    /// Until then the member's peer holds it, and the member's node does not see it.
+    reaches_ms: u64,
+    settles_ms: u64,
+    /// The dishonest leader's cycle with its amounts.
+    copy: Option<Cycle>,
+}
+
+impl World {
+    pub(super) fn move_customers(&mut self) {
+        for member in 0..MEMBERS {
+            if self.is_busy() && happens(&mut self.rng, ARRIVALS) {
+                self.add_customer(member);
+            }
+        }
+        for customer in std::mem::take(&mut self.customers) {
+            if customer.settles_ms > self.now_ms {
+                self.customers.push(customer);
+                continue;
+            }
+            let Customer { member, amounts_msat, copy, .. } = customer;
+            let channels = [Side::In, Side::Out].map(|side| channel(member, side));
+            let forward = Forward::new(channels, amounts_msat, self.now_ms);
+            self.count("customer's forward");
+            self.audit_customer(member, &forward, copy.as_ref());
+            self.agents[member].node.forwards.push(forward);
+        }
+    }
+
+    fn add_customer(&mut self, member: usize) {
+        let digits = if self.rng.random() { self.rng.random_range(0..1_000) } else { 0 };
+        let out_msat = self.rng.random_range(100_000..600_000) * 1_000 + digits;
+        let fee_msat = out_msat * self.rng.random_range(100..2_500) / 1_000_000;
+        let reaches_ms = self.now_ms + self.rng.random_range(0..10_000);
+        self.customers.push(Customer {
+            member,
+            amounts_msat: [out_msat + fee_msat, out_msat],
+            reaches_ms,
+            settles_ms: reaches_ms + self.rng.random_range(0..20_000),
+            copy: None,
+        });
+    }
+
+    /// The outgoing amounts of the customers' HTLCs that a member's node shows.
+    pub(super) fn pending_customers_sat(&self, member: usize) -> impl Iterator<Item = u64> {
+        let pending = self.customers.iter().filter(move |customer| {
+            customer.member == member && customer.reaches_ms <= self.now_ms
+        });
+        pending.map(|customer| customer.amounts_msat[1] / 1_000)
+    }
+
+    /// A cycle that `leader` opens, with the amounts of a customer's HTLC that it holds meanwhile.
+    pub(super) fn copy_customer(&mut self, leader: usize) -> Option<Cycle> {
+        let mut customers = self.customers.iter_mut();
+        let customer =
+            customers.find(|customer| customer.member != leader && customer.copy.is_none())?;
+        let [in_msat, out_msat] = customer.amounts_msat;
+        let route = [
+            (channel(leader, Side::Out), in_msat),
+            (ChannelId(1_000), in_msat),
+            (channel(customer.member, Side::In), in_msat),
+            (channel(customer.member, Side::Out), out_msat),
+            (ChannelId(1_001), out_msat),
+            (channel(leader, Side::In), out_msat),
+        ];
+        let price_msat = in_msat * u64::from(ASK_PPM) / 1_000_000 + 1;
+        let parties = vec![
+            Party::new(key(leader), 0, price_msat, 2 * price_msat),
+            Party::new(key(customer.member), 3, price_msat, 0),
+        ];
+        let hops = route.map(|(channel, msat)| Hop::new(channel, msat, 40));
+        let cycle = Cycle::new(hops.into(), parties, 500_000, Scorer::Bounds).ok()?;
+        customer.copy = Some(cycle.clone());
+        customer.settles_ms = self.now_ms + HOLD_MS;
+        if customer.reaches_ms > self.now_ms {
+            customer.reaches_ms = customer.settles_ms;
+        }
+        self.copies.push(cycle.clone());
+        self.tell(leader, "lie: leader copies a customer's amounts");
+        Some(cycle)
+    }
+}

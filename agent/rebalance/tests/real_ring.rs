@@ -1,5 +1,4 @@
 //! A ring of real lnd nodes on a private chain: checked, balanced by one command, checked again.
-//! Left out, with a word about it, where `tests/lnd/build.sh` did not run.
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
@@ -11,17 +10,14 @@ use debal_lnd::{Config, Prefer};
 use debal_lnd_lab::{CAPACITY_SAT, Lab, programs};
 use debal_rebalance::rebates::{ClnRebates, LndRebates, RebateNode};
 use debal_rebalance::ring::run;
+use debal_test_support::{needs, wait_for};
 use serde_json::Value;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 const NODES: usize = 4;
 
-fn wait(what: &str, mut done: impl FnMut() -> bool) {
-    let started = Instant::now();
-    while !done() {
-        assert!(started.elapsed() < Duration::from_secs(120), "waited for {what}");
-        std::thread::sleep(Duration::from_millis(200));
-    }
+fn wait(what: &str, done: impl FnMut() -> bool) {
+    wait_for(what, Duration::from_secs(120), done);
 }
 
 /// Sets what a node asks on all its channels, and waits until our node has heard of it.
@@ -42,12 +38,10 @@ fn ask(lab: &Lab, node: usize, key: &str, ppm: u32) {
     });
 }
 
+#[needs(lnd)]
 #[test]
 fn one_command_brings_a_ring_of_real_nodes_to_the_middle() {
-    let Some(programs) = programs() else {
-        eprintln!("skipped: tests/lnd/build.sh makes the lnd that this needs");
-        return;
-    };
+    let programs = programs().unwrap();
     let mut lab = Lab::ring(&programs, NODES);
     let keys: Vec<String> = (0..NODES)
         .map(|node| {
@@ -132,12 +126,10 @@ async fn rebates_on_lnd(lab: &Lab, keys: &[String]) {
 
 /// With `DEBAL_TEST_CLN_PATH`: the sockets of a payer, a forwarder that charges a fee and a payee,
 /// separated by colons.
+#[needs(DEBAL_TEST_CLN_PATH)]
 #[tokio::test]
 async fn a_rebate_is_paid_once_on_core_lightning() {
-    let Ok(sockets) = std::env::var("DEBAL_TEST_CLN_PATH") else {
-        eprintln!("skipped: DEBAL_TEST_CLN_PATH names no nodes");
-        return;
-    };
+    let sockets = std::env::var("DEBAL_TEST_CLN_PATH").unwrap();
     let nodes: Vec<_> = sockets.split(':').map(|path| ClnRebates::new(path.into())).collect();
     let [payer, forwarder, payee] = nodes.as_slice() else { panic!("three sockets") };
     rebate::is_paid_once(payer, [forwarder], payee, 30).await;

@@ -283,11 +283,10 @@ async fn a_line_of_nodes_elects_and_relays_while_a_stranger_floods_it() {
 
 /// Each epoch: a summary of 600 bytes from everybody, a plan and outcomes of 200 bytes a member,
 /// and two direct messages of 600 bytes from everybody. Lightning's own framing is counted.
+#[debal_test_support::needs(DEBAL_GROUP_TRAFFIC)]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_sends_at_most_20_mb_a_day_among_12_and_60_among_50() {
-    let Ok(count) = std::env::var("DEBAL_GROUP_TRAFFIC").map(|it| it.parse::<u8>().unwrap()) else {
-        return println!("skipped: DEBAL_GROUP_TRAFFIC=12 or 50 measures it, in minutes");
-    };
+    let count: u8 = std::env::var("DEBAL_GROUP_TRAFFIC").unwrap().parse().unwrap();
     let connected = (0..count).map(|number| pair(number, (number + 1) % count)).collect();
     let wires = Arc::new(Mutex::new(Wires { connected, can_connect: true, ..Wires::default() }));
     // All members share this process, so an epoch must grow with their number.

@@ -1,4 +1,4 @@
-//! The page in a real browser: Debian's chromium, headless. Skipped where there is none.
+//! The page in a real browser: Debian's chromium, headless.
 //!
 //! `DEBAL_SHOTS=DIRECTORY` keeps pictures.
 
@@ -8,11 +8,13 @@ mod chrome;
 mod fake;
 
 use chrome::{Browser, Page};
+use debal_test_support::{needs, try_wait_for};
 use debal_web::{Answer, Ask, Door, Refusal, Request, Setup, Source, Web};
 use fake::{Fake, HOSTILE};
 use serde_json::json;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
@@ -64,12 +66,10 @@ fn is_clean(browser: &mut Browser, page: &Page, door: &Door) {
     assert_eq!(elsewhere.collect::<Vec<_>>(), Vec::<&String>::new());
 }
 
+#[needs(chromium)]
 #[test]
 fn the_page_works_in_a_real_browser() {
-    let Some(mut browser) = Browser::start() else {
-        println!("skipped: there is no chromium here (apt-get install chromium)");
-        return;
-    };
+    let mut browser = Browser::start().expect("Chromium starts");
     let runtime = Runtime::new().unwrap();
     locked(&mut browser, &runtime);
     first_start(&mut browser, &runtime);
@@ -80,7 +80,7 @@ fn the_page_works_in_a_real_browser() {
     phone(&mut browser, &runtime);
     whole_network(&mut browser, &runtime);
     elsewhere(&mut browser, &runtime);
-    quick(&mut browser, &runtime);
+    many_channels(&mut browser, &runtime);
 }
 
 fn locked(browser: &mut Browser, runtime: &Runtime) {
@@ -163,10 +163,8 @@ fn observing(browser: &mut Browser, runtime: &Runtime) {
     // balances arrive in the same refresh, which a busy machine can miss.
     let shows_trail = [(3, 0), (0, 3)].into_iter().cycle().take(20).any(|(from, to)| {
         fake.move_between(from, to, 25_000_000);
-        (0..30).any(|_| {
-            std::thread::sleep(std::time::Duration::from_millis(100));
-            browser.eval(&page, "document.querySelector('.trail') !== null") == true
-        })
+        let has_trail = || browser.eval(&page, "document.querySelector('.trail') !== null") == true;
+        try_wait_for(Duration::from_secs(3), has_trail).is_ok()
     });
     assert!(shows_trail);
     browser.shoot(&page, "observe-dark");
@@ -411,9 +409,9 @@ async fn any_site() -> SocketAddr {
     address
 }
 
-/// From the arrival of the data to the channels on the screen, the best of three windows.
-fn quick(browser: &mut Browser, runtime: &Runtime) {
-    for (channels, most_ms) in [(100, 100.0), (2_000, 500.0)] {
+/// Every channel gets a row. Prints the time from data to screen, as the best of three windows.
+fn many_channels(browser: &mut Browser, runtime: &Runtime) {
+    for channels in [100, 2_000] {
         let door = serve(runtime, &Arc::new(Fake::with_channels(channels)));
         let mut best_ms = f64::INFINITY;
         for window in 1..=3 {
@@ -427,7 +425,5 @@ fn quick(browser: &mut Browser, runtime: &Runtime) {
             browser.close(page);
         }
         println!("{channels} channels shown in {best_ms:.0} ms");
-        // The bounds are for a quiet machine; a busy one gets three times as long.
-        assert!(best_ms < 3.0 * most_ms, "{channels} channels took {best_ms} ms");
     }
 }

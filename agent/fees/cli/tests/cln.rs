@@ -4,7 +4,9 @@
 //! It must never reach around the command line: files, flags, exit codes and what is printed.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+use crate::support::LIMIT;
 use debal_cln_fake::{Door, Fake, Fault, chan_id, sample};
+use debal_test_support::wait_for_async;
 use serde_json::Value;
 use std::path::PathBuf;
 use std::process::{Command, Output};
@@ -163,9 +165,10 @@ async fn killed_in_the_middle_of_an_update_the_next_run_finishes_and_nothing_sta
             let operator = Operator::new();
             operator.fake.fail("setchannel", nth, fault.clone());
             let mut running = operator.command(&["apply", "-c", "rules.conf"]).spawn().unwrap();
-            while operator.fake.count("setchannel") < nth as usize {
-                tokio::time::sleep(std::time::Duration::from_millis(5)).await;
-            }
+            wait_for_async("the update", LIMIT, async || {
+                operator.fake.count("setchannel") >= nth as usize
+            })
+            .await;
             running.kill().unwrap();
             running.wait().unwrap();
             let done = operator.rates().iter().filter(|rate| **rate == 777).count();

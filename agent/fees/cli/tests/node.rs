@@ -6,8 +6,9 @@
 mod support;
 
 use debal_lnd_fake::{Fault, Wallet, chan_id};
+use debal_test_support::wait_for_async;
 use serde_json::Value;
-use support::{Operator, text};
+use support::{LIMIT, Operator, text};
 
 const UPDATE: &str = "/lnrpc.Lightning/UpdateChannelPolicy";
 
@@ -161,9 +162,10 @@ async fn killed_in_the_middle_of_an_update_the_next_run_finishes_and_nothing_sta
             let operator = Operator::new().await;
             operator.fake.fail(UPDATE, nth, fault);
             let mut running = operator.command(&["apply", "-c", "rules.conf"]).spawn().unwrap();
-            while operator.fake.count(UPDATE) < nth as usize {
-                tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-            }
+            wait_for_async("the update", LIMIT, async || {
+                operator.fake.count(UPDATE) >= nth as usize
+            })
+            .await;
             running.kill().unwrap();
             running.wait().unwrap();
             let (code, next) = operator.json(&["apply", "-c", "rules.conf", "--json"]).await;

@@ -12,6 +12,7 @@ use debal_fees::NodeState;
 use debal_fees_history::FeeHistory;
 use debal_fees_manager::{ClnNode, FeeNode, LndNode, Manager, Outcome, Pace};
 use debal_lnd::{Address, Certificate, Config, Lnd, Macaroon, Prefer, Transport};
+use debal_test_support::needs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -128,12 +129,10 @@ async fn every_command_works_on_a_scripted_core_lightning() {
     suite(&cln(fake.socket()).await).await;
 }
 
+#[needs(DEBAL_TEST_LND)]
 #[tokio::test(flavor = "multi_thread")]
 async fn every_command_works_on_a_real_lnd() {
-    let Ok(directory) = std::env::var("DEBAL_TEST_LND") else {
-        println!("skipped: DEBAL_TEST_LND names no node");
-        return;
-    };
+    let directory = std::env::var("DEBAL_TEST_LND").unwrap();
     let network = setting("DEBAL_TEST_LND_NETWORK", "regtest");
     let (_, macaroon) = Macaroon::find(directory.as_ref(), &network).unwrap();
     let certificate = Certificate::read(&Path::new(&directory).join("tls.cert")).unwrap();
@@ -151,11 +150,9 @@ async fn every_command_works_on_a_real_lnd() {
     suite(&lnd(config, &flags, network != "mainnet").await).await;
 }
 
+#[needs(DEBAL_TEST_CLN)]
 #[tokio::test(flavor = "multi_thread")]
 async fn every_command_works_on_a_real_core_lightning() {
-    let Ok(socket) = std::env::var("DEBAL_TEST_CLN") else {
-        println!("skipped: DEBAL_TEST_CLN names no node");
-        return;
-    };
+    let socket = std::env::var("DEBAL_TEST_CLN").unwrap();
     suite(&cln(socket.into()).await).await;
 }

@@ -16,6 +16,7 @@ use debal_lnd_fake::proto::routerrpc::{
     FailureDetail, HtlcEvent, HtlcInfo, LinkFailEvent, htlc_event,
 };
 use debal_lnd_fake::{Fault, chan_id};
+use debal_test_support::wait_for_async;
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{Child, Command, Stdio};
@@ -112,9 +113,7 @@ async fn a_termination_ends_after_the_update_under_way_and_before_the_next() {
     let operator = Operator::new().await;
     operator.fake.fail(UPDATE, 2, Fault::Slow(Duration::from_millis(1_500)));
     let daemon = Daemon::start(&operator, &[]);
-    while operator.fake.count(UPDATE) < 2 {
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
+    wait_for_async("the update", PATIENCE, async || operator.fake.count(UPDATE) >= 2).await;
     daemon.signal("TERM");
     let line = daemon.says("3 channels").await;
     assert!(line.contains("2 changed, 1 not processed"), "{line}");

@@ -10,6 +10,7 @@ use debal_fees::state::{Lack, NodeState};
 use debal_fees::{Needs, Options, Rules, Severity, lint};
 use debal_fees_history::{FeeHistory, Origin};
 use debal_fees_manager::{Applied, ClnNode, FeeNode, Manager, ManagerError, Outcome, Pace};
+use debal_test_support::wait_for_async;
 use std::time::Duration;
 
 const NOW_S: i64 = 1_720_000_000;
@@ -224,9 +225,10 @@ async fn a_node_that_restarts_in_the_middle_leaves_the_rest_to_the_next_run() {
     let mut manager = world.manager();
     let run = manager.apply(&rules, "digest", false, NOW_S);
     let restart = async {
-        while world.fake.count("setchannel") < 2 {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
+        wait_for_async("the update", Duration::from_secs(60), async || {
+            world.fake.count("setchannel") >= 2
+        })
+        .await;
         world.fake.door(Door::Absent);
     };
     let (applied, ()) = tokio::join!(run, restart);

@@ -1,4 +1,4 @@
-//! The same client against a real node, if `DEBAL_TEST_LND` names one; else it says why not.
+//! The same client against a real node, if `DEBAL_TEST_LND` names one.
 //!
 //! `DEBAL_TEST_LND` is the node's directory (`tls.cert` and `data/chain/bitcoin/NETWORK/`).
 //! `DEBAL_TEST_LND_NETWORK` (`regtest`), `DEBAL_TEST_LND_GRPC` (`localhost:10009`) and
@@ -12,6 +12,7 @@ use debal_lnd::{
     Address, Certificate, Config, HistoryQuery, Lnd, Macaroon, PolicyUpdate, Prefer, ReadBack,
     Transport,
 };
+use debal_test_support::needs;
 use std::path::PathBuf;
 
 fn setting(name: &str, default: &str) -> String {
@@ -64,12 +65,10 @@ async fn write_what_is_there(lnd: &Lnd) {
     assert!(refused.is_err());
 }
 
+#[needs(DEBAL_TEST_LND)]
 #[tokio::test]
 async fn a_real_node_says_the_same_over_both_transports() {
-    let Ok(directory) = std::env::var("DEBAL_TEST_LND").map(PathBuf::from) else {
-        println!("skipped: DEBAL_TEST_LND names no node");
-        return;
-    };
+    let directory = PathBuf::from(std::env::var("DEBAL_TEST_LND").unwrap());
     let clients = [client(&directory, Transport::Grpc), client(&directory, Transport::Rest)];
     let mut answers = Vec::new();
     for lnd in &clients {

@@ -24,6 +24,7 @@ use debal_settle::permission::{Task, with_swaps};
 use debal_settle::wallet::{ClnWallet, LndWallet};
 use debal_settle::{ClnNode, LndNode};
 use debal_swap::Wallet as _;
+use debal_test_support::{needs, wait_for};
 use std::sync::{Arc, Mutex};
 
 fn config(lab: &lab::Lab, node: usize, task: Task) -> debal_lnd::Config {
@@ -64,12 +65,10 @@ impl conformance::Lab for Real {
     }
 }
 
+#[needs(lnd)]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn real_lnd_nodes_keep_the_rules_of_the_port() {
-    let Some(programs) = lab::programs() else {
-        println!("skipped: no lnd here; tests/lnd/build.sh makes one, if there is Go");
-        return;
-    };
+    let programs = lab::programs().unwrap();
     let lab = tokio::task::block_in_place(|| lab::Lab::start(&programs));
     let grpc = |task| debal_lnd::Config { rest: None, ..config(&lab, 0, task) };
     rights::each_task_has_its_rights(grpc).await;
@@ -118,10 +117,11 @@ impl conformance::Lab for Named {
         let wanted = height(Arc::clone(&self.nodes[0])).await.plus(blocks);
         let made = std::process::Command::new(&self.mine).arg(blocks.to_string()).status();
         assert!(made.unwrap().success(), "{} makes no blocks", self.mine);
+        let runtime = tokio::runtime::Handle::current();
         for node in &self.nodes {
-            while height(Arc::clone(node)).await < wanted {
-                tokio::time::sleep(std::time::Duration::from_millis(200)).await;
-            }
+            let is_synced = || runtime.block_on(height(Arc::clone(node))) >= wanted;
+            let limit = std::time::Duration::from_secs(120);
+            tokio::task::block_in_place(|| wait_for("the new blocks", limit, is_synced));
         }
     }
 
@@ -130,13 +130,11 @@ impl conformance::Lab for Named {
     }
 }
 
-#[tokio::test]
+#[needs(DEBAL_TEST_CLN_PAIR, DEBAL_TEST_CLN_MINE)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn real_core_lightning_nodes_keep_the_rules_of_the_port() {
-    let pair = std::env::var("DEBAL_TEST_CLN_PAIR");
-    let (Ok(pair), Ok(mine)) = (pair, std::env::var("DEBAL_TEST_CLN_MINE")) else {
-        println!("skipped: DEBAL_TEST_CLN_PAIR and DEBAL_TEST_CLN_MINE name no nodes");
-        return;
-    };
+    let pair = std::env::var("DEBAL_TEST_CLN_PAIR").unwrap();
+    let mine = std::env::var("DEBAL_TEST_CLN_MINE").unwrap();
     let (one, two) = pair.split_once(' ').expect("two sockets with a blank between them");
     let node = |socket: &str| Arc::new(ClnNode::new(socket.into(), debal_cln::Limits::default()));
     let named = Named { nodes: [node(one), node(two)], mine };

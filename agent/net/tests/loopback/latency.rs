@@ -51,14 +51,14 @@ async fn a_bare_socket_crosses_loopback() {
     tokio::spawn(async move {
         let mut bytes = [0; 256];
         while far.read_exact(&mut bytes).await.is_ok() {
-            report.send(Instant::now()).await.unwrap();
+            report.send(bytes).await.unwrap();
         }
     });
     let mut delays = Vec::new();
-    for _ in 0..600 {
+    for filler in (0..=u8::MAX).cycle().take(600) {
         let at = Instant::now();
-        near.write_all(&[1; 256]).await.unwrap();
-        arrivals.recv().await.unwrap();
+        near.write_all(&[filler; 256]).await.unwrap();
+        assert_eq!(arrivals.recv().await, Some([filler; 256]));
         delays.push(at.elapsed());
     }
     println!("bare socket one way, 256 B: {}", quantiles(&mut delays[100..]));

@@ -177,10 +177,5 @@ pub async fn warm_up(publisher: &mut Node, listener: &mut Node, topic: Topic) {
 
 /// Waits until `condition` holds, for figures that no event announces.
 pub async fn until(what: &str, mut condition: impl FnMut() -> bool) {
-    let waited = timeout(DEADLINE, async {
-        while !condition() {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    });
-    assert!(waited.await.is_ok(), "never: {what}");
+    debal_test_support::wait_for_async(what, DEADLINE, async || condition()).await;
 }

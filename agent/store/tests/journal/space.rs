@@ -206,6 +206,8 @@ fn a_real_full_disk_is_met_by_the_allocation_and_loses_nothing() {
             assert!(text.contains("the small disk was filled"), "{text}");
         }
         // Namespaces or tmpfs are not allowed here; the simulated full disk above covers the logic.
-        refused => println!("skipped, no small file system to be had: {refused:?}"),
+        refused => debal_test_support::report_skipped(&format!(
+            "the test on a full disk, which needs user namespaces: {refused:?}"
+        )),
     }
 }

@@ -1,5 +1,6 @@
 //! A real browser, driven over a pipe: nothing listens, and nothing is installed.
 
+use debal_test_support::try_wait_for;
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdin, Command, Stdio};
@@ -124,16 +125,12 @@ impl Browser {
 
     /// Waits until a script comes to true.
     pub fn until(&mut self, page: &Page, script: &str) {
-        let since = Instant::now();
         // What is not there yet is not true yet.
         let held =
             format!("(() => {{ try {{ return Boolean({script}) }} catch {{ return false }} }})()");
-        while self.eval(page, &held) != true {
-            if since.elapsed() > PATIENCE {
-                let shown = self.eval(page, "document.body.innerText");
-                panic!("never true: {script}\n{shown}\n{:?}", self.faults(page));
-            }
-            std::thread::sleep(Duration::from_millis(50));
+        if try_wait_for(PATIENCE, || self.eval(page, &held) == true).is_err() {
+            let shown = self.eval(page, "document.body.innerText");
+            panic!("never true: {script}\n{shown}\n{:?}", self.faults(page));
         }
     }
 

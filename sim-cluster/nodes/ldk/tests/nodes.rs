@@ -8,6 +8,7 @@ use debal_ldk_client::wire::{Hop, Paid};
 use debal_ldk_client::{Fee, Hint, LdkNetwork, NewChannel, Program};
 use debal_protocol::htlc::PaymentSecret;
 use debal_protocol::{LockHash, Secret};
+use debal_test_support::wait_for_async;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
@@ -152,19 +153,6 @@ async fn a_payer_that_is_told_of_an_empty_channel_does_not_try_it() {
     }
 }
 
-/// Polls until there is an answer.
-async fn until<T>(ask: impl AsyncFn() -> Option<T>) -> T {
-    let poll = async {
-        loop {
-            match ask().await {
-                Some(answer) => return answer,
-                None => tokio::time::sleep(Duration::from_millis(20)).await,
-            }
-        }
-    };
-    tokio::time::timeout(LIMIT, poll).await.unwrap()
-}
-
 /// Nodes 0, 1 and 2 in a line. Node 1 has 300,000 sat towards 2, and charges 1 sat.
 async fn line() -> (tempfile::TempDir, LdkNetwork) {
     let fees = [Fee { base_msat: 1_000, ppm: 0, cltv: 48 }; 2];
@@ -183,7 +171,10 @@ async fn an_invoice_is_paid_once_across_restarts_and_never_after_it_is_cancelled
     let pay = async |(hash, text): &(LockHash, String), max_fee_msat| {
         payer.pay_invoice(text.clone(), max_fee_msat, 1_008, 5).await.unwrap();
         let ended = |state: &PaymentStatus| *state != PaymentStatus::Pending;
-        until(async || payer.payment_state(*hash).await.unwrap().filter(ended)).await
+        wait_for_async("the payment", LIMIT, async || {
+            payer.payment_state(*hash).await.unwrap().filter(ended)
+        })
+        .await
     };
     let (open, cancelled) = (create(1).await, create(2).await);
     let terms = payer.decode_invoice(open.1.clone()).await.unwrap();
@@ -219,7 +210,9 @@ async fn a_failed_route_names_its_hop_and_cause() {
         let htlcs = vec![htlc(0, amount_msat + fee_msat, 120), htlc(1, amount_msat, 60)];
         let hash = LockHash([seed; 32]);
         payer.send_to_route(hash, PaymentSecret::new([0; 32]), htlcs).await.unwrap();
-        let failure = until(async || payer.route_failure(hash).await.unwrap()).await;
+        let failure =
+            wait_for_async("the failure", LIMIT, async || payer.route_failure(hash).await.unwrap())
+                .await;
         (failure.hop, failure.cause)
     };
     assert_eq!(fail(1, 600_000_000, 1_000).await, (0, FailureCause::Liquidity));

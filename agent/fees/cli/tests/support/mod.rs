@@ -6,6 +6,10 @@ use debal_lnd_fake::{Fake, Sample, sample};
 use serde_json::Value;
 use std::path::PathBuf;
 use std::process::{Command, Output};
+use std::time::Duration;
+
+/// Longest wait for a call to the node, on a busy machine.
+pub const LIMIT: Duration = Duration::from_secs(60);
 
 /// The operator.
 pub struct Operator {

@@ -5,7 +5,8 @@
 use debal_htlc::{Hold, HtlcNode, Occupied, PayPeer};
 use debal_protocol::htlc::{FoundLegs, OpenHtlc};
 use debal_protocol::{Digest, Msat, Secret, TransferId};
-use std::time::{Duration, Instant};
+use debal_test_support::wait_for_async;
+use std::time::Duration;
 
 /// A leg from one node to another is found at both, with its cycle, until it ends.
 pub async fn open_legs_are_found_without_a_journal([payer, payee]: [&dyn HtlcNode; 2]) {
@@ -31,15 +32,11 @@ pub async fn open_legs_are_found_without_a_journal([payer, payee]: [&dyn HtlcNod
 }
 
 async fn wait_for(node: &dyn HtlcNode, wanted: &[FoundLegs]) {
-    let started = Instant::now();
-    loop {
+    wait_for_async("the open legs", Duration::from_secs(30), async || {
         let found = node.open_legs().await.unwrap();
-        if found == wanted {
-            return;
-        }
-        assert!(started.elapsed() < Duration::from_secs(30), "{found:?} for {wanted:?}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
+        if found == wanted { Ok(()) } else { Err(format!("{found:?} for {wanted:?}")) }
+    })
+    .await;
 }
 
 /// Three agents in turn, each with its own client of one node.
@@ -60,11 +57,9 @@ pub async fn a_node_takes_one_agent([first, second, third]: [&dyn HtlcNode; 3]) 
         panic!("it is gone")
     };
     let stands = tokio::spawn(stands);
-    // It leaves in order: nobody has to wait.
+    // It leaves in order. If its mark remained, it would renew it and refuse the third.
     second.vacate().await;
-    let started = Instant::now();
     let Occupied::Ours(_) = third.occupy("third").await.unwrap() else { panic!("it has left") };
-    assert!(started.elapsed() < Duration::from_secs(3), "{:?}", started.elapsed());
     assert!(!stands.is_finished(), "who left is replaced by nobody");
     stands.abort();
 }

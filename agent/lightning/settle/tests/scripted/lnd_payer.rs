@@ -151,13 +151,14 @@ async fn the_agents_mark_has_no_known_preimage_and_is_cancelled_if_paid() {
     let payable = PaymentHash(Secret::new(seed).lock_hash().0);
     assert_eq!(calls.lookup_invoice(payable).await.unwrap(), None);
     lab.edit(0, LockHash(seed), |mark| mark.set_state(invoice::InvoiceState::Accepted));
-    let cancelled = async {
-        let state = async || calls.lookup_invoice(PaymentHash(seed)).await.unwrap().unwrap().state;
-        while state().await != InvoiceState::Cancelled {
-            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-        }
-    };
-    tokio::time::timeout(std::time::Duration::from_secs(60), cancelled).await.unwrap();
+    let state = async || calls.lookup_invoice(PaymentHash(seed)).await.unwrap().unwrap().state;
+    let is_cancelled = async || state().await == InvoiceState::Cancelled;
+    debal_test_support::wait_for_async(
+        "the cancellation",
+        std::time::Duration::from_secs(60),
+        is_cancelled,
+    )
+    .await;
     stands.abort();
 }
 

@@ -2,7 +2,8 @@
 //!
 //! `cargo run -p debal-web --example look -- [CHANNELS | member | first | top | CONTROL.SOCK]`
 
-#[path = "../tests/fake/mod.rs"]
+#[allow(dead_code, clippy::unwrap_used, reason = "it is shared with the tests")]
+#[path = "../tests/suite/fake/mod.rs"]
 mod fake;
 
 use debal_web::{Setup, Socket, Source, Web};

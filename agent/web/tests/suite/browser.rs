@@ -1,0 +1,424 @@
+//! The page in a real browser: Debian's chromium, headless.
+//!
+//! `DEBAL_SHOTS=DIRECTORY` keeps pictures.
+
+use crate::chrome::{Browser, Page};
+use crate::fake::{Fake, HOSTILE};
+use debal_test_support::{needs, try_wait_for};
+use debal_web::{Answer, Ask, Door, Refusal, Request, Setup, Source, Web};
+use serde_json::json;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpListener;
+use tokio::runtime::Runtime;
+
+const WIDE: u32 = 1_280;
+const PHONE: u32 = 360;
+const READY: &str = "document.querySelector('#verdict').textContent";
+
+/// What another site's page can try: a request that needs nobody's leave, and one with an answer.
+const ELSEWHERE: &str = r#"(async () => {
+  const url = "http://HOST/api/ask", method = "POST", credentials = "include";
+  const headers = { "content-type": "application/json" };
+  const told = [];
+  for (const more of [
+    { mode: "no-cors", body: '{"op":"approve","id":"r-17"}' },
+    { headers, body: '{"op":"approve","id":"r-17"}' },
+    { headers, body: '{"op":"status"}' },
+  ]) {
+    await fetch(url, { method, credentials, ...more })
+      .then(reply => reply.text())
+      .then(text => told.push(text), () => {});
+  }
+  return told.join("");
+})()"#;
+
+fn serve(runtime: &Runtime, fake: &Arc<impl Source>) -> Door {
+    let setup = Setup { listen: "127.0.0.1:0".parse().unwrap(), ..Setup::default() };
+    let web = runtime.block_on(Web::open(setup, Arc::clone(fake) as Arc<_>)).unwrap();
+    let door = web.door();
+    runtime.spawn(web.run());
+    door
+}
+
+/// A page that was opened by its link and shows the node.
+fn enter(browser: &mut Browser, door: &Door, width: u32, dark: bool) -> Page {
+    let page = browser.open(&door.link(None).unwrap(), width, dark);
+    browser.until(&page, READY);
+    assert_eq!(browser.eval(&page, "location.hash"), "", "the key leaves the address");
+    page
+}
+
+/// Nothing went wrong on the page, and it asked nobody else.
+fn is_clean(browser: &mut Browser, page: &Page, door: &Door) {
+    assert_eq!(browser.faults(page), Vec::<String>::new());
+    let own = format!("http://{}/", door.address());
+    let asked = browser.asked(page);
+    assert!(asked.len() > 5, "{asked:?}");
+    let elsewhere = asked.iter().filter(|url| !url.starts_with(&own) && !url.starts_with("blob:"));
+    assert_eq!(elsewhere.collect::<Vec<_>>(), Vec::<&String>::new());
+}
+
+#[needs(chromium)]
+#[test]
+fn the_page_works_in_a_real_browser() {
+    let mut browser = Browser::start().expect("Chromium starts");
+    let runtime = Runtime::new().unwrap();
+    locked(&mut browser, &runtime);
+    first_start(&mut browser, &runtime);
+    bare(&mut browser, &runtime);
+    observing(&mut browser, &runtime);
+    deciding(&mut browser, &runtime);
+    member(&mut browser, &runtime);
+    phone(&mut browser, &runtime);
+    whole_network(&mut browser, &runtime);
+    elsewhere(&mut browser, &runtime);
+    many_channels(&mut browser, &runtime);
+}
+
+fn locked(browser: &mut Browser, runtime: &Runtime) {
+    let door = serve(runtime, &Arc::new(Fake::with_channels(12)));
+    let page = browser.open(&format!("http://{}/", door.address()), WIDE, false);
+    browser.until(&page, "!document.querySelector('#door').hidden");
+    let told = browser.eval(&page, "document.body.textContent").to_string();
+    assert!(told.contains("debal web-link") && !told.contains("ACINQ"), "{told}");
+    assert!(!told.contains("Corner Shop"), "{told}");
+    browser.shoot(&page, "locked");
+    is_clean(browser, &page, &door);
+}
+
+fn first_start(browser: &mut Browser, runtime: &Runtime) {
+    let door = serve(runtime, &Arc::new(Fake::first_start()));
+    let page = enter(browser, &door, WIDE, false);
+    browser.until(&page, "!document.querySelector('#none').hidden");
+    let shown = browser.eval(&page, "document.body.innerText").to_string();
+    assert!(shown.contains("No channels yet"), "{shown}");
+    only_what_is_told(&shown);
+    browser.shoot(&page, "first-start");
+    is_clean(browser, &page, &door);
+}
+
+/// What the agent does not offer is not there, and leaves no hole.
+fn only_what_is_told(shown: &str) {
+    for absent in [
+        "approval",
+        "Fee changes",
+        "arned",
+        "Rebalance…",
+        "Settings…",
+        "History",
+        "undefined",
+        "NaN",
+        "null",
+    ] {
+        assert!(!shown.contains(absent), "{absent}: {shown}");
+    }
+}
+
+fn bare(browser: &mut Browser, runtime: &Runtime) {
+    let door = serve(runtime, &Arc::new(Fake::bare(4)));
+    let page = enter(browser, &door, WIDE, false);
+    browser.until(&page, "document.querySelector('.plan').textContent");
+    browser.eval(&page, "document.querySelectorAll('.name').forEach(name => name.click())");
+    browser.until(&page, "document.querySelectorAll('.more').length === 4");
+    let shown = browser.eval(&page, "document.body.innerText").to_string();
+    assert!(shown.contains("Blocked by"), "{shown}");
+    assert!(shown.contains("1 channel depleted or full within 6 h"), "{shown}");
+    only_what_is_told(&shown);
+    browser.shoot(&page, "bare");
+    is_clean(browser, &page, &door);
+}
+
+fn observing(browser: &mut Browser, runtime: &Runtime) {
+    let fake = Arc::new(Fake::with_channels(12));
+    fake.set("mode", json!("observe"));
+    let door = serve(runtime, &fake);
+    let page = enter(browser, &door, WIDE, true);
+    browser.until(&page, "document.querySelector('.plan').textContent");
+    let shown = browser.eval(&page, "document.querySelector('header').innerText").to_string();
+    assert!(shown.contains("Observe mode") && !shown.contains("Pause"), "{shown}");
+    // What would be done is told, and nothing can be agreed to.
+    browser.until(&page, "!document.querySelector('#would').hidden");
+    let would = browser.eval(&page, "document.querySelector('#would').innerText").to_string();
+    assert!(would.contains("Move 400,000 sat") && would.contains("130 ppm"), "{would}");
+    assert_eq!(browser.eval(&page, "document.querySelectorAll('#would button').length"), 0);
+    // Names are text, whatever is in them.
+    let names = "[...document.querySelectorAll('.name b')].map(name => name.textContent)";
+    let names = browser.eval(&page, names);
+    assert!(names.as_array().unwrap().iter().any(|name| name == HOSTILE), "{names}");
+    assert_eq!(browser.eval(&page, "document.querySelectorAll('img[src=x], b b').length"), 0);
+    assert_ne!(browser.eval(&page, "document.title"), "hit");
+    // A channel opens by the keyboard alone.
+    browser.eval(&page, "document.querySelector('.name').focus()");
+    browser.key(&page, "Enter");
+    browser.until(&page, "document.querySelector('.more')?.innerText.includes('Reason:')");
+    // Balances move, and so does the picture. It draws a trail only if the event and the new
+    // balances arrive in the same refresh, which a busy machine can miss.
+    let shows_trail = [(3, 0), (0, 3)].into_iter().cycle().take(20).any(|(from, to)| {
+        fake.move_between(from, to, 25_000_000);
+        let has_trail = || browser.eval(&page, "document.querySelector('.trail') !== null") == true;
+        try_wait_for(Duration::from_secs(3), has_trail).is_ok()
+    });
+    assert!(shows_trail);
+    browser.shoot(&page, "observe-dark");
+    is_clean(browser, &page, &door);
+}
+
+fn deciding(browser: &mut Browser, runtime: &Runtime) {
+    let fake = Arc::new(Fake::with_channels(12));
+    let door = serve(runtime, &fake);
+    let page = enter(browser, &door, WIDE, false);
+    browser.until(&page, "document.querySelector('#approvals button.main')");
+    browser.until(&page, "document.querySelector('.plan').textContent");
+    browser.shoot(&page, "suggest");
+    assert_eq!(browser.nameless(&page), Vec::<String>::new());
+    browser.eval(&page, "document.querySelector('#approvals button.main').click()");
+    browser.until(&page, "document.querySelector('#approvals').hidden");
+    assert_eq!(fake.decided(), [Ask::Approve { id: "r-17".to_owned() }]);
+
+    browser.eval(&page, "document.querySelector('#fees button').click()");
+    browser.until(&page, "document.querySelector('#sure').open");
+    browser.shoot(&page, "rollback");
+    assert_eq!(fake.decided().len(), 1, "nothing is set back before it is confirmed");
+    browser.eval(&page, "document.querySelector('#sure [value=yes]').click()");
+    browser.until(&page, "document.querySelector('#fees').innerText.includes('620 → 500 ppm')");
+    assert_eq!(fake.decided().last(), Some(&Ask::RollBackFee { id: 3 }));
+
+    browser.until(&page, "!document.querySelector('#verify').hidden");
+    browser.eval(&page, "document.querySelector('#verify').click()");
+    browser.until(&page, "document.querySelector('.proof').innerText.startsWith('Valid.')");
+    is_clean(browser, &page, &door);
+}
+
+fn click(browser: &mut Browser, page: &Page, selector: &str) {
+    browser.eval(page, &format!("document.querySelector({selector:?}).click()"));
+}
+
+fn enter_text(browser: &mut Browser, page: &Page, name: &str, text: &str) {
+    let field = format!("document.querySelector('dialog[open] [name={name}]')");
+    let typed = "dispatchEvent(new Event('input', { bubbles: true }))";
+    browser.eval(page, &format!("{field}.value = {text:?}; {field}.{typed}"));
+}
+
+fn shows(browser: &mut Browser, page: &Page, selector: &str, text: &str) {
+    let element = format!("document.querySelector({selector:?})");
+    browser.until(
+        page,
+        &format!("{element}.checkVisibility() && {element}.innerText.includes({text:?})"),
+    );
+}
+
+fn member(browser: &mut Browser, runtime: &Runtime) {
+    let fake = Arc::new(Fake::member());
+    let door = serve(runtime, &fake);
+    let page = enter(browser, &door, WIDE, false);
+    for (place, text) in [
+        ("#group", "3 of 4 members online. Leader of epoch 1207: dave."),
+        ("#group", "frank (offline)"),
+        ("#group", "alice owes you 12 sat\n2 sat disputed"),
+        ("#now", "Saved by the group\n340 sat"),
+        ("#rows .rates", "ppm\npeer "),
+        ("#approvals", "Costs about 14 sat (90 ppm), at most 55 sat"),
+    ] {
+        shows(browser, &page, place, text);
+    }
+    let labels =
+        "[...document.querySelectorAll('.days text')].map(text => text.textContent).join()";
+    let labels = browser.eval(&page, labels).to_string();
+    assert!(labels.contains(",0,200,400,600,") && labels.matches(' ').count() == 5, "{labels}");
+    lists(browser, &page);
+
+    click(browser, &page, "#approve-all");
+    shows(browser, &page, "#sure", "Approve 2 rebalances for at most 151 sat, and 1 fee change?");
+    assert_eq!(fake.decided(), []);
+    click(browser, &page, "#sure [value=yes]");
+    browser.until(&page, "document.querySelector('#approvals').hidden");
+    assert_eq!(fake.decided(), ["r1", "r2", "f1"].map(|id| Ask::Approve { id: id.to_owned() }));
+
+    click(browser, &page, "[data-channel='800000x10x0'] .name");
+    manual_rebalance(browser, &page, &fake);
+    channel_settings(browser, &page, &fake);
+    let members = json!([{ "alias": "bob", "role": "voter", "online": false }]);
+    fake.set(
+        "group",
+        json!({ "state": "member", "no_leader": "Too few voters", "members": members }),
+    );
+    shows(browser, &page, "#todo", "Too few voters");
+    click(browser, &page, ".more button:nth-child(4)");
+    shows(browser, &page, "#activity", "Only channel 800000x10x0 with alice.");
+    is_clean(browser, &page, &door);
+}
+
+fn lists(browser: &mut Browser, page: &Page) {
+    let rows =
+        |count| format!("document.querySelectorAll('#activity tbody tr').length === {count}");
+    browser.until(page, &rows(10));
+    click(browser, page, "#activity .older");
+    browser.until(page, &rows(30));
+    click(browser, page, "[value=swaps]");
+    shows(browser, page, "#activity", "on-chain → alice");
+    click(browser, page, "[value=cycles]");
+    shows(browser, page, "#activity", "example → alice → grace → dave → example");
+    shows(browser, page, "#activity", "Settled · probability 83 % · saved 27 sat");
+    shows(browser, page, "#activity", "Failed: insufficient liquidity from grace to dave");
+    browser.shoot(page, "member");
+}
+
+fn manual_rebalance(browser: &mut Browser, page: &Page, fake: &Fake) {
+    click(browser, page, ".more button:nth-child(1)");
+    enter_text(browser, page, "amount", "200000");
+    enter_text(browser, page, "ppm", "300");
+    shows(browser, page, "#rebalance [value=pay]", "Rebalance for at most 60 sat");
+    // Enter in a field must never pay.
+    browser.eval(page, "document.querySelector('[name=ppm]').focus()");
+    browser.key(page, "Enter");
+    shows(browser, page, "#rebalance .result", "Nothing was sent.");
+    assert_eq!(browser.nameless(page), Vec::<String>::new());
+    browser.shoot(page, "rebalance");
+    click(browser, page, "#rebalance [value=pay]");
+    shows(browser, page, "#rebalance .result", "Moved 200,000 of 200,000 sat for 20 sat");
+    let order = |dry_run| {
+        let to = "800000x10x0".to_owned();
+        Request::RunRebalance { from: None, to, amount_sat: 200_000, max_ppm: 300, dry_run }
+    };
+    assert_eq!(fake.ordered(), [true, false].map(order));
+    click(browser, page, "#rebalance [value=close]");
+}
+
+fn channel_settings(browser: &mut Browser, page: &Page, fake: &Fake) {
+    click(browser, page, ".more button:nth-child(3)");
+    shows(browser, page, "#settings", "Saved in debal.toml");
+    enter_text(browser, page, "floor", "10");
+    click(browser, page, "#settings [value=save]");
+    shows(browser, page, "#settings .result", "Not saved: floor is set by a --set flag");
+    browser.shoot(page, "settings");
+    for (name, text) in [("floor", ""), ("target", "57"), ("never_source", "true")] {
+        enter_text(browser, page, name, text);
+    }
+    click(browser, page, "#settings [value=save]");
+    browser.until(page, "!document.querySelector('#settings').open");
+    let changes = json!({ "never_source": "true", "target": "0.57", "target_sat": null });
+    assert_eq!(json!(fake.ordered().last())["changes"], changes);
+}
+
+fn phone(browser: &mut Browser, runtime: &Runtime) {
+    let door = serve(runtime, &Arc::new(Fake::with_channels(12)));
+    let page = enter(browser, &door, PHONE, false);
+    browser.until(&page, "document.querySelector('.plan').textContent");
+    browser.until(&page, "!document.querySelector('#fees').hidden");
+    browser.eval(&page, "document.querySelector('.name').click()");
+    fits(browser, &page, "phone");
+    is_clean(browser, &page, &door);
+
+    let door = serve(runtime, &Arc::new(Fake::member()));
+    let page = enter(browser, &door, PHONE, false);
+    shows(browser, &page, "#activity", "Show older");
+    click(browser, &page, "[value=cycles]");
+    shows(browser, &page, "#activity", "Settled");
+    fits(browser, &page, "phone-member");
+    click(browser, &page, "#rebalance-open");
+    fits(browser, &page, "phone-rebalance");
+    is_clean(browser, &page, &door);
+}
+
+/// Nothing is wider than a phone.
+fn fits(browser: &mut Browser, page: &Page, name: &str) {
+    let wide = "[...document.querySelectorAll('body *')].filter(one => \
+        one.getBoundingClientRect().right > innerWidth + 1 && !one.closest('svg')).map(one => \
+        one.id + one.className)";
+    browser.shoot(page, name);
+    assert_eq!(browser.eval(page, wide), json!([]));
+    assert_eq!(browser.eval(page, "document.documentElement.scrollWidth"), PHONE);
+}
+
+/// Two nodes in the middle of a run.
+struct Cluster;
+
+#[async_trait::async_trait]
+impl Source for Cluster {
+    async fn ask(&self, ask: Ask) -> Answer {
+        let arm = json!({ "name": "on", "elapsed_ms": 1, "total_ms": 2, "payments": 8,
+            "succeeded": 7, "imbalance": 0.25, "drained": 1, "cycles": 1, "moved_msat": 5_000 });
+        let cluster = json!({
+            "stage": "payments run", "side": 560, "leader": 0, "epoch": 3, "arms": [arm],
+            "nodes": [{ "alias": "ada", "at": [70, 70] }, { "alias": HOSTILE, "at": [400, 400] }],
+            "channels": [{ "ends": [0, 1], "offset": 0, "capacity_msat": 100, "first_msat": 5 }],
+            "cycles": [{ "id": "c", "path": [0, 1], "amount_msat": 5_000 }],
+        });
+        let status = json!({ "channels": [], "read_only": true, "cluster": cluster });
+        if ask == Ask::Status { Ok(status) } else { Err(Refusal::absent()) }
+    }
+
+    fn members(&self) -> Vec<Arc<dyn Source>> {
+        vec![Arc::new(Fake::bare(2)), Arc::new(Fake::bare(4))]
+    }
+}
+
+fn whole_network(browser: &mut Browser, runtime: &Runtime) {
+    let door = serve(runtime, &Arc::new(Cluster));
+    let page = browser.open(&door.link(None).unwrap(), PHONE, false);
+    browser.until(&page, "document.querySelector('#cluster g.drained')");
+    let shown = browser.eval(&page, "document.body.innerText").to_string();
+    for words in ["87.5 %", "ada leads epoch 3", "5 % outbound · 1 of 1 drained", HOSTILE] {
+        assert!(shown.contains(words), "{words}: {shown}");
+    }
+    only_what_is_told(&shown);
+    assert_eq!(browser.eval(&page, "document.documentElement.scrollWidth"), PHONE);
+    is_clean(browser, &page, &door);
+    let second = browser.eval(&page, "document.querySelector('.nodes li + li a').href");
+    browser.go(&page, second.as_str().unwrap());
+    browser.until(&page, "document.querySelectorAll('.row').length === 4");
+}
+
+/// Another server on this machine shares our cookies with the browser, and must not use them.
+fn elsewhere(browser: &mut Browser, runtime: &Runtime) {
+    let fake = Arc::new(Fake::with_channels(12));
+    let door = serve(runtime, &fake);
+    let page = enter(browser, &door, WIDE, false);
+    let other = runtime.block_on(any_site());
+    for from in [format!("http://{other}/"), "data:text/html,<p>elsewhere</p>".to_owned()] {
+        browser.go(&page, &from);
+        browser.until(&page, "document.body?.textContent === 'elsewhere'");
+        let script = ELSEWHERE.replace("HOST", &door.address().to_string());
+        assert_eq!(browser.eval(&page, &script), "", "{from}");
+    }
+    assert_eq!(fake.decided(), []);
+}
+
+/// A site that forbids its pages nothing.
+async fn any_site() -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    tokio::spawn(async move {
+        while let Ok((mut stream, _)) = listener.accept().await {
+            let mut request = [0; 4_096];
+            let page = "HTTP/1.1 200 OK\r\nContent-Type: text/html\r\nConnection: close\r\n\r\n\
+                <p>elsewhere</p>";
+            if stream.read(&mut request).await.is_ok() {
+                let _ = stream.write_all(page.as_bytes()).await;
+            }
+        }
+    });
+    address
+}
+
+/// Every channel gets a row. Prints the time from data to screen, as the best of three windows.
+fn many_channels(browser: &mut Browser, runtime: &Runtime) {
+    for channels in [100, 2_000] {
+        let door = serve(runtime, &Arc::new(Fake::with_channels(channels)));
+        let mut best_ms = f64::INFINITY;
+        for window in 1..=3 {
+            let page = enter(browser, &door, WIDE, false);
+            let measured = "performance.getEntriesByName('channels shown')[0].duration";
+            best_ms = best_ms.min(browser.eval(&page, measured).as_f64().unwrap());
+            assert_eq!(browser.eval(&page, "document.querySelectorAll('.row').length"), channels);
+            if window == 3 {
+                browser.shoot(&page, &format!("channels-{channels}"));
+            }
+            browser.close(page);
+        }
+        println!("{channels} channels shown in {best_ms:.0} ms");
+    }
+}

@@ -1,0 +1,339 @@
+//! An agent that is none: it answers like the control socket, from memory, and remembers what an
+//! operator decided. Tests use it, and `cargo run -p debal-web --example look` shows it.
+
+mod books;
+
+use debal_web::{Answer, Ask, Refusal, Request, Source};
+use serde_json::{Value, json};
+use std::sync::Mutex;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+/// Markup as a node's name: it has to stay text.
+pub const HOSTILE: &str = "<img src=x onerror=document.title='hit'><b>bold</b>";
+
+const NAMES: [&str; 12] = [
+    "ACINQ",
+    "Boltz",
+    "Kraken",
+    "River",
+    "Voltage",
+    "LNBig Hub 3",
+    "Megalithic",
+    "WalletOfSatoshi",
+    "CoinGate",
+    "Blixt",
+    "Olympus",
+    "Aperitif",
+];
+
+/// What the fake agent knows.
+pub struct Fake {
+    state: Mutex<State>,
+}
+
+struct State {
+    status: Value,
+    events: Vec<Value>,
+    approvals: Vec<Value>,
+    changes: Vec<Value>,
+    decided: Vec<Ask>,
+    ordered: Vec<Request>,
+    /// Whether it has money, approvals and changes at all.
+    full: bool,
+}
+
+pub fn now_ms() -> u64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Numbers that look drawn and are the same each time.
+fn drawn(seed: usize, below: usize) -> usize {
+    seed.wrapping_mul(2_654_435_761).rotate_right(7) % below.max(1)
+}
+
+pub fn node(index: usize) -> String {
+    format!("{:08x}{}", drawn(index + 1, 1 << 31), format!("{index:04x}").repeat(14))
+}
+
+fn channel(index: usize) -> Value {
+    let capacity = [1, 2, 5, 10, 16][drawn(index, 5)] * 1_000_000_000usize;
+    let local = capacity / 1_000 * [40, 120, 310, 480, 520, 700, 930][drawn(index + 3, 7)];
+    let name = NAMES[index % NAMES.len()];
+    let alias = if index < NAMES.len() { name.to_owned() } else { format!("{name} {index}") };
+    json!({
+        "channel": format!("{}x{}x{}", 800_000 + index * 37, 10 + index, index % 3),
+        "peer": node(index + 1), "alias": if index == 2 { HOSTILE.to_owned() } else { alias },
+        "capacity_msat": capacity, "local_msat": local, "remote_msat": capacity - local,
+        "locked_msat": if index == 1 { 50_000_000 } else { 0 }, "reserved_msat": capacity / 100,
+        "fee_ppm": 40 + drawn(index + 11, 900), "base_fee_msat": 0,
+        "peer_fee_ppm": 1 + drawn(index + 17, 600), "peer_base_fee_msat": 1_000,
+        "seq": 7, "frozen": false, "peer_up": index != 5,
+        "depletion_ms": if index.is_multiple_of(4) { json!(7_200_000 + index * 6_000_000) } else { Value::Null },
+    })
+}
+
+impl Fake {
+    /// An agent that was just started: no channels, no leader, nothing happened.
+    pub fn first_start() -> Self {
+        let fake = Self::bare(0);
+        let mut state = fake.state.lock().unwrap();
+        state.status["leader"] = Value::Null;
+        state.events.clear();
+        drop(state);
+        fake
+    }
+
+    /// An agent that offers no more than the control socket's first words.
+    pub fn bare(channels: usize) -> Self {
+        let fake = Self::with_channels(channels);
+        let mut state = fake.state.lock().unwrap();
+        state.full = false;
+        let status = &mut state.status;
+        for field in [
+            "mode",
+            "alias",
+            "fee_max_ppm",
+            "legs",
+            "height",
+            "budget_hour_msat",
+            "budget_day_msat",
+            "messages",
+        ] {
+            status.as_object_mut().unwrap().remove(field);
+        }
+        for channel in status["channels"].as_array_mut().unwrap() {
+            channel.as_object_mut().unwrap().remove("alias");
+        }
+        drop(state);
+        fake
+    }
+
+    /// A node with so many channels, of which everything is told.
+    pub fn with_channels(count: usize) -> Self {
+        let now_ms = now_ms();
+        let status = json!({
+            "node": node(0), "alias": "Corner Shop", "mode": "suggest", "epoch": 1_207,
+            "leader": node(2), "leader_epoch": 1_207, "members": 9, "peers": 8,
+            "addresses": ["/ip4/127.0.0.1/tcp/9800"], "rebalancing": true, "request": "none",
+            "fee_max_ppm": 1_000, "plan_mode": "leader", "fees_hour_msat": 12_000, "fees_day_msat": 82_400,
+            "budget_hour_msat": 100_000, "budget_day_msat": 1_000_000, "messages": ["telegram", "mail"],
+            "height": 812_900, "legs": [{
+                "cycle": "ab12", "hop": 1, "side": "incoming", "channel": "800037x11x1",
+                "peer": node(2), "amount_msat": 50_000_000, "expiry": 812_990, "back_by": 812_930,
+            }],
+            "channels": (0..count).map(channel).collect::<Vec<_>>(), "pid": 1, "rss_bytes": 1,
+        });
+        let event = |seq: u64, minutes: u64, mut event: Value| {
+            event["seq"] = json!(seq);
+            event["at_unix_ms"] = json!(now_ms - minutes * 60_000);
+            event
+        };
+        let events = vec![
+            event(
+                1,
+                90,
+                json!({ "kind": "channel_opened", "channel": "800037x11x1", "peer": node(2) }),
+            ),
+            event(2, 14, json!({ "kind": "epoch_certified", "epoch": 1_207, "leader": node(2) })),
+            event(3, 9, cycle(250_000_000, Some(&[0, 1, 4]))),
+        ];
+        let policy = |ppm: u32| {
+            json!({ "base_fee_msat": 1_000, "fee_ppm": ppm, "disabled": false,
+            "inbound_base_fee_msat": 0, "inbound_fee_ppm": 0 })
+        };
+        let change = |id: u32, index: usize, old: u32, new: u32| {
+            let block = u64::try_from(800_000 + index * 37).unwrap();
+            let (tx, out) = (10 + index as u64, index as u64 % 3);
+            json!({ "id": id, "channel": block << 40 | tx << 16 | out, "origin": "rules",
+                "state": "confirmed", "decided_s": now_ms / 1_000 - u64::from(4 - id) * 900, "undoes": null,
+                "reason": "empties within a day", "old": policy(old), "new": policy(new) })
+        };
+        let approvals = vec![json!({
+            "id": "r-17", "what": "Move 400,000 sat from River to ACINQ",
+            "why": "ACINQ will be depleted in about 2 h", "amount_msat": 400_000_000,
+            "cost_msat": 96_000, "about_ppm": 130, "gain_msat": 410_000, "expires_unix_ms": now_ms + 3_600_000,
+        })];
+        let changes = vec![change(3, 0, 500, 620), change(2, 2, 120, 90), change(1, 0, 450, 500)];
+        let (decided, ordered) = Default::default();
+        let state = State { status, events, approvals, changes, decided, ordered, full: true };
+        Self { state: Mutex::new(state) }
+    }
+
+    /// Sets a field of the status.
+    pub fn set(&self, field: &str, value: Value) {
+        self.state.lock().unwrap().status[field] = value;
+    }
+
+    /// Moves an amount out of one channel and into another, as a cycle does, and tells of it.
+    pub fn move_between(&self, from: usize, to: usize, amount_msat: u64) {
+        let mut state = self.state.lock().unwrap();
+        for (index, more) in [(from, false), (to, true)] {
+            let channel = &mut state.status["channels"][index];
+            let local = channel["local_msat"].as_u64().unwrap();
+            let local = if more { local + amount_msat } else { local.saturating_sub(amount_msat) };
+            channel["local_msat"] = json!(local);
+            channel["remote_msat"] = json!(channel["capacity_msat"].as_u64().unwrap() - local);
+        }
+        let mut event = cycle(amount_msat, None);
+        event["seq"] = json!(state.events.len() + 1);
+        event["at_unix_ms"] = json!(now_ms());
+        state.events.push(event);
+    }
+
+    /// The rebalances and settings that the operator has sent.
+    pub fn ordered(&self) -> Vec<Request> {
+        self.state.lock().unwrap().ordered.clone()
+    }
+
+    /// What the operator decided so far.
+    pub fn decided(&self) -> Vec<Ask> {
+        self.state.lock().unwrap().decided.clone()
+    }
+}
+
+fn cycle(amount_msat: u64, path: Option<&[usize]>) -> Value {
+    let path = path.map(|path| path.iter().map(|index| node(*index)).collect::<Vec<_>>());
+    json!({ "kind": "cycle_ended", "cycle": "ab12", "epoch": 1_207, "outcome": "committed", "hops": 3,
+        "amount_msat": amount_msat, "fee_msat": 0, "duration_ms": 420, "path": path })
+}
+
+fn why(state: &State, id: &str) -> Answer {
+    let channels = state.status["channels"].as_array().unwrap();
+    let index = channels.iter().position(|channel| channel["channel"] == id);
+    let index = index.ok_or_else(|| Refusal::new("not_found", format!("no channel {id}")))?;
+    let channel = &channels[index];
+    let amount = |field: &str| channel[field].as_u64().unwrap();
+    let percent = amount("local_msat") * 100 / amount("capacity_msat");
+    let (want, explanation) = match percent {
+        0..=20 => (
+            "receive",
+            "Outbound is below 20 % and payments go on leaving; a refill earns its cost.",
+        ),
+        80..=100 => {
+            ("send", "Nearly all of it is outbound, so nobody can pay through it towards you.")
+        }
+        _ => ("nothing", "The channel is near its target."),
+    };
+    if !state.full {
+        return Ok(json!({ "channel": channel, "want": want, "send_msat": 0, "receive_msat": 0,
+            "urgency": 0, "priced": false, "blocked_by": "no_leader", "explanation": explanation,
+            "forecast": null, "decision": null, "fees": null, "carries": null }));
+    }
+    let needed = if want == "nothing" { 0 } else { amount("capacity_msat") / 4 };
+    let dry = (percent < 50).then(|| json!([1_800 * percent, 5_400 * percent, 21_600 * percent]));
+    Ok(json!({
+        "channel": channel, "want": want, "urgency": 40, "priced": false, "explanation": explanation,
+        "send_msat": if want == "send" { needed } else { 0 },
+        "receive_msat": if want == "receive" { needed } else { 0 },
+        "blocked_by": "none",
+        "forecast": { "depletion_s": dry.unwrap_or(json!([null, null, null])),
+            "saturation_s": [null, null, null], "by": "learned" },
+        "decision": { "by": "margin rule", "target_ppm": 500_000, "bid_ppm": 120, "lend_ppm": 200_000 },
+        "fees": { "fee_before_ppm": 620, "fee_after_ppm": 480, "worth_ppm": 310, "fault": null,
+            "demand_out_msat_per_day": 91_000_000, "demand_in_msat_per_day": 40_000_000 },
+        "carries": { "by": "model arcs", "chances_ppm": [[10_000, 990_000, 980_000], [100_000, 910_000, 870_000]] },
+    }))
+}
+
+fn money(state: &State) -> Value {
+    let days: Vec<Value> = (0..30usize)
+        .map(|day| {
+            json!({ "day": books::day_name(29 - day), "earned_msat": 90_000 + drawn(day, 400_000),
+            "spent_msat": drawn(day + 7, 150_000) })
+        })
+        .collect();
+    let sum = |field: &str| days.iter().filter_map(|day| day[field].as_u64()).sum::<u64>();
+    let channels = state.status["channels"].as_array().unwrap().iter().enumerate();
+    let channels = channels.map(|(index, channel)| {
+        json!({ "channel": channel["channel"], "earned_msat": drawn(index, 900_000),
+            "spent_msat": drawn(index + 5, 200_000) })
+    });
+    json!({ "span_days": 30, "earned_msat": sum("earned_msat"), "spent_msat": sum("spent_msat"),
+        "channels": channels.collect::<Vec<_>>(), "days": days })
+}
+
+fn network() -> Value {
+    let between =
+        [(0, 1), (0, 2), (0, 4), (1, 4), (2, 20), (20, 21), (21, 4), (1, 22), (22, 6), (3, 23)];
+    let channels = between.map(|(a, b)| json!({ "a": node(a), "b": node(b), "capacity_msat": 1 }));
+    let nodes = [20, 21, 22, 23]
+        .map(|index| json!({ "node": node(index), "alias": format!("Member {index}") }));
+    json!({ "nodes": nodes, "channels": channels })
+}
+
+fn members() -> Value {
+    let members: Vec<Value> = [0, 1, 2, 3, 4, 20, 21, 22, 23]
+        .iter()
+        .map(|index| json!({ "node": node(*index), "weight": 2_000_000 }))
+        .collect();
+    json!({ "epoch": 1_207, "digest": "d1", "members": members, "waiting": [] })
+}
+
+#[async_trait::async_trait]
+impl Source for Fake {
+    async fn request(&self, request: Request) -> Answer {
+        books::answer(&mut self.state.lock().unwrap(), request)
+    }
+
+    async fn ask(&self, ask: Ask) -> Answer {
+        let mut state = self.state.lock().unwrap();
+        if ask.changes() {
+            state.decided.push(ask.clone());
+        }
+        let full = state.full;
+        Ok(match ask {
+            Ask::Status => state.status.clone(),
+            Ask::Why { channel } => return why(&state, &channel),
+            Ask::Events { after } => {
+                let new: Vec<&Value> = state.events.iter().skip(after as usize).collect();
+                json!({ "cursor": state.events.len(), "missed": 0, "events": new })
+            }
+            Ask::Roster if state.status["leader"].is_null() => {
+                json!({ "epoch": 0, "digest": "d0", "members": [], "waiting": [] })
+            }
+            Ask::Roster => members(),
+            Ask::Certificate { .. } if full => json!({ "file": "DEBAL certificate\n" }),
+            Ask::Verify { .. } if full => json!({ "epoch": 1_207, "round": 0, "leader": node(2),
+                "weight": 14_000_000, "total_weight": 18_000_000, "votes": 7, "roster": "d1",
+                "crash_faults_only": false }),
+            Ask::Certificate { .. } | Ask::Verify { .. } => {
+                return Err(Refusal::new("not_found", "no certificate is known here yet"));
+            }
+            Ask::SetRebalancing { enabled } => {
+                state.status["rebalancing"] = json!(enabled);
+                json!({})
+            }
+            _ if !full => return Err(Refusal::new("bad_request", "unknown variant")),
+            Ask::Money { .. } => money(&state),
+            Ask::Network => network(),
+            Ask::FeeChanges => json!({ "changes": state.changes }),
+            // Who only watches asks for nothing.
+            Ask::Approvals if state.status["mode"] == "observe" => {
+                json!({ "approvals": [], "would": state.approvals })
+            }
+            Ask::Approvals => json!({ "approvals": state.approvals }),
+            Ask::Approve { id } | Ask::Decline { id } => {
+                let before = state.approvals.len();
+                state.approvals.retain(|waits| waits["id"] != id.as_str());
+                if state.approvals.len() == before {
+                    return Err(Refusal::new("not_found", "that is no longer open"));
+                }
+                json!({})
+            }
+            Ask::RollBackFee { id } => {
+                let change = state.changes.iter().find(|change| change["id"] == id).cloned();
+                let mut change =
+                    change.ok_or_else(|| Refusal::new("not_found", "no such change"))?;
+                let (old, new) = (change["old"].take(), change["new"].take());
+                (change["old"], change["new"]) = (new, old);
+                (change["undoes"], change["id"]) = (json!(id), json!(state.changes.len() + 1));
+                change["origin"] = json!("rollback");
+                state.changes.insert(0, change);
+                json!({})
+            }
+            Ask::TestMessage => json!({ "sent": ["telegram", "mail"] }),
+            Ask::Audit => json!({ "violations": [], "invariants_checked": 40 }),
+        })
+    }
+}

@@ -1,0 +1,184 @@
+//! The server as strangers, other sites and slow clients meet it, over real connections.
+
+use crate::fake::Fake;
+use debal_web::{Ask, Door, Secret, Setup, Web};
+use std::sync::Arc;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+struct Site {
+    fake: Arc<Fake>,
+    door: Door,
+}
+
+async fn site() -> Site {
+    let fake = Arc::new(Fake::with_channels(3));
+    let setup = Setup {
+        listen: "127.0.0.1:0".parse().unwrap(),
+        hosts: vec!["node.example.org".to_owned()],
+        password: Some(Secret::new("correct horse".to_owned())),
+        key: None,
+    };
+    let web = Web::open(setup, Arc::clone(&fake) as Arc<_>).await.unwrap();
+    let door = web.door();
+    tokio::spawn(web.run());
+    Site { fake, door }
+}
+
+impl Site {
+    async fn send(&self, request: String) -> String {
+        let mut stream = TcpStream::connect(self.door.address()).await.unwrap();
+        stream.write_all(request.as_bytes()).await.unwrap();
+        let mut answer = Vec::new();
+        // The server may cut the connection of a request that it does not read to its end.
+        let _ = stream.read_to_end(&mut answer).await;
+        String::from_utf8(answer).unwrap()
+    }
+
+    async fn get(&self, path: &str, headers: &str) -> String {
+        let host = self.door.address();
+        let head =
+            format!("GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n{headers}\r\n");
+        self.send(head).await
+    }
+
+    async fn post(&self, path: &str, headers: &str, body: &str) -> String {
+        let (host, length) = (self.door.address(), body.len());
+        self.send(format!(
+            "POST {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\nContent-Length: {length}\r\n\
+             {headers}\r\n{body}"
+        ))
+        .await
+    }
+
+    /// The header by which the page itself asks.
+    fn ours(&self) -> String {
+        format!("Origin: http://{}\r\n", self.door.address())
+    }
+
+    /// Uses a link and returns the headers of an open window.
+    async fn enter(&self) -> String {
+        let link = self.door.link(None).unwrap();
+        let key = link.split_once("#key=").unwrap().1;
+        let answer = self.post("/api/enter", &self.ours(), &format!(r#"{{"link":"{key}"}}"#)).await;
+        assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+        let cookie = answer.split_once("set-cookie: ").unwrap().1.split(';').next().unwrap();
+        format!("{}Cookie: {cookie}\r\n", self.ours())
+    }
+}
+
+const APPROVE: &str = r#"{"op":"approve","id":"r-17"}"#;
+
+#[tokio::test]
+async fn the_page_tells_strangers_nothing_and_takes_nothing_from_elsewhere() {
+    let site = site().await;
+    for path in ["/", "/debal/", "/under/a/path/index.html"] {
+        let page = site.get(path, "").await;
+        assert!(page.starts_with("HTTP/1.1 200"), "{page}");
+        assert!(page.contains("content-security-policy: default-src 'none'"), "{page}");
+        assert!(page.contains("x-frame-options: DENY") && !page.contains("ACINQ"), "{page}");
+    }
+    assert!(site.get("/app.js", "").await.contains("content-type: text/javascript"));
+    assert!(site.get("/../Cargo.toml", "").await.starts_with("HTTP/1.1 404"));
+    for path in ["/api/live", "/api/ask", "/api/nothing"] {
+        assert!(site.get(path, "").await.starts_with("HTTP/1.1 401"), "{path}");
+    }
+    let status = site.post("/api/ask", &site.ours(), r#"{"op":"status"}"#).await;
+    assert!(status.starts_with("HTTP/1.1 401") && !status.contains("ACINQ"), "{status}");
+    let door = site.get("/api/door", "").await;
+    assert!(door.ends_with(r#"{"ok":{"open":false,"password":true}}"#), "{door}");
+}
+
+#[tokio::test]
+async fn a_link_opens_one_window_and_leaving_closes_it() {
+    let site = site().await;
+    let link = site.door.link(Some("https://node.example.org/debal/")).unwrap();
+    let key = link.strip_prefix("https://node.example.org/debal/#key=").unwrap();
+    let body = format!(r#"{{"link":"{key}"}}"#);
+    // Behind a proxy the browser's name for the page is not that of the connection.
+    let proxied = "Origin: https://node.example.org\r\nX-Forwarded-Proto: https\r\n";
+    let first = site.post("/debal/api/enter", proxied, &body).await;
+    assert!(first.contains("HttpOnly; SameSite=Strict; Secure"), "{first}");
+    assert!(site.post("/api/enter", &site.ours(), &body).await.starts_with("HTTP/1.1 403"));
+
+    let window = site.enter().await;
+    let status = site.post("/x/api/ask", &window, r#"[{"op":"status"},{"op":"nonsense"}]"#).await;
+    assert!(status.contains("ACINQ") && status.contains(r#""kind":"invalid""#), "{status}");
+    assert!(site.post("/api/leave", &window, "{}").await.starts_with("HTTP/1.1 200"));
+    assert!(site.post("/api/ask", &window, "[]").await.starts_with("HTTP/1.1 401"));
+}
+
+#[tokio::test]
+async fn a_password_opens_too_and_is_not_repeated() {
+    let site = site().await;
+    let enter = |word: &str| format!(r#"{{"password":"{word}"}}"#);
+    let wrong = site.post("/api/enter", &site.ours(), &enter("wrong horse")).await;
+    assert!(wrong.starts_with("HTTP/1.1 403") && !wrong.contains("horse"), "{wrong}");
+    let slip = site.post("/api/enter", &site.ours(), r#"{"pasword":"correct horse"}"#).await;
+    assert!(slip.starts_with("HTTP/1.1 400") && !slip.contains("horse"), "{slip}");
+    let right = site.post("/api/enter", &site.ours(), &enter("correct horse")).await;
+    assert!(right.starts_with("HTTP/1.1 200") && right.contains("set-cookie"), "{right}");
+}
+
+#[tokio::test]
+async fn decisions_need_the_cookie_and_our_own_page() {
+    let site = site().await;
+    let window = site.enter().await;
+    let cookie = window.replace(&site.ours(), "");
+    let elsewhere = [
+        site.ours(),
+        cookie.clone(),
+        format!("{cookie}Origin: http://127.0.0.1:1\r\n"),
+        format!("{window}Sec-Fetch-Site: same-site\r\n"),
+        format!("{window}Sec-Fetch-Site: cross-site\r\n"),
+    ];
+    for headers in elsewhere {
+        let answer = site.post("/api/ask", &headers, APPROVE).await;
+        assert!(answer.starts_with("HTTP/1.1 40"), "{headers}\n{answer}");
+    }
+    assert_eq!(site.fake.decided(), []);
+    let answer = site.post("/api/ask", &window, APPROVE).await;
+    assert!(answer.ends_with(r#"{"ok":{}}"#), "{answer}");
+    assert_eq!(site.fake.decided(), [Ask::Approve { id: "r-17".to_owned() }]);
+}
+
+#[tokio::test]
+async fn other_names_and_too_much_are_refused_by_name() {
+    let site = site().await;
+    let foreign = "GET / HTTP/1.1\r\nHost: evil.example\r\nConnection: close\r\n\r\n";
+    let answer = site.send(foreign.to_owned()).await;
+    assert!(answer.starts_with("HTTP/1.1 421") && answer.contains("`web.hosts`"), "{answer}");
+    let window = site.enter().await;
+    let long = format!(r#"{{"op":"why","channel":"{}"}}"#, "1".repeat(20_000));
+    assert!(site.post("/api/ask", &window, &long).await.starts_with("HTTP/1.1 413"));
+    let many = format!("[{}]", vec![r#"{"op":"status"}"#; 65].join(","));
+    assert!(site.post("/api/ask", &window, &many).await.contains("at most 64 requests"));
+    let head = format!("X-Long: {}\r\n", "x".repeat(40_000));
+    assert!(!site.get("/", &head).await.starts_with("HTTP/1.1 200"));
+}
+
+#[tokio::test]
+async fn news_come_by_themselves() {
+    let site = site().await;
+    let window = site.enter().await;
+    let mut stream = TcpStream::connect(site.door.address()).await.unwrap();
+    let host = site.door.address();
+    let request = format!("GET /api/live HTTP/1.1\r\nHost: {host}\r\n{window}\r\n");
+    stream.write_all(request.as_bytes()).await.unwrap();
+    let mut heard = String::new();
+    let mut until = async |wanted: &str| {
+        while !heard.contains(wanted) {
+            let mut piece = vec![0; 64 * 1024];
+            let read = stream.read(&mut piece).await.unwrap();
+            assert_ne!(read, 0, "{heard}");
+            heard.push_str(&String::from_utf8_lossy(&piece[..read]));
+        }
+        heard.clone()
+    };
+    let first = until("event: events").await;
+    assert!(first.contains("event: status\ndata: {"), "{first}");
+    assert!(first.contains("Rebalanced 250,000 sat over 3 hops, with no fee"), "{first}");
+    site.fake.move_between(0, 1, 7_000_000);
+    let then = until("event: changes").await;
+    assert!(then.contains("Rebalanced 7,000 sat"), "{then}");
+}

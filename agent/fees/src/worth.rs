@@ -170,6 +170,17 @@ impl<'a> Valuation<'a> {
         demand(traffic.sats_out * 1_000 + failed_msat, traffic.sats_in * 1_000, days)
     }
 
+    /// The fee rate that the rules set when a channel's local balance is `local_sat`.
+    ///
+    /// # Errors
+    /// [`WorthError`]: no such channel, or rules in error for it.
+    pub fn fee_ppm_at(&self, chan_id: u64, local_sat: u64) -> Result<u64, WorthError> {
+        let mut facts = self.facts.borrow_mut();
+        let channel = facts.channel(chan_id).ok_or(WorthError::NoChannel(chan_id))?;
+        let local_sat = i128::from(local_sat).min(channel.funds.capacity.max(0).into());
+        Ok(narrow(fee_ppm(self.rules, &mut facts, channel, local_sat)?).unsigned_abs())
+    }
+
     /// Judges a move.
     ///
     /// # Errors
@@ -252,7 +263,7 @@ impl<'a> Ahead<'a> {
         let (out, into) = (daily(self.demand.out_msat_per_day), daily(self.demand.in_msat_per_day));
         let mut course = Course { first_fee_ppm: 0, served: 0, earned: 0, empty_h: None };
         for step in 0..STEPS {
-            let fee_ppm = self.fee_ppm(facts, local)?;
+            let fee_ppm = fee_ppm(self.rules, facts, self.channel, local / 1_000)?;
             if step == 0 {
                 course.first_fee_ppm = narrow(fee_ppm);
             }
@@ -274,24 +285,29 @@ impl<'a> Ahead<'a> {
         let within = (local * self.horizon_h).checked_div(net.max(1) * STEPS).unwrap_or(0);
         u32::try_from(step * self.horizon_h / STEPS + within).unwrap_or(u32::MAX)
     }
+}
 
-    /// The fee rate that the rules keep or set at a balance.
-    fn fee_ppm(&self, facts: &mut Facts<'_>, local_msat: i128) -> Result<i128, WorthError> {
-        let funds = &self.channel.funds;
-        let delta_sat = local_msat / 1_000 - i128::from(funds.local_balance);
-        let mut channel = self.channel.clone();
-        channel.funds.local_balance = narrow(i128::from(funds.local_balance) + delta_sat);
-        channel.funds.remote_balance = narrow(i128::from(funds.remote_balance) - delta_sat);
-        facts.shift(self.channel, delta_sat);
-        let decision = decide(self.rules, facts, &channel, None);
-        facts.shift(self.channel, -delta_sat);
-        if let Some(error) = decision.error {
-            let why = error.fault.to_string();
-            return Err(WorthError::Rules { chan_id: channel.chan_id, why });
-        }
-        let kept = i128::from(channel.local_policy.fee_ppm);
-        Ok(decision.update.map_or(kept, |update: PolicyUpdate| update.fee_ppm).max(0))
+/// The fee rate that the rules keep or set at a balance.
+fn fee_ppm(
+    rules: &Rules,
+    facts: &mut Facts<'_>,
+    current: &Channel,
+    local_sat: i128,
+) -> Result<i128, WorthError> {
+    let funds = &current.funds;
+    let delta_sat = local_sat - i128::from(funds.local_balance);
+    let mut channel = current.clone();
+    channel.funds.local_balance = narrow(i128::from(funds.local_balance) + delta_sat);
+    channel.funds.remote_balance = narrow(i128::from(funds.remote_balance) - delta_sat);
+    facts.shift(current, delta_sat);
+    let decision = decide(rules, facts, &channel, None);
+    facts.shift(current, -delta_sat);
+    if let Some(error) = decision.error {
+        let why = error.fault.to_string();
+        return Err(WorthError::Rules { chan_id: channel.chan_id, why });
     }
+    let kept = i128::from(channel.local_policy.fee_ppm);
+    Ok(decision.update.map_or(kept, |update: PolicyUpdate| update.fee_ppm).max(0))
 }
 
 fn narrow(value: i128) -> i64 {

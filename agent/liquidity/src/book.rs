@@ -4,6 +4,7 @@
 //! the budget in full until it is finished, however long that takes and across restarts.
 
 mod approvals;
+mod refills;
 
 pub use approvals::{FeeChange, FeeChangeState};
 
@@ -115,6 +116,8 @@ pub struct Book {
     /// At most one per channel.
     fee_changes: Vec<FeeChange>,
     fee_changes_made: u64,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    paid_rates: Vec<refills::PaidRate>,
     #[serde(skip)]
     cycle_fees: Spent,
     /// Unix seconds and fee.

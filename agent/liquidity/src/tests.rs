@@ -166,7 +166,7 @@ fn every_paid_method_needs_its_approval_once() {
 }
 
 #[test]
-fn a_proposal_is_replaced_when_the_need_has_shrunk() {
+fn a_proposal_is_replaced_when_the_need_has_shrunk_or_grown() {
     let (policy, mut book) = (policy(Mode::Suggest), Book::default());
     let ids = |book: &Book| book.waiting().map(|it| it.id.clone()).collect::<Vec<_>>();
     book.propose(&[proposal(circular(500_000, 81))], &policy, NOW);
@@ -174,6 +174,11 @@ fn a_proposal_is_replaced_when_the_need_has_shrunk() {
     assert_eq!(ids(&book), ["r1"]);
     book.propose(&[proposal(circular(300_000, 50))], &policy, NOW);
     assert_eq!(ids(&book), ["r2"]);
+    book.propose(&[proposal(circular(70_000, 10))], &policy, NOW);
+    book.propose(&[proposal(circular(270_000, 40))], &policy, NOW);
+    assert_eq!(ids(&book), ["r3"]);
+    book.propose(&[proposal(circular(280_000, 40))], &policy, NOW);
+    assert_eq!(ids(&book), ["r4"]);
     book.note_attempt(Method::Circular, (4, 7), true, NOW);
     assert!(ids(&book).is_empty());
 }

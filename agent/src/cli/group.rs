@@ -240,7 +240,7 @@ fn join(invitation: String, yes: bool, entry: &Entry) -> Result<Shown, Failure> 
 fn notice(terms: &Value) -> String {
     let cycles = match text(terms, "mode") {
         "observe" => "rebalancing.mode is observe, so this node does not join cycles.".to_owned(),
-        "suggest" => "rebalancing.mode is suggest, so cycles need your approval.".to_owned(),
+        "suggest" => "rebalancing.mode is suggest, so paid cycles need your approval.".to_owned(),
         _ => format!(
             "Cycles run without approval, within the fee budget of {} sat a day. To change this, \
              set rebalancing.mode to observe or suggest.",
@@ -250,7 +250,11 @@ fn notice(terms: &Value) -> String {
     let shared = "Members will see this node's alias and addresses, the bucketed balances and \
                   offers of its public channels, what its rebalancing HTLCs reveal about other \
                   channels, and the outcomes of cycles. `debal privacy` shows what is published.";
-    wrapped(&format!("{shared}\n\n{cycles}"), 0)
+    let liquidity = "Unless the mode is observe, members can buy part of your public channels' \
+                     local balance without your approval, at the prices that `debal why` shows. \
+                     They can also fill a channel for free, using up inbound capacity that has \
+                     no demand. SECURITY.md lists the settings that limit this.";
+    wrapped(&format!("{shared}\n\n{liquidity}\n\n{cycles}"), 0)
 }
 
 /// Has the agent check its node and its permissions, after moving it out of a network if asked to.

@@ -167,6 +167,11 @@ pub fn why(why: &Value) -> String {
     let (out_day, in_day) = (day("demand_out_msat_per_day"), day("demand_in_msat_per_day"));
     let _ = writeln!(out, "demand     {out_day} sat out and {in_day} sat in per day, on average");
     super::why::forecast_lines(&mut out, why);
+    if let Some((value_ppm, ask_ppm)) = why["value_ppm"].as_i64().zip(why["ask_ppm"].as_u64()) {
+        let side = if value_ppm < 0 { "inbound capacity" } else { "local balance" };
+        let worth = format!("{side} is worth {} ppm here", value_ppm.abs());
+        out += &wrapped("value", &format!("{worth}; members pay {ask_ppm} ppm for local balance"));
+    }
     if let Some(needs) = why["needs_msat"].as_u64() {
         let _ = writeln!(
             out,

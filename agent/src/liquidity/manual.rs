@@ -12,7 +12,7 @@ use crate::node::NodeClient;
 use crate::store;
 use crate::task;
 use debal_keeper::ApprovalQueue;
-use debal_liquidity::{Method, Outcome, Reservation, Settings};
+use debal_liquidity::{Book, Method, Outcome, Reservation, Settings};
 use debal_rebalance::Options;
 use debal_rebalance::ask::{Aim, Ask};
 use debal_rebalance::journal::Journal;
@@ -23,6 +23,7 @@ use debal_rebalance::node::{ChannelAliases, Node};
 use debal_rebalance::report::Report;
 use debal_rebalance::run::{self, rebalance_with, usual_state};
 use debal_rebalance::session::{Budget, Try};
+use debal_store::history::MoveRow;
 use debal_types::ChannelId;
 use serde::{Deserialize, Serialize};
 use std::path::PathBuf;
@@ -34,6 +35,8 @@ use std::time::Duration;
 const START_TIMEOUT_S: u64 = 60;
 /// `debal why` must still answer for a peer's name while the node is offline.
 const ALIASES_TIMEOUT: Duration = Duration::from_secs(3);
+/// The budget remembers purchases for this long.
+const PURCHASE_DAYS: u64 = 31;
 /// As in the configuration; it keeps products with fee rates within 64 bits.
 const AMOUNT_MAX_SAT: u64 = 1_000_000_000_000;
 /// Highest fee of a circular payment whose caller names none, millionths. The same as the default
@@ -121,6 +124,21 @@ pub(crate) struct Manual {
     read_bytes: Mutex<[u64; 2]>,
 }
 
+/// Copies the costs of manual payments into the budget, and into the prices of their channels.
+fn mirror(book: &mut Book, payments: &[MoveRow]) {
+    let since = |days: u64| {
+        let since_ms = now_s().saturating_sub(days * 86_400).saturating_mul(1_000);
+        payments.iter().filter(move |row| row.done_ms >= since_ms)
+    };
+    let fee_msat = |row: &MoveRow| row.out_msat.saturating_sub(row.in_msat);
+    book.mirror_manual_fees(since(1).map(|row| (row.done_ms / 1_000, fee_msat(row))).collect());
+    for row in since(PURCHASE_DAYS) {
+        if let Ok(channel) = row.channel_in.parse::<ChannelId>() {
+            book.note_purchase(channel.0, row.in_msat / 1_000, fee_msat(row), row.done_ms / 1_000);
+        }
+    }
+}
+
 impl Manual {
     pub(super) fn new(
         approvals: Arc<ApprovalQueue>,
@@ -178,14 +196,12 @@ impl Manual {
         let mut read_bytes = self.read_bytes.lock().unwrap_or_else(PoisonError::into_inner);
         let bytes =
             [&self.directory, &usual_state()].map(|state| store::manual::log_bytes(state, key));
-        let fees = (bytes != *read_bytes).then(|| {
-            let since_ms = now_s().saturating_sub(86_400).saturating_mul(1_000);
-            let rows = store::manual::payments(Some(&self.directory), &usual_state()).into_iter();
-            let recent = rows.filter(|row| row.done_ms >= since_ms);
-            recent.map(|it| (it.done_ms / 1_000, it.out_msat.saturating_sub(it.in_msat))).collect()
-        });
+        let payments = (bytes != *read_bytes)
+            .then(|| store::manual::payments(Some(&self.directory), &usual_state()));
         let updated = self.approvals.update(|book| {
-            fees.into_iter().for_each(|fees| book.mirror_manual_fees(fees));
+            if let Some(payments) = &payments {
+                mirror(book, payments);
+            }
             abandoned.into_iter().for_each(|held| book.finish(held.id, Outcome::Released, now_s()));
         });
         if updated.is_ok() {

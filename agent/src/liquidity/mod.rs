@@ -236,7 +236,16 @@ impl LiquidityManager {
     /// The decision for a channel, its reasons, and the forecast.
     pub(crate) fn why(&self, channel: ChannelId) -> Option<Value> {
         let mut why = self.approvals().why(channel)?;
-        why["forecast"] = json!(self.add_forecast(&mut why["channel"]));
+        let forecast = self.add_forecast(&mut why["channel"]);
+        let drains = forecast.is_some_and(|forecast| forecast.depletion_s[1] > Some(0));
+        if drains && why["reason"] == "no_demand" {
+            why["explanation"] = json!(format!(
+                "{}. The last hours' traffic would deplete it, but is not yet steady enough to \
+                 pay for a rebalance",
+                why["explanation"].as_str().unwrap_or_default()
+            ));
+        }
+        why["forecast"] = json!(forecast);
         Some(why)
     }
 

@@ -207,18 +207,17 @@ impl<'a> Rounds<'a> {
     }
 
     fn warn_of_budget(&mut self) {
-        let short = self.keeper.desk.picture(|picture| {
-            let mut verdicts = picture.channels.iter().map(|(_, verdict)| verdict);
-            verdicts.find(|it| it.code.starts_with("budget")).map(|it| it.text.clone())
-        });
-        let Some(text) = short.flatten() else { return };
+        let Some(remaining) = self.shared.approvals.exhausted_budget() else { return };
         // In a group the verdict alternates with the group's turn, which is not a new shortage.
         if self
             .budget_exhausted_s
             .replace(now_s())
             .is_none_or(|at_s| now_s() > at_s + SHORTAGE_GAP_S)
         {
-            self.report("budget_spent", format!("A rebalance is on hold: {text}"));
+            self.report(
+                "budget_spent",
+                format!("A rebalance is on hold: {}", Reason::Budget(remaining)),
+            );
         }
     }
 

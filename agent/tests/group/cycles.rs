@@ -172,7 +172,7 @@ fn two_members_rebalance_through_non_members_whichever_agent_is_killed() {
 
 #[needs(lnd)]
 #[test]
-fn four_members_with_default_limits_are_balanced_after_two_epochs() {
+fn four_members_with_targets_and_default_limits_are_balanced_after_two_epochs() {
     // Opener, peer, capacity, the peer's part and the fee rate. Node 4 is no member.
     let network = [
         (0, 1, 5_000_000, 250_000, 60),
@@ -191,8 +191,12 @@ fn four_members_with_default_limits_are_balanced_after_two_epochs() {
     };
     let mut harness = Harness::new(5, &network.map(new));
     let members = [0, 1, 2, 3];
+    let mut targets = format!("[peers.\"{}\"]\nshare = false\n", harness.key(4));
+    for peer in members {
+        targets += &format!("[peers.\"{}\"]\ntarget = 0.5\n", harness.key(peer));
+    }
     for member in members {
-        harness.configure(member, "group", "");
+        harness.configure(member, "group", &targets);
         harness.start(member);
     }
     harness.form_group(&members, 2 * EPOCH_MS);
@@ -212,5 +216,6 @@ fn four_members_with_default_limits_are_balanced_after_two_epochs() {
     let epochs: std::collections::BTreeSet<_> = committed.map(|it| it["epoch"].as_u64()).collect();
     println!("{shares:?} in epochs {epochs:?}\n{}", harness.text(0, &["cycles"]));
     assert!(epochs.len() <= 2, "{all:#?}");
-    assert_eq!(members.map(|it| total(&harness, it, "cost_msat")), [0; 4]);
+    let cost_msat = |member| number(&harness.json(member, &["status"])["cycles"]["cost_msat"]);
+    assert_eq!(members.map(cost_msat).iter().sum::<i64>(), 0, "no fee leaves the group");
 }

@@ -8,6 +8,7 @@ mod cycles;
 mod harness;
 mod links;
 mod membership;
+mod prices;
 mod proxy;
 mod released;
 mod tutorial;

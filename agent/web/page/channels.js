@@ -80,7 +80,7 @@ function show(row, channel) {
   put(rates.lastChild, channel.peer_fee_ppm == null ? "" : `peer ${ppm(channel.peer_fee_ppm)}`);
   const { seconds, text } = outlook(channel);
   put(dry, text);
-  dry.classList.toggle("soon", seconds < SOON_S);
+  dry.classList.toggle("soon", seconds < SOON_S && !channel.left_alone);
   const earned = money.get(channel.channel);
   put(net, earned ? `Earned ${number(earned.earned_msat / 1000)}, spent ${number(earned.spent_msat / 1000)}` : "");
   put(would, plan(whys.get(channel.channel)?.value));
@@ -95,7 +95,7 @@ function make(channel) {
 }
 
 /** How many channels are expected to become depleted or full soon. */
-export const soonDry = () => [...rows.values()].map(({ channel }) => outlook(channel).seconds).filter(seconds => seconds >= 1 && seconds < SOON_S).length;
+export const soonDry = () => [...rows.values()].filter(({ channel }) => !channel.left_alone).map(({ channel }) => outlook(channel).seconds).filter(seconds => seconds >= 1 && seconds < SOON_S).length;
 
 const orders = {
   dry: ({ channel }) => {

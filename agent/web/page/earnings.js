@@ -51,7 +51,7 @@ function meters(status) {
 export function show(money, status) {
   const period = `${money?.span_days ?? 30} days`;
   const figures = money ? [[`Earned, ${period}`, money.earned_msat], ["Spent", money.spent_msat], ["Net", money.earned_msat - money.spent_msat]] : [];
-  if (status.cycles?.committed) figures.push(["Saved by the group", status.cycles.saved_msat]);
+  if (status.cycles?.committed > (status.cycles?.without_quote ?? 0)) figures.push(["Saved by the group", status.cycles.saved_msat]);
   byId("now").querySelector(".figures").replaceChildren(...figures.map(([name, msat]) =>
     el("div", { class: msat < 0 ? "minus" : "" }, el("dt", {}, name), el("dd", {}, sat(msat)))));
   const [section, days, budgets] = [byId("money"), money?.days ?? [], meters(status)];

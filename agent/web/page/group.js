@@ -29,11 +29,14 @@ function account(one) {
   return el("li", {}, el("div", {}, owed, el("span", { class: disputed_msat || overdue ? "soft alarm" : "soft" }, facts.filter(Boolean).join(" · "))));
 }
 
-function sums({ committed, moved_msat, cost_msat, saved_msat }) {
+function sums({ committed, moved_msat, cost_msat, saved_msat, without_quote }) {
   if (!committed) return "";
   const cost = cost_msat < 0 ? `earned ${sat(-cost_msat)}` : `cost ${sat(cost_msat)}`;
   const saved = saved_msat < 0 ? `${sat(-saved_msat)} more` : `${sat(saved_msat)} less`;
-  return `${counted(committed, "cycle")} moved ${sat(moved_msat)} and ${cost} after rebates: ${saved} than the best quotes without the group.`;
+  const moved = `${counted(committed, "cycle")} moved ${sat(moved_msat)} and ${cost} after rebates`;
+  if (without_quote === committed) return `${moved}. There was no quote without the group to compare with.`;
+  const unknown = without_quote ? ` ${without_quote} had no quote to compare with.` : "";
+  return `${moved}: ${saved} than the best quotes without the group.${unknown}`;
 }
 
 /** A node that has left its group may still have rebates to pay or collect. */

@@ -54,11 +54,14 @@ impl Proposal {
 /// Rebalances.
 impl Book {
     /// Updates the queue with the proposals of a pass. A waiting proposal stays as the operator saw
-    /// it until it expires, is no longer chosen, or is much larger than the need has become.
+    /// it until it expires or is no longer chosen, or the need has shrunk by a quarter or grown
+    /// fourfold.
     pub fn propose(&mut self, chosen: &[Proposal], policy: &Policy, now_s: u64) {
         self.proposals.retain(|old| {
             let smallest_sat = old.quote.amount_sat - old.quote.amount_sat / 4;
-            let current = |new: &Proposal| old.is_like(new) && new.quote.amount_sat >= smallest_sat;
+            let similar_sat = smallest_sat..old.quote.amount_sat.saturating_mul(4).max(1);
+            let current =
+                |new: &Proposal| old.is_like(new) && similar_sat.contains(&new.quote.amount_sat);
             let wanted = old.approved || chosen.iter().any(current);
             wanted && policy.needs_approval(&old.quote) && old.expires_s() > now_s
         });

@@ -155,7 +155,10 @@ impl Keeper<'_> {
         let outcome =
             if moved { Outcome::Moved { cost_msat } } else { Outcome::Failed { cost_msat } };
         let ended_s = now_s.saturating_add(report.took_ms.div_ceil(1_000));
-        self.desk.update(|book| book.finish(held.id, outcome, ended_s))?;
+        self.desk.update(|book| {
+            book.finish(held.id, outcome, ended_s);
+            book.note_purchase(to, report.moved_sat, report.fee_msat, ended_s);
+        })?;
         let why = || reason.map_or("no route has enough liquidity", String::as_str).to_owned();
         Ok(Done {
             moved_msat: report.moved_sat.saturating_mul(1_000),

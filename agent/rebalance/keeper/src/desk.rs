@@ -261,7 +261,21 @@ impl ApprovalQueue {
         let grounds = state.grounds.get(&id.0)?;
         let code = if state.paused { "paused" } else { verdict.code };
         let chosen = state.chosen.iter().filter(|it| it.need.channel == id.0);
-        let planned = chosen.clone().map(|it| it.quote.amount_sat).fold(0, u64::saturating_add);
+        // An approval applies to the proposal in the queue, which may be older than this pass.
+        let waiting = state.book.read().waiting().filter(|waiting| waiting.need.channel == id.0);
+        let waiting: Vec<&Proposal> = waiting.filter(|_| code == "approval").collect();
+        let planned = if waiting.is_empty() { chosen.clone().collect() } else { waiting.clone() };
+        let planned = planned.iter().map(|it| it.quote.amount_sat).fold(0, u64::saturating_add);
+        let (explanation, next) = match waiting.first() {
+            _ if state.paused => {
+                ("rebalancing is paused".to_owned(), Some("resume rebalancing".to_owned()))
+            }
+            Some(first) => (
+                format!("{} is pending: {} for {}", first.id, first.what(), first.price()),
+                Some(format!("approve or decline {}", first.id)),
+            ),
+            None => (verdict.text.clone(), verdict.next.clone()),
+        };
         let (wish, [before, after]) = (verdict.wish, verdict.fee_ppm);
         Some(json!({
             "channel": shown(channel, verdict),
@@ -273,12 +287,14 @@ impl ApprovalQueue {
             "priced": false,
             "reason": code,
             "blocked_by": if state.paused || grounds.blocked { code } else { "none" },
-            "explanation": if state.paused { "rebalancing is paused" } else { verdict.text.as_str() },
-            "next": if state.paused { Some("resume rebalancing") } else { verdict.next.as_deref() },
+            "explanation": explanation,
+            "next": next,
             "needs_msat": wish.map(|wish| msat(wish.sat)),
             "forecast": null,
             "decision": null,
             "advice": grounds.advice.as_ref().map(|advice| advice.to_json(&state.advisor)),
+            "value_ppm": grounds.prices.map(|prices| prices.value_ppm),
+            "ask_ppm": grounds.prices.map(|prices| prices.ask_ppm),
             "carries": null,
             "fees": {
                 "fee_before_ppm": before,
@@ -344,6 +360,7 @@ fn shown(channel: &Channel, verdict: &Verdict) -> Value {
         "reserved_msat": 0,
         "outbound_percent": percent(channel.local_sat, channel.capacity_sat),
         "frozen": false,
+        "left_alone": matches!(verdict.code, "no_demand" | "unmanaged" | "never_target"),
         "peer_up": channel.usable,
         "depletion_ms": depletion_ms.and_then(|ms| u64::try_from(ms).ok()),
     })

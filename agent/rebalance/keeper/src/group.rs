@@ -4,9 +4,9 @@
 //! A member never bids more for a need than it expects to pay alone, so the group goes first. A
 //! need that one epoch's plans leave unserved goes to the node's own circular payments.
 
-use crate::judge::{Survey, signed};
+use crate::judge::Survey;
 use debal_cycles::{LoneQuote, NodeKey, Offer, Tier, Tiers};
-use debal_liquidity::{ChannelState, Method, Mode, Need, Policy, Quote, Reason};
+use debal_liquidity::{ChannelState, Method, Mode, Need, Origin, Policy, Quote, Reason};
 use debal_rebalance::node::Channel;
 use debal_rebalance::report::ppm;
 use debal_types::ChannelId;
@@ -15,6 +15,9 @@ use std::sync::Arc;
 
 /// Lone quotes price a bid for this long, where a pass has no time to search again.
 const QUOTES_TTL_S: u64 = 3_600;
+/// A channel whose demand is not known yet offers this share of its capacity in an epoch.
+const YOUNG_SHARE_PPM: u32 = 100_000;
+const BLOCKS_PER_DAY: u32 = 144;
 
 /// The group's state and limits, as input to a pass.
 #[derive(Clone, Debug, Default)]
@@ -180,6 +183,7 @@ impl Bidding {
         }
         let mut offers =
             GroupOffers { policy: Arc::clone(&survey.policy), ..GroupOffers::default() };
+        let mut unclaimed = BTreeMap::new();
         for (peer, all) in by_peer {
             let shared: Vec<_> = all.iter().filter(|it| terms.offers(survey, it.channel)).collect();
             if shared.is_empty() {
@@ -206,8 +210,13 @@ impl Bidding {
             }
             if sends {
                 offer.send = send_tiers(survey, terms, &usable).limited(terms.exposure_sat);
+                unclaimed.insert(peer, unclaimed_sat(survey, &usable));
             }
             offers.peers.insert(peer, offer);
+        }
+        let mut bidding = offers.bidding.iter().filter_map(|id| needs.get(id));
+        if bidding.all(|need| need.origin == Origin::Target) {
+            release_surplus_for_targets(&mut offers.peers, &unclaimed);
         }
         offers
     }
@@ -221,10 +230,8 @@ impl Bidding {
         bidding: &mut BTreeSet<u64>,
     ) {
         let sum = |of: &dyn Fn(&Offered<'_>) -> u64| channels.iter().map(|it| of(it)).sum::<u64>();
-        let (local_sat, target_sat) = (
-            sum(&|it| it.state.local_sat + it.state.pending_sat),
-            sum(&|it| it.target_sat(survey)),
-        );
+        let local_sat = sum(&|it| it.state.local_sat + it.state.pending_sat);
+        let target_sat = sum(&|it| survey.target_sat(&it.state));
         let capacity_sat = sum(&|it| it.state.capacity_sat);
         let deficit_sat = target_sat.saturating_sub(local_sat);
         let mut paid = [None; 2];
@@ -236,14 +243,20 @@ impl Bidding {
         let mut paid: Vec<Tier> = paid.into_iter().flatten().collect();
         paid.sort_by_key(|tier| std::cmp::Reverse(tier.price_ppm));
         let paid = paid.into_iter().collect::<Tiers>().limited(deficit_sat);
-        let wanted = deficit_sat >= share(capacity_sat, survey.policy.band_ppm);
-        let ceiling_sat = target_sat.saturating_add(share(capacity_sat, terms.lend_band_ppm));
+        // Cycles that nobody pays for lower earnings, so only the operator's own target wants one.
+        let wanted = deficit_sat >= share(capacity_sat, survey.policy.band_ppm)
+            && channels.iter().all(|offered| survey.has_target(&offered.state));
+        let ceiling_sat = sum(&|offered| offered.ceiling_sat(survey, terms));
         let free = [
             Tier::new(deficit_sat.saturating_sub(paid.total_sat()), 0, wanted),
-            Tier::new(ceiling_sat.saturating_sub(local_sat.max(target_sat)), 0, false),
+            Tier::new(u64::MAX, 0, false),
         ];
+        let room_sat = ceiling_sat.saturating_sub(local_sat.saturating_add(paid.total_sat()));
+        let unproven_sat = sum(&|offered| offered.limit_sat(survey));
+        let free = free.into_iter().collect::<Tiers>().limited(room_sat.min(unproven_sat));
         let most_sat = sum(&|it| it.state.can_receive_sat).min(terms.exposure_sat);
-        offer.receive = paid.iter().copied().chain(free).collect::<Tiers>().limited(most_sat);
+        offer.receive =
+            paid.iter().copied().chain(free.iter().copied()).collect::<Tiers>().limited(most_sat);
         let quotes = channels.iter().filter_map(|it| self.quotes.get(&it.channel.id));
         let lone = |it: &Quote| Tier::new(it.amount_sat, rate(it.cost_ppm()), true);
         offer.lone = quotes.flat_map(|(_, quotes)| quotes).map(lone).collect();
@@ -258,15 +271,42 @@ struct Offered<'a> {
 }
 
 impl Offered<'_> {
-    fn target_sat(&self, survey: &Survey<'_>) -> u64 {
-        let settings = survey.policy.settings.channel(self.state.id, &self.state.peer);
-        let default_sat = || share(self.state.capacity_sat, survey.policy.target_ppm);
-        settings.target_sat(self.state.capacity_sat).unwrap_or_else(default_sat)
+    /// The most that is offered in one direction, apart from bids.
+    fn limit_sat(&self, survey: &Survey<'_>) -> u64 {
+        let capacity_sat = self.state.capacity_sat;
+        if self.is_unproven(survey) { share(capacity_sat, YOUNG_SHARE_PPM) } else { capacity_sat }
+    }
+
+    /// Whether neither a full period of demand nor the operator's target says what it needs.
+    fn is_unproven(&self, survey: &Survey<'_>) -> bool {
+        // The alias of an unconfirmed channel lies above the tip, which gives an age of zero.
+        let age = u64::from(self.state.height).saturating_sub(ChannelId(self.state.id).block());
+        let period = survey.terms.demand_days.saturating_mul(BLOCKS_PER_DAY);
+        age < u64::from(period) && !survey.has_target(&self.state)
+    }
+
+    /// The balance up to which it receives for free. A bid cannot be negative, so inbound capacity
+    /// that has a price is not offered.
+    fn ceiling_sat(&self, survey: &Survey<'_>, terms: &GroupTerms) -> u64 {
+        let target_sat = survey.target_sat(&self.state);
+        let band_sat = if self.is_unproven(survey) {
+            0
+        } else {
+            share(self.state.capacity_sat, terms.lend_band_ppm)
+        };
+        match survey.value(&self.state) {
+            Ok(value) => {
+                value.accepts_up_to_sat(target_sat).min(target_sat.saturating_add(band_sat))
+            }
+            Err(_) if survey.has_target(&self.state) => target_sat,
+            Err(_) => 0,
+        }
     }
 
     /// The surplus, and what may be lent beyond it; `None` if their value is not known.
     fn send_tiers(&self, survey: &Survey<'_>, terms: &GroupTerms) -> Option<[Tier; 2]> {
-        let (policy, state, target_sat) = (&survey.policy, &self.state, self.target_sat(survey));
+        let (policy, state) = (&survey.policy, &self.state);
+        let target_sat = survey.target_sat(state);
         let settings = policy.settings.channel(state.id, &state.peer);
         let default_sat = share(state.capacity_sat, policy.floor_ppm);
         let lowest_sat =
@@ -276,25 +316,54 @@ impl Offered<'_> {
                 default_sat
                     .min(target_sat.saturating_sub(share(state.capacity_sat, terms.lend_band_ppm)))
             });
-        let above = |sat: u64| state.local_sat.saturating_sub(sat).min(state.can_send_sat);
-        let (surplus_sat, all_sat) = (above(target_sat.max(lowest_sat)), above(lowest_sat));
-        let loss_msat = |sat: u64| match sat {
-            0 => Some(0),
-            _ => Some(survey.worth(state.id, -signed(sat)).ok()?.gain_msat.min(0).unsigned_abs()),
-        };
-        let (surplus_msat, lent_sat) = (loss_msat(surplus_sat)?, all_sat - surplus_sat);
-        let ask = |msat: u64, sat: u64| rate(msat.saturating_mul(1_000).div_ceil(sat.max(1)));
-        let surplus_ppm = ask(surplus_msat, surplus_sat);
-        let lent_ppm = ask(loss_msat(all_sat)?.saturating_sub(surplus_msat), lent_sat);
-        // An enforced target buys back what was lent, at up to the fee limit.
-        let enforced = policy.enforce_target || settings.target_sat(state.capacity_sat).is_some();
-        let limit_ppm = settings.fee_limit_ppm(policy.fee_max_ppm.into(), state.fee_rate_ppm);
-        let least_ppm = terms.price_ppm.max(if enforced { rate(limit_ppm) } else { 0 });
-        let wanted = surplus_sat >= share(state.capacity_sat, policy.band_ppm);
+        let value = survey.value(state).ok()?;
+        // Even a young channel is known not to need what its customers keep adding.
+        let most_sat = state.can_send_sat.min(self.limit_sat(survey).max(value.inflow_sat));
+        let above = |sat: u64| state.local_sat.saturating_sub(sat).min(most_sat);
+        let surplus_sat = above(target_sat.max(lowest_sat));
+        let lends = self.need.is_none() && !self.is_unproven(survey);
+        let lent_sat = if lends { above(lowest_sat) - surplus_sat } else { 0 };
+        let surplus_ppm = rate(value.ask_ppm(state.local_sat, surplus_sat));
+        let lent_ppm = rate(value.ask_ppm(state.local_sat - surplus_sat, lent_sat));
+        let wanted =
+            survey.has_target(state) && surplus_sat >= share(state.capacity_sat, policy.band_ppm);
         Some([
             Tier::new(surplus_sat, surplus_ppm, wanted),
-            Tier::new(lent_sat, lent_ppm.max(least_ppm).max(surplus_ppm), false),
+            Tier::new(lent_sat, lent_ppm.max(terms.price_ppm).max(surplus_ppm), false),
         ])
+    }
+}
+
+/// The balance of a peer's channels that has no price but the least ask.
+fn unclaimed_sat(survey: &Survey<'_>, channels: &[&Offered<'_>]) -> u64 {
+    let claimed_sat = |offered: &&Offered<'_>| {
+        let value = survey.value(&offered.state);
+        value.map_or(offered.state.capacity_sat, |value| value.claimed_below_sat)
+    };
+    let local_sat: u64 = channels.iter().map(|offered| offered.state.local_sat).sum();
+    local_sat.saturating_sub(channels.iter().map(claimed_sat).sum())
+}
+
+/// The node's own least asks must not keep it from meeting the operator's targets. Where they take
+/// most of the bid, the surplus is offered for free, and every offer to receive except the bids is
+/// withdrawn. A cycle can then take that surplus only by serving a target.
+fn release_surplus_for_targets(
+    offers: &mut BTreeMap<NodeKey, Offer>,
+    unclaimed_sat: &BTreeMap<NodeKey, u64>,
+) {
+    let bids = offers.values().flat_map(|offer| offer.receive.iter());
+    let best_bid_ppm = bids.map(|tier| tier.price_ppm).max().unwrap_or(0);
+    let asks = offers.values().flat_map(|offer| offer.send.iter());
+    let least_ask_ppm = asks.map(|tier| tier.price_ppm).min().unwrap_or(0);
+    if best_bid_ppm == 0 || least_ask_ppm <= best_bid_ppm / 2 {
+        return;
+    }
+    for (peer, offer) in offers {
+        offer.receive = offer.receive.iter().copied().filter(|tier| tier.price_ppm > 0).collect();
+        let free_sat = unclaimed_sat.get(peer).map_or(0, |sat| offer.send.total_sat().min(*sat));
+        if free_sat > 0 {
+            offer.send = [Tier::new(free_sat, 0, false)].into_iter().collect();
+        }
     }
 }
 
@@ -315,7 +384,7 @@ fn send_tiers(survey: &Survey<'_>, terms: &GroupTerms, channels: &[&Offered<'_>]
     }
     // One channel's surplus is none while a parallel one lacks as much.
     let local_sat: u64 = channels.iter().map(|it| it.state.local_sat).sum();
-    let target_sat: u64 = channels.iter().map(|it| it.target_sat(survey)).sum();
+    let target_sat: u64 = channels.iter().map(|it| survey.target_sat(&it.state)).sum();
     let [surplus, lent] = merged;
     let surplus = surplus.into_iter().collect::<Tiers>();
     let surplus = surplus.limited(local_sat.saturating_sub(target_sat));

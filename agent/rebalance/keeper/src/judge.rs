@@ -1,12 +1,13 @@
-//! The value of each channel's need, and the verdict that explains the decision.
+//! Each channel's need, and the verdict that explains the decision.
 //!
 //! By the rule, a rebalance is worth what it sells within the horizon, at the fees that apply while
-//! it drains. The learned policy can take the rule's place.
+//! it drains. The learned policy can take the rule's place. Neither exceeds the valuation.
 
 use crate::advice::{Advice, Advisor};
 use crate::demand::{dependable, flow};
 use crate::look::Look;
-use crate::terms::{Mode, Terms};
+use crate::terms::{Mode, Terms, part};
+use crate::value::{ChannelValue, InboundRates, Prices};
 use debal_fees::state::{Channel as FeeChannel, NodeState};
 use debal_fees::worth::{Demand, Move, Valuation, Worth};
 use debal_fees::{Rules, state};
@@ -16,6 +17,7 @@ use debal_liquidity::{
     fee_text, thousands,
 };
 use debal_rebalance::node::Channel;
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -69,6 +71,8 @@ pub(crate) struct Assessment {
 pub(crate) struct Grounds {
     /// The recommendations of the rule and the learned policy.
     pub(crate) advice: Option<Advice>,
+    /// Absent if the fee rules cannot price the channel.
+    pub(crate) prices: Option<Prices>,
     /// Whether something holds up a rebalance that the channel may need.
     pub(crate) blocked: bool,
     /// The budget that does.
@@ -145,6 +149,11 @@ fn gain_msat(worth: &Worth) -> u64 {
     u64::try_from(worth.gain_msat).unwrap_or(0)
 }
 
+/// Pending HTLCs count as ours, as they do in the deficit.
+const fn expected_sat(channel: &ChannelState) -> u64 {
+    channel.local_sat.saturating_add(channel.pending_sat)
+}
+
 /// Whole percents of a channel's capacity.
 #[must_use]
 pub fn percent(sat: u64, capacity_sat: u64) -> u64 {
@@ -165,7 +174,7 @@ pub(crate) fn channel_state(channel: &Channel, height: u32, stuck: &BTreeSet<u64
 
 /// The inputs of one pass.
 pub(crate) struct Survey<'a> {
-    terms: &'a Terms,
+    pub(crate) terms: &'a Terms,
     pub(crate) policy: Arc<Policy>,
     pub(crate) look: &'a Look,
     valuation: Valuation<'a>,
@@ -173,6 +182,15 @@ pub(crate) struct Survey<'a> {
     pub(crate) book: Book,
     stuck: BTreeSet<u64>,
     pub(crate) advisor: Arc<Advisor>,
+    pub(crate) inbound: InboundRates,
+    /// Computed on first use, after the advisor is set.
+    values: BTreeMap<u64, OnceCell<Result<ChannelValue, String>>>,
+}
+
+/// A request of the learned policy.
+pub(crate) struct LearnedRequest {
+    pub(crate) sat: u64,
+    pub(crate) ppm: u64,
 }
 
 impl<'a> Survey<'a> {
@@ -186,7 +204,36 @@ impl<'a> Survey<'a> {
     ) -> Self {
         let fee_channels = state.channels.iter().map(|it| (it.chan_id, it)).collect();
         let valuation = Valuation::new(rules, state);
-        Self { terms, policy, look, valuation, fee_channels, book, stuck, advisor: Arc::default() }
+        let inbound = InboundRates::new(state, terms.demand_days);
+        let values = look.channels.iter().map(|channel| (channel.id, OnceCell::new())).collect();
+        let advisor = Arc::default();
+        Self { terms, policy, look, valuation, fee_channels, book, stuck, advisor, inbound, values }
+    }
+
+    /// The valuation of a channel, or why the fee rules cannot price it.
+    pub(crate) fn value(&self, channel: &ChannelState) -> Result<&ChannelValue, String> {
+        let cell = self.values.get(&channel.id).ok_or("the node has no such channel")?;
+        cell.get_or_init(|| self.appraise(channel)).as_ref().map_err(Clone::clone)
+    }
+
+    pub(crate) fn fee_ppm_at(&self, id: u64, local_sat: u64) -> Result<u64, String> {
+        self.valuation.fee_ppm_at(id, local_sat).map_err(|error| error.to_string())
+    }
+
+    pub(crate) fn observed_demand(&self, id: u64) -> Demand {
+        self.valuation.observed_demand(id, self.terms.demand_days)
+    }
+
+    pub(crate) fn target_sat(&self, channel: &ChannelState) -> u64 {
+        let settings = self.policy.settings.channel(channel.id, &channel.peer);
+        let default_sat = || part(channel.capacity_sat, self.policy.target_ppm);
+        settings.target_sat(channel.capacity_sat).unwrap_or_else(default_sat)
+    }
+
+    /// Whether the operator wants the target for its own sake.
+    pub(crate) fn has_target(&self, channel: &ChannelState) -> bool {
+        let settings = self.policy.settings.channel(channel.id, &channel.peer);
+        self.policy.enforce_target || settings.target_sat(channel.capacity_sat).is_some()
     }
 
     fn fee_rate_ppm(&self, id: u64) -> Option<i64> {
@@ -205,7 +252,7 @@ impl<'a> Survey<'a> {
         let demand = if sat > 0 {
             dependable(&self.valuation, chan_id, self.terms.demand_days)
         } else {
-            self.valuation.observed_demand(chan_id, self.terms.demand_days)
+            self.observed_demand(chan_id)
         };
         let horizon_h = self.terms.horizon_h;
         let asked = Move { chan_id, amount_msat: sat.saturating_mul(1_000), demand, horizon_h };
@@ -217,11 +264,12 @@ impl<'a> Survey<'a> {
         let state = self.state_of(channel);
         let mut verdict = Verdict {
             spare_sat: self.policy.spare_sat(&state),
-            demand: self.valuation.observed_demand(channel.id, self.terms.demand_days),
+            demand: self.observed_demand(channel.id),
             fee_ppm: [self.fee_rate_ppm(channel.id).unwrap_or(0); 2],
             ..Verdict::default()
         };
-        let mut grounds = Grounds::default();
+        let prices = self.value(&state).ok().map(|value| value.prices(state.local_sat));
+        let mut grounds = Grounds { prices, ..Grounds::default() };
         let need = self.need(&state, &mut verdict, &mut grounds.advice);
         verdict.wish =
             need.as_ref().ok().map(|it| Wish { sat: it.amount_sat, gain_msat: it.value_msat });
@@ -249,7 +297,7 @@ impl<'a> Survey<'a> {
         let whole = whole?;
         let mut chosen = self.by_rule(channel, (most_sat, &whole), verdict.demand);
         if let Some(model) = self.advisor.model() {
-            let learned = self.by_model(model, channel, (most_sat, &whole));
+            let learned = self.by_model(model, channel, most_sat);
             let wish = |(wish, _): &(Wish, Worth)| *wish;
             let rule = chosen.as_ref().ok().map(wish);
             *advice = Some(Advice { rule, learned: learned.as_ref().map(wish) });
@@ -261,7 +309,11 @@ impl<'a> Survey<'a> {
         }
         let (wish, worth) = chosen?;
         verdict.fee_ppm = [worth.fee_before_ppm, worth.fee_after_ppm];
-        Ok(self.policy.need(channel, deficit.origin, wish.sat, wish.gain_msat))
+        let value = self.value(channel).map_err(Reason::BadRules)?;
+        match wish.gain_msat.min(value.gain_msat(expected_sat(channel), wish.sat)) {
+            0 => Err(Reason::NoGain),
+            gain_msat => Ok(self.policy.need(channel, deficit.origin, wish.sat, gain_msat)),
+        }
     }
 
     /// Requests the amount that dependable demand will use within the horizon. `whole` is the worth
@@ -292,23 +344,45 @@ impl<'a> Survey<'a> {
         &self,
         model: &NeedModel,
         channel: &ChannelState,
-        (most_sat, whole): (u64, &Worth),
+        most_sat: u64,
     ) -> Option<(Wish, Worth)> {
-        let (mut seen, days) = (Observation::default(), self.terms.demand_days);
-        (seen.capacity_sat, seen.local_sat) = (channel.capacity_sat, channel.local_sat);
-        // Pending HTLCs count as ours, as they do in the deficit.
-        seen.local_sat = seen.local_sat.saturating_add(channel.pending_sat);
-        (seen.deficit_sat, seen.min_payment_sat) = (most_sat, self.policy.min_payment_sat());
-        seen.fee_ppm = [whole.fee_before_ppm, whole.fee_after_ppm].map(i64::unsigned_abs);
-        (seen.days, seen.flow) = (days, flow(&self.valuation, channel.id, days));
-        seen.recent = flow(&self.valuation, channel.id, RECENT_DAYS);
-        let request = model.decide(&seen)?;
-        let sat = request.amount_sat;
+        let traffic = self.traffic(channel);
+        let request =
+            self.learned_request(model, channel.id, traffic, expected_sat(channel), most_sat);
+        let LearnedRequest { sat, ppm } = request.ok()??;
         let worth = self.worth(channel.id, signed(sat)).ok()?;
-        // Rules may cut the fee once the channel is rebalanced. That is the rate at which it sells.
-        let value_ppm = request.value_ppm.min(worth.fee_after_ppm.unsigned_abs());
-        let gain_msat = sat.saturating_mul(value_ppm) / 1_000;
+        let gain_msat = sat.saturating_mul(ppm) / 1_000;
         (gain_msat > 0).then_some((Wish { sat, gain_msat }, worth))
+    }
+
+    /// The learned policy's inputs that do not depend on the balance.
+    pub(crate) fn traffic(&self, channel: &ChannelState) -> Observation {
+        let mut seen = Observation::default();
+        seen.capacity_sat = channel.capacity_sat;
+        seen.min_payment_sat = self.policy.min_payment_sat();
+        seen.days = self.terms.demand_days;
+        seen.flow = flow(&self.valuation, channel.id, seen.days);
+        seen.recent = flow(&self.valuation, channel.id, RECENT_DAYS);
+        seen
+    }
+
+    /// What the learned policy requests at a balance.
+    pub(crate) fn learned_request(
+        &self,
+        model: &NeedModel,
+        id: u64,
+        mut seen: Observation,
+        local_sat: u64,
+        deficit_sat: u64,
+    ) -> Result<Option<LearnedRequest>, String> {
+        let fee_after = |sat: u64| self.fee_ppm_at(id, local_sat.saturating_add(sat));
+        seen.local_sat = local_sat;
+        seen.deficit_sat = deficit_sat;
+        seen.fee_ppm = [fee_after(0)?, fee_after(deficit_sat)?];
+        let Some(request) = model.decide(&seen) else { return Ok(None) };
+        // Rules may cut the fee once the channel is rebalanced. That is the rate at which it sells.
+        let ppm = request.value_ppm.min(fee_after(request.amount_sat)?);
+        Ok(Some(LearnedRequest { sat: request.amount_sat, ppm }))
     }
 
     fn no_demand(&self, channel: &ChannelState, demand: Demand) -> Reason {

@@ -29,6 +29,7 @@ pub mod keeper;
 pub mod look;
 pub mod quote;
 pub mod terms;
+mod value;
 
 pub use advice::Advisor;
 pub use book::{Book, BookError, Refill};

@@ -3,9 +3,9 @@
 //! Prices come from a dry run over a snapshot of the node; no HTLC leaves for them.
 
 use crate::circular::search_options;
-use crate::judge::{Survey, percent, plain, signed};
+use crate::judge::{Survey, percent};
 use crate::look::{Look, Still};
-use debal_liquidity::{Method, Need, Policy, Quote, Reason, Source};
+use debal_liquidity::{ChannelState, Method, Need, Origin, Policy, Quote, Reason, Source};
 use debal_rebalance::report::{Attempt, Shortfall, ppm};
 use debal_rebalance::{Quoter, Request};
 use std::collections::BTreeMap;
@@ -62,14 +62,27 @@ fn parts(attempts: &[Attempt]) -> Vec<Part> {
 }
 
 impl Survey<'_> {
-    /// The channels that may be a source for `target`, and how much each can give.
-    fn sources(&self, target: u64) -> BTreeMap<u64, u64> {
+    /// The amount that a channel can give to a need.
+    pub(crate) fn spare_for(&self, need: &Need, source: &ChannelState) -> u64 {
+        let spare_sat = self.policy.spare_sat(source);
+        if need.origin != Origin::Target || spare_sat == 0 {
+            return spare_sat;
+        }
+        // A target is paid for whatever the source loses, so it must not take what the source would
+        // then buy back.
+        let kept_sat = self.value(source).map_or(0, |value| value.bought_below_sat);
+        spare_sat.min(source.local_sat.saturating_sub(kept_sat))
+    }
+
+    /// The channels that may be a source for a need, and how much each can give.
+    fn sources(&self, need: &Need) -> BTreeMap<u64, u64> {
+        let target = need.channel;
         let (cooldown_s, now_s) = (self.policy.cooldown_s, self.look.now_s);
         let ready = |source: u64| {
             self.book.cooldown_left_s(Method::Circular, (source, target), cooldown_s, now_s) == 0
         };
         let others = self.look.channels.iter().filter(|other| other.id != target);
-        let spare = others.map(|other| (other.id, self.policy.spare_sat(&self.state_of(other))));
+        let spare = others.map(|other| (other.id, self.spare_for(need, &self.state_of(other))));
         spare.filter(|(id, sat)| *sat >= self.policy.min_payment_sat() && ready(*id)).collect()
     }
 
@@ -81,7 +94,7 @@ impl Survey<'_> {
         search: &mut RouteSearch,
         state: Option<&Path>,
     ) -> Result<Vec<Result<Quote, Reason>>, String> {
-        let sources = self.sources(need.channel);
+        let sources = self.sources(need);
         if sources.is_empty() {
             return Ok(vec![Err(self.no_source(need.channel))]);
         }
@@ -99,9 +112,10 @@ impl Survey<'_> {
     }
 
     fn quote(&self, part: &Part) -> Result<Quote, Reason> {
-        let alias = self.look.channel(part.from).map_or("", |source| &source.name);
-        let worth = self.worth(part.from, -signed(part.sat)).map_err(Reason::BadRules)?;
-        let source = Source::new(part.from, plain(alias), worth.gain_msat.min(0).unsigned_abs());
+        let channel = self.state_of(self.look.channel(part.from).ok_or(Reason::PeerOffline)?);
+        let value = self.value(&channel).map_err(Reason::BadRules)?;
+        let source =
+            Source::new(part.from, &channel.alias, value.loss_msat(channel.local_sat, part.sat));
         // The cheapest route may fail, so more expensive ones are allowed, but not by a surprising
         // amount.
         let max_ppm = ppm(part.fee_msat, part.sat).saturating_mul(3).saturating_add(100);

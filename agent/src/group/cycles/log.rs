@@ -141,15 +141,30 @@ pub(super) struct Totals {
     pub(super) cost_msat: i64,
     /// The lone quotes less the costs, of the cycles that had a lone quote.
     pub(super) saved_msat: i64,
+    /// The committed cycles that had none.
+    pub(super) without_quote: u64,
 }
 
 impl Totals {
+    /// What the committed cycles saved, as far as there were quotes to compare them with.
+    pub(super) fn savings(&self) -> String {
+        let saved_sat = self.saved_msat / 1_000;
+        match self.without_quote {
+            0 => format!("Saved {saved_sat} sat against your own circular payments"),
+            count if count == self.committed => {
+                "Savings unknown: no quote of your own to compare with".to_owned()
+            }
+            count => format!("Saved {saved_sat} sat; {count} had no quote to compare with"),
+        }
+    }
+
     fn add(&mut self, entry: &Entry) {
         self.rolled_back += u64::from(entry.outcome == Stage::RolledBack);
         let Some(cost_msat) = entry.cost_msat else { return };
         self.committed += 1;
         self.moved_msat = self.moved_msat.saturating_add(entry.amount_msat);
         self.cost_msat = self.cost_msat.saturating_add(cost_msat);
+        self.without_quote += u64::from(entry.lone_cost_msat.is_none());
         let saved = |lone| (-cost_msat).saturating_add_unsigned(lone);
         self.saved_msat = self.saved_msat.saturating_add(entry.lone_cost_msat.map_or(0, saved));
     }

@@ -24,6 +24,24 @@ impl Method for Handle {
         reserve_for_cycles(&self.desk, proposal)
     }
 
+    /// Tells the budget what cycles have paid for, so that it is not sold for less.
+    async fn refresh(&self) {
+        // A budget that cannot be written fails the pass.
+        let _ = self.desk.update(|book| {
+            for attempt in self.state().member.committed_since(0) {
+                let [channel, _] = attempt.channels;
+                let [amount_msat, _] = attempt.amounts_msat;
+                let share_msat = attempt.party.share_msat;
+                book.note_purchase(
+                    channel.0,
+                    amount_msat / 1_000,
+                    share_msat,
+                    attempt.started_ms / 1_000,
+                );
+            }
+        });
+    }
+
     async fn terms(&self) -> Option<GroupTerms> {
         let view = self.view()?;
         let mut terms = GroupTerms::default();

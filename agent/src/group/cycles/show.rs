@@ -42,12 +42,9 @@ fn situation(state: &State, view: Option<&GroupView>, mode: Mode, paused: bool) 
             "the leader found no cycle within the members' prices"
         }
         _ if state.plan_was_empty && mode == Mode::Suggest => {
-            "the leader found no free cycle; paid cycles need approval, see `debal approvals`"
+            "paid cycles need approval; see `debal approvals`"
         }
-        _ if state.plan_was_empty => {
-            "the leader found no free cycle, and no demand or target justifies a paid one; see \
-             `debal why`"
-        }
+        _ if state.plan_was_empty => "no demand or target justifies a paid cycle; see `debal why`",
         _ => "waiting for the next epoch",
     };
     text.to_owned()
@@ -70,10 +67,11 @@ impl Handle {
         let mut lines = vec![format!("Cycles: {situation}")];
         if totals.committed > 0 {
             let (moved, cost) = (thousands(totals.moved_msat / 1_000), totals.cost_msat / 1_000);
-            let (count, saved) = (totals.committed, totals.saved_msat / 1_000);
             lines.push(format!(
-                "{count} committed: moved {moved} sat, cost {cost} sat, saved {saved} sat"
+                "{} committed: moved {moved} sat, cost {cost} sat",
+                totals.committed
             ));
+            lines.push(totals.savings());
         }
         if !balances.is_empty() {
             let (to_us, by_us, disputed) = (sat(to_us), sat(by_us), sat(disputed));

@@ -88,6 +88,9 @@ impl Watch {
             if lasts_ms >= limit_ms || (lasts_ms == 0 && !warned) {
                 continue;
             }
+            if channel["left_alone"] == true && !warned {
+                continue;
+            }
             let with = channel["alias"].as_str().map(|alias| format!(" with {}", plain(alias)));
             let text = format!(
                 "Channel {id}{} will be depleted in about {}: {} left. See `debal why {id}`",
@@ -157,6 +160,13 @@ mod tests {
                     See `debal why 1x2x3`";
         assert_eq!(lasting(5), [text]);
         assert_eq!([7, 5, 30, 5].map(|hours| lasting(hours).len()), [0, 0, 0, 1]);
+    }
+
+    #[test]
+    fn a_channel_that_is_left_alone_on_purpose_raises_no_alarm() {
+        let status = json!({ "channels": [{ "channel": "1x2x3", "local_msat": 9_000_000,
+            "depletion_ms": 3_600_000, "left_alone": true }] });
+        assert!(Watch::default().look(&Ok(status), &Value::Null).is_empty());
     }
 
     #[test]

@@ -30,6 +30,11 @@ fn savings(cycles: &Value) -> Option<String> {
         format!("{}{}", if msat < 0 { "-" } else { "" }, sat(msat.unsigned_abs()))
     };
     let [saved, moved, cost] = ["saved_msat", "moved_msat", "cost_msat"].map(signed);
+    let saved = match cycles["without_quote"].as_u64() {
+        None | Some(0) => saved,
+        all if all == cycles["committed"].as_u64() => "no quote to compare with".to_owned(),
+        Some(count) => format!("{saved}, with no quote for {}", counted(count, "cycle")),
+    };
     Some(format!("{saved}; {settled} moved {moved} for {cost}"))
 }
 
@@ -113,5 +118,15 @@ mod tests {
         ];
         assert_eq!(lines.collect::<Vec<_>>(), expected);
         assert_eq!(group_summary(&json!({ "group": null, "cycles": null })), []);
+    }
+
+    #[test]
+    fn savings_say_when_there_was_no_quote() {
+        let text = |without_quote: u64| {
+            let cycles = json!({ "committed": 11, "without_quote": without_quote });
+            savings(&cycles).unwrap().split(';').next().unwrap().to_owned()
+        };
+        assert_eq!(text(11), "no quote to compare with");
+        assert_eq!(text(3), "0 sat, with no quote for 3 cycles");
     }
 }

@@ -1,0 +1,94 @@
+//! What recent rebalances into each channel have cost.
+
+use super::{Book, COOLDOWN_MAX_S};
+use serde::{Deserialize, Serialize};
+
+/// Rates that are kept for one channel. Each is newer and lower than the one before it.
+const RATES_PER_CHANNEL: usize = 8;
+/// A smaller amount counts as this one, so that its base fees do not price a whole channel.
+const SMALLEST_SAT: u64 = 50_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct PaidRate {
+    channel: u64,
+    at_s: u64,
+    ppm: u64,
+}
+
+impl PaidRate {
+    /// Whether `other` can never be the highest recent rate while this one is known.
+    const fn covers(&self, other: &Self) -> bool {
+        self.channel == other.channel && self.at_s >= other.at_s && self.ppm >= other.ppm
+    }
+}
+
+impl Book {
+    /// Records that `amount_sat` of a channel's local balance was bought for `cost_msat`, by any
+    /// method. Recording it again changes nothing.
+    pub fn note_purchase(&mut self, channel: u64, amount_sat: u64, cost_msat: u64, at_s: u64) {
+        let amount_sat = amount_sat.max(SMALLEST_SAT);
+        let ppm = cost_msat.saturating_mul(1_000).div_ceil(amount_sat);
+        let new = PaidRate { channel, at_s, ppm };
+        if ppm == 0 || self.paid_rates.iter().any(|old| old.covers(&new)) {
+            return;
+        }
+        self.paid_rates
+            .retain(|old| !new.covers(old) && old.at_s.saturating_add(COOLDOWN_MAX_S) > at_s);
+        let mut known: Vec<_> =
+            self.paid_rates.iter_mut().filter(|old| old.channel == channel).collect();
+        known.sort_by_key(|old| old.at_s);
+        if known.len() >= RATES_PER_CHANNEL
+            && let Some(newest) = known.last_mut()
+        {
+            // Erring upwards only makes the channel ask more.
+            newest.at_s = newest.at_s.max(at_s);
+            newest.ppm = newest.ppm.max(ppm);
+            return;
+        }
+        self.paid_rates.push(new);
+    }
+
+    /// The highest rate that was paid for a channel's local balance since `since_s`. Purchases
+    /// are remembered for 31 days.
+    #[must_use]
+    pub fn highest_paid_ppm(&self, channel: u64, since_s: u64) -> u64 {
+        let recent =
+            self.paid_rates.iter().filter(|rate| rate.channel == channel && rate.at_s >= since_s);
+        recent.map(|rate| rate.ppm).max().unwrap_or(0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_highest_rate_counts_until_it_is_old() {
+        let mut book = Book::default();
+        book.note_purchase(1, 1_000_000, 900_000, 100);
+        book.note_purchase(1, 1_000_000, 200_000, 200);
+        book.note_purchase(2, 1_000_000, 5_000_000, 200);
+        assert_eq!([100, 101, 201].map(|since_s| book.highest_paid_ppm(1, since_s)), [900, 200, 0]);
+    }
+
+    #[test]
+    fn the_base_fee_of_a_tiny_payment_does_not_price_the_channel() {
+        let mut book = Book::default();
+        book.note_purchase(1, 100, 1_000, 100);
+        assert_eq!(book.highest_paid_ppm(1, 0), 20);
+    }
+
+    #[test]
+    fn falling_rates_take_bounded_space_and_repeating_them_changes_nothing() {
+        let note_all = |book: &mut Book| {
+            (1..=100).for_each(|step| book.note_purchase(1, 1_000_000, (200 - step) * 1_000, step));
+        };
+        let mut book = Book::default();
+        note_all(&mut book);
+        assert_eq!(book.paid_rates.len(), RATES_PER_CHANNEL);
+        assert!((1..=100).all(|step| book.highest_paid_ppm(1, step) >= 200 - step));
+        let before = book.clone();
+        note_all(&mut book);
+        assert_eq!(book, before);
+    }
+}

@@ -1,0 +1,219 @@
+//! The one valuation of a channel: what the next sat is worth at each balance.
+//!
+//! No bid is above it, and no ask or source cost below it. It does not depend on the current
+//! balance, so no sequence of moves can return a channel to its balance at a net cost.
+
+mod curve;
+#[cfg(test)]
+mod tests;
+
+use crate::judge::{Survey, signed};
+use crate::terms::part;
+use curve::{Claim, Claims, Curve};
+use debal_fees::NodeState;
+use debal_liquidity::{ChannelState, Origin};
+use std::collections::BTreeMap;
+
+/// The share of a channel's fee rate that its local balance is worth without any demand.
+const LEAST_SHARE_PPM: u32 = 150_000;
+/// The fee rules and the learned policy are evaluated at this many balances.
+const LEVELS: u64 = 20;
+const HOUR_S: u64 = 3_600;
+const DAY_S: i64 = 86_400;
+
+/// The valuation of one channel.
+#[derive(Clone, Debug)]
+pub(crate) struct ChannelValue {
+    curve: Curve,
+    /// The least that other members are charged, even where we would gain inbound capacity.
+    least_ask_ppm: u64,
+    /// The policy may pay for local balance up to here.
+    pub(crate) bought_below_sat: u64,
+    /// Above this balance there is no demand, target or recent cost, but only the least value.
+    pub(crate) claimed_below_sat: u64,
+    /// The net amount that customers are expected to add to the local balance.
+    pub(crate) inflow_sat: u64,
+}
+
+/// The prices of the next sat at the current balance.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Prices {
+    /// What one more sat of local balance is worth; negative if inbound capacity is worth more.
+    pub(crate) value_ppm: i64,
+    /// What other members pay for one sat of it.
+    pub(crate) ask_ppm: u64,
+}
+
+impl ChannelValue {
+    /// The value of adding `amount_sat` to `local_sat`.
+    pub(crate) fn gain_msat(&self, local_sat: u64, amount_sat: u64) -> u64 {
+        self.curve.value_msat(local_sat, local_sat.saturating_add(amount_sat), i64::MIN)
+    }
+
+    /// The cost of taking `amount_sat` from `local_sat` for our own payment.
+    pub(crate) fn loss_msat(&self, local_sat: u64, amount_sat: u64) -> u64 {
+        self.curve.value_msat(local_sat.saturating_sub(amount_sat), local_sat, 0)
+    }
+
+    /// The mean price at which other members can take `amount_sat` from `local_sat`.
+    pub(crate) fn ask_ppm(&self, local_sat: u64, amount_sat: u64) -> u64 {
+        self.curve.mean_ppm(
+            local_sat.saturating_sub(amount_sat),
+            local_sat,
+            signed(self.least_ask_ppm),
+        )
+    }
+
+    /// The balance up to which the channel accepts local balance without being paid for the
+    /// inbound capacity. Above its target it must gain by that.
+    pub(crate) fn accepts_up_to_sat(&self, target_sat: u64) -> u64 {
+        self.curve.worth_at_least(0).min(target_sat).max(self.curve.worth_at_least(1))
+    }
+
+    pub(crate) fn prices(&self, local_sat: u64) -> Prices {
+        let last_ppm = u64::try_from(self.curve.ppm_at(local_sat.saturating_sub(1))).unwrap_or(0);
+        Prices {
+            value_ppm: self.curve.ppm_at(local_sat),
+            ask_ppm: last_ppm.max(self.least_ask_ppm),
+        }
+    }
+}
+
+/// What inbound capacity earns: the fees of the forwards that arrive through it.
+#[derive(Debug, Default)]
+pub(crate) struct InboundRates {
+    by_channel: BTreeMap<u64, u64>,
+    /// The median of the node's own fee rates.
+    typical_ppm: u64,
+}
+
+impl InboundRates {
+    pub(crate) fn new(state: &NodeState, days: u32) -> Self {
+        #[derive(Default)]
+        struct Sums {
+            amount_sat: i64,
+            fee_msat: i64,
+        }
+        let since_s = state.node.now.saturating_sub(i64::from(days) * DAY_S);
+        let mut sums: BTreeMap<u64, Sums> = BTreeMap::new();
+        for forward in state.node.forwards.iter().filter(|forward| forward.timestamp >= since_s) {
+            let difference_sat = forward.amt_in_sat.saturating_sub(forward.amt_out_sat);
+            let fee_msat = forward.fee_msat.unwrap_or(difference_sat.saturating_mul(1_000));
+            let sum = sums.entry(forward.chan_id_in).or_default();
+            sum.amount_sat = sum.amount_sat.saturating_add(forward.amt_in_sat);
+            sum.fee_msat = sum.fee_msat.saturating_add(fee_msat);
+        }
+        let rate = |sum: &Sums| (sum.fee_msat.saturating_mul(1_000) / sum.amount_sat.max(1)).max(0);
+        let by_channel = sums.iter().map(|(id, sum)| (*id, rate(sum).unsigned_abs())).collect();
+        let mut rates: Vec<i64> =
+            state.channels.iter().map(|channel| channel.local_policy.fee_ppm).collect();
+        rates.sort_unstable();
+        let typical_ppm = rates.get(rates.len() / 2).map_or(0, |ppm| ppm.unsigned_abs());
+        Self { by_channel, typical_ppm }
+    }
+}
+
+impl Survey<'_> {
+    pub(crate) fn appraise(&self, channel: &ChannelState) -> Result<ChannelValue, String> {
+        let ChannelState { id, capacity_sat, .. } = *channel;
+        let target_sat = self.target_sat(channel);
+        let demand = self.observed_demand(id);
+        let horizon_h = u64::from(self.terms.horizon_h);
+        let within_horizon_sat =
+            |msat_per_day: u64| msat_per_day.saturating_mul(horizon_h).div_ceil(24_000);
+        let outflow_sat =
+            within_horizon_sat(demand.out_msat_per_day.saturating_sub(demand.in_msat_per_day));
+        let inflow_sat =
+            within_horizon_sat(demand.in_msat_per_day.saturating_sub(demand.out_msat_per_day));
+        let mut claims = Claims::default();
+
+        // Customers are expected to buy this much, each sat at the fee that applies by then.
+        for level in Level::all(capacity_sat).take_while(|level| level.start_sat < outflow_sat) {
+            let ppm = self.fee_ppm_at(id, level.start_sat)?;
+            claims.outbound.push(Claim { up_to_sat: level.end_sat.min(outflow_sat), ppm });
+        }
+        claims.outbound.extend(self.learned_claims(channel)?);
+        let earning_sat = claims.outbound.iter().map(|claim| claim.up_to_sat).max().unwrap_or(0);
+        let earned_ppm = self.inbound.by_channel.get(&id).copied().unwrap_or(0);
+        claims.inbound.push(Claim { up_to_sat: inflow_sat, ppm: earned_ppm });
+
+        // A week without forwards does not show that a side is worthless. The operator can
+        // declare a surplus worthless, by setting a target.
+        let has_target = self.has_target(channel);
+        let least_ppm = part(self.fee_ppm_at(id, target_sat)?, LEAST_SHARE_PPM);
+        let least =
+            Claim { up_to_sat: if has_target { target_sat } else { capacity_sat }, ppm: least_ppm };
+        claims.outbound.push(least);
+        claims.inbound.push(Claim {
+            up_to_sat: capacity_sat.saturating_sub(target_sat),
+            ppm: part(self.inbound.typical_ppm, LEAST_SHARE_PPM),
+        });
+
+        let memory_s = (horizon_h * HOUR_S).max(self.policy.cooldown_s);
+        let paid_ppm = self.book.highest_paid_ppm(id, self.look.now_s.saturating_sub(memory_s));
+        if paid_ppm > 0 {
+            claims.paid.push(Claim { up_to_sat: capacity_sat, ppm: paid_ppm });
+        }
+        let mut bought_below_sat = earning_sat.min(target_sat);
+        if has_target {
+            // The operator's target is restored at up to the fee limit.
+            let limit_ppm = self.policy.need(channel, Origin::Target, 0, 0).fee_limit_ppm;
+            claims.paid.push(Claim { up_to_sat: target_sat, ppm: limit_ppm.max(least_ppm) });
+            bought_below_sat = target_sat;
+        }
+        let claimed_below_sat =
+            if paid_ppm > 0 { capacity_sat } else { earning_sat.max(target_sat) };
+        let least_ask_ppm = if has_target { 0 } else { least_ppm };
+        Ok(ChannelValue {
+            curve: Curve::new(capacity_sat, &claims),
+            least_ask_ppm,
+            bought_below_sat,
+            claimed_below_sat,
+            inflow_sat,
+        })
+    }
+
+    /// The requests that the learned policy would make at each balance, if it decides.
+    fn learned_claims(&self, channel: &ChannelState) -> Result<Vec<Claim>, String> {
+        let Some(model) = self.advisor.model().filter(|_| self.advisor.decides()) else {
+            return Ok(Vec::new());
+        };
+        let traffic = self.traffic(channel);
+        if traffic.flow.out_sat == 0.0 {
+            return Ok(Vec::new());
+        }
+        let mut claims = Vec::new();
+        for level in Level::all(channel.capacity_sat) {
+            let mut emptied =
+                ChannelState::new(channel.id, channel.peer, channel.capacity_sat, level.start_sat);
+            emptied.height = channel.height;
+            let Ok(deficit) = self.policy.deficit(&emptied) else { break };
+            if let Some(request) = self.learned_request(
+                model,
+                channel.id,
+                traffic,
+                level.start_sat,
+                deficit.amount_sat,
+            )? {
+                // The request stands for every balance of the level.
+                let end_sat = level.end_sat.saturating_add(request.sat);
+                let up_to_sat = end_sat.min(level.start_sat.saturating_add(deficit.amount_sat));
+                claims.push(Claim { up_to_sat, ppm: request.ppm });
+            }
+        }
+        Ok(claims)
+    }
+}
+
+/// One of the equal parts of a channel's capacity.
+struct Level {
+    start_sat: u64,
+    end_sat: u64,
+}
+
+impl Level {
+    fn all(capacity_sat: u64) -> impl Iterator<Item = Self> {
+        let bound = move |index: u64| capacity_sat.saturating_mul(index) / LEVELS;
+        (0..LEVELS).map(move |index| Self { start_sat: bound(index), end_sat: bound(index + 1) })
+    }
+}

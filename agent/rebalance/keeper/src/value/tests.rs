@@ -1,0 +1,365 @@
+//! The prices that follow from the valuation, and the property that they allow no paid loop.
+
+use crate::advice::Advisor;
+use crate::group::{Bidding, GroupTerms};
+use crate::judge::Survey;
+use crate::look::Look;
+use crate::terms::{Mode, Terms};
+use debal_cycles::{Offer, Tiers};
+use debal_fees::{NodeState, Options, Rules};
+use debal_learn::needs::{MODEL, NeedModel};
+use debal_liquidity::{Book, ChannelSettings, Method, Need, Policy, Quote, Source, choose};
+use debal_rebalance::node::{Channel, Graph, Info};
+use rand::{Rng, SeedableRng};
+use rand_chacha::ChaCha8Rng;
+use serde_json::json;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+const CAPACITY_SAT: u64 = 5_000_000;
+const NOW_S: u64 = 30 * 86_400;
+const OLD_BLOCK: u64 = 700_000;
+const HEIGHT: u32 = 800_000;
+const FIXED_FEES: &str = "[default]\nstrategy = ignore\n";
+const PROPORTIONAL_FEES: &str =
+    "[default]\nstrategy = proportional\nmin_fee_ppm = 50\nmax_fee_ppm = 1500\n";
+const TERMS: Terms = Terms {
+    mode: Mode::Act,
+    target_ppm: 500_000,
+    band_ppm: 50_000,
+    floor_ppm: 500_000,
+    fee_max_ppm: 1_000,
+    hour_msat: u64::MAX / 4,
+    day_msat: u64::MAX / 4,
+    peer_msat: u64::MAX / 4,
+    cooldown_s: 0,
+    demand_days: 7,
+    horizon_h: 168,
+    margin_ppm: 200_000,
+};
+
+#[derive(Clone, Copy, Debug)]
+struct TestChannel {
+    block: u64,
+    local_sat: u64,
+    fee_ppm: u64,
+    /// The number of payments of 100,000 sat in the last week.
+    outgoing: u64,
+    incoming: u64,
+}
+
+const QUIET: TestChannel = TestChannel {
+    block: OLD_BLOCK,
+    local_sat: 4_900_000,
+    fee_ppm: 2_000,
+    outgoing: 0,
+    incoming: 0,
+};
+
+#[derive(Debug)]
+struct TestNode {
+    channels: Vec<TestChannel>,
+    rules: &'static str,
+    policy: Policy,
+    learned: bool,
+    book: Book,
+}
+
+/// The decisions of one pass, by channel index.
+struct Pass {
+    offers: Vec<Offer>,
+    /// The most that an own payment of one step may cost, by source and target.
+    payments: BTreeMap<[usize; 2], u64>,
+}
+
+impl TestNode {
+    fn new(channels: &[TestChannel]) -> Self {
+        let policy = Policy::from(&TERMS);
+        Self {
+            channels: channels.to_vec(),
+            rules: FIXED_FEES,
+            policy,
+            learned: false,
+            book: Book::default(),
+        }
+    }
+
+    fn id(&self, index: usize) -> u64 {
+        self.channels[index].block << 40 | index as u64
+    }
+
+    fn state(&self) -> NodeState {
+        let limits =
+            json!({ "chan_reserve_sat": 0, "min_htlc_msat": 1, "max_pending_amt_msat": 1 });
+        let mut channels = Vec::new();
+        let mut forwards = Vec::new();
+        for (index, channel) in self.channels.iter().enumerate() {
+            let id = self.id(index).to_string();
+            let policy =
+                debal_fees::state::Policy { fee_ppm: channel.fee_ppm as i64, ..Default::default() };
+            channels.push(
+                json!({ "chan_id": id, "remote_pubkey": format!("{index:02}"), "active": true,
+                "capacity": CAPACITY_SAT, "local_balance": channel.local_sat,
+                "remote_balance": CAPACITY_SAT - channel.local_sat, "local_constraints": limits,
+                "remote_constraints": limits, "local_policy": policy }),
+            );
+            let forward = |number: u64, from: &str, to: &str| {
+                json!({ "timestamp": NOW_S - 1 - number * 3_600, "chan_id_in": from, "chan_id_out": to,
+                    "amt_in_sat": 100_050, "amt_out_sat": 100_000 })
+            };
+            forwards.extend((0..channel.outgoing).map(|number| forward(number, "1", &id)));
+            forwards.extend((0..channel.incoming).map(|number| forward(number, &id, "1")));
+        }
+        let node = json!({ "pubkey": "02", "version": "0.20.1", "block_height": HEIGHT, "now": NOW_S,
+            "forwards": forwards });
+        serde_json::from_value(json!({ "node": node, "channels": channels })).unwrap()
+    }
+
+    fn look(&self) -> Look {
+        let channel = |(index, channel): (usize, &TestChannel)| Channel {
+            id: self.id(index),
+            peer: [index as u8; 33],
+            name: String::new(),
+            capacity_sat: CAPACITY_SAT,
+            local_sat: channel.local_sat,
+            can_send_sat: channel.local_sat,
+            can_receive_sat: CAPACITY_SAT - channel.local_sat,
+            usable: true,
+            open: Vec::new(),
+        };
+        Look {
+            info: Info { key: [9; 33], name: String::new(), height: HEIGHT },
+            channels: self.channels.iter().enumerate().map(channel).collect(),
+            graph: Graph::default(),
+            now_s: NOW_S,
+        }
+    }
+
+    fn pass(&self) -> Pass {
+        let no_files = &mut |_: &str| Err(String::new());
+        let rules = Rules::compile(self.rules, "", no_files, Options::default()).unwrap();
+        let state = self.state();
+        let look = self.look();
+        let policy = Arc::new(self.policy.clone());
+        let mut survey = Survey::new(
+            &TERMS,
+            policy,
+            &look,
+            (&rules, &state),
+            self.book.clone(),
+            BTreeSet::new(),
+        );
+        if self.learned {
+            survey.advisor = Arc::new(Advisor::deciding(NeedModel::read(MODEL).unwrap()));
+        }
+        let needs = look
+            .channels
+            .iter()
+            .filter_map(|channel| Some((channel.id, survey.assess(channel).1?)));
+        let needs: BTreeMap<u64, Need> = needs.collect();
+        // Without a route of its own, a member bids all that it may.
+        let mut bidding = Bidding::default();
+        needs.keys().for_each(|id| bidding.searched(*id, &[], NOW_S));
+        let terms = GroupTerms {
+            public: look.channels.iter().map(|channel| channel.id).collect(),
+            has_partners: true,
+            lend_band_ppm: 200_000,
+            exposure_sat: u64::MAX,
+            ..GroupTerms::default()
+        };
+        let offers = bidding.offers(&survey, &terms, &needs).peers.into_values().collect();
+        let mut payments = BTreeMap::new();
+        for (to, target) in look.channels.iter().enumerate() {
+            let Some(need) = needs.get(&target.id).filter(|need| need.amount_sat >= STEP_SAT)
+            else {
+                continue;
+            };
+            for (from, source) in look.channels.iter().enumerate().filter(|(from, _)| *from != to) {
+                if let Some(cost_msat) = highest_own_price(&survey, need, source) {
+                    payments.insert([from, to], cost_msat);
+                }
+            }
+        }
+        Pass { offers, payments }
+    }
+
+    fn first_offer(&self) -> Offer {
+        self.pass().offers.swap_remove(0)
+    }
+}
+
+/// Every move of the property has this size, so that balances recur.
+const STEP_SAT: u64 = CAPACITY_SAT / 40;
+
+fn highest_own_price(survey: &Survey<'_>, need: &Need, source: &Channel) -> Option<u64> {
+    let source = survey.state_of(source);
+    if survey.spare_for(need, &source) < STEP_SAT {
+        return None;
+    }
+    let loss_msat = survey.value(&source).unwrap().loss_msat(source.local_sat, STEP_SAT);
+    let quote = Quote::new(Method::Circular, STEP_SAT, 0, u64::MAX)
+        .with_source(Source::new(source.id, "", loss_msat));
+    let chosen = choose(need, vec![quote], &survey.policy, &survey.book, NOW_S).ok()?;
+    Some(chosen[0].quote.max_cost_msat).filter(|msat| *msat > 0)
+}
+
+fn tiers(tiers: &Tiers) -> Vec<(u64, u32)> {
+    tiers.iter().map(|tier| (tier.amount_sat, tier.price_ppm)).collect()
+}
+
+#[test]
+fn a_quiet_channel_asks_a_share_of_its_fee_rate_and_wants_no_free_cycle() {
+    let offer = TestNode::new(&[QUIET]).first_offer();
+    assert_eq!(tiers(&offer.send), [(2_400_000, 300), (1_000_000, 300)]);
+    assert!(offer.send.iter().all(|tier| !tier.wanted));
+}
+
+#[test]
+fn the_surplus_above_the_operators_target_is_free_and_wanted_gone() {
+    let mut node = TestNode::new(&[QUIET]);
+    node.policy.enforce_target = true;
+    let offer = node.first_offer();
+    assert_eq!(tiers(&offer.send), [(2_400_000, 0), (1_000_000, 1_000)]);
+    assert_eq!(offer.send.iter().map(|tier| tier.wanted).collect::<Vec<_>>(), [true, false]);
+}
+
+#[test]
+fn an_expensive_surplus_is_free_only_for_cycles_that_serve_the_operators_target() {
+    let closed = TestChannel { fee_ppm: 50_000, ..QUIET };
+    let empty = TestChannel { local_sat: 500_000, ..QUIET };
+    let mut node = TestNode::new(&[closed, empty, empty]);
+    assert_eq!(tiers(&node.first_offer().send)[0], (2_400_000, 7_500));
+
+    let mut settings = ChannelSettings::default();
+    settings.target_ppm = Some(300_000);
+    node.policy.settings.insert_channel(node.id(1), settings);
+    let [source, target, other] = node.pass().offers.try_into().unwrap();
+    assert_eq!(tiers(&source.send), [(2_400_000, 0)]);
+    assert_eq!(tiers(&target.receive), [(1_000_000, 1_000)]);
+    assert_eq!(tiers(&other.receive), []);
+}
+
+#[test]
+fn a_young_channel_offers_a_tenth_and_nothing_past_its_target() {
+    let young = TestChannel { block: u64::from(HEIGHT) - 1_007, ..QUIET };
+    let offer = |local_sat| TestNode::new(&[TestChannel { local_sat, ..young }]).first_offer();
+    assert_eq!(tiers(&offer(4_900_000).send), [(500_000, 300)]);
+    assert_eq!(tiers(&offer(2_600_000).send), [(100_000, 300)]);
+    assert_eq!(tiers(&offer(0).receive), [(500_000, 0)]);
+    assert_eq!(tiers(&offer(2_500_000).receive), []);
+    let filled = TestNode::new(&[TestChannel { incoming: 15, ..young }]).first_offer();
+    assert_eq!(filled.send.total_sat() / 1_000, 1_500, "what customers have added");
+}
+
+#[test]
+fn a_channel_asks_what_it_paid_until_the_horizon_has_passed() {
+    let mut node = TestNode::new(&[QUIET]);
+    node.book.note_purchase(node.id(0), 1_000_000, 1_200_000, NOW_S - 7 * 86_400 - 1);
+    assert_eq!(tiers(&node.first_offer().send)[0].1, 300);
+    node.book.note_purchase(node.id(0), 1_000_000, 900_000, NOW_S - 60);
+    assert_eq!(tiers(&node.first_offer().send), [(2_400_000, 900), (1_000_000, 900)]);
+}
+
+#[test]
+fn inbound_capacity_that_has_a_price_is_not_given_away() {
+    let empty = TestChannel { local_sat: 0, fee_ppm: 100, ..QUIET };
+    let free_sat =
+        |channel| TestNode::new(&[channel, QUIET, QUIET]).first_offer().receive.total_sat();
+    // Quiet inbound capacity is kept above the target, unless local balance is worth more there.
+    assert_eq!(free_sat(empty), 2_500_000);
+    assert_eq!(free_sat(TestChannel { fee_ppm: 3_000, ..empty }), 3_500_000);
+    // Customers are expected to use 4,002,000 sat of it, and pay 500 ppm.
+    assert_eq!(free_sat(TestChannel { incoming: 40, ..empty }) / 1_000, 998);
+}
+
+#[test]
+fn under_the_learned_policy_a_channel_asks_no_less_than_it_bid() {
+    let mut node = TestNode::new(&[TestChannel { local_sat: 2_000_000, outgoing: 12, ..QUIET }]);
+    node.learned = true;
+    let (amount_sat, bid_ppm) = tiers(&node.first_offer().receive)[0];
+    assert!(bid_ppm > 300, "{bid_ppm}");
+    assert_eq!(tiers(&node.first_offer().send), []);
+    node.channels[0].local_sat = 2_500_000;
+    let lent = node.first_offer().send;
+    let back_msat = lent.price_msat(500_000_000).unwrap();
+    assert!(back_msat >= amount_sat * u64::from(bid_ppm) / 1_000, "{lent:?}, bid {bid_ppm}");
+}
+
+fn random_node(rng: &mut ChaCha8Rng) -> TestNode {
+    let count = rng.random_range(2..=3);
+    let channel = |_| TestChannel {
+        block: if rng.random_ratio(1, 8) { HEIGHT.into() } else { OLD_BLOCK },
+        local_sat: rng.random_range(10..=26) * STEP_SAT,
+        fee_ppm: [0, 100, 600, 2_000][rng.random_range(0..4)],
+        outgoing: [0, 5, 12, 25, 60][rng.random_range(0..5)],
+        incoming: [0, 0, 10, 40][rng.random_range(0..4)],
+    };
+    let mut node = TestNode::new(&(0..count).map(channel).collect::<Vec<_>>());
+    node.learned = rng.random();
+    node.rules = if rng.random_ratio(1, 4) { PROPORTIONAL_FEES } else { FIXED_FEES };
+    node.policy.enforce_target = rng.random_ratio(1, 6);
+    node.policy.floor_ppm = [200_000, 500_000][rng.random_range(0..2)];
+    if rng.random_ratio(1, 3) {
+        let mut settings = ChannelSettings::default();
+        settings.target_ppm = Some(rng.random_range(3..=7) * 100_000);
+        settings.floor_ppm = rng.random::<bool>().then_some(200_000);
+        node.policy.settings.insert_channel(node.id(0), settings);
+    }
+    node
+}
+
+/// A counterparty makes any move that a pass allows, always at the worst price for the node. The
+/// costs of earlier moves are not even remembered, which would only raise the asks.
+#[test]
+fn no_sequence_of_moves_returns_to_the_same_balances_at_a_net_cost() {
+    let mut loops = 0;
+    for seed in 0..150 {
+        let mut rng = ChaCha8Rng::seed_from_u64(seed);
+        let mut node = random_node(&mut rng);
+        let mut passes = BTreeMap::new();
+        let mut least_cost_msat = BTreeMap::new();
+        let mut cost_msat = 0_i64;
+        for _ in 0..200 {
+            let balances: Vec<u64> =
+                node.channels.iter().map(|channel| channel.local_sat).collect();
+            let earlier_msat = least_cost_msat.insert(balances.clone(), cost_msat);
+            assert!(
+                earlier_msat.is_none_or(|earlier| cost_msat <= earlier),
+                "seed {seed}: {node:?}"
+            );
+            loops += u32::from(earlier_msat.is_some());
+            let moves = passes.entry(balances).or_insert_with(|| moves(&node.pass()));
+            let Some(chosen) = moves.get(rng.random_range(0..moves.len().max(1))) else { break };
+            node.channels[chosen.from].local_sat -= STEP_SAT;
+            node.channels[chosen.to].local_sat += STEP_SAT;
+            cost_msat += chosen.cost_msat;
+        }
+    }
+    assert!(loops > 5_000, "only {loops} loops were checked");
+}
+
+struct Move {
+    from: usize,
+    to: usize,
+    cost_msat: i64,
+}
+
+fn moves(pass: &Pass) -> Vec<Move> {
+    let own = |([from, to], cost_msat): (&[usize; 2], &u64)| Move {
+        from: *from,
+        to: *to,
+        cost_msat: *cost_msat as i64,
+    };
+    let mut moves: Vec<Move> = pass.payments.iter().map(own).collect();
+    for (from, source) in pass.offers.iter().enumerate() {
+        for (to, target) in pass.offers.iter().enumerate().filter(|(to, _)| *to != from) {
+            let ask_msat = source.send.price_msat(STEP_SAT * 1_000);
+            if let Some((bid_msat, ask_msat)) =
+                target.receive.price_msat(STEP_SAT * 1_000).zip(ask_msat)
+            {
+                moves.push(Move { from, to, cost_msat: bid_msat as i64 - ask_msat as i64 });
+            }
+        }
+    }
+    moves
+}

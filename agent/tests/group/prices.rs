@@ -1,0 +1,139 @@
+//! A member that sets its own targets and limits so as to take another member's liquidity, on real
+//! lnd nodes. The ring is taker > victim > shop > taker.
+
+use crate::cycles::{has_htlcs, owned_msat, total};
+use crate::harness::{Harness, channel};
+use debal_test_support::needs;
+use serde_json::Value;
+
+const TAKER: usize = 0;
+const VICTIM: usize = 1;
+const SHOP: usize = 2;
+const EPOCH_MS: u64 = 4_000;
+/// The victim's rate towards the shop.
+const VICTIM_PPM: u32 = 2_000;
+
+/// The victim owns `victim_sat` of its channel with the shop, and can refill it through the taker
+/// at `refill_ppm`.
+fn ring(victim_sat: u64, refill_ppm: u32) -> Harness {
+    let mut channels = [
+        channel(TAKER, VICTIM, victim_sat, 0),
+        channel(VICTIM, SHOP, victim_sat, 0),
+        channel(SHOP, TAKER, victim_sat, 0),
+    ];
+    channels[1].policies[0].ppm = VICTIM_PPM;
+    channels[2].policies[1].ppm = refill_ppm;
+    Harness::new(3, &channels)
+}
+
+/// The taker wants all that it can get from the victim, for at most `max_ppm`.
+fn start_group(harness: &mut Harness, victim_settings: &str, max_ppm: u32) {
+    let taker_settings = format!(
+        "[caps]\nfee_max_ppm = {max_ppm}\n[peers.\"{}\"]\ntarget = 0.95\n\
+         [peers.\"{}\"]\ntarget = 0.05\n",
+        harness.key(SHOP),
+        harness.key(VICTIM),
+    );
+    harness.configure(TAKER, "group", &taker_settings);
+    harness.configure(VICTIM, "group", victim_settings);
+    harness.start(TAKER);
+    harness.start(VICTIM);
+    harness.form_group(&[VICTIM, TAKER], EPOCH_MS);
+}
+
+fn shop_channel(harness: &Harness) -> Value {
+    let status = harness.json(VICTIM, &["status"]);
+    let mut channels = status["channels"].as_array().unwrap().iter();
+    channels.find(|channel| channel["peer"] == harness.key(SHOP)).unwrap().clone()
+}
+
+fn why_shop(harness: &Harness) -> Value {
+    harness.json(VICTIM, &["why", shop_channel(harness)["channel"].as_str().unwrap()])
+}
+
+fn wait_epochs(harness: &Harness, count: u64) {
+    let epoch = || harness.group_status(VICTIM)["epoch"].as_u64().unwrap();
+    let last = epoch() + count;
+    harness.until("more epochs", || epoch() >= last);
+}
+
+/// Stops both agents from starting anything. Returns what the victim owns, with open rebates.
+fn final_worth_msat(harness: &Harness) -> i64 {
+    for member in [TAKER, VICTIM] {
+        harness.text(member, &["drain"]);
+    }
+    let is_idle = || total(harness, VICTIM, "open") == 0 && !has_htlcs(harness, VICTIM);
+    let net_claims_msat = || {
+        total(harness, VICTIM, "owed_to_us_msat").cast_signed()
+            - total(harness, VICTIM, "owed_by_us_msat").cast_signed()
+    };
+    harness.until("the last cycle and its rebate", || {
+        harness.json(TAKER, &["rebates", "--settle"]);
+        harness.json(VICTIM, &["rebates", "--settle"]);
+        is_idle() && net_claims_msat().abs() < 1_000
+    });
+    owned_msat(harness, VICTIM) + net_claims_msat()
+}
+
+#[needs(lnd)]
+#[test]
+fn a_quiet_channel_is_sold_only_at_its_least_ask_and_a_refill_at_its_cost() {
+    let mut harness = ring(900_000, 900);
+    let before_msat = owned_msat(&harness, VICTIM);
+    start_group(&mut harness, "", 1);
+    wait_epochs(&harness, 4);
+    assert_eq!(total(&harness, VICTIM, "committed"), 0, "nothing is free");
+    assert_eq!(why_shop(&harness)["ask_ppm"], 300);
+
+    let config = harness.data_dir(TAKER).join("debal.toml");
+    let settings = std::fs::read_to_string(&config).unwrap();
+    std::fs::write(config, settings.replace("fee_max_ppm = 1\n", "fee_max_ppm = 400\n")).unwrap();
+    harness.kill(TAKER);
+    harness.start(TAKER);
+    // The channel is new, so nothing below its target is lent.
+    harness.until("the surplus to be sold", || {
+        shop_channel(&harness)["outbound_percent"].as_u64() <= Some(55)
+    });
+    harness.text(TAKER, &["drain"]);
+    harness.until("the last cycle", || total(&harness, VICTIM, "open") == 0);
+    let sold_msat = total(&harness, VICTIM, "moved_msat").cast_signed();
+    assert!(sold_msat <= 400_000_000, "{sold_msat}");
+
+    let shop = shop_channel(&harness)["channel"].as_str().unwrap().to_owned();
+    let status = harness.json(VICTIM, &["status"]);
+    let mut ids = status["channels"].as_array().unwrap().iter().map(|it| it["channel"].as_str());
+    let source = ids.find(|id| *id != Some(&shop)).unwrap().unwrap();
+    let refill = ["--from", source, "--to", &shop, "--amount", "100000", "--max-ppm", "1000"];
+    harness.text(VICTIM, &[&["rebalance"], &refill[..]].concat());
+    harness.until("the refill's price as the ask", || why_shop(&harness)["ask_ppm"] == 900);
+
+    let earned_msat = final_worth_msat(&harness) - before_msat + 90_000;
+    assert!(earned_msat >= sold_msat * 300 / 1_000_000 - 1_000, "{earned_msat} for {sold_msat}");
+}
+
+#[needs(lnd)]
+#[test]
+fn liquidity_that_the_learned_policy_buys_is_not_sold_for_less() {
+    let mut harness = ring(640_000, 400);
+    let shop = format!("--dest={}", harness.key(SHOP));
+    let channels = harness.lncli(TAKER, &["listchannels", "--peer", harness.key(VICTIM)]);
+    let via_victim =
+        format!("--outgoing_chan_id={}", channels["channels"][0]["scid"].as_str().unwrap());
+    for _ in 0..12 {
+        let pay = ["sendpayment", "--keysend", "--force", "--json", "--amt=20000"];
+        let words = [&pay[..], &["--fee_limit=100", &shop, &via_victim]].concat();
+        assert_eq!(harness.lncli(TAKER, &words)["status"], "SUCCEEDED");
+    }
+    harness.until("the payments to settle", || !has_htlcs(&harness, VICTIM));
+    let before_msat = owned_msat(&harness, VICTIM);
+
+    start_group(&mut harness, "[rebalancing]\nmode = \"act\"\npolicy = \"learned\"\n", 5_000);
+    let local_msat = || shop_channel(&harness)["local_msat"].as_i64().unwrap();
+    harness.until("a refill", || local_msat() > 410_000_000);
+    wait_epochs(&harness, 6);
+
+    // Whatever it has paid, it still has the liquidity, at no more than the price of one refill.
+    let cost_msat = before_msat - final_worth_msat(&harness);
+    let gained_msat = local_msat() - 400_000_000;
+    assert!(cost_msat <= gained_msat.max(0) * 400 / 1_000_000 + 5_000, "{cost_msat} {gained_msat}");
+}

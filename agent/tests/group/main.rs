@@ -6,6 +6,7 @@
 mod common;
 mod cycles;
 mod harness;
+mod library;
 mod links;
 mod membership;
 mod prices;

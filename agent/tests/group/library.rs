@@ -1,0 +1,66 @@
+//! A program that embeds the agent through `debal::Daemon`, beside real lnd nodes.
+
+use crate::harness::{Harness, ring};
+use debal::Daemon;
+use debal::daemon::{ChannelId, Error, EventKind, Events, Mode, Request, Status};
+use debal_test_support::needs;
+use std::time::Duration;
+
+const LIMIT: Duration = Duration::from_secs(120);
+
+async fn start(harness: &Harness, node: usize) -> Daemon {
+    let builder = Daemon::builder()
+        .config_file(harness.data_dir(node).join("debal.toml"))
+        .mode(Mode::Suggest)
+        .kappa(0.1)
+        .theta(0.2)
+        .tau(Duration::from_secs(3_600))
+        .epoch_length(Duration::from_secs(4));
+    builder.start().await.unwrap()
+}
+
+async fn next_of(events: &mut Events, is_wanted: impl Fn(EventKind) -> bool) {
+    let found = async { while !is_wanted(events.next().await.unwrap().kind) {} };
+    tokio::time::timeout(LIMIT, found).await.unwrap();
+}
+
+fn emptiest(status: &Status) -> (ChannelId, u64) {
+    let channel = status.channels.iter().min_by_key(|channel| channel.local_sat).unwrap();
+    (channel.id, channel.local_sat)
+}
+
+#[needs(lnd)]
+#[test]
+fn a_program_forms_a_group_follows_its_events_and_rebalances() {
+    let harness = Harness::new(3, &ring(3, 100));
+    harness.configure(0, "group", "");
+    harness.configure(1, "group", "");
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let founder = start(&harness, 0).await;
+        let guest = start(&harness, 1).await;
+        let mut events = guest.events();
+
+        founder.create_group("embedded").await.unwrap();
+        assert!(matches!(founder.create_group("second").await, Err(Error::Refused(_))));
+        let invitation = founder.invite(Duration::from_secs(600)).await.unwrap().encode();
+        guest.join(invitation.parse().unwrap()).await.unwrap();
+        next_of(&mut events, |kind| matches!(kind, EventKind::LeaderElected { .. })).await;
+
+        let status = guest.request_rebalance().await.unwrap();
+        let group = status.group.as_ref().unwrap();
+        assert_eq!((group.name.as_str(), group.members.len()), ("embedded", 2));
+        let (depleted, before_sat) = emptiest(&status);
+        assert!(status.requests.contains(&Request::Outbound(depleted)), "{status:?}");
+
+        let moved = guest.rebalance(None, depleted, 200_000, 500).await.unwrap();
+        assert_eq!(moved.moved_sat, 200_000, "{moved:?}");
+        let status = guest.request_rebalance().await.unwrap();
+        assert_eq!(status.spent_day_msat, moved.fee_msat);
+        assert!(before_sat < 200_000 && !status.requests.contains(&Request::Outbound(depleted)));
+
+        guest.leave_group().await.unwrap();
+        assert!(guest.status().group.is_none());
+        guest.stop().await;
+        founder.stop().await;
+    });
+}

@@ -16,6 +16,7 @@ pub mod measure;
 pub mod passthrough;
 pub mod report;
 pub mod run;
+mod scenario;
 mod v1;
 
 pub use debal_topology as topology;

@@ -42,14 +42,16 @@ pub fn has_htlcs(harness: &Harness, node: usize) -> bool {
     channels(harness, node).iter().any(|it| it["pending_htlcs"] != json!([]))
 }
 
-/// Sets the target of both members' empty channels.
+/// Sets the target of both members' empty channels. Their full ones may fall to a fifth.
 fn set_targets(harness: &Harness, target: f64) {
-    for (member, peer) in [(0, 4), (3, 2)] {
+    for (member, peer, source) in [(0, 4, 1), (3, 2, 4)] {
         let path = harness.data_dir(member).join("debal.toml");
         let text = std::fs::read_to_string(&path).unwrap();
         let text = text.split("[peers.").next().unwrap();
-        let table = format!("[peers.\"{}\"]\ntarget = {target}\n", harness.key(peer));
-        std::fs::write(path, format!("{text}{table}")).unwrap();
+        let table =
+            |peer, target| format!("[peers.\"{}\"]\ntarget = {target}\n", harness.key(peer));
+        std::fs::write(path, format!("{text}{}{}", table(peer, target), table(source, 0.2)))
+            .unwrap();
     }
 }
 
@@ -172,7 +174,7 @@ fn two_members_rebalance_through_non_members_whichever_agent_is_killed() {
 
 #[needs(lnd)]
 #[test]
-fn four_members_with_targets_and_default_limits_are_balanced_after_two_epochs() {
+fn four_members_with_targets_and_no_fees_to_spend_are_balanced_after_two_epochs() {
     // Opener, peer, capacity, the peer's part and the fee rate. Node 4 is no member.
     let network = [
         (0, 1, 5_000_000, 250_000, 60),
@@ -191,7 +193,7 @@ fn four_members_with_targets_and_default_limits_are_balanced_after_two_epochs() 
     };
     let mut harness = Harness::new(5, &network.map(new));
     let members = [0, 1, 2, 3];
-    let mut targets = format!("[peers.\"{}\"]\nshare = false\n", harness.key(4));
+    let mut targets = "[caps]\nfee_max_ppm = 0\n".to_owned();
     for peer in members {
         targets += &format!("[peers.\"{}\"]\ntarget = 0.5\n", harness.key(peer));
     }
@@ -216,6 +218,5 @@ fn four_members_with_targets_and_default_limits_are_balanced_after_two_epochs() 
     let epochs: std::collections::BTreeSet<_> = committed.map(|it| it["epoch"].as_u64()).collect();
     println!("{shares:?} in epochs {epochs:?}\n{}", harness.text(0, &["cycles"]));
     assert!(epochs.len() <= 2, "{all:#?}");
-    let cost_msat = |member| number(&harness.json(member, &["status"])["cycles"]["cost_msat"]);
-    assert_eq!(members.map(cost_msat).iter().sum::<i64>(), 0, "no fee leaves the group");
+    assert_eq!(members.map(|it| total(&harness, it, "cost_msat")), [0; 4]);
 }

@@ -14,6 +14,8 @@ use tokio::runtime::Runtime;
 /// Longest wait for one condition, on a busy machine.
 const LIMIT: Duration = Duration::from_secs(120);
 pub const CAPACITY_SAT: u64 = 1_000_000;
+/// Settings with which members want free cycles to half of their capacity, and pay for nothing.
+pub const FREE_CYCLES: &str = "[rebalancing]\nenforce_target = true\n[caps]\nfee_max_ppm = 0\n";
 
 /// A channel of which `from` owns `from_sat`; both ends charge `ppm`.
 pub fn channel(from: usize, to: usize, from_sat: u64, ppm: u32) -> NewChannel {

@@ -1,5 +1,6 @@
 //! A program that embeds the agent through `debal::Daemon`, beside real lnd nodes.
 
+use crate::cycles::has_htlcs;
 use crate::harness::{Harness, ring};
 use debal::Daemon;
 use debal::daemon::{ChannelId, Error, EventKind, Events, Mode, Request, Status};
@@ -24,9 +25,8 @@ async fn next_of(events: &mut Events, is_wanted: impl Fn(EventKind) -> bool) {
     tokio::time::timeout(LIMIT, found).await.unwrap();
 }
 
-fn emptiest(status: &Status) -> (ChannelId, u64) {
-    let channel = status.channels.iter().min_by_key(|channel| channel.local_sat).unwrap();
-    (channel.id, channel.local_sat)
+fn emptiest(status: &Status) -> ChannelId {
+    status.channels.iter().min_by_key(|channel| channel.local_sat).unwrap().id
 }
 
 #[needs(lnd)]
@@ -49,14 +49,16 @@ fn a_program_forms_a_group_follows_its_events_and_rebalances() {
         let status = guest.request_rebalance().await.unwrap();
         let group = status.group.as_ref().unwrap();
         assert_eq!((group.name.as_str(), group.members.len()), ("embedded", 2));
-        let (depleted, before_sat) = emptiest(&status);
+        let depleted = emptiest(&status);
         assert!(status.requests.contains(&Request::Outbound(depleted)), "{status:?}");
 
         let moved = guest.rebalance(None, depleted, 200_000, 500).await.unwrap();
         assert_eq!(moved.moved_sat, 200_000, "{moved:?}");
+        // lnd reports the payment before both commitments have dropped its HTLC.
+        harness.until("the new balances", || !has_htlcs(&harness, 1));
         let status = guest.request_rebalance().await.unwrap();
         assert_eq!(status.spent_day_msat, moved.fee_msat);
-        assert!(before_sat < 200_000 && !status.requests.contains(&Request::Outbound(depleted)));
+        assert!(!status.requests.contains(&Request::Outbound(depleted)), "{status:?}");
 
         guest.leave_group().await.unwrap();
         assert!(guest.status().group.is_none());

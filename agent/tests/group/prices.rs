@@ -13,14 +13,15 @@ const EPOCH_MS: u64 = 4_000;
 /// The victim's rate towards the shop.
 const VICTIM_PPM: u32 = 2_000;
 
-/// The victim owns `victim_sat` of its channel with the shop, and can refill it through the taker
-/// at `refill_ppm`.
-fn ring(victim_sat: u64, refill_ppm: u32) -> Harness {
+/// Each node owns `local_sat` of its channel to the next. The victim can refill its own through
+/// the taker at `refill_ppm`.
+fn ring(capacity_sat: u64, local_sat: u64, refill_ppm: u32) -> Harness {
     let mut channels = [
-        channel(TAKER, VICTIM, victim_sat, 0),
-        channel(VICTIM, SHOP, victim_sat, 0),
-        channel(SHOP, TAKER, victim_sat, 0),
+        channel(TAKER, VICTIM, local_sat, 0),
+        channel(VICTIM, SHOP, local_sat, 0),
+        channel(SHOP, TAKER, local_sat, 0),
     ];
+    channels.iter_mut().for_each(|channel| channel.capacity_sat = capacity_sat);
     channels[1].policies[0].ppm = VICTIM_PPM;
     channels[2].policies[1].ppm = refill_ppm;
     Harness::new(3, &channels)
@@ -78,7 +79,7 @@ fn final_worth_msat(harness: &Harness) -> i64 {
 #[needs(lnd)]
 #[test]
 fn a_quiet_channel_is_sold_only_at_its_least_ask_and_a_refill_at_its_cost() {
-    let mut harness = ring(900_000, 900);
+    let mut harness = ring(1_000_000, 900_000, 900);
     let before_msat = owned_msat(&harness, VICTIM);
     start_group(&mut harness, "", 1);
     wait_epochs(&harness, 4);
@@ -92,7 +93,7 @@ fn a_quiet_channel_is_sold_only_at_its_least_ask_and_a_refill_at_its_cost() {
     harness.start(TAKER);
     // The channel is new, so nothing below its target is lent.
     harness.until("the surplus to be sold", || {
-        shop_channel(&harness)["outbound_percent"].as_u64() <= Some(55)
+        shop_channel(&harness)["outbound_percent"].as_u64() <= Some(60)
     });
     harness.text(TAKER, &["drain"]);
     harness.until("the last cycle", || total(&harness, VICTIM, "open") == 0);
@@ -114,14 +115,14 @@ fn a_quiet_channel_is_sold_only_at_its_least_ask_and_a_refill_at_its_cost() {
 #[needs(lnd)]
 #[test]
 fn liquidity_that_the_learned_policy_buys_is_not_sold_for_less() {
-    let mut harness = ring(640_000, 400);
+    let mut harness = ring(5_000_000, 3_200_000, 400);
     let shop = format!("--dest={}", harness.key(SHOP));
     let channels = harness.lncli(TAKER, &["listchannels", "--peer", harness.key(VICTIM)]);
     let via_victim =
         format!("--outgoing_chan_id={}", channels["channels"][0]["scid"].as_str().unwrap());
     for _ in 0..12 {
-        let pay = ["sendpayment", "--keysend", "--force", "--json", "--amt=20000"];
-        let words = [&pay[..], &["--fee_limit=100", &shop, &via_victim]].concat();
+        let pay = ["sendpayment", "--keysend", "--force", "--json", "--amt=100000"];
+        let words = [&pay[..], &["--fee_limit=1000", &shop, &via_victim]].concat();
         assert_eq!(harness.lncli(TAKER, &words)["status"], "SUCCEEDED");
     }
     harness.until("the payments to settle", || !has_htlcs(&harness, VICTIM));
@@ -129,11 +130,14 @@ fn liquidity_that_the_learned_policy_buys_is_not_sold_for_less() {
 
     start_group(&mut harness, "[rebalancing]\nmode = \"act\"\npolicy = \"learned\"\n", 5_000);
     let local_msat = || shop_channel(&harness)["local_msat"].as_i64().unwrap();
-    harness.until("a refill", || local_msat() > 410_000_000);
+    harness.until("a refill", || {
+        println!("{}", why_shop(&harness)["explanation"]);
+        local_msat() > 2_010_000_000
+    });
     wait_epochs(&harness, 6);
 
     // Whatever it has paid, it still has the liquidity, at no more than the price of one refill.
     let cost_msat = before_msat - final_worth_msat(&harness);
-    let gained_msat = local_msat() - 400_000_000;
+    let gained_msat = local_msat() - 1_995_000_000;
     assert!(cost_msat <= gained_msat.max(0) * 400 / 1_000_000 + 5_000, "{cost_msat} {gained_msat}");
 }

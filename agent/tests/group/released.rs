@@ -3,7 +3,7 @@
 use crate::common::released::snapshot::Snapshot;
 use crate::common::{Agent, CURRENT_PROGRAM, old_program};
 use crate::cycles::{cycles, has_htlcs, owned_msat, total};
-use crate::harness::{Harness, ring};
+use crate::harness::{FREE_CYCLES, Harness, ring};
 use debal_test_support::needs;
 use serde_json::{Value, json};
 
@@ -20,8 +20,8 @@ fn unbalanced_ring() -> Harness {
 /// Starts all agents. Only `opener` extends credit, so no other member can open a cycle.
 fn start_with_opener(harness: &mut Harness, opener: usize) {
     for member in MEMBERS {
-        let settings = if member == opener { "" } else { "[group]\ncredit_member_sat = 0\n" };
-        harness.configure(member, "group", settings);
+        let credit = if member == opener { "" } else { "[group]\ncredit_member_sat = 0\n" };
+        harness.configure(member, "group", &format!("{FREE_CYCLES}{credit}"));
         harness.start(member);
     }
 }
@@ -101,9 +101,12 @@ fn run_mixed_group(old: &[usize]) {
     start_with_opener(&mut harness, GUEST);
     harness.form_group(&MEMBERS, EPOCH_MS);
     wait_for_cycle(&harness, GUEST, 0);
-    settle(&harness, owned_before_msat);
+    // A new agent forwards cycles only under a new leader.
+    if !old.contains(&0) {
+        settle(&harness, owned_before_msat);
+        next_cycle(&mut harness, 0);
+    }
 
-    next_cycle(&mut harness, 0);
     let upgraded = &mut harness.agents[old[0]];
     let before = stored_state(upgraded);
     upgraded.stop();
@@ -116,14 +119,14 @@ fn run_mixed_group(old: &[usize]) {
     settle(&harness, owned_before_msat);
 }
 
-/// The upgraded member is a creditor. Afterwards an old and a new voter elect the leader.
+/// The upgraded member is a debtor. Afterwards an old and a new voter elect the leader.
 #[needs(lnd, DEBAL_OLD_BIN)]
 #[test]
 fn a_mixed_group_with_an_old_leader_pays_rebates_and_upgrades() {
     run_mixed_group(&[0, 1]);
 }
 
-/// The upgraded member is a debtor.
+/// The old member first opens a cycle, and then forwards one.
 #[needs(lnd, DEBAL_OLD_BIN)]
 #[test]
 fn a_mixed_group_with_a_new_leader_pays_rebates_and_upgrades() {

@@ -3,14 +3,31 @@
 use super::options::Command;
 use crate::error::ClusterError;
 use crate::group::{default_count, draw_members};
+use crate::scenario::Scenario;
 use crate::topology::Graph;
 use crate::v1;
 use clap::builder::RangedU64ValueParser;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Args, CommandFactory as _, FromArgMatches as _};
 
+/// Options of `run` that describe a network or a workload. The economy has its own.
+const MAINNET_OPTIONS: [&str; 9] = [
+    "topology",
+    "nodes",
+    "members",
+    "balances",
+    "trace",
+    "payments_per_second",
+    "load",
+    "demand",
+    "dag_share",
+];
+
 #[derive(Debug, Args)]
 struct AddedToRun {
+    /// Network and workload [default: economy, or mainnet if another option describes either]
+    #[arg(long, value_enum, display_order = 0)]
+    scenario: Option<Scenario>,
     /// Run a version 1 network, whose members also swap on-chain
     #[arg(long, conflicts_with = "no_swaps")]
     swaps: bool,
@@ -40,6 +57,8 @@ pub(super) enum Network {
     Version1 { swaps: bool },
     /// Some nodes form a group that forwards its cycles.
     Group { members: Option<usize> },
+    /// The group of [`Scenario::Economy`].
+    Economy,
 }
 
 /// The benchmarks whose options the laboratory parses, with their help.
@@ -69,17 +88,9 @@ pub(super) fn parse(
     let command = super::Arguments::from_arg_matches(&matches)?.command;
     let network = match (&command, matches.subcommand()) {
         (Command::Run(run), Some((_, given))) => {
-            let AddedToRun { swaps, members } = AddedToRun::from_arg_matches(given)?;
-            if run.network.backend == "ldk"
-                && !v1::cli::RUN_OPTIONS.iter().any(|id| is_given(given, id))
-            {
-                Network::Group { members }
-            } else if members.is_some() {
-                let text = "--members needs --backend ldk: other backends run version 1";
-                return Err(parser.error(clap::error::ErrorKind::ArgumentConflict, text));
-            } else {
-                Network::Version1 { swaps }
-            }
+            let added = AddedToRun::from_arg_matches(given)?;
+            network_of_run(&added, &run.network.backend, given)
+                .map_err(|text| parser.error(clap::error::ErrorKind::ArgumentConflict, text))?
         }
         (Command::Chaos(_), Some((_, given))) => match AddedToChaos::from_arg_matches(given)? {
             AddedToChaos { group: true, members } => Network::Group { members },
@@ -88,6 +99,29 @@ pub(super) fn parse(
         _ => Network::Version1 { swaps: false },
     };
     Ok((command, network))
+}
+
+fn network_of_run(
+    added: &AddedToRun,
+    backend: &str,
+    given: &ArgMatches,
+) -> Result<Network, String> {
+    let AddedToRun { scenario, swaps, members } = *added;
+    let first_given = |ids: &[&'static str]| ids.iter().copied().find(|id| is_given(given, id));
+    let other_backend = (backend != "ldk").then_some("backend");
+    let version_1_option = first_given(&v1::cli::RUN_OPTIONS).or(other_backend);
+    match (scenario, version_1_option.or(first_given(&MAINNET_OPTIONS))) {
+        (None | Some(Scenario::Economy), None) => Ok(Network::Economy),
+        (Some(Scenario::Economy), Some(id)) => Err(format!(
+            "--{} needs --scenario mainnet: the economy has a fixed network and workload",
+            id.replace('_', "-")
+        )),
+        _ if version_1_option.is_none() => Ok(Network::Group { members }),
+        _ if members.is_some() => {
+            Err("--members needs --backend ldk: other backends run version 1".to_owned())
+        }
+        _ => Ok(Network::Version1 { swaps }),
+    }
 }
 
 fn is_given(matches: &ArgMatches, id: &str) -> bool {
@@ -118,7 +152,15 @@ mod tests {
             parse(words.map(Into::into)).ok().map(|(_, network)| network)
         };
         let group = |members| Some(Network::Group { members });
-        assert_eq!(network("run"), group(None));
+        for line in ["run", "run --seed 7 --duration 20", "run --scenario economy"] {
+            assert_eq!(network(line), Some(Network::Economy), "{line}");
+        }
+        for line in ["run --scenario mainnet", "run --nodes 6", "run --dag-share 0.45"] {
+            assert_eq!(network(line), group(None), "{line}");
+        }
+        for line in ["run --scenario economy --load 2", "run --scenario economy --backend lnd"] {
+            assert_eq!(network(line), None, "{line}");
+        }
         assert_eq!(network("run --no-swaps --members 5"), group(Some(5)));
         assert_eq!(network("chaos --group"), group(None));
         assert_eq!(network("run --swaps"), Some(Network::Version1 { swaps: true }));

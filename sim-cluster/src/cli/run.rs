@@ -4,12 +4,14 @@
 
 use super::added::{Network, members_of};
 use super::options::{NetworkOptions, RunOptions};
+use crate::balances::StartingBalances;
 use crate::demand::{Amounts, DemandOptions, load_trace, schedule};
 use crate::error::ClusterError;
 use crate::launch::{Backend, ProcessStarter, Starter};
 use crate::report::{self, SettingsReport, Shown};
 use crate::run::group::ARM_NAMES;
 use crate::run::{Page, Progress, RunPlan};
+use crate::scenario::{GroupPlan, Scenario, economy};
 use crate::topology::{self, Graph};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -135,6 +137,18 @@ pub fn plan_on(
     Ok((plan, settings))
 }
 
+fn economy_plan(options: &RunOptions) -> Result<(RunPlan, SettingsReport), ClusterError> {
+    let mut options = options.clone();
+    options.network.balances = StartingBalances::Half;
+    options.dag_share = 0.0;
+    options.duration = options.duration.or(Some(economy::DURATION_S));
+    let (mut plan, mut settings) = plan_on(&options, economy::graph())?;
+    plan.payments = economy::payments(options.payments_per_second, plan.duration_ms, plan.seed)
+        .map_err(ClusterError::Usage)?;
+    economy::AMOUNTS_NAME.clone_into(&mut settings.amounts);
+    Ok((plan, settings))
+}
+
 /// A directory for the agents of this run that no other run has.
 pub fn agents_directory(out: &std::path::Path) -> PathBuf {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -147,15 +161,21 @@ pub fn agents_directory(out: &std::path::Path) -> PathBuf {
 /// Whatever fails; the agents' directories then stay.
 pub(super) async fn run(options: &RunOptions, network: Network) -> Result<(), ClusterError> {
     let started = Instant::now();
-    let (mut plan, settings) = plan(options)?;
+    let (mut plan, settings) =
+        if network == Network::Economy { economy_plan(options)? } else { plan(options)? };
     plan.swaps = network == Network::Version1 { swaps: true };
-    let members = match network {
-        Network::Group { members } => Some(members_of(&plan.graph, members, plan.seed)?),
+    let group = match network {
+        Network::Economy => {
+            Some(GroupPlan { scenario: Scenario::Economy, members: economy::MEMBERS.collect() })
+        }
+        Network::Group { members } => {
+            let members = members_of(&plan.graph, members, plan.seed)?;
+            Some(GroupPlan { scenario: Scenario::Mainnet, members })
+        }
         Network::Version1 { .. } => None,
     };
     let starter: Arc<dyn Starter> = Arc::new(ProcessStarter::this_executable()?);
-    let page =
-        if members.is_some() { Page::with_arms(&plan, &ARM_NAMES) } else { Page::new(&plan) };
+    let page = if group.is_some() { Page::with_arms(&plan, &ARM_NAMES) } else { Page::new(&plan) };
     match super::browser::serve(&page).await {
         Ok(link) => eprintln!("watch it live: {link}"),
         Err(error) => eprintln!("warning: the dashboard is not available: {error}"),
@@ -170,9 +190,9 @@ pub(super) async fn run(options: &RunOptions, network: Network) -> Result<(), Cl
     ));
     let wall_s = || started.elapsed().as_secs_f64();
     let reports = async {
-        if let Some(members) = members {
-            let arms = crate::run::group::run(&plan, &members, &starter, &progress).await?;
-            let (report, group) = report::group::of_arms(&plan, members, arms, settings, wall_s());
+        if let Some(group) = group {
+            let arms = crate::run::group::run(&plan, &group, &starter, &progress).await?;
+            let (report, group) = report::group::of_arms(&plan, group, arms, settings, wall_s());
             return Ok((report, Some(group)));
         }
         let outcome = crate::v1::run::run(&plan, &starter, &progress).await?;

@@ -61,21 +61,26 @@ pub fn schedule(
     let pairs = Pairs::draw(graph, options.pattern, options.dag_share, options.seed)?;
     let bound_msat = graph.median_capacity_sat().saturating_mul(500);
     let mut amounts = amounts.under(bound_msat, options.load, options.seed)?;
-    let mut arrivals = random::stream(options.seed, "arrivals", 0);
     let mut ends = random::stream(options.seed, "ends", 0);
-    let mut payments = Vec::new();
+    let payment = |at_ms| {
+        let (from, to) = pairs.next(&mut ends);
+        Payment { at_ms, from, to, amount_msat: amounts.next_msat() }
+    };
+    let times = arrivals(options.payments_per_second, options.duration_ms, options.seed);
+    Ok(times.map(payment).collect())
+}
+
+/// The start times of payments in ms, as a Poisson process.
+pub(crate) fn arrivals(per_second: f64, duration_ms: u64, seed: u64) -> impl Iterator<Item = u64> {
+    let mut rng = random::stream(seed, "arrivals", 0);
     let mut at_ms = 0.0;
-    loop {
-        at_ms += random::exponential(&mut arrivals) * 1_000.0 / options.payments_per_second;
+    let times = std::iter::repeat_with(move || {
+        at_ms += random::exponential(&mut rng) * 1_000.0 / per_second;
         #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
         let whole_ms = at_ms as u64;
-        if whole_ms >= options.duration_ms {
-            return Ok(payments);
-        }
-        let (from, to) = pairs.next(&mut ends);
-        let amount_msat = amounts.next_msat();
-        payments.push(Payment { at_ms: whole_ms, from, to, amount_msat });
-    }
+        whole_ms
+    });
+    times.take_while(move |at_ms| *at_ms < duration_ms)
 }
 
 #[cfg(test)]

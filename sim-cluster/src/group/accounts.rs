@@ -37,6 +37,29 @@ pub(crate) struct RebalancingFigures {
     pub(crate) rebates_unpaid_msat: u64,
 }
 
+/// A committed cycle, and who paid what for it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SettledCycle {
+    pub(crate) epoch: u64,
+    pub(crate) amount_msat: u64,
+    /// The node number of each hop's sender, the opener first.
+    pub(crate) route: Vec<usize>,
+    /// The routing fees that the opener paid.
+    pub(crate) fee_msat: u64,
+    pub(crate) duration_ms: Option<u64>,
+    pub(crate) shares: Vec<CostShare>,
+}
+
+/// A member's part in the cost of a cycle.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CostShare {
+    pub(crate) node: usize,
+    /// After rebates. It is negative if the member was paid for its liquidity.
+    pub(crate) cost_msat: i64,
+    /// What a forwarder owes the opener: its cost, and the routing fee that it earned.
+    pub(crate) rebate_msat: Option<i64>,
+}
+
 /// One member's records.
 struct Member {
     index: usize,
@@ -158,6 +181,44 @@ impl Accounts {
         figures
     }
 
+    /// The committed cycles. `keys` has the Lightning key of every node.
+    pub(crate) fn settled_cycles(&self, keys: &[String]) -> Vec<SettledCycle> {
+        let mut settled = Vec::new();
+        for opener in &self.members {
+            let opened = opener.own_cycles().filter(|cycle| cycle.is_opener());
+            settled.extend(opened.filter_map(|cycle| self.settled_cycle(opener, cycle, keys)));
+        }
+        settled
+    }
+
+    fn settled_cycle(
+        &self,
+        opener: &Member,
+        cycle: &CycleRow,
+        keys: &[String],
+    ) -> Option<SettledCycle> {
+        let htlcs = opener.route_of(cycle)?;
+        let mut route = vec![opener.index];
+        for (forwarder, _) in fees(htlcs) {
+            route.push(keys.iter().position(|key| *key == forwarder.to_string())?);
+        }
+        let share = |node: &usize| {
+            let member = self.members.iter().find(|member| member.index == *node)?;
+            let cost_msat = member.own_cycles().find(|own| own.id == cycle.id)?.cost_msat?;
+            let earned = fees(htlcs).find(|(forwarder, _)| *forwarder == member.key);
+            let rebate_msat = earned.map(|(_, fee_msat)| cost_msat + fee_msat.cast_signed());
+            Some(CostShare { node: *node, cost_msat, rebate_msat })
+        };
+        Some(SettledCycle {
+            epoch: cycle.epoch,
+            amount_msat: cycle.amount_msat,
+            fee_msat: fees(htlcs).map(|(_, fee_msat)| fee_msat).sum(),
+            duration_ms: cycle.duration_ms,
+            shares: route.iter().filter_map(share).collect(),
+            route,
+        })
+    }
+
     /// The cost of committed cycles and their rebates to a member's node so far, without the
     /// routing fees of rebates.
     fn cycles_outflow_msat(&self, member: &Member) -> i128 {
@@ -243,7 +304,7 @@ mod tests {
         };
         let member = |index: u8, role, net_msat, history| {
             let cycle = json!({
-                "id": "c", "amount_msat": 9_000, "route": [], "hops": 3,
+                "id": "c", "epoch": 7, "amount_msat": 9_000, "route": [], "hops": 3,
                 "members": 2, "through_non_members": true, "scorer": "model",
                 "outcome": "committed", "role": role, "cost_msat": 50,
             });
@@ -275,6 +336,15 @@ mod tests {
         let mut audit = ClusterAudit::default();
         accounts.audit(&mut audit);
         audit.violations.len()
+    }
+
+    #[test]
+    fn a_settled_cycle_names_its_route_and_each_members_share() {
+        let keys = [0, 1, 2].map(|node| LightningKey([node; 33]).to_string());
+        let [cycle] = accounts(0, 550).settled_cycles(&keys).try_into().unwrap();
+        assert_eq!((cycle.epoch, cycle.fee_msat, cycle.route), (7, 600, vec![0, 1, 2]));
+        let share = |node, rebate_msat| CostShare { node, cost_msat: 50, rebate_msat };
+        assert_eq!(cycle.shares, [share(0, None), share(1, Some(550))]);
     }
 
     #[test]

@@ -49,6 +49,7 @@ impl GroupStatus {
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct CycleRow {
     pub(crate) id: String,
+    pub(crate) epoch: u64,
     pub(crate) amount_msat: u64,
     /// The sender of each hop, the opener first. Empty if the agent restarted meanwhile.
     pub(crate) route: Vec<RouteNode>,

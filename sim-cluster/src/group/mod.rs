@@ -7,7 +7,7 @@ mod accounts;
 mod control;
 mod members;
 
-pub(crate) use accounts::{Accounts, LAPSE_LIMIT, RebalancingFigures};
+pub(crate) use accounts::{Accounts, LAPSE_LIMIT, RebalancingFigures, SettledCycle};
 pub(crate) use control::CycleRow;
 pub(crate) use members::{default_count, draw_members};
 

@@ -53,7 +53,18 @@ pub async fn start_lightning(
     first_msat: &[u64],
     directory: &Path,
 ) -> Result<(LdkNetwork, Graph), ClusterError> {
+    start_lightning_scaled(graph, first_msat, directory, 1).await
+}
+
+/// The same with senders whose scorers forget `clock_scale` times as fast.
+pub(crate) async fn start_lightning_scaled(
+    graph: &Graph,
+    first_msat: &[u64],
+    directory: &Path,
+    clock_scale: u32,
+) -> Result<(LdkNetwork, Graph), ClusterError> {
     let program = Program::beside_this_one().map_err(ClusterError::Usage)?;
+    let program = program.with_clock_scale(clock_scale);
     let aliases: Vec<String> = graph.nodes.iter().map(|node| node.alias.clone()).collect();
     let mut network = LdkNetwork::start(program, directory, &aliases).await.map_err(failed)?;
     let channels: Vec<NewChannel> = graph

@@ -5,7 +5,7 @@
 
 use super::data::{ArmReport, GainReport, Report};
 use super::figures::{DrawingError, imbalance, leadership, success};
-use super::group::GroupReport;
+use super::group::{Explanation, GroupReport, Row};
 use super::network::network;
 use super::svg::{ALONE, BALANCED, OFF, ON, ONE_SIDED, css, escape};
 use super::table::{dash, gini, number, percent, ppm, rounded, sat, share};
@@ -31,15 +31,20 @@ pub(super) fn page_with(
     let mut page = String::new();
     head(&mut page, report)?;
     if let Some(group) = group {
-        group_numbers(&mut page, report, group)?;
+        group_summary(&mut page, report, group)?;
+        findings(&mut page, report)?;
+        networks(&mut page, report, "together")?;
+        if let Some(epoch) = &group.group.example_epoch {
+            epoch.write_html(&mut page, report)?;
+        }
+        group_details(&mut page, report, group)?;
+        curves(&mut page, report, Some(&group.arms.alone))?;
     } else {
         verdict(&mut page, report)?;
         numbers(&mut page, report)?;
-    }
-    findings(&mut page, report)?;
-    curves(&mut page, report, group.map(|group| &group.arms.alone))?;
-    networks(&mut page, report)?;
-    if group.is_none() {
+        findings(&mut page, report)?;
+        curves(&mut page, report, None)?;
+        networks(&mut page, report, "rebalancing on")?;
         leaders(&mut page, report)?;
     }
     settings(&mut page, report)?;
@@ -66,7 +71,7 @@ fn head(page: &mut String, report: &Report) -> Result<(), DrawingError> {
     Ok(())
 }
 
-fn group_numbers(
+fn group_summary(
     page: &mut String,
     report: &Report,
     group: &GroupReport,
@@ -75,32 +80,54 @@ fn group_numbers(
     let members: Vec<String> = members.map(|node| escape(&node.alias)).collect();
     write!(
         page,
-        "<p>{nodes} LDK nodes ran a subgraph of a real Lightning graph with {channels} channels, \
+        "<p class=\"verdict\">{introduction}</p><p>{nodes} LDK nodes ran with {channels} channels, \
          {count} of them with an agent: {members}. The same {payments} payments were sent three \
          times from the same balances: with rebalancing off, with each member rebalancing alone, \
-         and with the members together in a group.</p><table><thead><tr><th></th><th \
-         class=\"off\">off</th><th class=\"alone\">alone</th><th class=\"on\">together</th><th \
-         class=\"wide\">description</th></tr></thead><tbody>",
+         and with the members together in a group.</p>",
+        introduction = group.introduction(),
         nodes = report.topology.nodes,
         channels = report.topology.channels,
         count = members.len(),
         members = members.join(", "),
         payments = number(report.arms.on.payments),
     )?;
-    for (name, [off, alone, together], meaning) in group.rows(report) {
-        write!(
-            page,
-            "<tr><th>{name}</th><td>{off}</td><td>{alone}</td><td>{together}</td>\
-             <td class=\"wide\">{meaning}</td></tr>"
-        )?;
+    comparison(page, group.main_rows(report))?;
+    for Explanation { arm, text } in group.explanations(report) {
+        write!(page, "<p><strong>{arm}:</strong> {text}</p>")?;
     }
+    Ok(())
+}
+
+fn group_details(
+    page: &mut String,
+    report: &Report,
+    group: &GroupReport,
+) -> Result<(), DrawingError> {
+    page.push_str("<h2>More figures</h2>");
+    comparison(page, group.detail_rows(report))?;
     write!(
         page,
-        "</tbody></table><p>{} of {} epochs had a leader. Cycles that a member refused: {}.</p>",
+        "<p>{} of {} epochs had a leader. Cycles that a member refused: {}.</p>",
         report.elections.certified,
         report.epochs,
         escape(&reasons(&report.cycles.refusals)),
     )?;
+    Ok(())
+}
+
+fn comparison(page: &mut String, rows: Vec<Row>) -> Result<(), DrawingError> {
+    page.push_str(
+        "<table><thead><tr><th></th><th class=\"off\">off</th><th class=\"alone\">alone</th><th \
+         class=\"on\">together</th><th class=\"wide\">description</th></tr></thead><tbody>",
+    );
+    for Row { name, values: [off, alone, together], description } in rows {
+        write!(
+            page,
+            "<tr><th>{name}</th><td>{off}</td><td>{alone}</td><td>{together}</td>\
+             <td class=\"wide\">{description}</td></tr>"
+        )?;
+    }
+    page.push_str("</tbody></table>");
     Ok(())
 }
 
@@ -345,7 +372,7 @@ fn curves(
     Ok(())
 }
 
-fn networks(page: &mut String, report: &Report) -> Result<(), DrawingError> {
+fn networks(page: &mut String, report: &Report, arm_on: &str) -> Result<(), DrawingError> {
     page.push_str(
         "<h2>The network before and after</h2><p class=\"legend\">\
          <span class=\"swatch balanced-fill\"></span> balanced: both ends can pay \
@@ -355,13 +382,14 @@ fn networks(page: &mut String, report: &Report) -> Result<(), DrawingError> {
          means that the node there has nothing left to send over this channel.</p>\
          <div class=\"networks\">",
     );
+    let after_on = format!("After, {arm_on}");
     let drawn = [
         (
             "Before: the starting balances",
             network(report, "Channels at the start", |c| c.before_msat)?,
         ),
         ("After, rebalancing off", network(report, "Channels after, off", |c| c.after_off_msat)?),
-        ("After, rebalancing on", network(report, "Channels after, on", |c| c.after_on_msat)?),
+        (after_on.as_str(), network(report, "Channels after, on", |c| c.after_on_msat)?),
     ];
     for (title, figure) in drawn {
         write!(page, "<figure>{figure}<figcaption>{title}</figcaption></figure>")?;

@@ -5,6 +5,7 @@
 
 mod build;
 mod data;
+mod epoch;
 mod figures;
 pub(crate) mod group;
 mod html;

@@ -3,11 +3,12 @@
 
 use super::data::{ChannelDetail, Report};
 use super::figures::DrawingError;
-use super::svg::{BALANCED, INK, ONE_SIDED, between, inline};
+use super::svg::{BALANCED, INK, ON, ONE_SIDED, between, inline};
 use crate::layout::{Point, SIDE, layout, parallel_offsets, shifted};
 use crate::measure::ratio;
-use plotters::element::{Circle, PathElement, Text};
-use plotters::prelude::{IntoDrawingArea, SVGBackend};
+use plotters::coord::Shift;
+use plotters::element::{Circle, PathElement, Polygon, Text};
+use plotters::prelude::{DrawingArea, IntoDrawingArea, SVGBackend};
 use plotters::style::text_anchor::{HPos, Pos, VPos};
 use plotters::style::{Color, IntoFont};
 
@@ -45,19 +46,70 @@ pub fn network(
             let dot = (a.0 + (b.0 - a.0) * share, a.1 + (b.1 - a.1) * share);
             area.draw(&Circle::new(pixel(dot), 6, INK.filled()))?;
         }
-        let name = ("sans-serif", 19).into_font().color(&INK);
-        let name = name.pos(Pos::new(HPos::Center, VPos::Bottom));
-        for (node, place) in detail.nodes.iter().zip(&places) {
-            let (x, y) = pixel(*place);
-            area.draw(&Circle::new((x, y), 11, INK.mix(0.85).filled()))?;
-            if detail.nodes.len() <= MAX_NAMED {
-                let alias: String = node.alias.chars().take(13).collect();
-                area.draw(&Text::new(alias, (x, y - 13), name.clone()))?;
-            }
-        }
+        draw_nodes(&area, report, &places)?;
         area.present()?;
     }
     Ok(inline(&svg, label))
+}
+
+/// Draws the network with arrows along a circular route, and a ring around the leader.
+pub(super) fn route(
+    report: &Report,
+    senders: &[usize],
+    leader: usize,
+) -> Result<String, DrawingError> {
+    let ends: Vec<[usize; 2]> = report.detail.channels.iter().map(|channel| channel.ends).collect();
+    let places = layout(report.detail.nodes.len(), &ends);
+    let line = |[from, to]: [usize; 2]| Some([*places.get(from)?, *places.get(to)?]);
+    let recipients = senders.iter().cycle().skip(1);
+    let hops = senders.iter().zip(recipients).map(|(from, to)| [*from, *to]);
+    let mut svg = String::new();
+    {
+        let area = SVGBackend::with_string(&mut svg, (SIDE, SIDE)).into_drawing_area();
+        for channel in ends.iter().copied().filter_map(line) {
+            area.draw(&PathElement::new(channel.map(pixel), INK.mix(0.2).stroke_width(2)))?;
+        }
+        for hop in hops.filter_map(line) {
+            area.draw(&PathElement::new(hop.map(pixel), ON.stroke_width(5)))?;
+            area.draw(&Polygon::new(arrowhead(hop).map(pixel), ON.filled()))?;
+        }
+        if let Some(place) = places.get(leader) {
+            area.draw(&Circle::new(pixel(*place), 16, BALANCED.stroke_width(4)))?;
+        }
+        draw_nodes(&area, report, &places)?;
+        area.present()?;
+    }
+    Ok(inline(&svg, "The route of one cycle"))
+}
+
+/// A triangle in the middle of a line, which points to its end.
+fn arrowhead([from, to]: [Point; 2]) -> [Point; 3] {
+    const SIZE: f64 = 12.0;
+    let length = (to.0 - from.0).hypot(to.1 - from.1).max(1.0);
+    let dx = (to.0 - from.0) / length * SIZE;
+    let dy = (to.1 - from.1) / length * SIZE;
+    let x = f64::midpoint(from.0, to.0);
+    let y = f64::midpoint(from.1, to.1);
+    [(x + dx, y + dy), (x - dx - dy, y - dy + dx), (x - dx + dy, y - dy - dx)]
+}
+
+fn draw_nodes(
+    area: &DrawingArea<SVGBackend<'_>, Shift>,
+    report: &Report,
+    places: &[Point],
+) -> Result<(), DrawingError> {
+    let nodes = &report.detail.nodes;
+    let name = ("sans-serif", 19).into_font().color(&INK);
+    let name = name.pos(Pos::new(HPos::Center, VPos::Bottom));
+    for (node, place) in nodes.iter().zip(places) {
+        let (x, y) = pixel(*place);
+        area.draw(&Circle::new((x, y), 11, INK.mix(0.85).filled()))?;
+        if nodes.len() <= MAX_NAMED {
+            let alias: String = node.alias.chars().take(13).collect();
+            area.draw(&Text::new(alias, (x, y - 17), name.clone()))?;
+        }
+    }
+    Ok(())
 }
 
 #[allow(clippy::cast_possible_truncation)]

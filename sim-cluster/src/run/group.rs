@@ -4,13 +4,14 @@
 use super::nodes::{settle_ldk, start_payment};
 use super::observe::{CycleOutcome, CycleSeen, EpochSeen, Observations, Observer};
 use super::payments::{PaymentResult, Tally, drive_by};
-use super::restored::{RestoredLiquidity, ends, shortfall_msat};
+use super::restored::{RestoredLiquidity, depleted_ratio, ends, shortfall_msat};
 use super::{ArmOutcome, LightningFigures, Live, Progress, RunPlan, Sample};
 use crate::error::ClusterError;
-use crate::group::{self, Accounts, CycleRow, RebalancingFigures, Setup};
-use crate::launch::lightning::failed;
-use crate::launch::{Agent, Cluster, Starter, start_lightning};
+use crate::group::{self, Accounts, CycleRow, RebalancingFigures, SettledCycle, Setup};
+use crate::launch::lightning::{failed, start_lightning_scaled};
+use crate::launch::{Agent, Cluster, Starter};
 use crate::measure;
+use crate::scenario::GroupPlan;
 use crate::topology::Graph;
 use debal_ldk_client::{LdkNetwork, NetworkError};
 use std::collections::BTreeMap;
@@ -46,17 +47,20 @@ pub(crate) struct GroupArm {
     pub(crate) rebalancing: RebalancingFigures,
     /// The shortfall of the members' channels below half their capacity, averaged over the run.
     pub(crate) shortfall_msat: u64,
-    /// The reduction of that shortfall by circular payments and cycles.
+    /// The share of their channels below a tenth of their capacity, averaged over the run.
+    pub(crate) depleted_ratio: f64,
+    /// The reduction of the shortfall by circular payments and cycles.
     pub(crate) restored_msat: i64,
     /// The change of the members' balances, less that from their own payments as customers.
     pub(crate) net_earnings_msat: i64,
     pub(crate) cycles: Vec<CycleRow>,
+    pub(crate) settled: Vec<SettledCycle>,
 }
 
 /// Runs the three arms. The last payments of one may still be retrying while the next starts.
 pub(crate) async fn run(
     plan: &RunPlan,
-    members: &[usize],
+    group: &GroupPlan,
     starter: &Arc<dyn Starter>,
     progress: &Progress,
 ) -> Result<[GroupArm; 3], ClusterError> {
@@ -64,7 +68,7 @@ pub(crate) async fn run(
     let run = async |arm: Arm| {
         // The sender outlives this.
         drop(turn.subscribe().wait_for(|turn| *turn == arm as usize).await);
-        let (running, cluster) = Running::start(plan, members, arm, starter, progress).await?;
+        let (running, cluster) = Running::start(plan, group, arm, starter, progress).await?;
         running.pay_and_audit(cluster, || turn.send_modify(|turn| *turn += 1)).await
     };
     Ok(tokio::try_join!(run(Arm::Off), run(Arm::Alone), run(Arm::Together))?.into())
@@ -89,6 +93,7 @@ struct Running<'a> {
 struct Watched {
     samples: Vec<Sample>,
     shortfalls_msat: Vec<u64>,
+    depleted_ratios: Vec<f64>,
     restored: RestoredLiquidity,
     seen: Observations,
     counters: Vec<BTreeMap<String, f64>>,
@@ -97,7 +102,7 @@ struct Watched {
 impl<'a> Running<'a> {
     async fn start(
         plan: &'a RunPlan,
-        members: &'a [usize],
+        group: &'a GroupPlan,
         arm: Arm,
         starter: &Arc<dyn Starter>,
         progress: &'a Progress,
@@ -105,7 +110,10 @@ impl<'a> Running<'a> {
         let (name, started) = (arm.name(), Instant::now());
         progress.stage(&format!("{name}: starting Lightning nodes and opening channels"));
         let directory = plan.directory.join(format!("{name}-lightning"));
-        let (network, graph) = start_lightning(&plan.graph, &plan.first_msat, &directory).await?;
+        let members = &group.members;
+        let clock_scale = group.scenario.clock_scale(plan.epoch_ms);
+        let (network, graph) =
+            start_lightning_scaled(&plan.graph, &plan.first_msat, &directory, clock_scale).await?;
         // Nodes announce their aliases at the next block.
         network.mine(1).await.map_err(failed)?;
         let opened_s = started.elapsed().as_secs_f64();
@@ -174,6 +182,7 @@ impl<'a> Running<'a> {
             let imbalance = imbalance(&self.graph, &first_msat);
             watched.samples.push(Sample { at_ms, imbalance });
             watched.shortfalls_msat.push(shortfall_msat(&self.graph, self.members, &first_msat));
+            watched.depleted_ratios.push(depleted_ratio(&self.graph, self.members, &first_msat));
             if let Some(agent) = self.agents.first().filter(|_| self.arm == Arm::Together) {
                 watched.seen.epochs = observer.read(|seen| self.epochs(seen));
                 // A failed progress query does not end a run; the audit queries again.
@@ -258,8 +267,16 @@ impl<'a> Running<'a> {
     async fn audit(
         &self,
         payments: Vec<PaymentResult>,
-        Watched { mut samples, shortfalls_msat, mut restored, mut seen, counters }: Watched,
+        watched: Watched,
     ) -> Result<GroupArm, ClusterError> {
+        let Watched {
+            mut samples,
+            shortfalls_msat,
+            depleted_ratios,
+            mut restored,
+            mut seen,
+            counters,
+        } = watched;
         let Self { plan, network, graph, agents, members, .. } = self;
         let (mut audit, figures) = settle_ldk(network, graph, SETTLE_LIMIT).await?;
         let accounts = Accounts::read(network, agents, self.arm == Arm::Together).await?;
@@ -281,9 +298,12 @@ impl<'a> Running<'a> {
             rebalancing: accounts.figures(),
             shortfall_msat: shortfalls_msat.iter().sum::<u64>()
                 / shortfalls_msat.len().max(1) as u64,
+            depleted_ratio: depleted_ratios.iter().sum::<f64>()
+                / depleted_ratios.len().max(1) as f64,
             restored_msat: restored.msat,
             net_earnings_msat: gained_msat - received_as_customers_msat(members, &payments),
             cycles,
+            settled: accounts.settled_cycles(&self.keys),
             outcome: ArmOutcome {
                 nodes: self.keys.clone(),
                 payments,

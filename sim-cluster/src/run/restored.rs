@@ -22,6 +22,13 @@ pub(super) fn shortfall_msat(graph: &Graph, members: &[usize], first_msat: &[u64
     own.map(|(_, local, capacity)| (capacity / 2).saturating_sub(local)).sum()
 }
 
+/// The share of the members' channels in which they have less than a tenth of the capacity.
+pub(super) fn depleted_ratio(graph: &Graph, members: &[usize], first_msat: &[u64]) -> f64 {
+    let own = || ends(graph, first_msat).filter(|(node, ..)| members.contains(node));
+    let depleted = own().filter(|(_, local, capacity)| *local < capacity / 10);
+    crate::measure::ratio(depleted.count() as u64, own().count() as u64)
+}
+
 /// Sums the reduction of the members' shortfall by each circular payment.
 #[derive(Default)]
 pub(super) struct RestoredLiquidity {

@@ -153,3 +153,12 @@ fn only_the_store_names_data_files_and_opens_the_history() {
     let writers = sources.iter().map(|source| source.product().matches(" History::open(").count());
     assert_eq!(writers.sum::<usize>(), 1, "connections that write the history");
 }
+
+#[test]
+fn only_the_epoch_drives_the_leaders_rounds() {
+    let call = concat!(".next_", "round(");
+    let mut callers = files("rs");
+    callers.retain(|(name, text)| !name.starts_with("protocol/") && text.contains(call));
+    let callers: Vec<String> = callers.into_iter().map(|(name, _)| name).collect();
+    assert_none("rounds driven outside debal_cycles::Epoch", &callers);
+}

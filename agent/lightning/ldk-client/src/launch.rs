@@ -23,6 +23,7 @@ pub struct Program {
     path: PathBuf,
     /// Before the words of `debal-ldk`.
     first: Option<&'static str>,
+    clock_scale: Option<u32>,
 }
 
 /// Where a node lives.
@@ -56,7 +57,14 @@ impl Program {
     /// The program at this path.
     #[must_use]
     pub const fn new(path: PathBuf) -> Self {
-        Self { path, first: None }
+        Self { path, first: None, clock_scale: None }
+    }
+
+    /// Its nodes forget what payments have shown about liquidity `scale` times as fast.
+    #[must_use]
+    pub const fn with_clock_scale(mut self, scale: u32) -> Self {
+        self.clock_scale = Some(scale);
+        self
     }
 
     /// Says that this executable is `debal-ldk` too when its first word is `word`: one program, one
@@ -74,7 +82,7 @@ impl Program {
     pub fn beside_this_one() -> Result<Self, String> {
         let own = std::env::current_exe().map_err(|error| error.to_string())?;
         if let Some(word) = INSIDE.get() {
-            return Ok(Self { path: own, first: Some(word) });
+            return Ok(Self { first: Some(word), ..Self::new(own) });
         }
         let own_directory = own.parent().unwrap_or(Path::new("."));
         // Tests lie one directory below the programs.
@@ -118,6 +126,9 @@ impl Program {
         command.arg("--chain-token").arg(&place.chain_token);
         if !place.flush {
             command.arg("--no-flush");
+        }
+        if let Some(scale) = self.clock_scale {
+            command.arg("--clock-scale").arg(scale.to_string());
         }
         Process::start(command, &place.directory)
     }

@@ -5,8 +5,8 @@
 //! need that one epoch's plans leave unserved goes to the node's own circular payments.
 
 use crate::judge::Survey;
-use debal_cycles::{LoneQuote, NodeKey, Offer, Tier, Tiers};
-use debal_liquidity::{ChannelState, Method, Mode, Need, Origin, Policy, Quote, Reason};
+use debal_cycles::{LoneQuote, Member, NodeKey, Offer, Tier, Tiers};
+use debal_liquidity::{Book, ChannelState, Method, Mode, Need, Origin, Policy, Quote, Reason};
 use debal_rebalance::node::Channel;
 use debal_rebalance::report::ppm;
 use debal_types::ChannelId;
@@ -59,6 +59,16 @@ pub(crate) struct Bidding {
     quotes: BTreeMap<u64, (u64, Vec<Quote>)>,
     /// Needs that have outlived an epoch's plans.
     unserved: BTreeSet<u64>,
+}
+
+/// Records in `book` what the member has paid for cycles, so that it asks no less for that balance.
+pub fn note_cycle_purchases(book: &mut Book, member: &Member) {
+    for attempt in member.committed_since(0) {
+        let [channel, _] = attempt.channels;
+        let [amount_msat, _] = attempt.amounts_msat;
+        let started_s = attempt.started_ms / 1_000;
+        book.note_purchase(channel.0, amount_msat / 1_000, attempt.party.share_msat, started_s);
+    }
 }
 
 fn rate(ppm: u64) -> u32 {

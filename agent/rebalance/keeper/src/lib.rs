@@ -34,6 +34,6 @@ mod value;
 pub use advice::Advisor;
 pub use book::{Book, BookError, Refill};
 pub use desk::{ApprovalQueue, Desk, NotOpen};
-pub use group::{GroupOffers, GroupTerms};
+pub use group::{GroupOffers, GroupTerms, note_cycle_purchases};
 pub use keeper::{Eyes, Keeper, KeeperError, StateSource, Trouble};
 pub use terms::{Mode, Terms};

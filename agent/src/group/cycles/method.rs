@@ -6,7 +6,7 @@ use crate::liquidity::{Method, MethodError, MethodKind, reserve_for_cycles};
 use async_trait::async_trait;
 use debal_cycles::Attempt;
 use debal_fees_manager::FeeNode;
-use debal_keeper::{GroupOffers, GroupTerms};
+use debal_keeper::{GroupOffers, GroupTerms, note_cycle_purchases};
 use debal_liquidity::{Proposal, Reason, Spent};
 use debal_rebalance::node::Graph;
 use debal_types::ChannelId;
@@ -27,19 +27,7 @@ impl Method for Handle {
     /// Tells the budget what cycles have paid for, so that it is not sold for less.
     async fn refresh(&self) {
         // A budget that cannot be written fails the pass.
-        let _ = self.desk.update(|book| {
-            for attempt in self.state().member.committed_since(0) {
-                let [channel, _] = attempt.channels;
-                let [amount_msat, _] = attempt.amounts_msat;
-                let share_msat = attempt.party.share_msat;
-                book.note_purchase(
-                    channel.0,
-                    amount_msat / 1_000,
-                    share_msat,
-                    attempt.started_ms / 1_000,
-                );
-            }
-        });
+        let _ = self.desk.update(|book| note_cycle_purchases(book, &self.state().member));
     }
 
     async fn terms(&self) -> Option<GroupTerms> {

@@ -67,6 +67,10 @@ struct NodeArguments {
     /// Do not fsync files: safe if the process is killed, but not on power loss
     #[arg(long)]
     no_flush: bool,
+    /// Forget what payments have shown about liquidity this many times as fast
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    #[arg(value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    clock_scale: u32,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -137,6 +141,7 @@ async fn node(arguments: NodeArguments) -> Result<(), Box<dyn Error>> {
     let chain = debal_ldk_client::Chain::new(chain, &chain_token)?;
     let options = Options { alias, listen: peers_at, flush };
     let node = Node::start(store, chain, options).await?;
+    node.set_clock_scale(arguments.clock_scale);
     let serving = listen(&common, Arc::new(NodeService(Arc::clone(&node))));
     tokio::select! {
         ended = serving => ended,

@@ -190,6 +190,8 @@ impl LiquidityManager {
                 (cycle.peers[0], cycle.started_ms / 1_000, cycle.cost_msat().max(0).unsigned_abs())
             };
             terms.costs = member.committed_since(0).map(cost).collect();
+            let noted = self.desk.update(|book| debal_keeper::note_cycle_purchases(book, member));
+            noted.map_err(failure)?;
         }
         let mut pass = Pass {
             state: Some((Arc::clone(&self.rules), self.node_state(world, history, now_s))),
@@ -324,7 +326,18 @@ impl LiquidityManager {
                     booked = debal_liquidity::Outcome::Moved { cost_msat: cycle.fee_msat() };
                     has_moved = true;
                 }
-                let finished = self.desk.update(|book| book.finish(reservation.id, booked, now_s));
+                let finished = self.desk.update(|book| {
+                    if outcome == Outcome::Committed {
+                        let amount_sat = cycle.amount_msat() / 1_000;
+                        book.note_purchase(
+                            reservation.channel,
+                            amount_sat,
+                            cycle.fee_msat(),
+                            now_s,
+                        );
+                    }
+                    book.finish(reservation.id, booked, now_s);
+                });
                 finished.map_err(failure)?;
             }
         }

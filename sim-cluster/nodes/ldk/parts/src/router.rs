@@ -17,8 +17,9 @@ use lightning::sign::KeysManager;
 use lightning::types::features::{ChannelFeatures, NodeFeatures};
 use lightning::types::payment::PaymentHash;
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 type Scorer = ProbabilisticScorer<Arc<Graph>, Arc<Log>>;
 type Search = DefaultRouter<
@@ -46,6 +47,7 @@ pub struct Routes {
     search: Search,
     scorer: Arc<RwLock<Scorer>>,
     tried: Mutex<HashMap<PaymentId, Tried>>,
+    clock_scale: AtomicU32,
 }
 
 impl Routes {
@@ -61,17 +63,31 @@ impl Routes {
             Arc::clone(&scorer),
             ProbabilisticScoringFeeParameters::default(),
         );
-        Self { search, scorer, tried: Mutex::default() }
+        Self { search, scorer, tried: Mutex::default(), clock_scale: AtomicU32::new(1) }
+    }
+
+    /// Makes the scorer's clock run `scale` times as fast, so that it forgets sooner.
+    pub fn set_clock_scale(&self, scale: u32) {
+        self.clock_scale.store(scale, Ordering::Relaxed);
+    }
+
+    /// How long `elapsed` is on the scorer's clock.
+    pub fn scaled(&self, elapsed: Duration) -> Duration {
+        elapsed.saturating_mul(self.clock_scale.load(Ordering::Relaxed))
+    }
+
+    fn now(&self) -> Duration {
+        self.scaled(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
     }
 
     /// A part arrived: its channels carried it.
     pub fn arrived(&self, path: &Path) {
-        self.learn().payment_path_successful(path, since_epoch());
+        self.learn().payment_path_successful(path, self.now());
     }
 
     /// A part failed at this channel.
     pub fn failed(&self, path: &Path, channel: u64) {
-        self.learn().payment_path_failed(path, channel, since_epoch());
+        self.learn().payment_path_failed(path, channel, self.now());
     }
 
     /// The range that a channel is said to carry towards `to`. It counts as two probes.
@@ -89,13 +105,13 @@ impl Routes {
             Path { hops: vec![hop], blinded_tail: None }
         };
         let mut scorer = self.learn();
-        scorer.probe_successful(&probe(least_msat), since_epoch());
-        scorer.probe_failed(&probe(most_msat), channel, since_epoch());
+        scorer.probe_successful(&probe(least_msat), self.now());
+        scorer.probe_failed(&probe(most_msat), channel, self.now());
     }
 
     /// What is known fades.
     pub fn time_passed(&self) {
-        self.learn().time_passed(since_epoch());
+        self.learn().time_passed(self.now());
     }
 
     /// From now on what is tried for a payment is remembered.
@@ -192,8 +208,4 @@ impl Router for Routes {
     ) -> Result<Vec<BlindedPaymentPath>, ()> {
         Err(())
     }
-}
-
-fn since_epoch() -> std::time::Duration {
-    SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }

@@ -18,6 +18,8 @@ use tokio::time::Instant;
 const TICK: Duration = Duration::from_millis(50);
 /// How often LDK is told that time has passed, for peers.
 const PEERS_TICK: Duration = Duration::from_secs(10);
+/// The same for the scorer, on its own clock.
+const SCORER_TICK: Duration = Duration::from_secs(10);
 /// The same for channels. LDK's own pace is a minute, and a payee gives the parts of a payment back
 /// after three: here they go back after one, when payers have stopped looking for routes as well.
 const CHANNELS_TICK: Duration = Duration::from_secs(20);
@@ -44,6 +46,7 @@ impl Node {
     /// Writes, then lets out messages and takes in events, until nothing is left to do.
     async fn work(self: Arc<Self>) {
         let (mut peers_at, mut channels_at) = (Instant::now(), Instant::now());
+        let mut scorer_at = Instant::now();
         while self.ended.borrow().is_none() {
             tokio::select! {
                 () = self.manager.get_event_or_persistence_needed_future() => {}
@@ -54,8 +57,11 @@ impl Node {
             self.turn().await;
             if peers_at.elapsed() > PEERS_TICK {
                 self.peers.timer_tick_occurred();
-                self.routes.time_passed();
                 peers_at = Instant::now();
+            }
+            if self.routes.scaled(scorer_at.elapsed()) > SCORER_TICK {
+                self.routes.time_passed();
+                scorer_at = Instant::now();
             }
             if channels_at.elapsed() > CHANNELS_TICK {
                 self.manager.timer_tick_occurred();
@@ -145,6 +151,10 @@ impl Node {
                 eprintln!("warning: transaction {}: {error}", transaction.compute_txid());
             }
         }
+    }
+
+    pub(crate) fn set_clock_scale(&self, scale: u32) {
+        self.routes.set_clock_scale(scale);
     }
 
     /// Drops all peer connections, and makes none for a while.

@@ -140,6 +140,8 @@ fn beside_a_real_node_the_learned_policy_advises_and_then_decides() {
     let without_agent = Agent::new();
     let rebalance = |grpc: &str, options: &[&str]| {
         let mut command = without_agent.command();
+        // A data directory would name an agent.
+        command.env_remove("DEBAL_DATA_DIR");
         command.args(["rebalance", "--dry-run", "--to-half", "--max-ppm=1", "--network=regtest"]);
         command.args(options).arg("--state-dir=.").current_dir(place.path());
         let done = command.env("LND_DIR", &directory).env("LND_GRPC_HOST", grpc).output().unwrap();

@@ -8,10 +8,11 @@ use std::process::{Command, Stdio};
 
 #[test]
 fn two_copies_answer_under_their_own_names() {
-    let directory = tempfile::tempdir().unwrap();
+    let directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     for number in [1, 2] {
         let file = directory.path().join(format!("debal-hold-{number}"));
-        std::fs::copy(env!("CARGO_BIN_EXE_debal-hold"), &file).unwrap();
+        // A copy cannot run while another test's child still has it open for writing.
+        std::fs::hard_link(env!("CARGO_BIN_EXE_debal-hold"), &file).unwrap();
         let pipes = || Stdio::piped();
         let mut child = Command::new(file).stdin(pipes()).stdout(pipes()).spawn().unwrap();
         let mut to = child.stdin.take().unwrap();

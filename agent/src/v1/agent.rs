@@ -203,6 +203,10 @@ impl Agent {
             lightning::leave(&**node).await;
         }
         self.close();
+        // An aborted task holds its port until it has ended, and a daemon may start next.
+        for task in &mut self.tasks {
+            let _ = task.await;
+        }
         outcome
     }
 

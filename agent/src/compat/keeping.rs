@@ -70,6 +70,12 @@ pub struct Keeping {
 impl std::panic::UnwindSafe for Keeping {}
 impl std::panic::RefUnwindSafe for Keeping {}
 
+impl Drop for Keeping {
+    fn drop(&mut self) {
+        self.manager.request_stop();
+    }
+}
+
 impl Keeping {
     pub(crate) fn new(manager: Arc<LiquidityManager>) -> Self {
         Self {

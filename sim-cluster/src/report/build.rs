@@ -92,7 +92,7 @@ fn gain(
 }
 
 /// Rounded to six digits: more are noise, and a report must read back as it was written.
-fn rounded(value: f64) -> f64 {
+pub(super) fn rounded(value: f64) -> f64 {
     (value * 1e6).round() / 1e6
 }
 

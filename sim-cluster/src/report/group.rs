@@ -90,7 +90,7 @@ pub(crate) fn of_arms(
 ) -> (Report, GroupReport) {
     let figures = arms.each_ref().map(|arm| MemberFigures {
         shortfall_msat: arm.shortfall_msat,
-        depleted_ratio: Some(arm.depleted_ratio),
+        depleted_ratio: Some(build::rounded(arm.depleted_ratio)),
         restored_msat: arm.restored_msat,
         net_earnings_msat: arm.net_earnings_msat,
         lost_msat: arm.outcome.audit.lost_msat,

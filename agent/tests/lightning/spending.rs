@@ -35,6 +35,12 @@ pub fn approve_until(agent: &Agent, method: &str, done: impl Fn() -> bool) -> Va
 /// Adds the other methods to the swap that node 0 has bought.
 pub fn every_view_counts_every_method(ring: &mut Ring, swap_msat: u64) {
     let before_sat = ring.owned_at_rest()[0];
+    // A channel below its own target is no source for another target.
+    let status = ring.agents[0].json("status");
+    let channels = status["channels"].as_array().unwrap().iter();
+    let fullest = channels.max_by_key(|channel| channel["local_msat"].as_u64()).unwrap();
+    let target = format!("[channels.{}]\ntarget = 0.06\n", fullest["channel"].as_str().unwrap());
+    ring.agents[0].write("debal.toml", &(ring.agents[0].read("debal.toml") + &target));
     ring.drain(false);
     let circular = approve_until(&ring.agents[0], "circular", || ring.count_in_logs("Moved ") > 0);
     let [from, to] = ["from", "to"].map(|end| circular[end].as_str().unwrap());

@@ -169,7 +169,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("agent/net/ports", ""),
     ("agent/store", ""),
     ("agent/web", ""),
-    ("agent/liquidity", ""),
+    ("agent/liquidity", "types"),
     ("agent/rebalance", "access fees learn liquidity types lnd cln text"),
     ("agent/rebalance/joint", "cycles learn planner types rebalance"),
     ("agent/rebalance/keeper", "cycles fees learn liquidity types rebalance text"),

@@ -8,6 +8,8 @@
 //!    [`Proposal`]s or the [`Reason`] why there are none.
 //! 4. The [`Book`] holds proposals for approval, reserves their cost within one set of [`Limits`],
 //!    and records the [`Outcome`]. The caller writes it to disk before any money moves.
+//!
+//! [`Thresholds`] finds the [`Request`]s, and [`PassTrigger`] decides when one starts a pass.
 
 #![deny(clippy::indexing_slicing)]
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
@@ -20,7 +22,9 @@ mod need;
 mod policy;
 mod quote;
 mod reason;
+mod request;
 mod settings;
+mod trigger;
 
 #[cfg(test)]
 mod tests;
@@ -33,4 +37,6 @@ pub use need::{ChannelState, Deficit, Need, Origin};
 pub use policy::{Mode, Policy};
 pub use quote::{Method, Proposal, Quote, Source};
 pub use reason::Reason;
+pub use request::{Request, Thresholds};
 pub use settings::{ChannelSettings, Exclusion, Settings};
+pub use trigger::{PassCause, PassTrigger};

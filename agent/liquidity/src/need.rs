@@ -78,7 +78,7 @@ impl ChannelState {
 pub enum Origin {
     /// Forwards would earn more. The rebalance must cost less than that.
     Demand,
-    /// The operator set a target. Only the fee limits bound the price.
+    /// The operator set a target, or wants requests served. Only the fee limits bound the price.
     Target,
 }
 

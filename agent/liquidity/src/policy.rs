@@ -2,6 +2,7 @@
 
 use crate::budget::Limits;
 use crate::quote::{Method, Quote};
+use crate::request::Thresholds;
 use crate::settings::Settings;
 use serde::Serialize;
 
@@ -53,6 +54,10 @@ pub struct Policy {
     pub target_ppm: u32,
     /// Whether channels are rebalanced to that target even if no demand pays for it.
     pub enforce_target: bool,
+    /// The thresholds at which the node and its channels request a rebalance.
+    pub thresholds: Thresholds,
+    /// Whether requests make needs in place of demand, at any price within the fee limits.
+    pub serves_requests: bool,
     /// A channel this close to its target needs nothing.
     pub band_ppm: u32,
     /// No circular payment takes a source below this.

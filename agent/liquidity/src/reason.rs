@@ -62,6 +62,12 @@ pub enum Reason {
         /// Its balance.
         local_percent: u64,
     },
+    /// The policy serves only requests, and the channel has none.
+    #[error("local balance is {local_percent} %, and no threshold is crossed")]
+    NoRequest {
+        /// Its balance.
+        local_percent: u64,
+    },
     /// More balance would earn no more fees.
     #[error("a rebalance would earn nothing under the current fee rules")]
     NoGain,
@@ -153,6 +159,7 @@ impl Reason {
             | Self::IrregularDemand { .. }
             | Self::Sufficient { .. }
             | Self::NotRequested { .. } => "no_demand",
+            Self::NoRequest { .. } => "no_request",
             Self::NoGain | Self::NotWorth { .. } => "not_worth",
             Self::InProgress(_) => "in_progress",
             Self::Deferred => "later",

@@ -4,7 +4,7 @@ use super::common::{self, Common};
 use super::{Answers, ApiError, Extensions, Op, serve_with};
 use crate::events::{self, Feed};
 use crate::group::{Membership, cycles};
-use crate::liquidity::{LiquidityManager, Request, Thresholds};
+use crate::liquidity::LiquidityManager;
 use async_trait::async_trait;
 use debal_liquidity::Spent;
 use debal_web::Door;
@@ -18,14 +18,13 @@ use tokio::sync::watch;
 /// The parts of the daemon that a request can reach.
 pub(crate) struct DaemonApi {
     pub(crate) manager: Arc<LiquidityManager>,
-    /// Absent, like `group` and `thresholds`, only behind the released [`super::Lone`].
+    /// Absent, like `group`, only behind the released [`super::Lone`].
     pub(crate) cycles: Option<Arc<cycles::Handle>>,
     pub(crate) group: Option<Arc<Membership>>,
     pub(crate) feed: Feed,
     pub(crate) directory: PathBuf,
     /// The hourly and daily fee budgets.
     pub(crate) budget: Spent,
-    pub(crate) thresholds: Option<Thresholds>,
     /// Makes login links, if the dashboard is served.
     pub(crate) door: Option<Door>,
     /// Sends notifications, if any service is configured.
@@ -44,10 +43,6 @@ impl DaemonApi {
             group: self.group.clone(),
         };
         serve_with(listener, self, extensions).await;
-    }
-
-    pub(crate) fn requests(&self) -> Vec<Request> {
-        self.thresholds.map(|thresholds| self.manager.requests(&thresholds)).unwrap_or_default()
     }
 
     /// The status without the group's part.
@@ -69,8 +64,7 @@ impl DaemonApi {
             "rss_bytes": common::rss_bytes(),
         });
         status["cycles"] = json!(self.cycles.as_ref().map(|cycles| cycles.status()));
-        let request = |request: &Request| json!({ "cause": request.name(), "channel": request.channel().map(|id| id.to_string()) });
-        status["requests"] = self.requests().iter().map(request).collect();
+        status["requests"] = self.manager.requests_json();
         common::add_to_status(&self.manager, &mut status);
         status
     }

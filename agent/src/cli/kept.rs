@@ -71,9 +71,7 @@ pub fn status(status: &Value) -> String {
         status["alias"].as_str().map_or_else(String::new, |alias| format!("  {}", plain(alias)));
     let _ = writeln!(out, "node         {}{name}", text(status, "node"));
     out += &manager_lines(status);
-    if let Some(requests) = requests(status) {
-        out += &indented(12, "requests", &requests);
-    }
+    out += &request_lines(status);
     for (label, text) in group_summary(status) {
         out += &indented(12, label, &text);
     }
@@ -83,24 +81,17 @@ pub fn status(status: &Value) -> String {
     }
 }
 
-/// The crossed thresholds, counted by cause.
-fn requests(status: &Value) -> Option<String> {
-    let requests = status["requests"].as_array().filter(|requests| !requests.is_empty())?;
-    let count = |cause: &str| requests.iter().filter(|request| request["cause"] == cause).count();
-    let mut parts = Vec::new();
-    for (cause, state) in
-        [("outbound", "nearly empty"), ("inbound", "nearly full"), ("depletion", "soon depleted")]
-    {
-        match count(cause) {
-            0 => {}
-            1 => parts.push(format!("1 channel is {state}")),
-            many => parts.push(format!("{many} channels are {state}")),
-        }
+/// Each request with its answer.
+fn request_lines(status: &Value) -> String {
+    const SHOWN: usize = 8;
+    let requests = status["requests"].as_array().map_or(&[][..], Vec::as_slice);
+    let sentence = |request| indented(12, "request", &line(text(request, "text")));
+    let mut out: String = requests.iter().take(SHOWN).map(sentence).collect();
+    if requests.len() > SHOWN {
+        let more = format!("{} more; see `debal why CHANNEL` or --json", requests.len() - SHOWN);
+        out += &indented(12, "requests", &more);
     }
-    if count("node_outbound") > 0 {
-        parts.push("total outbound liquidity is low, which no rebalance can change".to_owned());
-    }
-    Some(parts.join("; "))
+    out
 }
 
 /// The lines of `debal status` about the liquidity manager, in a group or not.
@@ -167,6 +158,9 @@ pub fn why(why: &Value) -> String {
     let (out_day, in_day) = (day("demand_out_msat_per_day"), day("demand_in_msat_per_day"));
     let _ = writeln!(out, "demand     {out_day} sat out and {in_day} sat in per day, on average");
     super::why::forecast_lines(&mut out, why);
+    if let Some(request) = why["request"]["text"].as_str() {
+        out += &wrapped("request", &line(request));
+    }
     if let Some((value_ppm, ask_ppm)) = why["value_ppm"].as_i64().zip(why["ask_ppm"].as_u64()) {
         let side = if value_ppm < 0 { "inbound capacity" } else { "local balance" };
         let worth = format!("{side} is worth {} ppm here", value_ppm.abs());

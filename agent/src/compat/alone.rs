@@ -112,7 +112,6 @@ impl Lone {
             feed: self.feed.clone(),
             directory: self.directory.clone(),
             budget: Spent::new(self.caps.fees_hour_msat.0, self.caps.fees_day_msat.0),
-            thresholds: None,
             door: self.door.get().cloned(),
             teller: self.teller.get().cloned(),
             stop: self.stop.clone(),

@@ -109,6 +109,7 @@ impl Keeping {
             rules: setup.rules,
             method_mode: setup.config.terms.mode,
             fee_access: FeeAccess::Required,
+            watches_requests: false,
         };
         liquidity::start(context, config, membership)
     }

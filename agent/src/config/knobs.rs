@@ -318,8 +318,9 @@ const AGENT: &[Knob] = &[
         Kind::Text,
         "",
         "\"rule\"",
-        "Policy that decides when and by how much a channel is rebalanced: `rule` or `learned`. \
-         All limits apply to both, and `debal why` shows both. `debal init` writes `learned`.",
+        "Policy that decides when and by how much a channel is rebalanced: `rule` or `learned`, \
+         which pay for expected demand, or `thresholds`, which pays for every request. All limits \
+         apply to each. `debal init` writes `learned`.",
     ),
     knob(
         "rebalancing.model",
@@ -356,7 +357,8 @@ const AGENT: &[Knob] = &[
         whole(1, 86_400),
         "s",
         "600",
-        "Polling interval. Unless it is set, a member polls at least once per epoch.",
+        "Polling interval. Unless it is set, a member polls at least once per epoch. A new request \
+         starts a pass earlier.",
     ),
     knob(
         "learning.policy",

@@ -4,9 +4,12 @@ use super::keeping::{self, KeepingConfig};
 use super::raw::ConfigError;
 use super::reader::Reader;
 use super::{AgentConfig, Sources};
-use debal_liquidity::{Mode, Policy, Settings};
+use debal_liquidity::{Mode, Policy, Settings, Thresholds};
 use std::path::PathBuf;
 use std::time::Duration;
+
+/// The value of `rebalancing.policy` under which requests make needs.
+const THRESHOLDS: &str = "thresholds";
 
 /// The share of the limits that belongs to swaps; zero unless a method offers them.
 #[derive(Clone, Copy, Default)]
@@ -37,9 +40,9 @@ impl LiquidityConfig {
         settings.defaults.min_age_blocks =
             set("rebalancing.min_age_blocks").map(|key| read.whole32(key));
         let learned = match read.text("rebalancing.policy").to_ascii_lowercase().as_str() {
-            "rule" => false,
+            "rule" | THRESHOLDS => false,
             "learned" => true,
-            _ => return Err(read.wrong("rebalancing.policy", "rule or learned")),
+            _ => return Err(read.wrong("rebalancing.policy", "rule, learned or thresholds")),
         };
         Ok(Self { settings, swaps: SwapBudget::default(), learned, sources: sources.clone(), read })
     }
@@ -80,6 +83,13 @@ impl LiquidityConfig {
         let mut policy = Policy::from(&keeping.terms);
         policy.group_mode = group_mode;
         policy.enforce_target = self.read.switch("rebalancing.enforce_target");
+        policy.thresholds = Thresholds::new(
+            self.read.share("policy.kappa"),
+            self.read.share("policy.theta"),
+            Duration::from_secs(self.read.whole("policy.tau_s")),
+        );
+        policy.serves_requests =
+            self.read.text("rebalancing.policy").eq_ignore_ascii_case(THRESHOLDS);
         policy.swap_fee_max_ppm = self.swaps.fee_max_ppm;
         policy.settings = self.settings.clone();
         let limits = &mut policy.limits;

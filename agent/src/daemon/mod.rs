@@ -6,11 +6,10 @@ mod events;
 mod operations;
 mod status;
 
-pub use crate::liquidity::Request;
 pub use builder::Builder;
 pub use debal_cycles::NodeKey;
 pub use debal_group::Invitation;
-pub use debal_liquidity::Mode;
+pub use debal_liquidity::{Mode, Request};
 pub use debal_types::ChannelId;
 pub use error::Error;
 pub use events::{Event, EventKind, Events};
@@ -22,7 +21,7 @@ use crate::config::{AgentConfig, ConfigError, LiquidityConfig};
 use crate::error::StartError;
 use crate::events::{EVENTS_KEPT, Feed};
 use crate::group::{self, GroupLink, Membership, cycles};
-use crate::liquidity::{Context, ManagerBuilder, ManagerConfig, Thresholds};
+use crate::liquidity::{Context, ManagerBuilder, ManagerConfig};
 use crate::metrics::{self, Metrics};
 use crate::node::NodeClient;
 use crate::shutdown::{self, PATIENCE, Signals};
@@ -126,7 +125,6 @@ impl Daemon {
             feed: context.feed,
             directory: config.data_dir.clone(),
             budget: Spent::new(config.caps.fees_hour_msat.0, config.caps.fees_day_msat.0),
-            thresholds: Some(Thresholds::of(&config)),
             door: shown.door,
             teller: shown.teller,
             stop: watch::Sender::new(false),

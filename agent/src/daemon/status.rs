@@ -99,7 +99,7 @@ impl Daemon {
         Status {
             node: approvals.picture(|picture| picture.info.key.into()),
             channels: channels.collect(),
-            requests: self.api.requests(),
+            requests: approvals.requests().iter().map(|answered| answered.request).collect(),
             spent_day_msat: others_msat.saturating_add(cycles_msat),
             budget_day_msat: approvals.policy().limits.ceiling().day_msat,
             group: cycles.and_then(group_status),

@@ -9,6 +9,7 @@ use debal_rebalance::node::Channel;
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// Only differences count, so a channel's running sum starts where it can fall as well as rise.
 const START_MSAT: u64 = 1 << 50;
@@ -33,6 +34,11 @@ pub struct DepletionForecast {
 }
 
 impl DepletionForecast {
+    pub(super) fn time_to_depletion(&self) -> Option<Duration> {
+        let [_, median_s, _] = self.depletion_s;
+        median_s.map(Duration::from_secs)
+    }
+
     /// Gives a channel of a status the median times. Every view shows these two.
     pub(crate) fn add_to(&self, channel: &mut Value) {
         let median_ms =
@@ -81,6 +87,12 @@ impl Forecasts {
             Some((channel.id, self.of(channel.id, balance, now_ms)?))
         };
         self.current = channels.filter_map(forecast).collect();
+    }
+
+    /// The median of each channel that is forecast to be depleted within a week.
+    pub fn times_to_depletion(&self) -> BTreeMap<u64, Duration> {
+        let forecasts = self.current.iter();
+        forecasts.filter_map(|(id, forecast)| Some((*id, forecast.time_to_depletion()?))).collect()
     }
 
     /// Nothing for a channel that has never forwarded.

@@ -1,5 +1,6 @@
 //! The inputs of a pass other than balances: forwards, fee rules and the methods' quotes.
 
+use super::Shared;
 use super::fee_rules::{FeeRules, no_rules};
 use super::method::Methods;
 use async_trait::async_trait;
@@ -7,10 +8,11 @@ use debal_fees::{NodeState, Rules};
 use debal_fees_history::ForwardRow;
 use debal_keeper::{GroupOffers, GroupTerms, StateSource};
 use debal_liquidity::{Need, Quote, Reason};
-use debal_rebalance::node::Graph;
+use debal_rebalance::node::{Channel, Graph};
 use serde_json::json;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 pub(super) struct Inputs<'a> {
     /// `None` for a node whose fees cannot be read.
@@ -18,17 +20,13 @@ pub(super) struct Inputs<'a> {
     pub(super) fees_optional: bool,
     pub(super) fees_failed: bool,
     pub(super) methods: &'a Methods,
+    pub(super) shared: &'a Shared,
+    /// The forwards that this pass has read.
+    pub(super) forwards: Vec<ForwardRow>,
     /// The channels that the group has left to this round's passes.
     pub(super) planned: BTreeSet<u64>,
     /// When the pass began, in Unix milliseconds.
     pub(super) started_ms: u64,
-}
-
-impl Inputs<'_> {
-    /// Forwards that came in since this was last called.
-    pub(super) fn forwards(&mut self) -> Vec<ForwardRow> {
-        self.fees.as_mut().map(FeeRules::forwards).unwrap_or_default()
-    }
 }
 
 /// A node without fees or forwards. Only the operator's targets make needs then.
@@ -63,6 +61,14 @@ impl StateSource for Inputs<'_> {
             }
             Err(why) => Err(why),
         }
+    }
+
+    fn times_to_depletion(&mut self, channels: &[Channel]) -> BTreeMap<u64, Duration> {
+        self.forwards = self.fees.as_mut().map(FeeRules::forwards).unwrap_or_default();
+        let mut forecasts = self.shared.forecasts();
+        forecasts.observe(&self.forwards);
+        forecasts.update(channels.iter(), crate::clock::unix_ms());
+        forecasts.times_to_depletion()
     }
 
     async fn quotes(&mut self, need: &Need) -> Vec<Result<Quote, Reason>> {

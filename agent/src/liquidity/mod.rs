@@ -19,8 +19,6 @@ mod worker;
 
 pub use forecasts::DepletionForecast;
 pub(crate) use method::{Method, MethodError, MethodKind, reserve_for_cycles};
-pub use requests::Request;
-pub(crate) use requests::Thresholds;
 
 use crate::config::{AgentConfig, ConfigError, KeepingConfig, LiquidityConfig};
 use crate::error::ApiError;
@@ -39,7 +37,7 @@ use manual::Manual;
 use method::Methods;
 use serde_json::{Value, json};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
@@ -70,6 +68,8 @@ pub(crate) struct ManagerConfig {
     /// The mode of the methods other than circular payments.
     pub(crate) method_mode: Mode,
     pub(crate) fee_access: FeeAccess,
+    /// Whether requests and failed forwards start passes. Version 1 has requests of its own.
+    pub(crate) watches_requests: bool,
 }
 
 impl ManagerConfig {
@@ -84,6 +84,7 @@ impl ManagerConfig {
             rules: config.fees.as_ref().map(|fees| fees.rules.clone()),
             method_mode: keeping.terms.mode,
             fee_access: FeeAccess::Required,
+            watches_requests: !config.is_version_1(),
         }
     }
 }
@@ -179,6 +180,12 @@ struct Shared {
     last_round: watch::Sender<Option<RoundEnd>>,
 }
 
+impl Shared {
+    fn forecasts(&self) -> MutexGuard<'_, Forecasts> {
+        self.forecasts.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
 /// The end of a round of passes, or of an attempt to connect to the node.
 struct RoundEnd {
     started: Instant,
@@ -246,11 +253,12 @@ impl LiquidityManager {
             ));
         }
         why["forecast"] = json!(forecast);
+        why["request"] = self.request_json(channel);
         Some(why)
     }
 
     pub(crate) fn forecast(&self, channel: ChannelId) -> Option<DepletionForecast> {
-        self.shared.forecasts.lock().unwrap_or_else(PoisonError::into_inner).current(channel.0)
+        self.shared.forecasts().current(channel.0)
     }
 
     /// Adds the forecast's times to a channel of a status.

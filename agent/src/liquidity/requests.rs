@@ -1,155 +1,118 @@
-//! Rebalancing requests: the thresholds that the node and its channels have crossed.
+//! Watches the node between passes, for new requests and failed forwards.
+//!
+//! It only reads balances and events, so no customer's HTLC ever waits for it.
 
-use super::LiquidityManager;
-use crate::config::AgentConfig;
-use debal_rebalance::node::Channel;
-use debal_types::{ChannelId, Msat};
+use super::{LiquidityManager, Shared};
+use debal_fees_manager::Heard;
+use debal_keeper::AnsweredRequest;
+use debal_keeper::judge::channel_state;
+use debal_liquidity::{ChannelState, PassCause, PassTrigger, Request};
+use debal_rebalance::node::{Channel, Node};
+use debal_types::ChannelId;
+use serde_json::{Value, json};
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
+use tokio::sync::mpsc;
+use tokio::time::Instant;
 
-/// The thresholds `policy.kappa`, `policy.theta` and `policy.tau_s`.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Thresholds {
-    kappa_ppm: u32,
-    theta_ppm: u32,
-    tau: Duration,
+const READ_EVERY: Duration = Duration::from_secs(3);
+/// The pause is at least this many times as long as the node took to list its channels.
+const PAUSE_PER_READ: u32 = 20;
+/// lnd's failure detail for a lack of local balance.
+const INSUFFICIENT_BALANCE: &str = "INSUFFICIENT_BALANCE";
+
+pub(super) struct RequestWatcher<'a> {
+    shared: &'a Shared,
+    node: &'a dyn Node,
+    trigger: RefCell<PassTrigger>,
+    started: Instant,
 }
 
-/// A threshold that has been crossed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Request {
-    /// The outbound share of all channels together is below kappa. No circular payment can change
-    /// that; it takes a swap, a new channel or incoming payments.
-    NodeOutbound,
-    /// The channel's local share is below theta.
-    Outbound(ChannelId),
-    /// The channel's remote share is below theta.
-    Inbound(ChannelId),
-    /// The channel is forecast to be depleted within tau.
-    Depletion(ChannelId),
-}
-
-impl Request {
-    /// The channel that requests; `None` for the whole node.
-    #[must_use]
-    pub const fn channel(&self) -> Option<ChannelId> {
-        match *self {
-            Self::NodeOutbound => None,
-            Self::Outbound(id) | Self::Inbound(id) | Self::Depletion(id) => Some(id),
-        }
+impl<'a> RequestWatcher<'a> {
+    pub(super) fn new(shared: &'a Shared, node: &'a dyn Node) -> Self {
+        Self { shared, node, trigger: RefCell::default(), started: Instant::now() }
     }
 
-    /// The stable name in JSON.
-    pub(crate) const fn name(&self) -> &'static str {
-        match self {
-            Self::NodeOutbound => "node_outbound",
-            Self::Outbound(_) => "outbound",
-            Self::Inbound(_) => "inbound",
-            Self::Depletion(_) => "depletion",
-        }
-    }
-}
-
-fn is_below(part_sat: u64, capacity_sat: u64, threshold_ppm: u32) -> bool {
-    Msat(part_sat).ppm_of(Msat(capacity_sat)).is_some_and(|share_ppm| share_ppm < threshold_ppm)
-}
-
-impl Thresholds {
-    pub(crate) const fn of(config: &AgentConfig) -> Self {
-        Self {
-            kappa_ppm: config.liquidity.kappa_ppm,
-            theta_ppm: config.liquidity.theta_ppm,
-            tau: Duration::from_millis(config.liquidity.tau_ms),
-        }
-    }
-
-    /// The node's request first, then at most one for each channel.
-    fn requests(
-        &self,
-        channels: &[Channel],
-        time_to_depletion: impl Fn(ChannelId) -> Option<Duration>,
-    ) -> Vec<Request> {
-        let sum =
-            |amount: fn(&Channel) -> u64| channels.iter().map(amount).fold(0, u64::saturating_add);
-        let mut requests = Vec::new();
-        if is_below(
-            sum(|channel| channel.local_sat),
-            sum(|channel| channel.capacity_sat),
-            self.kappa_ppm,
-        ) {
-            requests.push(Request::NodeOutbound);
-        }
-        for channel in channels {
-            let id = ChannelId(channel.id);
-            let remote_sat = channel.capacity_sat.saturating_sub(channel.local_sat);
-            if is_below(channel.local_sat, channel.capacity_sat, self.theta_ppm) {
-                requests.push(Request::Outbound(id));
-            } else if is_below(remote_sat, channel.capacity_sat, self.theta_ppm) {
-                requests.push(Request::Inbound(id));
-            } else if time_to_depletion(id).is_some_and(|left| left < self.tau) {
-                requests.push(Request::Depletion(id));
+    /// Passes the node's failed forwards on to the history, and notes those that start a pass.
+    pub(super) async fn relay(&self, mut from: mpsc::Receiver<Heard>, to: mpsc::Sender<Heard>) {
+        while let Some(heard) = from.recv().await {
+            if let Heard::Failed(forward) = &heard
+                && forward.reason == INSUFFICIENT_BALANCE
+            {
+                self.trigger.borrow_mut().forward_failed(ChannelId(forward.channel_out));
+            }
+            if to.send(heard).await.is_err() {
+                return;
             }
         }
-        requests
     }
+
+    /// Call this after a pass. It returns when the next one should start.
+    pub(super) async fn next_cause(&self) -> PassCause {
+        if !self.shared.config.watches_requests {
+            return std::future::pending().await;
+        }
+        let answered = self.shared.approvals.requests();
+        let known: Vec<Request> = answered.iter().map(|answered| answered.request).collect();
+        self.trigger.borrow_mut().pass_ended(&known);
+        let mut pause = READ_EVERY;
+        loop {
+            tokio::time::sleep(pause).await;
+            let asked = Instant::now();
+            // The next pass reports a node that does not respond.
+            let Ok(channels) = self.node.channels().await else { continue };
+            pause = READ_EVERY.max(asked.elapsed().saturating_mul(PAUSE_PER_READ));
+            let requests = self.requests(&channels);
+            let now_ms = u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX);
+            if let Some(cause) = self.trigger.borrow_mut().poll(&requests, now_ms) {
+                return cause;
+            }
+        }
+    }
+
+    fn requests(&self, channels: &[Channel]) -> Vec<Request> {
+        let approvals = &self.shared.approvals;
+        let earlier_sat: Option<BTreeMap<u64, u64>> = approvals.picture(|picture| {
+            picture.channels.iter().map(|(channel, _)| (channel.id, channel.local_sat)).collect()
+        });
+        let earlier_sat = earlier_sat.unwrap_or_default();
+        let forecast = self.shared.forecasts().times_to_depletion();
+        // Only a pass reads forwards. Until then the flow is taken to be the same.
+        let time_to_depletion = |channel: &ChannelState| {
+            let local_sat = channel.local_sat.saturating_add(channel.pending_sat);
+            let scaled_s = forecast.get(&channel.id)?.as_secs().saturating_mul(local_sat);
+            scaled_s.checked_div(*earlier_sat.get(&channel.id)?).map(Duration::from_secs)
+        };
+        let states: Vec<ChannelState> =
+            channels.iter().map(|channel| channel_state(channel, 0, &BTreeSet::new())).collect();
+        approvals.policy().thresholds.requests(&states, time_to_depletion)
+    }
+}
+
+fn to_json(answered: &AnsweredRequest) -> Value {
+    json!({
+        "cause": answered.request.name(),
+        "channel": answered.request.channel().map(|id| id.to_string()),
+        "text": answered.text(),
+    })
 }
 
 impl LiquidityManager {
-    /// The requests as of the last pass.
-    pub(crate) fn requests(&self, thresholds: &Thresholds) -> Vec<Request> {
-        let channels: Option<Vec<Channel>> = self.approvals().picture(|picture| {
-            picture.channels.iter().map(|(channel, _)| channel.clone()).collect()
-        });
-        thresholds.requests(&channels.unwrap_or_default(), |id| self.time_to_depletion(id))
+    /// The requests of the last pass and their answers, for a status.
+    pub(crate) fn requests_json(&self) -> Value {
+        self.approvals().requests().iter().map(to_json).collect()
+    }
+
+    /// A channel's request and its answer; `null` if it has none.
+    pub(super) fn request_json(&self, channel: ChannelId) -> Value {
+        let requests = self.approvals().requests();
+        let own = requests.iter().find(|answered| answered.request.channel() == Some(channel));
+        own.map(to_json).unwrap_or_default()
     }
 
     /// The median of the forecast; `None` if that is over a week, or if there is no forecast.
     pub(crate) fn time_to_depletion(&self, channel: ChannelId) -> Option<Duration> {
-        let [_, median_s, _] = self.forecast(channel)?.depletion_s;
-        median_s.map(Duration::from_secs)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    const THRESHOLDS: Thresholds =
-        Thresholds { kappa_ppm: 100_000, theta_ppm: 200_000, tau: Duration::from_secs(7_200) };
-
-    /// Channels of 1,000 sat, with their local balance as their id.
-    fn channels<const N: usize>(local_sat: [u64; N]) -> [Channel; N] {
-        local_sat.map(|local_sat| Channel {
-            id: local_sat,
-            peer: [2; 33],
-            name: String::new(),
-            capacity_sat: 1_000,
-            local_sat,
-            can_send_sat: local_sat,
-            can_receive_sat: 1_000 - local_sat,
-            usable: true,
-            open: Vec::new(),
-        })
-    }
-
-    #[test]
-    fn a_channel_requests_below_theta_on_either_side() {
-        let requests = THRESHOLDS.requests(&channels([199, 200, 800, 801]), |_| None);
-        assert_eq!(requests, [Request::Outbound(ChannelId(199)), Request::Inbound(ChannelId(801))]);
-    }
-
-    #[test]
-    fn a_channel_requests_when_it_depletes_within_tau() {
-        let forecast = |id: ChannelId| Some(Duration::from_secs(id.0 * 18));
-        let requests = THRESHOLDS.requests(&channels([399, 400]), forecast);
-        assert_eq!(requests, [Request::Depletion(ChannelId(399))]);
-    }
-
-    #[test]
-    fn a_node_requests_below_kappa() {
-        let first = |local_sat| THRESHOLDS.requests(&channels([0, local_sat]), |_| None)[0];
-        assert_eq!(first(199), Request::NodeOutbound);
-        assert_eq!(first(200), Request::Outbound(ChannelId(0)));
-        assert_eq!(THRESHOLDS.requests(&[], |_| None), []);
+        self.forecast(channel)?.time_to_depletion()
     }
 }

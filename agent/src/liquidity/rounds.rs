@@ -2,13 +2,14 @@
 
 use super::history::RebalanceHistory;
 use super::inputs::Inputs;
+use super::requests::RequestWatcher;
 use super::{MethodError, MethodKind, RoundEnd, Shared, now_s, worker};
 use debal_keeper::keeper::News;
 use debal_keeper::{Keeper, KeeperError};
 use debal_liquidity::{Mode, Proposal, Reason};
 use debal_types::ChannelId;
 use std::collections::BTreeSet;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
@@ -58,7 +59,7 @@ impl<'a> Rounds<'a> {
         }
     }
 
-    pub(super) async fn run(&mut self, every: Duration) {
+    pub(super) async fn run(&mut self, every: Duration, watcher: &RequestWatcher<'_>) {
         if let Err(error) = self.keeper.end_open().await {
             tracing::warn!(%error, "payments from a previous run are still pending");
         }
@@ -83,6 +84,10 @@ impl<'a> Rounds<'a> {
             self.may_have_paid = tokio::select! {
                 () = tokio::time::sleep(pause) => false,
                 () = desk.decided() => true,
+                cause = watcher.next_cause() => {
+                    tracing::info!(?cause, "a pass starts before the next poll");
+                    false
+                }
                 _ = self.stopping.wait_for(|stop| *stop) => false,
             };
         }
@@ -137,12 +142,8 @@ impl<'a> Rounds<'a> {
     async fn plan(&mut self) -> Result<Vec<Proposal>, KeeperError> {
         self.inputs.started_ms = crate::clock::unix_ms();
         let chosen = self.keeper.plan(&mut self.inputs, now_s()).await?;
-        let forwards = self.inputs.forwards();
+        let forwards = std::mem::take(&mut self.inputs.forwards);
         let channels = self.keeper.desk.picture(|it| it.channels.clone()).unwrap_or_default();
-        let mut forecasts = self.shared.forecasts.lock().unwrap_or_else(PoisonError::into_inner);
-        forecasts.observe(&forwards);
-        forecasts.update(channels.iter().map(|(channel, _)| channel), crate::clock::unix_ms());
-        drop(forecasts);
         self.shared.methods.iter().for_each(|method| method.observe_forwards(&forwards));
         self.history.peers(channels.iter().map(|(channel, _)| channel));
         self.log_proposals(&chosen);

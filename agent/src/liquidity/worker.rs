@@ -2,6 +2,7 @@
 
 use super::fee_rules::FeeRules;
 use super::inputs::Inputs;
+use super::requests::RequestWatcher;
 use super::rounds::Rounds;
 use super::{FeeAccess, RoundEnd, Shared, reload};
 use crate::events::report;
@@ -31,6 +32,8 @@ pub(super) async fn run(shared: &Shared, node: &dyn Node, mut stopping: watch::R
         fees_optional: config.fee_access != FeeAccess::Required,
         fees_failed: false,
         methods: &shared.methods,
+        shared,
+        forwards: Vec::new(),
         planned: BTreeSet::new(),
         started_ms: 0,
     };
@@ -44,6 +47,7 @@ pub(super) async fn run(shared: &Shared, node: &dyn Node, mut stopping: watch::R
         last: Last::default(),
     };
     let mut rounds = Rounds::new(keeper, inputs, shared, stopping);
+    let watcher = RequestWatcher::new(shared, node);
     let follow_node = async {
         if let Some(fees) = fees.as_deref() {
             let poll = async {
@@ -52,12 +56,14 @@ pub(super) async fn run(shared: &Shared, node: &dyn Node, mut stopping: watch::R
                     fees.look_again().await;
                 }
             };
-            tokio::join!(listen(fees, failures_tx, FIRST_PAUSE), poll);
+            let (heard_tx, heard_rx) = mpsc::channel(1);
+            let relay = watcher.relay(heard_rx, failures_tx);
+            tokio::join!(listen(fees, heard_tx, FIRST_PAUSE), relay, poll);
         }
         std::future::pending().await
     };
     tokio::select! {
-        () = rounds.run(config.keeping.every) => {}
+        () = rounds.run(config.keeping.every, &watcher) => {}
         () = follow_node => {}
         () = reload::watch(&config.liquidity, &config.keeping, approvals, &context.feed) => {}
     }

@@ -12,4 +12,5 @@ mod membership;
 mod prices;
 mod proxy;
 mod released;
+mod requests;
 mod tutorial;

@@ -113,6 +113,7 @@ function render() {
   if (status.cluster) return cluster.show(status.cluster);
   verdict();
   earnings.show(money, status);
+  panels.requests(status);
   group.show(status, rebates);
   panels.leader(status, roster, names);
   map.map(status, [...all.values()], network, names);

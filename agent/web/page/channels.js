@@ -251,7 +251,7 @@ function detail({ row, channel }) {
   }
   // The buttons stay, so that they keep the focus while the figures change.
   const [, reason, figures] = row.lastChild.children;
-  put(reason, why.explanation ? `Reason: ${why.explanation}` : "");
+  put(reason, why.request?.text ?? (why.explanation ? `Reason: ${why.explanation}` : ""));
   figures.replaceChildren(...pairs);
 }
 

@@ -52,6 +52,13 @@ export function legs(status, names) {
   return first === Infinity ? null : { block: first, left: left(first), near: first - status.height <= 36 };
 }
 
+/** The crossed thresholds, each with the agent's answer. */
+export function requests(status) {
+  const texts = (status.requests ?? []).map(request => request.text).filter(Boolean);
+  byId("requests").hidden = texts.length === 0;
+  keep(byId("requests").querySelector(".items"), texts.map(text => el("li", {}, el("div", {}, text))), JSON.stringify(texts));
+}
+
 /** Says so if more than the current election has passed without a leader. */
 export function leaderless({ leader, epoch, leader_epoch }) {
   return leader && epoch > leader_epoch + 1 ? `No leader for ${epoch - leader_epoch} epochs: no cycles are planned` : null;

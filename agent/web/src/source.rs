@@ -18,6 +18,7 @@
 //! | `status` | `hanging` | HTLCs that are open for over ten minutes |
 //! | `status` | `cluster` | a whole network in place of one node; see `page/cluster.js` |
 //! | `status` | `read_only` | nothing can be decided here |
+//! | `status` | `requests` | crossed thresholds; `text` has the answer, as in `why.request` |
 //! | `why` | `reason`, `next` | stable code; the smallest change that would help |
 //! | `status.channels` | `alias` | what the peer calls itself |
 //! | `status.channels` | `fee_ppm`, `peer_fee_ppm` | both fee rates; likewise `base_fee_msat` |

@@ -213,7 +213,7 @@ impl ApprovalQueue {
             (channel.id, Grounds { blocked: !idle, ..Grounds::default() })
         });
         let grounds = grounds.collect();
-        self.publish(picture, found.iter().map(Proposal::from).collect(), grounds)
+        self.publish(picture, found.iter().map(Proposal::from).collect(), grounds, Vec::new())
     }
 
     /// [`Self::resolve`], for a circular payment.

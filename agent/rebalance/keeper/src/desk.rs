@@ -6,6 +6,7 @@
 use crate::advice::Advisor;
 use crate::book::{Book, BookError, Pending};
 use crate::judge::{Grounds, Verdict, percent};
+use crate::requests::AnsweredRequest;
 use crate::terms::{Mode, Terms};
 use debal_liquidity::{Method, Policy, Proposal, Remaining};
 use debal_rebalance::Stop;
@@ -49,6 +50,7 @@ struct State {
     chosen: Vec<Proposal>,
     advisor: Arc<Advisor>,
     grounds: BTreeMap<u64, Grounds>,
+    requests: Vec<AnsweredRequest>,
     paused: bool,
     trouble: Option<String>,
 }
@@ -141,13 +143,25 @@ impl ApprovalQueue {
         picture: Picture,
         chosen: Vec<Proposal>,
         grounds: BTreeMap<u64, Grounds>,
+        requests: Vec<AnsweredRequest>,
     ) -> Result<(), BookError> {
         let mut state = self.state();
         let policy = Arc::clone(&state.policy);
         state.book.update(|book| book.propose(&chosen, &policy, picture.at_s))?;
         (state.picture, state.chosen, state.trouble) = (Some(picture), chosen, None);
         state.grounds = grounds;
+        state.requests = requests;
         Ok(())
+    }
+
+    /// The requests of the last pass, the node's own first.
+    #[must_use]
+    pub fn requests(&self) -> Vec<AnsweredRequest> {
+        let state = self.state();
+        if state.paused {
+            return state.requests.iter().map(AnsweredRequest::paused).collect();
+        }
+        state.requests.clone()
     }
 
     /// Reads the snapshot of the last pass, if one has finished.
@@ -360,7 +374,7 @@ fn shown(channel: &Channel, verdict: &Verdict) -> Value {
         "reserved_msat": 0,
         "outbound_percent": percent(channel.local_sat, channel.capacity_sat),
         "frozen": false,
-        "left_alone": matches!(verdict.code, "no_demand" | "unmanaged" | "never_target"),
+        "left_alone": matches!(verdict.code, "no_demand" | "no_request" | "unmanaged" | "never_target"),
         "peer_up": channel.usable,
         "depletion_ms": depletion_ms.and_then(|ms| u64::try_from(ms).ok()),
     })

@@ -52,6 +52,19 @@ pub struct GroupOffers {
     pub policy: Arc<Policy>,
 }
 
+impl GroupOffers {
+    /// The lowest ask of each channel that is offered as a source.
+    pub(crate) fn asks_ppm(&self) -> BTreeMap<u64, u32> {
+        let mut asks_ppm = BTreeMap::new();
+        for offer in self.peers.values() {
+            if let Some(tier) = offer.send.iter().next() {
+                asks_ppm.extend(offer.channels.iter().map(|id| (id.0, tier.price_ppm)));
+            }
+        }
+        asks_ppm
+    }
+}
+
 /// The state of offered needs, kept between passes.
 #[derive(Debug, Default)]
 pub(crate) struct Bidding {
@@ -87,6 +100,11 @@ impl GroupTerms {
             let settings = survey.policy.settings.channel(other.id, &other.peer);
             self.public.contains(&other.id) && settings.share != Some(false)
         })
+    }
+
+    /// Whether a need of this channel is offered to the group.
+    pub(crate) fn takes_need(&self, survey: &Survey<'_>, channel: &Channel) -> bool {
+        self.offers(survey, channel) && !survey.only_takes_surplus(channel)
     }
 
     /// The highest rate, and the rest of the price, that the operator has approved for a channel.
@@ -335,8 +353,8 @@ impl Offered<'_> {
         let lent_sat = if lends { above(lowest_sat) - surplus_sat } else { 0 };
         let surplus_ppm = rate(value.ask_ppm(state.local_sat, surplus_sat));
         let lent_ppm = rate(value.ask_ppm(state.local_sat - surplus_sat, lent_sat));
-        let wanted =
-            survey.has_target(state) && surplus_sat >= share(state.capacity_sat, policy.band_ppm);
+        let wanted = (survey.has_target(state) || survey.sheds_surplus(state.id))
+            && surplus_sat >= share(state.capacity_sat, policy.band_ppm);
         Some([
             Tier::new(surplus_sat, surplus_ppm, wanted),
             Tier::new(lent_sat, lent_ppm.max(terms.price_ppm).max(surplus_ppm), false),

@@ -13,8 +13,8 @@ use debal_fees::worth::{Demand, Move, Valuation, Worth};
 use debal_fees::{Rules, state};
 use debal_learn::needs::{NeedModel, Observation, RECENT_DAYS};
 use debal_liquidity::{
-    Book, ChannelState, Method, Need, Origin, Policy, Proposal, Quote, Reason, Remaining, choose,
-    fee_text, thousands,
+    Book, ChannelState, Method, Need, Origin, Policy, Proposal, Quote, Reason, Remaining, Request,
+    choose, fee_text, thousands,
 };
 use debal_rebalance::node::Channel;
 use std::cell::OnceCell;
@@ -100,6 +100,7 @@ impl Assessment {
                 | Reason::IrregularDemand { .. }
                 | Reason::Sufficient { .. }
                 | Reason::NotRequested { .. }
+                | Reason::NoRequest { .. }
                 | Reason::InProgress(_)
         );
         if let Reason::Budget(remaining) = first {
@@ -160,8 +161,10 @@ pub fn percent(sat: u64, capacity_sat: u64) -> u64 {
     sat.saturating_mul(100).checked_div(capacity_sat).unwrap_or(0)
 }
 
-/// A channel as the liquidity decisions take it, without its fee rate.
-pub(crate) fn channel_state(channel: &Channel, height: u32, stuck: &BTreeSet<u64>) -> ChannelState {
+/// A channel as the liquidity decisions take it, without its fee rate. `stuck` has the channels
+/// with a stuck HTLC.
+#[must_use]
+pub fn channel_state(channel: &Channel, height: u32, stuck: &BTreeSet<u64>) -> ChannelState {
     let mut state =
         ChannelState::new(channel.id, channel.peer, channel.capacity_sat, channel.local_sat);
     plain(&channel.name).clone_into(&mut state.alias);
@@ -183,6 +186,7 @@ pub(crate) struct Survey<'a> {
     stuck: BTreeSet<u64>,
     pub(crate) advisor: Arc<Advisor>,
     pub(crate) inbound: InboundRates,
+    pub(crate) requests: BTreeSet<Request>,
     /// Computed on first use, after the advisor is set.
     values: BTreeMap<u64, OnceCell<Result<ChannelValue, String>>>,
 }
@@ -207,7 +211,20 @@ impl<'a> Survey<'a> {
         let inbound = InboundRates::new(state, terms.demand_days);
         let values = look.channels.iter().map(|channel| (channel.id, OnceCell::new())).collect();
         let advisor = Arc::default();
-        Self { terms, policy, look, valuation, fee_channels, book, stuck, advisor, inbound, values }
+        let requests = BTreeSet::new();
+        Self {
+            terms,
+            policy,
+            look,
+            valuation,
+            fee_channels,
+            book,
+            stuck,
+            advisor,
+            inbound,
+            requests,
+            values,
+        }
     }
 
     /// The valuation of a channel, or why the fee rules cannot price it.
@@ -293,6 +310,13 @@ impl<'a> Survey<'a> {
         if deficit.origin == Origin::Target {
             let value_msat = whole.as_ref().map_or(0, gain_msat);
             return Ok(self.policy.need(channel, deficit.origin, most_sat, value_msat));
+        }
+        if self.policy.serves_requests {
+            let amount_sat = self.requested_sat(channel, most_sat)?;
+            let worth = whole
+                .and_then(|_| self.worth(channel.id, signed(amount_sat)).map_err(Reason::BadRules));
+            let value_msat = worth.as_ref().map_or(0, gain_msat);
+            return Ok(self.policy.need(channel, Origin::Target, amount_sat, value_msat));
         }
         let whole = whole?;
         let mut chosen = self.by_rule(channel, (most_sat, &whole), verdict.demand);
@@ -425,6 +449,9 @@ impl<'a> Survey<'a> {
     fn justify(&self, channel: &Channel, verdict: &Verdict, proposal: &Proposal) -> String {
         let share = percent(channel.local_sat, channel.capacity_sat);
         let balance = format!("Local balance with {} is {share} %", proposal.need.alias);
+        if self.only_takes_surplus(channel) {
+            return format!("{balance}, and a full channel requests inbound capacity");
+        }
         if proposal.need.origin == Origin::Target {
             return format!(
                 "{balance}, {} sat below your target",

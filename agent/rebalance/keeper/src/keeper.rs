@@ -5,6 +5,7 @@ use crate::desk::{ApprovalQueue, Picture};
 use crate::group::{Bidding, GroupOffers, GroupTerms};
 use crate::judge::{Assessment, Survey, plain, rename};
 use crate::look::{GraphCache, LONG_S, Look};
+use crate::requests::Decisions;
 use async_trait::async_trait;
 use debal_fees::{NodeState, Rules};
 use debal_liquidity::{
@@ -15,6 +16,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Route searches in one pass; other channels come in the next ones.
 const SEARCHES_MAX: usize = 8;
@@ -45,6 +47,12 @@ pub trait StateSource {
     /// # Errors
     /// A human-readable message.
     async fn state(&mut self, now_s: u64) -> Result<(Arc<Rules>, NodeState), String>;
+
+    /// The forecast time until each channel is depleted, where there is one. It follows
+    /// [`Self::state`].
+    fn times_to_depletion(&mut self, _channels: &[Channel]) -> BTreeMap<u64, Duration> {
+        BTreeMap::new()
+    }
 
     /// The quotes of methods other than circular payments, or their reasons for not quoting.
     async fn quotes(&mut self, _need: &Need) -> Vec<Result<Quote, Reason>> {
@@ -157,13 +165,15 @@ impl Keeper<'_> {
         let mut survey =
             Survey::new(desk.terms(), desk.policy(), &look, (&rules, &state), book, stuck);
         survey.advisor = desk.advisor();
+        survey.find_requests(&source.times_to_depletion(&look.channels));
         let assess = |channel| {
             let (assessment, need) = survey.assess(channel);
             Assessed { channel, assessment, need }
         };
         let mut assessed: Vec<Assessed<'_>> = look.channels.iter().map(assess).collect();
+        let offered = assessed.iter().filter(|one| !survey.only_takes_surplus(one.channel));
         let needs: BTreeMap<u64, Need> =
-            assessed.iter().filter_map(|it| Some((it.channel.id, it.need.clone()?))).collect();
+            offered.filter_map(|it| Some((it.channel.id, it.need.clone()?))).collect();
         let group = source.group().await;
         if let Some(terms) = &group {
             self.last.bidding.begin(terms, &needs.keys().copied().collect(), now_s);
@@ -171,8 +181,10 @@ impl Keeper<'_> {
         let proposals = self.choose_all(&survey, source, group.as_ref(), &mut assessed).await?;
         let version = group.as_ref().map(|_| (look.graph.edges.len(), self.last.graph.read_s));
         let fresh = std::mem::replace(&mut self.last.shared_graph, version) != version;
+        let mut asks_ppm = BTreeMap::new();
         if let Some(terms) = &group {
             let offers = self.last.bidding.offers(&survey, terms, &needs);
+            asks_ppm = offers.asks_ppm();
             source.offer(offers, fresh.then_some(&look.graph));
         }
         let mut channels = Vec::new();
@@ -181,8 +193,10 @@ impl Keeper<'_> {
             channels.push((channel.clone(), assessment.verdict));
             grounds.insert(channel.id, assessment.grounds);
         }
+        let decisions = Decisions { channels: &channels, proposals: &proposals, asks_ppm };
+        let requests = survey.answer_requests(&decisions);
         let picture = Picture { info: look.info.clone(), channels, hanging, at_s: now_s };
-        desk.publish(picture, proposals.clone(), grounds)?;
+        desk.publish(picture, proposals.clone(), grounds, requests)?;
         self.last.graph.keep(look);
         Ok(proposals)
     }
@@ -236,7 +250,7 @@ impl Keeper<'_> {
                 let text = "the node has no public graph".to_owned();
                 answers.push(Err(Reason::NoRoute { code: "no_way", text }));
             }
-            if let Some(terms) = group.filter(|terms| terms.offers(survey, channel)) {
+            if let Some(terms) = group.filter(|terms| terms.takes_need(survey, channel)) {
                 bidding.searched(need.channel, &answers, now_s);
                 let Some(turn) = bidding.answers((survey, terms), (channel, &need), answers) else {
                     cycles_expected.insert(need.channel);

@@ -28,6 +28,7 @@ pub mod judge;
 pub mod keeper;
 pub mod look;
 pub mod quote;
+mod requests;
 pub mod terms;
 mod value;
 
@@ -36,4 +37,5 @@ pub use book::{Book, BookError, Refill};
 pub use desk::{ApprovalQueue, Desk, NotOpen};
 pub use group::{GroupOffers, GroupTerms, note_cycle_purchases};
 pub use keeper::{Eyes, Keeper, KeeperError, StateSource, Trouble};
+pub use requests::AnsweredRequest;
 pub use terms::{Mode, Terms};

@@ -81,7 +81,9 @@ impl Survey<'_> {
         let ready = |source: u64| {
             self.book.cooldown_left_s(Method::Circular, (source, target), cooldown_s, now_s) == 0
         };
+        let only_full = self.look.channel(target).is_some_and(|own| self.only_takes_surplus(own));
         let others = self.look.channels.iter().filter(|other| other.id != target);
+        let others = others.filter(|other| !only_full || self.sheds_surplus(other.id));
         let spare = others.map(|other| (other.id, self.spare_for(need, &self.state_of(other))));
         spare.filter(|(id, sat)| *sat >= self.policy.min_payment_sat() && ready(*id)).collect()
     }

@@ -11,6 +11,8 @@ mod group;
 mod learned;
 #[path = "keeper/recovery.rs"]
 mod recovery;
+#[path = "keeper/requests.rs"]
+mod requests;
 
 use async_trait::async_trait;
 use debal_fees::{NodeState, Options, Rules};

@@ -141,8 +141,9 @@ impl Survey<'_> {
         // declare a surplus worthless, by setting a target.
         let has_target = self.has_target(channel);
         let least_ppm = part(self.fee_ppm_at(id, target_sat)?, LEAST_SHARE_PPM);
-        let least =
-            Claim { up_to_sat: if has_target { target_sat } else { capacity_sat }, ppm: least_ppm };
+        let surplus_is_free = has_target || self.sheds_surplus(id);
+        let least_sat = if surplus_is_free { target_sat } else { capacity_sat };
+        let least = Claim { up_to_sat: least_sat, ppm: least_ppm };
         claims.outbound.push(least);
         claims.inbound.push(Claim {
             up_to_sat: capacity_sat.saturating_sub(target_sat),
@@ -155,15 +156,15 @@ impl Survey<'_> {
             claims.paid.push(Claim { up_to_sat: capacity_sat, ppm: paid_ppm });
         }
         let mut bought_below_sat = earning_sat.min(target_sat);
-        if has_target {
-            // The operator's target is restored at up to the fee limit.
+        if has_target || self.policy.serves_requests {
+            // The target is restored at up to the fee limit.
             let limit_ppm = self.policy.need(channel, Origin::Target, 0, 0).fee_limit_ppm;
             claims.paid.push(Claim { up_to_sat: target_sat, ppm: limit_ppm.max(least_ppm) });
             bought_below_sat = target_sat;
         }
         let claimed_below_sat =
             if paid_ppm > 0 { capacity_sat } else { earning_sat.max(target_sat) };
-        let least_ask_ppm = if has_target { 0 } else { least_ppm };
+        let least_ask_ppm = if surplus_is_free { 0 } else { least_ppm };
         Ok(ChannelValue {
             curve: Curve::new(capacity_sat, &claims),
             least_ask_ppm,

@@ -8,13 +8,16 @@ use crate::terms::{Mode, Terms};
 use debal_cycles::{Offer, Tiers};
 use debal_fees::{NodeState, Options, Rules};
 use debal_learn::needs::{MODEL, NeedModel};
-use debal_liquidity::{Book, ChannelSettings, Method, Need, Policy, Quote, Source, choose};
+use debal_liquidity::{
+    Book, ChannelSettings, Method, Need, Policy, Quote, Source, Thresholds, choose,
+};
 use debal_rebalance::node::{Channel, Graph, Info};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 const CAPACITY_SAT: u64 = 5_000_000;
 const NOW_S: u64 = 30 * 86_400;
@@ -152,6 +155,7 @@ impl TestNode {
         if self.learned {
             survey.advisor = Arc::new(Advisor::deciding(NeedModel::read(MODEL).unwrap()));
         }
+        survey.find_requests(&BTreeMap::new());
         let needs = look
             .channels
             .iter()
@@ -159,7 +163,8 @@ impl TestNode {
         let needs: BTreeMap<u64, Need> = needs.collect();
         // Without a route of its own, a member bids all that it may.
         let mut bidding = Bidding::default();
-        needs.keys().for_each(|id| bidding.searched(*id, &[], NOW_S));
+        let offered = look.channels.iter().filter(|channel| !survey.only_takes_surplus(channel));
+        offered.for_each(|channel| bidding.searched(channel.id, &[], NOW_S));
         let terms = GroupTerms {
             public: look.channels.iter().map(|channel| channel.id).collect(),
             has_partners: true,
@@ -285,6 +290,20 @@ fn under_the_learned_policy_a_channel_asks_no_less_than_it_bid() {
     assert!(back_msat >= amount_sat * u64::from(bid_ppm) / 1_000, "{lent:?}, bid {bid_ppm}");
 }
 
+#[test]
+fn under_thresholds_a_request_bids_the_fee_limit_and_asks_follow() {
+    let offer = |local_sat| {
+        let mut node = TestNode::new(&[TestChannel { local_sat, ..QUIET }]);
+        node.policy.thresholds = Thresholds::new(0, 200_000, Duration::ZERO);
+        node.policy.serves_requests = true;
+        node.first_offer()
+    };
+    assert_eq!(tiers(&offer(900_000).receive)[0], (1_600_000, 1_000));
+    assert!(offer(1_000_000).receive.iter().all(|tier| tier.price_ppm == 0));
+    assert_eq!(tiers(&offer(4_000_000).send), [(1_500_000, 300), (1_000_000, 1_000)]);
+    assert_eq!(tiers(&offer(4_100_000).send), [(1_600_000, 0), (1_000_000, 1_000)]);
+}
+
 fn random_node(rng: &mut ChaCha8Rng) -> TestNode {
     let count = rng.random_range(2..=3);
     let channel = |_| TestChannel {
@@ -305,6 +324,8 @@ fn random_node(rng: &mut ChaCha8Rng) -> TestNode {
         settings.floor_ppm = rng.random::<bool>().then_some(200_000);
         node.policy.settings.insert_channel(node.id(0), settings);
     }
+    node.policy.thresholds = Thresholds::new(0, 400_000, Duration::ZERO);
+    node.policy.serves_requests = rng.random_ratio(1, 5);
     node
 }
 

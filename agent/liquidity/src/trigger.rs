@@ -1,0 +1,139 @@
+//! Decides when a pass starts before the next poll.
+
+use crate::request::Request;
+use debal_types::ChannelId;
+use std::collections::BTreeSet;
+
+/// The reason for an early pass.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum PassCause {
+    /// The last pass did not know this request.
+    Request(Request),
+    /// A forward failed because this channel lacked local balance.
+    FailedForward(ChannelId),
+}
+
+/// Allows `burst` events at once, and then one per interval.
+#[derive(Clone, Debug)]
+struct RateLimit {
+    burst: u64,
+    interval_ms: u64,
+    /// When a whole burst is allowed again.
+    recovered_ms: u64,
+}
+
+impl RateLimit {
+    const fn new(burst: u64, interval_ms: u64) -> Self {
+        Self { burst, interval_ms, recovered_ms: 0 }
+    }
+
+    fn admit(&mut self, now_ms: u64) -> bool {
+        let recovered_ms = self.recovered_ms.max(now_ms).saturating_add(self.interval_ms);
+        let is_allowed = recovered_ms - now_ms <= self.burst * self.interval_ms;
+        if is_allowed {
+            self.recovered_ms = recovered_ms;
+        }
+        is_allowed
+    }
+}
+
+/// Starts a pass for a new request or a failed forward, within a rate limit.
+///
+/// Anyone can make forwards fail for free. They have a lower limit of their own, so that they
+/// cannot delay a request. A cause that is over its limit waits, and is not lost.
+#[derive(Clone, Debug)]
+pub struct PassTrigger {
+    /// The requests that a pass has seen, and that have lasted since.
+    known: BTreeSet<Request>,
+    failed: Option<ChannelId>,
+    request_limit: RateLimit,
+    failure_limit: RateLimit,
+}
+
+impl Default for PassTrigger {
+    fn default() -> Self {
+        Self {
+            known: BTreeSet::new(),
+            failed: None,
+            request_limit: RateLimit::new(5, 60_000),
+            failure_limit: RateLimit::new(2, 300_000),
+        }
+    }
+}
+
+impl PassTrigger {
+    /// Notes the end of a pass, whatever started it, and the requests that it saw.
+    pub fn pass_ended(&mut self, requests: &[Request]) {
+        self.known = requests.iter().copied().collect();
+        self.failed = None;
+    }
+
+    /// Notes a forward that failed because `channel` lacked local balance.
+    pub const fn forward_failed(&mut self, channel: ChannelId) {
+        self.failed = Some(channel);
+    }
+
+    /// The cause, if the node's current `requests` or a failed forward start a pass at `now_ms` of
+    /// a monotonic clock. [`Self::pass_ended`] must follow that pass.
+    pub fn poll(&mut self, requests: &[Request], now_ms: u64) -> Option<PassCause> {
+        let current: BTreeSet<Request> = requests.iter().copied().collect();
+        self.known.retain(|request| current.contains(request));
+        if let Some(new) = current.difference(&self.known).next()
+            && self.request_limit.admit(now_ms)
+        {
+            return Some(PassCause::Request(*new));
+        }
+        let channel = self.failed?;
+        self.failure_limit.admit(now_ms).then_some(PassCause::FailedForward(channel))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CHANNEL: ChannelId = ChannelId(7);
+    const EMPTY: Request = Request::Outbound(CHANNEL);
+    const HOUR_MS: u64 = 3_600_000;
+
+    #[test]
+    fn a_request_starts_one_pass_each_time_that_it_appears() {
+        let mut trigger = PassTrigger::default();
+        assert_eq!(trigger.poll(&[], 0), None);
+        assert_eq!(trigger.poll(&[EMPTY], 1), Some(PassCause::Request(EMPTY)));
+        trigger.pass_ended(&[EMPTY]);
+        assert_eq!(trigger.poll(&[EMPTY], HOUR_MS), None);
+        assert_eq!(trigger.poll(&[], HOUR_MS), None);
+        assert_eq!(trigger.poll(&[EMPTY], HOUR_MS), Some(PassCause::Request(EMPTY)));
+    }
+
+    #[test]
+    fn a_request_over_the_limit_waits_for_a_minute() {
+        let mut trigger = PassTrigger::default();
+        for _ in 0..5 {
+            assert!(trigger.poll(&[EMPTY], 0).is_some());
+            trigger.pass_ended(&[]);
+        }
+        assert_eq!(trigger.poll(&[EMPTY], 59_999), None);
+        assert_eq!(trigger.poll(&[EMPTY], 60_000), Some(PassCause::Request(EMPTY)));
+    }
+
+    #[test]
+    fn a_flood_of_failed_forwards_starts_few_passes_and_delays_no_request() {
+        let mut trigger = PassTrigger::default();
+        let mut passes = 0;
+        for now_ms in (0..HOUR_MS).step_by(1_000) {
+            trigger.forward_failed(CHANNEL);
+            if let Some(cause) = trigger.poll(&[], now_ms) {
+                assert_eq!(cause, PassCause::FailedForward(CHANNEL));
+                trigger.pass_ended(&[]);
+                passes += 1;
+            }
+        }
+        assert_eq!(passes, 13);
+        assert_eq!(trigger.poll(&[EMPTY], HOUR_MS - 1), Some(PassCause::Request(EMPTY)));
+        trigger.pass_ended(&[EMPTY]);
+        assert_eq!(trigger.poll(&[EMPTY], 2 * HOUR_MS), None, "that pass saw the failures too");
+    }
+}

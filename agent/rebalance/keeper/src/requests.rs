@@ -1,0 +1,196 @@
+//! A pass's rebalancing requests: the needs that they make under the `thresholds` policy, and the
+//! answer to each.
+
+use crate::judge::{Survey, Verdict, percent};
+use debal_liquidity::{ChannelState, Proposal, Reason, Request};
+use debal_rebalance::node::Channel;
+use debal_types::ChannelId;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// A request, and the last pass's answer to it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct AnsweredRequest {
+    /// The request.
+    pub request: Request,
+    statement: String,
+    answer: String,
+}
+
+impl AnsweredRequest {
+    /// The request and its answer in one sentence.
+    #[must_use]
+    pub fn text(&self) -> String {
+        format!("{}: {}", self.statement, self.answer)
+    }
+
+    pub(crate) fn paused(&self) -> Self {
+        match self.request {
+            Request::NodeOutbound => self.clone(),
+            _ => Self { answer: "rebalancing is paused".to_owned(), ..self.clone() },
+        }
+    }
+}
+
+/// The result of a pass, from which its requests are answered.
+pub(crate) struct Decisions<'a> {
+    pub(crate) channels: &'a [(Channel, Verdict)],
+    pub(crate) proposals: &'a [Proposal],
+    /// The lowest ask of each channel that is offered to the group as a source.
+    pub(crate) asks_ppm: BTreeMap<u64, u32>,
+}
+
+impl Decisions<'_> {
+    fn verdict(&self, id: u64) -> Option<&Verdict> {
+        self.channels.iter().find(|(channel, _)| channel.id == id).map(|(_, verdict)| verdict)
+    }
+}
+
+fn no_rebalance_helps(cause: &str, remedies: &str) -> String {
+    format!("no rebalance can help, because {cause}; {remedies} would")
+}
+
+/// The verdict on a channel that should receive, as the end of a sentence.
+fn outcome(verdict: &Verdict) -> String {
+    let action = || {
+        let mut letters = verdict.text.chars();
+        letters.next().into_iter().flat_map(char::to_lowercase).chain(letters).collect::<String>()
+    };
+    match (verdict.code, &verdict.next) {
+        ("none", _) => format!("the agent will {}", action()),
+        ("approval", _) => format!("a proposal awaits approval, to {}", action()),
+        ("observe", _) => format!("outside observe mode the agent would {}", action()),
+        ("no_source", _) => {
+            no_rebalance_helps(&verdict.text, "a swap in, a new channel or a higher fee")
+        }
+        ("balanced", _) => no_rebalance_helps(
+            "it is near its target",
+            "a higher target, a larger channel or a higher fee",
+        ),
+        (_, Some(next)) => format!("{} (next: {next})", verdict.text),
+        (_, None) => verdict.text.clone(),
+    }
+}
+
+impl Survey<'_> {
+    /// Finds the requests. It must precede every valuation.
+    pub(crate) fn find_requests(&mut self, depletion: &BTreeMap<u64, Duration>) {
+        let channels: Vec<ChannelState> =
+            self.look.channels.iter().map(|channel| self.state_of(channel)).collect();
+        let thresholds = self.policy.thresholds;
+        let requests =
+            thresholds.requests(&channels, |channel| depletion.get(&channel.id).copied());
+        self.requests = requests.into_iter().collect();
+    }
+
+    fn requests_outbound(&self, channel: u64) -> bool {
+        let id = ChannelId(channel);
+        self.requests.contains(&Request::Outbound(id))
+            || self.requests.contains(&Request::Depletion(id))
+    }
+
+    /// Whether the policy pays for inbound capacity in this channel.
+    pub(crate) fn sheds_surplus(&self, channel: u64) -> bool {
+        self.policy.serves_requests && self.requests.contains(&Request::Inbound(ChannelId(channel)))
+    }
+
+    /// Whether a need of this channel would only serve to take the surplus of full channels. No
+    /// other source may be used for it, so it is not offered to the group.
+    pub(crate) fn only_takes_surplus(&self, channel: &Channel) -> bool {
+        self.policy.serves_requests
+            && !self.requests_outbound(channel.id)
+            && !self.has_target(&self.state_of(channel))
+    }
+
+    /// The part of a channel's deficit that requests pay for: all of it for its own request, or
+    /// else as much as the full channels can give.
+    pub(crate) fn requested_sat(
+        &self,
+        channel: &ChannelState,
+        deficit_sat: u64,
+    ) -> Result<u64, Reason> {
+        if self.requests_outbound(channel.id) {
+            return Ok(deficit_sat);
+        }
+        let full = self.look.channels.iter().filter(|other| self.sheds_surplus(other.id));
+        let surplus_sat = |other: &Channel| {
+            let other = self.state_of(other);
+            let above_target_sat = other.local_sat.saturating_sub(self.target_sat(&other));
+            self.policy.spare_sat(&other).min(above_target_sat)
+        };
+        let amount_sat = full.map(surplus_sat).fold(0, u64::saturating_add).min(deficit_sat);
+        if amount_sat < self.policy.min_payment_sat().max(1) {
+            return Err(Reason::NoRequest { local_percent: channel.local_percent() });
+        }
+        Ok(amount_sat)
+    }
+
+    pub(crate) fn answer_requests(&self, decisions: &Decisions<'_>) -> Vec<AnsweredRequest> {
+        let answer = |request: &Request| match request.channel() {
+            Some(id) => self.answer_channel(*request, self.look.channel(id.0)?, decisions),
+            None => Some(self.answer_node()),
+        };
+        self.requests.iter().filter_map(answer).collect()
+    }
+
+    fn answer_node(&self) -> AnsweredRequest {
+        let sum = |amount: fn(&Channel) -> u64| {
+            self.look.channels.iter().map(amount).fold(0, u64::saturating_add)
+        };
+        let share = percent(sum(|channel| channel.local_sat), sum(|channel| channel.capacity_sat));
+        AnsweredRequest {
+            request: Request::NodeOutbound,
+            statement: format!("The node is low on outbound liquidity ({share} %)"),
+            answer: no_rebalance_helps(
+                "it only moves balance between channels",
+                "a swap in or a new channel",
+            ),
+        }
+    }
+
+    fn answer_channel(
+        &self,
+        request: Request,
+        channel: &Channel,
+        decisions: &Decisions<'_>,
+    ) -> Option<AnsweredRequest> {
+        let state = self.state_of(channel);
+        let verdict = decisions.verdict(channel.id)?;
+        let (condition, answer) = match request {
+            Request::Inbound(_) => ("is nearly full", self.answer_full(&state, decisions)),
+            Request::Depletion(_) => ("will soon be depleted", outcome(verdict)),
+            _ => ("is nearly empty", outcome(verdict)),
+        };
+        let statement = format!("The channel with {} {condition}", state.alias);
+        Some(AnsweredRequest { request, statement, answer })
+    }
+
+    /// A full channel gains inbound capacity by being the source of another channel's rebalance.
+    fn answer_full(&self, channel: &ChannelState, decisions: &Decisions<'_>) -> String {
+        const REMEDIES: &str = "a swap out, a new inbound channel or a lower fee";
+        let drains = |proposal: &&Proposal| {
+            proposal.quote.source.as_ref().is_some_and(|source| source.channel == channel.id)
+        };
+        if let Some(proposal) = decisions.proposals.iter().find(drains) {
+            return format!("it is the source of a rebalance to {}", proposal.need.alias);
+        }
+        let settings = self.policy.settings.channel(channel.id, &channel.peer);
+        if let Err(exclusion) = settings.check_source(channel.id, channel.height) {
+            return exclusion.to_string();
+        }
+        if !channel.online {
+            return Reason::PeerOffline.to_string();
+        }
+        let has_room = |(other, _): &(Channel, Verdict)| {
+            other.id != channel.id && other.local_sat < self.target_sat(&self.state_of(other))
+        };
+        if !decisions.channels.iter().any(has_room) {
+            return no_rebalance_helps("no other channel is below its target", REMEDIES);
+        }
+        match decisions.asks_ppm.get(&channel.id) {
+            Some(ask_ppm) => format!("its surplus is offered to the group at {ask_ppm} ppm"),
+            None => format!("no rebalance uses it as a source now; {REMEDIES} would help"),
+        }
+    }
+}

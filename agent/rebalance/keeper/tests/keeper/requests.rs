@@ -1,0 +1,58 @@
+//! Requests, their answers, and the policy that pays for them.
+
+use super::*;
+use debal_liquidity::{Request, Thresholds};
+use std::time::Duration;
+
+fn set_thresholds(keeper: &Keeper<'_>, kappa_ppm: u32, serves_requests: bool) {
+    let mut policy = Policy::clone(&keeper.desk.policy());
+    policy.thresholds = Thresholds::new(kappa_ppm, 200_000, Duration::ZERO);
+    policy.serves_requests = serves_requests;
+    keeper.desk.set_policy(policy);
+}
+
+fn answer(keeper: &Keeper<'_>, request: Request) -> Option<String> {
+    let requests = keeper.desk.requests();
+    requests.iter().find(|answered| answered.request == request).map(|answered| answered.text())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_without_demand_is_answered_and_not_paid_for() {
+    let world = World::new(&[]);
+    let directory = tempfile::tempdir().unwrap();
+    let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
+    set_thresholds(&keeper, 1_000_000, false);
+    assert_eq!(pass(&mut keeper, &world, NOW).await, []);
+
+    let empty = Request::Outbound(ChannelId(world.with("cyd").await.id));
+    let text = answer(&keeper, empty).unwrap();
+    assert!(text.starts_with("The channel with cyd is nearly empty: "), "{text}");
+    assert!(text.contains("no outgoing forwards"), "{text}");
+    let text = answer(&keeper, Request::NodeOutbound).unwrap();
+    assert!(text.ends_with("a swap in or a new channel would"), "{text}");
+    keeper.desk.pause(true);
+    assert!(answer(&keeper, empty).unwrap().ends_with(": rebalancing is paused"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn under_thresholds_requests_are_paid_for_within_the_limits() {
+    let world = World::new(&[]);
+    let directory = tempfile::tempdir().unwrap();
+    let terms = Terms { day_msat: 60_000, fee_max_ppm: 700, ..terms(Mode::Act) };
+    let (mut keeper, _) = keeper(&world, terms, directory.path());
+    set_thresholds(&keeper, 0, true);
+    for now_s in (NOW..).step_by(600).take(4) {
+        let found = pass(&mut keeper, &world, now_s).await;
+        for refill in &found {
+            let requests = |request| answer(&keeper, request).is_some();
+            let is_requested = requests(Request::Outbound(ChannelId(refill.to)))
+                || requests(Request::Inbound(ChannelId(refill.from)));
+            assert!(is_requested && refill.max_ppm <= 700, "{refill:?}");
+        }
+        if let Some(best) = found.first() {
+            keeper.refill(best, now_s).await.unwrap();
+        }
+    }
+    let [_, day_msat] = keeper.desk.book(|book| book.spent_msat(NOW + 2_400));
+    assert!((50_000..=60_000).contains(&day_msat), "{day_msat}");
+}

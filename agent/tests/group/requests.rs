@@ -1,0 +1,109 @@
+//! A customer's payment takes a channel below theta, on real lnd nodes.
+//!
+//! The ring is customer > router > shop > customer. The router's next poll is a day away.
+
+use crate::cycles::{has_htlcs, total};
+use crate::harness::{CAPACITY_SAT, Harness, channel};
+use debal_test_support::needs;
+use serde_json::{Value, json};
+
+const CUSTOMER: usize = 0;
+const ROUTER: usize = 1;
+const SHOP: usize = 2;
+
+/// The customer owns `customer_sat` of its channel to the router, and the router the rest of a
+/// million of its channel to the shop. The shop has room to receive from the customer.
+fn ring(customer_sat: u64) -> Harness {
+    let channels = [
+        channel(CUSTOMER, ROUTER, customer_sat, 100),
+        channel(ROUTER, SHOP, CAPACITY_SAT - customer_sat, 100),
+        channel(SHOP, CUSTOMER, 300_000, 100),
+    ];
+    Harness::new(3, &channels)
+}
+
+fn start_router(harness: &mut Harness, more: &str) {
+    let settings = format!(
+        "[policy]\ntau_s = 0\n[rebalancing]\npolicy = \"thresholds\"\ninterval_s = 86400\n{more}"
+    );
+    harness.configure(ROUTER, "group", &settings);
+    harness.start(ROUTER);
+    harness.until("the first pass", || !shop_channel(harness).is_null());
+    assert_eq!(harness.json(ROUTER, &["status"])["requests"], json!([]));
+}
+
+fn shop_channel(harness: &Harness) -> Value {
+    let status = harness.json(ROUTER, &["status"]);
+    let mut channels = status["channels"].as_array().unwrap().iter();
+    channels.find(|channel| channel["peer"] == harness.key(SHOP)).cloned().unwrap_or_default()
+}
+
+/// Pays the shop through the router; whether the payment succeeded.
+fn pay(harness: &Harness, amount_sat: u64) -> bool {
+    let channels = harness.lncli(CUSTOMER, &["listchannels", "--peer", harness.key(ROUTER)]);
+    let via = format!("--outgoing_chan_id={}", channels["channels"][0]["scid"].as_str().unwrap());
+    let shop = format!("--dest={}", harness.key(SHOP));
+    let amount = format!("--amt={amount_sat}");
+    let pay = ["sendpayment", "--keysend", "--force", "--json", "--fee_limit=1000"];
+    let words = [&pay[..], &[&amount, &shop, &via]].concat();
+    let paid = harness.network.ground(|ground| ground.cli(CUSTOMER, &words));
+    paid.is_ok_and(|payment| payment["status"] == "SUCCEEDED")
+}
+
+fn rebalances(harness: &Harness) -> Value {
+    harness.json(ROUTER, &["cycles", "--kind", "rebalance"])
+}
+
+fn until_restored(harness: &Harness) {
+    harness.until("the requests to end", || {
+        let status = harness.json(ROUTER, &["status"]);
+        let is_restored = shop_channel(harness)["outbound_percent"].as_u64() >= Some(20);
+        is_restored && status["requests"] == json!([]) && !has_htlcs(harness, ROUTER)
+    });
+}
+
+#[needs(lnd)]
+#[test]
+fn a_request_is_served_alone_before_the_next_poll() {
+    let mut harness = ring(500_000);
+    start_router(&mut harness, "mode = \"act\"\n");
+    assert!(pay(&harness, 350_000));
+    harness.until("a rebalance", || rebalances(&harness) != json!([]));
+    until_restored(&harness);
+}
+
+#[needs(lnd)]
+#[test]
+fn a_failed_forward_starts_a_pass_and_a_request_is_answered() {
+    let mut harness = ring(700_000);
+    start_router(&mut harness, "mode = \"act\"\n");
+    assert!(!pay(&harness, 600_000));
+    harness.until("a pass", || harness.log(ROUTER).contains("FailedForward"));
+    assert_eq!(harness.json(ROUTER, &["status"])["fees_day_msat"], 0);
+
+    // No channel is above its floor afterwards, so there is no source.
+    assert!(pay(&harness, 150_000));
+    harness.until("the request", || harness.json(ROUTER, &["status"])["requests"] != json!([]));
+    let id = shop_channel(&harness)["channel"].as_str().unwrap().to_owned();
+    let request = harness.json(ROUTER, &["why", &id])["request"].clone();
+    assert_eq!(request["cause"], "outbound");
+    assert_eq!(harness.json(ROUTER, &["status"])["requests"][0], request);
+    for shown in [harness.text(ROUTER, &["status"]), harness.text(ROUTER, &["why", &id])] {
+        assert!(shown.contains("is nearly empty"), "{shown}");
+    }
+}
+
+#[needs(lnd)]
+#[test]
+fn a_request_is_served_by_the_group() {
+    let mut harness = ring(500_000);
+    // Without a mode the router sends no payments of its own.
+    start_router(&mut harness, "");
+    harness.configure(SHOP, "group", "");
+    harness.start(SHOP);
+    harness.form_group(&[ROUTER, SHOP], 4_000);
+    assert!(pay(&harness, 350_000));
+    harness.until("a cycle", || total(&harness, ROUTER, "committed") > 0);
+    until_restored(&harness);
+    assert_eq!(rebalances(&harness), json!([]));
+}

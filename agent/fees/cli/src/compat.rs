@@ -5,7 +5,7 @@ use clap::{ArgMatches, Args, Command, Error, FromArgMatches};
 use std::path::PathBuf;
 
 /// Connection options, named as in charge-lnd and lnflow.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct Access {
     /// Core Lightning's socket; lnd's options are then ignored.
     pub cln_rpc: Option<PathBuf>,
@@ -33,6 +33,14 @@ pub struct Access {
     pub accept_positive_inbound: bool,
     /// The history.
     pub memory: Memory,
+}
+
+impl std::fmt::Debug for Access {
+    /// An address or the macaroon's path may contain the macaroon, which is left out.
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let mut fields = f.debug_struct("Access");
+        fields.field("node", &self.node()).field("memory", &self.memory).finish_non_exhaustive()
+    }
 }
 
 impl Access {

@@ -6,13 +6,13 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 use clap::{Args, Command};
-use debal_lnd::LndConfig;
+use debal_lnd::{LndConfig, Macaroon, redacted};
 use std::path::{Path, PathBuf};
 
 const DEFAULT_NETWORK: &str = "mainnet";
 
-/// The node's address and credentials.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Args)]
+/// The node's address and credentials. Its `Debug` form shows no macaroon.
+#[derive(Clone, Default, PartialEq, Eq, Args)]
 #[group(id = "connection")]
 #[non_exhaustive]
 pub struct Access {
@@ -22,13 +22,15 @@ pub struct Access {
     /// The bitcoin network, which selects the default macaroon or socket.
     #[arg(long, default_value = DEFAULT_NETWORK)]
     pub network: String,
-    /// lnd's gRPC address.
+    /// lnd's gRPC address, or an lndconnect URI.
     #[arg(long, alias = "lnd-grpc-host", value_name = "HOST:PORT", env = "LND_GRPC_HOST")]
+    #[arg(hide_env_values = true)]
     pub grpc: Option<String>,
     /// lnd's REST address; a fallback if --grpc is given too.
     #[arg(long, alias = "lnd-rest-url", value_name = "HOST:PORT", env = "LND_REST_URL")]
+    #[arg(hide_env_values = true)]
     pub rest: Option<String>,
-    /// lnd's TLS certificate.
+    /// lnd's TLS certificate, or that of the CA which signed it.
     #[arg(long, visible_alias = "tlscert", value_name = "FILE", env = "LND_CERT_PATH")]
     pub cert_path: Option<PathBuf>,
     /// Verify lnd's certificate with the system's CAs, as for `letsencryptdomain` or a proxy.
@@ -36,6 +38,7 @@ pub struct Access {
     pub public_certificate: bool,
     /// The macaroon; `debal permissions` prints how to bake a minimal one.
     #[arg(long, visible_alias = "macaroon", value_name = "FILE", env = "LND_MACAROON_PATH")]
+    #[arg(hide_env_values = true)]
     pub macaroon_path: Option<PathBuf>,
     /// Path to Core Lightning's RPC socket (lightning-rpc), to use it instead of lnd.
     #[arg(long, value_name = "SOCKET")]
@@ -43,6 +46,21 @@ pub struct Access {
     /// Core Lightning's directory, with or without the network's subdirectory.
     #[arg(long, value_name = "DIR", conflicts_with = "cln_rpc")]
     pub lightning_dir: Option<PathBuf>,
+}
+
+impl std::fmt::Debug for Access {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Access({})", self.words().trim_start())
+    }
+}
+
+/// A path with a leading `~` replaced by the home directory, as in `lnd.conf`.
+#[must_use]
+pub fn expand_home(path: &Path) -> PathBuf {
+    match (path.strip_prefix("~"), std::env::var_os("HOME")) {
+        (Ok(rest), Some(home)) => Path::new(&home).join(rest),
+        _ => path.to_owned(),
+    }
 }
 
 fn definition() -> Command {
@@ -101,13 +119,13 @@ impl Access {
     #[must_use]
     pub fn lnd(&self) -> LndConfig {
         LndConfig {
-            directory: self.lnddir.clone(),
+            directory: self.lnddir.as_deref().map(expand_home),
             network: self.network.clone(),
             grpc: self.grpc.clone(),
             rest: self.rest.clone(),
-            certificate: self.cert_path.clone(),
+            certificate: self.cert_path.as_deref().map(expand_home),
             public_certificate: self.public_certificate,
-            macaroon: self.macaroon_path.clone(),
+            macaroon: self.macaroon_path.as_deref().map(expand_home),
         }
     }
 
@@ -115,17 +133,22 @@ impl Access {
     #[must_use]
     pub fn cln_socket(&self) -> Option<PathBuf> {
         let network = if self.network == DEFAULT_NETWORK { "bitcoin" } else { &self.network };
-        let in_directory = |directory: &PathBuf| {
+        let in_directory = |directory: PathBuf| {
             // `getinfo` names the network's own directory.
             let own = directory.join("lightning-rpc");
             if own.exists() { own } else { directory.join(network).join("lightning-rpc") }
         };
-        self.cln_rpc.clone().or_else(|| self.lightning_dir.as_ref().map(in_directory))
+        let directory = self.lightning_dir.as_deref().map(expand_home);
+        self.cln_rpc.as_deref().map(expand_home).or_else(|| directory.map(in_directory))
     }
 
     /// The options that are set, with each path changed by `locate`. A switch has no value.
     pub fn flags(&self, locate: &dyn Fn(&Path) -> PathBuf) -> Vec<(&'static str, Option<String>)> {
-        let path = |path: &Option<PathBuf>| Some(locate(path.as_ref()?).display().to_string());
+        let path = |path: &Option<PathBuf>| {
+            let path = path.as_ref()?;
+            let located = if Macaroon::is_inline(path) { path.clone() } else { locate(path) };
+            Some(located.display().to_string())
+        };
         let network =
             Some(self.network.clone()).filter(|it| !it.is_empty() && it != DEFAULT_NETWORK);
         let values = [
@@ -142,10 +165,10 @@ impl Access {
         values.into_iter().filter(|(_, value)| value.is_some()).chain(switch).collect()
     }
 
-    /// The same, quoted for a command that is to be pasted into a shell.
+    /// The same, quoted for a command that is to be pasted into a shell. Secrets are left out.
     pub fn quoted(&self, locate: &dyn Fn(&Path) -> PathBuf) -> String {
         let word = |(flag, value): (&str, Option<String>)| match value {
-            Some(value) => format!(" {flag} {}", debal_text::shell_word(&value)),
+            Some(value) => format!(" {flag} {}", debal_text::shell_word(&redacted(&value))),
             None => format!(" {flag}"),
         };
         self.flags(locate).into_iter().map(word).collect()
@@ -227,5 +250,21 @@ mod tests {
         assert_eq!(after("--lnd-dir=d"), parse("--lnddir d"));
         assert_eq!(after("--macaroon=m"), parse("--macaroon m"));
         assert_eq!(after("--network=regtest"), inherited);
+    }
+
+    #[test]
+    fn a_leading_tilde_is_the_home_directory() {
+        let home = PathBuf::from(std::env::var_os("HOME").unwrap());
+        assert_eq!(parse("--lnddir=~/.lnd").lnd().directory, Some(home.join(".lnd")));
+        assert_eq!(parse("--cln-rpc=~/rpc").cln_socket(), Some(home.join("rpc")));
+        assert_eq!(parse("--lnddir=~lnd").lnd().directory, Some("~lnd".into()));
+    }
+
+    #[test]
+    fn printed_options_have_no_macaroon() {
+        let access = parse("--grpc lndconnect://a:1?macaroon=secret --macaroon AgEDbG5ksecret");
+        assert!(!format!("{access:?}{}", access.words()).contains("secret"));
+        let located = access.flags(&|path| Path::new("/data").join(path));
+        assert_eq!(located[1], ("--macaroon-path", Some("AgEDbG5ksecret".to_owned())));
     }
 }

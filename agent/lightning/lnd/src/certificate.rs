@@ -1,8 +1,9 @@
 //! The pinned certificate: its exact bytes and its validity.
 //!
 //! It reads the operator's own `tls.cert` only. It must never decide that a certificate is good
-//! because it parses: equality of bytes decides, see `tls`.
+//! because it parses: the node must show it, or one that it has signed; see `tls`.
 
+use crate::encoded;
 use crate::error::CertificateProblem;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -23,7 +24,7 @@ const AUTHORITIES: [&str; 4] = [
     "/etc/ssl/cert.pem",
 ];
 
-/// The certificate a node must show, exactly.
+/// The certificate that a node must show, or that of the CA which has signed the node's.
 #[derive(Clone)]
 pub struct Certificate {
     pub(crate) der: CertificateDer<'static>,
@@ -43,6 +44,39 @@ impl Certificate {
     pub fn from_pem(pem: &[u8]) -> Result<Self, CertificateProblem> {
         let der = CertificateDer::from_pem_slice(pem)
             .map_err(|error| CertificateProblem::Unreadable(error.to_string()))?;
+        Self::from_der(der)
+    }
+
+    /// A certificate in PEM or DER, either of which may be written in hex or base64.
+    pub(crate) fn from_any(content: &[u8]) -> Result<Self, CertificateProblem> {
+        let parse =
+            |bytes: &[u8]| Self::from_der(bytes.to_vec().into()).or_else(|_| Self::from_pem(bytes));
+        // PEM comes first, because its dashes and letters can pass for base64.
+        parse(content).or_else(|problem| parse(&encoded::decode(content).ok_or(problem)?))
+    }
+
+    /// A placeholder for a file that does not exist yet.
+    pub(crate) fn unread(path: PathBuf) -> Self {
+        let der = CertificateDer::from(Vec::new());
+        Self { der, from_s: 0, until_s: u64::MAX, authorities: None, source: Some(path) }
+    }
+
+    /// The file of a placeholder.
+    pub(crate) fn awaited_file(&self) -> Option<&Path> {
+        self.source.as_deref().filter(|_| self.der.is_empty())
+    }
+
+    /// Trusts the CAs of a PEM file as well. A file that cannot be read adds none.
+    pub(crate) fn with_authorities_of(mut self, path: &Path) -> Self {
+        if let Some(roots) = &mut self.authorities
+            && let Some(more) = Self::signed_by(path).ok().and_then(|file| file.authorities)
+        {
+            Arc::make_mut(roots).roots.extend(more.roots.iter().cloned());
+        }
+        self
+    }
+
+    fn from_der(der: CertificateDer<'static>) -> Result<Self, CertificateProblem> {
         let validity = validity(&der);
         let (from_s, until_s) = validity.ok_or_else(|| {
             CertificateProblem::Unreadable("its validity period cannot be read".into())
@@ -80,12 +114,12 @@ impl Certificate {
         Ok(Self { der, from_s: 0, until_s: u64::MAX, authorities, source: None })
     }
 
-    /// Reads a PEM file.
+    /// Reads a file in PEM or DER, either of which may be written in hex or base64.
     ///
     /// # Errors
     /// [`CertificateProblem::Unreadable`] with the path and the reason.
     pub fn read(path: &Path) -> Result<Self, CertificateProblem> {
-        let read = Self::from_pem(&bounded(path, MAX_BYTES)?).map_err(|problem| match problem {
+        let read = Self::from_any(&bounded(path, MAX_BYTES)?).map_err(|problem| match problem {
             CertificateProblem::Unreadable(reason) => unreadable(path, &reason),
             other => other,
         })?;
@@ -117,7 +151,8 @@ impl Certificate {
 }
 
 fn unreadable(path: &Path, reason: &str) -> CertificateProblem {
-    CertificateProblem::Unreadable(format!("{}: {reason}", path.display()))
+    let name = path.to_string_lossy();
+    CertificateProblem::Unreadable(format!("{}: {reason}", encoded::redacted(&name)))
 }
 
 /// A file up to a bound.
@@ -183,6 +218,17 @@ mod tests {
             assert_eq!(time(UTC_TIME, bad), None);
         }
         assert_eq!([1_709_208_000, u64::MAX].map(day), ["2024-02-29", "9999-12-31"]);
+    }
+
+    #[test]
+    fn a_certificate_of_any_length_is_read_in_every_form() {
+        for length in 1..=12 {
+            let made = rcgen::generate_simple_self_signed(["a".repeat(length)]).unwrap().cert;
+            let pem = made.pem().into_bytes();
+            for content in [hex::encode(&pem).into_bytes(), made.der().to_vec(), pem] {
+                assert_eq!(Certificate::from_any(&content).unwrap().der, *made.der());
+            }
+        }
     }
 
     #[test]

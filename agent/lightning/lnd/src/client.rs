@@ -14,7 +14,7 @@ use crate::tls::Dial;
 use crate::version::{Feature, Version};
 use futures::future::BoxFuture;
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -38,6 +38,7 @@ struct Shared {
     since: Instant,
     switches: VecDeque<Switch>,
     version: Option<Version>,
+    macaroon: Arc<Macaroon>,
 }
 
 /// A client of one node. Cheap calls may run side by side; it holds no other state than its
@@ -47,7 +48,6 @@ pub struct Lnd {
     rest: Option<Rest>,
     preferred: Transport,
     retry_preferred: Duration,
-    macaroon: Macaroon,
     shared: Mutex<Shared>,
     list: AllowList,
 }
@@ -87,9 +87,10 @@ impl Lnd {
             since: Instant::now(),
             switches: VecDeque::new(),
             version: None,
+            macaroon: Arc::new(macaroon),
         });
         let retry_preferred = limits.retry_preferred;
-        Ok(Self { grpc, rest, preferred, retry_preferred, macaroon, shared, list })
+        Ok(Self { grpc, rest, preferred, retry_preferred, shared, list })
     }
 
     /// The transport the next call starts with.
@@ -115,15 +116,56 @@ impl Lnd {
     /// # Errors
     /// [`Error::Invalid`] if the macaroon is not one that LND baked.
     pub fn audit(&self) -> Result<Audit> {
-        self.macaroon.grants().map(|grants| audit(&grants))
+        self.macaroon().grants().map(|grants| audit(&grants))
     }
 
     pub(crate) const fn allow_list(&self) -> AllowList {
         self.list
     }
 
-    pub(crate) fn macaroon(&self) -> &Macaroon {
-        &self.macaroon
+    pub(crate) fn macaroon(&self) -> Arc<Macaroon> {
+        Arc::clone(&self.lock().macaroon)
+    }
+
+    /// Reads the macaroon's file again, and returns its content if that has changed.
+    fn renew_macaroon(&self, known: &Macaroon) -> Result<Option<Arc<Macaroon>>> {
+        let Some(fresh) = known.read_again()?.map(Arc::new) else { return Ok(None) };
+        self.lock().macaroon = Arc::clone(&fresh);
+        Ok(Some(fresh))
+    }
+
+    /// Sends a request, and once more if the node refused a macaroon whose file has changed. The
+    /// node has not executed a request that it refused.
+    async fn authenticated<A, F>(
+        &self,
+        method: &'static Method,
+        send: impl Fn(Transport, Arc<Macaroon>) -> F,
+    ) -> Result<A>
+    where
+        F: Future<Output = std::result::Result<A, Failure>>,
+    {
+        let mut macaroon = self.macaroon();
+        if macaroon.bytes().is_empty() {
+            let awaited = |error: Error| Error::Unavailable { reason: error.to_string() };
+            macaroon = self.renew_macaroon(&macaroon).map_err(awaited)?.unwrap_or(macaroon);
+        }
+        let mut is_renewed = false;
+        loop {
+            let answer = self.exchange(method, |transport| send(transport, Arc::clone(&macaroon)));
+            let error = match answer.await {
+                Ok(answer) => return Ok(answer),
+                Err(failure) => failure.into_error(method),
+            };
+            // A damaged file is refused in other words than a revoked macaroon.
+            let is_refused = matches!(error, Error::Denied { .. })
+                || (matches!(error, Error::Refused { .. }) && macaroon.grants().is_err());
+            if is_renewed || !is_refused {
+                return Err(error);
+            }
+            let Ok(Some(fresh)) = self.renew_macaroon(&macaroon) else { return Err(error) };
+            macaroon = fresh;
+            is_renewed = true;
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, Shared> {
@@ -176,8 +218,8 @@ impl Lnd {
         request: Vec<u8>,
     ) -> BoxFuture<'_, Result<Reply>> {
         Box::pin(async move {
-            let answer = self.exchange(method, |transport| self.unary(transport, method, &request));
-            answer.await.map_err(|failure| failure.into_error(method))
+            let send = |transport, macaroon| self.unary(transport, method, macaroon, &request);
+            self.authenticated(method, send).await
         })
     }
 
@@ -188,9 +230,8 @@ impl Lnd {
         request: Vec<u8>,
     ) -> BoxFuture<'_, Result<Messages>> {
         Box::pin(async move {
-            let opened =
-                self.exchange(method, |transport| self.stream(transport, method, &request));
-            opened.await.map_err(|failure| failure.into_error(method))
+            let open = |transport, macaroon| self.stream(transport, method, macaroon, &request);
+            self.authenticated(method, open).await
         })
     }
 
@@ -198,15 +239,14 @@ impl Lnd {
         &self,
         transport: Transport,
         method: &'static Method,
+        macaroon: Arc<Macaroon>,
         request: &[u8],
     ) -> std::result::Result<Reply, Failure> {
         match (transport, &self.grpc, &self.rest) {
             (Transport::Grpc, Some(grpc), _) => {
-                grpc.unary(method.name, &self.macaroon, request).await.map(Reply::Encoded)
+                grpc.unary(method.name, &macaroon, request).await.map(Reply::Encoded)
             }
-            (Transport::Rest, _, Some(rest)) => {
-                rest.unary(method.name, &self.macaroon, request).await
-            }
+            (Transport::Rest, _, Some(rest)) => rest.unary(method.name, &macaroon, request).await,
             _ => Err(Failure::NotSent(format!("no address for {transport}"))),
         }
     }
@@ -215,15 +255,16 @@ impl Lnd {
         &self,
         transport: Transport,
         method: &'static Method,
+        macaroon: Arc<Macaroon>,
         request: &[u8],
     ) -> std::result::Result<Messages, Failure> {
         match (transport, &self.grpc, &self.rest) {
             (Transport::Grpc, Some(grpc), _) => {
-                let stream = grpc.stream(method.name, &self.macaroon, request).await?;
+                let stream = grpc.stream(method.name, &macaroon, request).await?;
                 Ok(Messages::Grpc(stream))
             }
             (Transport::Rest, _, Some(rest)) => {
-                let stream = rest.stream(method.name, &self.macaroon, request).await?;
+                let stream = rest.stream(method.name, &macaroon, request).await?;
                 Ok(Messages::Rest(stream))
             }
             _ => Err(Failure::NotSent(format!("no address for {transport}"))),

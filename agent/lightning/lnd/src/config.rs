@@ -63,7 +63,8 @@ impl Address {
     /// # Errors
     /// [`Error::Invalid`] if it is neither a name nor an address, or asks for plain HTTP.
     pub fn parse(text: &str, default_port: u16) -> Result<Self, Error> {
-        let invalid = || Error::Invalid(format!("{text:?} is not an address; expected host:port"));
+        let shown = crate::redacted(text);
+        let invalid = || Error::Invalid(format!("{shown:?} is not an address; expected host:port"));
         let rest = text.trim().trim_end_matches('/');
         let rest = rest.strip_prefix("https://").unwrap_or(rest);
         let (host, port) = match rest.strip_prefix('[') {

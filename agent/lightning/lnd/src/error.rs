@@ -145,8 +145,9 @@ impl std::fmt::Display for Refusal {
 pub enum CertificateProblem {
     /// The node shows another certificate than the pinned one.
     #[error(
-        "it is not the pinned certificate; if the node generated a new one, copy its tls.cert again (with \
-         tlsencryptkey, a locked wallet shows another one until it is unlocked)"
+        "it is not the pinned certificate, nor a valid one signed by it; if the node generated a \
+         new one, copy its tls.cert again (with tlsencryptkey, a locked wallet shows another one \
+         until it is unlocked)"
     )]
     Different,
     /// It was valid until this Unix second.

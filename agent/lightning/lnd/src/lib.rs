@@ -45,6 +45,7 @@ mod client;
 pub mod coins;
 mod config;
 mod convert;
+mod encoded;
 mod error;
 mod failure;
 mod graph;
@@ -91,6 +92,7 @@ mod proto {
 pub use certificate::Certificate;
 pub use client::{Lnd, Switch};
 pub use config::{Address, Config, Limits, Prefer, Transport};
+pub use encoded::redacted;
 pub use error::{CertificateProblem, Error, Refusal, Result};
 pub use graph::{Edge, Graph, GraphNode, InboundFee, NetworkInfo, Policy};
 pub use history::{Forward, ForwardPages, HistoryQuery};

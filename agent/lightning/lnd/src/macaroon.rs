@@ -2,6 +2,7 @@
 //!
 //! Its bytes must never be printed, logged or put into an error; it has no `Debug` that shows them.
 
+use crate::encoded;
 use crate::error::{Error, Result};
 use std::fmt::{self, Write as _};
 use std::path::{Path, PathBuf};
@@ -19,6 +20,33 @@ const NAMES: [&str; 3] = ["debal.macaroon", "charge-lnd.macaroon", "admin.macaro
 pub struct Macaroon {
     bytes: Zeroizing<Vec<u8>>,
     hex: Zeroizing<String>,
+    source: Option<Source>,
+    /// The file that it was read from.
+    file: Option<PathBuf>,
+}
+
+/// Where a macaroon is read, also again after the node has refused it.
+#[derive(Clone)]
+pub(crate) enum Source {
+    File(PathBuf),
+    Directory { directory: PathBuf, network: String },
+}
+
+impl Source {
+    pub(crate) fn read(&self) -> Result<Macaroon> {
+        match self {
+            Self::File(path) => Macaroon::read(path),
+            Self::Directory { directory, network } => Ok(Macaroon::find(directory, network)?.1),
+        }
+    }
+
+    /// Whether its file does not exist, or not yet.
+    pub(crate) fn is_absent(&self) -> bool {
+        match self {
+            Self::File(path) => !Macaroon::is_inline(path) && !path.exists(),
+            Self::Directory { directory, network } => Macaroon::locate(directory, network).is_err(),
+        }
+    }
 }
 
 impl Macaroon {
@@ -36,22 +64,56 @@ impl Macaroon {
         for byte in bytes.iter() {
             let _ = write!(hex, "{byte:02x}");
         }
-        Ok(Self { bytes, hex })
+        Ok(Self { bytes, hex, source: None, file: None })
     }
 
-    /// Reads a macaroon file.
+    /// A placeholder for a file that does not exist yet.
+    pub(crate) fn unread(source: Source) -> Self {
+        let bytes = Zeroizing::default();
+        Self { bytes, hex: Zeroizing::default(), source: Some(source), file: None }
+    }
+
+    /// Whether `path` is no file name but a macaroon in hex or base64. It must not be printed.
+    #[must_use]
+    pub fn is_inline(path: &Path) -> bool {
+        path.to_str().is_some_and(encoded::is_macaroon)
+    }
+
+    /// The file that it was read from, if any.
+    #[must_use]
+    pub fn file(&self) -> Option<&Path> {
+        self.file.as_deref()
+    }
+
+    /// The macaroon that its source has now, if that is another one.
+    pub(crate) fn read_again(&self) -> Result<Option<Self>> {
+        let fresh = self.source.as_ref().map(Source::read).transpose()?;
+        Ok(fresh.filter(|fresh| fresh.bytes != self.bytes))
+    }
+
+    /// Reads a macaroon file, in binary, hex or base64. `path` may also be that text itself.
     ///
     /// # Errors
     /// [`Error::Invalid`] with the path and the reason.
     pub fn read(path: &Path) -> Result<Self> {
         use std::io::Read as _;
-        let failed =
-            |error: std::io::Error| Error::Invalid(format!("macaroon {}: {error}", path.display()));
-        let file = std::fs::File::open(path).map_err(failed)?;
+        let name = path.to_string_lossy();
+        let failed = |reason: &dyn fmt::Display| {
+            Error::Invalid(format!("macaroon {}: {reason}", encoded::redacted(&name)))
+        };
+        if Self::is_inline(path) {
+            let bytes = encoded::decode(name.as_bytes());
+            return Self::from_bytes(bytes.ok_or_else(|| failed(&"invalid hex or base64"))?);
+        }
+        let file = std::fs::File::open(path).map_err(|error| failed(&error))?;
         // Reserved at once: a growing vector would leave copies behind.
-        let mut bytes = Vec::with_capacity(MAX_BYTES as usize + 1);
-        file.take(MAX_BYTES + 1).read_to_end(&mut bytes).map_err(failed)?;
-        Self::from_bytes(bytes)
+        let mut content = Zeroizing::new(Vec::with_capacity(MAX_BYTES as usize + 1));
+        file.take(MAX_BYTES + 1).read_to_end(&mut content).map_err(|error| failed(&error))?;
+        // A binary macaroon starts with its version, which is no character of either encoding.
+        let bytes = encoded::decode(&content).unwrap_or_else(|| content.to_vec());
+        let read = Self::from_bytes(bytes).map_err(|error| failed(&error))?;
+        let source = Some(Source::File(path.to_owned()));
+        Ok(Self { source, file: Some(path.to_owned()), ..read })
     }
 
     /// Reads the least privileged macaroon of an LND directory, and says which it was. One that was
@@ -60,16 +122,21 @@ impl Macaroon {
     /// # Errors
     /// [`Error::Invalid`] if none of the usual files is there.
     pub fn find(lnd_directory: &Path, network: &str) -> Result<(PathBuf, Self)> {
+        let path = Self::locate(lnd_directory, network)?;
+        let directory = lnd_directory.to_owned();
+        let source = Some(Source::Directory { directory, network: network.to_owned() });
+        let macaroon = Self { source, ..Self::read(&path)? };
+        Ok((path, macaroon))
+    }
+
+    fn locate(lnd_directory: &Path, network: &str) -> Result<PathBuf> {
         let folder = lnd_directory.join("data/chain/bitcoin").join(network);
         let [ours, others @ ..] = NAMES;
         let own = [folder.join(ours), lnd_directory.join(ours), PathBuf::from(ours)];
         let mut places = own.into_iter().chain(others.iter().map(|name| folder.join(name)));
-        match places.find(|path| path.is_file()) {
-            Some(path) => Self::read(&path).map(|macaroon| (path, macaroon)),
-            None => {
-                Err(Error::Invalid(format!("no {} in {}", NAMES.join(", no "), folder.display())))
-            }
-        }
+        places.find(|path| path.is_file()).ok_or_else(|| {
+            Error::Invalid(format!("no {} in {}", NAMES.join(", no "), folder.display()))
+        })
     }
 
     pub(crate) fn hex(&self) -> &str {

@@ -1,29 +1,48 @@
 //! Connection settings for an lnd node: its directory, addresses and credential files. All programs
 //! locate a node through this module, so they share one set of options.
 
+use crate::encoded::{ConnectUri, redacted};
+use crate::macaroon::Source;
 use crate::{Address, Certificate, CertificateProblem, Config, Error, Macaroon, Prefer, Transport};
+use std::fmt;
 use std::path::PathBuf;
 
 /// The default gRPC address.
 const GRPC: &str = "localhost:10009";
 
-/// Connection settings for an lnd node; unset fields use lnd's defaults.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+/// Connection settings for an lnd node; unset fields use lnd's defaults. Its `Debug` form shows no
+/// macaroon.
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct LndConfig {
     /// lnd's directory; `.lnd` in the home directory if absent.
     pub directory: Option<PathBuf>,
     /// The bitcoin network, for the macaroon's default path.
     pub network: String,
-    /// host:port of gRPC.
+    /// host:port of gRPC, or an lndconnect URI.
     pub grpc: Option<String>,
-    /// host:port of REST.
+    /// host:port of REST, or an lndconnect URI.
     pub rest: Option<String>,
     /// The certificate, if it is not in the directory.
     pub certificate: Option<PathBuf>,
     /// The node shows a certificate of a public authority instead.
     pub public_certificate: bool,
-    /// The macaroon, if it is not in the directory.
+    /// The macaroon's file, if it is not in the directory, or the macaroon in hex or base64.
     pub macaroon: Option<PathBuf>,
+}
+
+impl fmt::Debug for LndConfig {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let macaroon = self.macaroon.as_ref().map(|path| path.to_string_lossy());
+        f.debug_struct("LndConfig")
+            .field("directory", &self.directory)
+            .field("network", &self.network)
+            .field("grpc", &self.grpc.as_deref().map(redacted))
+            .field("rest", &self.rest.as_deref().map(redacted))
+            .field("certificate", &self.certificate)
+            .field("public_certificate", &self.public_certificate)
+            .field("macaroon", &macaroon.as_deref().map(redacted))
+            .finish()
+    }
 }
 
 /// The invalid part of an [`LndConfig`]; the caller names the option that sets it.
@@ -58,27 +77,84 @@ impl LndConfig {
     /// # Errors
     /// [`PlaceError`] names the part that cannot be used.
     pub fn config(&self, prefer: Prefer) -> Result<Config, PlaceError> {
-        let home = std::env::var_os("HOME").map(PathBuf::from).unwrap_or_default();
-        let directory = self.directory.clone().unwrap_or_else(|| home.join(".lnd"));
-        let certificate = if self.public_certificate {
-            Certificate::of_authorities()?
-        } else {
-            let usual = || directory.join("tls.cert");
-            Certificate::read(&self.certificate.clone().unwrap_or_else(usual))?
-        };
-        let macaroon = match &self.macaroon {
-            Some(path) => Macaroon::read(path),
-            None => Macaroon::find(&directory, &self.network).map(|(_, macaroon)| macaroon),
-        };
+        self.load(prefer, false)
+    }
+
+    /// The same for a service that may start before lnd has its files: a client reads a file that
+    /// does not exist yet when it is first used.
+    ///
+    /// # Errors
+    /// [`PlaceError`] names the part that exists and cannot be used.
+    pub fn config_awaiting_files(&self, prefer: Prefer) -> Result<Config, PlaceError> {
+        self.load(prefer, true)
+    }
+
+    fn load(&self, prefer: Prefer, awaits_files: bool) -> Result<Config, PlaceError> {
         let address = |text: &str, transport: Transport| {
+            let text = ConnectUri::parse(text).map_or(text, |uri| uri.address);
             Address::parse(text, transport.default_port()).map_err(PlaceError::Address)
         };
+        let certificate = self.load_certificate(awaits_files)?;
         let grpc = self.grpc.as_deref().or(self.rest.is_none().then_some(GRPC));
         Ok(Config {
             grpc: grpc.map(|text| address(text, Transport::Grpc)).transpose()?,
             rest: self.rest.as_deref().map(|text| address(text, Transport::Rest)).transpose()?,
-            ..Config::new(certificate, macaroon.map_err(PlaceError::Macaroon)?, prefer)
+            ..Config::new(certificate, self.load_macaroon(awaits_files)?, prefer)
         })
+    }
+
+    fn uri(&self) -> Option<ConnectUri<'_>> {
+        self.grpc.iter().chain(&self.rest).find_map(|text| ConnectUri::parse(text))
+    }
+
+    fn uri_parameter(&self, name: &str) -> Result<Option<Vec<u8>>, PlaceError> {
+        self.uri().map_or(Ok(None), |uri| uri.parameter(name)).map_err(PlaceError::Address)
+    }
+
+    fn lnd_directory(&self) -> PathBuf {
+        let home = || std::env::var_os("HOME").map(PathBuf::from).unwrap_or_default();
+        self.directory.clone().unwrap_or_else(|| home().join(".lnd"))
+    }
+
+    fn load_certificate(&self, awaits_file: bool) -> Result<Certificate, PlaceError> {
+        if self.public_certificate {
+            let system = Certificate::of_authorities();
+            return Ok(match (system, &self.certificate) {
+                (Ok(system), Some(own)) => system.with_authorities_of(own),
+                (Err(_), Some(own)) => Certificate::signed_by(own)?,
+                (system, None) => system?,
+            });
+        }
+        if self.certificate.is_none() {
+            if let Some(content) = self.uri_parameter("cert")? {
+                return Ok(Certificate::from_any(&content)?);
+            }
+            // The URI of a hosted node leaves out a certificate that a public CA has signed.
+            if self.uri().is_some() && self.directory.is_none() {
+                return Ok(Certificate::of_authorities()?);
+            }
+        }
+        let path = self.certificate.clone();
+        let path = path.unwrap_or_else(|| self.lnd_directory().join("tls.cert"));
+        if awaits_file && !path.exists() {
+            return Ok(Certificate::unread(path));
+        }
+        Ok(Certificate::read(&path)?)
+    }
+
+    /// A macaroon that is named overrides the URI's, which is usually the admin macaroon.
+    fn load_macaroon(&self, awaits_file: bool) -> Result<Macaroon, PlaceError> {
+        let source = if let Some(path) = &self.macaroon {
+            Source::File(path.clone())
+        } else if let Some(bytes) = self.uri_parameter("macaroon")? {
+            return Macaroon::from_bytes(bytes).map_err(PlaceError::Macaroon);
+        } else {
+            Source::Directory { directory: self.lnd_directory(), network: self.network.clone() }
+        };
+        if awaits_file && source.is_absent() {
+            return Ok(Macaroon::unread(source));
+        }
+        source.read().map_err(PlaceError::Macaroon)
     }
 }
 

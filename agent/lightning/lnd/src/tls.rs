@@ -2,8 +2,8 @@
 //!
 //! LND signs its own certificate and marks it as an authority, which the usual verifiers refuse for
 //! a server. Verification is never switched off: bytes, time, name and the handshake's signature
-//! are all checked, each with its own refusal. Only who says that a public authority signed the
-//! certificate is checked as browsers do it.
+//! are all checked, each with its own refusal. A certificate that the pinned one or a public
+//! authority has signed is checked as browsers do it.
 
 use crate::certificate::Certificate;
 use crate::error::CertificateProblem;
@@ -24,27 +24,52 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use tokio_rustls::rustls::server::ParsedCertificate;
 use tokio_rustls::rustls::{
     AlertDescription, CertificateError, ClientConfig, DigitallySignedStruct, Error as TlsError,
-    SignatureScheme,
+    RootCertStore, SignatureScheme,
 };
 
-/// Accepts one certificate and nothing else.
+/// Accepts one certificate, and those that it has signed, as `lncli` does.
 #[derive(Debug)]
 struct Pinned {
     certificate: Certificate,
     provider: Arc<CryptoProvider>,
 }
 
+impl Pinned {
+    /// A verifier with the pinned certificate as its only CA.
+    fn as_authority(&self) -> Option<Arc<WebPkiServerVerifier>> {
+        let mut roots = RootCertStore::empty();
+        roots.add(self.certificate.der.clone()).ok()?;
+        let provider = Arc::clone(&self.provider);
+        WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build().ok()
+    }
+}
+
 impl ServerCertVerifier for Pinned {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
-        _intermediates: &[CertificateDer<'_>],
+        intermediates: &[CertificateDer<'_>],
         server_name: &ServerName<'_>,
-        _ocsp_response: &[u8],
+        ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, TlsError> {
         if end_entity.as_ref() != self.certificate.der.as_ref() {
-            return Err(CertificateError::ApplicationVerificationFailure.into());
+            let different = || TlsError::from(CertificateError::ApplicationVerificationFailure);
+            let authority = self.as_authority().ok_or_else(different)?;
+            let verified = authority.verify_server_cert(
+                end_entity,
+                intermediates,
+                server_name,
+                ocsp_response,
+                now,
+            );
+            // The name is checked last, so this error means that the CA did sign it.
+            return verified.map_err(|error| match error {
+                TlsError::InvalidCertificate(CertificateError::NotValidForNameContext {
+                    ..
+                }) => error,
+                _ => different(),
+            });
         }
         self.certificate.check_time(now.as_secs()).map_err(|problem| match problem {
             CertificateProblem::NotYetValid { .. } => CertificateError::NotValidYet,
@@ -173,7 +198,13 @@ impl Dial {
     /// LND makes a new certificate when the old one ends or its names change. If the file that was
     /// pinned has changed too, the new one is pinned from now on.
     async fn open_unhurried(&self) -> Result<TlsStream<TcpStream>, Failure> {
-        let (connector, certificate) = self.trusted();
+        let (mut connector, mut certificate) = self.trusted();
+        if let Some(path) = certificate.awaited_file() {
+            certificate = Certificate::read(path).map_err(Failure::Certificate)?;
+            connector = self::connector(&certificate, &self.protocol).map_err(Failure::NotSent)?;
+            *self.trusted.lock().unwrap_or_else(PoisonError::into_inner) =
+                (connector.clone(), certificate.clone());
+        }
         let refused = match self.connect(&connector, &certificate).await {
             Err(Failure::Certificate(problem)) => problem,
             answer => return answer,
@@ -230,5 +261,36 @@ impl Dial {
             }
             other => CertificateProblem::Handshake(format!("{other:?}")),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair};
+
+    fn authority() -> (rcgen::Certificate, KeyPair) {
+        let key = KeyPair::generate().unwrap();
+        let mut params = CertificateParams::default();
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        (params.self_signed(&key).unwrap(), key)
+    }
+
+    #[test]
+    fn a_pinned_ca_vouches_only_for_what_it_signed_for_this_host() {
+        let (ours, our_key) = authority();
+        let (stranger, _) = authority();
+        let params = CertificateParams::new(["node.example".to_owned()]).unwrap();
+        let node = params.signed_by(&KeyPair::generate().unwrap(), &ours, &our_key).unwrap();
+        let accepts = |pinned: &rcgen::Certificate, host: &'static str| {
+            let certificate = Certificate::from_pem(pinned.pem().as_bytes()).unwrap();
+            let provider = Arc::new(tokio_rustls::rustls::crypto::ring::default_provider());
+            let name = ServerName::try_from(host).unwrap();
+            let verifier = Pinned { certificate, provider };
+            verifier.verify_server_cert(node.der(), &[], &name, &[], UnixTime::now()).is_ok()
+        };
+        assert!(accepts(&ours, "node.example"));
+        assert!(!accepts(&ours, "other.example"));
+        assert!(!accepts(&stranger, "node.example"));
     }
 }

@@ -2,9 +2,10 @@
 
 use crate::writes::update;
 use crate::{BOTH, config, limits, only, only_with, usual};
+use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD, Engine as _};
 use debal_lnd::{
-    Address, Certificate, CertificateProblem, Config, Error, Grant, HistoryQuery, Lnd, Macaroon,
-    Permission, Prefer, StatusAction, Transport, allow_list, audit,
+    Address, Certificate, CertificateProblem, Config, Error, Grant, HistoryQuery, Lnd, LndConfig,
+    Macaroon, Permission, Prefer, StatusAction, Transport, allow_list, audit,
 };
 use debal_lnd_fake::{Fake, LEAST, PEERS, Sample, Shape, chan_id, sample};
 
@@ -257,4 +258,73 @@ async fn a_client_needs_an_address_and_uses_the_only_one_it_has() {
         ..config(&fake, fake.least_macaroon())
     };
     assert_eq!(Lnd::new(settings).unwrap().transport(), Transport::Rest);
+}
+
+fn settings_in(fake: &Fake, directory: &std::path::Path) -> LndConfig {
+    let directory = Some(directory.to_owned());
+    LndConfig { directory, grpc: Some(fake.grpc()), ..LndConfig::default() }
+}
+
+async fn connects(settings: &LndConfig) -> bool {
+    Lnd::new(settings.config(Prefer::Grpc).unwrap()).unwrap().get_info().await.is_ok()
+}
+
+#[tokio::test]
+async fn a_macaroon_is_read_as_hex_or_base64_from_a_file_or_in_its_place() {
+    let fake = usual().await;
+    let directory = tempfile::tempdir().unwrap();
+    std::fs::write(directory.path().join("tls.cert"), fake.certificate_pem()).unwrap();
+    let macaroon = fake.least_macaroon();
+    for text in [hex::encode(&macaroon), BASE64_STANDARD.encode(&macaroon)] {
+        let mut settings = settings_in(&fake, directory.path());
+        std::fs::write(directory.path().join("debal.macaroon"), format!("{text}\n")).unwrap();
+        assert!(connects(&settings).await);
+        settings.macaroon = Some(text.clone().into());
+        assert!(connects(&settings).await);
+        assert!(!format!("{settings:?}").contains(&text[20..40]));
+    }
+}
+
+#[tokio::test]
+async fn an_lndconnect_uri_needs_no_file_and_is_never_printed() {
+    let fake = usual().await;
+    let pem = fake.certificate_pem().lines().filter(|line| !line.starts_with("-----"));
+    let der = BASE64_STANDARD.decode(pem.collect::<String>()).unwrap();
+    let [certificate, macaroon] =
+        [der, fake.least_macaroon()].map(|bytes| BASE64_URL_SAFE_NO_PAD.encode(bytes));
+    let uri = |start: String| Some(format!("{start}?cert={certificate}&macaroon={macaroon}"));
+    let grpc = uri(format!("lndconnect://{}", fake.grpc()));
+    let rest = uri(format!("lndconnect://{}", fake.rest()));
+    assert!(connects(&LndConfig { grpc, ..LndConfig::default() }).await);
+    assert!(connects(&LndConfig { rest, ..LndConfig::default() }).await);
+
+    let settings = LndConfig { grpc: uri("lndconnect://a b".to_owned()), ..LndConfig::default() };
+    let mistyped = Address::parse(&uri("lndconect://a:1".to_owned()).unwrap(), 1).unwrap_err();
+    let printed = format!("{settings:?} {} {mistyped}", settings.config(Prefer::Grpc).unwrap_err());
+    assert!(!printed.contains(&macaroon[20..40]), "{printed}");
+}
+
+#[tokio::test]
+async fn files_that_appear_late_or_are_replaced_are_read() {
+    let fake = usual().await;
+    for transport in BOTH {
+        let directory = tempfile::tempdir().unwrap();
+        let settings = settings_in(&fake, directory.path());
+        assert!(settings.config(Prefer::Grpc).is_err());
+        let config = settings.config_awaiting_files(Prefer::Grpc).unwrap();
+        let lnd = only_with(&fake, transport, Config { grpc: None, ..config });
+        let error = lnd.get_info().await.unwrap_err().to_string();
+        assert!(error.contains("no debal.macaroon"), "{error}");
+        let file = directory.path().join("debal.macaroon");
+        let first = fake.bake(&[("info", "read")]);
+        std::fs::write(&file, &first).unwrap();
+        assert!(matches!(problem(lnd.get_info().await), CertificateProblem::Unreadable(_)));
+        std::fs::write(directory.path().join("tls.cert"), fake.certificate_pem()).unwrap();
+        lnd.get_info().await.unwrap();
+
+        fake.expire(&first);
+        assert!(matches!(lnd.get_info().await, Err(Error::Denied { .. })));
+        std::fs::write(&file, fake.least_macaroon()).unwrap();
+        lnd.get_info().await.unwrap();
+    }
 }

@@ -50,7 +50,7 @@ pub(crate) fn begins(call: &Call) -> Option<usize> {
         let file = file.split(':').next().unwrap_or(file);
         matches!(file, "rebalance.py" | "rebalance-lnd" | "rebalance_lnd")
     };
-    call.words.iter().position(is).map(|at| at + 1)
+    call.arguments_of(is)
 }
 
 /// The values that several settings decide together.

@@ -87,7 +87,7 @@ pub(crate) fn begins(call: &Call) -> Option<usize> {
         let file = word.rsplit('/').next().unwrap_or(word);
         file.split(':').next().unwrap_or(file) == "regolancer"
     };
-    call.words.iter().position(is).map(|at| at + 1)
+    call.arguments_of(is)
 }
 
 fn is_list(name: &str) -> bool {

@@ -28,6 +28,27 @@ pub(crate) struct Call {
     pub(crate) conditional: bool,
 }
 
+/// Options of `docker run` whose values are often named after the program.
+const CONTAINER_OPTIONS: [&str; 9] =
+    ["--name", "--hostname", "-h", "--volume", "-v", "--workdir", "-w", "--network", "--env-file"];
+
+impl Call {
+    /// The position of the first argument of a program, or of a container's image.
+    pub(crate) fn arguments_of(&self, is_program: impl Fn(&String) -> bool) -> Option<usize> {
+        let in_container = |at: usize| {
+            let mut programs =
+                self.words.iter().take(at).filter_map(|word| word.rsplit('/').next());
+            programs.any(|name| matches!(name, "docker" | "podman" | "docker-compose"))
+        };
+        let is_value = |at: usize| {
+            let before = at.checked_sub(1).and_then(|before| self.words.get(before));
+            in_container(at) && before.is_some_and(|word| CONTAINER_OPTIONS.contains(&&**word))
+        };
+        let mut words = self.words.iter().enumerate();
+        words.find(|(at, word)| is_program(word) && !is_value(*at)).map(|(at, _)| at + 1)
+    }
+}
+
 /// A word with what may still be in it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Word {

@@ -92,3 +92,12 @@ fn lndg_files_are_read_together_and_protected_channels_never_pay() {
     assert_eq!(config["caps"]["fee_max_ppm"].as_integer(), Some(150));
     assert_eq!(config["channels"]["800002x1x0"]["never_source"].as_bool(), Some(true));
 }
+
+#[test]
+fn a_container_or_volume_that_is_named_after_the_tool_is_not_its_call() {
+    for (tool, options) in [("regolancer", "-F 200"), ("rebalance-lnd", "--fee-ppm-limit 200")] {
+        let docker = format!("docker run --rm --name {tool} -v ./{tool}:/data");
+        let result = imported(&[&format!("{docker} {tool} --to 800002x1x0 -a 100000 {options}")]);
+        assert!(commands(&result)[0].contains("--to 800002x1x0"), "{result}");
+    }
+}

@@ -128,9 +128,16 @@ pub fn read(text: &str) -> Result<RingFile, Failure> {
         return checked(ring);
     }
     for (line, row) in (1..).zip(text.lines()) {
-        let row = row.split('#').next().unwrap_or_default();
+        let (row, comment) = row.split_once('#').unwrap_or((row, " "));
         let words = row.split(|c: char| !c.is_ascii_alphanumeric());
         let keys = words.filter(|word| word.len() == KEY_DIGITS);
+        let may_be_alias = comment.starts_with(|first: char| first.is_ascii_digit())
+            || (!comment.starts_with(' ') && row.ends_with(char::is_alphanumeric));
+        if may_be_alias && !name(row).is_empty() && keys.clone().count() == 0 {
+            let text = "the # may be part of the alias or start a comment: use the node's key, or \
+                        put spaces around the #";
+            return Err(invalid(line, text));
+        }
         if keys.clone().count() > 1 {
             keys.into_iter().try_for_each(|key| add(&mut ring, line, key))?;
         } else {
@@ -245,6 +252,16 @@ mod tests {
         );
         assert_eq!(words(&read(&text).unwrap()), ["ada", "The Best Node", &key, "bob"]);
         assert_eq!(words(&read("21 sats\n2000\nx").unwrap()), ["21 sats", "2000", "x"]);
+    }
+
+    #[test]
+    fn a_hash_that_may_belong_to_an_alias_is_refused() {
+        for row in ["Node #2", "Node#two"] {
+            assert!(read(&format!("ada\n{row}")).unwrap_err().message.contains("alias"), "{row}");
+        }
+        let key = hex("02");
+        let ring = read(&format!("#1 ring\nada #late\n{key} #2")).unwrap();
+        assert_eq!(words(&ring), ["ada", &key]);
     }
 
     #[test]

@@ -8,6 +8,8 @@
 mod common;
 #[path = "keeper/real.rs"]
 mod real;
+#[path = "keeper/unattended.rs"]
+mod unattended;
 
 use common::{Agent, unix_time};
 use debal::manager::{ChannelId, Manager, Msat, RebalanceError};

@@ -21,6 +21,8 @@ const DAY_S: u64 = 86_400;
 pub const PROPOSAL_TTL_S: u64 = 6 * HOUR_S;
 /// A pair of channels is retried this long after a failed circular payment.
 const RETRY_AFTER_S: u64 = 1_800;
+/// A record that is dated further ahead was made by a wrong clock.
+const CLOCK_TOLERANCE_S: u64 = 600;
 /// No cooldown is longer.
 const COOLDOWN_MAX_S: u64 = 31 * DAY_S;
 
@@ -345,6 +347,33 @@ impl Entry {
     }
 }
 
+/// Corrections.
+impl Book {
+    /// Dates records from the future back to now. After a clock that was ahead is corrected, they
+    /// would block the budget and their channels until their date.
+    pub fn limit_times(&mut self, now_s: u64) {
+        let times = (self.entries.iter_mut().map(|entry| &mut entry.at_s))
+            .chain(self.pairs.iter_mut().map(|pair| &mut pair.at_s))
+            .chain(self.proposals.iter_mut().map(|proposal| &mut proposal.made_s))
+            .chain(self.paid_rates.iter_mut().map(|rate| &mut rate.at_s))
+            .chain(self.manual_fees.iter_mut().map(|(at_s, _)| at_s));
+        for at_s in times.filter(|at_s| **at_s > now_s.saturating_add(CLOCK_TOLERANCE_S)) {
+            *at_s = now_s;
+        }
+        for change in &mut self.fee_changes {
+            change.until_s = change.until_s.min(now_s.saturating_add(DAY_S + CLOCK_TOLERANCE_S));
+        }
+    }
+
+    /// Moves cooldowns and purchase prices to the current ids of their channels.
+    pub fn follow_channels(&mut self, current_id: impl Fn(u64) -> u64) {
+        let ends = self.pairs.iter_mut().flat_map(|pair| [&mut pair.from, &mut pair.to]);
+        for id in ends.chain(self.paid_rates.iter_mut().map(|rate| &mut rate.channel)) {
+            *id = current_id(*id);
+        }
+    }
+}
+
 /// Cooldowns.
 impl Book {
     /// Remembers an attempt from one channel to another.
@@ -386,7 +415,7 @@ impl Book {
                 PairEvent::Moved if (pair.from, pair.to) == (to, from) => cooldown_s,
                 PairEvent::Failed if (pair.from, pair.to) == (from, to) => RETRY_AFTER_S,
                 PairEvent::Declined if (pair.from, pair.to) == (from, to) => DAY_S,
-                _ => 0,
+                _ => return 0,
             };
             pair.at_s.saturating_add(span_s).saturating_sub(now_s)
         };

@@ -102,6 +102,16 @@ pub enum Reason {
     /// It failed, was declined or ran in the opposite direction recently.
     #[error("this {0} is in its cooldown")]
     Cooldown(Method),
+    /// The same holds for every channel that could be the source of a circular payment.
+    #[error(
+        "the last attempt from each source failed, was declined or ran in the opposite direction; \
+         the next one is possible in {} min",
+        .left_s.div_ceil(60)
+    )]
+    SourcesInCooldown {
+        /// Seconds until the first of them may be used.
+        left_s: u64,
+    },
     /// The price is above the operator's limit.
     #[error("{}needs {cost_ppm} ppm, you allow {limit_ppm}", subject(*.method))]
     FeeLimit {
@@ -166,7 +176,7 @@ impl Reason {
             Self::NoSource { .. } => "no_source",
             Self::NoRoute { code, .. } => code,
             Self::Unavailable { .. } => "unavailable",
-            Self::Cooldown(_) => "cool_down",
+            Self::Cooldown(_) | Self::SourcesInCooldown { .. } => "cool_down",
             Self::FeeLimit { .. } => "fee",
             Self::Budget(remaining) => remaining.limit.code(),
             Self::NotApproved(_) => "approval",
@@ -188,9 +198,7 @@ impl Reason {
             Self::NoSource { lower_floor: Some((percent, alias)) } => {
                 format!("rebalancing.floor = 0.{percent:02} would make {alias} a source")
             }
-            Self::NoSource { .. } => {
-                "a channel with more local balance, or wait for the cooldown".to_owned()
-            }
+            Self::NoSource { .. } => "a channel with more local balance".to_owned(),
             Self::NoRoute { .. } => {
                 "wait; the route search is repeated as balances change".to_owned()
             }

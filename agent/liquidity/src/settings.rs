@@ -180,6 +180,17 @@ impl Settings {
         self.channels.keys().copied()
     }
 
+    /// Moves the values that are set under an alias or an earlier id of a channel to its current
+    /// id. Where both have a value, that of the current id applies.
+    pub fn follow_channels(&mut self, current_id: impl Fn(u64) -> u64) {
+        let moved: Vec<u64> = self.channel_ids().filter(|id| current_id(*id) != *id).collect();
+        for former_id in moved.into_iter().rev() {
+            let former = self.channels.remove(&former_id).unwrap_or_default();
+            let current = self.channels.entry(current_id(former_id)).or_default();
+            *current = current.inherit(former);
+        }
+    }
+
     /// The settings in force for a channel: its own, then its peer's, then the defaults.
     #[must_use]
     pub fn channel(&self, id: u64, peer: &[u8; 33]) -> ChannelSettings {

@@ -197,6 +197,7 @@ impl Node for ClnPayer {
             id: channel.channel_id,
             ids: last.aliases,
             point: Some(channel.point),
+            permanent_id: last.permanent_id,
         };
         Ok(self.own_channels().await?.into_iter().map(read).collect())
     }

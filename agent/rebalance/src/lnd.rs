@@ -208,6 +208,7 @@ impl Node for LndPayer {
             id: open.public_id(),
             ids: own_ids(open, aliases),
             point: Some(open.channel.point.to_string()),
+            permanent_id: None,
         };
         Ok(self.own_channels().await?.iter().map(read).collect())
     }
@@ -217,6 +218,7 @@ impl Node for LndPayer {
             id: edge.channel_id,
             ids: Vec::new(),
             point: Some(edge.point.to_string()),
+            permanent_id: None,
         };
         Ok(Some(self.lnd.describe_graph().await?.edges.iter().map(read).collect()))
     }

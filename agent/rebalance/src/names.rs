@@ -224,7 +224,7 @@ mod tests {
         ];
         let graph = graph.map(|(key, name)| ([key; 33], name.to_owned()));
         let point = Some(format!("{}:1", "ab".repeat(32)));
-        let aliases = [ChannelAliases { id: ID, ids: vec![ALIAS], point }];
+        let aliases = [ChannelAliases { id: ID, ids: vec![ALIAS], point, permanent_id: None }];
         let nodes = (2..=7).map(|key| [key; 33]).collect();
         Names::new(&graph, &[]).with_aliases(&aliases).resolve(word, &nodes, &[ID])
     }

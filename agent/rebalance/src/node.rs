@@ -75,6 +75,8 @@ pub struct ChannelAliases {
     pub ids: Vec<u64>,
     /// The funding output, `txid:index`.
     pub point: Option<String>,
+    /// An id that survives a splice, on a node that splices.
+    pub permanent_id: Option<String>,
 }
 
 /// The public graph.

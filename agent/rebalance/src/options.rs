@@ -38,8 +38,9 @@ pub struct Options {
     pub min_age_blocks: Option<u32>,
     /// Leaves failed payments and cancelled invoices in the node's database.
     pub keep_failed: bool,
-    /// The caller writes [`crate::moves`], so recovery writes those that a crash left out.
-    pub(crate) records_moves: bool,
+    /// The caller records each payment that succeeds. One that is found to be paid only after a
+    /// crash or an outage is then written to [`crate::moves`].
+    pub records_moves: bool,
 }
 
 impl Options {

@@ -170,9 +170,11 @@ async fn take(
     let expected = Expected { hash, secret, msat: order.msat, channels: order.channels.clone() };
     let height = node.info().await.map_or(order.height, |info| info.height);
     if let Err(refusal) = check(&expected, arrival, height) {
-        // If this is lost too, the node gives it back by itself before it expires.
-        let _ = node.cancel(hash).await;
-        return Err(Outcome::Refused(refusal));
+        return Err(match node.cancel(hash).await {
+            Ok(()) => Outcome::Refused(refusal),
+            // The HTLC may still be held, so the payment stays open until it is cancelled.
+            Err(_) => Outcome::Hangs,
+        });
     }
     for again in 0..CLAIMS {
         match node.settle(order.preimage.0).await {

@@ -155,6 +155,12 @@ pub async fn end_open(node: &dyn Node, state: &Path) -> Result<usize, Failure> {
     Ok(recover(node, &mut journal).await.map_err(RunError::Journal)?)
 }
 
+/// The number of a node's payments whose outcome is not known. It takes no lock.
+#[must_use]
+pub fn count_open(state: &Path, node: &crate::map::Key) -> usize {
+    Journal::snapshot(&crate::moves::place(state, node)).open_payments().len()
+}
+
 /// Rebalances, or plans the payments of a dry run. Findings fade and budgets count by `now_s`.
 ///
 /// # Errors

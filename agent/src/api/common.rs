@@ -53,8 +53,7 @@ fn decide_any(manager: &LiquidityManager, op: &Op) -> Result<Value, ApiError> {
     let mut answer = manager.approvals().approvals();
     let policy = manager.approvals().policy();
     answer["cycles_run"] = json!(policy.mode != policy.group_mode);
-    let list =
-        if manager.approvals().terms().mode == Mode::Suggest { "approvals" } else { "would" };
+    let list = if policy.mode == Mode::Suggest { "approvals" } else { "would" };
     if let Some(listed) = answer[list].as_array_mut() {
         listed.extend(manager.fees().listed(now_s));
     }
@@ -62,23 +61,20 @@ fn decide_any(manager: &LiquidityManager, op: &Op) -> Result<Value, ApiError> {
 }
 
 /// The permission that approving `id` would need and the macaroon lacks.
-fn missing_permission<'a>(
-    manager: &'a LiquidityManager,
-    id: &str,
-    now_s: u64,
-) -> Option<&'a String> {
+fn missing_permission(manager: &LiquidityManager, id: &str, now_s: u64) -> Option<String> {
     if manager.fees().listed(now_s).iter().any(|change| change["id"] == id) {
-        return manager.missing_permissions().fees.as_ref();
+        return manager.missing_permissions().fees;
     }
     let waits =
         manager.approvals().book(|book| book.read().waiting().any(|proposal| proposal.id == id));
-    manager.missing_permissions().payments.as_ref().filter(|_| waits)
+    manager.missing_permissions().payments.filter(|_| waits)
 }
 
 /// Adds the liquidity manager's part to a status, of a member or of a lone agent.
 pub(crate) fn add_to_status(manager: &LiquidityManager, status: &mut Value) {
     manager.manual().refresh();
     add(manager.approvals(), status);
+    manager.add_health(status);
     for channel in status["channels"].as_array_mut().into_iter().flatten() {
         manager.add_forecast(channel);
         manager.add_fee_rates(channel);

@@ -109,7 +109,8 @@ impl Answers for DaemonApi {
             // `debal drain` waits until nothing is open.
             (Op::Audit, _) => {
                 let cycle = self.cycles.as_ref().is_some_and(|cycles| cycles.is_busy());
-                let open = [approvals.is_paying().then_some("refill"), cycle.then_some("cycle")];
+                let paying = self.manager.has_open_payments();
+                let open = [paying.then_some("refill"), cycle.then_some("cycle")];
                 let open: Vec<&str> = open.into_iter().flatten().collect();
                 Ok(json!({ "open_transfers": open }))
             }

@@ -76,17 +76,21 @@ impl Launch {
         let config = &self.config;
         let changes = self.liquidity.sources.changes()?;
         configured_node(config)?.check_files()?;
-        let mode = config.keeping.map_or(debal_keeper::Mode::Observe, |it| it.terms.mode).name();
-        let json = json!({ "network": null, "mode": mode, "data_dir": config.data_dir });
-        let text =
-            format!("{changes}configuration is valid: standalone Lightning node, {mode} mode\n");
+        let mode = self.liquidity.mode();
+        let name = mode.unwrap_or_default().name();
+        let json = json!({ "network": null, "mode": name, "data_dir": config.data_dir });
+        let role = match (DataDir::new(&config.data_dir).group_state().exists(), mode) {
+            (true, None) => "group member; no mode is set, so only cycles run".to_owned(),
+            (true, Some(_)) => format!("group member, {name} mode"),
+            (false, _) => format!("standalone Lightning node, {name} mode"),
+        };
+        let text = format!("{changes}configuration is valid: {role}\n");
         Ok(Shown::new(json, text))
     }
 
     /// Starts the log and the runtime, and runs `agent` to its end.
     pub(super) fn run(
         &self,
-        has_swaps: bool,
         agent: impl AsyncFnOnce() -> Result<(), Failure>,
     ) -> Result<Shown, Failure> {
         start_log(&self.config.log)?;
@@ -96,7 +100,7 @@ impl Launch {
             .enable_all()
             .build()
             .map_err(|error| Failure::failed(format!("cannot start the async runtime: {error}")))?;
-        if let Some(doctor) = crate::doctor::Doctor::new(&self.config, has_swaps) {
+        if let Some(doctor) = crate::doctor::Doctor::new(&self.config, &self.liquidity) {
             runtime.spawn(doctor.log_findings());
         }
         let outcome = runtime.block_on(agent());

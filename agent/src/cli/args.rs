@@ -4,7 +4,6 @@
 
 use super::filter::Books;
 use clap::{Args, Subcommand};
-use debal_settle::permission::{GROUP_TASKS, NoTask, Task};
 use std::path::PathBuf;
 
 /// Options that locate the running agent.
@@ -19,18 +18,6 @@ pub struct Target {
     /// The agent's configuration file.
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
-}
-
-/// The tasks that one argument of `debal permissions` stands for.
-#[derive(Clone, Debug)]
-pub struct Tasks(pub Vec<Task>);
-
-fn parse_task(word: &str) -> Result<Tasks, NoTask> {
-    Ok(Tasks(match word {
-        "rebalance" => vec![Task::Observe, Task::Settle],
-        "group" => GROUP_TASKS.to_vec(),
-        _ => vec![word.parse()?],
-    }))
 }
 
 pub(crate) type ParseError = Box<dyn std::error::Error + Send + Sync>;
@@ -85,14 +72,7 @@ pub enum Command {
         words: Vec<String>,
     },
     /// Create a data directory with an identity and a configuration.
-    Init {
-        /// The new data directory.
-        #[arg(long, value_name = "DIR", default_value = super::DATA_DIR, env = "DEBAL_DATA_DIR")]
-        data_dir: PathBuf,
-        /// Write all keys to the configuration file, not only the common ones.
-        #[arg(long)]
-        full: bool,
-    },
+    Init(super::init::Args),
     /// Run the agent in the foreground.
     Agent(super::agent::Args),
     /// Check the node's version, sync state, permissions and settings.
@@ -102,15 +82,7 @@ pub enum Command {
     /// Show, settle or clear the rebates between members.
     Rebates(super::cycles::RebatesArgs),
     /// Print the command that bakes a minimal macaroon or rune.
-    Permissions {
-        /// Tasks to allow, combined into one credential: observe, fees, settle or rebalance (moves
-        /// funds), group (all that a member needs; can pay invoices), join (version 1 networks).
-        #[arg(required = true, value_name = "TASK", value_parser = parse_task)]
-        tasks: Vec<Tasks>,
-        /// Also allow swaps, which gives access to the on-chain wallet.
-        #[arg(long)]
-        swaps: bool,
-    },
+    Permissions(super::permissions::Args),
     /// Show the node, its channels and its group.
     Status {
         #[command(flatten)]

@@ -17,6 +17,9 @@ use std::ops::Range;
 /// Characters of an alias in a table.
 const ALIAS_MAX: usize = 12;
 
+/// What `debal profit` leaves out.
+const NOT_COUNTED: &str = "Not counted: rebalances by other tools, and on-chain fees.\n";
+
 /// A kind of row. Its fields are released, as JSON and CSV; the table may change.
 trait Listed {
     const FIELDS: &'static [&'static str];
@@ -345,7 +348,7 @@ fn profit_footer(accounts: &[Account], days: u32) -> String {
         |of: fn(&Account) -> i64| whole_sat(accounts.iter().map(of).fold(0, i64::saturating_add));
     let (earned, spent) = (total(|it| signed(it.earned)), total(|it| signed(it.spent)));
     format!(
-        "In sat, over {days} days: earned {earned}, spent {spent}, net {}\n",
+        "In sat, over {days} days: earned {earned}, spent {spent}, net {}\n{NOT_COUNTED}",
         total(Account::net)
     )
 }
@@ -427,7 +430,7 @@ mod tests {
             ["2x2x2,1000,300,900,60,240,2"]
         );
         let footer = "In sat, over 10 days: earned 0.300, spent 0.060, net 0.240\n";
-        assert_eq!(profit_footer(&accounts, 10), footer);
+        assert_eq!(profit_footer(&accounts, 10), format!("{footer}{NOT_COUNTED}"));
         assert_eq!([-1_298_999, 0].map(whole_sat), ["-1,298", "0"]);
     }
 

@@ -94,11 +94,19 @@ pub fn directory_of(target: &Target) -> Result<PathBuf, Failure> {
         let usual = ["", DATA_DIR, SYSTEM_DIR].map(PathBuf::from);
         let configured = usual.iter().find(|path| path.join(CONFIG_NAME).exists());
         let used = || usual.iter().find(|path| DataDir::new(path).history().exists());
-        let found = configured.or_else(used).cloned();
+        let found = configured.map(|path| configured_directory(path)).or_else(|| used().cloned());
         return found
             .ok_or_else(|| Failure::failed("specify the data directory with --data-dir DIR"));
     }
     Ok(socket_of(target)?.parent().unwrap_or(Path::new("")).to_owned())
+}
+
+/// The data directory of the configuration file in `directory`, which may name another one.
+fn configured_directory(directory: &Path) -> PathBuf {
+    let file = Some(directory.join(CONFIG_NAME));
+    let config = AgentConfig::load(Sources { file, ..Sources::default() });
+    let named = config.ok().map(|config| config.data_dir);
+    named.filter(|named| DataDir::new(named).history().exists()).unwrap_or_else(|| directory.into())
 }
 
 /// The socket: named, or in the data directory that was named, configured, or worked in.
@@ -118,7 +126,8 @@ pub fn socket_of(target: &Target) -> Result<PathBuf, Failure> {
     let named = target.data_dir.clone().map(|directory| directory.join(SOCKET_NAME));
     let usual = ["", DATA_DIR, SYSTEM_DIR];
     let usual = usual.map(|directory| Path::new(directory).join(SOCKET_NAME));
-    let found = named.or_else(|| usual.into_iter().find(|path| path.exists()));
+    let configured = || Some(directory_of(target).ok()?.join(SOCKET_NAME));
+    let found = named.or_else(|| usual.into_iter().chain(configured()).find(|path| path.exists()));
     found.ok_or_else(|| {
         let text =
             "no agent is running in this directory; specify its data directory with --data-dir DIR";

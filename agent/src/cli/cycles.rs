@@ -56,8 +56,25 @@ pub(super) fn rebates(
         [] => "No rebates are outstanding.\n".to_owned(),
         _ => format!("{shown}\nAmounts are in sat. "),
     };
-    let text = format!("{accounts}Credit limits: {member} sat per member, {total} sat in total.\n");
-    Ok(Shown::new(answer, text))
+    let mut text =
+        format!("{accounts}Credit limits: {member} sat per member, {total} sat in total.\n");
+    let unsettled: Vec<String> =
+        list(&answer, "accounts").iter().filter(|_| settle).filter_map(why_unsettled).collect();
+    text.extend(unsettled.iter().map(|reason| debal_text::wrapped(reason, 2)));
+    Ok(Shown { json: answer, text, code: u8::from(!unsettled.is_empty()) })
+}
+
+/// Why an account is still open after `--settle`. Less than one sat is never paid.
+fn why_unsettled(account: &Value) -> Option<String> {
+    if account["net_msat"].as_i64()?.unsigned_abs() < 1_000 {
+        return None;
+    }
+    let reason = match account["online"].as_bool() {
+        None => "you are no longer in one group. It is paid when you are again",
+        Some(false) => "its agent is offline. Try again when it is back",
+        Some(true) => "the payment has not completed yet; see `debal events`",
+    };
+    Some(format!("Not settled with {}: {reason}", words::plain(text(account, "alias"))))
 }
 
 fn tiers(tiers: &[Value]) -> Cell {

@@ -1,7 +1,7 @@
 //! `debal doctor`: runs the node checks and prints their findings.
 
 use super::{Failure, Shown, agent};
-use crate::config::AgentConfig;
+use crate::config::{AgentConfig, LiquidityConfig};
 use crate::doctor::{Doctor, Finding, Severity};
 use serde_json::json;
 use std::path::PathBuf;
@@ -25,8 +25,8 @@ pub struct Args {
 pub(super) fn run(args: Args) -> Result<Shown, Failure> {
     let sources = agent::sources(args.config, args.set);
     let config = AgentConfig::load(sources.clone()).map_err(|e| Failure::invalid(e.to_string()))?;
-    let swaps = sources.swaps().map_err(|e| Failure::invalid(e.to_string()))?;
-    let mut doctor = Doctor::new(&config, swaps.enabled).ok_or_else(|| {
+    sources.swaps()?;
+    let mut doctor = Doctor::new(&config, &LiquidityConfig::load(&sources)?).ok_or_else(|| {
         Failure::invalid(
             "no Lightning node is configured; pass --config FILE, --set lightning.lnddir=DIR or \
              --set lightning.cln_rpc=SOCKET",

@@ -3,7 +3,7 @@
 use super::args::Target;
 use super::show::{number, sat, text};
 use super::{Failure, Shown, client, group_status, show};
-use crate::api::Op;
+use crate::api::{Extension, Op};
 use crate::group::{DEFAULT_EPOCH_MS, DEFAULT_INVITATION_S, IN_NETWORK, Request};
 use debal_group::Invitation;
 use debal_text::wrapped;
@@ -12,6 +12,8 @@ use std::io::{IsTerminal as _, Write as _};
 use std::time::{Duration, Instant};
 
 const HOUR_S: u64 = 3_600;
+/// More pieces than any mail client breaks an invitation into.
+const PASTED_WORDS_MAX: usize = 500;
 /// How long an agent may take to stop as a network's member and start again.
 const RESTART_DEADLINE: Duration = Duration::from_secs(60);
 const RESTART_POLL: Duration = Duration::from_millis(200);
@@ -77,6 +79,9 @@ enum Action {
     Remove(Subject),
     /// Settle outstanding rebates and leave the group.
     Leave {
+        /// Do not ask if rebates stay unsettled; the question is shown only on a terminal.
+        #[arg(long, short)]
+        yes: bool,
         #[command(flatten)]
         target: Target,
     },
@@ -113,7 +118,7 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
             Ok(Shown::new(status, text))
         }
         Action::Invite { hours, address, target } => invite(&target, hours, address),
-        Action::Join { invitation, yes, entry } => join(invitation.concat(), yes, &entry),
+        Action::Join { invitation, yes, entry } => join(&invitation.join(" "), yes, &entry),
         Action::Status { target } => {
             let status = client::ask(&target, &Request::Status {})?;
             let text = group_status::text(&status);
@@ -136,22 +141,7 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
             };
             Ok(Shown::new(answer, text))
         }
-        Action::Leave { target } => {
-            let answer = client::ask(&target, &Request::Leave {})?;
-            let mut text = "Left the group. The agent continues in standalone mode.\n".to_owned();
-            if number(&answer, "members_told") == 0 {
-                text +=
-                    "No member was connected. Remaining members will see this node as offline.\n";
-            }
-            let owed =
-                ["owed_to_us_msat", "owed_by_us_msat"].map(|it| number(&answer["cycles"], it));
-            if owed.iter().any(|msat| *msat >= 1_000) {
-                let [to_us, by_us] = owed.map(sat);
-                text +=
-                    &format!("Unsettled rebates: {to_us} sat owed to you, {by_us} sat by you.\n");
-            }
-            Ok(Shown::new(answer, text))
-        }
+        Action::Leave { yes, target } => leave(&target, yes),
     }
 }
 
@@ -213,8 +203,69 @@ fn print_stderr(text: &str) {
     let _ = std::io::stderr().write_all(text.as_bytes());
 }
 
-fn join(invitation: String, yes: bool, entry: &Entry) -> Result<Shown, Failure> {
-    let parsed: Invitation = invitation.parse().map_err(|it| Failure::invalid(format!("{it}")))?;
+/// Finds an invitation in a pasted message. It may be broken over lines, so every run of words from
+/// its prefix on is tried; the checksum tells where it ends.
+fn find_invitation(pasted: &str) -> Result<Invitation, Failure> {
+    let lower = pasted.to_ascii_lowercase();
+    let starts = lower.match_indices("debal1").filter_map(|(at, _)| lower.get(at..));
+    let mut candidates = starts.flat_map(|rest| {
+        let ends = rest.match_indices(|letter: char| !letter.is_ascii_alphanumeric());
+        ends.filter_map(|(end, _)| rest.get(..end)).chain([rest]).take(PASTED_WORDS_MAX)
+    });
+    match candidates.find_map(|candidate| candidate.parse().ok()) {
+        Some(invitation) => Ok(invitation),
+        None => {
+            let from_prefix = lower.find("debal1").and_then(|at| lower.get(at..));
+            let parsed = from_prefix.unwrap_or(pasted).parse::<Invitation>();
+            parsed.map_err(|error| Failure::invalid(error.to_string()))
+        }
+    }
+}
+
+/// Asks on a terminal; a script is not asked.
+fn confirm(question: &str) -> bool {
+    if !std::io::stdin().is_terminal() {
+        return true;
+    }
+    print_stderr(&format!("{question} [y/N] "));
+    let mut answer = String::new();
+    let _ = std::io::stdin().read_line(&mut answer);
+    matches!(answer.trim().to_lowercase().as_str(), "y" | "yes")
+}
+
+/// The rebates in the status of cycles, if any are worth a payment.
+fn unsettled(cycles: &Value) -> Option<String> {
+    let owed = ["owed_to_us_msat", "owed_by_us_msat"].map(|field| number(cycles, field));
+    let [to_us, by_us] = owed.map(sat);
+    let text = format!(
+        "Unsettled rebates: {to_us} sat owed to you, {by_us} sat by you. They stay in the books, \
+         and are paid when both members are in one group again."
+    );
+    owed.iter().any(|msat| *msat >= 1_000).then(|| wrapped(&text, 0))
+}
+
+fn leave(target: &Target, yes: bool) -> Result<Shown, Failure> {
+    if !yes && std::io::stdin().is_terminal() {
+        client::ask(target, &Extension::Rebates { settle: true, clear: None })?;
+        if let Some(debts) = unsettled(&client::ask(target, &Op::Status)?["cycles"]) {
+            print_stderr(&debts);
+            if !confirm("Leave anyway?") {
+                return Err(Failure::failed("still a member; see `debal rebates --settle`"));
+            }
+        }
+    }
+    let answer = client::ask(target, &Request::Leave {})?;
+    let mut text = "Left the group. The agent continues in standalone mode.\n".to_owned();
+    if number(&answer, "members_told") == 0 {
+        text += "No member was connected. Remaining members will see this node as offline.\n";
+    }
+    text.extend(unsettled(&answer["cycles"]));
+    Ok(Shown::new(answer, text))
+}
+
+fn join(pasted: &str, yes: bool, entry: &Entry) -> Result<Shown, Failure> {
+    let parsed = find_invitation(pasted)?;
+    let invitation = parsed.encode();
     let terms = check(entry, Some(invitation.clone()))?;
     let name = debal_text::visible(&parsed.charter.name);
     print_stderr(&format!(
@@ -222,13 +273,8 @@ fn join(invitation: String, yes: bool, entry: &Entry) -> Result<Shown, Failure> 
         parsed.inviter_node,
         notice(&terms)
     ));
-    if !yes && std::io::stdin().is_terminal() {
-        print_stderr("Join? [y/N] ");
-        let mut answer = String::new();
-        let _ = std::io::stdin().read_line(&mut answer);
-        if !matches!(answer.trim().to_lowercase().as_str(), "y" | "yes") {
-            return Err(Failure::failed("not joined; the invitation is still valid"));
-        }
+    if !yes && !confirm("Join?") {
+        return Err(Failure::failed("not joined; the invitation is still valid"));
     }
     let status = client::ask(&entry.target, &Request::Join { invitation })?;
     let members = status["members"].as_array().map_or(0, Vec::len);
@@ -254,7 +300,9 @@ fn notice(terms: &Value) -> String {
                      local balance without your approval, at the prices that `debal why` shows. \
                      They can also fill a channel for free, using up inbound capacity that has \
                      no demand. SECURITY.md lists the settings that limit this.";
-    wrapped(&format!("{shared}\n\n{liquidity}\n\n{cycles}"), 0)
+    let marker = "On lnd, the agent keeps a 10 BTC invoice open that nobody can pay. It marks the \
+                  node as in use for other DEBAL agents.";
+    wrapped(&format!("{shared}\n\n{liquidity}\n\n{marker}\n\n{cycles}"), 0)
 }
 
 /// Has the agent check its node and its permissions, after moving it out of a network if asked to.

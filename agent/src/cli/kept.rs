@@ -114,6 +114,13 @@ pub fn manager_lines(status: &Value) -> String {
     if let Some(trouble) = status["trouble"].as_str() {
         out += &indented(12, "error", &line(trouble));
     }
+    if let Some(read_ms) = status["looked_unix_ms"].as_u64().filter(|_| status["stale"] == true) {
+        let time = crate::clock::date_time(read_ms);
+        out += &indented(12, "stale", &format!("the channels are shown as of {time} UTC"));
+    }
+    for warning in status["warnings"].as_array().into_iter().flatten() {
+        out += &indented(12, "warning", &line(warning.as_str().unwrap_or("-")));
+    }
     let waiting = number(status, "waiting");
     if waiting > 0 {
         let _ = writeln!(out, "approvals    {waiting} pending; `debal approvals` lists them");

@@ -11,15 +11,18 @@ pub(crate) mod client;
 pub(crate) mod csv;
 mod cycles;
 mod doctor;
+mod fees;
 mod filter;
 mod group;
 pub(crate) mod group_status;
 pub(crate) mod help;
+mod init;
 mod kept;
 pub mod lab;
 mod leaving;
 mod manual;
 mod paid;
+mod permissions;
 mod rebalance;
 mod routes;
 pub(crate) mod show;
@@ -27,10 +30,9 @@ mod why;
 
 use crate::api::Op;
 use crate::config::table;
-use crate::{init, v1};
+use crate::v1;
 use args::{Command, Target};
 use clap::{FromArgMatches, Parser, Subcommand};
-use debal_settle::permission::{GROUP_TASKS, bake_macaroon, create_rune, with_group, with_swaps};
 use serde_json::{Value, json};
 use std::ffi::OsString;
 use std::io::{Read, Write};
@@ -166,6 +168,10 @@ fn import(words: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
     debal_import::run(words, out, err, &|key: &str| table::find(key).is_some())
 }
 
+fn fees(words: &[String], out: &mut dyn Write, err: &mut dyn Write) -> u8 {
+    debal_fees_cli::run(&fees::with_agent(words.to_vec()), out, err)
+}
+
 fn own_line(run: Run, words: &[String]) -> ExitCode {
     run(words, &mut std::io::stdout(), &mut debal_text::stderr()).into()
 }
@@ -175,7 +181,7 @@ fn handed_on(command: &Command, json: bool) -> Option<ExitCode> {
     let json = json.then_some("--json");
     let (run, first, words): (Run, _, _) = match command {
         Command::Plan { words } => (debal_plan::run, json, words),
-        Command::Fees { words } => (debal_fees_cli::run, json, words),
+        Command::Fees { words } => (fees, json, words),
         Command::ChargeLnd { words } => (debal_fees_cli::run, Some("charge-lnd"), words),
         Command::Import { words } => (import, json, words),
         Command::Ring { words } => (debal_rebalance::ring::run, json, words),
@@ -201,7 +207,7 @@ fn rebalance_words(args: &[OsString]) -> Option<Vec<String>> {
 
 fn dispatch(command: Command) -> Result<Shown, Failure> {
     match command {
-        Command::Init { data_dir, full } => make(&data_dir, full),
+        Command::Init(args) => init::run(args),
         Command::Agent(args) => run_agent(args),
         Command::Doctor(args) => doctor::run(args),
         Command::Verify { file } => verify(&file),
@@ -230,7 +236,7 @@ fn run_agent(args: agent::Args) -> Result<Shown, Failure> {
     if launch.check_only {
         return if launch.config.is_version_1() { v1::cli::check(&launch) } else { launch.check() };
     }
-    launch.run(swaps.enabled, async || {
+    launch.run(async || {
         if launch.config.is_version_1() {
             v1::cli::run_agent(&launch, swaps).await?;
             // It goes on in this process if it was stopped to move to a group.
@@ -261,7 +267,7 @@ fn look(command: Command) -> Result<Shown, Failure> {
             let text = answer["file"].as_str().unwrap_or_default().to_owned();
             Ok(Shown::new(answer, text))
         }
-        Command::Permissions { tasks, swaps } => Ok(permissions(tasks, swaps)),
+        Command::Permissions(args) => permissions::run(args),
         Command::WebLink { at, target } => {
             let answer = client::ask(&target, &Op::WebLink { at })?;
             let text = format!("{}\n", answer["link"].as_str().unwrap_or_default());
@@ -282,20 +288,6 @@ fn look(command: Command) -> Result<Shown, Failure> {
     }
 }
 
-fn permissions(words: Vec<args::Tasks>, swaps: bool) -> Shown {
-    let group = words.iter().any(|word| word.0 == GROUP_TASKS);
-    let tasks: Vec<_> = words.into_iter().flat_map(|word| word.0).collect();
-    let (lnd, cln) = match (group, swaps) {
-        (true, _) => with_group(&tasks, swaps),
-        (false, true) => with_swaps(&tasks),
-        (false, false) => (bake_macaroon(&tasks), create_rune(&tasks)),
-    };
-    let text = format!(
-        "lnd:\n  {lnd}\n\nCore Lightning (no rune is needed for its RPC socket):\n  {cln}\n"
-    );
-    Shown::new(json!({ "bake_macaroon": lnd, "create_rune": cln }), text)
-}
-
 /// Amounts are typed in sat and were bounded when they were parsed.
 pub(crate) const fn msat(sat: u64) -> u64 {
     sat.saturating_mul(1_000)
@@ -311,28 +303,6 @@ pub(crate) fn paid(target: &Target, op: &Op, amount_msat: u64) -> Result<Shown, 
     let code = if paid["outcome"] == "succeeded" { 0 } else { 1 };
     let text = show::paid(&paid, amount_msat);
     Ok(Shown { json: paid, text, code })
-}
-
-fn make(directory: &Path, full: bool) -> Result<Shown, Failure> {
-    let identity = init::create_with(directory, None, &init::new_config(full));
-    let identity = identity.map_err(|error| Failure::failed(error.to_string()))?;
-    let node = identity.node().to_string();
-    let config = directory.join(init::CONFIG_NAME);
-    let json = json!({
-        "node": node,
-        "vrf": identity.vrf_key().to_string(),
-        "data_dir": directory,
-        "config": config,
-    });
-    let text = format!(
-        "identity  {node}\n\
-         config    {0}\n\n\
-         Next, set your node in the configuration (lnddir or cln_rpc), then run:\n\n  debal \
-         doctor --config {0}\n  debal agent --web --config {0}\n\n\
-         To rebalance together with other nodes, see `debal group --help`.\n",
-        config.display(),
-    );
-    Ok(Shown::new(json, text))
 }
 
 fn verify(file: &Path) -> Result<Shown, Failure> {

@@ -84,7 +84,9 @@ pub fn channels(
     let ids: Vec<u64> = known.iter().map(|(id, ..)| id.0).collect();
     let keys = known.iter().map(|(_, key, _)| *key).collect();
     match (Names::new(&aliases, &[]).find(word, &keys, &ids), word.parse()) {
-        (Ok(Named::Channel(id)), _) | (Err(_), Ok(ChannelId(id))) => Ok(vec![ChannelId(id)]),
+        (Ok(Named::Channel(id)), _) | (Err(_), Ok(ChannelId(id))) => {
+            Ok(vec![records.current_id(ChannelId(id))])
+        }
         (Ok(Named::Node(key)), _) => {
             Ok(known.iter().filter(|(_, peer, _)| *peer == key).map(|(id, ..)| *id).collect())
         }

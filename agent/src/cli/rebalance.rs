@@ -32,7 +32,7 @@ pub(super) fn command() -> Command {
 }
 
 /// Removes `--name VALUE` or `--name=VALUE`, and returns the value.
-fn take(words: &mut Vec<String>, name: &str) -> Option<String> {
+pub(super) fn take(words: &mut Vec<String>, name: &str) -> Option<String> {
     let at = words.iter().position(|word| word.split('=').next() == Some(name))?;
     if let Some((_, value)) = words[at].split_once('=') {
         let value = value.to_owned();
@@ -43,7 +43,7 @@ fn take(words: &mut Vec<String>, name: &str) -> Option<String> {
     (at + 1 < words.len()).then(|| words.drain(at..at + 2).next_back()).flatten()
 }
 
-fn has(words: &[String], names: &[&str]) -> bool {
+pub(super) fn has(words: &[String], names: &[&str]) -> bool {
     words.iter().any(|word| names.contains(&word.split('=').next().unwrap_or(word)))
 }
 

@@ -5,7 +5,7 @@ use crate::config::{
 };
 use crate::events::Feed;
 use crate::liquidity::{Context, FeeAccess, LiquidityManager, ManagerConfig};
-use crate::node::NodeClient;
+use crate::node::{NodeClient, Requirements};
 use crate::store::{DataDir, Store};
 use crate::v1::cycle_method::{Cycles, Group};
 use crate::v1::driver::DriverHandle;
@@ -103,6 +103,12 @@ impl Keeping {
             feed: setup.feed,
             metrics: Arc::default(),
         };
+        let requirements = Requirements {
+            mode: Some(setup.config.terms.mode),
+            has_rules: setup.rules.is_some(),
+            legs: membership.is_some(),
+            ..Requirements::default()
+        };
         let config = ManagerConfig {
             liquidity: LiquidityConfig::load(&Sources::default())?,
             keeping: setup.config,
@@ -110,6 +116,7 @@ impl Keeping {
             method_mode: setup.config.terms.mode,
             fee_access: FeeAccess::Required,
             watches_requests: false,
+            requirements,
         };
         liquidity::start(context, config, membership)
     }

@@ -7,8 +7,12 @@ use debal_liquidity::Mode;
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct GroupConfig {
-    /// The mode of cycles. Joining without a mode allows them, and nothing else.
-    pub(crate) mode: Mode,
+    /// `rebalancing.mode`, if the operator has set it.
+    pub(crate) mode: Option<Mode>,
+    /// The most that cycles may cost in a day, under all budgets.
+    pub(crate) budget_day_msat: u64,
+    /// Whether fee rules are set, which a member's macaroon must then allow too.
+    pub(crate) has_rules: bool,
     pub(crate) credit: CreditLimits,
     pub(crate) lend_band_ppm: u32,
     pub(crate) price_ppm: u32,
@@ -19,13 +23,22 @@ pub(crate) struct GroupConfig {
 }
 
 impl GroupConfig {
+    /// Joining without a mode allows cycles, and nothing else.
+    pub(crate) fn cycle_mode(&self) -> Mode {
+        self.mode.unwrap_or(Mode::Act)
+    }
+
     pub(super) fn read(read: &Reader, config: &AgentConfig) -> Self {
         let mut credit = CreditLimits::default();
         credit.per_member_msat = read.sat("group.credit_member_sat").0;
         credit.total_msat = read.sat("group.credit_total_sat").0;
         let (liquidity, caps) = (&config.liquidity, &config.caps);
+        let total = "rebalancing.budget_day_sat";
+        let total_msat = if read.is_set(total) { read.sat(total).0 } else { u64::MAX };
         Self {
-            mode: Mode::named(&read.text("rebalancing.mode")).unwrap_or(Mode::Act),
+            mode: Mode::named(&read.text("rebalancing.mode")),
+            budget_day_msat: caps.fees_day_msat.0.min(total_msat),
+            has_rules: config.fees.is_some(),
             credit,
             lend_band_ppm: liquidity.lend_band_ppm,
             price_ppm: liquidity.price_ppm,

@@ -3,7 +3,7 @@
 use super::raw::ConfigError;
 use super::reader::Reader;
 use debal_access::Access;
-use debal_lnd::Place;
+use debal_lnd::{Macaroon, Place};
 use std::path::PathBuf;
 
 pub use crate::compat::config::LightningConfig;
@@ -46,7 +46,9 @@ pub(crate) fn node_access(read: &Reader) -> Result<Option<NodeAccess>, ConfigErr
     (access.grpc, access.rest) = (text("lightning.grpc"), text("lightning.rest"));
     access.cert_path = path("lightning.cert_path");
     access.public_certificate = read.switch("lightning.public_certificate");
-    access.macaroon_path = path("lightning.macaroon_path");
+    let macaroon = text("lightning.macaroon_path").map(PathBuf::from);
+    let inline = macaroon.filter(|written| Macaroon::is_inline(written));
+    access.macaroon_path = inline.or_else(|| path("lightning.macaroon_path"));
     access.cln_rpc = path("lightning.cln_rpc");
     access.lightning_dir = path("lightning.lightning_dir");
     if access.cln_rpc.is_some() && access.lightning_dir.is_some() {

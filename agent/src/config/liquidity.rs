@@ -47,6 +47,20 @@ impl LiquidityConfig {
         Ok(Self { settings, swaps: SwapBudget::default(), learned, sources: sources.clone(), read })
     }
 
+    /// `rebalancing.mode`, if the operator has set it.
+    pub(crate) fn mode(&self) -> Option<Mode> {
+        Mode::named(&self.read.text("rebalancing.mode"))
+    }
+
+    pub(crate) fn has_swaps(&self) -> bool {
+        self.read.switch("swaps.enabled")
+    }
+
+    /// The keys that `other` sets differently, without those of channels and peers.
+    pub(crate) fn differences(&self, other: &Self) -> Vec<&'static str> {
+        self.read.differences(&other.read).collect()
+    }
+
     /// The operator's own model of the learned policy.
     pub(crate) fn model_file(&self) -> Option<PathBuf> {
         let key = "rebalancing.model";

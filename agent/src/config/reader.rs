@@ -49,11 +49,24 @@ impl Reader {
 
     /// A path; relative ones in the file start at the file, others at the working directory.
     pub(crate) fn path(&self, key: &str) -> PathBuf {
-        let path = PathBuf::from(self.text(key));
-        match self.values.get(key).map(|(_, place)| place) {
-            Some(Place::File { .. } | Place::Default) => self.base.join(path),
-            _ => path,
+        let written = PathBuf::from(self.text(key));
+        let literal = match self.values.get(key).map(|(_, place)| place) {
+            Some(Place::File { .. } | Place::Default) => self.base.join(&written),
+            _ => written.clone(),
+        };
+        // Earlier releases took `~` literally, and may have kept their data under that name.
+        if written.starts_with("~") && !literal.exists() {
+            return debal_access::expand_home(&written);
         }
+        literal
+    }
+
+    /// The keys whose values differ from those of `other`, or that only one of them sets.
+    pub(crate) fn differences(&self, other: &Self) -> impl Iterator<Item = &'static str> {
+        let keys = KNOBS.iter().map(|knob| knob.key);
+        keys.filter(|key| {
+            self.value(key) != other.value(key) || self.is_set(key) != other.is_set(key)
+        })
     }
 
     /// Whether the operator gave a value.
@@ -98,7 +111,7 @@ impl Reader {
             place,
             key: key.to_owned(),
             expected: expected.to_owned(),
-            found: format!("{:?}", self.text(key)),
+            found: format!("{:?}", debal_lnd::redacted(&self.text(key))),
         }
     }
 }

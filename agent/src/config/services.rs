@@ -48,11 +48,17 @@ pub(crate) fn web(read: &Reader) -> Result<Option<WebConfig>, ConfigError> {
     let listen = text.to_socket_addrs().ok().and_then(|mut addresses| addresses.next());
     let listen = listen.ok_or_else(|| read.wrong("web.listen", "host:port"))?;
     let hosts = match read.value("web.hosts") {
-        Some(Value::List(hosts)) => hosts.clone(),
+        Some(Value::List(hosts)) => hosts.iter().map(|host| host_of(host).to_owned()).collect(),
         _ => Vec::new(),
     };
     let password = Some(read.text("web.password")).filter(|text| !text.is_empty());
     Ok(Some(WebConfig { listen, hosts, password: password.map(Secret::new) }))
+}
+
+/// The host of a URL, with its port. A bare host name stays as it is.
+fn host_of(text: &str) -> &str {
+    let rest = text.split_once("://").map_or(text, |(_, rest)| rest);
+    rest.split(['/', '?', '#']).next().unwrap_or(rest).trim()
 }
 
 pub(crate) fn metrics_listen(read: &Reader) -> Result<Option<SocketAddr>, ConfigError> {
@@ -77,4 +83,13 @@ pub(crate) fn fees(read: &Reader) -> Option<FeesConfig> {
             margin_ppm: read.share("fees.margin"),
         },
     })
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_host_may_be_written_as_the_dashboards_url() {
+        let written = ["https://node.example:8443/debal/", "node.example/", "[::1]:80"];
+        assert_eq!(written.map(super::host_of), ["node.example:8443", "node.example", "[::1]:80"]);
+    }
 }

@@ -22,6 +22,7 @@ impl Sources {
         values.extend(raw::from_environment(self.environment.clone())?);
         for flag in &self.flags {
             let (key, text) = flag.split_once('=').ok_or_else(|| {
+                let flag = debal_lnd::redacted(flag);
                 ConfigError::Invalid(format!("flag --set {flag}: write it as KEY=VALUE"))
             })?;
             if super::channels::split(key).is_some() {
@@ -48,7 +49,7 @@ impl Sources {
         let line = |(key, (value, place)): (String, (Value, Place))| {
             let value = match value {
                 _ if key.ends_with("password") => "(not shown)".to_owned(),
-                Value::Text(text) => format!("{text:?}"),
+                Value::Text(text) => format!("{:?}", debal_lnd::redacted(&text)),
                 Value::List(texts) => format!("{texts:?}"),
                 Value::Switch(on) => on.to_string(),
                 Value::Whole(number) => number.to_string(),

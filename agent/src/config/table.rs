@@ -183,6 +183,45 @@ fn is_version_1(knob: &Knob) -> bool {
     VERSION_1_KEYS.iter().any(|start| knob.key.starts_with(start))
 }
 
+/// The keys that a running agent applies when the file changes.
+const RELOADED_KEYS: [&str; 28] = [
+    "rebalancing.enabled",
+    "rebalancing.mode",
+    "rebalancing.budget_day_sat",
+    "rebalancing.enforce_target",
+    "rebalancing.fee_ratio",
+    "rebalancing.min_payment_sat",
+    "rebalancing.min_age_blocks",
+    "rebalancing.policy",
+    "rebalancing.model",
+    "rebalancing.floor",
+    "rebalancing.fees_peer_sat",
+    "rebalancing.cooldown_h",
+    "caps.cycle_min_sat",
+    "caps.cycle_max_sat",
+    "caps.exposure_sat",
+    "caps.cycles_per_plan",
+    "caps.fees_hour_sat",
+    "caps.fees_day_sat",
+    "caps.fee_max_ppm",
+    "policy.kappa",
+    "policy.theta",
+    "policy.tau_s",
+    "policy.target",
+    "policy.dead_band",
+    "policy.lend_band",
+    "policy.price_ppm",
+    "fees.margin",
+    "fees.rules",
+];
+
+/// Whether a change of this key takes full effect only after a restart. The core of a version 1
+/// network has its own copy of some keys.
+pub(crate) fn needs_restart(key: &str, is_version_1: bool) -> bool {
+    let is_in_core = !key.starts_with("rebalancing.") || key == "rebalancing.enabled";
+    !RELOADED_KEYS.contains(&key) || (is_version_1 && is_in_core)
+}
+
 fn reference_table(knobs: impl Iterator<Item = &'static Knob>) -> String {
     let mut text = String::from(
         "| Key | Environment | Range | Unit | Default | Description |\n\
@@ -222,7 +261,12 @@ pub fn document() -> String {
          Generated from the table in `agent/src/config/knobs.rs`; a test keeps the two equal.\n\
          Version 1 networks have [more keys](v1/configuration.md).\n\n\
          Precedence: flag (`--set KEY=VALUE`), then environment, then file, then default. An\n\
-         unknown key is rejected with file, line, column and the nearest valid name.\n\n",
+         unknown key is rejected with file, line, column and the nearest valid name.\n\n\
+         A running agent applies a saved file within seconds: the mode, the budgets and all else\n\
+         in `[rebalancing]` except `interval_s`; `[caps]`; `[policy]`; `fees.rules` and\n\
+         `fees.margin`; and the tables of channels and peers. A rebalance that has begun ends\n\
+         within its reservation. For any other change, and for an invalid file, the agent keeps\n\
+         the old values, and says so in a warning and in `debal status`.\n\n",
     );
     text += &reference_table(KNOBS.iter().filter(|knob| !is_version_1(knob)));
     text.push_str(PER_CHANNEL);
@@ -250,9 +294,9 @@ A channel's value overrides its peer's, which overrides `[rebalancing]`. As a fl
 `--set channels.800000x4x0.managed=false`. They apply to cycles, circular payments and
 `debal rebalance`, not to fee rules.
 
-A running agent reloads these tables when the file changes, and with them `budget_day_sat`,
-`enforce_target`, `fee_ratio`, `min_payment_sat` and `min_age_blocks` of `[rebalancing]`. If the
-file is invalid, it keeps the old values and warns. Every other key needs a restart.
+A table follows its channel: one under the alias of a zero-conf channel, or under an id that a
+running agent saw before a splice, applies to the current id. `debal status` names each table that
+matches no open channel.
 The [dashboard](guide/dashboard.md#channel-settings) can edit a channel's table.
 
 | Key | Range | Unit | Description |

@@ -4,11 +4,19 @@
 use super::raw::{ConfigError, FILE_MAX_BYTES};
 use debal_web::tell::Telling;
 use serde::Deserialize;
+use sha2::{Digest as _, Sha256};
 use std::path::Path;
 
 #[derive(Deserialize)]
 struct File {
     tell: Option<Telling>,
+}
+
+/// A digest of the table, by which a change is noticed without keeping its secrets.
+pub(crate) fn digest(path: &Path) -> Option<[u8; 32]> {
+    let text = debal_text::read(path, FILE_MAX_BYTES).ok()?;
+    let file: toml::Table = toml::from_str(&text).ok()?;
+    Some(Sha256::digest(format!("{:?}", file.get("tell")?)).into())
 }
 
 /// The table in this configuration file, if it has one.

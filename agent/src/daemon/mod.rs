@@ -103,10 +103,14 @@ impl Daemon {
         let context = Context { node, store, feed, metrics: Arc::default() };
 
         let (link, link_end) = GroupLink::new();
-        let settings = group::Settings::of(&config, &liquidity.sources, context.node.clone())?;
+        let (cycle_config, limits) = watch::channel(liquidity.group(&config));
+        let settings = group::Settings::of(&config, &liquidity, context.node.clone(), limits)?;
         let group = Membership::new(settings, link.clone(), link_end, context.feed.clone());
-        let cycle_config = liquidity.group(&config);
-        let group_mode = cycle_config.mode;
+        let mode = match liquidity.mode() {
+            Some(mode) => mode.name(),
+            None if context.store.directory.group_state().exists() => "not set: cycles run",
+            None => "not set: observing",
+        };
         let keeping = liquidity.of_member(&config, Duration::MAX);
         let manager_config = ManagerConfig::new(&config, liquidity, keeping);
         let mut builder =
@@ -139,11 +143,7 @@ impl Daemon {
                 context.metrics,
             )));
         }
-        tracing::info!(
-            mode = keeping.terms.mode.name(),
-            group_mode = group_mode.name(),
-            "agent started with a Lightning node"
-        );
+        tracing::info!(mode, "agent started with a Lightning node");
         let epoch_length = Duration::from_millis(group::DEFAULT_EPOCH_MS);
         Ok(Self { api, group, epoch_length, services, _lock: lock })
     }

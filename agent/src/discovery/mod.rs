@@ -81,7 +81,7 @@ fn warn(error: &Error) {
     if let Error::Forbidden { call } = error {
         tracing::warn!(
             call,
-            "peer discovery is unavailable: the macaroon needs `debal permissions join` too"
+            "peer discovery is unavailable: the macaroon lacks a permission; see `debal doctor`"
         );
     } else {
         tracing::warn!(%error, "peer discovery is unavailable");

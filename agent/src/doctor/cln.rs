@@ -29,7 +29,8 @@ pub(super) async fn examine(doctor: &Doctor, socket: &Path) -> Vec<Finding> {
         Finding::ok(Check::Version, format!("Core Lightning {}", info.version_text)),
         Finding::sync(info.synced_to_chain, info.block_height),
     ];
-    if doctor.tasks.contains(&Task::Settle) || doctor.in_group {
+    findings.extend(doctor.other_node(&info.node));
+    if doctor.needs.tasks().contains(&Task::Settle) {
         findings.push(match node.holders().await {
             Ok(()) => Finding::ok(Check::Permissions, "Both hold plugins are running"),
             Err(error) => Finding::new(
@@ -40,7 +41,7 @@ pub(super) async fn examine(doctor: &Doctor, socket: &Path) -> Vec<Finding> {
             ),
         });
     }
-    if doctor.legs {
+    if doctor.needs.legs {
         match tokio::try_join!(node.cltv_delta(), node.payment_retention_s()) {
             Ok((cltv_delta, retention_s)) => findings.extend(settings(cltv_delta, retention_s)),
             Err(error) => findings.push(Finding::new(

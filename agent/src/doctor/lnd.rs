@@ -1,10 +1,10 @@
 //! The checks of an lnd node: version, sync, macaroon and `lnd.conf`.
 
 use super::{Check, Doctor, Finding, Severity};
-use crate::node::{self, missing_lnd_methods};
-use debal_lnd::{Grant, Macaroon, Place, Prefer, Version};
+use crate::node::{self, Requirements, missing_lnd_methods};
+use debal_lnd::{Error, Grant, Macaroon, Place, Prefer, Version};
 use debal_settle::lnd::hold_expiry_delta;
-use debal_settle::permission::{Task, group_lnd_methods};
+use debal_settle::permission::Task;
 use std::path::PathBuf;
 
 /// The releases that the tests on real nodes run on.
@@ -23,7 +23,7 @@ pub(super) async fn examine(doctor: &Doctor, place: &Place) -> Vec<Finding> {
             return vec![Finding::unreachable(&error, fix)];
         }
     };
-    let permissions = permissions(doctor, &config.macaroon);
+    let permissions = permissions(&doctor.needs, &config.macaroon);
     let info = match node::lnd_reader(config) {
         Ok(lnd) => lnd.get_info().await,
         Err(error) => Err(error),
@@ -31,8 +31,16 @@ pub(super) async fn examine(doctor: &Doctor, place: &Place) -> Vec<Finding> {
     let info = match info {
         Ok(info) => info,
         Err(error) => {
-            let fix = "Check that lnd is running and unlocked, and that lightning.grpc or \
-                       lightning.rest is its address";
+            let fix = match error {
+                Error::Denied { .. } | Error::Refused { .. } => {
+                    "Set lightning.macaroon_path to a current macaroon of this node"
+                }
+                Error::Certificate(_) => "Set lightning.cert_path to lnd's tls.cert, or to its CA",
+                _ => {
+                    "Check that lnd is running and unlocked, and that lightning.grpc or \
+                     lightning.rest is its address"
+                }
+            };
             return vec![Finding::unreachable(&error, fix), permissions];
         }
     };
@@ -43,7 +51,8 @@ pub(super) async fn examine(doctor: &Doctor, place: &Place) -> Vec<Finding> {
         Finding::sync(info.synced_to_chain, info.block_height),
         permissions,
     ];
-    if doctor.tasks.contains(&Task::Settle) || doctor.in_group {
+    findings.extend(doctor.other_node(&info.node.to_string()));
+    if doctor.needs.tasks().contains(&Task::Settle) {
         findings.extend(conf_file(doctor, place, info.version));
     }
     findings
@@ -64,55 +73,37 @@ const USEFUL_TO_MEMBERS: [(Task, &str); 2] = [
     (Task::Join, "cannot reach members through lnd, only over TCP"),
 ];
 
-fn permissions(doctor: &Doctor, macaroon: &Macaroon) -> Finding {
-    let useful = USEFUL_TO_MEMBERS.iter().map(|(task, _)| task).filter(|_| doctor.legs);
-    let useful = useful.filter(|task| !doctor.tasks.contains(task));
-    let names: Vec<&str> = doctor.tasks.iter().chain(useful).map(|task| task.name()).collect();
-    let names = names.into_iter().chain(doctor.in_group.then_some("group")).collect::<Vec<_>>();
-    let tasks = names.join(" ") + if doctor.swaps { " --swaps" } else { "" };
-    let fix = format!(
-        "Bake a macaroon with the command that `debal permissions {tasks}` prints, and set \
-         lightning.macaroon_path"
-    );
+fn permissions(needs: &Requirements, macaroon: &Macaroon) -> Finding {
+    let fix = format!("{}, and set lightning.macaroon_path", needs.advice());
+    let name = match macaroon.file() {
+        Some(file) => format!("The macaroon {}", file.display()),
+        None => "The macaroon".to_owned(),
+    };
+    let found = |severity, text| Finding::new(Check::Permissions, severity, text, &fix);
     let grants = match macaroon.grants() {
         Ok(grants) => grants,
-        Err(error) => {
-            return Finding::new(Check::Permissions, Severity::Skipped, error.to_string(), fix);
-        }
+        Err(error) => return found(Severity::Skipped, format!("{name}: {error}")),
     };
-    let missing = missing_methods(&doctor.tasks, doctor.swaps, &grants);
+    let missing = needs.missing(&grants);
     if !missing.is_empty() {
-        let text = format!("The macaroon does not allow {}", missing.join(", "));
-        return Finding::new(Check::Permissions, Severity::Error, text, fix);
+        return found(Severity::Error, format!("{name} does not allow {}", missing.join(", ")));
     }
-    if let Some(text) = member_limitations(&grants).filter(|_| doctor.legs) {
-        return Finding::new(Check::Permissions, Severity::Warning, text, fix);
-    }
-    let for_cycles = Task::Settle.lnd_methods().into_iter().chain(group_lnd_methods());
-    let missing = missing_lnd_methods(for_cycles.filter(|_| doctor.in_group), &grants, &[]);
-    if !missing.is_empty() {
-        let text = format!("The group's cycles and rebates need {}", missing.join(", "));
-        return Finding::new(Check::Permissions, Severity::Warning, text, fix);
+    if let Some(text) = member_limitations(&grants).filter(|_| needs.legs) {
+        return found(Severity::Warning, text);
     }
     if grants.iter().any(|grant| grant.entity != "uri" && grant.action == "write") {
-        let text = "The macaroon has more permissions than the agent needs; if it leaks, funds can \
-                    be stolen";
-        return Finding::new(Check::Permissions, Severity::Warning, text, fix);
+        let risk = "has more permissions than the agent needs; if it leaks, funds can be stolen";
+        return found(Severity::Warning, format!("{name} {risk}"));
     }
-    Finding::ok(Check::Permissions, format!("The macaroon covers: {tasks}"))
+    Finding::ok(Check::Permissions, format!("{name} covers: {}", needs.arguments()))
 }
 
 fn member_limitations(grants: &[Grant]) -> Option<String> {
-    let lacks = |(task, _): &&(Task, &str)| !missing_methods(&[*task], false, grants).is_empty();
+    let lacks = |(task, _): &&(Task, &str)| {
+        !missing_lnd_methods(task.lnd_methods().into_iter(), grants, &["SignMessage"]).is_empty()
+    };
     let limits: Vec<&str> = USEFUL_TO_MEMBERS.iter().filter(lacks).map(|(_, it)| *it).collect();
     (!limits.is_empty()).then(|| format!("With this macaroon the agent {}", limits.join(", and ")))
-}
-
-fn missing_methods(tasks: &[Task], swaps: bool, grants: &[Grant]) -> Vec<&'static str> {
-    let wallet = debal_lnd::coins::allow_list().filter(|_| swaps);
-    let needed = tasks.iter().flat_map(|task| task.lnd_methods()).chain(wallet);
-    // Only joining needs the node's signature.
-    missing_lnd_methods(needed, grants, &["SignMessage"])
 }
 
 fn conf_file(doctor: &Doctor, place: &Place, version: Version) -> Vec<Finding> {
@@ -139,7 +130,7 @@ fn conf_file(doctor: &Doctor, place: &Place, version: Version) -> Vec<Finding> {
 }
 
 /// The last value of an option. Option names are unique across the sections of `lnd.conf`.
-fn option<'a>(conf: &'a str, name: &str) -> Option<&'a str> {
+pub(crate) fn option<'a>(conf: &'a str, name: &str) -> Option<&'a str> {
     conf.lines().rev().find_map(|line| {
         let (key, value) = line.split_once('=')?;
         key.trim().eq_ignore_ascii_case(name).then(|| value.trim().trim_matches('"'))
@@ -183,7 +174,7 @@ fn settings(doctor: &Doctor, conf: &str, version: Version) -> Vec<Finding> {
             "Remove no-macaroons from lnd.conf and restart lnd",
         );
     }
-    if doctor.swaps && option(conf, "bitcoin.node") == Some("neutrino") {
+    if doctor.needs.swaps && option(conf, "bitcoin.node") == Some("neutrino") {
         let text = "bitcoin.node=neutrino: swaps are untested on a light client, which validates \
                     no blocks";
         found(
@@ -200,9 +191,10 @@ mod tests {
     use super::*;
     use crate::config::NodeAccess;
 
-    fn doctor(tasks: &[Task], swaps: bool) -> Doctor {
+    fn doctor() -> Doctor {
         let node = NodeAccess::Lnd(Place::default());
-        Doctor { node, tasks: tasks.to_vec(), legs: true, in_group: false, swaps, lnd_conf: None }
+        let needs = Requirements { legs: true, swaps: true, ..Requirements::default() };
+        Doctor { node, needs, directory: crate::store::DataDir::new(""), lnd_conf: None }
     }
 
     fn grants(words: &str) -> Vec<Grant> {
@@ -215,12 +207,13 @@ mod tests {
     #[test]
     fn the_printed_macaroon_covers_its_tasks_and_a_read_only_one_cannot_pay() {
         let settle = grants(&debal_settle::permission::bake_macaroon(&[Task::Settle]));
-        assert_eq!(missing_methods(&[Task::Settle], false, &settle), [""; 0]);
-        assert!(missing_methods(&[Task::Settle], true, &settle).contains(&"FundPsbt"));
+        let member = Requirements { legs: true, ..Requirements::default() };
+        assert_eq!(member.missing(&settle), [""; 0]);
+        assert!(Requirements { swaps: true, ..member }.missing(&settle).contains(&"FundPsbt"));
         let read_only = grants("info:read offchain:read onchain:read invoices:read macaroon:read");
-        assert_eq!(missing_methods(&[Task::Observe], false, &read_only), [""; 0]);
+        assert_eq!(Requirements::default().missing(&read_only), [""; 0]);
         assert_eq!(
-            missing_methods(&[Task::Settle], false, &read_only),
+            member.missing(&read_only),
             ["AddHoldInvoice", "CancelInvoice", "SendToRouteV2", "SettleInvoice"]
         );
     }
@@ -237,7 +230,7 @@ mod tests {
     #[test]
     fn unsafe_settings_are_judged_by_the_defaults_of_the_version() {
         let judge = |conf: &str, minor| -> Vec<Severity> {
-            let found = settings(&doctor(&[Task::Settle], true), conf, Version::new(0, minor, 0));
+            let found = settings(&doctor(), conf, Version::new(0, minor, 0));
             found.iter().map(|finding| finding.severity).collect()
         };
         let delta = |blocks| format!("[invoices]\r\ninvoices.holdexpirydelta = {blocks}\r\n");

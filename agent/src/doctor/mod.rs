@@ -6,8 +6,12 @@
 mod cln;
 mod lnd;
 
-use crate::config::{AgentConfig, NodeAccess};
-use debal_settle::permission::Task;
+pub(crate) use lnd::option as lnd_option;
+
+use crate::config::{AgentConfig, LiquidityConfig, NodeAccess};
+use crate::node::Requirements;
+use crate::store::DataDir;
+use debal_fees_history::FeeHistory;
 use serde::Serialize;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -80,31 +84,33 @@ impl Finding {
 #[derive(Clone, Debug)]
 pub(crate) struct Doctor {
     node: NodeAccess,
-    tasks: Vec<Task>,
-    /// Cycles settle on it.
-    legs: bool,
-    in_group: bool,
-    swaps: bool,
+    needs: Requirements,
+    directory: DataDir,
     /// lnd's configuration file, if it is not in its usual place.
     pub(crate) lnd_conf: Option<PathBuf>,
 }
 
 impl Doctor {
     /// `None` if the configuration names no Lightning node.
-    pub(crate) fn new(config: &AgentConfig, swaps: bool) -> Option<Self> {
-        let lightning = config.lightning.as_ref()?;
-        let acts = config.keeping.is_some_and(|it| it.terms.mode != debal_keeper::Mode::Observe);
-        let in_group = crate::store::DataDir::new(&config.data_dir).group_state().exists();
-        let settles = lightning.settle && config.is_version_1();
-        let tasks = [
-            (Task::Observe, config.keeping.is_some() || swaps),
-            (Task::Fees, acts && config.fees.is_some()),
-            (Task::Settle, acts || settles),
-            (Task::Join, lightning.find_peers || in_group),
-        ];
-        let tasks = tasks.into_iter().filter_map(|(task, needed)| needed.then_some(task)).collect();
-        let (node, legs) = (lightning.node.clone(), settles);
-        Some(Self { node, tasks, legs, in_group, swaps, lnd_conf: None })
+    pub(crate) fn new(config: &AgentConfig, liquidity: &LiquidityConfig) -> Option<Self> {
+        Some(Self {
+            node: config.lightning.as_ref()?.node.clone(),
+            needs: Requirements::of(config, liquidity),
+            directory: DataDir::new(&config.data_dir),
+            lnd_conf: None,
+        })
+    }
+
+    /// An error if the data directory has the history of another Lightning node than `key`.
+    fn other_node(&self, key: &str) -> Option<Finding> {
+        let history = FeeHistory::open_read_only(&self.directory.fee_history()).ok()?;
+        // The embedded ledger's identities are shorter, and its history is set aside at the start.
+        let owner = history.owner().ok()??.pubkey;
+        (owner.len() == key.len() && owner != key).then(|| {
+            let text = format!("The data directory was used for another node, {owner}");
+            let fix = "Connect to that node, or create a new data directory with `debal init`";
+            Finding::new(Check::Settings, Severity::Error, text, fix)
+        })
     }
 
     pub(crate) async fn examine(&self) -> Vec<Finding> {

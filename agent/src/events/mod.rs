@@ -44,7 +44,11 @@ impl Entry {
 
 /// Logs an event and adds it to the feed, from where it reaches history and notifications.
 pub(crate) fn report(feed: &Feed, kind: &'static str, text: String) {
-    tracing::info!(kind, "{text}");
+    if matches!(weight(kind), Some("warning" | "alarm")) {
+        tracing::warn!(kind, "{text}");
+    } else {
+        tracing::info!(kind, "{text}");
+    }
     feed.push(Entry::now(FeedEvent::Agent { kind, text }));
 }
 
@@ -66,20 +70,28 @@ pub fn entry(seq: u64, entry: &Entry) -> Value {
     value
 }
 
-/// The agent's own words, with how much they matter where that is not the usual.
+/// An event of the agent, with its weight where that is not the usual one.
 fn agents(kind: &str, text: &str) -> Value {
-    let weight = match kind {
+    match weight(kind) {
+        Some(weight) => json!({ "kind": kind, "text": text, "weight": weight }),
+        None => json!({ "kind": kind, "text": text }),
+    }
+}
+
+fn weight(kind: &str) -> Option<&'static str> {
+    Some(match kind {
         "rebate_unroutable" | "rebate_disputed" | "rebate_overdue" | "cycles_stopped" => "warning",
         FUNDS_AT_RISK => "alarm",
         "node_refused" => "warning",
         "htlc_hangs" | "node_away" | "permission_missing" | "settings_problem" => "warning",
+        // The all-clear must reach everyone who received the warning.
+        "node_back" | "other_agent" | "fee_changed_elsewhere" => "warning",
         // Warnings are sent by default, and no on-chain spend may go unnoticed.
         "swap_onchain" => "warning",
         CLOCK_SKEW | "group_no_leader" | "group_problem" => "warning",
         "refill_failed" | "listening" | "warning" => "info",
-        _ => return json!({ "kind": kind, "text": text }),
-    };
-    json!({ "kind": kind, "text": text, "weight": weight })
+        _ => return None,
+    })
 }
 
 /// The stable name of an event.

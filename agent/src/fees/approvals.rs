@@ -15,7 +15,6 @@ use std::sync::Arc;
 
 /// The fee changes in the approval queue.
 pub struct Approvals {
-    mode: Mode,
     desk: Arc<ApprovalQueue>,
 }
 
@@ -52,7 +51,7 @@ impl Approvals {
         desk: Arc<ApprovalQueue>,
         has_rules: bool,
     ) -> Result<Self, String> {
-        let (path, mode) = (directory.old_fee_approvals(), desk.terms().mode);
+        let (path, mode) = (directory.old_fee_approvals(), desk.policy().mode);
         let (old, made) = match read_old(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Default::default(),
             read => read.map_err(|error| {
@@ -69,16 +68,29 @@ impl Approvals {
         imported.map_err(|error| error.to_string())?;
         // A file that stays behind is ignored at the next start.
         let _ = std::fs::remove_file(&path);
-        Ok(Self { mode, desk })
+        Ok(Self { desk })
+    }
+
+    fn mode(&self) -> Mode {
+        self.desk.policy().mode
+    }
+
+    /// Empties the queue, because there are no rules any more.
+    pub fn withdraw_all(&self) -> Result<(), String> {
+        let emptied = self.desk.update(|book| book.retain_fee_changes(0, |_| false));
+        emptied.map_err(|error| error.to_string())
     }
 
     /// The approved changes that a pass of these rules may apply; `None` if it needs no approval.
     pub fn approved(&self, digest: &str, now_s: u64) -> Option<Vec<Proposal>> {
-        let approved = self.desk.book(|book| {
-            let approved = book.read().fee_changes(FeeChangeState::Approved, now_s);
-            approved.filter(|change| change.digest == digest).filter_map(proposal).collect()
-        });
-        (self.mode != Mode::Act).then_some(approved)
+        match self.mode() {
+            Mode::Act => None,
+            Mode::Observe => Some(Vec::new()),
+            Mode::Suggest => Some(self.desk.book(|book| {
+                let approved = book.read().fee_changes(FeeChangeState::Approved, now_s);
+                approved.filter(|change| change.digest == digest).filter_map(proposal).collect()
+            })),
+        }
     }
 
     /// Queues what a pass held back, and returns a sentence for each new proposal.
@@ -92,7 +104,11 @@ impl Approvals {
             |run: &&ChannelRun| run.waits_for_approval() || run.outcome == Outcome::NotReached;
         let open: BTreeMap<u64, &ChannelRun> =
             applied.channels.iter().filter(open).map(|run| (run.chan_id, run)).collect();
+        let mode = self.mode();
         let stands = |change: &FeeChange| {
+            if mode != Mode::Suggest && change.state != FeeChangeState::Waiting {
+                return false;
+            }
             let wanted = open.get(&change.channel).zip(proposal(change));
             let wanted = wanted.is_some_and(|(run, proposal)| proposal.fits(run));
             change.digest == digest && (wanted || change.state == FeeChangeState::Declined)
@@ -109,7 +125,7 @@ impl Approvals {
                 (change.what, change.why) = (format!("Change {text}"), why(run));
                 digest.clone_into(&mut change.digest);
                 let id = book.propose_fee_change(change, now_s);
-                news.push(match self.mode {
+                news.push(match mode {
                     Mode::Suggest => format!("`debal approve {id}` changes {text}"),
                     _ => format!("Would change {text}"),
                 });
@@ -121,7 +137,7 @@ impl Approvals {
 
     /// Approves or declines a change, and describes it; `None` if no pending one has that id.
     pub fn decide(&self, id: &str, approve: bool, now_s: u64) -> Result<Option<String>, String> {
-        if self.mode != Mode::Suggest {
+        if self.mode() != Mode::Suggest {
             return Ok(None);
         }
         let decided = self.desk.update(|book| {

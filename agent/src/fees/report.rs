@@ -2,7 +2,7 @@
 //!
 //! A pass that changed nothing and found no new fault must never write a line.
 
-use crate::events::{Entry, Feed, FeedEvent};
+use crate::events::{Entry, Feed, FeedEvent, report};
 use debal_fees_manager::{Applied, ChannelRun, FeeMetrics, Manager, Outcome, Proposal};
 use debal_types::ChannelId;
 use debal_web::words::plain;
@@ -48,6 +48,13 @@ impl Report {
     pub fn applied(&self, manager: &Manager<'_>, applied: &Applied, now_s: i64) -> Vec<String> {
         self.metrics.applied(applied, manager.budget_left(applied, now_s).unwrap_or(0));
         self.metrics.pass_done();
+        for channel in applied.foreign.iter().copied().map(ChannelId) {
+            let text = format!(
+                "The policy of channel {channel} was changed outside DEBAL. If another fee tool \
+                 still runs, stop it; the rules apply again once their waiting time has passed"
+            );
+            report(&self.feed, "fee_changed_elsewhere", text);
+        }
         let mut causes: BTreeMap<&str, (u64, usize)> = BTreeMap::new();
         for run in &applied.channels {
             match &run.outcome {

@@ -3,6 +3,7 @@
 use super::status::{list, name_of};
 use crate::events::report;
 use crate::events::{Entry, Feed, FeedEvent};
+use crate::node::NodeClient;
 use debal_cycles::NodeKey;
 use debal_group::{Group, MemberStatus};
 use debal_types::Now;
@@ -19,6 +20,7 @@ const LEADERLESS_EPOCHS: u32 = 2;
 
 pub(super) struct Alerts {
     feed: Feed,
+    own_node: Option<NodeClient>,
     /// The epoch last seen, and whether it had a leader.
     epoch: Option<(u64, bool)>,
     /// Whole epochs in a row without a leader.
@@ -30,9 +32,10 @@ pub(super) struct Alerts {
 }
 
 impl Alerts {
-    pub(super) const fn new(feed: Feed) -> Self {
+    pub(super) const fn new(feed: Feed, own_node: Option<NodeClient>) -> Self {
         Self {
             feed,
+            own_node,
             epoch: None,
             leaderless: 0,
             members: None,
@@ -41,12 +44,17 @@ impl Alerts {
         }
     }
 
+    /// The members cannot be reached then, and the liquidity manager reports the real cause.
+    fn is_own_node_offline(&self) -> bool {
+        self.own_node.as_ref().is_some_and(NodeClient::is_offline)
+    }
+
     pub(super) fn observe(&mut self, group: &Group, members: &[MemberStatus], now: Now) {
         self.observe_election(group, members, now);
         self.observe_members(members);
         let lapsed = members.iter().filter(|member| member.lapsed).count();
         let isolated = lapsed > 0 && lapsed + 1 == members.len();
-        if isolated && !self.isolated {
+        if isolated && !self.isolated && !self.is_own_node_offline() {
             let text = "No other member of the group can be reached; see `debal group status`";
             report(&self.feed, PROBLEM, text.to_owned());
         }
@@ -62,8 +70,9 @@ impl Alerts {
         let before = self.epoch.replace((epoch, leader.is_some()));
         if let Some((ended, false)) = before.filter(|(before, _)| *before != epoch) {
             self.feed.push(Entry::now(FeedEvent::epoch_skipped(ended)));
-            self.leaderless = self.leaderless.saturating_add(1);
-            if self.leaderless == LEADERLESS_EPOCHS {
+            let counts = !self.is_own_node_offline();
+            self.leaderless = self.leaderless.saturating_add(counts.into());
+            if counts && self.leaderless == LEADERLESS_EPOCHS {
                 let offline = list(members.iter().filter(|it| it.voter && !it.online).map(name_of));
                 let text = format!(
                     "The group has had no leader for {LEADERLESS_EPOCHS} epochs, so no cycles are \

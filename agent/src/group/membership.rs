@@ -9,7 +9,7 @@ use crate::clock::{self, Clock};
 use crate::error::ApiError;
 use crate::events::Feed;
 use crate::events::report;
-use crate::node::vacate;
+use crate::node::Marker;
 use crate::store::{DataDir, StateFile};
 use crate::task;
 use debal_group::{Charter, Group, GroupError, Invitation, Standing};
@@ -56,7 +56,7 @@ pub(crate) struct Membership {
 impl From<NodeError> for ApiError {
     fn from(error: NodeError) -> Self {
         let kind = match &error {
-            NodeError::Permissions(_) | NodeError::Taken(_) => "refused",
+            NodeError::Permissions { .. } | NodeError::Taken(_) => "refused",
             NodeError::Node(error) if error.is_passing() => "unavailable",
             _ => "failed",
         };
@@ -184,7 +184,7 @@ impl Membership {
         invitation: Option<Invitation>,
     ) -> Result<SessionHandle, ApiError> {
         self.stop().await;
-        let replaced = node.occupy(keys.identity()).await?;
+        let marker = node::mark(&self.settings).await?;
         let node_addresses = match &node.peers {
             Some(peers) => peers.addresses_of(node.info.key).await.unwrap_or_default(),
             None => Vec::new(),
@@ -201,20 +201,24 @@ impl Membership {
             feed: self.feed.clone(),
             link: Arc::clone(&self.link_end).lock_owned().await,
             clock: Clock::start(),
+            own_node: Some(self.settings.node.clone()),
         });
         let session = match started.await {
             Ok(session) => session,
             Err(error) => {
-                vacate(&*node.client).await;
+                release(marker).await;
                 return Err(ApiError::failed(error));
             }
         };
         let watched = session.clone();
         let occupation = task::spawn(async move {
-            tokio::select! {
-                () = watched.ended() => vacate(&*node.client).await,
-                _ = replaced => watched.stop().await,
+            if let Some(marker) = &marker {
+                tokio::select! {
+                    () = watched.ended() => {}
+                    () = marker.replaced() => watched.stop().await,
+                }
             }
+            release(marker).await;
         });
         *self.state() =
             State { session: Some(session.clone()), occupation: Some(occupation), problem: None };
@@ -334,6 +338,12 @@ impl Membership {
         self.file.remove().map_err(ApiError::failed)?;
         report(&self.feed, NEWS, "This node has left its group".to_owned());
         Ok(json!({ "members_told": told, "cycles": self.link.cycles_status() }))
+    }
+}
+
+async fn release(marker: Option<Marker>) {
+    if let Some(marker) = marker {
+        marker.release().await;
     }
 }
 

@@ -2,16 +2,13 @@
 
 use super::settings::Settings;
 use crate::clock;
-use crate::node::{NodeClient, missing_lnd_methods};
+use crate::node::{Marker, MarkerError, NodeClient, Requirements};
 use crate::store::DataDir;
 use debal_crypto::{Digest, Identity, NodeId, RealSuite, SeedFile, Suite};
 use debal_group::certificate::{self, CertificateError, VerifiedCertificate};
 use debal_group::{Crypto, Profile};
-use debal_htlc::{Error, HtlcNode, KeyBinding, LightningKey, LightningNode, Occupied};
-use debal_keeper::Mode;
+use debal_htlc::{Error, HtlcNode, KeyBinding, LightningKey, LightningNode};
 use debal_settle::peers::PeerLink;
-use debal_settle::permission::{GROUP_TASKS, Task, group_lnd_methods};
-use futures::future::BoxFuture;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -22,14 +19,11 @@ pub(super) enum NodeError {
     Node(#[from] Error),
     #[error(transparent)]
     Identity(#[from] debal_crypto::SeedFileError),
+    #[error("the macaroon does not allow {missing}. {advice}")]
+    Permissions { missing: String, advice: String },
     #[error(
-        "the macaroon does not allow {0}. Bake one with the command that `debal permissions \
-         group` prints, set lightning.macaroon_path and restart the agent"
-    )]
-    Permissions(String),
-    #[error(
-        "another DEBAL agent ({0}) already uses this Lightning node in a group or network. Only \
-         one is allowed, so stop that agent first"
+        "another DEBAL agent ({0}) already uses this Lightning node. Only one is allowed, so stop \
+         that agent first"
     )]
     Taken(String),
 }
@@ -56,17 +50,17 @@ impl Node {
         let (node, signatures) = (self.info.key.0.into(), (binding.node_signature, own));
         Ok(Profile::new(&keys.crypto(), group, node, signatures, clock::unix_ms()))
     }
+}
 
-    /// Makes this agent the only one beside the node: two would answer each other's messages, and
-    /// offer the same liquidity twice. The future ends if another one takes over.
-    pub(super) async fn occupy(&self, me: NodeId) -> Result<BoxFuture<'static, String>, NodeError> {
-        match self.client.occupy(&me.short()).await {
-            Ok(Occupied::Ours(replaced)) => Ok(replaced),
-            Ok(Occupied::Taken(other)) => Err(NodeError::Taken(other)),
-            // An observer's macaroon cannot set the mark, and an observer offers nothing.
-            Err(Error::Forbidden { .. }) => Ok(Box::pin(std::future::pending())),
-            Err(error) => Err(error.into()),
-        }
+/// Makes this agent the only one beside the node: two would answer each other's messages, and offer
+/// the same liquidity twice.
+pub(super) async fn mark(settings: &Settings) -> Result<Option<Marker>, NodeError> {
+    match settings.node.mark(&settings.directory).await {
+        Ok(marker) => Ok(Some(marker)),
+        Err(MarkerError::Taken(other)) => Err(NodeError::Taken(other)),
+        // An observer's macaroon cannot set the marker, and an observer offers nothing.
+        Err(MarkerError::Node(Error::Forbidden { .. })) => Ok(None),
+        Err(MarkerError::Node(error)) => Err(error.into()),
     }
 }
 
@@ -75,11 +69,13 @@ pub(super) fn check_permissions(settings: &Settings) -> Result<(), NodeError> {
     settings.node.check_files().map_err(|error| Error::Refused(error.to_string()))?;
     // lnd itself validates a macaroon that cannot be read here.
     let Some(grants) = settings.node.grants() else { return Ok(()) };
-    let pays = settings.mode != Some(Mode::Observe);
-    let tasks = GROUP_TASKS.into_iter().filter(|task| pays || *task != Task::Settle);
-    let needed = tasks.flat_map(Task::lnd_methods).chain(group_lnd_methods().filter(|_| pays));
-    let missing = missing_lnd_methods(needed, &grants, &[]);
-    if missing.is_empty() { Ok(()) } else { Err(NodeError::Permissions(missing.join(", "))) }
+    let requirements = settings.requirements();
+    // A member can do without fee changes, but its next macaroon should allow them.
+    let missing = Requirements { has_rules: false, ..requirements }.missing(&grants);
+    if missing.is_empty() {
+        return Ok(());
+    }
+    Err(NodeError::Permissions { missing: missing.join(", "), advice: requirements.advice() })
 }
 
 /// The agent's identity.

@@ -59,10 +59,9 @@ impl Membership {
                 let invitation = invitation.as_deref().map(parse).transpose()?;
                 let node = self.check().await?;
                 invitation.iter().try_for_each(|it| Self::check_invitation(it, &node))?;
-                let mode = self.settings.mode.map(|mode| mode.name());
-                return Ok(
-                    json!({ "mode": mode, "budget_day_msat": self.settings.budget_day_msat }),
-                );
+                let limits = *self.settings.limits.borrow();
+                let mode = limits.mode.map(|mode| mode.name());
+                return Ok(json!({ "mode": mode, "budget_day_msat": limits.budget_day_msat }));
             }
             Request::Invite { expires_in_s, addresses } => {
                 let valid_s = expires_in_s.unwrap_or(DEFAULT_INVITATION_S);

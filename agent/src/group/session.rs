@@ -12,6 +12,7 @@ use crate::clock::Clock;
 use crate::discovery::transport;
 use crate::events::Feed;
 use crate::events::report;
+use crate::node::NodeClient;
 use crate::store::StateFile;
 use crate::task;
 use debal_crypto::NodeId;
@@ -54,6 +55,8 @@ pub(super) struct Parts {
     pub(super) feed: Feed,
     pub(super) link: OwnedMutexGuard<LinkEnd>,
     pub(super) clock: Clock,
+    /// For telling its outage from that of the other members.
+    pub(super) own_node: Option<NodeClient>,
 }
 
 /// Reaches a running session.
@@ -170,7 +173,7 @@ impl Session {
             net,
             clock: parts.clock,
             filter,
-            alerts: Alerts::new(feed.clone()),
+            alerts: Alerts::new(feed.clone(), parts.own_node),
             connected: BTreeMap::new(),
             invitation,
             alias: parts.alias,

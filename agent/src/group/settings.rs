@@ -1,11 +1,11 @@
 //! The configuration of group membership.
 
-use crate::config::{AgentConfig, ConfigError, NodeAccess, Sources};
-use crate::node::NodeClient;
+use crate::config::{AgentConfig, ConfigError, GroupConfig, LiquidityConfig, NodeAccess};
+use crate::node::{NodeClient, Requirements};
 use debal_group::limits::{ADDRESS_BYTES, ADDRESSES};
-use debal_keeper::Mode;
 use debal_net::Multiaddr;
 use std::path::PathBuf;
+use tokio::sync::watch;
 
 /// The default of `listen`, which no other machine can reach.
 const UNREACHABLE_LISTEN: &str = "/ip4/127.0.0.1/tcp/0";
@@ -15,9 +15,9 @@ pub(crate) struct Settings {
     pub(super) directory: PathBuf,
     pub(super) node: NodeClient,
     pub(super) transport: TransportSettings,
-    /// `rebalancing.mode`, if the operator has set it.
-    pub(super) mode: Option<Mode>,
-    pub(super) budget_day_msat: u64,
+    /// The mode and the limits in force.
+    pub(super) limits: watch::Receiver<GroupConfig>,
+    requirements: Requirements,
 }
 
 #[derive(Clone, Default)]
@@ -35,9 +35,11 @@ pub(super) struct TransportSettings {
 impl Settings {
     pub(crate) fn of(
         config: &AgentConfig,
-        sources: &Sources,
+        liquidity: &LiquidityConfig,
         node: NodeClient,
+        limits: watch::Receiver<GroupConfig>,
     ) -> Result<Self, ConfigError> {
+        let sources = &liquidity.sources;
         let written = sources.written()?;
         let tcp = config.listen != [UNREACHABLE_LISTEN]
             || written.contains_key("listen")
@@ -54,16 +56,21 @@ impl Settings {
         let announce = sources.announced()?;
         let invalid = |error: AddressError| ConfigError::Invalid(format!("announce: {error}"));
         check_addresses(&announce).map_err(invalid)?;
-        let keeping = config.keeping.filter(|_| written.contains_key("rebalancing.mode"));
         let loopback = config.loopback;
         let is_local_group = loopback && (tcp || written.contains_key("loopback"));
         Ok(Self {
             directory: config.data_dir.clone(),
             node,
             transport: TransportSettings { listen, loopback, is_local_group, announce },
-            mode: keeping.map(|keeping| keeping.terms.mode),
-            budget_day_msat: config.caps.fees_day_msat.0,
+            limits,
+            requirements: Requirements::of(config, liquidity),
         })
+    }
+
+    /// What the configuration in force needs as a member.
+    pub(super) fn requirements(&self) -> Requirements {
+        let GroupConfig { mode, has_rules, .. } = *self.limits.borrow();
+        Requirements { mode, has_rules, in_group: true, ..self.requirements }
     }
 }
 

@@ -155,6 +155,7 @@ impl Member {
             feed: Feed::new(64),
             link: Arc::new(tokio::sync::Mutex::new(end)).lock_owned().await,
             clock: Clock::start(),
+            own_node: None,
         };
         let session = Session::start(parts).await.unwrap();
         Self { session, inbound: link.take_inbound().unwrap(), link, _directory: directory }

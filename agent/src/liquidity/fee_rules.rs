@@ -8,7 +8,7 @@ use super::fee_rates::FeeRates;
 use crate::fees::{Approvals, Report};
 use debal_fees::{NodeState, Options, Rules};
 use debal_fees_cli::read_rule_file;
-use debal_fees_history::{FeeHistory, ForwardRow};
+use debal_fees_history::{FeeHistory, ForwardRow, HistoryError};
 use debal_fees_manager::{FeeNode, Listener, Manager, ManagerError, Pace, RecentForwards};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -32,10 +32,26 @@ pub(super) fn no_rules() -> Result<Rules, String> {
     kept.map_err(|fault| fault.to_string())
 }
 
+/// An error with advice for the agent, which has none of the options of `debal fees`.
+fn describe(error: &ManagerError) -> String {
+    match error {
+        ManagerError::History(HistoryError::OtherNode { owner, asking, .. }) => format!(
+            "the data directory was used for the node {owner}, not for {asking}; connect to that \
+             node, or create a new data directory with `debal init`"
+        ),
+        ManagerError::History(HistoryError::Create { path, source }) => {
+            format!("cannot write {}: {source}", path.display())
+        }
+        other => other.to_string(),
+    }
+}
+
 /// The fee rules of one node.
 pub struct FeeRules<'a> {
     node: &'a dyn FeeNode,
     history: PathBuf,
+    shared: &'a Shared,
+    /// The file of the rules in the last pass.
     rules: Option<PathBuf>,
     known: Option<LoadedRules>,
     days: u32,
@@ -55,7 +71,8 @@ impl<'a> FeeRules<'a> {
         Self {
             node,
             history: shared.context.store.directory.fee_history(),
-            rules: shared.config.rules.clone(),
+            shared,
+            rules: None,
             known: None,
             days: shared.config.keeping.terms.demand_days,
             approvals: Arc::clone(&shared.fee_approvals),
@@ -76,6 +93,11 @@ impl<'a> FeeRules<'a> {
 
     /// The rules in force. A file that cannot be read leaves the last ones in force.
     fn read_rules(&mut self) -> Result<(Arc<Rules>, String), String> {
+        let file = self.shared.rules();
+        if file.is_none() && self.rules.is_some() {
+            self.approvals.withdraw_all()?;
+        }
+        self.rules = file;
         let fresh = match &self.rules {
             Some(path) => read_rule_file(path).map(|file| (file.rules, file.digest)),
             None => no_rules().map(|rules| (rules, String::new())),
@@ -110,7 +132,7 @@ impl<'a> FeeRules<'a> {
             }
             Err(error) => {
                 self.report.metrics.pass_failed(matches!(error, ManagerError::Node(_)));
-                faults.push(format!("no fees were updated: {error}"));
+                faults.push(format!("no fees were updated: {}", describe(&error)));
             }
         }
         faults.extend(self.node.remarks());
@@ -122,7 +144,7 @@ impl<'a> FeeRules<'a> {
     pub async fn state(&mut self, now_s: u64) -> Result<(Arc<Rules>, NodeState), String> {
         let now_s = i64::try_from(now_s).unwrap_or(i64::MAX);
         let (rules, digest) = self.read_rules()?;
-        let history = FeeHistory::open(&self.history).map_err(|error| error.to_string())?;
+        let history = FeeHistory::open(&self.history).map_err(|error| describe(&error.into()))?;
         let mut manager = Manager::new(self.node, history, Pace::DAEMON);
         *manager.recent_forwards() = std::mem::take(&mut self.recent);
         let messages = self.listener.take(&mut manager, now_s, true);
@@ -136,11 +158,18 @@ impl<'a> FeeRules<'a> {
         let demand_s = i64::from(self.days) * DAY_S;
         needs.forwards_s = needs.forwards_s.max(demand_s);
         needs.failed_s = needs.failed_s.max(demand_s);
-        let state = manager.snapshot(now_s, &needs).await.map_err(|error| error.to_string())?;
+        let state = manager.snapshot(now_s, &needs).await.map_err(|error| describe(&error))?;
         self.recent = std::mem::take(manager.recent_forwards());
         self.fee_rates.update(&state);
-        let since_s = self.forwards_read_s.max(now_s.saturating_sub(demand_s.max(FORECAST_S)));
+        // The clock may have been set back since.
+        let since_s =
+            self.forwards_read_s.min(now_s).max(now_s.saturating_sub(demand_s.max(FORECAST_S)));
         self.forwards = manager.history().forwards_since(since_s).unwrap_or_default();
+        let ids = self.shared.approvals.book(|book| book.channel_ids().clone());
+        for forward in &mut self.forwards {
+            forward.channel_in = ids.current(forward.channel_in);
+            forward.channel_out = ids.current(forward.channel_out);
+        }
         self.forwards_read_s = now_s.saturating_sub(60);
         Ok((rules, state))
     }

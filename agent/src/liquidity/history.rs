@@ -1,24 +1,57 @@
 //! Records what rebalances cost, for `debal profit` and the dashboard.
 
 use crate::clock;
+use crate::node::NodeClient;
 use crate::store::HistoryWriter;
+use crate::store::reader::HistoryReader;
 use debal_keeper::keeper::Done;
 use debal_liquidity::Proposal;
+use debal_rebalance::map::Key;
 use debal_rebalance::names::hex;
 use debal_rebalance::node::Channel;
 use debal_store::history::{ChannelPeerRow, MoveKind, MoveRow};
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
+use std::path::Path;
 
 pub(super) struct RebalanceHistory {
     history: HistoryWriter,
     /// The aliases that were recorded, by channel.
     aliases: BTreeMap<u64, String>,
+    /// The same by peer.
+    peer_aliases: BTreeMap<Key, String>,
+    has_closed_peers: bool,
 }
 
 impl RebalanceHistory {
     pub(super) const fn new(history: HistoryWriter) -> Self {
-        Self { history, aliases: BTreeMap::new() }
+        Self {
+            history,
+            aliases: BTreeMap::new(),
+            peer_aliases: BTreeMap::new(),
+            has_closed_peers: false,
+        }
+    }
+
+    /// Once after the start, records the peers of channels that closed while no agent ran.
+    pub async fn closed_peers(&mut self, node: &NodeClient, directory: &Path) {
+        if self.has_closed_peers {
+            return;
+        }
+        let Some(closed) = node.closed_channels().await else { return };
+        self.has_closed_peers = true;
+        let known = HistoryReader::open(directory).map(|books| books.peers()).unwrap_or_default();
+        let mut rows = Vec::new();
+        for channel in closed.iter().filter(|channel| channel.channel_id != 0) {
+            let peer = hex(&channel.peer.0);
+            let alias = self.peer_aliases.get(&channel.peer.0).cloned();
+            let alias = alias.unwrap_or_else(|| debal_web::words::short(&peer));
+            let ids = channel.confirmed_id.into_iter().chain([channel.channel_id]);
+            let ids = ids.map(|id| ChannelId(id).to_string()).filter(|id| !known.contains_key(id));
+            let row = |id| ChannelPeerRow::new(id, peer.clone(), alias.clone(), clock::unix_ms());
+            rows.extend(ids.map(row));
+        }
+        self.history.insert_all(&rows);
     }
 
     /// Records the peers of channels that are new or renamed, for reports.
@@ -30,6 +63,7 @@ impl RebalanceHistory {
                 && known.insert(channel.id, channel.name.clone()).as_ref() != Some(&channel.name)
         });
         let row = |channel: &Channel| {
+            self.peer_aliases.insert(channel.peer, channel.name.clone());
             let id = ChannelId(channel.id).to_string();
             ChannelPeerRow::new(id, hex(&channel.peer), channel.name.clone(), clock::unix_ms())
         };

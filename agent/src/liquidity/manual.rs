@@ -177,6 +177,11 @@ impl Manual {
         Ok(())
     }
 
+    /// The number of payments in the node's journal whose outcome is not known.
+    pub(super) fn open_payments(&self) -> usize {
+        self.key.get().map_or(0, |key| run::count_open(&self.directory, key))
+    }
+
     /// The alias ids and channel points of our channels; none if the node does not answer soon.
     pub(crate) async fn channel_aliases(&self) -> Vec<ChannelAliases> {
         let Ok(node) = self.node.payer() else { return Vec::new() };
@@ -324,6 +329,7 @@ impl Manual {
         (options.settings, options.stop) =
             (grant.settings.clone(), Some(self.approvals.stop_signal()));
         options.settings.min_payment_sat = min_payment_sat;
+        options.records_moves = true;
         let key = self.key.get().filter(|_| !dry_run);
         let place = key.map(|key| moves::place(&self.directory, key));
         let mut log = |map: &Map, _: &Names, one: &Try| {

@@ -1,11 +1,12 @@
 //! The interface between the liquidity manager and a way to rebalance.
 
+use crate::config::{AgentConfig, LiquidityConfig};
 use async_trait::async_trait;
 use debal_fees::{NodeState, Rules};
 use debal_fees_history::ForwardRow;
 use debal_fees_manager::FeeNode;
 use debal_keeper::{ApprovalQueue, BookError, GroupOffers, GroupTerms};
-use debal_liquidity::{Need, Proposal, Quote, Reason, Spent};
+use debal_liquidity::{Mode, Need, Proposal, Quote, Reason, Spent};
 use debal_rebalance::node::Graph;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -39,6 +40,12 @@ pub(crate) trait Method: Send + Sync {
 
     /// Starts a proposal that was approved or that the mode allows.
     async fn start(&self, proposal: &Proposal) -> Result<(), MethodError>;
+
+    /// Takes a changed configuration. Returns the mode of cycles and swaps, if the method has a say
+    /// in it. It is called under the approval queue's lock.
+    fn reconfigure(&self, _config: &AgentConfig, _liquidity: &LiquidityConfig) -> Option<Mode> {
+        None
+    }
 
     /// Reads the method's own state at the start of a pass.
     async fn refresh(&self) {}

@@ -11,10 +11,13 @@ mod history;
 mod inputs;
 pub(crate) mod manual;
 mod method;
+mod outage;
 mod policy;
 mod reload;
 mod requests;
 mod rounds;
+mod spender;
+mod warnings;
 mod worker;
 
 pub use forecasts::DepletionForecast;
@@ -22,10 +25,10 @@ pub(crate) use method::{Method, MethodError, MethodKind, reserve_for_cycles};
 
 use crate::config::{AgentConfig, ConfigError, KeepingConfig, LiquidityConfig};
 use crate::error::ApiError;
-use crate::events::{Feed, report};
+use crate::events::Feed;
 use crate::fees::Approvals;
 use crate::metrics::Metrics;
-use crate::node::{MissingPermissions, NodeClient};
+use crate::node::{Cause, MissingPermissions, NodeClient, Requirements};
 use crate::store::Store;
 use crate::{clock, task};
 use debal_fees_manager::FeeMetrics;
@@ -35,11 +38,13 @@ use debal_types::ChannelId;
 use forecasts::Forecasts;
 use manual::Manual;
 use method::Methods;
+use outage::Outage;
 use serde_json::{Value, json};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
+use warnings::{Topic, Warnings};
 
 /// The parts of the agent that the manager and its methods work with.
 #[derive(Clone)]
@@ -70,6 +75,8 @@ pub(crate) struct ManagerConfig {
     pub(crate) fee_access: FeeAccess,
     /// Whether requests and failed forwards start passes. Version 1 has requests of its own.
     pub(crate) watches_requests: bool,
+    /// As they were at the start.
+    pub(crate) requirements: Requirements,
 }
 
 impl ManagerConfig {
@@ -79,6 +86,7 @@ impl ManagerConfig {
         keeping: KeepingConfig,
     ) -> Self {
         Self {
+            requirements: Requirements::of(config, &liquidity),
             liquidity,
             keeping,
             rules: config.fees.as_ref().map(|fees| fees.rules.clone()),
@@ -131,17 +139,16 @@ impl ManagerBuilder {
     /// Starts the thread.
     pub(crate) fn start(self) -> Result<Arc<LiquidityManager>, ConfigError> {
         let Self { context, config, payer, approvals, fee_approvals, methods } = self;
-        let has_rules = config.rules.is_some();
-        let missing = MissingPermissions::of(&context.node, config.keeping.terms.mode, has_rules);
-        missing.warnings().for_each(|text| report(&context.feed, "permission_missing", text));
-        let fee_metrics = FeeMetrics::default();
-        if has_rules {
-            let every = config.keeping.every;
-            context.metrics.with_registry(|registry| fee_metrics.register(registry, every));
-        }
         let manual =
             Manual::new(Arc::clone(&approvals), &context, methods.clone(), &config.liquidity);
         let shared = Arc::new(Shared {
+            reloaded: watch::Sender::new(Reloaded {
+                mode: config.requirements.mode,
+                rules: config.rules.clone(),
+            }),
+            fee_metrics_registered: Once::new(),
+            outage: Outage::new(context.feed.clone()),
+            warnings: Warnings::new(context.feed.clone()),
             context,
             config,
             approvals,
@@ -150,13 +157,14 @@ impl ManagerBuilder {
             manual: Arc::new(manual),
             forecasts: Mutex::default(),
             fee_rates: fee_rates::FeeRates::default(),
-            fee_metrics,
+            fee_metrics: FeeMetrics::default(),
             last_round: watch::Sender::new(None),
         });
+        shared.warn_of_permissions();
         let (stop, stopping) = watch::channel(false);
         let (ending, ended) = watch::channel(false);
         // If the thread cannot be started, dropping the manager stops the methods.
-        let manager = LiquidityManager { shared: Arc::clone(&shared), missing, stop, ended };
+        let manager = LiquidityManager { shared: Arc::clone(&shared), stop, ended };
         let work = async move || {
             worker::run(&shared, &*payer, stopping).await;
             ending.send_replace(true);
@@ -178,9 +186,51 @@ struct Shared {
     fee_rates: fee_rates::FeeRates,
     fee_metrics: FeeMetrics,
     last_round: watch::Sender<Option<RoundEnd>>,
+    reloaded: watch::Sender<Reloaded>,
+    fee_metrics_registered: Once,
+    outage: Outage,
+    warnings: Warnings,
+}
+
+/// The settings in force that are no part of the policy.
+#[derive(Clone)]
+struct Reloaded {
+    /// `rebalancing.mode`, if the operator has set it.
+    mode: Option<Mode>,
+    /// The file of fee rules.
+    rules: Option<PathBuf>,
 }
 
 impl Shared {
+    /// The file of fee rules in force. Their metrics appear with the first one.
+    fn rules(&self) -> Option<PathBuf> {
+        let rules = self.reloaded.borrow().rules.clone()?;
+        self.fee_metrics_registered.call_once(|| {
+            let every = self.config.keeping.every;
+            self.context.metrics.with_registry(|all| self.fee_metrics.register(all, every));
+        });
+        Some(rules)
+    }
+
+    fn requirements(&self) -> Requirements {
+        let in_group = self.context.store.directory.group_state().exists();
+        let mode = self.reloaded.borrow().mode;
+        Requirements {
+            mode,
+            has_rules: self.rules().is_some(),
+            in_group,
+            ..self.config.requirements
+        }
+    }
+
+    fn missing_permissions(&self) -> MissingPermissions {
+        MissingPermissions::of(&self.context.node, &self.requirements())
+    }
+
+    fn warn_of_permissions(&self) {
+        self.warnings.set(Topic::Permissions, self.missing_permissions().warnings());
+    }
+
     fn forecasts(&self) -> MutexGuard<'_, Forecasts> {
         self.forecasts.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -195,7 +245,6 @@ struct RoundEnd {
 /// The handle to a running manager.
 pub(crate) struct LiquidityManager {
     shared: Arc<Shared>,
-    missing: MissingPermissions,
     stop: watch::Sender<bool>,
     ended: watch::Receiver<bool>,
 }
@@ -286,8 +335,22 @@ impl LiquidityManager {
         &self.shared.context.node
     }
 
-    pub(crate) const fn missing_permissions(&self) -> &MissingPermissions {
-        &self.missing
+    pub(crate) fn missing_permissions(&self) -> MissingPermissions {
+        self.shared.missing_permissions()
+    }
+
+    /// Whether a circular payment is under way, or was cut off and is not resolved yet.
+    pub(crate) fn has_open_payments(&self) -> bool {
+        self.approvals().is_paying() || self.manual().open_payments() > 0
+    }
+
+    /// Adds the outage and the lasting warnings to a status.
+    pub(crate) fn add_health(&self, status: &mut Value) {
+        let fault = self.shared.outage.fault();
+        // An unsynced node still reports its channels.
+        status["stale"] = json!(fault.as_ref().is_some_and(|fault| fault.cause != Cause::Unsynced));
+        status["trouble"] = json!(fault.map(|fault| fault.text));
+        status["warnings"] = json!(self.shared.warnings.list());
     }
 }
 

@@ -1,23 +1,24 @@
-//! Applies changed settings from the configuration file to a running manager.
+//! Applies a changed configuration file to a running manager, and warns of what it cannot apply.
 
-use crate::config::{KeepingConfig, LiquidityConfig};
-use crate::events::{Feed, report};
-use debal_keeper::ApprovalQueue;
+use super::warnings::Topic;
+use super::{Reloaded, Shared, policy};
+use crate::config::{AgentConfig, ConfigError, LiquidityConfig, table, telling};
+use crate::events::report;
+use std::path::Path;
 use std::time::Duration;
 
 const POLL_EVERY: Duration = Duration::from_secs(1);
 
 /// Watches the file for ever.
-pub(super) async fn watch(
-    config: &LiquidityConfig,
-    keeping: &KeepingConfig,
-    desk: &ApprovalQueue,
-    feed: &Feed,
-) {
-    let Some(path) = &config.sources.file else { return std::future::pending().await };
-    let stamp = || std::fs::metadata(path).ok().map(|it| (it.modified().ok(), it.len()));
+pub(super) async fn watch(shared: &Shared) {
+    let started = &shared.config.liquidity;
+    let Some(path) = &started.sources.file else { return std::future::pending().await };
+    let stamp = || std::fs::metadata(path).ok().map(|file| (file.modified().ok(), file.len()));
+    let mut reloader =
+        Reloader { shared, path, in_force: started.clone(), tell: telling::digest(path) };
     // The first comparison also catches an edit between the start of the agent and now.
-    let (mut applied, mut seen) = (None, stamp());
+    let mut applied = None;
+    let mut seen = stamp();
     loop {
         tokio::time::sleep(POLL_EVERY).await;
         // A file that is still being written could lack its exclusions.
@@ -26,28 +27,60 @@ pub(super) async fn watch(
             continue;
         }
         applied = seen;
-        match LiquidityConfig::load(&config.sources) {
-            Ok(mut fresh) => {
-                fresh.swaps = config.swaps;
-                let old = desk.policy();
-                let new = fresh.policy(keeping, old.group_mode);
-                if new != *old {
-                    desk.set_policy(new);
-                    desk.wake();
-                    report(
-                        feed,
-                        "settings_reloaded",
-                        "Rebalancing settings were reloaded".to_owned(),
-                    );
-                }
-            }
-            Err(error) => {
-                report(
-                    feed,
-                    "settings_problem",
-                    format!("Invalid configuration; keeping the previous settings: {error}"),
-                );
-            }
+        let warning = reloader.reload().unwrap_or_else(|error| {
+            Some(format!("Invalid configuration; keeping the previous settings: {error}"))
+        });
+        shared.warnings.set(Topic::ConfigFile, warning);
+    }
+}
+
+struct Reloader<'a> {
+    shared: &'a Shared,
+    path: &'a Path,
+    /// The last valid content of the file.
+    in_force: LiquidityConfig,
+    /// The digest of `[tell]` at the start.
+    tell: Option<[u8; 32]>,
+}
+
+impl Reloader<'_> {
+    /// Returns a warning if a changed key needs a restart.
+    fn reload(&mut self) -> Result<Option<String>, ConfigError> {
+        let started = &self.shared.config.liquidity;
+        let config = AgentConfig::load(started.sources.clone())?;
+        let mut fresh = LiquidityConfig::load(&started.sources)?;
+        fresh.swaps = started.swaps;
+        let changed = fresh.differences(&self.in_force);
+        let is_reloaded = |key: &&str| !table::needs_restart(key, false);
+        if changed.iter().any(is_reloaded) || fresh.settings != self.in_force.settings {
+            self.apply(&config, &fresh, &changed);
         }
+        let mut waiting = fresh.differences(started);
+        waiting.retain(|key| table::needs_restart(key, config.is_version_1()));
+        waiting.extend((telling::digest(self.path) != self.tell).then_some("[tell]"));
+        self.in_force = fresh;
+        Ok((!waiting.is_empty())
+            .then(|| format!("Not in force until the agent is restarted: {}", waiting.join(", "))))
+    }
+
+    fn apply(&self, config: &AgentConfig, fresh: &LiquidityConfig, changed: &[&str]) {
+        let Shared { approvals, context, methods, .. } = self.shared;
+        let keeping = fresh.of_member(config, Duration::MAX);
+        approvals.update_policy(|policy| {
+            let of_methods = methods.iter().filter_map(|method| method.reconfigure(config, fresh));
+            *policy = fresh.policy(&keeping, of_methods.last().unwrap_or(keeping.terms.mode));
+        });
+        if changed.iter().any(|key| matches!(*key, "rebalancing.policy" | "rebalancing.model")) {
+            approvals.set_advisor(policy::advisor(fresh, &context.feed));
+        }
+        if changed.contains(&"rebalancing.enabled") {
+            approvals.pause(!config.rebalancing);
+        }
+        let rules = config.fees.as_ref().map(|fees| fees.rules.clone());
+        self.shared.reloaded.send_replace(Reloaded { mode: fresh.mode(), rules });
+        approvals.wake();
+        let mode = fresh.mode().map_or("not set", |mode| mode.name());
+        let text = format!("Rebalancing settings were reloaded; the mode is {mode}");
+        report(&context.feed, "settings_reloaded", text);
     }
 }

@@ -3,7 +3,10 @@
 use super::history::RebalanceHistory;
 use super::inputs::Inputs;
 use super::requests::RequestWatcher;
-use super::{MethodError, MethodKind, RoundEnd, Shared, now_s, worker};
+use super::spender::Spender;
+use super::warnings::Topic;
+use super::{MethodError, MethodKind, RoundEnd, Shared, now_s, outage};
+use crate::node::Probe;
 use debal_keeper::keeper::News;
 use debal_keeper::{Keeper, KeeperError};
 use debal_liquidity::{Mode, Proposal, Reason};
@@ -19,6 +22,8 @@ const PAYMENTS_PER_ROUND: usize = 5;
 const SHORTAGE_GAP_S: u64 = 3_600;
 /// lnd reports a payment as settled a moment before it credits the incoming channel.
 const CREDITED_WITHIN: Duration = Duration::from_secs(2);
+/// The first pause after a round that failed or left a payment open. It doubles.
+const RETRY_AFTER: Duration = Duration::from_secs(5);
 
 pub(super) struct Rounds<'a> {
     keeper: Keeper<'a>,
@@ -32,8 +37,7 @@ pub(super) struct Rounds<'a> {
     logged: Vec<Proposal>,
     /// When a budget last held a rebalance up, in Unix seconds.
     budget_exhausted_s: Option<u64>,
-    /// Channels in the settings that the node does not have.
-    unknown: BTreeSet<u64>,
+    spender: Spender,
     /// Whether a payment may have ended during this pass, or just before it.
     may_have_paid: bool,
 }
@@ -54,15 +58,18 @@ impl<'a> Rounds<'a> {
             stopping,
             logged: Vec::new(),
             budget_exhausted_s: None,
-            unknown: BTreeSet::new(),
+            spender: Spender::default(),
             may_have_paid: false,
         }
     }
 
-    pub(super) async fn run(&mut self, every: Duration, watcher: &RequestWatcher<'_>) {
-        if let Err(error) = self.keeper.end_open().await {
-            tracing::warn!(%error, "payments from a previous run are still pending");
-        }
+    pub(super) async fn run(
+        &mut self,
+        every: Duration,
+        watcher: &RequestWatcher<'_>,
+        probe: &Probe,
+    ) {
+        let mut retry_after = RETRY_AFTER;
         let desk = Arc::clone(&self.keeper.desk);
         while !self.is_stopping() {
             let started = Instant::now();
@@ -74,12 +81,21 @@ impl<'a> Rounds<'a> {
                 }
                 tracing::debug!(why, "the pass ended early");
                 if !self.is_stopping() {
-                    worker::report_failure(self.shared, &why);
+                    outage::pass_failed(self.shared, probe, &why).await;
                 }
+            } else {
+                self.shared.outage.pass_succeeded();
             }
+            let is_unfinished = outcome.is_err() || self.shared.manual.open_payments() > 0;
             let error = outcome.err().map(|error| error.to_string());
             self.shared.last_round.send_replace(Some(RoundEnd { started, error }));
-            let pause = if self.awaits_credit() { every.min(CREDITED_WITHIN) } else { every };
+            let mut pause = if self.awaits_credit() { every.min(CREDITED_WITHIN) } else { every };
+            if is_unfinished {
+                pause = pause.min(retry_after);
+                retry_after = every.min(retry_after.saturating_mul(2));
+            } else {
+                retry_after = RETRY_AFTER;
+            }
             // A manual payment wakes this loop when it has ended.
             self.may_have_paid = tokio::select! {
                 () = tokio::time::sleep(pause) => false,
@@ -91,6 +107,7 @@ impl<'a> Rounds<'a> {
                 _ = self.stopping.wait_for(|stop| *stop) => false,
             };
         }
+        self.spender.release(self.shared).await;
     }
 
     /// An agent that was dropped without being stopped has also given up its data directory.
@@ -109,7 +126,15 @@ impl<'a> Rounds<'a> {
     async fn round(&mut self) -> Result<(), KeeperError> {
         let identified = self.shared.manual.identify(self.keeper.node).await;
         identified.map_err(|error| KeeperError::Node(error.to_string()))?;
+        self.resolve_open_payments().await;
         self.shared.manual.refresh();
+        self.shared.warn_of_permissions();
+        match self.keeper.desk.policy().mode {
+            Mode::Observe => self.spender.release(self.shared).await,
+            // It marks the node with its first approved payment.
+            Mode::Suggest => {}
+            Mode::Act => _ = self.spender.claim(self.shared).await?,
+        }
         let methods = &self.shared.methods;
         self.inputs.planned = methods.iter().flat_map(|method| method.take_planned()).collect();
         let graph_ages = methods.iter().filter_map(|method| method.max_graph_age());
@@ -139,6 +164,16 @@ impl<'a> Rounds<'a> {
         Ok(())
     }
 
+    /// Settles or cancels what a crash or an outage of the node has cut off.
+    async fn resolve_open_payments(&mut self) {
+        if self.shared.manual.open_payments() > 0
+            && let Err(error) = self.keeper.end_open().await
+        {
+            // A manual rebalance holds the journal while its payments are open.
+            tracing::debug!(%error, "open payments were not resolved");
+        }
+    }
+
     async fn plan(&mut self) -> Result<Vec<Proposal>, KeeperError> {
         self.inputs.started_ms = crate::clock::unix_ms();
         let chosen = self.keeper.plan(&mut self.inputs, now_s()).await?;
@@ -146,6 +181,8 @@ impl<'a> Rounds<'a> {
         let channels = self.keeper.desk.picture(|it| it.channels.clone()).unwrap_or_default();
         self.shared.methods.iter().for_each(|method| method.observe_forwards(&forwards));
         self.history.peers(channels.iter().map(|(channel, _)| channel));
+        let context = &self.shared.context;
+        self.history.closed_peers(&context.node, context.store.directory.path()).await;
         self.log_proposals(&chosen);
         self.warn_of_budget();
         self.warn_of_unknown_channels();
@@ -156,7 +193,12 @@ impl<'a> Rounds<'a> {
     async fn execute(&mut self, proposal: &Proposal) -> Result<bool, KeeperError> {
         let (desk, channel) = (&self.keeper.desk, proposal.need.channel);
         let served = desk.book(|book| book.read().serving(channel, now_s()).is_some());
-        if served || desk.is_paused() || self.is_stopping() {
+        // The mode may have been lowered since the proposal was approved.
+        let observes = desk.policy().mode_of(proposal.quote.method) == Mode::Observe;
+        if served || observes || desk.is_paused() || self.is_stopping() {
+            return Ok(false);
+        }
+        if !self.spender.claim(self.shared).await? {
             return Ok(false);
         }
         let methods = &self.shared.methods;
@@ -223,17 +265,17 @@ impl<'a> Rounds<'a> {
     }
 
     /// A mistyped channel id would leave the real channel without its restrictions.
-    fn warn_of_unknown_channels(&mut self) {
+    fn warn_of_unknown_channels(&self) {
         let mut unknown: BTreeSet<u64> = self.keeper.desk.policy().settings.channel_ids().collect();
         self.keeper.desk.picture(|picture| {
             picture.channels.iter().for_each(|(channel, _)| _ = unknown.remove(&channel.id));
         });
-        let warned = std::mem::replace(&mut self.unknown, unknown.clone());
-        for id in unknown.difference(&warned).map(|id| ChannelId(*id)) {
-            self.report(
-                "settings_problem",
-                format!("[channels.{id}]: the node has no such channel"),
-            );
-        }
+        let warning = |id| {
+            let id = ChannelId(id);
+            format!(
+                "[channels.{id}]: the node has no such channel, so these settings apply to none"
+            )
+        };
+        self.shared.warnings.set(Topic::UnknownChannels, unknown.into_iter().map(warning));
     }
 }

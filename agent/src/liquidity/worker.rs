@@ -4,8 +4,9 @@ use super::fee_rules::FeeRules;
 use super::inputs::Inputs;
 use super::requests::RequestWatcher;
 use super::rounds::Rounds;
-use super::{FeeAccess, RoundEnd, Shared, reload};
+use super::{FeeAccess, RoundEnd, Shared, outage, reload};
 use crate::events::report;
+use crate::node::Probe;
 use debal_fees_manager::{FIRST_PAUSE, FeeNode, Listener, listen};
 use debal_keeper::Keeper;
 use debal_keeper::keeper::{Last, News};
@@ -20,10 +21,24 @@ const RETRY_AFTER: Duration = Duration::from_secs(5);
 /// Failed forwards queued for the history; a full queue makes the stream wait.
 const FAILED_FORWARDS_QUEUE: usize = 10_000;
 
-pub(super) async fn run(shared: &Shared, node: &dyn Node, mut stopping: watch::Receiver<bool>) {
+pub(super) async fn run(shared: &Shared, node: &dyn Node, stopping: watch::Receiver<bool>) {
+    let probe = shared.context.node.probe();
+    tokio::select! {
+        () = manage(shared, node, &probe, stopping) => {}
+        () = outage::watch(shared, &probe) => {}
+        () = reload::watch(shared) => {}
+    }
+}
+
+async fn manage(
+    shared: &Shared,
+    node: &dyn Node,
+    probe: &Probe,
+    mut stopping: watch::Receiver<bool>,
+) {
     let Shared { context, config, approvals, .. } = shared;
     let fees = tokio::select! {
-        fees = connect_fees(shared) => fees,
+        fees = connect_fees(shared, probe) => fees,
         _ = stopping.wait_for(|stop| *stop) => return,
     };
     let (failures_tx, failures_rx) = mpsc::channel(FAILED_FORWARDS_QUEUE);
@@ -63,14 +78,13 @@ pub(super) async fn run(shared: &Shared, node: &dyn Node, mut stopping: watch::R
         std::future::pending().await
     };
     tokio::select! {
-        () = rounds.run(config.keeping.every, &watcher) => {}
+        () = rounds.run(config.keeping.every, &watcher, probe) => {}
         () = follow_node => {}
-        () = reload::watch(&config.liquidity, &config.keeping, approvals, &context.feed) => {}
     }
 }
 
 /// Waits until the node answers.
-async fn connect_fees(shared: &Shared) -> Option<Box<dyn FeeNode>> {
+async fn connect_fees(shared: &Shared, probe: &Probe) -> Option<Box<dyn FeeNode>> {
     if shared.config.fee_access == FeeAccess::Absent {
         return None;
     }
@@ -82,18 +96,10 @@ async fn connect_fees(shared: &Shared) -> Option<Box<dyn FeeNode>> {
                 return Some(methods.fold(node, |node, method| method.hide_own_forwards(node)));
             }
             Err(why) => {
-                report_failure(shared, &why);
+                outage::pass_failed(shared, probe, &why).await;
                 shared.last_round.send_replace(Some(RoundEnd { started, error: Some(why) }));
             }
         }
         tokio::time::sleep(RETRY_AFTER).await;
-    }
-}
-
-/// Reports that the node cannot be managed, unless that was the last failure too.
-pub(super) fn report_failure(shared: &Shared, why: &str) {
-    if shared.approvals.failed(why) {
-        let text = format!("The Lightning node cannot be managed: {why}");
-        report(&shared.context.feed, "node_away", text);
     }
 }

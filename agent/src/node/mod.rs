@@ -3,9 +3,13 @@
 //! Each task has a client of its own, which can call only the methods that the task needs.
 
 mod ldk;
+mod marker;
 mod permissions;
+mod probe;
 
-pub(crate) use permissions::{MissingPermissions, missing_lnd_methods};
+pub(crate) use marker::{Marker, MarkerError};
+pub(crate) use permissions::{MissingPermissions, Requirements, missing_lnd_methods};
+pub(crate) use probe::{Cause, Fault, Probe};
 
 use crate::config::{ConfigError, NodeAccess};
 use debal_access::Access;
@@ -15,7 +19,7 @@ use debal_htlc::HtlcNode;
 use debal_ldk_client::LdkNode;
 use debal_lnd::payments::Payments;
 use debal_lnd::payments::rebates::Rebates;
-use debal_lnd::{Config, Grant, Lnd, Place, Prefer};
+use debal_lnd::{ClosedChannel, Config, Grant, Lnd, Place, PlaceError, Prefer};
 use debal_rebalance::cln::ClnPayer;
 use debal_rebalance::lnd::LndPayer;
 use debal_rebalance::node::Node;
@@ -24,6 +28,7 @@ use debal_settle::peers::PeerLink;
 use ldk::{LdkFees, LdkPayer, LdkRebates};
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 /// The longest wait for the node at a stop.
@@ -33,6 +38,9 @@ const VACATE_MAX: Duration = Duration::from_secs(2);
 #[derive(Clone, Debug)]
 pub(crate) struct NodeClient {
     pub(crate) access: NodeAccess,
+    marker: Arc<marker::Slot>,
+    /// Whether the last probe failed.
+    offline: Arc<AtomicBool>,
 }
 
 fn invalid(error: impl std::fmt::Display) -> ConfigError {
@@ -44,8 +52,13 @@ fn refused(error: impl std::fmt::Display) -> debal_htlc::Error {
 }
 
 impl NodeClient {
-    pub(crate) const fn new(access: NodeAccess) -> Self {
-        Self { access }
+    pub(crate) fn new(access: NodeAccess) -> Self {
+        Self { access, marker: Arc::default(), offline: Arc::default() }
+    }
+
+    /// Whether the node did not answer the last [`Probe`] of this client or of a clone.
+    pub(crate) fn is_offline(&self) -> bool {
+        self.offline.load(Ordering::Relaxed)
     }
 
     /// Reads and sets fees. Unlike the others, this client queries the node at once.
@@ -66,7 +79,7 @@ impl NodeClient {
     pub(crate) fn payer(&self) -> Result<Box<dyn Node + Send>, ConfigError> {
         Ok(match &self.access {
             NodeAccess::Lnd(place) => {
-                Box::new(LndPayer::new(Payments::new(lnd_config(place)?).map_err(invalid)?))
+                Box::new(LndPayer::new(Payments::new(client_config(place)?).map_err(invalid)?))
             }
             NodeAccess::Cln { socket } => Box::new(ClnPayer::new(socket.clone())),
             NodeAccess::Ldk { address, token } => {
@@ -85,7 +98,7 @@ impl NodeClient {
     pub(crate) fn rebates(&self) -> Result<Box<dyn RebateNode>, ConfigError> {
         Ok(match &self.access {
             NodeAccess::Lnd(place) => {
-                Box::new(LndRebates::new(Rebates::new(lnd_config(place)?).map_err(invalid)?))
+                Box::new(LndRebates::new(Rebates::new(client_config(place)?).map_err(invalid)?))
             }
             NodeAccess::Cln { socket } => Box::new(ClnRebates::new(socket.clone())),
             NodeAccess::Ldk { address, token } => {
@@ -98,7 +111,7 @@ impl NodeClient {
     pub(crate) fn signer(&self) -> Result<Arc<dyn HtlcNode>, debal_htlc::Error> {
         Ok(match &self.access {
             NodeAccess::Lnd(place) => {
-                let config = read_lnd_files(place).map_err(refused)?;
+                let config = client_config(place).map_err(refused)?;
                 Arc::new(debal_settle::LndNode::new(config).map_err(refused)?)
             }
             NodeAccess::Cln { socket } => {
@@ -112,7 +125,7 @@ impl NodeClient {
     pub(crate) fn peers(&self) -> Result<Arc<dyn PeerLink>, debal_htlc::Error> {
         Ok(match &self.access {
             NodeAccess::Lnd(place) => {
-                let config = lnd_config(place).map_err(refused)?;
+                let config = client_config(place).map_err(refused)?;
                 Arc::new(debal_lnd::peers::Peers::new(config).map_err(refused)?)
             }
             NodeAccess::Cln { socket } => {
@@ -128,6 +141,15 @@ impl NodeClient {
     pub(crate) fn check_files(&self) -> Result<(), ConfigError> {
         let NodeAccess::Lnd(place) = &self.access else { return Ok(()) };
         lnd_config(place).map(drop)
+    }
+
+    /// The peers and ids of closed channels. Only lnd is queried.
+    pub(crate) async fn closed_channels(&self) -> Option<Vec<ClosedChannel>> {
+        let NodeAccess::Lnd(place) = &self.access else { return Some(Vec::new()) };
+        match lnd_reader(lnd_config(place).ok()?).ok()?.closed_channels().await {
+            Err(debal_lnd::Error::Denied { .. }) => Some(Vec::new()),
+            answer => answer.ok(),
+        }
     }
 
     /// The grants of lnd's macaroon, if it can be read. Core Lightning's socket allows everything.
@@ -153,10 +175,13 @@ impl NodeClient {
     }
 }
 
-fn read_lnd_files(place: &Place) -> Result<Config, String> {
-    place
-        .config(Prefer::Grpc)
-        .map_err(|error| error.see("lightning.cert_path", "lightning.macaroon_path"))
+fn invalid_place(error: &PlaceError) -> ConfigError {
+    invalid(format!("lightning: {}", error.see("lightning.cert_path", "lightning.macaroon_path")))
+}
+
+/// The configuration of a client that waits for lnd's files as it waits for lnd's port.
+fn client_config(place: &Place) -> Result<Config, ConfigError> {
+    place.config_awaiting_files(Prefer::Grpc).map_err(|error| invalid_place(&error))
 }
 
 /// Certificate, macaroon and addresses; nothing is dialled.
@@ -164,7 +189,7 @@ fn read_lnd_files(place: &Place) -> Result<Config, String> {
 /// # Errors
 /// [`ConfigError`] names the key to change.
 pub fn lnd_config(place: &Place) -> Result<Config, ConfigError> {
-    read_lnd_files(place).map_err(|text| invalid(format!("lightning: {text}")))
+    place.config(Prefer::Grpc).map_err(|error| invalid_place(&error))
 }
 
 /// Connects to lnd, ready to read and set fees.

@@ -1,37 +1,124 @@
-//! What lnd's macaroon allows, by its own list of grants.
+//! The permissions that a configuration needs, and those that lnd's macaroon lacks.
+//!
+//! `debal permissions`, `doctor`, `status` and `group` all take their advice from one
+//! [`Requirements`], so a macaroon that is baked on one's advice satisfies the others.
 
 use super::NodeClient;
+use crate::config::{AgentConfig, LiquidityConfig};
+use crate::store::DataDir;
 use debal_liquidity::Mode;
 use debal_lnd::Grant;
+use debal_settle::permission::{Task, group_lnd_methods};
 
-/// The permissions that the mode requires and lnd's macaroon lacks, each with its remedy.
+/// The parts of a configuration that need permissions.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Requirements {
+    /// `rebalancing.mode`, if the operator has set it.
+    pub(crate) mode: Option<Mode>,
+    pub(crate) has_rules: bool,
+    pub(crate) in_group: bool,
+    /// The cycles of a version 1 network settle on the node.
+    pub(crate) legs: bool,
+    pub(crate) finds_peers: bool,
+    pub(crate) swaps: bool,
+}
+
+impl Requirements {
+    pub(crate) fn of(config: &AgentConfig, liquidity: &LiquidityConfig) -> Self {
+        let lightning = config.lightning.as_ref();
+        Self {
+            mode: liquidity.mode(),
+            has_rules: config.fees.is_some(),
+            in_group: DataDir::new(&config.data_dir).group_state().exists(),
+            legs: lightning.is_some_and(|node| node.settle) && config.is_version_1(),
+            finds_peers: lightning.is_some_and(|node| node.find_peers),
+            swaps: liquidity.has_swaps(),
+        }
+    }
+
+    fn acts(&self) -> bool {
+        matches!(self.mode, Some(Mode::Suggest | Mode::Act))
+    }
+
+    /// Whether it pays for a group's cycles and rebates.
+    pub(crate) fn joins_cycles(&self) -> bool {
+        self.in_group && self.mode != Some(Mode::Observe)
+    }
+
+    /// The tasks without which the agent cannot do what is configured.
+    pub(crate) fn tasks(&self) -> Vec<Task> {
+        let is_needed = |task: &Task| match task {
+            Task::Observe => !self.legs || self.mode.is_some() || self.swaps,
+            Task::Fees => self.acts() && self.has_rules,
+            Task::Settle => self.acts() || self.legs || self.joins_cycles(),
+            Task::Join => self.finds_peers || self.in_group,
+        };
+        Task::ALL.into_iter().filter(is_needed).collect()
+    }
+
+    /// The tasks of a new macaroon. A version 1 member does better with two that it can lack.
+    pub(crate) fn advised_tasks(&self) -> Vec<Task> {
+        let needed = self.tasks();
+        let is_useful = |task: &Task| self.legs && matches!(task, Task::Observe | Task::Join);
+        Task::ALL.into_iter().filter(|task| needed.contains(task) || is_useful(task)).collect()
+    }
+
+    /// The arguments with which `debal permissions` prints that macaroon, in any directory.
+    pub(crate) fn arguments(&self) -> String {
+        let mut tasks = self.advised_tasks();
+        tasks.retain(|task| !self.joins_cycles() || *task == Task::Fees);
+        let group = self.joins_cycles().then_some("group");
+        let words = group.into_iter().chain(tasks.iter().map(|task| task.name()));
+        words.chain(self.swaps.then_some("--swaps")).collect::<Vec<_>>().join(" ")
+    }
+
+    pub(crate) fn advice(&self) -> String {
+        format!(
+            "Bake a macaroon with the command that `debal permissions {}` prints",
+            self.arguments()
+        )
+    }
+
+    /// The short names of the needed methods that a macaroon does not allow.
+    pub(crate) fn missing(&self, grants: &[Grant]) -> Vec<&'static str> {
+        let of_tasks = self.tasks().into_iter().flat_map(Task::lnd_methods);
+        let of_group = group_lnd_methods().filter(|_| self.joins_cycles());
+        let of_swaps = debal_lnd::coins::allow_list().filter(|_| self.swaps);
+        // Only joining a group needs the node's signature.
+        let unneeded: &[&str] = if self.in_group { &[] } else { &["SignMessage"] };
+        missing_lnd_methods(of_tasks.chain(of_group).chain(of_swaps), grants, unneeded)
+    }
+}
+
+/// The permissions that the configuration requires and lnd's macaroon lacks, each with its remedy.
 #[derive(Debug, Default)]
 pub(crate) struct MissingPermissions {
     pub(crate) payments: Option<String>,
     pub(crate) fees: Option<String>,
+    group: Option<String>,
 }
 
 impl MissingPermissions {
-    pub(crate) fn of(node: &NodeClient, mode: Mode, has_rules: bool) -> Self {
-        let Some(grants) = node.grants().filter(|_| mode != Mode::Observe) else {
-            return Self::default();
+    /// Reads the macaroon anew, so that a replaced one counts at once.
+    pub(crate) fn of(node: &NodeClient, requirements: &Requirements) -> Self {
+        let Some(grants) = node.grants() else { return Self::default() };
+        let missing = requirements.missing(&grants);
+        let check = |methods: &[&str], what: &str| {
+            let is_missing = methods.iter().any(|method| missing.contains(method));
+            let advice = requirements.advice();
+            is_missing.then(|| format!("lnd's macaroon does not allow {what}. {advice}"))
         };
-        let tasks = if has_rules { "fees rebalance" } else { "rebalance" };
-        let check = |method: &str, what: &str| {
-            let mut grants = grants.iter().map(ToString::to_string);
-            let granted = grants.any(|it| it == "offchain:write" || it.ends_with(method));
-            (!granted).then(|| {
-                format!("lnd's macaroon does not allow {what}; see `debal permissions {tasks}`")
-            })
-        };
+        let of_group = ["SubscribeCustomMessages", "SendCustomMessage", "SendPaymentV2"];
         Self {
-            payments: check("/SendToRouteV2", "payments"),
-            fees: check("/UpdateChannelPolicy", "fee changes").filter(|_| has_rules),
+            payments: check(&["SendToRouteV2", "AddHoldInvoice", "SettleInvoice"], "payments"),
+            fees: check(&["UpdateChannelPolicy"], "fee changes"),
+            group: check(&of_group, "the group's messages and rebates")
+                .filter(|_| requirements.in_group),
         }
     }
 
-    pub(crate) fn warnings(&self) -> impl Iterator<Item = String> {
-        self.payments.iter().chain(&self.fees).cloned()
+    pub(crate) fn warnings(self) -> impl Iterator<Item = String> {
+        [self.payments, self.fees, self.group].into_iter().flatten()
     }
 }
 
@@ -51,4 +138,19 @@ pub(crate) fn missing_lnd_methods(
     missing.sort_unstable();
     missing.dedup();
     missing
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_advice_keeps_every_permission_that_the_configuration_needs() {
+        let observer = Requirements { has_rules: true, ..Requirements::default() };
+        let acting = Requirements { mode: Some(Mode::Act), ..observer };
+        let member = Requirements { in_group: true, ..acting };
+        let guest = Requirements { mode: Some(Mode::Observe), ..member };
+        let arguments = [observer, acting, member, guest].map(|needs| needs.arguments());
+        assert_eq!(arguments, ["observe", "observe fees settle", "group fees", "observe join"]);
+    }
 }

@@ -18,13 +18,17 @@ pub(crate) fn own_nodes(directory: &Path) -> Vec<String> {
 pub(crate) fn payments(directory: Option<&Path>, state: &Path) -> Vec<MoveRow> {
     let nodes = directory.map(own_nodes).unwrap_or_default();
     let mut all = moves::read(state, &nodes);
-    if let Some(directory) =
-        directory.filter(|it| it.canonicalize().ok() != state.canonicalize().ok())
-    {
+    if let Some(directory) = directory.filter(|directory| !is_same(directory, state)) {
         all.extend(moves::read(directory, &nodes));
         all.sort_by_key(|one| one.at_ms);
     }
     all.into_iter().enumerate().map(row).collect()
+}
+
+/// The empty path is the working directory.
+fn is_same(one: &Path, other: &Path) -> bool {
+    let resolve = |path: &Path| Path::new(".").join(path).canonicalize().ok();
+    resolve(one).is_some_and(|one| Some(one) == resolve(other))
 }
 
 /// The size of a node's payment log in `state`, which changes with every payment.
@@ -43,5 +47,16 @@ fn row((number, one): (usize, Move)) -> MoveRow {
         channel_out: from,
         out_msat,
         done_ms: at_ms,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_working_directory_is_itself_and_no_directory_that_is_missing() {
+        assert!(is_same(Path::new(""), Path::new(".")));
+        assert!(!is_same(Path::new(""), Path::new("missing")));
     }
 }

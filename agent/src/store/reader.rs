@@ -5,6 +5,7 @@
 
 use super::DataDir;
 use debal_fees_history::{FeeHistory, ForwardRow};
+use debal_keeper::ChannelIds;
 use debal_store::history::{ChannelPeerRow, MoveKind, MoveRow};
 use debal_store::{History, HistoryError};
 use debal_types::ChannelId;
@@ -93,6 +94,8 @@ pub(crate) struct HistoryReader {
     forwards: Option<(FeeHistory, Range<u64>)>,
     /// Oldest first.
     manual: Vec<MoveRow>,
+    /// Every row is shown under the current ids of its channels.
+    ids: ChannelIds,
 }
 
 impl HistoryReader {
@@ -103,12 +106,31 @@ impl HistoryReader {
             return Err(ReadError::Missing(path));
         }
         let history = Some(History::open_read_only(&path)?);
-        Ok(Self { history, forwards: node_forwards(directory)?, manual: Vec::new() })
+        // The books do not depend on the budget's file, which may be damaged.
+        let budget = DataDir::new(directory).open_budget();
+        let ids = budget.map(|budget| budget.channel_ids().clone()).unwrap_or_default();
+        Ok(Self { history, forwards: node_forwards(directory)?, manual: Vec::new(), ids })
     }
 
     /// Adds the payments of `debal rebalance` and `debal ring`, oldest first.
     pub(crate) fn with_manual(self, manual: Vec<MoveRow>) -> Self {
+        let manual = manual.into_iter().map(|row| self.with_current_ids(row)).collect();
         Self { manual, ..self }
+    }
+
+    pub(crate) fn current_id(&self, channel: ChannelId) -> ChannelId {
+        ChannelId(self.ids.current(channel.0))
+    }
+
+    fn with_current_ids(&self, mut row: MoveRow) -> MoveRow {
+        for channel in [&mut row.channel_in, &mut row.channel_out] {
+            if let Ok(id) = channel.parse()
+                && self.current_id(id) != id
+            {
+                *channel = self.current_id(id).to_string();
+            }
+        }
+        row
     }
 
     pub(crate) const fn history(&self) -> Option<&History> {
@@ -132,7 +154,9 @@ impl HistoryReader {
         let wanted = |row: &MoveRow| matches(row) && wanted(row);
         let mut stored = Vec::new();
         if let Some(history) = &self.history {
-            let mut visit = |row| selection.collect(&mut stored, Some(row).filter(wanted));
+            let mut visit = |row| {
+                selection.collect(&mut stored, Some(self.with_current_ids(row)).filter(wanted))
+            };
             history.visit_rebalances(selection.time_ms.clone(), &mut visit)?;
         }
         let manual = self.manual.iter().rev().filter(|row| wanted(row)).cloned().collect();
@@ -177,7 +201,7 @@ impl HistoryReader {
                 let earnings = forwards.earnings(signed(day), signed(day + 1))?;
                 for earning in earnings.into_iter().filter(|earning| earning.out_count > 0) {
                     let msat = [earning.out_msat, earning.fee_msat].map(unsigned);
-                    add(sum(earning.channel, msat, day * DAY_MS));
+                    add(sum(self.ids.current(earning.channel), msat, day * DAY_MS));
                 }
             }
         }
@@ -187,7 +211,7 @@ impl HistoryReader {
     /// All moves that are not in the fee history.
     fn other_moves(&self, time_ms: &Range<u64>, add: &mut dyn FnMut(MoveRow)) -> Result<()> {
         let mut visit = |row| {
-            add(row);
+            add(self.with_current_ids(row));
             ControlFlow::Continue(())
         };
         self.history_forwards(time_ms, &mut visit)?;
@@ -205,7 +229,12 @@ impl HistoryReader {
     ) -> Result<()> {
         let Some((forwards, _)) = &self.forwards else { return Ok(()) };
         let ns = |ms: u64| signed(ms.saturating_mul(MS_NS));
-        Ok(forwards.visit_forwards(ns(time_ms.start)..ns(time_ms.end), visit)?)
+        let mut visit = |mut forward: ForwardRow| {
+            forward.channel_in = self.ids.current(forward.channel_in);
+            forward.channel_out = self.ids.current(forward.channel_out);
+            visit(forward)
+        };
+        Ok(forwards.visit_forwards(ns(time_ms.start)..ns(time_ms.end), &mut visit)?)
     }
 
     /// The ledger's forwards. Earlier versions also copied a Lightning node's here; those count

@@ -3,7 +3,7 @@
 //! Consent cannot wait for the manager or the operator, so the core is told in advance what each
 //! channel may do and what is left of the budget.
 
-use crate::config::Model;
+use crate::config::{AgentConfig, LiquidityConfig, Model};
 use crate::liquidity::{self, MethodError, now_s, reserve_for_cycles};
 use crate::v1::driver::DriverHandle;
 use crate::v1::judge::judge_some;
@@ -368,6 +368,10 @@ impl CycleMethod {
 impl liquidity::Method for CycleMethod {
     fn kind(&self) -> Method {
         Method::Cycle
+    }
+
+    fn reconfigure(&self, config: &AgentConfig, _: &LiquidityConfig) -> Option<Mode> {
+        Some(config.keeping.map_or(Mode::Act, |chosen| chosen.terms.mode))
     }
 
     async fn start(&self, proposal: &Proposal) -> Result<(), MethodError> {

@@ -39,7 +39,6 @@ impl Reader {
             ("PATH", format!("{}/bin:{}", home.display(), std::env::var("PATH").unwrap())),
             ("DEBAL_STATE_DIR", home.join("state").display().to_string()),
             ("DEBAL_LIGHTNING_GRPC", grpc),
-            ("DEBAL_LIGHTNING_NETWORK", "regtest".to_owned()),
             ("DEBAL_WEB_LISTEN", "127.0.0.1:0".to_owned()),
         ];
         let blocks = TUTORIAL.split("```sh\n").skip(1).filter_map(|rest| rest.split("```").next());
@@ -57,16 +56,30 @@ impl Reader {
     }
 
     fn next_block(&mut self) -> String {
-        let block = self.blocks.next().expect("the tutorial has another block").to_owned();
-        self.replacements.iter().fold(block, |block, (old, new)| block.replace(old, new))
+        let block = self.blocks.next().expect("the tutorial has another block");
+        self.as_typed(block)
+    }
+
+    fn as_typed(&self, text: &str) -> String {
+        self.replacements.iter().fold(text.to_owned(), |text, (old, new)| text.replace(old, new))
     }
 
     /// Runs the next block, which must succeed and print `expected`.
     fn step(&mut self, expected: &str) -> String {
         let block = self.next_block();
-        let output = self.shell(&block).output().unwrap();
+        self.run(&block, expected)
+    }
+
+    /// Runs a command that the text mentions.
+    fn look(&self, command: &str, expected: &str) {
+        assert!(TUTORIAL.contains(&format!("`{command}`")), "{command}");
+        self.run(&self.as_typed(command), expected);
+    }
+
+    fn run(&self, script: &str, expected: &str) -> String {
+        let output = self.shell(script).output().unwrap();
         let [out, err] = [output.stdout, output.stderr].map(|it| String::from_utf8(it).unwrap());
-        println!("{block}{out}{err}");
+        println!("{script}{out}{err}");
         assert!(output.status.success() && out.contains(expected), "expected {expected:?}");
         out
     }
@@ -74,9 +87,6 @@ impl Reader {
     /// Runs the next block in the background, until the agent has read its node.
     fn start_agent(&mut self, harness: &mut Harness) {
         let agent = &mut harness.agents[0];
-        if agent.is_started() {
-            agent.wait_for_exit();
-        }
         let block = self.next_block();
         assert!(block.starts_with("debal agent"), "{block}");
         agent.spawn(self.shell(&format!("exec {block}")));
@@ -103,7 +113,7 @@ fn lowest(status: &Value) -> &Value {
 #[needs(lnd)]
 #[test]
 fn the_tutorial_leads_from_observe_to_a_group() {
-    let mut harness = Harness::new(3, &ring(3, 100));
+    let mut harness = Harness::new(3, &ring(3, 120));
     let mut reader = Reader::new(&harness);
     let holds =
         |sat: u64| move |status: &Value| lowest(status)["local_msat"].as_u64() > Some(sat * 1_000);
@@ -112,35 +122,44 @@ fn the_tutorial_leads_from_observe_to_a_group() {
     reader.start_agent(&mut harness);
     let low = lowest(&reader.until(&harness, "status", |_| true)).clone();
     reader.replacements.push((EXAMPLE_CHANNEL, low["channel"].as_str().unwrap().to_owned()));
-    reader.step("/#key=");
+    reader.look("debal doctor", "observe");
+    reader.look("debal why 800000x4x0", "reason");
+    reader.look("debal web-link", "/#key=");
     reader.step("");
     reader.until(&harness, "approvals", |answer| answer["would"][0].is_object());
-    reader.step("nothing is executed");
+    reader.look("debal approvals", "nothing is executed");
 
     reader.step("");
-    reader.start_agent(&mut harness);
+    reader.until(&harness, "approvals", |answer| {
+        answer["would"].as_array().is_some_and(|all| all.iter().any(|one| one["kind"] == "fee"))
+    });
+
+    reader.step("");
+    reader.until(&harness, "approvals", |answer| answer["approvals"][0]["id"] == "r1");
     assert_eq!(harness.lncli(0, &["listpayments"])["payments"], Value::Array(Vec::new()));
     reader.step("approved:");
     reader.until(&harness, "status", holds(290_000));
-    reader.step("In sat, over 30 days");
+    reader.look("debal profit", "In sat, over 30 days");
 
     reader.step("");
-    reader.start_agent(&mut harness);
     let status = reader.until(&harness, "status", holds(390_000));
     assert!(status["fees_day_msat"].as_u64() <= Some(1_000_000), "{status}");
-    reader.step("");
+    reader.until(&harness, "events --kind fee_changed", |events| events[0].is_object());
 
     reader.step("");
-    reader.start_agent(&mut harness);
+    reader.look("debal doctor", "ok");
     let printed = reader.step("debal1");
     let invitation = printed.split_whitespace().rfind(|word| word.starts_with("debal1")).unwrap();
     harness.configure(1, "group", "");
     harness.start(1);
-    let as_guest = format!("{invitation} --data-dir '{}'", harness.data_dir(1).display());
+    assert!(printed.contains("1,000"), "the notice must state the budget in force");
+    let directory = harness.data_dir(1);
+    let as_guest = format!("'Welcome: {invitation} See you.' --data-dir '{}'", directory.display());
     reader.replacements.push(("debal1...", as_guest));
     reader.step("");
     reader.until(&harness, "group status", |group| group["members"][1].is_object());
-    reader.step("this node");
+    reader.look("debal group status", "this node");
+    reader.look("debal rebates", "Credit limits");
     let config = std::fs::read_to_string(reader.home.join("debal/debal.toml")).unwrap();
     assert!(config.contains("\npolicy = \"learned\""), "the setting of `debal init` is lost");
     assert!(config.contains("\nbudget_day_sat = 1000\n"), "{config}");

@@ -14,9 +14,7 @@ pub enum Error {
     #[error("the Lightning node is not responding: {0}")]
     Unavailable(String),
     /// The credentials do not allow the call.
-    #[error(
-        "the credentials do not allow {call}; `debal permissions settle` prints what is needed"
-    )]
+    #[error("the credentials do not allow {call}; `debal doctor` says which ones are needed")]
     Forbidden {
         /// The call.
         call: &'static str,

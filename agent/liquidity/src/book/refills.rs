@@ -10,8 +10,8 @@ const SMALLEST_SAT: u64 = 50_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct PaidRate {
-    channel: u64,
-    at_s: u64,
+    pub(super) channel: u64,
+    pub(super) at_s: u64,
     ppm: u64,
 }
 
@@ -90,5 +90,21 @@ mod tests {
         let before = book.clone();
         note_all(&mut book);
         assert_eq!(book, before);
+    }
+
+    #[test]
+    fn records_from_the_future_count_as_made_now() {
+        use crate::Method;
+        let now_s = 1_000_000;
+        let ahead_s = now_s + 30 * 86_400;
+        let mut book = Book::default();
+        book.record(Method::Circular, "peer", 7_000, ahead_s);
+        book.note_attempt(Method::Circular, (1, 2), true, ahead_s);
+        book.note_purchase(2, 1_000_000, 900_000, ahead_s);
+        assert_eq!(book.cooldown_left_s(Method::Circular, (1, 2), 100, now_s), 0);
+        book.limit_times(now_s);
+        assert_eq!(book.cooldown_left_s(Method::Circular, (2, 1), 100, now_s), 100);
+        assert_eq!([0, 86_400].map(|later_s| book.spent(now_s + later_s).day_msat), [7_000, 0]);
+        assert_eq!(book.highest_paid_ppm(2, now_s + 1), 0);
     }
 }

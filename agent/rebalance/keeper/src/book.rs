@@ -2,7 +2,9 @@
 //!
 //! A change counts only once it is on disk, so no crash lets a budget be exceeded.
 
+use crate::identity::ChannelIds;
 use debal_liquidity::Proposal;
+use debal_rebalance::node::ChannelAliases;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -62,6 +64,8 @@ struct Stored {
     #[serde(flatten)]
     book: debal_liquidity::Book,
     pending: Vec<Pending>,
+    #[serde(skip_serializing_if = "ChannelIds::is_empty")]
+    channel_ids: ChannelIds,
     /// The approval queue of the first format, which knew only circular payments.
     #[serde(skip_serializing)]
     waiting: Vec<Refill>,
@@ -150,6 +154,19 @@ impl Book {
         Ok(())
     }
 
+    /// The ids that the node's channels have had.
+    #[must_use]
+    pub const fn channel_ids(&self) -> &ChannelIds {
+        &self.stored.channel_ids
+    }
+
+    pub(crate) fn observe_channels(&mut self, open: &[ChannelAliases]) -> Result<(), BookError> {
+        let Stored { book, channel_ids, .. } = &mut self.stored;
+        channel_ids.observe(open);
+        book.follow_channels(|id| channel_ids.current(id));
+        self.save()
+    }
+
     /// Takes in which HTLCs are open now. Those that were there keep the time they were first seen.
     ///
     /// # Errors
@@ -162,7 +179,11 @@ impl Book {
         };
         let known =
             |one: Pending| before.iter().find(|old| same(old, &one)).copied().unwrap_or(one);
-        self.stored.pending = open.into_iter().map(known).collect();
+        let known = open.into_iter().map(|htlc| {
+            // An earlier sighting cannot lie in the future, unless the clock was wrong then.
+            Pending { since_s: known(htlc).since_s.min(htlc.since_s), ..known(htlc) }
+        });
+        self.stored.pending = known.collect();
         self.save()
     }
 

@@ -131,6 +131,8 @@ impl Keeper<'_> {
         let terms = run::Terms { budget, state: self.state.clone(), ..run::Terms::default() };
         let mut options = search_options(policy);
         options.stop = Some(self.desk.stop_signal());
+        // A payment that turns out to be paid after an outage must reach the books.
+        options.records_moves = true;
         let result = match run::execute(&node, &request, &terms, &options, now_s).await {
             Ok(result) => result,
             Err(error) => {
@@ -167,15 +169,16 @@ impl Keeper<'_> {
         })
     }
 
-    /// Resolves payments that a previous run left open. Must complete before any new payment.
+    /// Resolves payments that a previous run or an outage of the node left open.
     ///
     /// # Errors
     /// [`KeeperError::Node`].
     pub async fn end_open(&mut self) -> Result<(), KeeperError> {
-        let Some(state) = self.state.clone().filter(|_| self.desk.terms().mode != Mode::Observe)
-        else {
+        let Some(state) = self.state.clone() else { return Ok(()) };
+        let info = self.node.info().await.map_err(|error| KeeperError::Node(error.to_string()))?;
+        if run::count_open(&state, &info.key) == 0 {
             return Ok(());
-        };
+        }
         let ended = run::end_open(self.node, &state).await;
         let ended = ended.map_err(|failure| KeeperError::Node(failure.message))?;
         if ended > 0 {

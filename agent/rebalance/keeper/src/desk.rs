@@ -89,7 +89,7 @@ impl ApprovalQueue {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The configured limits.
+    /// The limits that it was created with. [`Self::policy`] has those in force.
     #[must_use]
     pub const fn terms(&self) -> &Terms {
         &self.terms
@@ -119,7 +119,17 @@ impl ApprovalQueue {
 
     /// Replaces the policy for everything that has not begun.
     pub fn set_policy(&self, policy: Policy) {
-        self.state().policy = Arc::new(policy);
+        self.update_policy(|current| *current = policy);
+    }
+
+    /// Changes the policy in one step, so that no other change is lost. `change` must not use this
+    /// queue. Settings that name a channel by an earlier id move to its current one.
+    pub fn update_policy(&self, change: impl FnOnce(&mut Policy)) {
+        let mut state = self.state();
+        let mut policy = Policy::clone(&state.policy);
+        change(&mut policy);
+        policy.settings.follow_channels(|id| state.book.channel_ids().current(id));
+        state.policy = Arc::new(policy);
     }
 
     pub(crate) fn advisor(&self) -> Arc<Advisor> {
@@ -228,14 +238,14 @@ impl ApprovalQueue {
         let waiting: Vec<Value> = state.book.read().waiting().map(proposal).collect();
         let observed = |it: &&Proposal| state.policy.mode_of(it.quote.method) == Mode::Observe;
         let would: Vec<Value> = state.chosen.iter().filter(observed).map(proposal).collect();
-        json!({ "mode": self.terms.mode, "approvals": waiting, "would": would })
+        json!({ "mode": state.policy.mode, "approvals": waiting, "would": would })
     }
 
     /// Adds what is known here to a status.
     pub fn tell(&self, status: &mut Value, now_s: u64) {
         let state = self.state();
         let [hour, day] = state.book.spent_msat(now_s);
-        status["mode"] = json!(self.terms.mode);
+        status["mode"] = json!(state.policy.mode);
         status["waiting"] = json!(state.book.read().waiting().count());
         let ceiling = state.policy.limits.ceiling();
         status["budget_hour_msat"] = json!(ceiling.hour_msat);
@@ -316,7 +326,7 @@ impl ApprovalQueue {
                 "worth_ppm": wish.map_or(0, |wish| wish.worth_ppm()),
                 "demand_out_msat_per_day": verdict.demand.out_msat_per_day,
                 "demand_in_msat_per_day": verdict.demand.in_msat_per_day,
-                "fee_max_ppm": self.terms.fee_max_ppm,
+                "fee_max_ppm": state.policy.fee_max_ppm,
                 "price_ppm": 0,
                 "fault": null,
             },

@@ -126,6 +126,8 @@ pub struct Last {
     bidding: Bidding,
     /// The size and the time of the graph that the group was last given.
     shared_graph: Option<(usize, u64)>,
+    /// The open channels when their other ids were last read.
+    identified: BTreeSet<u64>,
 }
 
 /// A channel during a pass.
@@ -152,12 +154,16 @@ impl Keeper<'_> {
         self.close_interrupted(now_s)?;
         let look = self.last.graph.look(self.node, self.graph_s, now_s).await;
         let look = look.map_err(|error| KeeperError::Node(error.to_string()))?;
+        let open_ids = look.channels.iter().map(|channel| channel.id).collect();
+        self.follow_channels(&open_ids).await?;
         let (rules, mut state) = source.state(now_s).await.map_err(KeeperError::Eyes)?;
-        rename(&mut state, &look.channels.iter().map(|channel| channel.id).collect());
+        rename(&mut state, &open_ids);
+        self.follow_forwards(&mut state);
         let [hour_msat, day_msat] = source.elsewhere().await;
         let hanging = self.watch(&look)?;
         let desk = Arc::clone(&self.desk);
         let book = desk.update(|book| {
+            book.limit_times(now_s);
             book.mirror_cycle_fees(Spent::new(hour_msat, day_msat));
             book.clone()
         })?;
@@ -199,6 +205,37 @@ impl Keeper<'_> {
         desk.publish(picture, proposals.clone(), grounds, requests)?;
         self.last.graph.keep(look);
         Ok(proposals)
+    }
+
+    /// Applies the settings to channels whose ids have changed, before anything is decided on them.
+    async fn follow_channels(&mut self, open_ids: &BTreeSet<u64>) -> Result<(), KeeperError> {
+        if self.last.identified == *open_ids {
+            return Ok(());
+        }
+        let aliases = self.node.channel_aliases().await;
+        let mut aliases = aliases.map_err(|error| KeeperError::Node(error.to_string()))?;
+        // An id that has changed since the channels were listed belongs to the next pass.
+        aliases.retain(|channel| open_ids.contains(&channel.id));
+        self.desk.book(|book| book.observe_channels(&aliases))?;
+        let policy = self.desk.policy();
+        let has_moved = |id| self.desk.book(|book| book.channel_ids().current(id) != id);
+        if policy.settings.channel_ids().any(has_moved) {
+            self.desk.update_policy(|_| {});
+        }
+        self.last.identified.clone_from(open_ids);
+        Ok(())
+    }
+
+    /// Counts forwards under an alias or an earlier id as demand of the channel's current id.
+    fn follow_forwards(&self, state: &mut NodeState) {
+        let ids = self.desk.book(|book| book.channel_ids().clone());
+        for forward in &mut state.node.forwards {
+            forward.chan_id_in = ids.current(forward.chan_id_in);
+            forward.chan_id_out = ids.current(forward.chan_id_out);
+        }
+        for failed in &mut state.node.failed_forwards {
+            failed.chan_id_out = ids.current(failed.chan_id_out);
+        }
     }
 
     async fn choose_all(

@@ -100,7 +100,8 @@ impl GraphCache {
         max_age_s: u64,
         now_s: u64,
     ) -> Result<Look> {
-        let known = self.graph.take().filter(|_| self.read_s.saturating_add(max_age_s) > now_s);
+        let is_fresh = (self.read_s..self.read_s.saturating_add(max_age_s)).contains(&now_s);
+        let known = self.graph.take().filter(|_| is_fresh);
         if known.is_none() {
             self.search = RouteSearch::default();
         }

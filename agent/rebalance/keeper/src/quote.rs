@@ -74,18 +74,19 @@ impl Survey<'_> {
         spare_sat.min(source.local_sat.saturating_sub(kept_sat))
     }
 
-    /// The channels that may be a source for a need, and how much each can give.
+    /// The channels that have liquidity to spare for a need, and how much each can give.
     fn sources(&self, need: &Need) -> BTreeMap<u64, u64> {
         let target = need.channel;
-        let (cooldown_s, now_s) = (self.policy.cooldown_s, self.look.now_s);
-        let ready = |source: u64| {
-            self.book.cooldown_left_s(Method::Circular, (source, target), cooldown_s, now_s) == 0
-        };
         let only_full = self.look.channel(target).is_some_and(|own| self.only_takes_surplus(own));
         let others = self.look.channels.iter().filter(|other| other.id != target);
         let others = others.filter(|other| !only_full || self.sheds_surplus(other.id));
         let spare = others.map(|other| (other.id, self.spare_for(need, &self.state_of(other))));
-        spare.filter(|(id, sat)| *sat >= self.policy.min_payment_sat() && ready(*id)).collect()
+        spare.filter(|(_, sat)| *sat >= self.policy.min_payment_sat()).collect()
+    }
+
+    fn cooldown_left_s(&self, source: u64, need: &Need) -> u64 {
+        let pair = (source, need.channel);
+        self.book.cooldown_left_s(Method::Circular, pair, self.policy.cooldown_s, self.look.now_s)
     }
 
     /// One quote per source of the best plan, or why there is none. `state` is the directory with
@@ -96,9 +97,11 @@ impl Survey<'_> {
         search: &mut RouteSearch,
         state: Option<&Path>,
     ) -> Result<Vec<Result<Quote, Reason>>, String> {
-        let sources = self.sources(need);
-        if sources.is_empty() {
-            return Ok(vec![Err(self.no_source(need.channel))]);
+        let mut sources = self.sources(need);
+        match sources.keys().map(|source| self.cooldown_left_s(*source, need)).min() {
+            None => return Ok(vec![Err(self.no_source(need.channel))]),
+            Some(0) => sources.retain(|source, _| self.cooldown_left_s(*source, need) == 0),
+            Some(left_s) => return Ok(vec![Err(Reason::SourcesInCooldown { left_s })]),
         }
         let max_ppm = self.policy.max_price_ppm(need, Method::Circular, need.value_ppm());
         let request =

@@ -20,13 +20,19 @@ pub(super) const KNOBS: &[Knob] = &[
          `bootstrap`. Disabled by default, because every channel peer learns that you run it, and \
          agents connect without Tor.",
     ),
-    knob("lightning.grpc", Kind::Text, "", "", "host:port of lnd's gRPC interface."),
+    knob(
+        "lightning.grpc",
+        Kind::Text,
+        "",
+        "",
+        "host:port of lnd's gRPC interface, or an lndconnect URI.",
+    ),
     knob(
         "lightning.rest",
         Kind::Text,
         "",
         "",
-        "host:port of lnd's REST interface, if gRPC is not available.",
+        "host:port of lnd's REST interface, or an lndconnect URI, if gRPC is not available.",
     ),
     knob(
         "lightning.lnddir",
@@ -47,7 +53,7 @@ pub(super) const KNOBS: &[Knob] = &[
         Kind::Path,
         "",
         "",
-        "lnd's TLS certificate, if it is not in lnd's directory.",
+        "lnd's TLS certificate, if it is not in lnd's directory, or that of the CA which signed it.",
     ),
     knob(
         "lightning.public_certificate",
@@ -61,7 +67,8 @@ pub(super) const KNOBS: &[Knob] = &[
         Kind::Path,
         "",
         "",
-        "The macaroon to use; `debal permissions` prints the command that bakes a minimal one.",
+        "The macaroon's file, or the macaroon in hex or base64; `debal permissions` prints the \
+         command that bakes a minimal one.",
     ),
     knob("lightning.cln_rpc", Kind::Path, "", "", "Core Lightning's RPC socket, lightning-rpc."),
     knob(

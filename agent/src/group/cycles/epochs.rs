@@ -141,7 +141,7 @@ impl Service<'_> {
     /// The offers stay as they are published until the next summary, so that the plans fit them.
     pub(super) fn publish_summary(&mut self, observations: Vec<Observation>) {
         let Some((view, epochs)) = self.view.as_ref().zip(self.epochs.as_mut()) else { return };
-        let config = &self.handle.config;
+        let config = self.handle.config();
         let Some(pass) = self.handle.state().pass.clone() else { return };
         let Ok(entropy) = getrandom::u64() else {
             return tracing::error!("no summary is published: the system has no random numbers");

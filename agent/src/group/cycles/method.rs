@@ -2,12 +2,13 @@
 
 use super::customers::CustomerForwards;
 use super::{Command, Handle, Pass};
+use crate::config::{AgentConfig, GroupConfig, LiquidityConfig};
 use crate::liquidity::{Method, MethodError, MethodKind, reserve_for_cycles};
 use async_trait::async_trait;
 use debal_cycles::Attempt;
 use debal_fees_manager::FeeNode;
 use debal_keeper::{GroupOffers, GroupTerms, note_cycle_purchases};
-use debal_liquidity::{Proposal, Reason, Spent};
+use debal_liquidity::{Mode, Proposal, Reason, Spent};
 use debal_rebalance::node::Graph;
 use debal_types::ChannelId;
 use std::collections::BTreeSet;
@@ -24,6 +25,13 @@ impl Method for Handle {
         reserve_for_cycles(&self.desk, proposal)
     }
 
+    fn reconfigure(&self, config: &AgentConfig, liquidity: &LiquidityConfig) -> Option<Mode> {
+        // The member has taken its credit limits at the start.
+        let fresh = GroupConfig { credit: self.config().credit, ..liquidity.group(config) };
+        self.config.send_replace(fresh);
+        self.view().map(|_| fresh.cycle_mode())
+    }
+
     /// Tells the budget what cycles have paid for, so that it is not sold for less.
     async fn refresh(&self) {
         // A budget that cannot be written fails the pass.
@@ -36,8 +44,10 @@ impl Method for Handle {
         // If the node does not say which channels are public, none is offered.
         terms.public = self.rebates.public_channels().await.unwrap_or_default();
         terms.has_partners = view.members.iter().any(|it| it.online && it.key != view.me);
-        (terms.lend_band_ppm, terms.price_ppm) = (self.config.lend_band_ppm, self.config.price_ppm);
-        terms.exposure_sat = self.config.exposure_sat;
+        let config = self.config();
+        terms.lend_band_ppm = config.lend_band_ppm;
+        terms.price_ppm = config.price_ppm;
+        terms.exposure_sat = config.exposure_sat;
         let state = self.state();
         // No turn ends once the service has stopped, so needs must not wait for one.
         terms.has_partners &= state.failure.is_none();

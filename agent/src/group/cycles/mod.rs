@@ -76,7 +76,7 @@ pub(crate) struct Handle {
     state: Mutex<State>,
     desk: Arc<ApprovalQueue>,
     link: GroupLink,
-    config: GroupConfig,
+    config: watch::Sender<GroupConfig>,
     rebates: Arc<dyn RebateNode>,
     commands: mpsc::Sender<Command>,
     stop: watch::Sender<bool>,
@@ -92,13 +92,13 @@ impl Handle {
     pub(crate) fn start(
         Context { node, store, feed, metrics }: &Context,
         link: GroupLink,
-        config: GroupConfig,
+        config: watch::Sender<GroupConfig>,
         desk: Arc<ApprovalQueue>,
     ) -> Result<Arc<Self>, ConfigError> {
         let payer = node.payer()?;
         let rebates = node.rebates()?.into();
         let (journal, member) =
-            journal::Journal::open(store.directory.cycle_journal(), config.credit)
+            journal::Journal::open(store.directory.cycle_journal(), config.borrow().credit)
                 .map_err(invalid)?;
         let books = books::Books::open(store.history.clone(), &member);
         let state = State {
@@ -148,6 +148,10 @@ impl Handle {
     fn state(&self) -> MutexGuard<'_, State> {
         // Every change under this lock is complete in itself.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn config(&self) -> GroupConfig {
+        *self.config.borrow()
     }
 
     pub(crate) fn view(&self) -> Option<GroupView> {

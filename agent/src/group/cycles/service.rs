@@ -175,9 +175,10 @@ impl<'a> Service<'a> {
                     Planning::start(planner.with_inbound_fees(self.node.payer.sees_inbound_fees()));
                 started.map_err(|error| tracing::error!(%error, "failed to start the planner")).ok()
             });
-            let mut policy = debal_liquidity::Policy::clone(&self.handle.desk.policy());
-            policy.group_mode = view.as_ref().map_or(policy.mode, |_| self.handle.config.mode);
-            self.handle.desk.set_policy(policy);
+            self.handle.desk.update_policy(|policy| {
+                let of_member = self.handle.config().cycle_mode();
+                policy.group_mode = if view.is_some() { of_member } else { policy.mode };
+            });
             self.handle.state().published = None;
             self.handle.desk.wake();
         }

@@ -125,8 +125,11 @@ impl Handle {
             self.settle().await;
         }
         let (view, balances) = (self.view(), self.state().member.balances(clock::unix_ms()));
+        let members = view.as_ref().map_or(&[][..], |view| &view.members);
         let account = |it: &Balance| {
+            let member = members.iter().find(|member| member.key == it.member);
             json!({
+                "online": member.map(|member| member.online),
                 "member": it.member.to_string(),
                 "alias": member_name(view.as_ref(), it.member),
                 "net_msat": it.net_msat,
@@ -140,8 +143,8 @@ impl Handle {
         };
         Ok(json!({
             "accounts": balances.iter().map(account).collect::<Vec<_>>(),
-            "credit_member_msat": self.config.credit.per_member_msat,
-            "credit_total_msat": self.config.credit.total_msat,
+            "credit_member_msat": self.config().credit.per_member_msat,
+            "credit_total_msat": self.config().credit.total_msat,
         }))
     }
 

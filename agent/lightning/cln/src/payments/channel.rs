@@ -52,6 +52,8 @@ pub struct LastHop {
     pub aliases: Vec<u64>,
     /// The most that the peer may have in flight towards us.
     pub max_in_flight_msat: u64,
+    /// The channel's full id, in hex. Unlike the short id, it survives a splice.
+    pub permanent_id: Option<String>,
 }
 
 #[derive(Deserialize, Default)]
@@ -72,6 +74,7 @@ struct Raw {
     peer_connected: bool,
     reestablished: Option<bool>,
     state: String,
+    channel_id: Option<String>,
     short_channel_id: Option<String>,
     #[serde(default)]
     alias: RawAliases,
@@ -101,10 +104,11 @@ impl Raw {
         let hidden = self.private || self.short_channel_id.is_none();
         let max_in_flight_msat = self.our_max_htlc_value_in_flight_msat.map_or(u64::MAX, |it| it.0);
         self.short_channel_id = self.short_channel_id.take().or(self.alias.local.take());
+        let permanent_id = self.channel_id.take();
         let channel = self.channel()?;
         let channel_id = remote.filter(|_| hidden).unwrap_or(channel.channel_id);
         let aliases = local.into_iter().chain(remote).collect();
-        Some((channel, LastHop { channel_id, aliases, max_in_flight_msat }))
+        Some((channel, LastHop { channel_id, aliases, max_in_flight_msat, permanent_id }))
     }
 
     /// The channel, if it is open and has its id.

@@ -1,0 +1,66 @@
+//! Points `debal fees` at the agent's node and history, unless its command line names others.
+
+use super::args::Target;
+use super::{client, rebalance};
+use crate::api::Extension;
+use crate::config::{AgentConfig, Sources};
+use crate::daemon::configured_node;
+use crate::liquidity::manual::Grant;
+use crate::store::{CONFIG_NAME, DataDir};
+use std::path::{Path, PathBuf};
+
+/// The history of `debal fees` without an agent.
+const OWN_HISTORY: &str = "debal-fees.db";
+
+/// The arguments of `debal fees` without `--data-dir`, and with the options that it stands for.
+pub(super) fn with_agent(mut words: Vec<String>) -> Vec<String> {
+    let named = rebalance::take(&mut words, "--data-dir").map(PathBuf::from);
+    let has = |flag| rebalance::has(&words, &[flag]);
+    let names_node = debal_access::names_node(words.iter().map(String::as_str))
+        || (named.is_none() && debal_access::environment_names_node());
+    let names_history = has("--history") || std::env::var_os("DEBAL_FEES_HISTORY").is_some();
+    let needs_node = match subcommand(&words) {
+        Some("status" | "report" | "replay") => false,
+        Some("rollback" | "snapshot" | "test-channel") => true,
+        // These may be a cron job that has always run beside an agent, with its own settings.
+        Some("apply" | "daemon") if named.is_some() || has("--dry-run") => true,
+        _ => return words,
+    };
+    if named.is_none() && (names_node || names_history || Path::new(OWN_HISTORY).exists()) {
+        return words;
+    }
+    let data_dir = named.or_else(|| std::env::var_os("DEBAL_DATA_DIR").map(PathBuf::from));
+    let target = Target { data_dir, ..Target::default() };
+    let Ok(directory) = client::directory_of(&target) else { return words };
+    let history = DataDir::new(&directory).fee_history();
+    let adds_history = !names_history && history.exists();
+    let has_network = has("--network");
+    if needs_node && !names_node {
+        let options = node_options(&target, &directory).unwrap_or_default().into_iter();
+        words.extend(options.filter(|word| !(has_network && word.starts_with("--network="))));
+    }
+    words.extend(adds_history.then(|| format!("--history={}", history.display())));
+    words
+}
+
+fn subcommand(words: &[String]) -> Option<&str> {
+    let mut words = words.iter().map(String::as_str);
+    loop {
+        match words.next()? {
+            "-c" | "--config" => _ = words.next(),
+            option if option.starts_with('-') => {}
+            name => return Some(name),
+        }
+    }
+}
+
+/// The connection options of the running agent, or else of its configuration file.
+fn node_options(target: &Target, directory: &Path) -> Option<Vec<String>> {
+    let request = Extension::BeginRebalance { max_fee_msat: 0, dry_run: true };
+    if let Ok(grant) = client::ask(target, &request) {
+        return serde_json::from_value::<Grant>(grant).ok().map(|grant| grant.options);
+    }
+    let file = Some(directory.join(CONFIG_NAME));
+    let sources = Sources { file, environment: std::env::vars().collect(), flags: Vec::new() };
+    configured_node(&AgentConfig::load(sources).ok()?).ok()?.options()
+}

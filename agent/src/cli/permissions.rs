@@ -1,0 +1,73 @@
+//! `debal permissions`: the command that bakes a macaroon or rune.
+
+use super::{Failure, Shown, agent};
+use crate::config::{AgentConfig, LiquidityConfig};
+use crate::node::Requirements;
+use debal_settle::permission::{
+    GROUP_TASKS, NoTask, Task, bake_macaroon, create_rune, with_group, with_swaps,
+};
+use serde_json::json;
+use std::path::PathBuf;
+
+#[derive(Debug, clap::Args)]
+pub struct Args {
+    /// Tasks to allow, combined into one credential: observe, fees, settle or rebalance (moves
+    /// funds), group (all that a member needs; can pay invoices), join (version 1 networks)
+    /// [default: what the configuration needs].
+    #[arg(value_name = "TASK", value_parser = parse_task)]
+    tasks: Vec<Tasks>,
+    /// Also allow what a group's member needs, before creating or joining a group.
+    #[arg(long)]
+    group: bool,
+    /// Also allow swaps, which gives access to the on-chain wallet.
+    #[arg(long)]
+    swaps: bool,
+    /// The configuration file [default: debal.toml here or in debal-data].
+    #[arg(long, value_name = "FILE", conflicts_with = "tasks")]
+    config: Option<PathBuf>,
+}
+
+/// The tasks that one argument stands for.
+#[derive(Clone, Debug)]
+struct Tasks(Vec<Task>);
+
+fn parse_task(word: &str) -> Result<Tasks, NoTask> {
+    Ok(Tasks(match word {
+        "rebalance" => vec![Task::Observe, Task::Settle],
+        "group" => GROUP_TASKS.to_vec(),
+        _ => vec![word.parse()?],
+    }))
+}
+
+pub(super) fn run(args: Args) -> Result<Shown, Failure> {
+    if !args.tasks.is_empty() {
+        let group = args.group || args.tasks.iter().any(|word| word.0 == GROUP_TASKS);
+        let tasks: Vec<Task> = args.tasks.into_iter().flat_map(|word| word.0).collect();
+        return Ok(commands(&tasks, group, args.swaps));
+    }
+    let sources = agent::sources(args.config, Vec::new());
+    if sources.file.is_none() {
+        return Err(Failure::usage(
+            "there is no debal.toml here; pass --config FILE, or name the tasks to allow",
+        ));
+    }
+    let config = AgentConfig::load(sources.clone())?;
+    let mut needs = Requirements::of(&config, &LiquidityConfig::load(&sources)?);
+    needs.in_group |= args.group;
+    needs.swaps |= args.swaps;
+    let mut shown = commands(&needs.advised_tasks(), needs.joins_cycles(), needs.swaps);
+    shown.text.insert_str(0, &format!("The configuration needs: {}\n\n", needs.arguments()));
+    Ok(shown)
+}
+
+fn commands(tasks: &[Task], group: bool, swaps: bool) -> Shown {
+    let (lnd, cln) = match (group, swaps) {
+        (true, _) => with_group(tasks, swaps),
+        (false, true) => with_swaps(tasks),
+        (false, false) => (bake_macaroon(tasks), create_rune(tasks)),
+    };
+    let text = format!(
+        "lnd:\n  {lnd}\n\nCore Lightning (no rune is needed for its RPC socket):\n  {cln}\n"
+    );
+    Shown::new(json!({ "bake_macaroon": lnd, "create_rune": cln }), text)
+}

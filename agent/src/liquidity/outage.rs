@@ -1,0 +1,108 @@
+//! Reports an outage: one warning for each of its causes, and an all-clear at its end.
+
+use super::Shared;
+use crate::events::{Feed, report};
+use crate::node::{Cause, Fault, Probe};
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+const PROBE_EVERY: Duration = Duration::from_secs(5);
+/// With less free space than this, a failed pass is blamed on the disk.
+const DISK_FULL_BYTES: u64 = 1 << 20;
+
+#[derive(Default)]
+struct State {
+    /// What keeps the node from being managed now.
+    fault: Option<Fault>,
+    /// The causes that were reported in this outage.
+    reported: BTreeSet<Cause>,
+    /// Whether the probe still finds a fault, which a pass may not notice.
+    is_node_faulty: bool,
+}
+
+pub(super) struct Outage {
+    feed: Feed,
+    state: Mutex<State>,
+}
+
+impl Outage {
+    pub(super) fn new(feed: Feed) -> Self {
+        Self { feed, state: Mutex::default() }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn fault(&self) -> Option<Fault> {
+        self.state().fault.clone()
+    }
+
+    fn raise(&self, fault: Fault) {
+        let mut state = self.state();
+        // Every remedy takes the node through a restart, and a pass can fail in its last moment.
+        let is_passing = matches!(fault.cause, Cause::Unreachable | Cause::Other);
+        let is_news = state.reported.is_empty() || !is_passing;
+        if state.reported.insert(fault.cause) && is_news {
+            let text = format!("The Lightning node cannot be managed: {}", fault.text);
+            report(&self.feed, "node_away", text);
+        }
+        state.fault = Some(fault);
+    }
+
+    /// Ends the outage after a successful pass.
+    pub(super) fn pass_succeeded(&self) {
+        let mut state = self.state();
+        if !state.is_node_faulty && state.fault.take().is_some() {
+            state.reported.clear();
+            report(&self.feed, "node_back", "The Lightning node is managed again".to_owned());
+        }
+    }
+}
+
+/// Reports a failed pass by its real cause.
+pub(super) async fn pass_failed(shared: &Shared, probe: &Probe, why: &str) {
+    shared.approvals.failed(why);
+    let of_node = probe.fault().await;
+    shared.outage.state().is_node_faulty = of_node.is_some();
+    let fault = of_node.or_else(|| full_disk(shared.context.store.directory.path()));
+    let other = || Fault { cause: Cause::Other, text: why.to_owned() };
+    shared.outage.raise(fault.unwrap_or_else(other));
+}
+
+/// Notices between passes that the node has gone, and starts a pass when it is back.
+pub(super) async fn watch(shared: &Shared, probe: &Probe) {
+    let mut failed_before = false;
+    loop {
+        tokio::time::sleep(PROBE_EVERY).await;
+        let fault = probe.fault().await;
+        // lnd is unsynced for a moment after every block, so a single failure is no outage.
+        let is_lasting = std::mem::replace(&mut failed_before, fault.is_some());
+        match fault {
+            Some(fault) if is_lasting => {
+                shared.outage.state().is_node_faulty = true;
+                shared.outage.raise(fault);
+            }
+            Some(_) => {}
+            None => {
+                if std::mem::take(&mut shared.outage.state().is_node_faulty) {
+                    shared.approvals.wake();
+                }
+            }
+        }
+    }
+}
+
+/// SQLite reports a full disk as an I/O error.
+fn full_disk(directory: &Path) -> Option<Fault> {
+    let disk = rustix::fs::statvfs(directory).ok()?;
+    (disk.f_bavail.saturating_mul(disk.f_frsize) < DISK_FULL_BYTES).then(|| Fault {
+        cause: Cause::DiskFull,
+        text: format!(
+            "the disk with {} is full; nothing is paid until there is space again",
+            directory.display()
+        ),
+    })
+}

@@ -1,0 +1,72 @@
+//! Keeps the manager from paying while another agent spends for the same node. Each would have a
+//! budget of its own.
+
+use super::Shared;
+use super::warnings::Topic;
+use crate::node::{Marker, MarkerError};
+use debal_keeper::KeeperError;
+use std::time::{Duration, Instant};
+
+/// Each attempt to take the marker leaves a cancelled invoice on lnd, so the pause doubles.
+const FIRST_PAUSE: Duration = Duration::from_secs(30);
+const LONGEST_PAUSE: Duration = Duration::from_secs(3_600);
+
+/// The last attempt found another agent.
+struct Refusal {
+    at: Instant,
+    pause: Duration,
+}
+
+/// The manager's share in the node's marker.
+#[derive(Default)]
+pub(super) struct Spender {
+    marker: Option<Marker>,
+    refusal: Option<Refusal>,
+}
+
+impl Spender {
+    /// Whether this agent may pay. It marks the node if necessary.
+    pub(super) async fn claim(&mut self, shared: &Shared) -> Result<bool, KeeperError> {
+        // A version 1 member that settles has marked the node before it started.
+        if shared.requirements().legs {
+            return Ok(true);
+        }
+        if let Some(marker) = &self.marker {
+            let Some(other) = marker.successor() else { return Ok(true) };
+            self.marker = None;
+            self.refuse(shared, &MarkerError::Taken(other));
+        }
+        if self.refusal.as_ref().is_some_and(|refusal| refusal.at.elapsed() < refusal.pause) {
+            return Ok(false);
+        }
+        match shared.context.node.mark(shared.context.store.directory.path()).await {
+            Ok(marker) => self.marker = Some(marker),
+            Err(taken @ MarkerError::Taken(_)) => {
+                self.refuse(shared, &taken);
+                return Ok(false);
+            }
+            // Payments need the same permissions, and report their lack better.
+            Err(MarkerError::Node(debal_htlc::Error::Forbidden { .. })) => {}
+            Err(MarkerError::Node(error)) => return Err(KeeperError::Node(error.to_string())),
+        }
+        self.refusal = None;
+        shared.warnings.set(Topic::OtherAgent, None);
+        Ok(true)
+    }
+
+    fn refuse(&mut self, shared: &Shared, taken: &MarkerError) {
+        let pause = self.refusal.as_ref().map_or(FIRST_PAUSE, |last| last.pause * 2);
+        self.refusal = Some(Refusal { at: Instant::now(), pause: pause.min(LONGEST_PAUSE) });
+        let text = format!("This agent pays nothing, because {taken}. Stop one of the two");
+        shared.warnings.set(Topic::OtherAgent, Some(text));
+    }
+
+    /// Lets another agent spend, unless this one is in a group.
+    pub(super) async fn release(&mut self, shared: &Shared) {
+        self.refusal = None;
+        shared.warnings.set(Topic::OtherAgent, None);
+        if let Some(marker) = self.marker.take() {
+            marker.release().await;
+        }
+    }
+}

@@ -1,0 +1,56 @@
+//! Lasting conditions that the operator must know of. Each is an event when it appears or changes,
+//! and stays in the status until it is gone.
+
+use crate::events::{Feed, report};
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Topic {
+    OtherAgent,
+    /// The configuration file is not, or not fully, in force.
+    ConfigFile,
+    UnknownChannels,
+    /// The status has a field of its own for these.
+    Permissions,
+}
+
+impl Topic {
+    const fn event_kind(self) -> &'static str {
+        match self {
+            Self::OtherAgent => "other_agent",
+            Self::ConfigFile | Self::UnknownChannels => "settings_problem",
+            Self::Permissions => "permission_missing",
+        }
+    }
+}
+
+pub(super) struct Warnings {
+    feed: Feed,
+    current: Mutex<BTreeMap<Topic, Vec<String>>>,
+}
+
+impl Warnings {
+    pub(super) fn new(feed: Feed) -> Self {
+        Self { feed, current: Mutex::default() }
+    }
+
+    fn current(&self) -> MutexGuard<'_, BTreeMap<Topic, Vec<String>>> {
+        self.current.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Replaces the warnings of a topic, and reports those that are new.
+    pub(super) fn set(&self, topic: Topic, texts: impl IntoIterator<Item = String>) {
+        let texts: Vec<String> = texts.into_iter().collect();
+        let before = self.current().insert(topic, texts.clone()).unwrap_or_default();
+        for text in texts.into_iter().filter(|text| !before.contains(text)) {
+            report(&self.feed, topic.event_kind(), text);
+        }
+    }
+
+    pub(super) fn list(&self) -> Vec<String> {
+        let current = self.current();
+        let listed = current.iter().filter(|(topic, _)| **topic != Topic::Permissions);
+        listed.flat_map(|(_, texts)| texts.clone()).collect()
+    }
+}

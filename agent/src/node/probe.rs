@@ -1,0 +1,106 @@
+//! Finds out whether the node can be used, and if not, why.
+
+use super::{NodeClient, client_config, cln_reader, lnd_reader};
+use crate::config::NodeAccess;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// The kind of a fault. Each has another remedy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Cause {
+    /// The node is down or starting.
+    Unreachable,
+    Locked,
+    Credentials,
+    Certificate,
+    Unsynced,
+    /// The disk with the data directory.
+    DiskFull,
+    Other,
+}
+
+/// Why the node cannot be managed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Fault {
+    pub(crate) cause: Cause,
+    pub(crate) text: String,
+}
+
+enum Client {
+    Lnd(Box<debal_lnd::Lnd>),
+    Cln(Box<debal_cln::payments::Payments>),
+}
+
+/// A client that only queries the node's state.
+pub(crate) struct Probe {
+    /// `None` for a node of a test cluster.
+    client: Option<Client>,
+    offline: Arc<AtomicBool>,
+}
+
+impl NodeClient {
+    pub(crate) fn probe(&self) -> Probe {
+        let client = match &self.access {
+            NodeAccess::Lnd(place) => {
+                let lnd = client_config(place).ok().and_then(|config| lnd_reader(config).ok());
+                lnd.map(|lnd| Client::Lnd(Box::new(lnd)))
+            }
+            NodeAccess::Cln { socket } => Some(Client::Cln(Box::new(cln_reader(socket)))),
+            NodeAccess::Ldk { .. } => None,
+        };
+        Probe { client, offline: Arc::clone(&self.offline) }
+    }
+}
+
+impl Probe {
+    /// `None` if the node answers and is synced to the chain.
+    pub(crate) async fn fault(&self) -> Option<Fault> {
+        let synced = match self.client.as_ref()? {
+            Client::Lnd(lnd) => {
+                lnd.get_info().await.map(|info| info.synced_to_chain).map_err(lnd_fault)
+            }
+            Client::Cln(cln) => {
+                cln.get_info().await.map(|info| info.synced_to_chain).map_err(cln_fault)
+            }
+        };
+        self.offline.store(synced.is_err(), Ordering::Relaxed);
+        match synced {
+            Ok(true) => None,
+            Ok(false) => {
+                let text = "the node is not synced to the chain; no payment is started until it is";
+                Some(Fault { cause: Cause::Unsynced, text: text.to_owned() })
+            }
+            Err(fault) => Some(fault),
+        }
+    }
+}
+
+fn lnd_fault(error: debal_lnd::Error) -> Fault {
+    use debal_lnd::Error;
+    let cause = match error {
+        Error::Unavailable { .. } | Error::Starting { .. } => Cause::Unreachable,
+        Error::Locked { .. } => Cause::Locked,
+        // `GetInfo` has no argument, so only its macaroon can be refused.
+        Error::Denied { .. } | Error::Refused { .. } => Cause::Credentials,
+        Error::Certificate(_) => Cause::Certificate,
+        _ => Cause::Other,
+    };
+    let text = match error {
+        Error::Unavailable { reason } => reason,
+        _ if cause == Cause::Credentials => format!("{error}; check lightning.macaroon_path"),
+        _ => error.to_string(),
+    };
+    Fault { cause, text }
+}
+
+fn cln_fault(error: debal_cln::Error) -> Fault {
+    match error {
+        debal_cln::Error::Unavailable { reason } => {
+            Fault { cause: Cause::Unreachable, text: reason }
+        }
+        debal_cln::Error::Denied { .. } => {
+            Fault { cause: Cause::Credentials, text: error.to_string() }
+        }
+        _ => Fault { cause: Cause::Other, text: error.to_string() },
+    }
+}

@@ -65,6 +65,10 @@ impl GroundTruth {
         self.statements.insert(hash, (from, statement.items.to_vec()));
     }
 
+    pub(super) fn is_cleared(&self, member: usize, cycle: CycleId) -> bool {
+        self.cleared.iter().any(|(debtor, _, id, _)| *debtor == member && *id == cycle)
+    }
+
     pub(super) fn paid_items(&self, debtor: usize, creditor: usize) -> Vec<(CycleId, i64)> {
         let paid = self.cleared.iter().filter(|it| (it.0, it.1) == (debtor, creditor));
         paid.map(|it| (it.2, it.3)).take(3).collect()

@@ -54,6 +54,12 @@ impl World {
         self.agents[member].cheat.is_some_and(|cheat| cheat.stalls)
     }
 
+    /// One that bills in crumbs gains by each cycle that it opens, so it outbids the others too.
+    pub(super) fn outbids(&self, member: usize) -> bool {
+        let cheat = self.agents[member].cheat;
+        cheat.is_some_and(|cheat| cheat.stalls || cheat.roles & Cheat::CRUMBS != 0)
+    }
+
     /// An opener bills each rebate on its own, once the debtor has had time to book it.
     pub(super) fn plan_crumbs(&mut self, creditor: usize, attempt: &Attempt) {
         if !attempt.is_opener() || !self.cheats(creditor, Cheat::CRUMBS) {
@@ -67,8 +73,12 @@ impl World {
         }
     }
 
+    /// A debtor ignores statements while it is paying one, so each crumb is billed until it is paid.
     pub(super) fn bill_crumbs(&mut self) {
         for crumb in std::mem::take(&mut self.crumbs) {
+            if !self.is_busy() || self.truth.is_cleared(crumb.debtor, crumb.cycle) {
+                continue;
+            }
             if crumb.at_ms > self.now_ms {
                 self.crumbs.push(crumb);
                 continue;
@@ -77,6 +87,7 @@ impl World {
             let (_, invoice) = self.create_invoice(key(crumb.creditor), crumb.msat);
             let item = (crumb.cycle, i64::try_from(crumb.msat).unwrap_or(0));
             self.statement_arrived(crumb.creditor, crumb.debtor, Statement::new([item], &invoice));
+            self.crumbs.push(Crumb { at_ms: self.now_ms + 30_000, ..crumb });
         }
     }
 

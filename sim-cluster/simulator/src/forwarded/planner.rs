@@ -75,7 +75,7 @@ impl World {
         let tag = AmountTag::draw(self.rng.random());
         offers.tag = Some(tag);
         self.truth.tags[member].push(tag);
-        let bid_ppm = if self.stalls(member) { 10 * BID_PPM } else { BID_PPM };
+        let bid_ppm = if self.outbids(member) { 10 * BID_PPM } else { BID_PPM };
         for (side, ppm) in [(Side::In, bid_ppm), (Side::Out, ASK_PPM)] {
             let mut offer = Offer::default();
             offer.channels = vec![channel(member, side)];

@@ -9,8 +9,12 @@ use debal_cycles::{Cycle, Hop, NodeKey, Party, Tiers};
 use debal_types::ChannelId;
 
 /// No cycle is tried that is less likely to succeed.
+const HOPELESS: f64 = 0.01;
+/// A cycle is worth its failures if its expected surplus is this much for each failed HTLC.
+const SURPLUS_PER_FAILURE_MSAT: f64 = 1_000.0;
+/// A cycle with less surplus must be at least this likely to succeed.
 const UNLIKELY: f64 = 0.08;
-/// For each failed HTLC, a cycle must be expected to move this much, or else this part of a need.
+/// For each failed HTLC it must also be expected to move this much, or else this part of a need.
 const WORTH_A_FAILURE: (f64, f64) = (200_000.0, 0.2);
 /// Each amount that is tried is this part of the one before.
 const SMALLER: f64 = 0.7;
@@ -251,7 +255,11 @@ impl<'a> Route<'a> {
         let need_sat =
             self.seats.iter().map(|seat| wanted(seat.receive)).fold(msat as f64 / 1e3, f64::max);
         let failure_msat = 1e3 * WORTH_A_FAILURE.0.min(WORTH_A_FAILURE.1 * need_sat);
-        let worth_it = chance >= UNLIKELY && chance * msat as f64 >= (1.0 - chance) * failure_msat;
+        let moves_enough =
+            chance >= UNLIKELY && chance * msat as f64 >= (1.0 - chance) * failure_msat;
+        let earns_enough = chance >= HOPELESS
+            && chance * surplus_msat as f64 >= (1.0 - chance) * SURPLUS_PER_FAILURE_MSAT;
+        let worth_it = moves_enough || earns_enough;
         let first = hops.first()?;
         let within = |seat: &Participant<'_>| {
             first.amount_msat.div_ceil(1_000) <= seat.member.summary.max_amount_sat

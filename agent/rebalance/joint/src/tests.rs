@@ -215,6 +215,22 @@ fn two_members_share_the_fees_of_non_members_and_both_beat_their_bids() {
 }
 
 #[test]
+fn an_unlikely_route_is_tried_only_for_a_surplus() {
+    let cycles = |bid_ppm| {
+        let ring: Vec<_> = (1..=9).map(|node| (node, node % 9 + 1, 90, 1, 1)).collect();
+        let world = World::new(&ring, &[(1, bid_ppm, 0)]);
+        let mut offers = world.offers(0);
+        offers.values_mut().for_each(|summary| summary.min_amount_sat = 500_000);
+        let graph = Graph { edges: world.edges.clone(), names: Vec::new() };
+        let mut planner = Planner::new(key(1), None).with_prior(Prior::Fixed);
+        planner.set_graph(&graph, NOW_S);
+        world.plan(&mut planner, &offers)
+    };
+    assert!((10_000..80_000).contains(&cycles(800)[0].probability_ppm));
+    assert_eq!(cycles(40), []);
+}
+
+#[test]
 fn a_failure_is_planned_around() {
     let mut world = apart(1);
     let done = world.run(&mut world.planner(7, None), 8);

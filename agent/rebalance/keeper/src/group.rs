@@ -48,6 +48,8 @@ pub struct GroupOffers {
     pub peers: BTreeMap<NodeKey, Offer>,
     /// The channels whose needs wait for the plans.
     pub bidding: BTreeSet<u64>,
+    /// By channel: the cost of its spare balance to the node's own payments. Never published.
+    pub source_costs: BTreeMap<u64, Tiers>,
     /// The policy that they follow. A reload during the pass makes them outdated.
     pub policy: Arc<Policy>,
 }
@@ -204,13 +206,14 @@ impl Bidding {
         terms: &GroupTerms,
         needs: &BTreeMap<u64, Need>,
     ) -> GroupOffers {
+        let mut offers =
+            GroupOffers { policy: Arc::clone(&survey.policy), ..GroupOffers::default() };
         let mut by_peer: BTreeMap<NodeKey, Vec<Offered<'_>>> = BTreeMap::new();
         for channel in &survey.look.channels {
             let (state, need) = (survey.state_of(channel), needs.get(&channel.id));
+            offers.source_costs.insert(channel.id, survey.source_costs(&state));
             by_peer.entry(channel.peer.into()).or_default().push(Offered { channel, state, need });
         }
-        let mut offers =
-            GroupOffers { policy: Arc::clone(&survey.policy), ..GroupOffers::default() };
         let mut unclaimed = BTreeMap::new();
         for (peer, all) in by_peer {
             let shared: Vec<_> = all.iter().filter(|it| terms.offers(survey, it.channel)).collect();

@@ -5,11 +5,17 @@
 use crate::circular::search_options;
 use crate::judge::{Survey, percent};
 use crate::look::{Look, Still};
+use crate::terms;
+use debal_cycles::limits::TIERS;
+use debal_cycles::{Tier, Tiers};
 use debal_liquidity::{ChannelState, Method, Need, Origin, Policy, Quote, Reason, Source};
 use debal_rebalance::report::{Attempt, Shortfall, ppm};
 use debal_rebalance::{Quoter, Request};
 use std::collections::BTreeMap;
 use std::path::Path;
+
+/// A second search is made for sources that would save this share of a need's value.
+const SAVING_PPM: u32 = 200_000;
 
 /// The route search of the passes that use one graph.
 #[derive(Debug, Default)]
@@ -61,6 +67,19 @@ fn parts(attempts: &[Attempt]) -> Vec<Part> {
     parts
 }
 
+fn loss_msat(quote: &Quote) -> u64 {
+    quote.source.as_ref().map_or(0, |source| source.loss_msat)
+}
+
+/// The gain of the quotes that cost less than `worth_ppm`, with the loss of their sources.
+fn surplus_msat(quotes: &[Result<Quote, Reason>], worth_ppm: u64) -> u64 {
+    let surplus = |quote: &Quote| {
+        let worth_msat = quote.amount_sat.saturating_mul(worth_ppm) / 1_000;
+        worth_msat.saturating_sub(quote.cost_msat).saturating_sub(loss_msat(quote))
+    };
+    quotes.iter().flatten().map(surplus).fold(0, u64::saturating_add)
+}
+
 impl Survey<'_> {
     /// The amount that a channel can give to a need.
     pub(crate) fn spare_for(&self, need: &Need, source: &ChannelState) -> u64 {
@@ -103,17 +122,64 @@ impl Survey<'_> {
             Some(0) => sources.retain(|source, _| self.cooldown_left_s(*source, need) == 0),
             Some(left_s) => return Ok(vec![Err(Reason::SourcesInCooldown { left_s })]),
         }
+        let quoter = search.quoter(self.look, state);
+        let quotes = self.search_quotes(need, sources.clone(), quoter).await?;
+        // The search weighs fees only, so a valuable source can hide one that costs less in all.
+        let limit_ppm = self.policy.max_price_ppm(need, Method::Circular, need.value_ppm());
+        let worth_ppm = need.value_ppm().max(limit_ppm);
+        let losses = quotes.iter().flatten().map(|quote| ppm(loss_msat(quote), quote.amount_sat));
+        let cheap_ppm =
+            losses.max().unwrap_or(0).saturating_sub(terms::part(worth_ppm, SAVING_PPM));
+        let count = sources.len();
+        let mut cheap = sources;
+        cheap.retain(|id, sat| self.loss_ppm(*id, need.amount_sat.min(*sat)) < cheap_ppm);
+        if cheap.is_empty() || cheap.len() == count {
+            return Ok(quotes);
+        }
+        let others = self.search_quotes(need, cheap, quoter).await?;
+        let is_better = surplus_msat(&others, worth_ppm) > surplus_msat(&quotes, worth_ppm);
+        Ok(if is_better { others } else { quotes })
+    }
+
+    async fn search_quotes(
+        &self,
+        need: &Need,
+        sources: BTreeMap<u64, u64>,
+        quoter: &mut Quoter,
+    ) -> Result<Vec<Result<Quote, Reason>>, String> {
         let max_ppm = self.policy.max_price_ppm(need, Method::Circular, need.value_ppm());
         let request =
             Request::new(sources.keys().copied().collect(), need.channel, need.amount_sat, max_ppm);
         let node = Still { look: self.look, most: sources };
-        let options = search_options(&self.policy);
-        let plan = search.quoter(self.look, state).plan(&node, &request, &options).await;
+        let plan = quoter.plan(&node, &request, &search_options(&self.policy)).await;
         let mut plan = plan.map_err(|error| error.to_string())?;
         if plan.report.moved_sat == 0 {
             return Ok(vec![Err(self.no_route(need, plan.shortfalls.remove(&need.channel)))]);
         }
         Ok(parts(&plan.attempts).iter().map(|part| self.quote(part)).collect())
+    }
+
+    /// The loss from taking `amount_sat` out of a channel, as a rate.
+    fn loss_ppm(&self, id: u64, amount_sat: u64) -> u64 {
+        let Some(channel) = self.look.channel(id) else { return u64::MAX };
+        let Ok(value) = self.value(&self.state_of(channel)) else { return u64::MAX };
+        ppm(value.loss_msat(channel.local_sat, amount_sat), amount_sat)
+    }
+
+    /// The spare balance of a channel, priced by what the node's own payments lose by taking it.
+    pub(crate) fn source_costs(&self, channel: &ChannelState) -> Tiers {
+        let Ok(value) = self.value(channel) else { return Tiers::default() };
+        let part_sat = self.policy.spare_sat(channel) / TIERS as u64;
+        let mut tiers: Vec<Tier> = Vec::new();
+        for index in 0..TIERS as u64 {
+            let loss_msat = value.loss_msat(channel.local_sat - index * part_sat, part_sat);
+            let price_ppm = u32::try_from(ppm(loss_msat, part_sat)).unwrap_or(u32::MAX);
+            match tiers.last_mut() {
+                Some(last) if last.price_ppm >= price_ppm => last.amount_sat += part_sat,
+                _ => tiers.push(Tier::new(part_sat, price_ppm, false)),
+            }
+        }
+        tiers.into_iter().collect()
     }
 
     fn quote(&self, part: &Part) -> Result<Quote, Reason> {

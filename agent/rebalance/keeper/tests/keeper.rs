@@ -269,6 +269,22 @@ async fn acting_refills_what_sells_and_takes_nobody_below_its_floor() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_source_that_sells_its_own_balance_does_not_hide_an_idle_one() {
+    let sources = async |daily: &[(&'static str, u64)]| {
+        let world = World::new(daily);
+        let directory = tempfile::tempdir().unwrap();
+        let (mut keeper, _) = keeper(&world, terms(Mode::Observe), directory.path());
+        let target = world.with("cyd").await.id;
+        let refills = pass(&mut keeper, &world, NOW).await;
+        let wanted = refills.iter().filter(|refill| refill.to == target);
+        wanted.map(|refill| refill.from).collect::<BTreeSet<_>>()
+    };
+    let cheapest = sources(&[("cyd", 100_000)]).await;
+    let others = sources(&[("cyd", 100_000), ("ada", 500_000)]).await;
+    assert!(!others.is_empty() && others.is_disjoint(&cheapest), "{cheapest:?}, {others:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_node_that_nobody_pays_through_is_left_alone() {
     let world = World::new(&[]);
     let directory = tempfile::tempdir().unwrap();

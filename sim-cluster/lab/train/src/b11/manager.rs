@@ -237,18 +237,19 @@ impl LiquidityManager {
         remaining.limit == Limit::RoutingHour && remaining.msat < remaining.limit_msat / 10
     }
 
-    /// The paid bids of the last pass, and its asks down to the floor of circular payments.
+    /// The paid bids of the last pass, and the costs of its sources.
     fn lone_offers(&self) -> LoneOffers {
         let mut channels = BTreeMap::new();
         self.desk.picture(|picture| {
-            for (channel, verdict) in &picture.channels {
+            for (channel, _) in &picture.channels {
                 let id = ChannelId(channel.id);
                 let mut summary = ChannelSummary::new(id, channel.local_sat, channel.capacity_sat);
                 if let Some(offer) = self.offers.peers.get(&channel.peer.into()) {
                     let paid = offer.receive.iter().filter(|tier| tier.price_ppm > 0);
                     summary.receive = paid.copied().collect();
-                    summary.send = offer.send.limited(verdict.spare_sat);
                 }
+                summary.send =
+                    self.offers.source_costs.get(&channel.id).cloned().unwrap_or_default();
                 channels.insert(id, summary);
             }
         });

@@ -3,24 +3,28 @@
 //! Unknown words must never be ignored.
 
 /// What `--help` prints.
-pub const HELP: &str = "simulate: check the protocol core in virtual time with injected faults
+pub const HELP: &str = "simulate: check the protocols in virtual time with injected faults
+
+  --groups                elections and rosters: outages, partitions, cheating
+  --settlement forwarded  cycles and rebates, with customers and dishonest members
+  --group-traffic         print a member's daily traffic in groups of 12, 50 and 256
 
   --seeds N        seeds to run (default 50)
   --from S         first seed (default 0)
-  --nodes N        fix the number of members, 3 to 8
   --threads T      parallel seeds (default: one per core); results do not depend on it
-  --repeat FILE    run one .scn file and show its failure
-  --story          with --repeat: show all events, not only the last ones
   --mutant NAME    inject one bug, or `all`, and search 500 seeds for it
-  --crash-points   run the exhaustive crash-point suite for rings of 2 to 4
-  --settlement S   how cycles move money: ledger (default); htlc, over model Lightning nodes;
-                   forwarded, as in a group, with dishonest members
+  --json           print the result as JSON
+
+Without one of the first three, it checks a version 1 network:
+
+  --settlement S   how cycles move money: ledger (default), or htlc over model nodes
   --swaps          run swaps against faults and dishonest peers instead of cycles;
                    --story then lists the events of each seed
-  --groups         run the elections and rosters of groups: outages, partitions, cheating
-  --group-traffic  print a member's daily traffic in groups of 12, 50 and 256
+  --nodes N        fix the number of members, 3 to 8
+  --repeat FILE    run one .scn file and show its failure
+  --story          with --repeat: show all events, not only the last ones
+  --crash-points   run the exhaustive crash-point suite for rings of 2 to 4
   --marks          print every coverage mark
-  --json           print the result as JSON
 
 exit codes: 0 all checks passed, 1 a check failed, 2 usage, 3 unreadable file";
 

@@ -98,6 +98,11 @@ pub(super) fn privacy(privacy: &Value) -> String {
     let (group, epoch) = (words::plain(text(privacy, "group")), number(privacy, "epoch"));
     let mut out = format!("Published to the members of {group} in epoch {epoch}:\n{shared}\n");
     out += &format!("Fee budget left: {} sat\n", thousands(number(privacy, "budget_sat")));
+    let urgent: Vec<&str> = list(privacy, "urgent").iter().filter_map(Value::as_str).collect();
+    if !urgent.is_empty() {
+        let text = format!("Urgent, as nearly empty or soon depleted: {}", urgent.join(", "));
+        out += &debal_text::wrapped(&text, 2);
+    }
     if let Some(tag) = privacy["tag"].as_str() {
         out += &format!("Last digits of the amounts that you forward in cycles: {tag} msat\n");
     }

@@ -8,6 +8,7 @@ use crate::message::Message;
 use crate::plan::{CycleId, Plan};
 use crate::report::Outcome;
 use crate::summary::Summary;
+use crate::urgency::Urgency;
 use debal_types::{Bounded, ChannelId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -57,6 +58,8 @@ pub enum EpochInput {
     Accepted(Plan),
     /// Another member's summary.
     Summary(NodeKey, Summary),
+    /// A member's urgency, which may be our own.
+    Urgency(NodeKey, Urgency),
     /// Another member's plan. It need not be the leader.
     Plan(NodeKey, Plan),
     /// The member's [`crate::Event::Reported`].
@@ -77,6 +80,8 @@ pub struct PlanRequest {
     pub offers: BTreeMap<NodeKey, Summary>,
     /// The channels of stuck cycles.
     pub avoid: BTreeSet<ChannelId>,
+    /// The channels that each member has marked as urgent in this epoch.
+    pub urgent: BTreeMap<NodeKey, Urgency>,
 }
 
 /// An action for the caller of an [`Epoch`].
@@ -133,6 +138,8 @@ pub struct Epoch {
     has_offers: bool,
     /// Each member's newest summary.
     summaries: BTreeMap<NodeKey, Summary>,
+    /// Each member's newest urgency.
+    urgent: BTreeMap<NodeKey, Urgency>,
     /// The leaders of this epoch and the last.
     leaders: BTreeMap<u64, NodeKey>,
     /// By sender and round.
@@ -168,6 +175,7 @@ impl Epoch {
             current: None,
             has_offers: false,
             summaries: BTreeMap::new(),
+            urgent: BTreeMap::new(),
             leaders: BTreeMap::new(),
             parked: BTreeMap::new(),
             accepted: BTreeSet::new(),
@@ -185,6 +193,7 @@ impl Epoch {
             EpochInput::Planned(plan) => self.publish_plan(plan, now_ms),
             EpochInput::Accepted(plan) => self.end_turn_after(&plan),
             EpochInput::Summary(from, summary) => self.receive_summary(from, summary),
+            EpochInput::Urgency(from, urgency) => _ = self.urgent.insert(from, urgency),
             EpochInput::Plan(from, plan) => self.park(from, plan, now_ms),
             EpochInput::Reported(id, outcome) => {
                 if let Some(leader) = self.leader() {
@@ -235,6 +244,7 @@ impl Epoch {
         self.leaders.retain(|epoch, _| recent.contains(epoch));
         self.accepted.retain(|(epoch, _)| recent.contains(epoch));
         self.summaries.retain(|member, _| view.members.contains(member));
+        self.urgent.retain(|member, _| view.members.contains(member));
     }
 
     fn request_summary(&mut self, view: &EpochView) {
@@ -305,11 +315,14 @@ impl Epoch {
                 summary.credit = None;
             }
         }
+        let mut urgent = self.urgent.clone();
+        urgent.retain(|_, urgency| urgency.epoch() == view.epoch);
         self.effects.push(EpochEffect::Plan(PlanRequest {
             epoch: view.epoch,
             round,
             offers,
             avoid: leader.stuck_channels().clone(),
+            urgent,
         }));
     }
 

@@ -23,11 +23,14 @@ pub enum Capability {
     Elections = 1,
     /// Names the channels at which it refuses a route.
     RefusedChannels = 2,
+    /// Marks bids as urgent, and prefers those as the leader.
+    Urgency = 3,
 }
 
 impl Capability {
     /// Every capability of this build.
-    pub const ALL: &[Self] = &[Self::Announcements, Self::Elections, Self::RefusedChannels];
+    pub const ALL: &[Self] =
+        &[Self::Announcements, Self::Elections, Self::RefusedChannels, Self::Urgency];
 
     /// Its number on the wire.
     #[must_use]
@@ -42,6 +45,7 @@ impl Capability {
             Self::Announcements => "announcements",
             Self::Elections => "elections",
             Self::RefusedChannels => "refused_channels",
+            Self::Urgency => "urgency",
         }
     }
 

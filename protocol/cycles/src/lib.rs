@@ -37,6 +37,7 @@ mod report;
 mod state;
 mod summary;
 mod tag;
+mod urgency;
 
 #[cfg(test)]
 mod tests;
@@ -59,6 +60,7 @@ pub use report::{FeePolicy, HopFailure, Outcome, Refusal, RefusedChannels};
 pub use state::{Attempt, Record};
 pub use summary::{ChannelSummary, Credit, Summary, Tier, Tiers};
 pub use tag::AmountTag;
+pub use urgency::Urgency;
 
 /// A payment hash.
 pub type PaymentHash = [u8; 32];

@@ -4,6 +4,8 @@
 pub const SUMMARY_CHANNELS: usize = 400;
 /// Observations in one summary.
 pub const OBSERVATIONS: usize = 64;
+/// Channels that a member marks as urgent in one epoch.
+pub const URGENT_CHANNELS: usize = 64;
 /// Price tiers of one direction of an offer.
 pub const TIERS: usize = 4;
 /// Members that a summary names as having less credit than the others.

@@ -17,6 +17,8 @@ const SCALE: f64 = 1e5;
 /// The value of moving a sat towards a target without a bid, at a distance of the whole
 /// capacity. It is below any fee rate, so it decides only between free moves.
 const PULL_PPM: f64 = 0.1;
+/// The added value of an urgent bid. It outweighs [`PULL_PPM`], and loses to a bid of one ppm more.
+const URGENT_PPM: f64 = 0.25;
 /// Of two equal routes, the shorter is taken.
 const HOP_PPM: f64 = 0.000_2;
 /// Free tiers are valued in steps of this part of the capacity.
@@ -86,14 +88,18 @@ fn offered_costs(market: &Market<'_>, number: u32, caution_ppm: f64) -> Costs {
     let [sender, receiver] = market.offers(number);
     let fine = (sender.is_some() && receiver.is_some()) || fee_ppm(arc) == 0.0 || caution_ppm < 1.0;
     let fine = fine && market.members.len() > 1;
-    let top = |tiers: &Tiers| {
-        tiers.iter().next().map_or(0.0, |tier| market.value_ppm(arc.from, tier.price_ppm))
+    // Urgency counts only where the member pays.
+    let value_ppm = |node: u32, offer: &Offer, bid_ppm: u32| {
+        market.value_ppm(node, bid_ppm)
+            + if offer.is_urgent && bid_ppm > 0 { URGENT_PPM } else { 0.0 }
+    };
+    let top = |offer: &Offer| {
+        offer.receive.iter().next().map_or(0.0, |tier| value_ppm(arc.from, offer, tier.price_ppm))
     };
     let asks = |offer: &Offer| {
         let mut costs = tier_costs(&offer.send, &offer.receive, f64::from, arc.capacity_sat, fine);
         // An ask below the bid for the same peer would make sending there and back look profitable.
-        let floor_ppm =
-            if top(&offer.receive) > 0.0 { top(&offer.receive) + PULL_PPM } else { f64::MIN };
+        let floor_ppm = if top(offer) > 0.0 { top(offer) + PULL_PPM } else { f64::MIN };
         let credit_ppm = (arc.policy.ppm as f64 - COSTLY_PPM).max(0.0) * caution_ppm * 2e-5;
         let credit_ppm = if market.members.len() > 1 { credit_ppm } else { 0.0 };
         costs.iter_mut().for_each(|(_, ppm)| *ppm = ppm.max(floor_ppm) + credit_ppm);
@@ -103,7 +109,7 @@ fn offered_costs(market: &Market<'_>, number: u32, caution_ppm: f64) -> Costs {
         let mut costs = tier_costs(
             &offer.receive,
             &offer.send,
-            |bid| -market.value_ppm(arc.to, bid),
+            |bid| -value_ppm(arc.to, offer, bid),
             arc.capacity_sat,
             fine,
         );

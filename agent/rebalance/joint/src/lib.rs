@@ -34,7 +34,7 @@ pub use check::RouteError;
 pub use debal_rebalance::belief::{Calibration, Prior};
 
 use debal_cycles::limits::PLAN_CYCLES;
-use debal_cycles::{Cycle, NodeKey, Observation, Summary};
+use debal_cycles::{Cycle, NodeKey, Observation, Summary, Urgency};
 use debal_rebalance::belief::{Beliefs, Way};
 use debal_rebalance::journal::{self, JournalError};
 use debal_rebalance::moves;
@@ -176,6 +176,18 @@ impl Planner {
         entropy: u64,
         now_s: u64,
     ) -> Vec<Cycle> {
+        self.plan_with_urgency(offers, &BTreeMap::new(), avoid, entropy, now_s)
+    }
+
+    /// The same, but of equally good plans it takes the one that serves `urgent` bids.
+    pub fn plan_with_urgency(
+        &mut self,
+        offers: &BTreeMap<NodeKey, Summary>,
+        urgent: &BTreeMap<NodeKey, Urgency>,
+        avoid: &BTreeSet<ChannelId>,
+        entropy: u64,
+        now_s: u64,
+    ) -> Vec<Cycle> {
         self.refresh_estimates(now_s);
         self.failures.forget(now_s);
         self.refusals.forget(now_s);
@@ -186,6 +198,7 @@ impl Planner {
         }
         let risks = std::mem::take(&mut self.risks);
         let mut market = Market::new(self, &network, offers, avoid, entropy, now_s);
+        urgent.iter().for_each(|(member, urgency)| market.mark_urgent(*member, urgency));
         let enough = (market.members.len() / 4 + 1).min(PLAN_CYCLES / 2);
         let mut search = search::Search::new(&market, risks);
         'searches: for caution_ppm in CAUTION_PPM {

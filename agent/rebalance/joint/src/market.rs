@@ -4,7 +4,7 @@ use crate::Planner;
 use crate::network::Network;
 use crate::refusals::Refusals;
 use debal_cycles::limits::DEBT_MSAT;
-use debal_cycles::{Cycle, NodeKey, Scorer, Summary, Tiers};
+use debal_cycles::{Cycle, NodeKey, Scorer, Summary, Tiers, Urgency};
 use debal_rebalance::belief::{Beliefs, Witness};
 use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -53,6 +53,8 @@ impl Member<'_> {
 pub(crate) struct Offer {
     pub(crate) receive: Tiers,
     pub(crate) send: Tiers,
+    /// Whether the member has marked its bids as urgent.
+    pub(crate) is_urgent: bool,
     /// The arcs to the peer that the summary lists.
     arcs: Vec<u32>,
 }
@@ -158,6 +160,17 @@ impl<'a> Market<'a> {
         };
         self.is_member[node as usize] = true;
         self.members.insert(node, member);
+    }
+
+    /// A member can mark only its own offers.
+    pub(crate) fn mark_urgent(&mut self, member: NodeKey, urgency: &Urgency) {
+        let network = self.network;
+        let Some(node) = network.node(member) else { return };
+        for arc in urgency.channels().iter().filter_map(|id| network.leaving_by(*id, node)) {
+            if let Some(offer) = self.offers.get_mut(&(node, network.arc(arc).to)) {
+                offer.is_urgent = true;
+            }
+        }
     }
 
     /// Of parallel channels, the one with the most room in each direction.

@@ -494,3 +494,27 @@ fn tags_cost_a_free_cycle_through_non_members_nothing() {
         assert_eq!((cycles[0].parties.len(), cycles[0].external_fee_msat()), (4, 0));
     }
 }
+
+#[test]
+fn urgency_decides_between_equal_bids_and_loses_to_a_higher_one() {
+    // Member 1 has 400,000 sat to spare, and two empty channels: numbers 3 and 4.
+    let edges =
+        [(1, 5, 60, 0, 0), (5, 3, 99, 9, 9), (5, 4, 99, 9, 9), (3, 1, 90, 9, 9), (4, 1, 90, 9, 9)];
+    let world = World::new(&edges, &[(1, 300, 5_000)]);
+    let served = |urgent: u64, last_bid_ppm| {
+        let mut offers = world.offers(0);
+        let summary = offers.get_mut(&key(1)).unwrap();
+        let mut own = summary.channels.to_vec();
+        own[2].receive = [Tier::new(1_600_000, last_bid_ppm, true)].into_iter().collect();
+        summary.channels = Bounded::first_of(own);
+        let urgent = [(key(1), Urgency::new(0, [ChannelId(urgent)]).unwrap())].into();
+        let mut planner = world.planner(1, None).with_prior(Prior::Fixed);
+        planner.set_graph(&Graph { edges: world.edges.clone(), names: Vec::new() }, NOW_S);
+        let cycles = planner.plan_with_urgency(&offers, &urgent, &BTreeSet::new(), 7, NOW_S);
+        world.consent(&planner, offers, &cycles);
+        cycles.iter().map(|cycle| cycle.hops.last().unwrap().channel.0).collect::<BTreeSet<_>>()
+    };
+    assert_eq!(served(3, 300), [3].into());
+    assert_eq!(served(4, 300), [4].into());
+    assert_eq!(served(3, 301), [4].into());
+}

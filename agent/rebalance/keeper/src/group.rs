@@ -50,6 +50,8 @@ pub struct GroupOffers {
     pub bidding: BTreeSet<u64>,
     /// By channel: the cost of its spare balance to the node's own payments. Never published.
     pub source_costs: BTreeMap<u64, Tiers>,
+    /// Those of them that request outbound liquidity.
+    pub urgent: BTreeSet<u64>,
     /// The policy that they follow. A reload during the pass makes them outdated.
     pub policy: Arc<Policy>,
 }
@@ -245,6 +247,8 @@ impl Bidding {
             }
             offers.peers.insert(peer, offer);
         }
+        offers.urgent = offers.bidding.clone();
+        offers.urgent.retain(|id| survey.requests_outbound(*id));
         let mut bidding = offers.bidding.iter().filter_map(|id| needs.get(id));
         if bidding.all(|need| need.origin == Origin::Target) {
             release_surplus_for_targets(&mut offers.peers, &unclaimed);

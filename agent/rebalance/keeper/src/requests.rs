@@ -84,7 +84,7 @@ impl Survey<'_> {
         self.requests = requests.into_iter().collect();
     }
 
-    fn requests_outbound(&self, channel: u64) -> bool {
+    pub(crate) fn requests_outbound(&self, channel: u64) -> bool {
         let id = ChannelId(channel);
         self.requests.contains(&Request::Outbound(id))
             || self.requests.contains(&Request::Depletion(id))

@@ -6,12 +6,12 @@ use super::{Handle, Pass, interceptor};
 use crate::clock;
 use crate::group::link::Topic;
 use debal_cycles::{
-    AmountTag, CycleId, Epoch, EpochEffect, EpochInput, EpochView, Input, Message, NodeKey,
-    NodeState, Observation, Offers, OwnCycle, PartyRole, Plan, PlanRequest,
+    AmountTag, CycleId, Epoch, EpochEffect, EpochInput, EpochView, Extension as _, Input, Message,
+    NodeKey, NodeState, Observation, Offers, OwnCycle, PartyRole, Plan, PlanRequest, Urgency,
 };
 use debal_liquidity::Mode;
 use debal_rebalance::pay::{Order, Preimage};
-use debal_types::Bounded;
+use debal_types::{Bounded, ChannelId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Instant;
@@ -96,8 +96,9 @@ impl Service<'_> {
             }
             EpochEffect::Publish(message) => self.publish(message),
             EpochEffect::Learn(member, summary) => planning.learn_summary(member, summary),
-            EpochEffect::Plan(PlanRequest { epoch, round, offers, avoid, .. }) => {
-                let cycles = planning.plan(offers, avoid);
+            EpochEffect::Plan(request) => {
+                let PlanRequest { epoch, round, .. } = request;
+                let cycles = planning.plan(request);
                 self.spawn(async move {
                     Done::Planned(Plan::new(epoch, round, cycles.await.unwrap_or_default()))
                 });
@@ -162,7 +163,14 @@ impl Service<'_> {
         unreported.iter().for_each(|entry| self.books.write_entry(entry));
         summary.observations = Bounded::first_of(observations);
         epochs.bidding = pass.offers.bidding.clone();
+        let urgency = Urgency::new(view.epoch, pass.offers.urgent.iter().copied().map(ChannelId));
         epochs.offered = Some(pass);
+        // The leader may plan as soon as it has the summary.
+        if let Some(urgency) = &urgency {
+            self.handle.link.publish(Topic::Summaries, urgency.to_payload());
+            self.drive_epoch(EpochInput::Urgency(view.me, urgency.clone()));
+        }
+        self.handle.state().urgency = urgency;
         self.drive_epoch(EpochInput::Summarized(summary));
     }
 

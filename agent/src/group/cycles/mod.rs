@@ -24,7 +24,7 @@ use crate::config::{ConfigError, GroupConfig};
 use crate::group::link::{GroupLink, GroupView};
 use crate::liquidity::Context;
 use crate::task;
-use debal_cycles::{Conditions, Input, Member, NodeKey, Summary};
+use debal_cycles::{Conditions, Input, Member, NodeKey, Summary, Urgency};
 use debal_keeper::{ApprovalQueue, GroupOffers};
 use debal_liquidity::{Book, Method, Mode, Policy, Spent};
 use debal_rebalance::node::Graph;
@@ -56,6 +56,8 @@ struct State {
     planned: BTreeSet<u64>,
     /// The summary that was last published.
     published: Option<Summary>,
+    /// The urgency that was published with it.
+    urgency: Option<Urgency>,
     /// Whether the last plan had a cycle for anybody.
     plan_was_empty: bool,
     failed: customers::FailedCycles,
@@ -107,6 +109,7 @@ impl Handle {
             pass: None,
             planned: BTreeSet::new(),
             published: None,
+            urgency: None,
             plan_was_empty: false,
             failed: customers::FailedCycles::default(),
             log: books.read(),

@@ -1,12 +1,14 @@
 //! The thread of the planner and the estimator. A plan can take seconds.
 
 use crate::clock;
-use debal_cycles::{Cycle, CycleId, NodeKey, Observation, Outcome, Plan, RefusedChannels, Summary};
+use debal_cycles::{
+    Cycle, CycleId, NodeKey, Observation, Outcome, Plan, PlanRequest, RefusedChannels, Summary,
+};
 use debal_joint::{Calibration, Planner};
 use debal_rebalance::map::Hop;
 use debal_rebalance::node::Graph;
 use debal_types::ChannelId;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use tokio::sync::oneshot;
 
@@ -95,15 +97,12 @@ impl Planning {
         })
     }
 
-    pub(super) fn plan(
-        &self,
-        offers: BTreeMap<NodeKey, Summary>,
-        avoid: BTreeSet<ChannelId>,
-    ) -> oneshot::Receiver<Vec<Cycle>> {
+    pub(super) fn plan(&self, request: PlanRequest) -> oneshot::Receiver<Vec<Cycle>> {
         self.query(move |worker, now_s| {
             // Without randomness amounts may repeat, which members refuse.
             let entropy = getrandom::u64().unwrap_or(now_s);
-            worker.planner.plan(&offers, &avoid, entropy, now_s)
+            let PlanRequest { offers, urgent, avoid, .. } = &request;
+            worker.planner.plan_with_urgency(offers, urgent, avoid, entropy, now_s)
         })
     }
 

@@ -14,7 +14,7 @@ use crate::group::link::{GroupView, Inbound, Topic};
 use crate::metrics::Metrics;
 use debal_cycles::{
     CycleId, Effect, EpochInput, Event, Extension as _, Input, Message, NodeKey, NodeState,
-    Observation, Outcome, PaymentHash, Plan, RefusedChannels, Task,
+    Observation, Outcome, PaymentHash, Plan, RefusedChannels, Task, Urgency,
 };
 use debal_joint::Planner;
 use debal_rebalance::node::{Graph, Node};
@@ -206,6 +206,10 @@ impl<'a> Service<'a> {
     fn receive(&mut self, Inbound { from, payload }: Inbound) -> Result {
         if let Some(refused) = RefusedChannels::from_payload(&payload) {
             self.learn_refused(from, refused);
+            return Ok(());
+        }
+        if let Some(urgency) = Urgency::from_payload(&payload) {
+            self.drive_epoch(EpochInput::Urgency(from, urgency));
             return Ok(());
         }
         let Ok(messages) = Message::decode(&payload) else {

@@ -171,6 +171,8 @@ impl Handle {
         let channels = self.desk.picture(|it| it.channels.iter().map(|it| it.0.clone()).collect());
         let channels: Vec<debal_rebalance::node::Channel> = channels.unwrap_or_default();
         let summary = self.state().published.clone().unwrap_or_default();
+        let urgency = self.state().urgency.clone();
+        let urgent = urgency.as_ref().map_or(&[][..], |urgency| urgency.channels());
         let step = 100 / u64::from(BUCKETS);
         let shared = |it: &ChannelSummary| {
             let alias = channels.iter().find(|own| own.id == it.channel.0).map(|own| &own.name);
@@ -197,6 +199,7 @@ impl Handle {
             "not_shared": kept.collect::<Vec<_>>(),
             "observations": summary.observations.iter().map(observed).collect::<Vec<_>>(),
             "tag": summary.tag().map(|tag| tag.to_string()),
+            "urgent": urgent.iter().map(ToString::to_string).collect::<Vec<_>>(),
             "budget_sat": summary.budget_sat,
             "cycle_sat": [summary.min_amount_sat, summary.max_amount_sat],
             "credit": credit,

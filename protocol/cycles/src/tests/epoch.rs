@@ -186,3 +186,15 @@ fn a_leader_lets_no_member_open_that_it_has_suspended() {
     let [EpochEffect::Plan(request)] = &driver.pass(0)[..] else { panic!("no plan") };
     assert_eq!([B, X].map(|member| request.offers[&key(member)].credit.is_some()), [true, false]);
 }
+
+#[test]
+fn the_planner_is_given_only_this_epochs_urgencies() {
+    let mut driver = Driver::new(Some(A));
+    let urgency = |epoch| crate::Urgency::new(epoch, [ChannelId(7)]).unwrap();
+    for (member, epoch) in [(B, 1), (X, 0)] {
+        driver.give(EpochInput::Urgency(key(member), urgency(epoch)));
+        driver.give(EpochInput::Summary(key(member), summary(1)));
+    }
+    let [EpochEffect::Plan(request)] = &driver.pass(0)[..] else { panic!("no plan") };
+    assert_eq!(request.urgent, [(key(B), urgency(1))].into());
+}

@@ -90,7 +90,9 @@ impl Answers for DaemonApi {
             (Op::Certificate { epoch }, Some(group)) => group.certificate(epoch).await,
             (Op::Why { channel }, _) => {
                 let id = common::channel_named(Some(&self.manager), &channel).await?;
-                self.manager.why(id).ok_or_else(|| ApiError::unknown_channel(id))
+                let mut why = self.manager.why(id).ok_or_else(|| ApiError::unknown_channel(id))?;
+                why["bid"] = json!(self.cycles.as_ref().map(|cycles| cycles.bid_result(id)));
+                Ok(why)
             }
             (Op::Events { after }, _) => {
                 let page = events::poll(&self.feed, after).await;

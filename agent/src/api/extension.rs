@@ -20,6 +20,8 @@ pub(crate) enum Extension {
     Bans { lift: Option<String> },
     /// The newest forwarded cycles of the group.
     GroupCycles { last: Option<usize> },
+    /// The offers and cycles of the current epoch.
+    GroupPlan {},
     /// The rebate accounts, after settling them or clearing one.
     Rebates {
         #[serde(default)]
@@ -67,6 +69,7 @@ impl Extensions {
         let cycles = || self.cycles.as_ref().ok_or_else(no_group);
         match request {
             Extension::GroupCycles { last } => Ok(cycles()?.cycles(last.unwrap_or(usize::MAX))),
+            Extension::GroupPlan {} => cycles()?.plan(),
             Extension::Rebates { settle, clear } => {
                 cycles()?.rebates(settle, clear.as_deref()).await
             }

@@ -59,7 +59,8 @@ pub fn run(what: Books) -> Result<Shown, Failure> {
             let (records, selection) = select(&asked)?;
             moves(&asked.rows, &records, records.forwards(&selection)?)
         }
-        Books::Cycles { kind, moves: asked } => {
+        Books::Cycles { id: Some(id), moves, .. } => super::plan::cycle(&id, &moves.rows),
+        Books::Cycles { id: None, kind, moves: asked } => {
             let (records, selection) = select(&asked)?;
             let wanted = |of: MoveKind| kind.as_ref().is_none_or(|name| json!(of) == *name);
             let rows = records.rebalances(&selection, |row| wanted(row.kind))?;

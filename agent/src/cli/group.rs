@@ -64,6 +64,11 @@ enum Action {
         #[command(flatten)]
         target: Target,
     },
+    /// Show the current epoch: the members' offers and the leader's cycles.
+    Plan {
+        #[command(flatten)]
+        target: Target,
+    },
     /// Vote to make a guest a voter.
     Promote {
         /// The member's alias, or a prefix of its node key.
@@ -124,6 +129,7 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
             let text = group_status::text(&status);
             Ok(Shown::new(status, text))
         }
+        Action::Plan { target } => super::plan::epoch(&target),
         Action::Promote { member: None, target, .. } => promote_all(&target),
         Action::Promote { member: Some(member), target, .. } => {
             let answer = client::ask(&target, &Request::Promote { member })?;

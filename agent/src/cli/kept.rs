@@ -183,6 +183,9 @@ pub fn why(why: &Value) -> String {
             fees["fee_after_ppm"]
         );
     }
+    if let Some(bid) = why["bid"]["text"].as_str() {
+        out += &wrapped("group", bid);
+    }
     out + &verdict(why)
 }
 

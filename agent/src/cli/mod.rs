@@ -23,6 +23,7 @@ mod leaving;
 mod manual;
 mod paid;
 mod permissions;
+mod plan;
 mod rebalance;
 mod routes;
 pub(crate) mod show;

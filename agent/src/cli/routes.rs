@@ -1,11 +1,12 @@
 //! A group's cycles in `debal cycles`: route, probability and outcome, of failed attempts too.
 
 use super::filter::Rows;
-use super::{Failure, paid, show};
+use super::{Failure, client, paid, show};
+use crate::api::Op;
 use crate::clock;
 use crate::store::reader::{HistoryReader, Selection};
 use debal_store::history::EventRow;
-use debal_web::words::{line, plain, short};
+use debal_web::words::{line, plain, short, span};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +15,7 @@ pub(super) const EVENT_KIND: &str = "group_cycle";
 /// Extra JSON fields of a cycle's row.
 const DETAILS: [&str; 5] = ["route", "probability_ppm", "outcome", "role", "lone_cost_msat"];
 
-/// This node's cycles that have ended, oldest first.
+/// This node's cycles, oldest first.
 pub(super) struct GroupCycles(Vec<Value>);
 
 impl GroupCycles {
@@ -24,15 +25,20 @@ impl GroupCycles {
         selection: &Selection,
     ) -> Result<Self, Failure> {
         let ids: Vec<String> = selection.channels.iter().map(ToString::to_string).collect();
-        let rows = paid::history_rows(records, asked, |row: &EventRow| {
-            let over = |id: &String| row.detail["from"] == *id || row.detail["to"] == *id;
-            row.kind == EVENT_KIND
-                && (ids.is_empty() || ids.iter().any(over))
-                && show::number(&row.detail, "amount_msat") >= selection.min_msat
-        })?;
+        let is_selected = |cycle: &Value| {
+            let over = |id: &String| cycle["from"] == *id || cycle["to"] == *id;
+            (ids.is_empty() || ids.iter().any(over))
+                && show::number(cycle, "amount_msat") >= selection.min_msat
+        };
+        let is_wanted = |row: &EventRow| row.kind == EVENT_KIND && is_selected(&row.detail);
+        let rows = paid::history_rows(records, asked, is_wanted)?;
+        let mut open = open_cycles(asked);
+        open.retain(|cycle| {
+            is_selected(cycle) && asked.span().contains(&show::number(cycle, "unix_ms"))
+        });
         // A stuck cycle is stored again when it ends; only its last state is shown.
         let mut seen = BTreeSet::new();
-        let newest_first = rows.into_iter().rev().map(|row| row.detail);
+        let newest_first = rows.into_iter().map(|row| row.detail).chain(open).rev();
         let mut cycles: Vec<Value> =
             newest_first.filter(|it| seen.insert(show::text(it, "id").to_owned())).collect();
         cycles.reverse();
@@ -55,40 +61,70 @@ impl GroupCycles {
         if cycles.is_empty() {
             cycles
         } else {
-            format!("\nGroup cycles (* is not a member):\n{cycles}")
+            format!("\nGroup cycles (* only forwards; `debal cycles ID` shows one):\n{cycles}")
         }
     }
 }
 
-fn describe(cycle: &Value) -> String {
-    let name = |hop: &Value| {
-        let alias =
-            Some(plain(hop["alias"].as_str().unwrap_or_default())).filter(|it| !it.is_empty());
-        let mark = if hop["member"] == true { "" } else { "*" };
-        alias.unwrap_or_else(|| short(show::text(hop, "node"))) + mark
-    };
-    let hops = cycle["route"].as_array().map_or(&[][..], Vec::as_slice);
-    let route: Vec<String> = hops.iter().chain(hops.first()).map(name).collect();
-    let saved_msat = cycle["lone_cost_msat"].as_i64().zip(cycle["cost_msat"].as_i64());
-    let outcome = match (show::text(cycle, "outcome"), saved_msat) {
+/// The cycles in flight, which only a running agent knows. JSON and CSV have no rows for them.
+fn open_cycles(asked: &Rows) -> Vec<Value> {
+    if asked.since.json || asked.since.csv {
+        return Vec::new();
+    }
+    let status = client::ask(&asked.since.target, &Op::Status).unwrap_or_default();
+    status["cycles"]["open_cycles"].as_array().cloned().unwrap_or_default()
+}
+
+/// The name of the node that sends a hop.
+pub(super) fn sender(hop: &Value) -> String {
+    match (hop["alias"].as_str().map(plain), hop["node"].as_str()) {
+        (Some(alias), _) if !alias.is_empty() => alias,
+        (_, Some(node)) if !node.is_empty() => short(node),
+        _ => "?".to_owned(),
+    }
+}
+
+pub(super) fn percent(ppm: u64) -> String {
+    format!("{} %", ppm.saturating_add(5_000) / 10_000)
+}
+
+/// How a cycle ended, or for how long it has been open.
+pub(super) fn outcome(cycle: &Value) -> String {
+    let costs_msat = cycle["lone_cost_msat"].as_i64().zip(cycle["cost_msat"].as_i64());
+    match (show::text(cycle, "outcome"), costs_msat) {
         ("committed", Some((lone, cost))) => {
             format!("settled, saved {} sat", super::books::exact_sat(lone.saturating_sub(cost)))
         }
         ("committed", None) => "settled".to_owned(),
         ("rolled_back", _) => "failed".to_owned(),
+        (stage @ ("pending" | "stuck"), _) => {
+            let age_s = clock::unix_ms().saturating_sub(show::number(cycle, "unix_ms")) / 1_000;
+            let expiry = cycle["expiry_height"].as_u64();
+            let expiry = expiry.map(|height| format!(", expires at about block {height}"));
+            format!("{stage} for {}{}", span(age_s), expiry.unwrap_or_default())
+        }
         (other, _) => plain(other),
-    };
+    }
+}
+
+pub(super) fn describe(cycle: &Value) -> String {
+    let name = |hop: &Value| sender(hop) + if hop["member"] == true { "" } else { "*" };
+    let hops = cycle["route"].as_array().map_or(&[][..], Vec::as_slice);
+    let route: Vec<String> = hops.iter().chain(hops.first()).map(name).collect();
     let head = format!(
-        "{}  {} sat, probability {} %, {outcome}",
+        "{}  {} sat, probability {}, {}",
         clock::date_time(show::number(cycle, "unix_ms")),
         show::sat(show::number(cycle, "amount_msat")),
-        (show::number(cycle, "probability_ppm") + 5_000) / 10_000,
+        percent(show::number(cycle, "probability_ppm")),
+        outcome(cycle),
     );
-    let details = [route.join(" -> "), line(cycle["reason"].as_str().unwrap_or_default())];
-    let details = details.into_iter().filter(|text| !text.is_empty());
-    details.fold(debal_text::wrapped(&head, 2), |all, it| {
-        all + &debal_text::wrapped(&format!("  {it}"), 2)
-    })
+    let id: String = show::text(cycle, "id").chars().take(8).collect();
+    let mut out = debal_text::wrapped(&head, 2);
+    out += &debal_text::wrapped(format!("  {id}  {}", route.join(" -> ")).trim_end(), 12);
+    if let Some(reason) = cycle["reason"].as_str() {
+        out += &debal_text::wrapped(&format!("  {}", line(reason)), 2);
+    }
+    out
 }
 
 #[cfg(test)]
@@ -106,9 +142,12 @@ mod tests {
             json!({ "id": "c2", "route": [], "outcome": "rolled_back", "reason": "no liquidity" }),
         ]);
         let settled = "1970-01-01 00:00:00  90,000 sat, probability 83 %, settled, saved 27.000 sat\n  \
-                       ada -> hub* -> bob -> ada\n";
+                       c1  ada -> hub* -> bob -> ada\n";
         let text = cycles.text();
-        assert!(text.contains(settled) && text.ends_with("failed\n  no liquidity\n"), "{text}");
+        assert!(
+            text.contains(settled) && text.ends_with("failed\n  c2\n  no liquidity\n"),
+            "{text}"
+        );
         let mut rows = json!([{ "id": "c1" }, { "id": "refill" }]);
         cycles.add_details(&mut rows);
         assert_eq!(

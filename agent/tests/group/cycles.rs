@@ -79,6 +79,10 @@ fn kill_during_a_cycle(harness: &mut Harness, target: f64, role: &str) {
         cycles(harness, *node).iter().any(|it| it["outcome"] == "pending" && it["role"] == role)
     };
     let victim = PAIR.into_iter().find(has_role).expect("a cycle of both members");
+    let status = harness.json(victim, &["status"]);
+    let open = &status["cycles"]["open_cycles"][0];
+    assert!(open["expiry_height"].as_u64() > status["height"].as_u64(), "{status}");
+    assert!(harness.text(victim, &["cycles"]).contains("pending for "));
     harness.kill(victim);
     signal(harness, 2, Signal::CONT);
     if role == "forwarder" {
@@ -112,6 +116,24 @@ fn a_failed_cycle_is_replanned_within_the_first_epoch() {
     let (failed, done) = (&all[first(&all, "rolled_back")], &all[first(&all, "committed")]);
     assert!(failed["reason"].as_str().unwrap().starts_with("insufficient liquidity"));
     assert_eq!([&failed["epoch"], &done["epoch"]], [0, 0], "{all:#?}");
+
+    let id = &done["id"].as_str().unwrap()[..8];
+    let hops = harness.json(0, &["cycles", id])["route"].as_array().unwrap().clone();
+    let sum = |field: &str| hops.iter().filter_map(|hop| hop[field].as_i64()).sum::<i64>();
+    assert_eq!(sum("share_msat") - sum("price_msat"), done["external_fee_msat"]);
+    assert_eq!(hops.iter().filter(|hop| hop["probability_ppm"].is_u64()).count(), 1);
+    for words in [&["cycles", id][..], &["group", "plan"], &["cycles"]] {
+        let shown = harness.text(0, words);
+        println!("{shown}");
+        assert!(
+            shown.contains(id) && shown.lines().all(|line| line.chars().count() <= 80),
+            "{shown}"
+        );
+    }
+    assert_eq!(harness.run(0, &["cycles", "zz"]).status.code(), Some(3));
+    harness.until("the failure's event", || {
+        harness.text(0, &["events", "--kind", "cycle_failed"]).contains("insufficient")
+    });
 }
 
 #[needs(lnd)]

@@ -107,3 +107,24 @@ fn a_request_is_served_by_the_group() {
     until_restored(&harness);
     assert_eq!(rebalances(&harness), json!([]));
 }
+
+#[needs(lnd)]
+#[test]
+fn an_unserved_bid_is_urgent_and_names_the_price_that_it_lacked() {
+    let mut harness = ring(500_000);
+    start_router(&mut harness, "[caps]\nfee_max_ppm = 40\n");
+    harness.configure(SHOP, "group", "");
+    harness.start(SHOP);
+    harness.form_group(&[ROUTER, SHOP], 4_000);
+    assert!(pay(&harness, 350_000));
+    let id = shop_channel(&harness)["channel"].as_str().unwrap().to_owned();
+    // The customer charges 100 ppm, and the shop asks 15.
+    harness.until("the needed price", || {
+        harness.json(ROUTER, &["why", &id])["bid"]["needed_ppm"] == 115
+    });
+    let shown = harness.text(ROUTER, &["why", &id]);
+    println!("{shown}{}", harness.text(ROUTER, &["group", "plan"]));
+    assert!(shown.contains("you bid 40 ppm"), "{shown}");
+    assert_eq!(harness.json(ROUTER, &["privacy"])["urgent"], json!([id]));
+    assert_eq!(total(&harness, ROUTER, "committed"), 0);
+}

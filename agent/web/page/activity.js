@@ -1,6 +1,7 @@
 // Forwards, rebalances, cycles and swaps, read from the agent's books.
 
 import { ask } from "./agent.js";
+import * as cycle from "./cycle.js";
 import { byId, decimal, el, keep, number, put, sat, short, spaced } from "./words.js";
 
 const FIRST_ROWS = 10;
@@ -30,18 +31,22 @@ function move(row) {
 
 const OUTCOMES = { committed: "Settled", rolled_back: "Failed", refused: "Refused", stuck: "Stuck", pending: "Pending" };
 
-function groupCycle({ unix_ms, route, hops, amount_msat, probability_ppm, outcome, reason, role, cost_msat, lone_cost_msat }) {
-  const node = ({ node, alias, member }) => el(member ? "b" : "span", {}, alias || short(node));
+function groupCycle(one) {
+  const { unix_ms, route, hops, amount_msat, probability_ppm, outcome, reason, role, cost_msat, lone_cost_msat, expiry_height } = one;
+  const node = hop => el(hop.member ? "b" : "span", {}, cycle.nameOf(hop));
   const path = route.length ? [...route.flatMap(hop => [node(hop), " → "]), node(route[0])] : [`${hops} hops`];
   const settled = outcome === "committed";
+  const expiry = ["pending", "stuck"].includes(outcome) && expiry_height ? `, expires at about block ${expiry_height}` : "";
+  const state = `${OUTCOMES[outcome] ?? spaced(outcome)}${reason ? `: ${reason}` : expiry}`;
   const facts = [
-    `${OUTCOMES[outcome] ?? spaced(outcome)}${reason ? `: ${reason}` : ""}`,
+    state,
     `probability ${Math.round(probability_ppm / 10_000)} %`,
     !role && "without this node",
     settled && lone_cost_msat != null && cost_msat != null && `saved ${sat(lone_cost_msat - cost_msat)}`,
   ];
+  const details = route.length ? el("button", { type: "button", onclick: () => cycle.open(one, state) }, "Details") : null;
   return el("tr", {}, time(unix_ms),
-    el("td", {}, ...path, el("p", { class: outcome === "stuck" ? "soft alarm" : "soft" }, facts.filter(Boolean).join(" · "))),
+    el("td", {}, ...path, el("p", { class: outcome === "stuck" ? "soft alarm" : "soft" }, facts.filter(Boolean).join(" · "), " ", details)),
     figure(number(amount_msat / 1000)), figure(settled && cost_msat != null ? decimal(cost_msat) : "–"));
 }
 

@@ -227,6 +227,7 @@ function facts(channel, why) {
     forecast?.depletion_s?.[0] != null && ["Depleted in (10 / 50 / 90 %)", times(forecast.depletion_s)],
     forecast?.saturation_s?.[0] != null && ["Full in (10 / 50 / 90 %)", times(forecast.saturation_s)],
     why.blocked_by && why.blocked_by !== "none" && ["Blocked by", spaced(why.blocked_by)],
+    why.bid && ["Group", why.bid.text],
     why.manager && ["Paid rebalance", why.manager.explanation],
     (why.manager ?? why).next && ["Next step", (why.manager ?? why).next],
     decision && ["Target", `${share(decision.target_ppm)} local, by the ${decision.by}`],

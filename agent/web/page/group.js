@@ -39,6 +39,17 @@ function sums({ committed, moved_msat, cost_msat, saved_msat, without_quote }) {
   return `${moved}: ${saved} than the best quotes without the group.${unknown}`;
 }
 
+const RESULTS_TO_JUDGE = 30;
+
+/** How well the GNN has predicted this node's attempts, as `debal status` says it. */
+function record({ results, model_loss, bounds_loss, model_in_use }) {
+  const inUse = model_in_use ? "The GNN scores routes." : "Plain bounds score routes in place of the GNN.";
+  if (!results) return `${inUse} This node has not yet tried a hop with an uncertain result.`;
+  const [model, bounds] = [model_loss, bounds_loss].map(loss => Math.round(100 * Math.exp(-loss)));
+  const doubt = results < RESULTS_TO_JUDGE ? " That is too few to judge." : "";
+  return `${inUse} Over ${counted(results, "uncertain hop")} of this node, the GNN typically gave the actual result ${model} %, and plain bounds ${bounds} %; a coin toss gives 50 %.${doubt}`;
+}
+
 /** A node that has left its group may still have rebates to pay or collect. */
 export function show({ group, cycles }, rebates) {
   const accounts = (rebates?.accounts ?? []).filter(one => one.net_msat || one.disputed_msat);
@@ -53,5 +64,6 @@ export function show({ group, cycles }, rebates) {
   part(".chips").replaceChildren(...members.map(member =>
     el("li", { class: member.online ? "" : "offline", title: `${member.role} ${member.key}` }, nameOf(member), member.online ? null : " (offline)")));
   put(part(".sums"), sums(cycles ?? {}));
+  put(part(".estimator"), group && cycles?.estimator ? record(cycles.estimator) : "");
   part(".rebates").replaceChildren(...accounts.map(account));
 }

@@ -14,11 +14,13 @@
 //! | `amounts` | the last digits that its forwarders require |
 //! | `check` | the opener's check of a route |
 //! | `refusals` | the routes that failed an opener's check |
+//! | `explain` | for the operator: each hop's probability, and the bid that a need lacked |
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
 mod amounts;
 mod check;
+mod explain;
 mod failures;
 mod flow;
 mod learn;

@@ -518,3 +518,20 @@ fn urgency_decides_between_equal_bids_and_loses_to_a_higher_one() {
     assert_eq!(served(4, 300), [4].into());
     assert_eq!(served(3, 301), [4].into());
 }
+
+#[test]
+fn the_needed_bid_is_the_one_from_which_a_cycle_is_planned() {
+    let bidding = |bid_ppm| World { members: vec![(1, bid_ppm, 500), (2, 40, 500)], ..apart(90) };
+    let world = bidding(50);
+    let mut planner = world.planner(1, None);
+    assert_eq!(world.plan(&mut planner, &world.offers(0)), []);
+    // The non-members charge 10, 50 and 60 ppm and a base fee each, and member 2 bids 40.
+    let needed_ppm = planner.needed_bids_ppm(&world.offers(0), NOW_S)[&ChannelId(4)];
+    assert_eq!(needed_ppm, 86);
+
+    let world = bidding(needed_ppm + 1);
+    let cycle = world.plan(&mut planner, &world.offers(1)).remove(0);
+    let estimates = planner.hop_probabilities_ppm(&cycle, NOW_S);
+    let estimated = cycle.hops.iter().zip(estimates).filter(|(_, ppm)| ppm.is_some());
+    assert_eq!(estimated.map(|(hop, _)| hop.channel.0).collect::<Vec<_>>(), [1]);
+}

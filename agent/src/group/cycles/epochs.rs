@@ -1,9 +1,11 @@
 //! Runs the effects of the member's [`Epoch`] on the planner, the node and the liquidity manager.
 
+use super::bids::BidResult;
 use super::planning::Route;
 use super::service::{Done, Reader, Result, Service};
 use super::{Handle, Pass, interceptor};
 use crate::clock;
+use crate::events::report;
 use crate::group::link::Topic;
 use debal_cycles::{
     AmountTag, CycleId, Epoch, EpochEffect, EpochInput, EpochView, Extension as _, Input, Message,
@@ -95,7 +97,12 @@ impl Service<'_> {
                 handle.state().member.set_offers(Offers::default());
             }
             EpochEffect::Publish(message) => self.publish(message),
-            EpochEffect::Learn(member, summary) => planning.learn_summary(member, summary),
+            EpochEffect::Learn(member, summary) => {
+                let summaries = &mut handle.state().summaries;
+                summaries.retain(|_, known| known.epoch.saturating_add(1) >= view.epoch);
+                summaries.insert(member, summary.clone());
+                planning.learn_summary(member, summary);
+            }
             EpochEffect::Plan(request) => {
                 let PlanRequest { epoch, round, .. } = request;
                 let cycles = planning.plan(request);
@@ -104,6 +111,7 @@ impl Service<'_> {
                 });
             }
             EpochEffect::Accept(plan) => {
+                handle.state().plan_epoch = Some(plan.epoch);
                 if plan.round == 0 {
                     handle.state().plan_was_empty = plan.cycles.is_empty();
                 }
@@ -115,18 +123,41 @@ impl Service<'_> {
                     Done::Ready(Reader::Plan(plan, routes.await.unwrap_or_default()))
                 });
             }
-            EpochEffect::EndTurn => {
-                handle.state().planned.append(&mut epochs.bidding);
-                let synced = planning.sync();
-                self.spawn(async move {
-                    handle.state().calibration = synced.await.ok();
-                    // Only now does the lone path know what this epoch's cycles have shown.
-                    handle.desk.wake();
-                    Done::Nothing
-                });
-            }
+            EpochEffect::EndTurn => self.end_turn(),
             _ => {}
         }
+    }
+
+    /// Leaves the needs that the plans have not served to the node's own circular payments.
+    fn end_turn(&mut self) {
+        let handle = self.handle;
+        let Some((epochs, planning)) = self.epochs.as_mut().zip(self.planning.as_ref()) else {
+            return;
+        };
+        let mut state = handle.state();
+        let epoch = state.published.as_ref().map_or(0, |summary| summary.epoch);
+        let results = |pass: &Pass| BidResult::all(epoch, &pass.offers.peers, &state.member);
+        let mut bids = epochs.offered.as_deref().map(results).unwrap_or_default();
+        for channel in bids.iter().filter(|bid| bid.is_served()).flat_map(|bid| &bid.channels) {
+            epochs.bidding.remove(&channel.0);
+        }
+        state.planned.append(&mut epochs.bidding);
+        let mut offers = state.summaries.clone();
+        drop(state);
+        offers.retain(|_, summary| summary.epoch >= epoch);
+        let synced = planning.sync();
+        let needed = (!bids.iter().all(BidResult::is_served)).then(|| planning.needed_bids(offers));
+        self.spawn(async move {
+            handle.state().calibration = synced.await.ok();
+            // Only now does the lone path know what this epoch's cycles have shown.
+            handle.desk.wake();
+            if let Some(needed) = needed {
+                let Ok(needed_ppm) = needed.await else { return Done::Nothing };
+                bids.iter_mut().for_each(|bid| bid.set_needed(&needed_ppm));
+            }
+            handle.state().bids = bids;
+            Done::Nothing
+        });
     }
 
     fn publish(&self, message: Message) {
@@ -160,7 +191,11 @@ impl Service<'_> {
             state.member.set_offers(offers);
             state.member.summary(view.epoch, clock::unix_ms() / 1_000)
         });
-        unreported.iter().for_each(|entry| self.books.write_entry(entry));
+        for entry in &unreported {
+            self.books.write_entry(entry);
+            let (kind, text) = entry.failure_news();
+            report(&self.feed, kind, text);
+        }
         summary.observations = Bounded::first_of(observations);
         epochs.bidding = pass.offers.bidding.clone();
         let urgency = Urgency::new(view.epoch, pass.offers.urgent.iter().copied().map(ChannelId));
@@ -192,7 +227,7 @@ impl Service<'_> {
         node: &NodeState,
     ) -> Result {
         let Some(me) = self.view.as_ref().map(|view| view.me) else { return Ok(()) };
-        self.handle.state().log.planned(&plan, &routes, me);
+        self.handle.state().log.planned(&plan, &routes, me, node.height);
         let mut own = BTreeMap::new();
         for (id, route) in routes {
             let Some((hops, preimage)) =

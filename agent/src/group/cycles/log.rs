@@ -14,12 +14,47 @@ use std::collections::{BTreeMap, VecDeque};
 
 const ENTRIES: usize = 2_000;
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+/// The digits of a cycle's id that messages show.
+const SHORT_ID: usize = 8;
+
+/// A hop and the node that sends it. Earlier agents stored only the first four fields.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
 pub(super) struct Sender {
+    /// Empty if it is not known.
     node: String,
     alias: String,
     member: bool,
     channel: String,
+    amount_msat: Option<u64>,
+    /// The routing fee that the sender earns; none for the opener.
+    fee_msat: Option<u64>,
+    /// This node's own estimate.
+    probability_ppm: Option<u32>,
+    price_msat: Option<u64>,
+    share_msat: Option<u64>,
+}
+
+/// The hops of a cycle. Without `route`, only the parties are named.
+fn senders(cycle: &Cycle, route: Option<&Route>) -> Vec<Sender> {
+    let sender = |(index, hop): (usize, &debal_cycles::Hop)| {
+        let party = cycle.parties.iter().find(|party| usize::from(party.hop) == index);
+        let named = route.and_then(|route| route.senders.get(index));
+        let node = named.map(|(key, _)| *key).or(party.map(|party| party.node));
+        let incoming = index.checked_sub(1).and_then(|before| cycle.hops.get(before));
+        Sender {
+            node: node.map(|key| key.to_string()).unwrap_or_default(),
+            alias: named.map(|(_, alias)| alias.clone()).unwrap_or_default(),
+            member: party.is_some(),
+            channel: hop.channel.to_string(),
+            amount_msat: Some(hop.amount_msat),
+            fee_msat: incoming.map(|into| into.amount_msat.saturating_sub(hop.amount_msat)),
+            probability_ppm: route.and_then(|route| *route.probabilities_ppm.get(index)?),
+            price_msat: party.map(|party| party.price_msat),
+            share_msat: party.map(|party| party.share_msat),
+        }
+    };
+    cycle.hops.iter().enumerate().map(sender).collect()
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,7 +78,7 @@ pub(super) enum Role {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Entry {
     id: String,
-    epoch: u64,
+    pub(super) epoch: u64,
     unix_ms: u64,
     amount_msat: u64,
     route: Vec<Sender>,
@@ -63,6 +98,12 @@ pub(super) struct Entry {
     duration_ms: Option<u64>,
     from: Option<String>,
     to: Option<String>,
+    /// About the block at which its first HTLC expires.
+    #[serde(default)]
+    expiry_height: Option<u32>,
+    /// It was open when the agent started.
+    #[serde(skip)]
+    is_resumed: bool,
     /// It has been rolled back here, and waits for its opener's report to be stored.
     #[serde(skip)]
     awaits_report: bool,
@@ -77,7 +118,7 @@ impl Entry {
             epoch,
             unix_ms: clock::unix_ms(),
             amount_msat: cycle.amount_msat(),
-            route: Vec::new(),
+            route: senders(cycle, None),
             hops: cycle.hops.len(),
             members: cycle.parties.len(),
             through_non_members: cycle.passes_non_members(),
@@ -92,14 +133,36 @@ impl Entry {
             duration_ms: None,
             from: hops.map(|(_, out)| out.channel.to_string()),
             to: hops.map(|(into, _)| into.channel.to_string()),
+            expiry_height: None,
+            is_resumed: false,
             awaits_report: false,
         }
+    }
+
+    /// The entry as a status has it, with its age.
+    pub(super) fn with_age(&self) -> serde_json::Value {
+        let mut shown = serde_json::json!(self);
+        shown["age_s"] = (clock::unix_ms().saturating_sub(self.unix_ms) / 1_000).into();
+        shown
+    }
+
+    /// The kind and text of the event for a cycle that has failed or is stuck.
+    pub(super) fn failure_news(&self) -> (&'static str, String) {
+        let id = self.id.get(..SHORT_ID).unwrap_or(&self.id);
+        let cycle = format!("Cycle {id} of {} sat", sat(self.amount_msat));
+        if self.outcome != Stage::Stuck {
+            let reason = self.reason.as_deref().unwrap_or("no reason was reported");
+            return ("cycle_failed", format!("{cycle} failed: {reason}"));
+        }
+        let expiry =
+            self.expiry_height.map(|height| format!("; it expires at about block {height}"));
+        ("cycle_stuck", format!("{cycle} is stuck{}", expiry.unwrap_or_default()))
     }
 
     /// The name of the node that sends a hop.
     fn sender(&self, hop: usize) -> Option<String> {
         let sender = self.route.get(hop.checked_rem(self.hops)?)?;
-        Some(name(&sender.alias, &sender.node))
+        (!sender.node.is_empty()).then(|| name(&sender.alias, &sender.node))
     }
 
     fn failure(&self, hop: u8, failure: HopFailure) -> String {
@@ -204,20 +267,48 @@ impl Log {
         self.entries.iter_mut().rfind(|entry| entry.id == id)
     }
 
-    pub(super) fn planned(&mut self, plan: &Plan, routes: &BTreeMap<CycleId, Route>, me: NodeKey) {
+    pub(super) fn planned(
+        &mut self,
+        plan: &Plan,
+        routes: &BTreeMap<CycleId, Route>,
+        me: NodeKey,
+        height: u32,
+    ) {
         for (id, cycle) in plan.identified().filter(|(_, cycle)| cycle.check().is_ok()) {
-            let senders = routes.get(&id).into_iter().flat_map(|route| &route.senders);
-            let sender = |((key, alias), hop): (&(NodeKey, String), &debal_cycles::Hop)| Sender {
-                node: key.to_string(),
-                alias: alias.clone(),
-                member: cycle.party(*key).is_some(),
-                channel: hop.channel.to_string(),
-            };
-            let route = senders.zip(cycle.hops.iter()).map(sender).collect();
             if self.find(id).is_none() {
-                self.push(Entry { route, ..Entry::new(id, plan.epoch, cycle, me) });
+                self.push(Entry {
+                    route: senders(cycle, routes.get(&id)),
+                    expiry_height: cycle
+                        .hops
+                        .first()
+                        .map(|hop| height.saturating_add(hop.cltv_delta)),
+                    ..Entry::new(id, plan.epoch, cycle, me)
+                });
             }
         }
+    }
+
+    /// Lists the cycles that an earlier process has left open.
+    pub(super) fn resume(&mut self, member: &Member) {
+        for attempt in member.in_flight() {
+            if let Some(entry) = self.of(attempt) {
+                entry.unix_ms = attempt.started_ms;
+                entry.is_resumed = true;
+            }
+        }
+    }
+
+    /// The cycles that hold this node's offers.
+    pub(super) fn open<'a>(&'a self, member: &Member) -> impl Iterator<Item = &'a Entry> + use<'a> {
+        let open: Vec<String> = member.in_flight().map(|attempt| attempt.id.to_string()).collect();
+        self.entries.iter().filter(move |entry| open.contains(&entry.id))
+    }
+
+    /// This node's newest cycle whose payment failed.
+    pub(super) fn last_failure(&self) -> Option<&Entry> {
+        self.entries
+            .iter()
+            .rfind(|entry| entry.outcome == Stage::RolledBack && entry.role.is_some())
     }
 
     /// A cycle of an earlier process has no entry yet.
@@ -276,7 +367,8 @@ impl Log {
         let was_binding = std::mem::take(&mut entry.awaits_report) || is_open;
         let ended = was_binding.then(|| entry.clone());
         self.totals.unconsented += u64::from(!was_binding);
-        Noted { ended: self.ended(ended), news: None }
+        let news = ended.as_ref().map(Entry::failure_news);
+        Noted { ended: self.ended(ended), news }
     }
 
     fn committed(&mut self, attempt: &Attempt) -> Noted {
@@ -305,7 +397,12 @@ impl Log {
     fn released(&mut self, attempt: &Attempt) -> Noted {
         if let Some(entry) = self.of(attempt) {
             (entry.outcome, entry.awaits_report) = (Stage::RolledBack, true);
-            entry.reason = Some("this node has no record of the payment".to_owned());
+            let reason = if entry.is_resumed && attempt.is_opener() {
+                "cancelled after a restart"
+            } else {
+                "this node has no record of the payment"
+            };
+            entry.reason = Some(reason.to_owned());
         }
         Noted::default()
     }
@@ -414,7 +511,7 @@ mod tests {
         let cycle = Cycle::new(hops, vec![Party::new(ME.into(), 0, 0, 0)], 900_000, Scorer::Model);
         let plan = Plan::new(7, 0, [cycle.unwrap()]);
         let mut log = Log::default();
-        log.planned(&plan, &BTreeMap::new(), ME.into());
+        log.planned(&plan, &BTreeMap::new(), ME.into(), 800_000);
         (log, plan.identified().next().unwrap().0)
     }
 
@@ -427,6 +524,28 @@ mod tests {
             assert!(log.reported(id, outcome, false, None).ended.is_none());
             assert_eq!((log.totals.unconsented, log.totals.rolled_back), (1, 0));
         }
+    }
+
+    #[test]
+    fn a_cycle_that_bound_this_node_reports_its_failure() {
+        let (mut log, id) = log_of_one_cycle();
+        let cycle = format!("Cycle {} of 1,000 sat", &id.to_string()[..SHORT_ID]);
+        let stuck = format!("{cycle} is stuck; it expires at about block 800080");
+        assert_eq!(log.reported(id, Outcome::Stuck, true, None).news, Some(("cycle_stuck", stuck)));
+        let failed = Outcome::RolledBack { hop: 1, failure: HopFailure::Other };
+        let text = format!("{cycle} failed: the payment failed");
+        assert_eq!(log.reported(id, failed, true, None).news, Some(("cycle_failed", text)));
+    }
+
+    #[test]
+    fn an_entry_of_an_earlier_agent_is_restored() {
+        let hop =
+            serde_json::json!({ "node": "02", "alias": "ada", "member": true, "channel": "1x1x1" });
+        let mut stored = serde_json::json!(log_of_one_cycle().0.entries[0]);
+        stored["route"] = serde_json::json!([hop]);
+        stored.as_object_mut().unwrap().remove("expiry_height");
+        let entry: Entry = serde_json::from_value(stored).unwrap();
+        assert_eq!(entry.sender(0).as_deref(), Some("ada"));
     }
 
     #[test]

@@ -4,6 +4,7 @@
 //! The service has a thread of its own, because consent cannot wait for a route search. The
 //! liquidity manager gives it offers through the [`Handle`], and both spend from one book.
 
+mod bids;
 mod books;
 mod customers;
 mod epochs;
@@ -12,6 +13,7 @@ mod journal;
 mod log;
 mod method;
 mod node;
+mod plan;
 mod planning;
 mod refusals;
 mod service;
@@ -60,6 +62,12 @@ struct State {
     urgency: Option<Urgency>,
     /// Whether the last plan had a cycle for anybody.
     plan_was_empty: bool,
+    /// The epoch of the last plan.
+    plan_epoch: Option<u64>,
+    /// Each member's newest summary, for explanations.
+    summaries: BTreeMap<NodeKey, Summary>,
+    /// What became of our bids in the group's last turn.
+    bids: Vec<bids::BidResult>,
     failed: customers::FailedCycles,
     log: log::Log,
     calibration: Option<debal_joint::Calibration>,
@@ -103,6 +111,8 @@ impl Handle {
             journal::Journal::open(store.directory.cycle_journal(), config.borrow().credit)
                 .map_err(invalid)?;
         let books = books::Books::open(store.history.clone(), &member);
+        let mut log = books.read();
+        log.resume(&member);
         let state = State {
             member,
             held: BTreeMap::new(),
@@ -111,8 +121,11 @@ impl Handle {
             published: None,
             urgency: None,
             plan_was_empty: false,
+            plan_epoch: None,
+            summaries: BTreeMap::new(),
+            bids: Vec::new(),
             failed: customers::FailedCycles::default(),
-            log: books.read(),
+            log,
             calibration: None,
             failure: None,
         };

@@ -26,6 +26,8 @@ type Job = Box<dyn FnOnce(&mut Worker, u64) + Send>;
 pub(super) struct Route {
     /// The sender of each hop with its alias; empty if the graph lacks a channel.
     pub(super) senders: Vec<(NodeKey, String)>,
+    /// Our own estimate for each hop that no party has offered.
+    pub(super) probabilities_ppm: Vec<Option<u32>>,
     /// The payment to send, if we open the cycle and the route passes our checks.
     pub(super) hops: Option<Vec<Hop>>,
     /// The channel at which it fails them.
@@ -106,13 +108,21 @@ impl Planning {
         })
     }
 
+    /// The bid that the cheapest cycle into each of our channels needs.
+    pub(super) fn needed_bids(
+        &self,
+        offers: BTreeMap<NodeKey, Summary>,
+    ) -> oneshot::Receiver<BTreeMap<ChannelId, u32>> {
+        self.query(move |worker, now_s| worker.planner.needed_bids_ppm(&offers, now_s))
+    }
+
     pub(super) fn routes(
         &self,
         plan: Plan,
         me: NodeKey,
     ) -> oneshot::Receiver<BTreeMap<CycleId, Route>> {
-        self.query(move |worker, _| {
-            plan.identified().map(|(id, it)| (id, worker.route(it, me))).collect()
+        self.query(move |worker, now_s| {
+            plan.identified().map(|(id, it)| (id, worker.route(it, me, now_s))).collect()
         })
     }
 }
@@ -125,11 +135,12 @@ impl Worker {
         self.planner.calibration()
     }
 
-    fn route(&self, cycle: &Cycle, me: NodeKey) -> Route {
+    fn route(&self, cycle: &Cycle, me: NodeKey, now_s: u64) -> Route {
         let named = |key| (key, self.aliases.get(&key).cloned().unwrap_or_default());
         let senders = self.planner.nodes(cycle).into_iter().flatten().map(named).collect();
         let opened = cycle.opener().filter(|opener| opener.node == me);
-        let mut route = Route { senders, hops: None, refused_channel: None };
+        let probabilities_ppm = self.planner.hop_probabilities_ppm(cycle, now_s);
+        let mut route = Route { senders, probabilities_ppm, hops: None, refused_channel: None };
         match opened.map(|_| self.planner.route(cycle)) {
             Some(Ok(hops)) => route.hops = Some(hops),
             Some(Err(error)) => {

@@ -78,7 +78,7 @@ pub(super) struct Service<'a> {
     directory: PathBuf,
     journal: Journal,
     pub(super) books: Books,
-    feed: Feed,
+    pub(super) feed: Feed,
     metrics: Arc<Metrics>,
     pub(super) view: Option<GroupView>,
     pub(super) planning: Option<Planning>,
@@ -179,7 +179,12 @@ impl<'a> Service<'a> {
                 let of_member = self.handle.config().cycle_mode();
                 policy.group_mode = if view.is_some() { of_member } else { policy.mode };
             });
-            self.handle.state().published = None;
+            let mut state = self.handle.state();
+            state.published = None;
+            state.plan_epoch = None;
+            state.summaries.clear();
+            state.bids.clear();
+            drop(state);
             self.handle.desk.wake();
         }
         self.view = view;

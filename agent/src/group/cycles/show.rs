@@ -1,6 +1,6 @@
 //! The service's answers on the control socket.
 
-use super::log::{member_name, sat, suspended};
+use super::log::{Entry, member_name, sat, suspended};
 use super::{Handle, State};
 use crate::clock;
 use crate::error::ApiError;
@@ -95,6 +95,8 @@ impl Handle {
         status["state"] = json!(situation);
         status["lines"] = json!(lines);
         status["open"] = json!(state.member.in_flight().count());
+        status["open_cycles"] = state.log.open(&state.member).map(Entry::with_age).collect();
+        status["last_failure"] = json!(state.log.last_failure().map(Entry::with_age));
         status["owed_to_us_msat"] = json!(to_us);
         status["owed_by_us_msat"] = json!(by_us);
         status["disputed_msat"] = json!(disputed);

@@ -29,6 +29,7 @@ pub fn file(name: &str) -> Option<File> {
         "earnings.js" => (SCRIPT, include_str!("../../page/earnings.js")),
         "forms.js" => (SCRIPT, include_str!("../../page/forms.js")),
         "group.js" => (SCRIPT, include_str!("../../page/group.js")),
+        "cycle.js" => (SCRIPT, include_str!("../../page/cycle.js")),
         "cluster.js" => (SCRIPT, include_str!("../../page/cluster.js")),
         "map.js" => (SCRIPT, include_str!("../../page/map.js")),
         "panels.js" => (SCRIPT, include_str!("../../page/panels.js")),

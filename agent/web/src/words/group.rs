@@ -1,7 +1,11 @@
 //! A status's `group` and `cycles` in words, for `debal status` and `debal top`.
 
-use super::{counted, line, plain, sat};
+use super::{counted, line, plain, sat, span};
 use serde_json::Value;
+
+const DAY_S: u64 = 86_400;
+const OPEN_CYCLES_SHOWN: usize = 5;
+const RESULTS_TO_JUDGE: u64 = 30;
 
 fn each(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
@@ -69,21 +73,48 @@ pub fn group_summary(status: &Value) -> Vec<(&'static str, String)> {
     };
     lines
         .extend(each(&group["problems"]).filter_map(Value::as_str).map(|it| ("problem", line(it))));
+    let open = each(&cycles["open_cycles"]).take(OPEN_CYCLES_SHOWN);
+    lines.extend(open.map(|open| ("open cycle", open_cycle(open))));
+    lines.extend(last_failure(&cycles["last_failure"]).map(|text| ("last failed", text)));
     lines.extend(estimator(&cycles["estimator"]).map(|text| ("estimator", text)));
     lines.extend(savings(cycles).map(|text| ("saved", text)));
     lines.extend(rebates(cycles).map(|text| ("rebates", text)));
     lines
 }
 
-/// The model that scores routes, and the log loss of both on this node's own attempts.
+/// A cycle's id and amount.
+fn cycle(cycle: &Value) -> String {
+    let id: String = cycle["id"].as_str().unwrap_or_default().chars().take(8).collect();
+    format!("{} of {}", plain(&id), sat(cycle["amount_msat"].as_u64().unwrap_or(0)))
+}
+
+fn open_cycle(open: &Value) -> String {
+    let age = span(open["age_s"].as_u64().unwrap_or(0));
+    let expiry = open["expiry_height"].as_u64();
+    let expiry = expiry.map(|height| format!(", expires at about block {height}"));
+    format!("{}, for {age}{}", cycle(open), expiry.unwrap_or_default())
+}
+
+fn last_failure(failed: &Value) -> Option<String> {
+    let age = span(failed["age_s"].as_u64().filter(|age_s| *age_s < DAY_S)?);
+    Some(format!("{}, {age} ago: {}", cycle(failed), line(failed["reason"].as_str()?)))
+}
+
+/// How well the GNN has predicted this node's own attempts. A log loss is the logarithm of the
+/// probability that was typically given to the actual result.
 fn estimator(scores: &Value) -> Option<String> {
     let in_use = if scores["model_in_use"].as_bool()? { "GNN" } else { "plain bounds" };
-    let (model, bounds) = (scores["model_loss"].as_f64()?, scores["bounds_loss"].as_f64()?);
+    let percent = |field: &str| Some((100.0 * (-scores[field].as_f64()?).exp()).round());
+    let model = percent("model_loss")?;
+    let bounds = percent("bounds_loss")?;
     Some(match scores["results"].as_u64()? {
-        0 => format!("{in_use}; no attempt has been scored yet"),
-        count => {
-            format!("{in_use}; log loss GNN {model:.2}, bounds {bounds:.2} over {count} results")
-        }
+        0 => format!("{in_use}; this node has not yet tried a hop with an uncertain result"),
+        count => format!(
+            "{in_use}; over {} the GNN typically gave the actual result {model} %, and plain \
+             bounds {bounds} %{}",
+            counted(count, "uncertain hop"),
+            if count < RESULTS_TO_JUDGE { "; too few to judge" } else { "" }
+        ),
     })
 }
 
@@ -105,6 +136,8 @@ mod tests {
             "group": { "state": "member", "name": "ring", "no_leader": "No quorum", "members": members },
             "cycles": { "committed": 22, "moved_msat": 1_980_000_000, "cost_msat": -2_000,
                 "saved_msat": 340_000, "disputed_msat": 5_000,
+                "open_cycles": [{ "id": "3f2a1b9c77", "amount_msat": 599_999_000, "age_s": 240, "expiry_height": 912 }],
+                "last_failure": { "id": "0c", "amount_msat": 90_000_000, "age_s": 5, "reason": "no route" },
                 "estimator": { "model_in_use": false, "model_loss": 0.7, "bounds_loss": 0.55, "results": 40 } },
         });
         let lines =
@@ -112,7 +145,10 @@ mod tests {
         let expected = [
             "group ring, 1 of 3 online; offline: bob, eve",
             "leader No quorum",
-            "estimator plain bounds; log loss GNN 0.70, bounds 0.55 over 40 results",
+            "open cycle 3f2a1b9c of 599,999 sat, for 4 min, expires at about block 912",
+            "last failed 0c of 90,000 sat, 5 s ago: no route",
+            "estimator plain bounds; over 40 uncertain hops the GNN typically gave the actual \
+             result 50 %, and plain bounds 58 %",
             "saved 340 sat; 22 cycles moved 1,980,000 sat for -2 sat",
             "rebates 5 sat disputed",
         ];

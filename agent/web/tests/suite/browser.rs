@@ -218,6 +218,8 @@ fn member(browser: &mut Browser, runtime: &Runtime) {
         ("#group", "3 of 4 members online. Leader of epoch 1207: dave."),
         ("#group", "frank (offline)"),
         ("#group", "alice owes you 12 sat\n2 sat disputed"),
+        ("#group", "the GNN typically gave the actual result 66 %, and plain bounds 55 %"),
+        ("#requests", "The channel with alice is nearly empty"),
         ("#now", "Saved by the group\n340 sat"),
         ("#rows .rates", "ppm\npeer "),
         ("#approvals", "Costs about 14 sat (90 ppm), at most 55 sat"),
@@ -260,10 +262,21 @@ fn lists(browser: &mut Browser, page: &Page) {
     click(browser, page, "[value=swaps]");
     shows(browser, page, "#activity", "on-chain → alice");
     click(browser, page, "[value=cycles]");
-    shows(browser, page, "#activity", "example → alice → grace → dave → example");
+    shows(browser, page, "#activity", "example → alice → grace → erin → dave → example");
     shows(browser, page, "#activity", "Settled · probability 83 % · saved 27 sat");
-    shows(browser, page, "#activity", "Failed: insufficient liquidity from grace to dave");
+    shows(browser, page, "#activity", "Failed: insufficient liquidity from grace to erin");
     browser.shoot(page, "member");
+    cycle_picture(browser, page, "cycle");
+}
+
+fn cycle_picture(browser: &mut Browser, page: &Page, shot: &str) {
+    click(browser, page, "#activity tbody button");
+    shows(browser, page, "#cycle", "Settled. The leader's GNN gave it a probability of 83 %.");
+    shows(browser, page, "#cycle", "grace\nfee 6 sat (50 ppm) · probability 85 %");
+    shows(browser, page, "#cycle", "opener · price 1.2 sat, share 5.2 sat");
+    assert_eq!(browser.eval(page, "document.querySelectorAll('#cycle circle').length"), 5);
+    browser.shoot(page, shot);
+    click(browser, page, "#cycle button");
 }
 
 fn manual_rebalance(browser: &mut Browser, page: &Page, fake: &Fake) {

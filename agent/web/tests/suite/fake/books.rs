@@ -36,7 +36,10 @@ impl Fake {
         state.status["cycles"] = json!({ "state": "1 cycle is planned for this epoch", "open": 0,
             "committed": 22, "rolled_back": 3, "moved_msat": 1_980_000_000, "cost_msat": 61_000,
             "saved_msat": 340_000, "owed_to_us_msat": 12_000, "owed_by_us_msat": 4_000,
-            "disputed_msat": 2_000 });
+            "disputed_msat": 2_000,
+            "estimator": { "model_in_use": true, "model_loss": 0.42, "bounds_loss": 0.6, "results": 40 } });
+        state.status["requests"] = json!([{ "cause": "outbound", "text": "The channel with alice is \
+            nearly empty: a proposal awaits approval, to move 250,000 sat from bob to alice" }]);
         state.approvals = vec![
             json!({ "id": "r1", "what": "Move 250,000 sat from bob to alice", "why": "Demand is high",
                 "price": "about 33 sat (130 ppm), at most 96 sat", "cost_msat": 96_000, "gain_msat": 210_000 }),
@@ -73,14 +76,21 @@ fn activity(state: &State, kind: Activity, channel: Option<&str>, limit: usize) 
 }
 
 fn cycles() -> Value {
-    let hop = |at: usize| json!({ "node": node(at), "alias": ALIASES[at], "member": at != 7 });
-    let route = [0, 1, 7, 4].map(hop);
+    let hop = |at: usize| {
+        let is_party = at < 5;
+        json!({ "node": node(at), "alias": ALIASES[at], "member": is_party,
+            "amount_msat": 120_000_000, "fee_msat": (at > 0).then_some(6_000),
+            "probability_ppm": (at == 7).then_some(850_000),
+            "price_msat": is_party.then_some(1_200), "share_msat": is_party.then_some(5_200) })
+    };
+    let route = [0, 1, 7, 5, 4].map(hop);
     json!({ "cycles": [
-        { "unix_ms": now_ms() - 900_000, "amount_msat": 250_000_000, "route": route, "hops": 4,
+        { "unix_ms": now_ms() - 900_000, "amount_msat": 250_000_000, "route": route, "hops": 5,
             "probability_ppm": 410_000, "outcome": "rolled_back", "role": "opener",
-            "reason": "insufficient liquidity from grace to dave", "cost_msat": null },
-        { "unix_ms": now_ms() - 600_000, "amount_msat": 120_000_000, "route": route, "hops": 4,
+            "reason": "insufficient liquidity from grace to erin", "cost_msat": null },
+        { "unix_ms": now_ms() - 600_000, "amount_msat": 120_000_000, "route": route, "hops": 5,
             "probability_ppm": 830_000, "outcome": "committed", "role": "opener",
+            "id": "3f2a1b9c77", "scorer": "model",
             "cost_msat": 4_100, "lone_cost_msat": 31_100 },
     ]})
 }

@@ -1,0 +1,178 @@
+//! `debal cycles ID` and `debal group plan`: what the leader planned, and at which prices.
+
+use super::args::Target;
+use super::books::exact_sat;
+use super::filter::Rows;
+use super::routes::{EVENT_KIND, describe, outcome, percent, sender};
+use super::show::{number, right, sat, table, text, thousands};
+use super::{Failure, Shown, client, paid};
+use crate::api::Extension;
+use crate::clock;
+use crate::store::reader::signed;
+use comfy_table::Cell;
+use debal_store::history::EventRow;
+use debal_text::wrapped;
+use debal_web::words::{line, plain, span};
+use serde_json::Value;
+
+/// Characters of a name in a table.
+const NAME_MAX: usize = 12;
+
+fn list<'a>(value: &'a Value, field: &str) -> &'a [Value] {
+    value[field].as_array().map_or(&[], Vec::as_slice)
+}
+
+fn name(name: &str) -> Cell {
+    Cell::new(name.chars().take(NAME_MAX).collect::<String>())
+}
+
+fn or_dash(figure: Option<String>) -> Cell {
+    right(figure.unwrap_or_else(|| "-".to_owned()))
+}
+
+fn labelled(label: &str, text: &str) -> String {
+    wrapped(&format!("{label:<10} {text}"), 11)
+}
+
+/// `debal cycles ID`. The history has this node's cycles; a running agent also has the others'.
+pub(super) fn cycle(id: &str, asked: &Rows) -> Result<Shown, Failure> {
+    let prefix = id.to_ascii_lowercase();
+    let is_named = |cycle: &Value| !prefix.is_empty() && text(cycle, "id").starts_with(&prefix);
+    let is_wanted = |row: &EventRow| row.kind == EVENT_KIND && is_named(&row.detail);
+    let stored = paid::history_rows(&paid::records(&asked.since)?, asked, is_wanted)?;
+    let mut found: Vec<Value> = stored.into_iter().map(|row| row.detail).collect();
+    if let Ok(recent) = client::ask(&asked.since.target, &Extension::GroupCycles { last: None }) {
+        found.extend(list(&recent, "cycles").iter().filter(|cycle| is_named(cycle)).cloned());
+    }
+    let Some(newest) = found.pop() else {
+        let text = format!("no group cycle has the id {id:?}; `debal cycles` lists them");
+        return Err(Failure::invalid(text));
+    };
+    if found.iter().any(|other| other["id"] != newest["id"]) {
+        return Err(Failure::invalid(format!("several ids begin with {id:?}; give more digits")));
+    }
+    let text = details(&newest);
+    Ok(Shown::new(newest, text))
+}
+
+fn details(cycle: &Value) -> String {
+    let time = clock::date_time(number(cycle, "unix_ms"));
+    let scorer = if cycle["scorer"] == "model" { "GNN" } else { "plain bounds" };
+    let probability = percent(number(cycle, "probability_ppm"));
+    let reason = cycle["reason"].as_str().map(|reason| format!(": {}", line(reason)));
+    let mut out = labelled("cycle", text(cycle, "id"));
+    out += &labelled("planned", &format!("{time} UTC, in epoch {}", number(cycle, "epoch")));
+    out += &labelled("amount", &format!("{} sat", sat(number(cycle, "amount_msat"))));
+    out += &labelled("scored", &format!("probability {probability}, by the leader's {scorer}"));
+    out += &labelled("outcome", &(outcome(cycle) + &reason.unwrap_or_default()));
+    let hops = list(cycle, "route");
+    if !hops.is_empty() {
+        out += &format!("\n{}\n", hop_table(hops));
+        out += "A hop's probability is this node's own estimate when the plan arrived.\n";
+    }
+    if hops.iter().any(|hop| hop["share_msat"].is_u64()) {
+        let fees = exact_sat(signed(number(cycle, "external_fee_msat")));
+        out += &format!("\n{}\n", party_table(hops));
+        let sum =
+            format!("The shares pay for the prices, and for {fees} sat of fees to other nodes.");
+        out += &wrapped(&sum, 0);
+    }
+    out
+}
+
+fn hop_table(hops: &[Value]) -> String {
+    let mut shown = table(&["from", "to", "channel", "fee sat", "ppm", "probability"]);
+    for (hop, next) in hops.iter().zip(hops.iter().cycle().skip(1)) {
+        let fee_msat = hop["fee_msat"].as_u64();
+        let rate_ppm =
+            |msat: u64| msat.saturating_mul(1_000_000).checked_div(number(hop, "amount_msat"));
+        let is_offered = hop["member"] == true || next["member"] == true;
+        let probability = hop["probability_ppm"].as_u64().map(percent);
+        shown.add_row([
+            name(&sender(hop)),
+            name(&sender(next)),
+            Cell::new(text(hop, "channel")),
+            or_dash(fee_msat.map(|msat| exact_sat(signed(msat)))),
+            or_dash(fee_msat.and_then(rate_ppm).map(thousands)),
+            or_dash(probability.or_else(|| is_offered.then(|| "offered".to_owned()))),
+        ]);
+    }
+    shown.trim_fmt()
+}
+
+fn party_table(hops: &[Value]) -> String {
+    let mut shown = table(&["party", "role", "price sat", "share sat", "net cost sat"]);
+    for (index, hop) in hops.iter().enumerate().filter(|(_, hop)| hop["member"] == true) {
+        let price_msat = signed(number(hop, "price_msat"));
+        let share_msat = signed(number(hop, "share_msat"));
+        shown.add_row([
+            name(&sender(hop)),
+            Cell::new(if index == 0 { "opener" } else { "forwarder" }),
+            right(exact_sat(price_msat)),
+            right(exact_sat(share_msat)),
+            right(exact_sat(share_msat.saturating_sub(price_msat))),
+        ]);
+    }
+    shown.trim_fmt()
+}
+
+/// `debal group plan`.
+pub(super) fn epoch(target: &Target) -> Result<Shown, Failure> {
+    let plan = client::ask(target, &Extension::GroupPlan {})?;
+    let remaining = span(number(&plan, "remaining_s"));
+    let mut out = labelled("epoch", &format!("{}, ends in {remaining}", number(&plan, "epoch")));
+    out += &labelled("leader", &plan["leader_alias"].as_str().map_or("none yet".to_owned(), plain));
+    out += &format!("\n{}\n\n", offer_table(list(&plan, "members")));
+    let cycles: String = list(&plan, "cycles").iter().map(describe).collect();
+    out += match (cycles.is_empty(), plan["planned"] == true) {
+        (false, _) => "Cycles (* only forwards; `debal cycles ID` shows one):\n",
+        (true, true) => "The leader has planned no cycle.\n",
+        (true, false) => "No plan has arrived in this epoch yet.\n",
+    };
+    out += &cycles;
+    for bid in list(&plan, "bids") {
+        let channels: Vec<&str> = list(bid, "channels").iter().filter_map(Value::as_str).collect();
+        out += &wrapped(&format!("{}: {}.", channels.join(", "), text(bid, "text")), 2);
+    }
+    Ok(Shown::new(plan, out))
+}
+
+fn offer_table(members: &[Value]) -> String {
+    let mut shown = table(&["member", "bids sat", "highest ppm", "asks sat", "lowest ppm"]);
+    for member in members {
+        let figures = ["bid_sat", "highest_bid_ppm", "ask_sat", "lowest_ask_ppm"]
+            .map(|field| or_dash(member["offers"][field].as_u64().map(thousands)));
+        shown.add_row([name(&plain(text(member, "alias")))].into_iter().chain(figures));
+    }
+    shown.trim_fmt()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_cycle_shows_each_hop_and_each_party_within_eighty_columns() {
+        let hop = |alias: &str, fee_msat: u64, probability_ppm: Option<u32>| {
+            json!({ "alias": alias, "channel": "912345x12345x1", "amount_msat": 9_000_000_000_u64,
+                "fee_msat": fee_msat, "probability_ppm": probability_ppm })
+        };
+        let opener = json!({ "alias": "a very long alias of a member", "member": true,
+            "channel": "1x1x1", "price_msat": 2_000, "share_msat": 27_002_000 });
+        let route = [opener, hop("hub", 9_000_000, Some(830_000)), hop("shop", 18_000_000, None)];
+        let shown = details(&json!({ "id": "f".repeat(64), "scorer": "model", "route": route,
+            "probability_ppm": 800_000, "outcome": "stuck", "expiry_height": 912_400 }));
+        let words = shown.split_whitespace().collect::<Vec<_>>().join(" ");
+        for part in [
+            "probability 80 %, by the leader's GNN",
+            "expires at about block 912400",
+            "hub shop 912345x12345x1 9,000.000 1,000 83 %",
+            "18,000.000 2,000 offered",
+            "opener 2.000 27,002.000 27,000.000",
+        ] {
+            assert!(words.contains(part), "{part}: {shown}");
+        }
+        assert!(shown.lines().all(|line| line.chars().count() <= 80), "{shown}");
+    }
+}

@@ -1,0 +1,61 @@
+//! The current epoch, for `debal group plan`, and the result of a channel's bid, for `debal why`.
+
+use super::Handle;
+use super::bids::BidResult;
+use super::log::member_name;
+use crate::error::ApiError;
+use crate::group::link::MemberView;
+use debal_cycles::{Summary, Tier};
+use debal_types::ChannelId;
+use serde_json::{Value, json};
+use std::time::Instant;
+
+/// The totals of a member's bids and asks.
+fn offers(summary: &Summary) -> Value {
+    let receive = summary.channels.iter().flat_map(|channel| channel.receive.iter());
+    let bids: Vec<&Tier> = receive.filter(|tier| tier.price_ppm > 0).collect();
+    let asks: Vec<&Tier> =
+        summary.channels.iter().flat_map(|channel| channel.send.iter()).collect();
+    let total_sat =
+        |tiers: &[&Tier]| tiers.iter().map(|tier| tier.amount_sat).fold(0, u64::saturating_add);
+    json!({
+        "bid_sat": total_sat(&bids),
+        "highest_bid_ppm": bids.iter().map(|tier| tier.price_ppm).max(),
+        "ask_sat": total_sat(&asks),
+        "lowest_ask_ppm": asks.iter().map(|tier| tier.price_ppm).min(),
+    })
+}
+
+impl Handle {
+    /// The members' offers and the leader's cycles in this epoch.
+    pub(crate) fn plan(&self) -> Result<Value, ApiError> {
+        let no_group = || ApiError::new("unsupported", "this agent is not in a group");
+        let view = self.view().ok_or_else(no_group)?;
+        let state = self.state();
+        let member = |member: &MemberView| {
+            let summary = state.summaries.get(&member.key);
+            json!({
+                "key": member.key.to_string(),
+                "alias": member_name(Some(&view), member.key),
+                "offers": summary.filter(|summary| summary.epoch == view.epoch).map(offers),
+            })
+        };
+        let cycles = state.log.entries.iter().filter(|entry| entry.epoch == view.epoch);
+        Ok(json!({
+            "epoch": view.epoch,
+            "remaining_s": view.epoch_ends.saturating_duration_since(Instant::now()).as_secs(),
+            "leader_alias": view.leader.map(|leader| member_name(Some(&view), leader)),
+            "planned": state.plan_epoch == Some(view.epoch),
+            "members": view.members.iter().map(member).collect::<Vec<_>>(),
+            "cycles": cycles.collect::<Vec<_>>(),
+            "bids": state.bids.iter().map(BidResult::to_json).collect::<Vec<_>>(),
+        }))
+    }
+
+    /// The result of the channel's bid in the last turn of the group; `null` if it had none.
+    pub(crate) fn bid_result(&self, channel: ChannelId) -> Value {
+        let state = self.state();
+        let result = state.bids.iter().find(|result| result.channels.contains(&channel));
+        result.map(BidResult::to_json).unwrap_or_default()
+    }
+}

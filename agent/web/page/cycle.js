@@ -1,0 +1,62 @@
+// One cycle of a group as a picture, with each hop's fee and each party's price and share.
+
+import { byId, decimal, draw, el, number, put, sat, short } from "./words.js";
+
+const [WIDTH, HEIGHT] = [340, 280];
+const RADIUS = 92;
+/** An arrow ends this far from a node, in radians. */
+const GAP = 0.15;
+const LABEL_MAX = 10;
+
+export const nameOf = ({ alias, node }) => alias || (node ? short(node) : "?");
+const chance = ppm => `${Math.round(ppm / 10_000)} %`;
+const point = (angle, radius) => [WIDTH / 2 + radius * Math.sin(angle), HEIGHT / 2 - radius * Math.cos(angle)];
+
+/** The nodes on a circle, clockwise from the opener at the top. */
+function picture({ route, amount_msat }) {
+  const step = (2 * Math.PI) / route.length;
+  const parts = route.flatMap((hop, index) => {
+    const angle = index * step;
+    const end = angle + step - GAP;
+    const [x, y] = point(angle, RADIUS);
+    const [labelX, labelY] = point(angle, RADIUS + 17);
+    const side = Math.sin(angle);
+    const anchor = Math.abs(side) < 0.3 ? "middle" : side > 0 ? "start" : "end";
+    const letters = [...nameOf(hop)];
+    const label = letters.length > LABEL_MAX ? `${letters.slice(0, LABEL_MAX - 1).join("")}…` : letters.join("");
+    const [chanceX, chanceY] = point(angle + step / 2, RADIUS - 22);
+    const head = [point(end, RADIUS), point(end - 0.1, RADIUS + 5), point(end - 0.1, RADIUS - 5)];
+    return [
+      draw("path", { class: "hop", d: `M${point(angle + GAP, RADIUS)} A${RADIUS},${RADIUS} 0 0 1 ${point(end - 0.05, RADIUS)}` }),
+      draw("polygon", { class: "runner", points: head.join(" ") }),
+      draw("circle", { class: hop.member ? "node own" : "node", cx: x, cy: y, r: 9 }),
+      draw("text", { x: labelX, y: labelY + 5 - 4 * Math.cos(angle), "text-anchor": anchor }, label),
+      draw("text", { x: chanceX, y: chanceY + 5, "text-anchor": "middle" }, hop.probability_ppm == null ? "" : chance(hop.probability_ppm)),
+    ];
+  });
+  const amount = draw("text", { x: WIDTH / 2, y: HEIGHT / 2 + 5, "text-anchor": "middle" }, sat(amount_msat));
+  const label = `Route: ${[...route, route[0]].map(nameOf).join(", ")}`;
+  return draw("svg", { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, role: "img", "aria-label": label }, ...parts, amount);
+}
+
+function hopItem(hop, index) {
+  const { fee_msat, amount_msat, probability_ppm, price_msat, share_msat } = hop;
+  const facts = [
+    index === 0 && "opener",
+    fee_msat != null && `fee ${decimal(fee_msat)} sat (${number((1e6 * fee_msat) / amount_msat)} ppm)`,
+    probability_ppm != null && `probability ${chance(probability_ppm)}`,
+    share_msat != null && `price ${decimal(price_msat)} sat, share ${decimal(share_msat)} sat`,
+  ];
+  return el("li", {}, el("div", {}, el(hop.member ? "b" : "span", {}, nameOf(hop)), el("span", { class: "soft" }, facts.filter(Boolean).join(" · "))));
+}
+
+/** Opens the dialog. `outcome` is the cycle's state in words. */
+export function open(cycle, outcome) {
+  const dialog = byId("cycle");
+  const scorer = cycle.scorer === "model" ? "GNN" : "plain bounds";
+  put(byId("cycle-head"), `Cycle ${(cycle.id ?? "").slice(0, 8)}`);
+  put(dialog.querySelector(".outcome"), `${outcome}. The leader's ${scorer} gave it a probability of ${chance(cycle.probability_ppm)}.`);
+  dialog.querySelector(".drawing").replaceChildren(picture(cycle));
+  dialog.querySelector(".items").replaceChildren(...cycle.route.map(hopItem));
+  dialog.showModal();
+}

@@ -64,6 +64,7 @@ impl DaemonApi {
             "rss_bytes": common::rss_bytes(),
         });
         status["cycles"] = json!(self.cycles.as_ref().map(|cycles| cycles.status()));
+        status["pending_htlcs"] = self.manager.pending_htlcs();
         status["requests"] = self.manager.requests_json();
         common::add_to_status(&self.manager, &mut status);
         status

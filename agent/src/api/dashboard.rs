@@ -2,11 +2,15 @@
 
 use super::channel_id;
 use super::history::{self, Result};
+use crate::clock;
 use crate::config::{Changes, EditError};
 use crate::error::{ApiError, no_node};
 use crate::liquidity::manual::{Manual, Order};
-use crate::store::reader::{ON_CHAIN, Selection, net_msat};
+use crate::store::DataDir;
+use crate::store::reader::{ON_CHAIN, ReadError, Selection, net_msat};
+use debal_fees_history::{FailedForward, FeeHistory};
 use debal_store::history::{MoveKind, MoveRow};
+use debal_types::ChannelId;
 use debal_web::Activity;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -15,6 +19,7 @@ use std::sync::Arc;
 
 /// Rows in one answer.
 const ROWS_MAX: usize = 1_000;
+const DAY_S: u64 = 86_400;
 
 /// A request from the dashboard; `debal_web::Request` is the sending side.
 #[derive(Debug, Deserialize)]
@@ -67,6 +72,9 @@ fn activity_of(row: &MoveRow) -> Activity {
 }
 
 fn activity(directory: &Path, kind: Activity, selection: &Selection) -> Result {
+    if kind == Activity::FailedForwards {
+        return failed_forwards(directory, selection);
+    }
     let records = history::records(directory)?;
     let rows = match kind {
         Activity::Forwards => records.forwards(selection)?,
@@ -83,6 +91,32 @@ fn activity(directory: &Path, kind: Activity, selection: &Selection) -> Result {
             "alias_out": alias(&row.channel_out),
             "amount_msat": if kind == Activity::Forwards { row.out_msat } else { row.in_msat },
             "net_msat": net_msat(row),
+        })
+    });
+    Ok(json!({ "rows": shown.collect::<Vec<_>>() }))
+}
+
+/// The last day's forwards that failed on our own channels, with the fees that they offered.
+fn failed_forwards(directory: &Path, selection: &Selection) -> Result {
+    let path = DataDir::new(directory).fee_history();
+    if !path.exists() {
+        return Ok(json!({ "rows": [] }));
+    }
+    let since_s = (clock::unix_ms() / 1_000).saturating_sub(DAY_S).cast_signed();
+    let history = FeeHistory::open_read_only(&path).map_err(ReadError::from)?;
+    let failed = history.failed_since(since_s).map_err(ReadError::from)?;
+    let is_selected = |forward: &&FailedForward| {
+        let ends = [forward.channel_in, forward.channel_out];
+        selection.channels.is_empty() || selection.channels.iter().any(|id| ends.contains(&id.0))
+    };
+    let shown = failed.iter().rev().filter(is_selected).take(selection.limit).map(|forward| {
+        json!({
+            "at_unix_ms": forward.timestamp_ns / 1_000_000,
+            "channel_in": ChannelId(forward.channel_in).to_string(),
+            "channel_out": ChannelId(forward.channel_out).to_string(),
+            "amount_msat": forward.amount_msat,
+            "net_msat": forward.offered_msat,
+            "reason": forward.reason,
         })
     });
     Ok(json!({ "rows": shown.collect::<Vec<_>>() }))

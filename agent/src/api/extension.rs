@@ -28,6 +28,8 @@ pub(crate) enum Extension {
         settle: bool,
         clear: Option<String>,
     },
+    /// The same with `settle`, for the dashboard, whose released request has no fields.
+    SettleRebates {},
     /// `debal group`.
     #[serde(untagged)]
     Group(group::Request),
@@ -73,6 +75,7 @@ impl Extensions {
             Extension::Rebates { settle, clear } => {
                 cycles()?.rebates(settle, clear.as_deref()).await
             }
+            Extension::SettleRebates {} => cycles()?.rebates(true, None).await,
             Extension::Group(request) => match &self.group {
                 Some(group) => group.answer(request).await,
                 None => Err(ApiError::new(

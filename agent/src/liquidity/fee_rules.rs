@@ -9,7 +9,9 @@ use crate::fees::{Approvals, Report};
 use debal_fees::{NodeState, Options, Rules};
 use debal_fees_cli::read_rule_file;
 use debal_fees_history::{FeeHistory, ForwardRow, HistoryError};
-use debal_fees_manager::{FeeNode, Listener, Manager, ManagerError, Pace, RecentForwards};
+use debal_fees_manager::{
+    ChannelRun, FeeNode, Listener, Manager, ManagerError, Pace, RecentForwards,
+};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -60,6 +62,8 @@ pub struct FeeRules<'a> {
     report: Report,
     /// The errors of this pass so far.
     faults: Vec<String>,
+    /// What the rules have decided for each channel in this pass.
+    runs: Vec<ChannelRun>,
     listener: Listener,
     forwards: Vec<ForwardRow>,
     forwards_read_s: i64,
@@ -79,6 +83,7 @@ impl<'a> FeeRules<'a> {
             fee_rates: &shared.fee_rates,
             report: Report::new(shared.context.feed.clone(), shared.fee_metrics.clone()),
             faults: Vec::new(),
+            runs: Vec::new(),
             listener,
             forwards: Vec::new(),
             forwards_read_s: 0,
@@ -129,6 +134,7 @@ impl<'a> FeeRules<'a> {
                     }
                     Err(why) => faults.push(why),
                 }
+                self.runs = applied.channels;
             }
             Err(error) => {
                 self.report.metrics.pass_failed(matches!(error, ManagerError::Node(_)));
@@ -160,7 +166,7 @@ impl<'a> FeeRules<'a> {
         needs.failed_s = needs.failed_s.max(demand_s);
         let state = manager.snapshot(now_s, &needs).await.map_err(|error| describe(&error))?;
         self.recent = std::mem::take(manager.recent_forwards());
-        self.fee_rates.update(&state);
+        self.fee_rates.update(&state, &std::mem::take(&mut self.runs));
         // The clock may have been set back since.
         let since_s =
             self.forwards_read_s.min(now_s).max(now_s.saturating_sub(demand_s.max(FORECAST_S)));

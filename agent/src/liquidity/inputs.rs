@@ -65,6 +65,7 @@ impl StateSource for Inputs<'_> {
 
     fn times_to_depletion(&mut self, channels: &[Channel]) -> BTreeMap<u64, Duration> {
         self.forwards = self.fees.as_mut().map(FeeRules::forwards).unwrap_or_default();
+        self.shared.htlcs.update(channels);
         let mut forecasts = self.shared.forecasts();
         forecasts.observe(&self.forwards);
         forecasts.update(channels.iter(), crate::clock::unix_ms());

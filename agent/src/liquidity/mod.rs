@@ -8,6 +8,7 @@ mod fee_rates;
 mod fee_rules;
 mod forecasts;
 mod history;
+mod htlcs;
 mod inputs;
 pub(crate) mod manual;
 mod method;
@@ -157,6 +158,7 @@ impl ManagerBuilder {
             manual: Arc::new(manual),
             forecasts: Mutex::default(),
             fee_rates: fee_rates::FeeRates::default(),
+            htlcs: htlcs::PendingHtlcs::default(),
             fee_metrics: FeeMetrics::default(),
             last_round: watch::Sender::new(None),
         });
@@ -184,6 +186,7 @@ struct Shared {
     manual: Arc<Manual>,
     forecasts: Mutex<Forecasts>,
     fee_rates: fee_rates::FeeRates,
+    htlcs: htlcs::PendingHtlcs,
     fee_metrics: FeeMetrics,
     last_round: watch::Sender<Option<RoundEnd>>,
     reloaded: watch::Sender<Reloaded>,

@@ -63,6 +63,7 @@ impl<'a> RequestWatcher<'a> {
             // The next pass reports a node that does not respond.
             let Ok(channels) = self.node.channels().await else { continue };
             pause = READ_EVERY.max(asked.elapsed().saturating_mul(PAUSE_PER_READ));
+            self.shared.htlcs.update(&channels);
             let requests = self.requests(&channels);
             let now_ms = u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX);
             if let Some(cause) = self.trigger.borrow_mut().poll(&requests, now_ms) {

@@ -75,6 +75,9 @@ fn kill_during_a_cycle(harness: &mut Harness, target: f64, role: &str) {
     signal(harness, 2, Signal::STOP);
     set_targets(harness, target);
     harness.until("an HTLC to leave", || has_htlcs(harness, 0));
+    harness.until("the HTLC in the status", || {
+        harness.json(0, &["status"])["pending_htlcs"][0]["amount_msat"].is_u64()
+    });
     let has_role = |node: &usize| {
         cycles(harness, *node).iter().any(|it| it["outcome"] == "pending" && it["role"] == role)
     };

@@ -80,6 +80,12 @@ fn a_failed_forward_starts_a_pass_and_a_request_is_answered() {
     assert!(!pay(&harness, 600_000));
     harness.until("a pass", || harness.log(ROUTER).contains("FailedForward"));
     assert_eq!(harness.json(ROUTER, &["status"])["fees_day_msat"], 0);
+    let failed = json!({ "op": "activity", "kind": "failed_forwards", "limit": 1 });
+    harness.until("the failure on the dashboard", || {
+        harness.agents[ROUTER].request(failed.clone())["rows"][0]["reason"]
+            == "INSUFFICIENT_BALANCE"
+    });
+    assert_eq!(shop_channel(&harness)["target_msat"], 500_000_000);
 
     // No channel is above its floor afterwards, so there is no source.
     assert!(pay(&harness, 150_000));
@@ -106,6 +112,11 @@ fn a_request_is_served_by_the_group() {
     harness.until("a cycle", || total(&harness, ROUTER, "committed") > 0);
     until_restored(&harness);
     assert_eq!(rebalances(&harness), json!([]));
+
+    // The dashboard's own requests.
+    let request = |request: debal_web::Request| harness.agents[ROUTER].request(json!(request));
+    assert!(request(debal_web::Request::GroupInvite {})["invitation"].is_string());
+    assert!(request(debal_web::Request::SettleRebates {})["accounts"].is_array());
 }
 
 #[needs(lnd)]

@@ -21,12 +21,16 @@ let newest = 0;
 const time = unixMs => el("td", {}, el("time", { datetime: new Date(unixMs).toISOString() }, clock.format(unixMs)));
 const figure = text => el("td", { class: "number" }, text);
 
+const FAILURES = { INSUFFICIENT_BALANCE: "insufficient local balance", HTLC_EXCEEDS_MAX: "above the channel's max_htlc", HTLC_ADD_FAILED: "the channel took no further HTLC" };
+const isForward = () => kind.endsWith("forwards");
+
 function move(row) {
   const end = side => (row[`channel_${side}`] === "chain" ? "on-chain" : row[`alias_${side}`] || names(row[`channel_${side}`]));
-  const [from, to] = kind === "forwards" ? ["in", "out"] : ["out", "in"];
-  const ends = el("td", { title: `${row[`channel_${from}`]} → ${row[`channel_${to}`]}` }, `${end(from)} → ${end(to)}`);
+  const [from, to] = isForward() ? ["in", "out"] : ["out", "in"];
+  const ends = el("td", { title: `${row[`channel_${from}`]} → ${row[`channel_${to}`]}` }, `${end(from)} → ${end(to)}`,
+    row.reason ? el("p", { class: "soft" }, FAILURES[row.reason] ?? row.reason) : null);
   const amount = row.amount_msat ? number(row.amount_msat / 1000) : "–";
-  return el("tr", {}, time(row.at_unix_ms), ends, figure(amount), figure(decimal(kind === "forwards" ? row.net_msat : -row.net_msat)));
+  return el("tr", {}, time(row.at_unix_ms), ends, figure(amount), figure(decimal(isForward() ? row.net_msat : -row.net_msat)));
 }
 
 const OUTCOMES = { committed: "Settled", rolled_back: "Failed", refused: "Refused", stuck: "Stuck", pending: "Pending" };
@@ -69,12 +73,13 @@ async function load() {
   byId("activity").hidden = found === null;
   if (found === null) return;
   const routes = kind === "cycles" && inGroup;
-  const heads = kind === "forwards" ? ["Incoming → outgoing", "Earned"] : [routes ? "Route (members in bold)" : "Source → target", "Cost"];
+  const heads = isForward() ? ["Incoming → outgoing", kind === "forwards" ? "Earned" : "Missed"] : [routes ? "Route (members in bold)" : "Source → target", "Cost"];
   const head = (text, style) => el("th", { scope: "col", class: style }, text);
   part("thead").replaceChildren(el("tr", {}, head("Time"), head(heads[0]), head("Amount", "number"), head(heads[1], "number")));
   keep(part("tbody"), found, JSON.stringify(found.map(row => row.textContent)));
   part("table").hidden = found.length === 0;
-  put(part(".note"), note || (found.length ? "Amounts are in sat." : `No ${kind} yet.`));
+  const scope = kind === "failed_forwards" ? " These are the last day's failures on your own channels; only lnd reports them." : "";
+  put(part(".note"), note || (found.length ? "Amounts are in sat." : `No ${spaced(kind)} yet.`) + scope);
   part(".older").hidden = found.length < limit || limit >= ROWS_MAX;
   part(".only").hidden = !channel;
   put(part(".only span"), channel ? `Only channel ${channel} with ${names(channel)}.` : "");

@@ -114,6 +114,7 @@ function render() {
   verdict();
   earnings.show(money, status);
   panels.requests(status);
+  panels.htlcs(status, names);
   group.show(status, rebates);
   panels.leader(status, roster, names);
   map.map(status, [...all.values()], network, names);

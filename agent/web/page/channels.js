@@ -23,8 +23,8 @@ let actions = () => [];
 const pattern = el("li", { class: "row" },
   el("button", { type: "button", class: "name", "aria-expanded": "false" }, el("b"), el("small")),
   el("div", { class: "line" },
-    el("span"), el("div", { class: "bar", role: "img" }, el("i", { class: "out" }), el("i", { class: "held" })), el("span")),
-  el("span", { class: "rates" }, el("span"), el("small")),
+    el("span"), el("div", { class: "bar", role: "img" }, el("i", { class: "out" }), el("i", { class: "held" }), el("i", { class: "target" })), el("span")),
+  el("span", { class: "rates" }, el("span"), el("small"), el("small", { class: "rule" })),
   el("span", { class: "dry" }),
   el("span", { class: "net" }),
   el("span", { class: "plan" }));
@@ -61,6 +61,8 @@ function standing(channel) {
   return channel.active ? "agent offline" : "offline";
 }
 
+const remote = ({ remote_msat, capacity_msat, local_msat, locked_msat = 0 }) => remote_msat ?? capacity_msat - local_msat - locked_msat;
+
 function show(row, channel) {
   const [name, line, rates, dry, net, would] = row.children;
   const [left, bar, right] = line.children;
@@ -72,12 +74,15 @@ function show(row, channel) {
   const share = percent(ours, all);
   bar.style.width = `${35 + 65 * Math.sqrt(all / largest)}%`;
   bar.firstChild.style.width = `${(100 * ours) / all}%`;
-  bar.lastChild.style.width = `${(100 * held) / all}%`;
+  bar.children[1].style.width = `${(100 * held) / all}%`;
+  bar.lastChild.hidden = channel.target_msat == null;
+  bar.lastChild.style.left = `${(100 * channel.target_msat) / all}%`;
   put(left, number(ours / 1000));
-  put(right, number((channel.remote_msat ?? all - ours - held) / 1000));
+  put(right, number(remote(channel) / 1000));
   bar.setAttribute("aria-label", `${share} % local: ${sat(ours)} of ${sat(all)}`);
   put(rates.firstChild, channel.fee_ppm == null ? "" : ppm(channel.fee_ppm));
-  put(rates.lastChild, channel.peer_fee_ppm == null ? "" : `peer ${ppm(channel.peer_fee_ppm)}`);
+  put(rates.lastChild, channel.fee_rule ? `[${channel.fee_rule}]` : "");
+  put(rates.children[1], channel.peer_fee_ppm == null ? "" : `peer ${ppm(channel.peer_fee_ppm)}`);
   const { seconds, text } = outlook(channel);
   put(dry, text);
   dry.classList.toggle("soon", seconds < SOON_S && !channel.left_alone);
@@ -149,10 +154,15 @@ export function fill(channels, nameOf, actionsOf) {
   count();
 }
 
-/** Without channels there is nothing to find, to sort or to explain. */
+/** The totals. Without channels there is nothing to find, to sort or to explain. */
 function count() {
+  const channels = [...rows.values()].map(({ channel }) => channel);
+  const sum = amount => channels.reduce((total, channel) => total + amount(channel), 0);
+  const [outbound, inbound] = [sum(channel => channel.local_msat), sum(remote)];
+  put(byId("totals"), `Outbound ${sat(outbound)} (${percent(outbound, outbound + inbound)} %), inbound ${sat(inbound)}`);
+  byId("targets").hidden = !channels.some(channel => channel.target_msat != null);
   byId("none").hidden = rows.size > 0;
-  for (const place of byId("channels").querySelectorAll("label, #legend")) place.hidden = rows.size === 0;
+  for (const place of byId("channels").querySelectorAll("label, #legend, #totals")) place.hidden = rows.size === 0;
 }
 
 /** Shows what changed. */
@@ -221,6 +231,8 @@ function facts(channel, why) {
   const pairs = [
     ["Local balance", `${sat(channel.local_msat)} (${percent(channel.local_msat, channel.capacity_msat)} %)`],
     ["Capacity", sat(channel.capacity_msat)],
+    channel.target_msat != null && !decision && ["Target", `${sat(channel.target_msat)} (${percent(channel.target_msat, channel.capacity_msat)} %)`],
+    channel.fee_rule && ["Fee rule", `[${channel.fee_rule}]`],
     channel.fee_ppm != null && ["Our fee", `${ppm(channel.fee_ppm)} + ${number(channel.base_fee_msat)} msat`],
     channel.peer_fee_ppm != null && ["Peer's fee", `${ppm(channel.peer_fee_ppm)} + ${number(channel.peer_base_fee_msat)} msat`],
     channel.locked_msat > 0 && ["In flight", sat(channel.locked_msat)],

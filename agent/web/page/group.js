@@ -1,6 +1,8 @@
-// The group: members, leader, what its cycles saved, and rebates.
+// The group: members, leader, what its cycles saved, rebates, and the operator's actions.
 
-import { ago, byId, counted, el, put, sat, short } from "./words.js";
+import { ask } from "./agent.js";
+import { say, sure } from "./panels.js";
+import { ago, byId, counted, el, keep, put, sat, short } from "./words.js";
 
 const part = name => byId("group").querySelector(name);
 const nameOf = ({ alias, key, member }) => alias || short(key ?? member);
@@ -50,8 +52,51 @@ function record({ results, model_loss, bounds_loss, model_in_use }) {
   return `${inUse} Over ${counted(results, "uncertain hop")} of this node, the GNN typically gave the actual result ${model} %, and plain bounds ${bounds} %; a coin toss gives 50 %.${doubt}`;
 }
 
+/** Sends an order once the operator has confirmed it; the answer, or null. */
+async function order(button, question, yes, request) {
+  if (!(await sure(question, yes))) return null;
+  button.disabled = true;
+  const answer = await ask(request).catch(error => say(error.message));
+  if (answer === null) say("This agent does not support that.");
+  button.disabled = false;
+  document.dispatchEvent(new Event("changed"));
+  return answer ?? null;
+}
+
+async function invite({ target }) {
+  const question = "Create an invitation? Whoever has it can join the group once, and then sees your offers and bucketed balances.";
+  const answer = await order(target, question, "Create", { op: "group_invite" });
+  if (!answer) return;
+  const dialog = byId("invitation");
+  const unreachable = answer.addresses?.length ? "" : " This node announces no address, so the two nodes must be peers already.";
+  put(dialog.querySelector(".advice"), `Send this privately to one operator, who runs "debal group join INVITATION". It expires in ${Math.round(answer.expires_in_s / 3600)} h, and requires this agent to be running.${unreachable}`);
+  dialog.querySelector("textarea").value = answer.invitation;
+  dialog.showModal();
+  dialog.querySelector("textarea").select();
+}
+
+async function settle({ target }) {
+  const answer = await order(target, "Bill and pay all open rebates now?", "Settle", { op: "settle_rebates" });
+  if (!answer) return;
+  const open = answer.accounts.filter(one => Math.abs(one.net_msat) >= 1000).map(nameOf);
+  say(open.length ? `Not settled yet with ${open.join(", ")}. Both agents must be online.` : "All rebates are settled.");
+}
+
+function guest(member) {
+  const name = nameOf(member);
+  const promote = async ({ target }) => {
+    const answer = await order(target, `Vote to make ${name} (${member.key}) a voter?`, "Vote", { op: "group_promote", member: member.key });
+    if (answer) say(answer.role === "voter" ? `${name} is now a voter.` : `Voted: ${answer.promotion_votes} of the ${answer.majority} votes needed.`);
+  };
+  return el("li", {}, el("div", {}, `${name} is a guest`), el("button", { type: "button", "aria-label": `Promote ${name}`, onclick: promote }, "Promote…"));
+}
+
+byId("invite").addEventListener("click", invite);
+byId("settle").addEventListener("click", settle);
+byId("invitation").addEventListener("close", () => { byId("invitation").querySelector("textarea").value = ""; });
+
 /** A node that has left its group may still have rebates to pay or collect. */
-export function show({ group, cycles }, rebates) {
+export function show({ group, cycles, read_only }, rebates) {
   const accounts = (rebates?.accounts ?? []).filter(one => one.net_msat || one.disputed_msat);
   byId("group").hidden = !group && accounts.length === 0;
   const members = group?.members ?? [];
@@ -65,5 +110,10 @@ export function show({ group, cycles }, rebates) {
     el("li", { class: member.online ? "" : "offline", title: `${member.role} ${member.key}` }, nameOf(member), member.online ? null : " (offline)")));
   put(part(".sums"), sums(cycles ?? {}));
   put(part(".estimator"), group && cycles?.estimator ? record(cycles.estimator) : "");
+  const votes = !read_only && members.some(member => member.me && member.role === "voter");
+  const guests = members.filter(member => votes && member.role === "guest");
+  keep(part(".guests"), guests.map(guest), JSON.stringify(guests.map(({ key, alias }) => [key, alias])));
+  byId("invite").hidden = !votes;
+  byId("settle").hidden = Boolean(read_only) || accounts.length === 0;
   part(".rebates").replaceChildren(...accounts.map(account));
 }

@@ -52,6 +52,15 @@ export function legs(status, names) {
   return first === Infinity ? null : { block: first, left: left(first), near: first - status.height <= 36 };
 }
 
+/** The HTLCs in the node's channels, the first to expire first. */
+export function htlcs({ pending_htlcs: pending, height }, names) {
+  byId("htlcs").hidden = pending == null;
+  const items = (pending ?? []).map(({ channel, side, amount_msat, expiry }) =>
+    el("li", {}, el("div", {}, `${sat(amount_msat)} ${side === "incoming" ? "from" : "to"} ${names(channel)}`,
+      el("span", { class: "soft" }, `channel ${channel} · expires at block ${expiry}${height ? `, in ${number(expiry - height)} blocks` : ""}`))));
+  keep(byId("htlcs").querySelector(".items"), items.length ? items : [el("li", { class: "soft" }, "None.")], JSON.stringify([pending, height]));
+}
+
 /** The crossed thresholds, each with the agent's answer. */
 export function requests(status) {
   const texts = (status.requests ?? []).map(request => request.text).filter(Boolean);

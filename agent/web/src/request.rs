@@ -16,6 +16,9 @@ pub enum Activity {
     Swaps,
     /// Cycles of a group.
     Cycles,
+    /// The last day's forwards that failed on the node's own channels. Each has a `reason`, and
+    /// the fee that it offered as `net_msat`.
+    FailedForwards,
 }
 
 /// As JSON each is a request of the control socket.
@@ -66,12 +69,28 @@ pub enum Request {
         /// Only find routes and their price.
         dry_run: bool,
     },
+    /// An invitation that admits one node to the group: `{"invitation","expires_in_s","addresses"}`.
+    GroupInvite {},
+    /// A vote to make a guest a voter: `{"role","promotion_votes","majority"}`.
+    GroupPromote {
+        /// Its node key.
+        member: String,
+    },
+    /// Bills and pays the open rebates, and answers like [`Self::Rebates`].
+    SettleRebates {},
 }
 
 impl Request {
     /// Whether it is an order of the operator. Those are never answered from a cache.
     #[must_use]
     pub const fn is_order(&self) -> bool {
-        matches!(self, Self::SetChannelSettings { .. } | Self::RunRebalance { .. })
+        matches!(
+            self,
+            Self::SetChannelSettings { .. }
+                | Self::RunRebalance { .. }
+                | Self::GroupInvite {}
+                | Self::GroupPromote { .. }
+                | Self::SettleRebates {}
+        )
     }
 }

@@ -23,6 +23,8 @@
 //! | `status.channels` | `alias` | what the peer calls itself |
 //! | `status.channels` | `fee_ppm`, `peer_fee_ppm` | both fee rates; likewise `base_fee_msat` |
 //! | `status.channels` | `depletion_ms`, `saturation_ms` | median time until empty, and full |
+//! | `status.channels` | `target_msat`, `fee_rule` | target balance; matching fee rule |
+//! | `status` | `pending_htlcs` | each with `channel`, `side`, `amount_msat` and `expiry` |
 //! | `status` | `fee_max_ppm` | default fee limit; the agent takes manual rebalances |
 //! | `status` | `group`, `cycles` | members and leader of a group; what its cycles saved |
 //! | an event | `path` | a cycle's nodes in order |

@@ -7,7 +7,7 @@ use crate::advice::Advisor;
 use crate::book::{Book, BookError, Pending};
 use crate::judge::{Grounds, Verdict, percent};
 use crate::requests::AnsweredRequest;
-use crate::terms::{Mode, Terms};
+use crate::terms::{Mode, Terms, part};
 use debal_liquidity::{Method, Policy, Proposal, Remaining};
 use debal_rebalance::Stop;
 use debal_rebalance::names::hex;
@@ -273,7 +273,7 @@ impl ApprovalQueue {
     pub fn channels(&self) -> Vec<Value> {
         let state = self.state();
         let all = state.picture.iter().flat_map(|picture| &picture.channels);
-        all.map(|(channel, verdict)| shown(channel, verdict)).collect()
+        all.map(|(channel, verdict)| shown(channel, verdict, &state.policy)).collect()
     }
 
     /// What would be done with a channel, and what stands in the way.
@@ -302,7 +302,7 @@ impl ApprovalQueue {
         };
         let (wish, [before, after]) = (verdict.wish, verdict.fee_ppm);
         Some(json!({
-            "channel": shown(channel, verdict),
+            "channel": shown(channel, verdict, &state.policy),
             "want": if wish.is_some() { "receive" } else { "nothing" },
             "send_msat": msat(verdict.spare_sat),
             "receive_msat": msat(planned),
@@ -366,7 +366,10 @@ fn hanging(picture: &Picture, one: &Pending) -> Value {
 }
 
 /// A channel as a status has it.
-fn shown(channel: &Channel, verdict: &Verdict) -> Value {
+fn shown(channel: &Channel, verdict: &Verdict, policy: &Policy) -> Value {
+    let settings = policy.settings.channel(channel.id, &channel.peer);
+    let default_sat = part(channel.capacity_sat, policy.target_ppm);
+    let target_sat = settings.target_sat(channel.capacity_sat).unwrap_or(default_sat);
     let open: u64 = channel.open.iter().map(|htlc| htlc.sat).fold(0, u64::saturating_add);
     let remote = channel.capacity_sat.saturating_sub(channel.local_sat).saturating_sub(open);
     let demand = verdict.demand;
@@ -381,6 +384,7 @@ fn shown(channel: &Channel, verdict: &Verdict) -> Value {
         "local_msat": msat(channel.local_sat),
         "remote_msat": msat(remote),
         "locked_msat": msat(open),
+        "target_msat": msat(target_sat),
         "reserved_msat": 0,
         "outbound_percent": percent(channel.local_sat, channel.capacity_sat),
         "frozen": false,

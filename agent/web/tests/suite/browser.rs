@@ -72,6 +72,7 @@ fn the_page_works_in_a_real_browser() {
     observing(&mut browser, &runtime);
     deciding(&mut browser, &runtime);
     member(&mut browser, &runtime);
+    daily_look(&mut browser, &runtime);
     phone(&mut browser, &runtime);
     whole_network(&mut browser, &runtime);
     elsewhere(&mut browser, &runtime);
@@ -253,6 +254,34 @@ fn member(browser: &mut Browser, runtime: &Runtime) {
     is_clean(browser, &page, &door);
 }
 
+fn daily_look(browser: &mut Browser, runtime: &Runtime) {
+    let fake = Arc::new(Fake::member());
+    let door = serve(runtime, &fake);
+    let page = enter(browser, &door, WIDE, false);
+    shows(browser, &page, "#totals", "%), inbound ");
+    shows(browser, &page, "#htlcs", "21,000 sat to alice");
+    shows(browser, &page, "#rows", "[depleted]");
+    shows(browser, &page, "#activity", "Show older");
+    click(browser, &page, "[value=failed_forwards]");
+    shows(browser, &page, "#activity", "insufficient local balance");
+    for (button, question, place, answer) in [
+        ("#group .guests button", "a voter?", "#said", "Voted: 1 of the 2 votes needed."),
+        ("#settle", "open rebates now?", "#said", "Not settled yet with alice."),
+        ("#invite", "Create an invitation?", "#invitation", "It expires in 24 h"),
+    ] {
+        let earlier = fake.ordered().len();
+        click(browser, &page, button);
+        shows(browser, &page, "#sure", question);
+        assert_eq!(fake.ordered().len(), earlier);
+        click(browser, &page, "#sure [value=yes]");
+        shows(browser, &page, place, answer);
+    }
+    assert_eq!(browser.eval(&page, "document.querySelector('textarea').value"), "debal1example");
+    assert_eq!(fake.ordered()[1..], [Request::SettleRebates {}, Request::GroupInvite {}]);
+    browser.shoot(&page, "invitation");
+    is_clean(browser, &page, &door);
+}
+
 fn lists(browser: &mut Browser, page: &Page) {
     let rows =
         |count| format!("document.querySelectorAll('#activity tbody tr').length === {count}");
@@ -331,6 +360,7 @@ fn phone(browser: &mut Browser, runtime: &Runtime) {
     click(browser, &page, "[value=cycles]");
     shows(browser, &page, "#activity", "Settled");
     fits(browser, &page, "phone-member");
+    cycle_picture(browser, &page, "phone-cycle");
     click(browser, &page, "#rebalance-open");
     fits(browser, &page, "phone-rebalance");
     is_clean(browser, &page, &door);

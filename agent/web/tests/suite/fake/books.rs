@@ -26,9 +26,14 @@ impl Fake {
             channel["local_msat"] = json!(capacity_msat / 100 * percent);
             channel["remote_msat"] = json!(capacity_msat / 100 * (100 - percent));
             channel["locked_msat"] = json!(0);
+            channel["target_msat"] = json!(capacity_msat / 2);
+            channel["fee_rule"] = json!(if percent < 20 { "depleted" } else { "default" });
             channel["depletion_ms"] = json!(hours.map(|hours: u64| hours * 3_600_000));
         }
-        let member = |at: usize| json!({ "key": node(at), "alias": ALIASES[at], "role": "voter", "online": at != 6 });
+        let member = |at: usize| {
+            json!({ "key": node(at), "alias": ALIASES[at], "online": at != 6, "me": at == 0,
+                "role": if at == 6 { "guest" } else { "voter" } })
+        };
         let members = [0, 1, 4, 6].map(member);
         state.status["alias"] = json!("Example data");
         state.status["group"] = json!({ "state": "member", "name": "friends", "epoch": 1_207,
@@ -38,6 +43,8 @@ impl Fake {
             "saved_msat": 340_000, "owed_to_us_msat": 12_000, "owed_by_us_msat": 4_000,
             "disputed_msat": 2_000,
             "estimator": { "model_in_use": true, "model_loss": 0.42, "bounds_loss": 0.6, "results": 40 } });
+        state.status["pending_htlcs"] = json!([{ "channel": "800000x10x0", "side": "outgoing",
+            "amount_msat": 21_000_000, "expiry": state.status["height"].as_u64().unwrap_or(0) + 80 }]);
         state.status["requests"] = json!([{ "cause": "outbound", "text": "The channel with alice is \
             nearly empty: a proposal awaits approval, to move 250,000 sat from bob to alice" }]);
         state.approvals = vec![
@@ -67,6 +74,7 @@ fn activity(state: &State, kind: Activity, channel: Option<&str>, limit: usize) 
         let out = if kind == Activity::Swaps { &json!("chain") } else { out };
         json!({ "at_unix_ms": now_ms() - 420_000 * (at as u64 + 1), "channel_in": into,
             "channel_out": out, "amount_msat": amount_msat,
+            "reason": (kind == Activity::FailedForwards).then_some("INSUFFICIENT_BALANCE"),
             "net_msat": amount_msat / if kind == Activity::Forwards { 3_000 } else { -9_000 } })
     };
     let ours =
@@ -107,6 +115,13 @@ pub(super) fn answer(state: &mut State, request: Request) -> Answer {
             activity(state, kind, channel.as_deref(), limit)
         }
         Request::GroupCycles { .. } => cycles(),
+        Request::GroupInvite {} => json!({ "invitation": "debal1example", "expires_in_s": 86_400 }),
+        Request::GroupPromote { .. } => {
+            json!({ "role": "guest", "promotion_votes": 1, "majority": 2 })
+        }
+        Request::SettleRebates {} => {
+            json!({ "accounts": [{ "alias": "alice", "net_msat": 12_000 }] })
+        }
         Request::Rebates {} => json!({ "accounts": [
             { "member": node(1), "alias": "alice", "net_msat": 12_000, "disputed_msat": 2_000 },
             { "member": node(4), "alias": "dave", "net_msat": -4_000, "settling": true },

@@ -84,8 +84,10 @@ fn hop_table(hops: &[Value]) -> String {
     let mut shown = table(&["from", "to", "channel", "fee sat", "ppm", "probability"]);
     for (hop, next) in hops.iter().zip(hops.iter().cycle().skip(1)) {
         let fee_msat = hop["fee_msat"].as_u64();
-        let rate_ppm =
-            |msat: u64| msat.saturating_mul(1_000_000).checked_div(number(hop, "amount_msat"));
+        let amount_msat = number(hop, "amount_msat");
+        let rate_ppm = |msat: u64| {
+            msat.saturating_mul(1_000_000).saturating_add(amount_msat / 2).checked_div(amount_msat)
+        };
         let is_offered = hop["member"] == true || next["member"] == true;
         let probability = hop["probability_ppm"].as_u64().map(percent);
         shown.add_row([

@@ -43,7 +43,7 @@ function hopItem(hop, index) {
   const { fee_msat, amount_msat, probability_ppm, price_msat, share_msat } = hop;
   const facts = [
     index === 0 && "opener",
-    fee_msat != null && `fee ${decimal(fee_msat)} sat (${number((1e6 * fee_msat) / amount_msat)} ppm)`,
+    fee_msat != null && `fee ${decimal(fee_msat)} sat (${number(Math.round((1e6 * fee_msat) / amount_msat))} ppm)`,
     probability_ppm != null && `probability ${chance(probability_ppm)}`,
     share_msat != null && `price ${decimal(price_msat)} sat, share ${decimal(share_msat)} sat`,
   ];

@@ -172,7 +172,7 @@ impl Bidding {
             (_, true) => routed && !terms.planned.contains(&id),
         };
         if !turn {
-            let text = "the last plans met less than half of this node's bid".to_owned();
+            let text = "the group's plans have left this need open".to_owned();
             lone.push(Err(Reason::Unavailable { method: Method::Cycle, text }));
             return Some(lone);
         }

@@ -59,7 +59,8 @@ fn outcome(verdict: &Verdict) -> String {
     };
     match (verdict.code, &verdict.next) {
         ("none", _) => format!("the agent will {}", action()),
-        ("approval", _) => format!("a proposal awaits approval, to {}", action()),
+        // The proposal in the queue may be older than this pass, and for another amount.
+        ("approval", _) => "a proposal awaits your approval".to_owned(),
         ("observe", _) => format!("outside observe mode the agent would {}", action()),
         ("no_source", _) => {
             no_rebalance_helps(&verdict.text, "a swap in, a new channel or a higher fee")

@@ -46,7 +46,7 @@ impl Fake {
         state.status["pending_htlcs"] = json!([{ "channel": "800000x10x0", "side": "outgoing",
             "amount_msat": 21_000_000, "expiry": state.status["height"].as_u64().unwrap_or(0) + 80 }]);
         state.status["requests"] = json!([{ "cause": "outbound", "text": "The channel with alice is \
-            nearly empty: a proposal awaits approval, to move 250,000 sat from bob to alice" }]);
+            nearly empty: a proposal awaits your approval" }]);
         state.approvals = vec![
             json!({ "id": "r1", "what": "Move 250,000 sat from bob to alice", "why": "Demand is high",
                 "price": "about 33 sat (130 ppm), at most 96 sat", "cost_msat": 96_000, "gain_msat": 210_000 }),

@@ -40,7 +40,7 @@ pub enum Books {
     },
     /// List forwards with their incoming and outgoing channels.
     Forwards(Moves),
-    /// List cycles and circular payments, with both channels, or show one cycle.
+    /// List cycles and circular payments, or show one cycle.
     Cycles {
         /// Show this group cycle's hops, prices and shares. The start of its id is enough.
         #[arg(conflicts_with_all = ["kind", "channel", "min_sat", "last", "csv"])]

@@ -19,6 +19,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+/// The memo by which our circular payments and cycles are told from those of other tools.
+pub const INVOICE_MEMO: &str = "debal rebalance";
 /// Seconds after which lnd forgets an invoice that nothing came for.
 const EXPIRY_S: u32 = 3_600;
 /// How long a payment may be unknown after it was asked for.
@@ -258,7 +260,7 @@ impl Node for LndPayer {
             value_msat: msat,
             cltv_expiry: crate::guard::LEFT_BLOCKS,
             expiry_s: EXPIRY_S,
-            memo: "debal rebalance".to_owned(),
+            memo: INVOICE_MEMO.to_owned(),
         };
         self.lnd
             .add_hold_invoice(&invoice)

@@ -3,12 +3,15 @@
 //! It reads the database beside the agent, running or not, and writes nothing.
 
 use super::filter::{Books, Moves, Rows, Since};
+use super::other_costs::OtherCosts;
 use super::routes::{self, GroupCycles};
 use super::{Failure, Shown, paid, show};
 use crate::clock;
+use crate::node::{ChannelCost, CostError};
 use crate::store::reader::{HistoryReader, ON_CHAIN, Selection, net_msat, signed};
 use comfy_table::{Cell, ContentArrangement};
 use debal_store::history::{ChannelPeerRow, EventRow, MoveKind, MoveRow, PaymentRow};
+use debal_types::ChannelId;
 use debal_web::words::{self, Names};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -16,9 +19,6 @@ use std::ops::Range;
 
 /// Characters of an alias in a table.
 const ALIAS_MAX: usize = 12;
-
-/// What `debal profit` leaves out.
-const NOT_COUNTED: &str = "Not counted: rebalances by other tools, and on-chain fees.\n";
 
 /// A kind of row. Its fields are released, as JSON and CSV; the table may change.
 trait Listed {
@@ -76,8 +76,10 @@ pub fn run(what: Books) -> Result<Shown, Failure> {
         Books::Profit(since) => {
             let (records, mut accounts) = (paid::records(&since)?, BTreeMap::new());
             records.totals(&since.span(), &mut |row| book(&mut accounts, &row, since.days))?;
+            let others = OtherCosts::read(&since.target, since.span().start / 1_000);
+            add_other_costs(&mut accounts, &others, &records, since.days);
             let accounts: Vec<Account> = accounts.into_values().collect();
-            let footer = profit_footer(&accounts, since.days);
+            let footer = profit_footer(&accounts, since.days) + &others_footer(&accounts, &others);
             Ok(shown(
                 &since,
                 &since.span(),
@@ -321,6 +323,10 @@ struct Account {
     spent: u64,
     forwarded: u64,
     rebalanced: u64,
+    /// Fees of other tools' rebalances into it; `None` if they are unknown.
+    other_rebalances: Option<u64>,
+    /// The on-chain fee of opening it; `None` if that is unknown.
+    opening: Option<u64>,
 }
 
 impl Account {
@@ -344,12 +350,64 @@ fn book(accounts: &mut BTreeMap<String, Account>, row: &MoveRow, days: u32) {
     account.spent = account.spent.saturating_add(row.out_msat.saturating_sub(row.in_msat));
 }
 
+fn add_other_costs(
+    accounts: &mut BTreeMap<String, Account>,
+    others: &OtherCosts,
+    records: &HistoryReader,
+    days: u32,
+) {
+    let channel_of = |cost: &ChannelCost| records.current_id(ChannelId(cost.channel)).to_string();
+    let by_channel = |costs: &Result<Vec<ChannelCost>, CostError>| {
+        let mut sums = BTreeMap::<String, u64>::new();
+        for cost in costs.as_ref().ok()? {
+            let sum = sums.entry(channel_of(cost)).or_default();
+            *sum = sum.saturating_add(cost.msat);
+        }
+        Some(sums)
+    };
+    let [rebalances, openings] = [&others.rebalances, &others.openings].map(by_channel);
+    for channel in rebalances.iter().chain(&openings).flat_map(BTreeMap::keys) {
+        let new = || Account { channel: channel.clone(), days, ..Account::default() };
+        accounts.entry(channel.clone()).or_insert_with(new);
+    }
+    for (channel, account) in accounts {
+        let own = |sums: &BTreeMap<String, u64>| sums.get(channel).copied().unwrap_or(0);
+        account.other_rebalances = rebalances.as_ref().map(own);
+        account.opening = openings.as_ref().map(own);
+    }
+}
+
+/// The costs outside the table, and those that are not counted.
+fn others_footer(accounts: &[Account], others: &OtherCosts) -> String {
+    let mut net = accounts.iter().map(Account::net).fold(0, i64::saturating_add);
+    let mut known = Vec::new();
+    let mut unknown = String::new();
+    let kinds =
+        [("rebalances by other tools", &others.rebalances), ("channel openings", &others.openings)];
+    for (what, costs) in kinds {
+        match costs {
+            Ok(costs) => {
+                let msat = costs.iter().map(|cost| signed(cost.msat)).fold(0, i64::saturating_add);
+                net = net.saturating_sub(msat);
+                known.push(format!("{what} {}", whole_sat(msat)));
+            }
+            Err(error) => {
+                unknown += &debal_text::wrapped(&format!("Not counted: {what}: {error}"), 2)
+            }
+        }
+    }
+    let known = (!known.is_empty()).then(|| {
+        debal_text::wrapped(&format!("Also paid: {}; net {}", known.join(", "), whole_sat(net)), 2)
+    });
+    known.unwrap_or_default() + &unknown + "Not counted: on-chain fees of closing channels\n"
+}
+
 fn profit_footer(accounts: &[Account], days: u32) -> String {
     let total =
         |of: fn(&Account) -> i64| whole_sat(accounts.iter().map(of).fold(0, i64::saturating_add));
     let (earned, spent) = (total(|it| signed(it.earned)), total(|it| signed(it.spent)));
     format!(
-        "In sat, over {days} days: earned {earned}, spent {spent}, net {}\n{NOT_COUNTED}",
+        "In sat, over {days} days: earned {earned}, spent {spent}, net {}\n",
         total(Account::net)
     )
 }
@@ -363,6 +421,8 @@ impl Listed for Account {
         "spent msat",
         "net msat",
         "paid back in days",
+        "other rebalances msat",
+        "opening fee msat",
     ];
     const COLUMNS: &[&str] =
         &["channel", "peer", "forwarded", "earned", "rebalanced", "spent", "net"];
@@ -378,6 +438,8 @@ impl Listed for Account {
             json!(self.spent),
             json!(self.net()),
             json!(payback.filter(|_| self.spent > 0)),
+            json!(self.other_rebalances),
+            json!(self.opening),
         ]
     }
 
@@ -428,10 +490,10 @@ mod tests {
         let accounts: Vec<Account> = accounts.into_values().collect();
         assert_eq!(
             csv(&accounts).lines().skip(1).collect::<Vec<_>>(),
-            ["2x2x2,1000,300,900,60,240,2"]
+            ["2x2x2,1000,300,900,60,240,2,,"]
         );
         let footer = "In sat, over 10 days: earned 0.300, spent 0.060, net 0.240\n";
-        assert_eq!(profit_footer(&accounts, 10), format!("{footer}{NOT_COUNTED}"));
+        assert_eq!(profit_footer(&accounts, 10), footer);
         assert_eq!([-1_298_999, 0].map(whole_sat), ["-1,298", "0"]);
     }
 

@@ -21,6 +21,7 @@ mod kept;
 pub mod lab;
 mod leaving;
 mod manual;
+mod other_costs;
 mod paid;
 mod permissions;
 mod plan;

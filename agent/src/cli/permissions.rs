@@ -22,6 +22,9 @@ pub struct Args {
     /// Also allow swaps, which gives access to the on-chain wallet.
     #[arg(long)]
     swaps: bool,
+    /// Also allow `debal profit` to read the node's payments, for other tools' rebalances.
+    #[arg(long)]
+    profit: bool,
     /// The configuration file [default: debal.toml here or in debal-data].
     #[arg(long, value_name = "FILE", conflicts_with = "tasks")]
     config: Option<PathBuf>,
@@ -43,7 +46,7 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
     if !args.tasks.is_empty() {
         let group = args.group || args.tasks.iter().any(|word| word.0 == GROUP_TASKS);
         let tasks: Vec<Task> = args.tasks.into_iter().flat_map(|word| word.0).collect();
-        return Ok(commands(&tasks, group, args.swaps));
+        return Ok(commands(&tasks, group, args.swaps, args.profit));
     }
     let sources = agent::sources(args.config, Vec::new());
     if sources.file.is_none() {
@@ -55,17 +58,24 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
     let mut needs = Requirements::of(&config, &LiquidityConfig::load(&sources)?);
     needs.in_group |= args.group;
     needs.swaps |= args.swaps;
-    let mut shown = commands(&needs.advised_tasks(), needs.joins_cycles(), needs.swaps);
+    let mut shown =
+        commands(&needs.advised_tasks(), needs.joins_cycles(), needs.swaps, args.profit);
     shown.text.insert_str(0, &format!("The configuration needs: {}\n\n", needs.arguments()));
     Ok(shown)
 }
 
-fn commands(tasks: &[Task], group: bool, swaps: bool) -> Shown {
-    let (lnd, cln) = match (group, swaps) {
+fn commands(tasks: &[Task], group: bool, swaps: bool, profit: bool) -> Shown {
+    let (mut lnd, cln) = match (group, swaps) {
         (true, _) => with_group(tasks, swaps),
         (false, true) => with_swaps(tasks),
         (false, false) => (bake_macaroon(tasks), create_rune(tasks)),
     };
+    for method in debal_lnd::circular::allow_list().filter(|_| profit) {
+        let grant = format!(" uri:{method}");
+        if !lnd.contains(&grant) {
+            lnd += &grant;
+        }
+    }
     let text = format!(
         "lnd:\n  {lnd}\n\nCore Lightning (no rune is needed for its RPC socket):\n  {cln}\n"
     );

@@ -2,11 +2,13 @@
 //!
 //! Each task has a client of its own, which can call only the methods that the task needs.
 
+mod costs;
 mod ldk;
 mod marker;
 mod permissions;
 mod probe;
 
+pub(crate) use costs::{ChannelCost, CostError};
 pub(crate) use marker::{Marker, MarkerError};
 pub(crate) use permissions::{MissingPermissions, Requirements, missing_lnd_methods};
 pub(crate) use probe::{Cause, Fault, Probe};

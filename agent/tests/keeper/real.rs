@@ -56,6 +56,32 @@ fn touched(lab: &lab::Lab) -> usize {
         + count(&["listinvoices"], "invoices")
 }
 
+/// Rebalances with `lncli`, after the stopped agent has made a rebalance of its own.
+fn profit_counts_another_tools_rebalance(lab: &lab::Lab, agent: &Agent) {
+    assert!(agent.text("profit").contains("ListPayments"));
+    assert_eq!(agent.json("profit")[0]["other_rebalances_msat"], Value::Null);
+    let invoice = lab.try_cli(0, &["addinvoice", "--amt=20000"]).unwrap();
+    let request = invoice["payment_request"].as_str().unwrap();
+    let pay = ["payinvoice", "--force", "--json", "--allow_self_payment", "--fee_limit=500"];
+    let last_hop = lab.try_cli(1, &["getinfo"]).unwrap()["identity_pubkey"].clone();
+    let channels = lab.try_cli(0, &["listchannels"]).unwrap()["channels"].clone();
+    let source = channels.as_array().unwrap().iter().find(|one| one["remote_pubkey"] != last_hop);
+    let route = [
+        format!("--outgoing_chan_id={}", source.unwrap()["scid"].as_str().unwrap()),
+        format!("--last_hop={}", last_hop.as_str().unwrap()),
+    ];
+    let paid = lab.try_cli(0, &[&pay[..], &[&route[0], &route[1], request]].concat()).unwrap();
+    let fee_msat: u64 = paid["fee_msat"].as_str().unwrap().parse().unwrap();
+    let config = agent.read("debal.toml").replace("macaroon_path", "# macaroon_path");
+    agent.write("debal.toml", &config);
+    let profit = agent.json("profit");
+    let total = |field: &str| -> u64 {
+        profit.as_array().unwrap().iter().map(|row| row[field].as_u64().unwrap()).sum()
+    };
+    assert!(fee_msat > 0 && total("opening_fee_msat") > 0, "{paid} {profit}");
+    assert_eq!(total("other_rebalances_msat"), fee_msat);
+}
+
 #[needs(lnd)]
 #[test]
 fn beside_a_real_node_it_observes_with_a_read_only_macaroon_and_acts_when_told() {
@@ -86,6 +112,7 @@ fn beside_a_real_node_it_observes_with_a_read_only_macaroon_and_acts_when_told()
     assert!(after["fees_day_msat"].as_u64() <= after["budget_hour_msat"].as_u64());
     acting.stop();
     assert_eq!(acting.json(&["payments", "--direction", "forwarded"])[1]["amount_sat"], 350_000);
+    profit_counts_another_tools_rebalance(&lab, &acting);
 
     let lightning = real(&lab, place.path(), &Task::ALL);
     let asking = start_with_rules(&lightning, "mode = \"suggest\"", place.path());

@@ -847,6 +847,23 @@ pub struct ListInvoiceResponse {
     #[prost(uint64, tag = "2")]
     pub last_index_offset: u64,
 }
+/// Without include_incomplete, only payments that succeeded are listed.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListPaymentsRequest {
+    #[prost(uint64, tag = "2")]
+    pub index_offset: u64,
+    #[prost(uint64, tag = "3")]
+    pub max_payments: u64,
+    #[prost(uint64, tag = "6")]
+    pub creation_date_start: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ListPaymentsResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub payments: ::prost::alloc::vec::Vec<Payment>,
+    #[prost(uint64, tag = "3")]
+    pub last_index_offset: u64,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeletePaymentRequest {
     #[prost(bytes = "vec", tag = "1")]

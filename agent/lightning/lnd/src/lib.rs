@@ -41,6 +41,7 @@
 
 mod body;
 mod certificate;
+pub mod circular;
 mod client;
 pub mod coins;
 mod config;

@@ -77,7 +77,7 @@ pub fn report(report: &Report) -> String {
             &format!("{} pending payments of an earlier run were resolved\n", report.ended_before);
     }
     if *wished_sat == 0 {
-        return text + "nothing to do: every channel is at or near its target\n";
+        return text + "nothing to do: no target channel is far enough below its target\n";
     }
     let unit = if *htlcs == 1 { "HTLC" } else { "HTLCs" };
     let sum = format!(

@@ -22,6 +22,8 @@ pub(crate) struct DaemonApi {
     pub(crate) cycles: Option<Arc<cycles::Handle>>,
     pub(crate) group: Option<Arc<Membership>>,
     pub(crate) feed: Feed,
+    /// The last events before the start.
+    pub(crate) earlier_events: Vec<Value>,
     pub(crate) directory: PathBuf,
     /// The hourly and daily fee budgets.
     pub(crate) budget: Spent,
@@ -99,7 +101,12 @@ impl Answers for DaemonApi {
                 let page = events::poll(&self.feed, after).await;
                 let events = page.entries.iter().map(|(seq, entry)| events::entry(*seq, entry));
                 let events: Vec<Value> = events.collect();
-                Ok(json!({ "cursor": page.cursor, "missed": page.missed, "events": events }))
+                let mut answer =
+                    json!({ "cursor": page.cursor, "missed": page.missed, "events": events });
+                if after == 0 {
+                    answer["earlier"] = json!(self.earlier_events);
+                }
+                Ok(answer)
             }
             (Op::SetRebalancing { enabled }, _) => {
                 approvals.pause(!enabled);

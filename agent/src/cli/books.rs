@@ -403,13 +403,15 @@ fn others_footer(accounts: &[Account], others: &OtherCosts) -> String {
 }
 
 fn profit_footer(accounts: &[Account], days: u32) -> String {
-    let total =
-        |of: fn(&Account) -> i64| whole_sat(accounts.iter().map(of).fold(0, i64::saturating_add));
-    let (earned, spent) = (total(|it| signed(it.earned)), total(|it| signed(it.spent)));
-    format!(
-        "In sat, over {days} days: earned {earned}, spent {spent}, net {}\n",
-        total(Account::net)
-    )
+    // The net is the difference of the two figures as they are shown.
+    let total = |of: fn(&Account) -> u64| {
+        let msat = signed(accounts.iter().map(of).fold(0, u64::saturating_add));
+        if msat < 1_000 { msat } else { msat - msat % 1_000 }
+    };
+    let earned = total(|account| account.earned);
+    let spent = total(|account| account.spent);
+    let [earned, spent, net] = [earned, spent, earned - spent].map(whole_sat);
+    format!("In sat, over {days} days: earned {earned}, spent {spent}, net {net}\n")
 }
 
 impl Listed for Account {
@@ -494,6 +496,8 @@ mod tests {
         );
         let footer = "In sat, over 10 days: earned 0.300, spent 0.060, net 0.240\n";
         assert_eq!(profit_footer(&accounts, 10), footer);
+        let loss = [Account { earned: 98_900, spent: 599_100, ..Account::default() }];
+        assert!(profit_footer(&loss, 1).ends_with("earned 98, spent 599, net -501\n"));
         assert_eq!([-1_298_999, 0].map(whole_sat), ["-1,298", "0"]);
     }
 

@@ -117,11 +117,15 @@ pub(super) fn certificate(verified: VerifiedCertificate) -> Shown {
     let name = debal_text::visible(&verified.name);
     let mut text = format!("valid: the leader of epoch {epoch} (round {round}) is\n  {leader}\n");
     text += &format!("group    {name}\nid       {group}\nissuer   {issuer}\n");
-    text += &format!("votes    {} of {} counted\n", verified.votes.len(), verified.counted.len());
+    text += &format!(
+        "votes    {} of {} eligible voters\n",
+        verified.votes.len(),
+        verified.counted.len()
+    );
     for node in &verified.counted {
         text += &format!(
             "{:INDENT$}{node}\n",
-            if verified.votes.contains(node) { "voted" } else { "counted" }
+            if verified.votes.contains(node) { "voted" } else { "no vote" }
         );
     }
     text.extend(verified.not_counted.iter().map(|node| format!("{:INDENT$}{node}\n", "left out")));

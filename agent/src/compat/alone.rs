@@ -110,6 +110,7 @@ impl Lone {
             cycles: self.keeping.group_cycles.clone(),
             group: None,
             feed: self.feed.clone(),
+            earlier_events: Vec::new(),
             directory: self.directory.clone(),
             budget: Spent::new(self.caps.fees_hour_msat.0, self.caps.fees_day_msat.0),
             door: self.door.get().cloned(),

@@ -93,6 +93,7 @@ impl Daemon {
         let feed = Feed::new(EVENTS_KEPT);
         let mut services = Services { tasks: Vec::new(), feed: feed.clone(), socket };
         let store = Store::open(directory);
+        let earlier_events = store.history.recent_events();
         store.history.follow(feed.clone(), async |history, entries| {
             entries.iter().for_each(|(_, entry)| history.insert_event(entry));
         });
@@ -127,6 +128,7 @@ impl Daemon {
             cycles: Some(cycles),
             group: Some(Arc::clone(&group)),
             feed: context.feed,
+            earlier_events,
             directory: config.data_dir.clone(),
             budget: Spent::new(config.caps.fees_hour_msat.0, config.caps.fees_day_msat.0),
             door: shown.door,

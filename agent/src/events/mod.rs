@@ -70,6 +70,13 @@ pub fn entry(seq: u64, entry: &Entry) -> Value {
     value
 }
 
+/// An event of an earlier run, as [`entry`] shows one of this run.
+pub(crate) fn earlier(kind: &str, text: &str, at_unix_ms: u64) -> Value {
+    let mut value = agents(kind, text);
+    value["at_unix_ms"] = json!(at_unix_ms);
+    value
+}
+
 /// An event of the agent, with its weight where that is not the usual one.
 fn agents(kind: &str, text: &str) -> Value {
     match weight(kind) {

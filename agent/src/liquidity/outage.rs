@@ -66,7 +66,12 @@ impl Outage {
 pub(super) async fn pass_failed(shared: &Shared, probe: &Probe, why: &str) {
     shared.approvals.failed(why);
     let of_node = probe.fault().await;
-    shared.outage.state().is_node_faulty = of_node.is_some();
+    let was_faulty =
+        std::mem::replace(&mut shared.outage.state().is_node_faulty, of_node.is_some());
+    if was_faulty && of_node.is_some() {
+        // A new cause is reported once it has lasted.
+        return;
+    }
     let fault = of_node.or_else(|| full_disk(shared.context.store.directory.path()));
     let other = || Fault { cause: Cause::Other, text: why.to_owned() };
     shared.outage.raise(fault.unwrap_or_else(other));
@@ -74,12 +79,13 @@ pub(super) async fn pass_failed(shared: &Shared, probe: &Probe, why: &str) {
 
 /// Notices between passes that the node has gone, and starts a pass when it is back.
 pub(super) async fn watch(shared: &Shared, probe: &Probe) {
-    let mut failed_before = false;
+    let mut last_cause = None;
     loop {
         tokio::time::sleep(PROBE_EVERY).await;
         let fault = probe.fault().await;
-        // lnd is unsynced for a moment after every block, so a single failure is no outage.
-        let is_lasting = std::mem::replace(&mut failed_before, fault.is_some());
+        // lnd is unsynced for a moment after every block, and locked for one at every start.
+        let cause = fault.as_ref().map(|fault| fault.cause);
+        let is_lasting = std::mem::replace(&mut last_cause, cause) == cause;
         match fault {
             Some(fault) if is_lasting => {
                 shared.outage.state().is_node_faulty = true;

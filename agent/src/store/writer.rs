@@ -16,6 +16,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::task::JoinHandle;
 
+/// Rows that are searched for the dashboard's first events. In a group most are elections.
+const RECENT_EVENTS: usize = 500;
 const DAY_MS: u64 = 86_400_000;
 const SAMPLES_KEPT_DAYS: u64 = 90;
 
@@ -53,6 +55,17 @@ impl HistoryWriter {
             FeedEvent::Agent { text, .. } => serde_json::json!({ "text": text }),
         };
         self.insert(&EventRow { at_ms: entry.at_unix_ms, kind: events::kind(&entry.what), detail });
+    }
+
+    /// The agent's own newest events, oldest first, as the dashboard shows them.
+    pub(crate) fn recent_events(&self) -> Vec<serde_json::Value> {
+        let rows = self.write(|history| history.last::<EventRow>(RECENT_EVENTS));
+        let mut rows = rows.unwrap_or_default();
+        rows.sort_by_key(|row| row.at_ms);
+        let shown = |row: &EventRow| {
+            Some(events::earlier(&row.kind, row.detail["text"].as_str()?, row.at_ms))
+        };
+        rows.iter().filter_map(shown).collect()
     }
 
     /// The stored events of a period, for totals that are restored at the start.

@@ -26,7 +26,7 @@ pub fn total(harness: &Harness, node: usize, field: &str) -> u64 {
     harness.json(node, &["status"])["cycles"][field].as_u64().unwrap_or(0)
 }
 
-fn number(value: &Value) -> i64 {
+pub fn number(value: &Value) -> i64 {
     value.as_i64().or_else(|| value.as_str()?.parse().ok()).unwrap()
 }
 
@@ -93,6 +93,33 @@ fn kill_during_a_cycle(harness: &mut Harness, target: f64, role: &str) {
         harness.until("the HTLC to settle", || PAIR.iter().all(|it| !has_htlcs(harness, *it)));
     }
     harness.start(victim);
+}
+
+/// Stops the opener's node while it holds the cycle's returning HTLC. Its agent keeps running.
+fn restart_node_during_a_cycle(harness: &Harness, target: f64) {
+    signal(harness, 2, Signal::STOP);
+    set_targets(harness, target);
+    harness.until("an HTLC to leave", || has_htlcs(harness, 0));
+    let opens = |node: &usize| {
+        let is_ours = |cycle: &Value| cycle["outcome"] == "pending" && cycle["role"] == "opener";
+        cycles(harness, *node).iter().any(is_ours)
+    };
+    let opener = PAIR.into_iter().find(opens).expect("a cycle of both members");
+    let agent = &harness.agents[opener];
+    let holds = || {
+        let invoices = harness.lncli(opener, &["listinvoices", "--pending_only"]);
+        invoices["invoices"].as_array().unwrap().iter().any(|one| one["state"] == "ACCEPTED")
+    };
+    agent.signal(Signal::STOP);
+    signal(harness, 2, Signal::CONT);
+    harness.until("the HTLC to return", holds);
+    harness.stop_node(opener);
+    agent.signal(Signal::CONT);
+    agent.until("status", |status| status["stale"] == true);
+    harness.start_node(opener);
+    harness.connect(PAIR[0], PAIR[1]);
+    harness.until("the held HTLC to be resolved", || !holds());
+    agent.until("events --kind node_back", |events| events[0].is_object());
 }
 
 /// The ring 0 > 1 > 2 > 3 > 4 > 0. The cheaper of the two channels from 1 to 2 is empty.
@@ -174,6 +201,8 @@ fn two_members_rebalance_through_non_members_whichever_agent_is_killed() {
         kill_during_a_cycle(&mut harness, target, role);
         committed = until_committed(&harness, committed);
     }
+    restart_node_during_a_cycle(&harness, 0.62);
+    until_committed(&harness, committed);
 
     PAIR.iter().for_each(|it| _ = harness.text(*it, &["drain"]));
     println!("{}", harness.text(0, &["rebates"]));

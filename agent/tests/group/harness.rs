@@ -33,7 +33,7 @@ pub struct Harness {
     pub agents: Vec<Agent>,
     pub network: LndNetwork,
     /// Holds the connections of `network`.
-    _runtime: Runtime,
+    pub runtime: Runtime,
     _directory: tempfile::TempDir,
 }
 
@@ -47,7 +47,7 @@ impl Harness {
         let mut network = runtime.block_on(LndNetwork::start(&programs, &lnd, nodes)).unwrap();
         runtime.block_on(network.open(channels)).unwrap();
         let agents = (0..nodes).map(|_| Agent::with_limit(LIMIT)).collect();
-        Self { agents, network, _runtime: runtime, _directory: directory }
+        Self { agents, network, runtime, _directory: directory }
     }
 
     pub fn key(&self, node: usize) -> &str {
@@ -89,6 +89,40 @@ impl Harness {
     /// As `kill -9`.
     pub fn kill(&mut self, node: usize) {
         self.agents[node].kill();
+    }
+
+    /// Shuts a node down in order.
+    pub fn stop_node(&self, node: usize) {
+        self.lncli(node, &["stop"]);
+        let log = self.network.ground(|ground| ground.node_directory(node)).with_extension("log");
+        self.until("lnd to shut down", || {
+            let log = std::fs::read_to_string(&log).unwrap();
+            log.lines().next_back().is_some_and(|line| line.contains("Shutdown complete"))
+        });
+        self.network.ground(|ground| ground.end(node));
+    }
+
+    /// Starts a stopped node, and waits until all its channels are active.
+    pub fn start_node(&self, node: usize) {
+        self.network.ground(|ground| ground.begin(node)).unwrap();
+        let cli = |words: &[&str]| self.network.ground(|ground| ground.cli(node, words));
+        self.until("lnd's channels", || {
+            let listed = cli(&["listchannels", "--inactive_only"]).map_err(|e| e.to_string())?;
+            let inactive = listed["channels"].as_array().unwrap();
+            // These nodes announce no address, so lnd cannot reconnect by itself.
+            for channel in inactive {
+                let is_peer = |peer: &usize| channel["remote_pubkey"] == self.key(*peer);
+                self.connect(node, (0..self.agents.len()).find(is_peer).unwrap());
+            }
+            if inactive.is_empty() { Ok(()) } else { Err(listed.to_string()) }
+        });
+    }
+
+    /// Connects two nodes, unless they are peers already or one is not ready.
+    pub fn connect(&self, node: usize, peer: usize) {
+        let port = self.network.ground(|ground| ground.node_ports(peer)[2]);
+        let address = format!("{}@127.0.0.1:{port}", self.key(peer));
+        let _ = self.network.ground(|ground| ground.cli(node, &["connect", &address]));
     }
 
     pub fn log(&self, node: usize) -> String {

@@ -13,4 +13,5 @@ mod prices;
 mod proxy;
 mod released;
 mod requests;
+mod soak;
 mod tutorial;

@@ -79,6 +79,8 @@ async fn only_one_of_two_agents_pays() {
     first.stop();
     second.stop();
     second.start();
+    let page = second.request(json!({ "op": "events", "after": 0 }));
+    assert_eq!(page["earlier"][0]["kind"], "other_agent", "{page}");
     events(&second, "refill", 1);
 }
 
@@ -127,9 +129,9 @@ async fn an_htlc_that_an_outage_left_held_keeps_drain_waiting_until_it_is_cancel
     let agent = start(&node.table, "mode = \"act\"\nbudget_day_sat = 0");
     wait_for("the marker", agent.limit, || node.fake.count(subscribe) > 0);
     // The agent neither sees the HTLC arrive, nor can it cancel the invoice at first.
-    node.fake.fail(subscribe, 1, Fault::Internal);
-    for nth in 1..=3 {
-        node.fake.fail("/invoicesrpc.Invoices/CancelInvoice", nth, Fault::CutBefore);
+    for nth in 1..=12 {
+        node.fake.fail(subscribe, nth, Fault::Refuse("waiting to start"));
+        node.fake.fail("/invoicesrpc.Invoices/CancelInvoice", nth, Fault::Internal);
     }
     let before = local_sat(&node.fake, 0);
     edit(&agent, "budget_day_sat = 0", "");

@@ -59,7 +59,8 @@ function verdict() {
   const leaderless = panels.leaderless(status);
   const todo = [
     status.trouble && ["", `The Lightning node is unavailable: ${status.trouble}`],
-    ...(status.missing_permissions ?? []).map(text => ["", text]),
+    status.stale && status.looked_unix_ms && ["channels", "The channels are shown as they were before the outage"],
+    ...[...(status.missing_permissions ?? []), ...(status.warnings ?? [])].map(text => ["", text]),
     ...(status.swaps?.open ?? []).filter(swap => swap.alert).map(swap => ["", `Swap with ${names(swap.channel)}: ${swap.alert}`]),
     stuck && ["events", `${counted(stuck, "HTLC")} stuck for over 10 minutes`],
     waiting && ["approvals", `${counted(waiting, "proposal")} awaiting approval`],

@@ -15,6 +15,7 @@
 //! | `status` | `height`, `legs` | newest block; open legs of cycles with `back_by` |
 //! | `status` | `messages` | names of the services that [`crate::tell`] writes to |
 //! | `status` | `trouble` | why the Lightning node cannot be looked after |
+//! | `status` | `stale`, `warnings` | whether the channels predate that; lasting problems |
 //! | `status` | `hanging` | HTLCs that are open for over ten minutes |
 //! | `status` | `cluster` | a whole network in place of one node; see `page/cluster.js` |
 //! | `status` | `read_only` | nothing can be decided here |

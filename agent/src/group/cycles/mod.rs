@@ -147,6 +147,7 @@ impl Handle {
         let parts = service::Parts {
             handle: Arc::clone(&handle),
             payer,
+            node: node.clone(),
             directory: store.directory.path().to_owned(),
             journal,
             books,

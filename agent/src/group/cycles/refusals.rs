@@ -2,6 +2,7 @@
 //! otherwise show only in the debug log.
 
 use crate::events::{Feed, report};
+use crate::node::NodeClient;
 use debal_rebalance::node::{Error, Result};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -70,12 +71,13 @@ impl History {
 
 pub(super) struct Refusals {
     feed: Feed,
+    node: NodeClient,
     calls: RefCell<BTreeMap<Call, History>>,
 }
 
 impl Refusals {
-    pub(super) fn new(feed: Feed) -> Self {
-        Self { feed, calls: RefCell::default() }
+    pub(super) fn new(feed: Feed, node: NodeClient) -> Self {
+        Self { feed, node, calls: RefCell::default() }
     }
 
     /// Notes the result of a call. A node that does not respond is reported by the liquidity
@@ -94,6 +96,10 @@ impl Refusals {
     }
 
     pub(super) fn refused(&self, call: Call, reason: &str) {
+        // A node that is locked or starting refuses everything, and that is reported as an outage.
+        if self.node.is_offline() {
+            return;
+        }
         if self.calls.borrow_mut().entry(call).or_default().refuse(Instant::now()) {
             let text = format!("The node has repeatedly failed to {}: {reason}", call.purpose());
             report(&self.feed, "node_refused", text);

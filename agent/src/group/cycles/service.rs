@@ -12,6 +12,7 @@ use crate::events::Feed;
 use crate::events::report;
 use crate::group::link::{GroupView, Inbound, Topic};
 use crate::metrics::Metrics;
+use crate::node::NodeClient;
 use debal_cycles::{
     CycleId, Effect, EpochInput, Event, Extension as _, Input, Message, NodeKey, NodeState,
     Observation, Outcome, PaymentHash, Plan, RefusedChannels, Task, Urgency,
@@ -40,6 +41,7 @@ const PER_PAYLOAD: usize = 24;
 pub(super) struct Parts {
     pub(super) handle: Arc<Handle>,
     pub(super) payer: Box<dyn Node + Send>,
+    pub(super) node: NodeClient,
     pub(super) directory: PathBuf,
     pub(super) journal: Journal,
     pub(super) books: Books,
@@ -98,11 +100,11 @@ pub(super) struct Service<'a> {
 
 /// Runs until it is stopped or the journal fails.
 pub(super) async fn run(parts: Parts, mut commands: mpsc::Receiver<Command>) {
-    let Parts { handle, payer, directory, journal, books, feed, metrics } = parts;
+    let Parts { handle, payer, node, directory, journal, books, feed, metrics } = parts;
     // Tasks that the journal holds may have been begun by an earlier process.
     let resumed = |task| (task, Runs { next: Some(Instant::now()), pause: RETRY[0] });
     let tasks = handle.state().member.tasks().into_iter().map(resumed).collect();
-    let refusals = Refusals::new(feed.clone());
+    let refusals = Refusals::new(feed.clone(), node);
     let mut service = Service {
         handle: &handle,
         node: Lightning { payer: &*payer, rebates: &*handle.rebates, refusals: &refusals },

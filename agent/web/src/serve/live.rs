@@ -32,7 +32,8 @@ const PAGES_MAX: usize = 64;
 pub fn follow(desk: Arc<Desk>) -> mpsc::Receiver<Bytes> {
     let (pieces, receiver) = mpsc::channel(PIECES_MAX);
     tokio::spawn(async move {
-        let mut window = Window { desk, pieces, status: Value::Null, cursor: 0 };
+        let mut window =
+            Window { desk, pieces, status: Value::Null, cursor: 0, earlier: Vec::new() };
         // It ends when the window is closed.
         let _ = window.run().await;
     });
@@ -48,6 +49,8 @@ struct Window {
     /// What it was shown last.
     status: Value,
     cursor: u64,
+    /// The events of the agent's earlier runs, which come with the first page.
+    earlier: Vec<Value>,
 }
 
 impl Window {
@@ -86,6 +89,8 @@ impl Window {
             past.append(&mut page);
             past.drain(..past.len().saturating_sub(PAST_MAX));
         }
+        past.splice(..0, std::mem::take(&mut self.earlier));
+        past.drain(..past.len().saturating_sub(PAST_MAX));
         self.tell(past).await
     }
 
@@ -104,6 +109,9 @@ impl Window {
         let Ok(page) = self.desk.read(Ask::Events { after: self.cursor }).await else {
             return Vec::new();
         };
+        if let Some(earlier) = page["earlier"].as_array() {
+            self.earlier.clone_from(earlier);
+        }
         // A cursor that went back is that of an agent started anew.
         self.cursor = page["cursor"].as_u64().unwrap_or(self.cursor);
         page["events"].as_array().cloned().unwrap_or_default()

@@ -1,0 +1,195 @@
+//! Four members with customers, while agents and nodes restart, macaroons are revoked, and a
+//! channel opens and closes. `DEBAL_SOAK_MINUTES` is its length.
+
+use crate::cycles::{has_htlcs, number, total};
+use crate::harness::{Harness, channel};
+use debal_test_support::{needs, seed};
+use serde_json::{Value, json};
+use std::time::{Duration, Instant};
+
+const MEMBERS: [usize; 4] = [0, 1, 2, 3];
+const CUSTOMERS: [usize; 2] = [4, 5];
+const EPOCH_MS: u64 = 5_000;
+const BUDGET_SAT: i64 = 1_000;
+/// Customers' payments between two disturbances.
+const PAYMENTS_PER_STEP: usize = 5;
+
+struct Soak {
+    harness: Harness,
+    /// The state of a linear congruential generator.
+    random: u64,
+    /// The root key of each member's macaroon; 0 is lnd's own, and cannot be deleted.
+    root_keys: [u64; 4],
+    /// The point of the additional channel, while it is open.
+    extra_channel: Option<String>,
+}
+
+/// What an agent's process holds.
+#[derive(Debug)]
+struct Usage {
+    rss_bytes: i64,
+    files: usize,
+}
+
+impl Soak {
+    fn start() -> Self {
+        let ring = MEMBERS.map(|from| channel(from, (from + 1) % 4, 500_000, 100));
+        let customers = [channel(4, 0, 600_000, 300), channel(2, 5, 600_000, 300)];
+        let mut harness = Harness::new(6, &[&ring[..], &customers].concat());
+        let settings = format!(
+            "[rebalancing]\nmode = \"act\"\nenforce_target = true\nbudget_day_sat = {BUDGET_SAT}\n\
+             cooldown_h = 0\n"
+        );
+        for member in MEMBERS {
+            harness.configure(member, "group", &settings);
+            harness.start(member);
+        }
+        harness.form_group(&MEMBERS, EPOCH_MS);
+        Self { harness, random: seed(), root_keys: [0; 4], extra_channel: None }
+    }
+
+    fn below(&mut self, limit: usize) -> usize {
+        self.random = self.random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        usize::try_from(self.random >> 33).unwrap() % limit
+    }
+
+    /// A payment that finds no route is part of the load.
+    fn pay(&mut self, payer: usize, payee: usize) {
+        let amount = format!("--amt={}", 20_000 + self.below(40_000));
+        let to = format!("--dest={}", self.harness.key(payee));
+        let words = ["sendpayment", "--keysend", "--force", "--json", "--timeout=5s", &to, &amount];
+        let _ = self.harness.network.ground(|ground| ground.cli(payer, &words));
+    }
+
+    /// The first member's agent is never restarted, so that its growth can be measured.
+    fn disturb(&mut self) {
+        let member = self.below(MEMBERS.len());
+        let kind = self.below(5);
+        println!("disturbance {kind} at member {member}");
+        match kind {
+            0 | 1 if member > 0 => {
+                let agent = &mut self.harness.agents[member];
+                if kind == 0 {
+                    agent.stop()
+                } else {
+                    agent.kill()
+                }
+                agent.start();
+            }
+            0..=2 => {
+                self.harness.stop_node(member);
+                self.harness.start_node(member);
+            }
+            3 => self.revoke_macaroon(member),
+            _ => self.open_or_close_channel(),
+        }
+    }
+
+    fn revoke_macaroon(&mut self, member: usize) {
+        let old_key = self.root_keys[member];
+        self.root_keys[member] += 1;
+        let printed = self.harness.json(member, &["permissions"]);
+        let uris = printed["bake_macaroon"].as_str().unwrap().split(' ');
+        let file = self.harness.data_dir(member).join("debal.macaroon");
+        let save = format!("--save_to={}", file.display());
+        let key = format!("--root_key_id={}", old_key + 1);
+        let bake = ["bakemacaroon", &save, &key].into_iter();
+        let words: Vec<&str> = bake.chain(uris.filter(|word| word.starts_with("uri:"))).collect();
+        self.harness.lncli(member, &words);
+        if old_key > 0 {
+            self.harness.lncli(member, &["deletemacaroonid", &old_key.to_string()]);
+        }
+    }
+
+    fn open_or_close_channel(&mut self) {
+        let Some(point) = self.extra_channel.take() else {
+            let Harness { runtime, network, .. } = &mut self.harness;
+            let opened = runtime.block_on(network.open(&[channel(1, 3, 500_000, 100)])).unwrap();
+            self.extra_channel = Some(opened[0].point.clone());
+            return;
+        };
+        let close = ["closechannel", "--sat_per_vbyte=2", "--chan_point", &point];
+        let Harness { runtime, network, .. } = &self.harness;
+        self.harness.until("the close", || network.ground(|ground| ground.cli(1, &close)).is_ok());
+        runtime.block_on(network.mine(6)).unwrap();
+    }
+
+    fn usage(&self) -> Usage {
+        let status = self.harness.json(0, &["status"]);
+        let files = std::fs::read_dir(format!("/proc/{}/fd", status["pid"])).unwrap().count();
+        Usage { rss_bytes: number(&status["rss_bytes"]), files }
+    }
+
+    /// Forwarding fees and received rebates, less the cost of all payments, by lnd's own records.
+    fn lnd_net_msat(&self, member: usize) -> i64 {
+        let sum = |words: &[&str], list: &str, value: &dyn Fn(&Value) -> i64| -> i64 {
+            self.harness.lncli(member, words)[list].as_array().unwrap().iter().map(value).sum()
+        };
+        let forwards = ["fwdinghistory", "--start_time=1", "--max_events=50000"];
+        let earned = sum(&forwards, "forwarding_events", &|forward| number(&forward["fee_msat"]));
+        let invoices = ["listinvoices", "--max_invoices=100000"];
+        let received = sum(&invoices, "invoices", &|invoice| {
+            if invoice["state"] == "SETTLED" { number(&invoice["amt_paid_msat"]) } else { 0 }
+        });
+        let paid = sum(&["listpayments", "--max_payments=100000"], "payments", &|payment| {
+            number(&payment["value_msat"]) + number(&payment["fee_msat"])
+        });
+        earned + received - paid
+    }
+
+    fn audit(&self) {
+        let harness = &self.harness;
+        MEMBERS.iter().for_each(|member| _ = harness.text(*member, &["drain"]));
+        for member in MEMBERS {
+            let agent = &harness.agents[member];
+            agent.until("rebates --settle", |rebates| rebates["accounts"] == json!([]));
+        }
+        for member in MEMBERS {
+            harness.until("the last HTLC", || !has_htlcs(harness, member));
+            let agent = &harness.agents[member];
+            let status = agent.until("status", |status| status["trouble"].is_null());
+            assert!(number(&status["fees_day_msat"]) <= BUDGET_SAT * 1_000, "{status}");
+            harness.until("the books to equal lnd's", || {
+                let profit = agent.json("profit");
+                let rows = profit.as_array().unwrap().iter();
+                let books_msat: i64 = rows.map(|row| number(&row["net_msat"])).sum();
+                let lnd_msat = self.lnd_net_msat(member);
+                let text = format!("member {member}: books {books_msat} msat, lnd {lnd_msat} msat");
+                if books_msat == lnd_msat { Ok(()) } else { Err(text) }
+            });
+        }
+    }
+}
+
+#[needs(lnd, DEBAL_SOAK_MINUTES)]
+#[test]
+fn a_group_keeps_exact_books_through_restarts_and_changes() {
+    let minutes: u32 = std::env::var("DEBAL_SOAK_MINUTES").unwrap().parse().unwrap();
+    let length = Duration::from_secs(60) * minutes;
+    let mut soak = Soak::start();
+    let started = Instant::now();
+    let mut halfway = None;
+    for step in 0.. {
+        // Customers change direction now and then, or their own channels would run dry.
+        let payer = step / 2 % 2;
+        for _ in 0..PAYMENTS_PER_STEP {
+            soak.pay(CUSTOMERS[payer], CUSTOMERS[1 - payer]);
+            std::thread::sleep(Duration::from_secs(2));
+        }
+        if started.elapsed() > length / 2 {
+            halfway.get_or_insert_with(|| soak.usage());
+        }
+        if started.elapsed() > length {
+            break;
+        }
+        soak.disturb();
+    }
+    soak.audit();
+    let halfway = halfway.unwrap();
+    let end = soak.usage();
+    let cycles = MEMBERS.map(|member| total(&soak.harness, member, "committed"));
+    let epoch = &soak.harness.group_status(0)["epoch"];
+    println!("epoch {epoch}, cycles {cycles:?}, halfway {halfway:?}, at the end {end:?}");
+    assert!(cycles.iter().any(|count| *count > 0));
+    assert!(end.rss_bytes <= halfway.rss_bytes * 5 / 4 && end.files <= halfway.files + 8);
+}

@@ -14,6 +14,10 @@ pub use crate::store::CONFIG_NAME;
 /// The configuration that a new agent starts with: the keys that most operators set.
 pub(crate) const STARTER_CONFIG: &str = include_str!("config/starter.toml");
 
+/// The rule file that [`STARTER_CONFIG`] names.
+const LEARNED_FEES_NAME: &str = "learned-fees.conf";
+const LEARNED_FEES: &str = include_str!("../fees/examples/learned.conf");
+
 /// The configuration that `debal init` writes. The learned policy earns more than the rule but also
 /// spends more, so it is set in new files instead of being the key's default.
 pub(crate) fn new_config(full: bool) -> String {
@@ -63,15 +67,22 @@ pub(crate) fn create_with(
     };
     let marker = DataDir::new(directory).new_identity_marker();
     std::fs::write(&marker, "").map_err(io(&marker))?;
-    let config = directory.join(CONFIG_NAME);
-    if !config.exists() {
-        let mut options = std::fs::OpenOptions::new();
-        let opened = options.write(true).create_new(true).mode(0o600).open(&config);
-        opened
-            .and_then(|mut file| std::io::Write::write_all(&mut file, text.as_bytes()))
-            .map_err(io(&config))?;
-    }
+    write_if_missing(&directory.join(CONFIG_NAME), text)?;
     Ok(identity)
+}
+
+/// Puts the rules for learned fees beside the configuration, so that one setting enables them.
+pub(crate) fn write_learned_fees(directory: &Path) -> Result<(), InitError> {
+    write_if_missing(&directory.join(LEARNED_FEES_NAME), LEARNED_FEES)
+}
+
+fn write_if_missing(path: &Path, text: &str) -> Result<(), InitError> {
+    if path.exists() {
+        return Ok(());
+    }
+    let opened = std::fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(path);
+    let written = opened.and_then(|mut file| std::io::Write::write_all(&mut file, text.as_bytes()));
+    written.map_err(|source| InitError::Io { path: path.to_owned(), source })
 }
 
 #[cfg(test)]
@@ -87,6 +98,18 @@ mod tests {
         assert!(from_text(path, text).unwrap().is_empty());
         let keys = text.find('[').unwrap();
         assert_eq!(from_text(path, &text[keys..].replace("\n# ", "\n")).unwrap().len(), 9);
+    }
+
+    #[test]
+    fn the_starter_file_names_the_learned_fees_and_edits_to_them_are_kept() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join(LEARNED_FEES_NAME);
+        assert!(STARTER_CONFIG.contains(&format!("# rules = \"{LEARNED_FEES_NAME}\"")));
+        write_learned_fees(directory.path()).unwrap();
+        assert!(std::fs::read_to_string(&path).unwrap().contains("learning_enabled = true"));
+        std::fs::write(&path, "edited").unwrap();
+        write_learned_fees(directory.path()).unwrap();
+        assert_eq!(std::fs::read_to_string(&path).unwrap(), "edited");
     }
 
     #[test]

@@ -34,6 +34,7 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
     }
     let identity = init::create_with(&args.data_dir, None, &text);
     let identity = identity.map_err(|error| Failure::failed(error.to_string()))?;
+    init::write_learned_fees(&args.data_dir).map_err(|error| Failure::failed(error.to_string()))?;
     let node = identity.node().to_string();
     let json = json!({
         "node": node,

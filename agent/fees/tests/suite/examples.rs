@@ -26,6 +26,13 @@ fn every_example_passes_lint_without_a_word() {
 }
 
 #[test]
+fn the_rules_for_learned_fees_pass_lint() {
+    let text = include_str!("../../examples/learned.conf");
+    let found = lint(text, "learned", &mut none, Options::default(), None);
+    assert_eq!(found.iter().map(ToString::to_string).collect::<Vec<_>>(), Vec::<String>::new());
+}
+
+#[test]
 fn every_rule_file_in_the_documentation_passes_lint_without_a_word() {
     let text = include_str!("../../../../docs/guide/fees.md");
     let blocks: Vec<&str> =

@@ -421,6 +421,8 @@ fn send_tiers(survey: &Survey<'_>, terms: &GroupTerms, channels: &[&Offered<'_>]
     let local_sat: u64 = channels.iter().map(|it| it.state.local_sat).sum();
     let target_sat: u64 = channels.iter().map(|it| survey.target_sat(&it.state)).sum();
     let [surplus, lent] = merged;
+    // Nor is one lent while a parallel one bids: the peer could buy here and sell there.
+    let lent = lent.filter(|_| channels.iter().all(|offered| offered.need.is_none()));
     let surplus = surplus.into_iter().collect::<Tiers>();
     let surplus = surplus.limited(local_sat.saturating_sub(target_sat));
     surplus.iter().copied().chain(lent).collect()

@@ -73,7 +73,7 @@ impl World {
         }
     }
 
-    /// A debtor ignores statements while it is paying one, so each crumb is billed until it is paid.
+    /// A debtor ignores statements while it pays one, so each crumb is billed until it is paid.
     pub(super) fn bill_crumbs(&mut self) {
         for crumb in std::mem::take(&mut self.crumbs) {
             if !self.is_busy() || self.truth.is_cleared(crumb.debtor, crumb.cycle) {

@@ -83,6 +83,9 @@ impl ChannelValue {
 #[derive(Debug, Default)]
 pub(crate) struct InboundRates {
     by_channel: BTreeMap<u64, u64>,
+    /// By channel: the daily amount that settled forwards have added, less what they have taken.
+    /// Failed forwards are free to cause, so they must not make inbound capacity look unused.
+    net_inflow_msat: BTreeMap<u64, i64>,
     /// The median of the node's own fee rates.
     typical_ppm: u64,
 }
@@ -96,20 +99,32 @@ impl InboundRates {
         }
         let since_s = state.node.now.saturating_sub(i64::from(days) * DAY_S);
         let mut sums: BTreeMap<u64, Sums> = BTreeMap::new();
+        let mut net_inflow_msat: BTreeMap<u64, i64> = BTreeMap::new();
+        let mut add_inflow = |id: u64, sat: i64| {
+            let msat = net_inflow_msat.entry(id).or_default();
+            *msat = msat.saturating_add(sat.saturating_mul(1_000));
+        };
         for forward in state.node.forwards.iter().filter(|forward| forward.timestamp >= since_s) {
             let difference_sat = forward.amt_in_sat.saturating_sub(forward.amt_out_sat);
             let fee_msat = forward.fee_msat.unwrap_or(difference_sat.saturating_mul(1_000));
             let sum = sums.entry(forward.chan_id_in).or_default();
             sum.amount_sat = sum.amount_sat.saturating_add(forward.amt_in_sat);
             sum.fee_msat = sum.fee_msat.saturating_add(fee_msat);
+            add_inflow(forward.chan_id_in, forward.amt_in_sat);
+            add_inflow(forward.chan_id_out, forward.amt_out_sat.saturating_neg());
         }
+        net_inflow_msat.values_mut().for_each(|msat| *msat /= i64::from(days.max(1)));
         let rate = |sum: &Sums| (sum.fee_msat.saturating_mul(1_000) / sum.amount_sat.max(1)).max(0);
         let by_channel = sums.iter().map(|(id, sum)| (*id, rate(sum).unsigned_abs())).collect();
         let mut rates: Vec<i64> =
             state.channels.iter().map(|channel| channel.local_policy.fee_ppm).collect();
         rates.sort_unstable();
         let typical_ppm = rates.get(rates.len() / 2).map_or(0, |ppm| ppm.unsigned_abs());
-        Self { by_channel, typical_ppm }
+        Self { by_channel, net_inflow_msat, typical_ppm }
+    }
+
+    fn daily_inflow_msat(&self, id: u64) -> u64 {
+        self.net_inflow_msat.get(&id).map_or(0, |msat| u64::try_from(*msat).unwrap_or(0))
     }
 }
 
@@ -123,8 +138,7 @@ impl Survey<'_> {
             |msat_per_day: u64| msat_per_day.saturating_mul(horizon_h).div_ceil(24_000);
         let outflow_sat =
             within_horizon_sat(demand.out_msat_per_day.saturating_sub(demand.in_msat_per_day));
-        let inflow_sat =
-            within_horizon_sat(demand.in_msat_per_day.saturating_sub(demand.out_msat_per_day));
+        let inflow_sat = within_horizon_sat(self.inbound.daily_inflow_msat(id));
         let mut claims = Claims::default();
 
         // Customers are expected to buy this much, each sat at the fee that applies by then.
@@ -151,7 +165,11 @@ impl Survey<'_> {
         });
 
         let memory_s = (horizon_h * HOUR_S).max(self.policy.cooldown_s);
-        let paid_ppm = self.book.highest_paid_ppm(id, self.look.now_s.saturating_sub(memory_s));
+        let since_s = self.look.now_s.saturating_sub(memory_s);
+        // The peer chooses which of its channels a refill arrives on.
+        let parallel = self.look.channels.iter().filter(|other| other.peer == channel.peer);
+        let paid = parallel.map(|other| self.book.highest_paid_ppm(other.id, since_s));
+        let paid_ppm = paid.max().unwrap_or(0);
         if paid_ppm > 0 {
             claims.paid.push(Claim { up_to_sat: capacity_sat, ppm: paid_ppm });
         }

@@ -65,6 +65,10 @@ struct TestNode {
     rules: &'static str,
     policy: Policy,
     learned: bool,
+    /// Whether all channels have the same peer.
+    parallel: bool,
+    /// The number of forwards of 100,000 sat that have failed on each channel.
+    failures: u64,
     book: Book,
 }
 
@@ -83,6 +87,8 @@ impl TestNode {
             rules: FIXED_FEES,
             policy,
             learned: false,
+            parallel: false,
+            failures: 0,
             book: Book::default(),
         }
     }
@@ -96,6 +102,7 @@ impl TestNode {
             json!({ "chan_reserve_sat": 0, "min_htlc_msat": 1, "max_pending_amt_msat": 1 });
         let mut channels = Vec::new();
         let mut forwards = Vec::new();
+        let mut failed = Vec::new();
         for (index, channel) in self.channels.iter().enumerate() {
             let id = self.id(index).to_string();
             let policy =
@@ -112,16 +119,20 @@ impl TestNode {
             };
             forwards.extend((0..channel.outgoing).map(|number| forward(number, "1", &id)));
             forwards.extend((0..channel.incoming).map(|number| forward(number, &id, "1")));
+            failed.extend((0..self.failures).map(|number| {
+                json!({ "timestamp": NOW_S - 1 - number * 3_600, "chan_id_out": id,
+                    "amt_msat": 100_000_000 })
+            }));
         }
         let node = json!({ "pubkey": "02", "version": "0.20.1", "block_height": HEIGHT, "now": NOW_S,
-            "forwards": forwards });
+            "forwards": forwards, "failed_forwards": failed });
         serde_json::from_value(json!({ "node": node, "channels": channels })).unwrap()
     }
 
     fn look(&self) -> Look {
         let channel = |(index, channel): (usize, &TestChannel)| Channel {
             id: self.id(index),
-            peer: [index as u8; 33],
+            peer: [if self.parallel { 0 } else { index as u8 }; 33],
             name: String::new(),
             capacity_sat: CAPACITY_SAT,
             local_sat: channel.local_sat,
@@ -254,6 +265,29 @@ fn a_young_channel_offers_a_tenth_and_nothing_past_its_target() {
     assert_eq!(tiers(&offer(2_500_000).receive), []);
     let filled = TestNode::new(&[TestChannel { incoming: 15, ..young }]).first_offer();
     assert_eq!(filled.send.total_sat() / 1_000, 1_500, "what customers have added");
+}
+
+#[test]
+fn parallel_channels_do_not_sell_below_what_one_of_them_bids_or_paid() {
+    let draining = TestChannel { local_sat: 0, outgoing: 20, ..QUIET };
+    let mut node = TestNode::new(&[draining, TestChannel { local_sat: 2_500_000, ..QUIET }]);
+    node.parallel = true;
+    let offer = node.first_offer();
+    assert_eq!(tiers(&offer.receive)[0].1, 1_000);
+    assert_eq!(tiers(&offer.send), []);
+
+    node.channels[0] = TestChannel { local_sat: 0, ..QUIET };
+    node.book.note_purchase(node.id(0), 1_000_000, 800_000, NOW_S - 60);
+    assert_eq!(tiers(&node.first_offer().send), [(1_000_000, 800)]);
+}
+
+#[test]
+fn failed_forwards_do_not_free_inbound_capacity_that_customers_use() {
+    let filling = TestChannel { local_sat: 1_500_000, fee_ppm: 100, incoming: 40, ..QUIET };
+    let mut node = TestNode::new(&[filling]);
+    assert_eq!(tiers(&node.first_offer().receive), []);
+    node.failures = 40;
+    assert_eq!(tiers(&node.first_offer().receive), []);
 }
 
 #[test]

@@ -58,10 +58,14 @@ pub(super) fn rebates(
     };
     let mut text =
         format!("{accounts}Credit limits: {member} sat per member, {total} sat in total.\n");
-    let unsettled: Vec<String> =
-        list(&answer, "accounts").iter().filter(|_| settle).filter_map(why_unsettled).collect();
-    text.extend(unsettled.iter().map(|reason| debal_text::wrapped(reason, 2)));
-    Ok(Shown { json: answer, text, code: u8::from(!unsettled.is_empty()) })
+    let mut code = 0;
+    for account in list(&answer, "accounts").iter().filter(|_| settle) {
+        let Some(reason) = why_unsettled(account) else { continue };
+        text += &debal_text::wrapped(&reason, 2);
+        // With a member that is online, the payment goes on in the background.
+        code |= u8::from(account["online"] != true);
+    }
+    Ok(Shown { json: answer, text, code })
 }
 
 /// Why an account is still open after `--settle`. Less than one sat is never paid.
@@ -133,4 +137,20 @@ pub(super) fn privacy(privacy: &Value) -> String {
         out += &format!("  {} {}\n", text(it, "channel"), words::plain(text(it, "alias")));
     }
     out
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn an_open_account_of_a_sat_or_more_has_a_reason() {
+        let reason = |net_msat: i64, online: Option<bool>| {
+            why_unsettled(&json!({ "alias": "bob", "net_msat": net_msat, "online": online }))
+        };
+        assert!(reason(-246_000, Some(false)).unwrap().contains("bob: its agent is offline"));
+        assert!(reason(246_000, None).unwrap().contains("no longer in one group"));
+        assert_eq!(reason(999, Some(false)), None);
+    }
 }

@@ -69,8 +69,8 @@ fn final_worth_msat(harness: &Harness) -> i64 {
             - total(harness, VICTIM, "owed_by_us_msat").cast_signed()
     };
     harness.until("the last cycle and its rebate", || {
-        harness.json(TAKER, &["rebates", "--settle"]);
-        harness.json(VICTIM, &["rebates", "--settle"]);
+        harness.run(TAKER, &["rebates", "--settle"]);
+        harness.run(VICTIM, &["rebates", "--settle"]);
         is_idle() && net_claims_msat().abs() < 1_000
     });
     owned_msat(harness, VICTIM) + net_claims_msat()

@@ -72,7 +72,7 @@ fn accounts(agent: &Agent) -> Vec<Value> {
 fn settle(harness: &Harness, owned_before_msat: [i64; 3]) {
     harness.until("empty accounts", || {
         for agent in &harness.agents {
-            agent.json("rebates --settle");
+            agent.run("rebates --settle");
         }
         harness.agents.iter().all(|agent| accounts(agent).is_empty())
     });

@@ -110,9 +110,9 @@ fn swap_with_old(old: usize) {
     // No cycle is large enough to interfere.
     let settings = "leg_min_sat = 990000\n\
                     [swaps]\nenabled = true\nmax_fee_ppm = 90000\nfees_day_sat = 90000\n";
-    // Without demand, a current agent buys only to reach a target. An old one lacks that key.
-    let target = |at| if at == old { "" } else { "[rebalancing]\nenforce_target = true\n" };
-    start_beside(&lab, &mut nodes[..2], |at| format!("{settings}{}", target(at)));
+    // Without demand, an agent buys only to reach a target.
+    let target = "[rebalancing]\nenforce_target = true\n";
+    start_beside(&lab, &mut nodes[..2], |_| format!("{settings}{target}"));
     let miner = Miner::new(&lab);
     let is_done = |list: &Value| {
         miner.tick();

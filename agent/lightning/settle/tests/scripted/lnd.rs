@@ -148,7 +148,7 @@ async fn a_macaroon_that_cannot_pay_is_told_by_name() {
     let node = LndNode::new(config(&fake, Wire::Grpc, Task::Fees)).unwrap();
     let denied = node.state(Secret::new([5; 32]).lock_hash()).await.unwrap_err();
     assert!(matches!(denied, Error::Forbidden { .. }), "{denied}");
-    assert!(denied.to_string().contains("debal permissions settle"), "{denied}");
+    assert!(denied.to_string().contains("LookupInvoice; `debal doctor` says"), "{denied}");
     let denied = node.sign("debal").await.unwrap_err();
     assert!(denied.to_string().contains("debal permissions join"), "{denied}");
 }

@@ -26,7 +26,7 @@ impl Daemon {
         Ok(self.group.create(name, epoch_ms).await?)
     }
 
-    /// Issues an invitation that admits one node. Whoever has it can join, so send
+    /// Issues an invitation that admits one node. Anyone with it can join, so send
     /// [`Invitation::encode`] privately; the other side parses that text.
     ///
     /// # Errors

@@ -51,7 +51,8 @@ impl Approvals {
         desk: Arc<ApprovalQueue>,
         has_rules: bool,
     ) -> Result<Self, String> {
-        let (path, mode) = (directory.old_fee_approvals(), desk.policy().mode);
+        let path = directory.old_fee_approvals();
+        let mode = desk.policy().mode;
         let (old, made) = match read_old(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Default::default(),
             read => read.map_err(|error| {

@@ -272,5 +272,5 @@ fn four_members_with_targets_and_no_fees_to_spend_are_balanced_after_two_epochs(
     let epochs: std::collections::BTreeSet<_> = committed.map(|it| it["epoch"].as_u64()).collect();
     println!("{shares:?} in epochs {epochs:?}\n{}", harness.text(0, &["cycles"]));
     assert!(epochs.len() <= 2, "{all:#?}");
-    assert_eq!(members.map(|it| total(&harness, it, "cost_msat")), [0; 4]);
+    assert_eq!(members.map(|member| total(&harness, member, "cost_msat")), [0; 4]);
 }

@@ -1,4 +1,4 @@
-//! An agent whose operator is away: edited files, outages, changing channel ids, a second agent.
+//! An unattended agent: edited files, outages, changing channel ids, a second agent.
 
 use super::{found, local_sat, now_s, start, start_with_rules, wait_for_polls};
 use crate::common::Agent;

@@ -64,7 +64,7 @@ async function order(button, question, yes, request) {
 }
 
 async function invite({ target }) {
-  const question = "Create an invitation? Whoever has it can join the group once, and then sees your offers and bucketed balances.";
+  const question = "Create an invitation? Anyone with it can join the group once, and then sees your offers and bucketed balances.";
   const answer = await order(target, question, "Create", { op: "group_invite" });
   if (!answer) return;
   const dialog = byId("invitation");

@@ -179,7 +179,7 @@ impl Keeper<'_> {
         let mut assessed: Vec<Assessed<'_>> = look.channels.iter().map(assess).collect();
         let offered = assessed.iter().filter(|one| !survey.only_takes_surplus(one.channel));
         let needs: BTreeMap<u64, Need> =
-            offered.filter_map(|it| Some((it.channel.id, it.need.clone()?))).collect();
+            offered.filter_map(|entry| Some((entry.channel.id, entry.need.clone()?))).collect();
         let group = source.group().await;
         if let Some(terms) = &group {
             self.last.bidding.begin(terms, &needs.keys().copied().collect(), now_s);

@@ -115,7 +115,10 @@ impl Service {
                 let audit = self.look(|node, now| node.audit(now)).await?;
                 let mut shown = render::audit(&audit);
                 // `debal drain` waits until nothing is open.
-                let paying = self.keeping.as_ref().is_some_and(|it| it.manager.has_open_payments());
+                let paying = self
+                    .keeping
+                    .as_ref()
+                    .is_some_and(|keeping| keeping.manager.has_open_payments());
                 let open = shown["open_transfers"].as_array_mut().filter(|_| paying);
                 open.into_iter().for_each(|open| open.push(json!("refill")));
                 Ok(shown)

@@ -130,9 +130,11 @@ pub(crate) fn missing_lnd_methods(
 ) -> Vec<&'static str> {
     let missing = needed.filter(|(name, _)| !debal_lnd::covers(grants, name));
     let short = missing.filter_map(|(name, _)| name.rsplit('/').next());
-    // Cleaning up is optional, and only `debal swaps recover` lists invoices.
+    // Cleaning up and mission control are optional, and only `debal swaps recover` lists invoices.
     let optional = |name: &str| {
-        name.starts_with("Delete") || name == "ListInvoices" || unneeded.contains(&name)
+        name.starts_with("Delete")
+            || ["ListInvoices", "QueryMissionControl"].contains(&name)
+            || unneeded.contains(&name)
     };
     let mut missing: Vec<_> = short.filter(|name| !optional(name)).collect();
     missing.sort_unstable();

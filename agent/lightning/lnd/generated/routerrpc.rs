@@ -148,6 +148,34 @@ pub struct SendPaymentRequest {
     #[prost(int64, tag = "13")]
     pub fee_limit_msat: i64,
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct QueryMissionControlRequest {
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct QueryMissionControlResponse {
+    #[prost(message, repeated, tag = "2")]
+    pub pairs: ::prost::alloc::vec::Vec<PairHistory>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PairHistory {
+    #[prost(bytes = "vec", tag = "1")]
+    pub node_from: ::prost::alloc::vec::Vec<u8>,
+    #[prost(bytes = "vec", tag = "2")]
+    pub node_to: ::prost::alloc::vec::Vec<u8>,
+    #[prost(message, optional, tag = "7")]
+    pub history: ::core::option::Option<PairData>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PairData {
+    #[prost(int64, tag = "1")]
+    pub fail_time: i64,
+    #[prost(int64, tag = "4")]
+    pub fail_amt_msat: i64,
+    #[prost(int64, tag = "5")]
+    pub success_time: i64,
+    #[prost(int64, tag = "7")]
+    pub success_amt_msat: i64,
+}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
 pub enum ChanStatusAction {

@@ -33,6 +33,7 @@ pub(crate) struct Inner {
     faults: Mutex<Faults>,
     calls: Mutex<Vec<String>>,
     network: Network,
+    layers: Mutex<Vec<serde_json::Value>>,
 }
 
 /// A running scripted node. It stops when dropped.
@@ -55,12 +56,18 @@ impl Fake {
             faults: Mutex::default(),
             calls: Mutex::default(),
             network: network.clone(),
+            layers: Mutex::default(),
         };
         let directory = tempfile::tempdir().unwrap();
         let fake = Self { inner: Arc::new(inner), directory, listening: Mutex::new(None) };
         network.join(&fake.inner);
         fake.door(Door::Open);
         fake
+    }
+
+    /// Adds a layer to the answer of `askrene-listlayers`.
+    pub fn add_layer(&self, layer: serde_json::Value) {
+        self.inner.layers.lock().unwrap().push(layer);
     }
 
     /// Where its socket is.

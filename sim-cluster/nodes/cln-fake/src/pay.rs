@@ -428,6 +428,7 @@ pub(crate) async fn answer(inner: &Inner, method: &str, params: &Value) -> Optio
             let timed_out = "Timed out while waiting".to_owned();
             ended.unwrap_or(Err((200, timed_out)))
         }
+        "askrene-listlayers" => Ok(json!({"layers": *inner.layers.lock().unwrap()})),
         "delpay" => network.with(|state| {
             let place = (key, hash);
             let status = match state.payments.get(&place).and_then(|payment| payment.end.as_ref()) {

@@ -4,6 +4,7 @@
 //! It must never let lightningd choose a channel, and never send one hash twice. Its own list of
 //! methods has no holding: what comes back is held by the two programs ([`Payments::hold`]).
 
+use super::layers::{Constraint, Layers};
 use super::method::{LIST_SEND_PAYS, SEND_PAY, WAIT_SEND_PAY};
 use super::{ChannelUpdate, LastHop, OpenChannel, Payments};
 use crate::channel::{Channel, Policy};
@@ -26,6 +27,7 @@ const GROUP: u64 = 1;
 const LOST_AFTER: Duration = Duration::from_secs(600);
 
 const DELETE_PAYMENT: &str = "delpay";
+const LIST_LAYERS: &str = "askrene-listlayers";
 
 const STILL_WAITING: i64 = 200;
 const KNOWN: i64 = 201;
@@ -33,7 +35,7 @@ const FAILURES: [i64; 4] = [202, 203, 204, 209];
 const NEVER_MADE: i64 = 208;
 
 /// Every method that is needed for it; [`super::allow_list`] has those that hold.
-static METHODS: [Method; 8] = [
+static METHODS: [Method; 9] = [
     read(GET_INFO, MIB, 1),
     read(LIST_PEER_CHANNELS, 128 * MIB, 4),
     // The whole network: 80,000 channels are some 40 MB.
@@ -43,6 +45,7 @@ static METHODS: [Method; 8] = [
     read(WAIT_SEND_PAY, MIB, 4),
     read(LIST_SEND_PAYS, 16 * MIB, 1),
     Method { name: DELETE_PAYMENT, kind: Kind::Repeatable, limit_bytes: MIB, patience: 1 },
+    read(LIST_LAYERS, 32 * MIB, 1),
 ];
 
 /// Names of the methods an [`Around`] may call.
@@ -263,6 +266,16 @@ impl Around {
             Err(refusal) if FAILURES.contains(&refusal.code) => Ok(failed(&refusal)),
             Err(refusal) => Err(refusal.error(SEND_PAY)),
         }
+    }
+
+    /// The constraints of all askrene layers, in which `xpay` and other plugins keep what their
+    /// payments found.
+    ///
+    /// # Errors
+    /// A node without askrene refuses; those of any read.
+    pub async fn constraints(&self) -> Result<Vec<Constraint>> {
+        let layers: Layers = self.calls.cln.call(LIST_LAYERS, json!({})).await?;
+        Ok(layers.constraints())
     }
 
     /// Deletes a payment if it has failed, and otherwise does nothing.

@@ -8,6 +8,7 @@
 pub mod around;
 mod channel;
 mod holder;
+mod layers;
 mod method;
 mod outgoing;
 pub mod rebates;
@@ -15,6 +16,7 @@ mod update;
 
 pub use channel::{LastHop, OpenChannel, OpenHtlc};
 pub use holder::{Held, HeldState, Holder, Leg};
+pub use layers::Constraint;
 pub use method::allow_list;
 pub use outgoing::{PaymentState, SendPay};
 pub use update::ChannelUpdate;

@@ -16,6 +16,7 @@ pub(crate) const SETTLE_INVOICE: &str = "/invoicesrpc.Invoices/SettleInvoice";
 pub(crate) const CANCEL_INVOICE: &str = "/invoicesrpc.Invoices/CancelInvoice";
 pub(crate) const SEND_TO_ROUTE: &str = "/routerrpc.Router/SendToRouteV2";
 pub(crate) const TRACK_PAYMENT: &str = "/routerrpc.Router/TrackPaymentV2";
+pub(crate) const QUERY_MISSION_CONTROL: &str = "/routerrpc.Router/QueryMissionControl";
 pub(crate) const DELETE_PAYMENT: &str = "/lnrpc.Lightning/DeletePayment";
 pub(crate) const DELETE_INVOICE: &str = "/lnrpc.Lightning/DeleteCanceledInvoice";
 
@@ -41,7 +42,7 @@ use Permission::{InfoRead, InvoicesRead, MessageWrite, OffchainRead, OnchainRead
 use Route::{Get, Post};
 
 /// Every method of [`super::Payments`], in the order of a bake line.
-static METHODS: [Method; 14] = [
+static METHODS: [Method; 15] = [
     read(GET_INFO, Get("/v1/getinfo"), InfoRead, "node key, version, height"),
     large(read(LIST_CHANNELS, Get("/v1/channels"), OffchainRead, "channel balances"), 64 * MIB, 4),
     large(
@@ -74,6 +75,11 @@ static METHODS: [Method; 14] = [
         kind: Kind::Repeatable,
         ..read(SIGN_MESSAGE, Post("/v1/signmessage"), MessageWrite, "sign with the node key")
     },
+    large(
+        read(QUERY_MISSION_CONTROL, Get("/v2/router/mc"), OffchainRead, "results of past payments"),
+        32 * MIB,
+        1,
+    ),
     cleanup(DELETE_PAYMENT, "/v1/payment", Permission::OffchainWrite),
     cleanup(DELETE_INVOICE, "/v1/invoices", Permission::InvoicesWrite),
 ];

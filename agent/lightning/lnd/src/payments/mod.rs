@@ -30,6 +30,7 @@ mod cleanup;
 mod id;
 mod invoice;
 pub(crate) mod method;
+mod mission_control;
 pub mod rebates;
 mod route;
 mod track;
@@ -38,6 +39,7 @@ pub use channel::{Aliases, ChannelHtlc, OpenChannel};
 pub use id::{PaymentAddress, PaymentHash, Preimage};
 pub use invoice::{HeldHtlc, HoldInvoice, Invoice, InvoiceDetails, InvoiceState};
 pub use method::allow_list;
+pub use mission_control::PairResult;
 pub use route::{Hop, Outcome, PolicyTold, Route, RouteFailure};
 pub use track::{Payment, PaymentState};
 

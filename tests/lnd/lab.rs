@@ -62,6 +62,21 @@ impl Lab {
         Self::with(programs, nodes, (0..nodes).map(channel).collect())
     }
 
+    /// Starts four nodes with two circular routes for node 0: over nodes 1 and 2, where the channel
+    /// between them is depleted, and the longer one over 1, 3 and 2.
+    pub fn detour(programs: &Path) -> Self {
+        let channel =
+            |from, to, percent| Wanted { from, to, pushed_sat: CAPACITY_SAT * percent / 100 };
+        let channels = [
+            channel(0, 1, 10),
+            channel(0, 2, 90),
+            channel(2, 1, 2),
+            channel(1, 3, 10),
+            channel(3, 2, 10),
+        ];
+        Self::with(programs, 4, channels.into())
+    }
+
     fn with(programs: &Path, nodes: usize, channels: Vec<Wanted>) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let ports = ports(Ground::ports(nodes));

@@ -5,8 +5,8 @@
 
 use crate::map::{Edge, Key, Policy};
 use crate::node::{
-    Arrival, Channel, ChannelAliases, Due, End, Error, Graph, Info, Node, OpenHtlc, Payment,
-    Result, Standing, Why,
+    Arrival, Channel, ChannelAliases, Due, End, Error, Graph, HopResult, Info, Node, OpenHtlc,
+    Payment, Result, ResultOf, Standing, Why,
 };
 use crate::pay::FINAL_CLTV_DELTA;
 use async_trait::async_trait;
@@ -200,6 +200,20 @@ impl Node for ClnPayer {
             permanent_id: last.permanent_id,
         };
         Ok(self.own_channels().await?.into_iter().map(read).collect())
+    }
+
+    async fn hop_results(&self) -> Vec<HopResult> {
+        let mut results = Vec::new();
+        for constraint in self.around.constraints().await.unwrap_or_default() {
+            let of = ResultOf::Channel { id: constraint.channel_id, back: constraint.back };
+            if let Some(msat) = constraint.minimum_msat {
+                results.push(HopResult::passed(of, msat, constraint.at_s));
+            }
+            if let Some(msat) = constraint.maximum_msat {
+                results.push(HopResult::failed(of, msat.saturating_add(1), constraint.at_s));
+            }
+        }
+        results
     }
 
     async fn graph(&self) -> Result<Graph> {

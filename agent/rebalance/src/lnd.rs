@@ -4,14 +4,14 @@
 
 use crate::map::{Edge, Policy};
 use crate::node::{
-    Arrival, Channel, ChannelAliases, End, Error, Graph, Info, Node, OpenHtlc, Payment, Result,
-    Standing, Why,
+    Arrival, Channel, ChannelAliases, End, Error, Graph, HopResult, Info, Node, OpenHtlc, Payment,
+    Result, ResultOf, Standing, Why,
 };
 use async_trait::async_trait;
 use debal_lnd::NodeKey;
 use debal_lnd::payments::{
-    Aliases, HeldHtlc, HoldInvoice, Hop, InvoiceState, OpenChannel, Outcome, PaymentAddress,
-    PaymentHash, PaymentState, Payments, Preimage, Route, RouteFailure,
+    Aliases, HeldHtlc, HoldInvoice, Hop, InvoiceState, OpenChannel, Outcome, PairResult,
+    PaymentAddress, PaymentHash, PaymentState, Payments, Preimage, Route, RouteFailure,
 };
 use futures::StreamExt;
 use std::collections::BTreeMap;
@@ -34,6 +34,8 @@ pub struct LndPayer {
     ids: Mutex<BTreeMap<u64, ChannelIds>>,
     /// Cleared once the node or the macaroon refuses to delete payments or invoices.
     may_delete: [AtomicBool; 2],
+    /// Cleared once it refuses to show mission control: lnd logs each refusal as an error.
+    may_query: AtomicBool,
 }
 
 /// The ids of one of our channels, which differ for private and zero-conf channels.
@@ -56,7 +58,12 @@ impl LndPayer {
     /// Takes a client that may pay.
     #[must_use]
     pub fn new(lnd: Payments) -> Self {
-        Self { lnd, ids: Mutex::default(), may_delete: [true, true].map(AtomicBool::new) }
+        Self {
+            lnd,
+            ids: Mutex::default(),
+            may_delete: [true, true].map(AtomicBool::new),
+            may_query: AtomicBool::new(true),
+        }
     }
 
     fn ids(&self) -> MutexGuard<'_, BTreeMap<u64, ChannelIds>> {
@@ -120,17 +127,17 @@ fn policy(policy: &debal_lnd::Policy) -> Policy {
 }
 
 /// Makes an optional call, and gives it up for good once the macaroon or the version rules it out.
-async fn unless_refused(
+async fn unless_refused<T: Default>(
     allowed: &AtomicBool,
-    call: impl Future<Output = debal_lnd::Result<()>>,
-) -> Result<()> {
+    call: impl Future<Output = debal_lnd::Result<T>>,
+) -> Result<T> {
     if !allowed.load(Ordering::Relaxed) {
-        return Ok(());
+        return Ok(T::default());
     }
     match call.await {
         Err(debal_lnd::Error::Denied { .. } | debal_lnd::Error::Unimplemented { .. }) => {
             allowed.store(false, Ordering::Relaxed);
-            Ok(())
+            Ok(T::default())
         }
         other => other.map_err(Error::from),
     }
@@ -223,6 +230,17 @@ impl Node for LndPayer {
             permanent_id: None,
         };
         Ok(Some(self.lnd.describe_graph().await?.edges.iter().map(read).collect()))
+    }
+
+    async fn hop_results(&self) -> Vec<HopResult> {
+        let read = |result: &PairResult| HopResult {
+            of: ResultOf::Pair { from: result.from.0, to: result.to.0 },
+            amount_msat: result.amount_msat,
+            passed: result.passed,
+            at_s: result.at_s,
+        };
+        let results = unless_refused(&self.may_query, self.lnd.mission_control()).await;
+        results.unwrap_or_default().iter().map(read).collect()
     }
 
     async fn graph(&self) -> Result<Graph> {

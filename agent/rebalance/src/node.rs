@@ -88,6 +88,54 @@ pub struct Graph {
     pub names: Vec<(Key, String)>,
 }
 
+/// The hop that a [`HopResult`] is about.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum ResultOf {
+    /// Any channel from one node to another, as lnd records it.
+    Pair {
+        /// The node that forwards.
+        from: Key,
+        /// The next node.
+        to: Key,
+    },
+    /// One direction of a channel, as Core Lightning records it.
+    Channel {
+        /// Its short id.
+        id: u64,
+        /// Towards the smaller key.
+        back: bool,
+    },
+}
+
+/// What one of the node's payments, by whichever program, found at a hop.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct HopResult {
+    /// The hop.
+    pub of: ResultOf,
+    /// The amount of the HTLC.
+    pub amount_msat: u64,
+    /// Whether the hop had the balance for it.
+    pub passed: bool,
+    /// Unix seconds.
+    pub at_s: u64,
+}
+
+impl HopResult {
+    /// The hop forwarded the amount.
+    #[must_use]
+    pub const fn passed(of: ResultOf, amount_msat: u64, at_s: u64) -> Self {
+        Self { of, amount_msat, passed: true, at_s }
+    }
+
+    /// The hop lacked the balance for the amount.
+    #[must_use]
+    pub const fn failed(of: ResultOf, amount_msat: u64, at_s: u64) -> Self {
+        Self { of, amount_msat, passed: false, at_s }
+    }
+}
+
 /// A payment to ourselves.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Payment {
@@ -191,6 +239,11 @@ pub trait Node: Send + Sync {
     /// The public graph, our own channels included. Their `max_msat` respects the limits on the
     /// amount in flight.
     async fn graph(&self) -> Result<Graph>;
+    /// What its own payments have found about other channels. It is only advice, so a node that
+    /// keeps no such record, or refuses to show it, has none.
+    async fn hop_results(&self) -> Vec<HopResult> {
+        Vec::new()
+    }
     /// Whether its graph has inbound fees. Only lnd reads them from gossip.
     fn sees_inbound_fees(&self) -> bool {
         true

@@ -8,7 +8,7 @@ use crate::belief::ModelGraph;
 use crate::failure::Failure;
 use crate::journal::{Journal, learned};
 use crate::map::Map;
-use crate::node::{Channel, Graph, Info, Node};
+use crate::node::{Channel, Graph, HopResult, Info, Node};
 use crate::options::Options;
 use crate::report::{Report, RunResult};
 use crate::request::Request;
@@ -51,6 +51,11 @@ impl Quoter {
         let (beliefs, seen) =
             state.map(|state| learned(&place_of(state, &node.0))).unwrap_or_default();
         Self { read: Read::indexed((map, &model), node, (beliefs, &seen), now_s), model }
+    }
+
+    /// Uses the results of [`Node::hop_results`] until the next [`Self::updated`], as a run does.
+    pub fn import(&mut self, results: &[HopResult]) {
+        self.read.beliefs.import(&self.read.map, results, self.read.now_s);
     }
 
     /// A dry run without a fee budget. Only the channels are read from `node`, for their limits.

@@ -425,6 +425,7 @@ pub(crate) async fn read(
     let (channels, aliases, graph) = all?;
     let mut read = Read::new((info, channels, &graph), (beliefs, &seen), now_s);
     read.names = read.names.with_aliases(&aliases);
+    read.beliefs.import(&read.map, &node.hop_results().await, now_s);
     Ok(read)
 }
 

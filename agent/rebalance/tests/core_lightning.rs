@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 use debal_cln_fake::{
-    BETWEEN, Fake, Network, OWN_KEY, OpenChannel, PEERS, Plugin, chan_id, circle,
+    BETWEEN, Fake, Fault, Network, OWN_KEY, OpenChannel, PEERS, Plugin, chan_id, circle,
 };
 use debal_hold::Program;
 use debal_rebalance::ask::{Aim, Ask};
@@ -107,6 +107,27 @@ async fn a_thin_channel_on_the_way_teaches_a_smaller_amount() {
     assert!(done.moved_sat > 400_000, "in several payments: {done:?}");
     let failed = done.payments.iter().filter(|one| one.outcome != "paid").count();
     assert_eq!(lab.fake.calls().iter().filter(|call| *call == "delpay").count(), failed);
+}
+
+#[tokio::test]
+async fn the_first_payment_fits_what_askrene_knows_if_the_node_shows_it() {
+    let first_outcome = async |permitted: bool| {
+        let lab = Lab::start(true);
+        lab.fake.with(|node| node.thin.insert(BETWEEN.to_owned(), 400_000_000));
+        let direction = format!("{BETWEEN}/{}", u8::from(PEERS[0] > PEERS[1]));
+        let now_s = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
+        lab.fake.add_layer(json!({"layer": "xpay", "constraints": [
+            {"short_channel_id_dir": direction, "timestamp": now_s, "minimum_msat": 390_000_000},
+            {"short_channel_id_dir": direction, "timestamp": now_s, "maximum_msat": 400_000_000},
+            {"short_channel_id_dir": "nonsense/2", "timestamp": now_s, "maximum_msat": 0},
+        ]}));
+        if !permitted {
+            lab.fake.fail("askrene-listlayers", 1, Fault::Refuse(-32601, "Unknown command"));
+        }
+        lab.half(&Terms::default()).await.unwrap().payments[0].outcome.clone()
+    };
+    assert_eq!(first_outcome(true).await, "paid");
+    assert_eq!(first_outcome(false).await, "insufficient liquidity from SHOP to HUB");
 }
 
 #[tokio::test]

@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+mod mission_control;
 mod rebate;
 
 use debal_lnd::payments::rebates::{self, Rebates};
@@ -12,9 +13,13 @@ use debal_rebalance::rebates::{ClnRebates, LndRebates, RebateNode};
 use debal_rebalance::ring::run;
 use debal_test_support::{needs, wait_for};
 use serde_json::Value;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 const NODES: usize = 4;
+
+/// One network at a time, so that a small machine is not overloaded.
+static NETWORK: Mutex<()> = Mutex::new(());
 
 fn wait(what: &str, done: impl FnMut() -> bool) {
     wait_for(what, Duration::from_secs(120), done);
@@ -41,6 +46,7 @@ fn ask(lab: &Lab, node: usize, key: &str, ppm: u32) {
 #[needs(lnd)]
 #[test]
 fn one_command_brings_a_ring_of_real_nodes_to_the_middle() {
+    let _network = NETWORK.lock().unwrap_or_else(PoisonError::into_inner);
     let programs = programs().unwrap();
     let mut lab = Lab::ring(&programs, NODES);
     let keys: Vec<String> = (0..NODES)

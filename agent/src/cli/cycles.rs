@@ -128,6 +128,13 @@ pub(super) fn privacy(privacy: &Value) -> String {
         out += &format!("  {}: {min} to {max} sat on one side\n", text(it, "channel"));
     }
     out += "Members also see every planned cycle, its outcome and the reason for a refusal,\nand may see your rebate statements. Your customers' payments are never published,\nbut a refusal can confirm a leader's guess at the amount of a pending one.\n";
+    out += &debal_text::wrapped(
+        "Bids and asks reveal what liquidity is worth to you, and so your fee rates and roughly \
+         your demand. A bid can also reveal the price of your best circular payment. That price \
+         and your routes depend on what your node's other payments found (lnd's mission control, \
+         or Core Lightning's askrene layers), which is read where permitted but never published.",
+        0,
+    );
     let kept = list(privacy, "not_shared");
     out += &format!(
         "\nNot published by you (private, share = false, or parallel to one): {}\n",

@@ -57,7 +57,7 @@ pub(super) fn cycle(id: &str, asked: &Rows) -> Result<Shown, Failure> {
 
 fn details(cycle: &Value) -> String {
     let time = clock::date_time(number(cycle, "unix_ms"));
-    let scorer = if cycle["scorer"] == "model" { "GNN" } else { "plain bounds" };
+    let scorer = if cycle["scorer"] == "model" { "GNN" } else { "fallback prior" };
     let probability = percent(number(cycle, "probability_ppm"));
     let reason = cycle["reason"].as_str().map(|reason| format!(": {}", line(reason)));
     let mut out = labelled("cycle", text(cycle, "id"));

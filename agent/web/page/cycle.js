@@ -53,7 +53,7 @@ function hopItem(hop, index) {
 /** Opens the dialog. `outcome` is the cycle's state in words. */
 export function open(cycle, outcome) {
   const dialog = byId("cycle");
-  const scorer = cycle.scorer === "model" ? "GNN" : "plain bounds";
+  const scorer = cycle.scorer === "model" ? "GNN" : "fallback prior";
   put(byId("cycle-head"), `Cycle ${(cycle.id ?? "").slice(0, 8)}`);
   put(dialog.querySelector(".outcome"), `${outcome}. The leader's ${scorer} gave it a probability of ${chance(cycle.probability_ppm)}.`);
   dialog.querySelector(".drawing").replaceChildren(picture(cycle));

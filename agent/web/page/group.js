@@ -44,12 +44,14 @@ function sums({ committed, moved_msat, cost_msat, saved_msat, without_quote }) {
 const RESULTS_TO_JUDGE = 30;
 
 /** How well the GNN has predicted this node's attempts, as `debal status` says it. */
-function record({ results, model_loss, bounds_loss, model_in_use }) {
-  const inUse = model_in_use ? "The GNN scores routes." : "Plain bounds score routes in place of the GNN.";
+function record({ results, model_loss, bounds_loss, rule_loss, model_in_use, rule_in_use }) {
+  const fallback = rule_in_use ? "The rule that the dearer side is empty" : "A fixed prior";
+  const inUse = model_in_use ? "The GNN scores routes." : `${fallback} scores routes in place of the GNN.`;
   if (!results) return `${inUse} This node has not yet tried a hop with an uncertain result.`;
-  const [model, bounds] = [model_loss, bounds_loss].map(loss => Math.round(100 * Math.exp(-loss)));
+  const [model, fixed, rule] = [model_loss, bounds_loss, rule_loss].map(loss => Math.round(100 * Math.exp(-loss)));
+  const byRule = rule_loss === undefined ? "" : `, the rule that the dearer side is empty ${rule} %`;
   const doubt = results < RESULTS_TO_JUDGE ? " That is too few to judge." : "";
-  return `${inUse} Over ${counted(results, "uncertain hop")} of this node, the GNN typically gave the actual result ${model} %, and plain bounds ${bounds} %; a coin toss gives 50 %.${doubt}`;
+  return `${inUse} Over ${counted(results, "uncertain hop")} of this node, the GNN typically gave the actual result ${model} %${byRule}, and a fixed prior ${fixed} %; a coin toss gives 50 %.${doubt}`;
 }
 
 /** Sends an order once the operator has confirmed it; the answer, or null. */

@@ -60,7 +60,7 @@ impl Party {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Scorer {
-    /// Observed bounds, with a fixed prior between them.
+    /// Observed bounds, with a fallback prior between them: the fixed one, or the rule on fees.
     Bounds,
     /// The GNN.
     Model,

@@ -18,11 +18,18 @@ use sim_cluster::topology;
 use std::io::Write as _;
 use std::path::Path;
 
+/// The options that only `debal-lab bench` has.
+#[derive(Clone, Copy)]
+pub struct Extras<'a> {
+    pub needs_model: Option<&'a Path>,
+    pub realistic: bool,
+}
+
 /// Runs one experiment and writes what was asked for.
 ///
 /// # Errors
 /// A graph that is none, a method that fails, a file that cannot be written.
-pub fn run(command: &BenchCommand, needs_model: Option<&Path>) -> Result<(), ClusterError> {
+pub fn run(command: &BenchCommand, extras: Extras<'_>) -> Result<(), ClusterError> {
     match command {
         BenchCommand::B1(options) => {
             let chosen = b1::Options {
@@ -72,7 +79,7 @@ pub fn run(command: &BenchCommand, needs_model: Option<&Path>) -> Result<(), Clu
             let report = watched(|watch| payers::run(options, watch))?;
             write(&options.output, &[(report, &payers::COLUMNS, &payers::PLOTS)])
         }
-        BenchCommand::Alone(command) => alone(command, needs_model),
+        BenchCommand::Alone(command) => alone(command, extras),
         BenchCommand::B4 { options, paths } => {
             let read = |path| std::fs::read(path).map_err(|e| ClusterError::io("read", path, &e));
             let chosen = b4::Options {
@@ -91,7 +98,7 @@ pub fn run(command: &BenchCommand, needs_model: Option<&Path>) -> Result<(), Clu
     }
 }
 
-fn alone(command: &AloneCommand, needs_model: Option<&Path>) -> Result<(), ClusterError> {
+fn alone(command: &AloneCommand, extras: Extras<'_>) -> Result<(), ClusterError> {
     match command {
         AloneCommand::B7 { seeds, output } => {
             let mut parts: Vec<Part<'_>> = Vec::new();
@@ -104,13 +111,14 @@ fn alone(command: &AloneCommand, needs_model: Option<&Path>) -> Result<(), Clust
         AloneCommand::B8 { graph, balances, wishes, methods, output } => {
             let report = watched(|watch| {
                 let graph = graph.as_deref().map_or_else(topology::embedded, topology::load)?;
-                public::run(&graph, *balances, *wishes as usize, methods, watch)
+                let balances = public::Balances { shares: *balances, realistic: extras.realistic };
+                public::run(&graph, balances, *wishes as usize, methods, watch)
             })?;
             write(output, &[(report, &public::COLUMNS, &public::PLOTS)])
         }
         AloneCommand::B9 { seeds, days, every, drawn, output } => {
             let span = month::Span { days: *days, every_h: *every, drawn: *drawn };
-            let model = need_model(needs_model)?;
+            let model = need_model(extras.needs_model)?;
             let report = watched(|watch| month::run(1..=*seeds, span, &model, watch))?;
             write(output, &[(report, &month::COLUMNS, &month::PLOTS)])
         }

@@ -33,6 +33,9 @@ enum Command {
         /// For b9 and b11: a model from `debal learn train --what needs`, not the built-in one
         #[arg(long, value_name = "FILE")]
         needs_model: Option<PathBuf>,
+        /// For b8: make the dearer side the emptier one in four of five channels, as on mainnet
+        #[arg(long)]
+        realistic: bool,
         /// The experiment.
         #[command(subcommand)]
         command: Experiment,
@@ -62,14 +65,11 @@ enum Experiment {
 }
 
 impl Experiment {
-    fn run(
-        &self,
-        needs_model: Option<&std::path::Path>,
-    ) -> Result<(), sim_cluster::error::ClusterError> {
+    fn run(&self, extras: bench::Extras<'_>) -> Result<(), sim_cluster::error::ClusterError> {
         match self {
-            Self::Single(command) => bench::run(command, needs_model),
+            Self::Single(command) => bench::run(command, extras),
             Self::B10(options) => bench::membership(options),
-            Self::B11(options) => bench::earnings(options, needs_model),
+            Self::B11(options) => bench::earnings(options, extras.needs_model),
         }
     }
 }
@@ -81,12 +81,15 @@ fn main() -> ExitCode {
         Command::Learn { words } => {
             debal_train::cli::run(&words, &mut std::io::stdout(), &mut std::io::stderr()).into()
         }
-        Command::Bench { command, needs_model } => match command.run(needs_model.as_deref()) {
-            Ok(()) => ExitCode::SUCCESS,
-            Err(error) => {
-                eprintln!("error: {error}");
-                ExitCode::from(error.exit_code())
+        Command::Bench { command, needs_model, realistic } => {
+            let extras = bench::Extras { needs_model: needs_model.as_deref(), realistic };
+            match command.run(extras) {
+                Ok(()) => ExitCode::SUCCESS,
+                Err(error) => {
+                    eprintln!("error: {error}");
+                    ExitCode::from(error.exit_code())
+                }
             }
-        },
+        }
     }
 }

@@ -161,7 +161,7 @@ impl Planner {
         Ok(())
     }
 
-    /// The scores of the GNN and of plain bounds on our own attempts, and the estimator in use.
+    /// The scores of the GNN and its fallbacks on our own attempts, and the prior in use.
     #[must_use]
     pub fn calibration(&self) -> Calibration {
         self.beliefs.calibration()

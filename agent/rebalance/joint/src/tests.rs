@@ -4,7 +4,8 @@ use super::*;
 use debal_cycles::{
     AmountTag, ChannelSummary, Credit, FeePolicy, HopFailure, Outcome, Refusal, Scorer, Tier,
 };
-use debal_rebalance::map::{Edge, Policy};
+use debal_rebalance::map::{Edge, Map, Policy};
+use debal_rebalance::node::{HopResult, ResultOf};
 use debal_types::Bounded;
 
 const NOW_S: u64 = 1_800_000_000;
@@ -405,6 +406,36 @@ fn a_reported_failure_is_planned_around_although_our_own_result_stands() {
     let next = world.plan(&mut leader, &offers);
     let mut over_it = next.iter().filter(|cycle| channels(cycle).contains(&1));
     assert!(over_it.all(|cycle| cycle.amount_msat() <= first.hops[3].amount_msat / 2));
+}
+
+#[test]
+fn what_is_imported_from_the_node_changes_neither_observations_nor_plans() {
+    let world = apart(1);
+    let way = |id| Way { id, capacity_sat: CAPACITY_SAT, back: false };
+    let published = |results: &[HopResult]| {
+        let state = tempfile::tempdir().unwrap();
+        // What a circular payment of member 1 leaves in the state directory.
+        let mut found = Beliefs::default();
+        found.import(&Map::new([1; 33], &world.edges), results, NOW_S);
+        let lone_chance = found.chance(way(1), 100_000, NOW_S);
+        found.passed(way(1), 1_234_567, NOW_S);
+        let journal = journal::Journal::open(&moves::place(state.path(), &[1; 33]), NOW_S);
+        journal.unwrap().learn(&found, &[], NOW_S).unwrap();
+        let mut leader = world.planner(1, Some(state.path()));
+        leader.sync(NOW_S).unwrap();
+        (lone_chance, leader.observations(NOW_S), world.plan(&mut leader, &world.offers(1)))
+    };
+    let failed = |edge: &Edge| {
+        [false, true].map(|back| {
+            HopResult::failed(ResultOf::Channel { id: edge.id, back }, 50_000_000, NOW_S)
+        })
+    };
+    let results: Vec<HopResult> = world.edges.iter().flat_map(failed).collect();
+    let (lone_chance, observations, plan) = published(&[]);
+    let (informed_chance, informed_observations, informed_plan) = published(&results);
+    assert!(informed_chance < lone_chance / 2.0 && !observations.is_empty() && !plan.is_empty());
+    assert_eq!(informed_observations, observations);
+    assert_eq!(informed_plan, plan);
 }
 
 #[test]

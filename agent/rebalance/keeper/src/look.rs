@@ -7,7 +7,8 @@ use async_trait::async_trait;
 use debal_rebalance::ask::HANGS_S;
 use debal_rebalance::map::Key;
 use debal_rebalance::node::{
-    Arrival, Channel, ChannelAliases, Due, End, Error, Graph, Info, Node, Payment, Result, Standing,
+    Arrival, Channel, ChannelAliases, Due, End, Error, Graph, HopResult, Info, Node, Payment,
+    Result, Standing,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -109,7 +110,7 @@ impl GraphCache {
         if fresh {
             *self = Self { read_s: now_s, unlisted: look.unlisted(), ..Self::default() };
         }
-        self.search.begin_pass();
+        self.search.begin_pass(node.hop_results().await);
         Ok(look)
     }
 
@@ -198,6 +199,9 @@ impl Node for Floored<'_> {
     }
     async fn graph(&self) -> Result<Graph> {
         self.node.graph().await
+    }
+    async fn hop_results(&self) -> Vec<HopResult> {
+        self.node.hop_results().await
     }
     async fn channel_aliases(&self) -> Result<Vec<ChannelAliases>> {
         self.node.channel_aliases().await

@@ -9,6 +9,7 @@ use crate::terms;
 use debal_cycles::limits::TIERS;
 use debal_cycles::{Tier, Tiers};
 use debal_liquidity::{ChannelState, Method, Need, Origin, Policy, Quote, Reason, Source};
+use debal_rebalance::node::HopResult;
 use debal_rebalance::report::{Attempt, Shortfall, ppm};
 use debal_rebalance::{Quoter, Request};
 use std::collections::BTreeMap;
@@ -23,21 +24,25 @@ pub(crate) struct RouteSearch {
     quoter: Option<Quoter>,
     /// Whether the quoter has the balances of the current pass.
     current: bool,
+    /// What the node's payments had found when the pass began.
+    hop_results: Vec<HopResult>,
 }
 
 impl RouteSearch {
-    pub(crate) const fn begin_pass(&mut self) {
+    pub(crate) fn begin_pass(&mut self, hop_results: Vec<HopResult>) {
         self.current = false;
+        self.hop_results = hop_results;
     }
 
     /// Prepared on first use, since most passes search for no route.
     fn quoter(&mut self, look: &Look, state: Option<&Path>) -> &mut Quoter {
         let node = || (look.info.clone(), look.channels.clone(), &look.graph);
-        let quoter = match self.quoter.take() {
-            Some(quoter) if self.current => quoter,
+        let mut quoter = match self.quoter.take() {
+            Some(quoter) if self.current => return self.quoter.insert(quoter),
             Some(quoter) => quoter.updated(node(), state, look.now_s),
             None => Quoter::new(node(), state, look.now_s),
         };
+        quoter.import(&self.hop_results);
         self.current = true;
         self.quoter.insert(quoter)
     }

@@ -1,19 +1,17 @@
-//! The prior distribution of balances, from the GNN or a fixed rule.
+//! The prior distribution of balances, from the GNN or a simple rule.
 
 use super::Way;
+use super::scores::Losses;
+use super::shape::Shape;
 use crate::map::Map;
-use debal_learn::arcs::balances::{BalanceModel, Distribution, Known, Topology};
+use debal_learn::arcs::balances::{BalanceModel, Bimodal, Distribution, Known, Topology};
 use debal_learn::arcs::{Channel, Fee, Graph};
+use std::cmp::Ordering;
 use std::collections::HashMap;
 use std::sync::{Arc, LazyLock};
 
-/// Half of all channels count as lying anywhere, the others as pushed to one of their ends: the
-/// usual finding, and how lnd's own bimodal estimator thinks.
-const ANYWHERE: f64 = 0.5;
-/// The typical distance of such a balance from the channel's end, as a share of capacity.
-const NEAR: f64 = 0.05;
-/// In so many channels the cheaper side is the emptier one, by [`Prior::CheaperSideEmpty`].
-const CHEAPER_EMPTY: f64 = 0.8;
+/// Most of the GNN's training graphs have at least so many nodes.
+const TRAINED_NODES: usize = 60;
 
 static MODEL: LazyLock<Option<BalanceModel>> = LazyLock::new(|| BalanceModel::shipped().ok());
 
@@ -21,7 +19,8 @@ static MODEL: LazyLock<Option<BalanceModel>> = LazyLock::new(|| BalanceModel::sh
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Prior {
-    /// The GNN, unless it scores worse than [`Self::Fixed`] on the node's own attempts.
+    /// The GNN, unless [`Self::DearerSideEmpty`] or [`Self::Fixed`] scores clearly better on the
+    /// node's own attempts.
     #[default]
     Model,
     /// One bimodal distribution for all channels.
@@ -29,6 +28,8 @@ pub enum Prior {
     /// The same, but the side with the lower fee rate is the emptier one in four of five channels.
     /// A baseline for benchmarks.
     CheaperSideEmpty,
+    /// The reverse, as on mainnet: the side with the higher fee rate is the emptier one.
+    DearerSideEmpty,
 }
 
 /// A graph as the GNN reads it. Build it once per graph.
@@ -73,11 +74,28 @@ impl ModelGraph {
     }
 }
 
-/// A distribution for each channel of a [`ModelGraph`].
+/// A graph much smaller than those of the training is a test network, where mainnet's relation
+/// between fees and balances need not hold. The smaller it is, the more the fixed prior counts.
+fn temper(predicted: &mut [Distribution], nodes: usize) {
+    if nodes >= TRAINED_NODES {
+        return;
+    }
+    let weight = nodes as f64 / TRAINED_NODES as f64;
+    for distribution in predicted {
+        *distribution = Distribution::from_cdf(|share| {
+            weight * distribution.below(share) + (1.0 - weight) * Bimodal::EVEN.below(share)
+        });
+    }
+}
+
+/// The priors of each channel of a [`ModelGraph`].
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Estimates {
     pub(super) prior: Prior,
     positions: Arc<HashMap<u64, usize>>,
+    /// The fee rate of each channel's first end, compared with that of the second.
+    fee_rates: Vec<Ordering>,
+    /// The GNN's output; empty for the other priors.
     distributions: Vec<Distribution>,
 }
 
@@ -91,91 +109,49 @@ impl Estimates {
         let topology = graph.topology.as_ref()?;
         let distributions = match prior {
             Prior::Fixed => return None,
-            Prior::CheaperSideEmpty => cheaper_side_empty(topology.graph()),
+            Prior::CheaperSideEmpty | Prior::DearerSideEmpty => Vec::new(),
             Prior::Model => {
                 let known = known.filter_map(|(id, (low, high))| {
                     Some(Known::new(*graph.positions.get(&id)?, low as f32, high as f32))
                 });
-                MODEL.as_ref()?.predict(topology, &known.collect::<Vec<_>>())
+                let mut predicted = MODEL.as_ref()?.predict(topology, &known.collect::<Vec<_>>());
+                temper(&mut predicted, topology.graph().nodes());
+                predicted
             }
         };
-        Some(Self { prior, positions: Arc::clone(&graph.positions), distributions })
+        let compare = |channel: &Channel| match channel.fees {
+            [Some(first), Some(second)] => first.ppm.cmp(&second.ppm),
+            _ => Ordering::Equal,
+        };
+        let fee_rates = topology.graph().channels().iter().map(compare).collect();
+        Some(Self { prior, positions: Arc::clone(&graph.positions), fee_rates, distributions })
     }
 
-    pub(super) fn shape(&self, way: Way) -> Option<Shape> {
-        let own = self.distributions.get(*self.positions.get(&way.id)?)?;
-        Some(Shape::Estimated(if way.back { own.mirrored() } else { *own }))
+    /// The prior that scores routes.
+    pub(super) fn in_use(&self, losses: &Losses) -> Prior {
+        if self.prior == Prior::Model { losses.choice() } else { self.prior }
     }
-}
 
-fn cheaper_side_empty(graph: &Graph) -> Vec<Distribution> {
-    let empty = Distribution::from_cdf(|balance| {
-        let (lower, upper) = (share(balance).min(0.5), (share(balance) - 0.5).max(0.0));
-        2.0 * (CHEAPER_EMPTY * lower + (1.0 - CHEAPER_EMPTY) * upper)
-    });
-    let even = Distribution::from_cdf(share);
-    let of = |channel: &Channel| match channel.fees {
-        [Some(own), Some(other)] if own.ppm < other.ppm => empty,
-        [Some(own), Some(other)] if own.ppm > other.ppm => empty.mirrored(),
-        _ => even,
-    };
-    graph.channels().iter().map(of).collect()
-}
-
-/// The distribution of the share that one direction can send.
-#[derive(Clone, Copy, Debug)]
-pub(super) enum Shape {
-    Fixed,
-    Estimated(Distribution),
-}
-
-impl Shape {
-    /// The probability of at most this share.
-    pub(super) fn below(&self, balance: f64) -> f64 {
-        match self {
-            Self::Fixed => share(balance),
-            Self::Estimated(distribution) => distribution.below(balance),
+    /// The shape of the prior in use; `None` where that is the fixed one.
+    pub(super) fn shape(&self, way: Way, losses: &Losses) -> Option<Shape> {
+        let rule = |fee_rate| Shape::simple(Bimodal::dearer_side_empty(fee_rate));
+        match self.in_use(losses) {
+            Prior::Model => Some(Shape::learned(self.distribution(way)?, losses.correction)),
+            Prior::DearerSideEmpty => self.fee_rate(way).map(rule),
+            Prior::CheaperSideEmpty => self.fee_rate(way).map(Ordering::reverse).map(rule),
+            Prior::Fixed => None,
         }
     }
 
-    /// The inverse of [`Self::below`].
-    pub(super) fn quantile(&self, part: f64) -> f64 {
-        match self {
-            Self::Fixed => balance(part),
-            Self::Estimated(distribution) => distribution.quantile(part),
-        }
+    /// The GNN's output for the end that sends in `way`.
+    pub(super) fn distribution(&self, way: Way) -> Option<Distribution> {
+        let first = self.distributions.get(*self.positions.get(&way.id)?)?;
+        Some(if way.back { first.mirrored() } else { *first })
     }
-}
 
-/// The part of channels that have at most this part of their balance on one side.
-fn share(balance: f64) -> f64 {
-    let (far, near) = ((-1.0 / NEAR).exp(), (-balance / NEAR).exp());
-    let (empty, full) = (1.0 - near, far / near - far);
-    ANYWHERE * balance + (1.0 - ANYWHERE) * f64::midpoint(empty, full) / (1.0 - far)
-}
-
-/// The inverse of [`share`], from a table.
-fn balance(part: f64) -> f64 {
-    const STEPS: usize = 2_048;
-    static TABLE: LazyLock<Vec<f64>> = LazyLock::new(|| {
-        let bisect = |step: usize| {
-            let (mut low, mut high) = (0.0, 1.0);
-            for _ in 0..30 {
-                let middle = f64::midpoint(low, high);
-                if share(middle) * (STEPS as f64) < step as f64 {
-                    low = middle
-                } else {
-                    high = middle
-                }
-            }
-            low
-        };
-        (0..=STEPS).map(bisect).collect()
-    });
-    let place = part * STEPS as f64;
-    let step = place as usize;
-    match TABLE.get(step..) {
-        Some([low, high, ..]) => low + (high - low) * (place - step as f64),
-        _ => 1.0,
+    /// The fee rate of the end that sends in `way`, compared with that of the other.
+    pub(super) fn fee_rate(&self, way: Way) -> Option<Ordering> {
+        let first = self.fee_rates.get(*self.positions.get(&way.id)?)?;
+        Some(if way.back { first.reverse() } else { *first })
     }
 }

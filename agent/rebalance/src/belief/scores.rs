@@ -1,15 +1,17 @@
-//! Each result of our own HTLCs tests the GNN against the fixed prior, and the members whose
-//! reports predicted it.
+//! Each result of our own HTLCs tests the three priors, the channel's history, and the members
+//! whose reports predicted it.
 
-use super::prior::{Prior, Shape};
-use super::{Beliefs, Faded, Way, Witness};
+use super::prior::Prior;
+use super::shape::{Correction, Shape};
+use super::{Beliefs, Bound, Faded, Way, Witness};
+use debal_learn::arcs::balances::Bimodal;
 use serde::{Deserialize, Serialize};
 
 /// Losses and counts are kept in thousandths.
 const UNIT: u64 = 1_000;
 /// The losses cover about so many recent results.
 const MEMORY: u64 = 300;
-/// The GNN is set aside while the fixed prior explains the results 20 times better.
+/// The GNN is set aside while another prior explains the results 20 times better.
 const MARGIN: u64 = 3 * UNIT;
 /// No result counts as less likely than this, so that one surprise decides nothing.
 const UNLIKELY: f64 = 0.01;
@@ -21,32 +23,51 @@ const BENEFIT: f64 = 3.0;
 /// in full, and one that is right less often than the first figure not at all.
 const RIGHT: (f64, f64) = (0.4, 0.75);
 
-/// Log losses of both priors, with older results fading.
+/// Log losses of the three priors, with older results fading, and the GNN's correction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Losses {
     pub(super) results: u64,
     weight: u64,
     model: u64,
+    /// Of the fixed prior.
     bounds: u64,
+    /// Of the rule "the dearer side is empty".
+    rule: u64,
+    pub(super) correction: Correction,
+}
+
+/// The probabilities that the priors gave to one result.
+struct Likelihoods {
+    model: f64,
+    rule: f64,
+    fixed: f64,
 }
 
 impl Losses {
-    fn add(&mut self, model: f64, bounds: f64) {
+    fn add(&mut self, likelihoods: &Likelihoods) {
         let add =
             |sum: u64, new: f64| (sum - sum / MEMORY).saturating_add((new * UNIT as f64) as u64);
         let loss = |chance: f64| -chance.max(UNLIKELY).ln();
         self.results = self.results.saturating_add(1);
         self.weight = add(self.weight, 1.0);
-        self.model = add(self.model, loss(model));
-        self.bounds = add(self.bounds, loss(bounds));
+        self.model = add(self.model, loss(likelihoods.model));
+        self.rule = add(self.rule, loss(likelihoods.rule));
+        self.bounds = add(self.bounds, loss(likelihoods.fixed));
     }
 
-    pub(super) const fn prefers_bounds(&self) -> bool {
-        self.model > self.bounds.saturating_add(MARGIN)
+    /// The GNN, unless another prior is better by [`MARGIN`].
+    pub(super) fn choice(&self) -> Prior {
+        if self.model <= self.rule.min(self.bounds).saturating_add(MARGIN) {
+            Prior::Model
+        } else if self.rule < self.bounds {
+            Prior::DearerSideEmpty
+        } else {
+            Prior::Fixed
+        }
     }
 }
 
-/// The accuracy of the GNN and the fixed prior on the node's own HTLCs, given the same bounds.
+/// The accuracy of the three priors on the node's own HTLCs, given the same bounds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Calibration {
@@ -58,6 +79,12 @@ pub struct Calibration {
     pub bounds_loss: f64,
     /// Whether the GNN scores routes.
     pub model_in_use: bool,
+    /// The mean log loss of the rule "the dearer side is empty".
+    #[serde(default)]
+    pub rule_loss: f64,
+    /// Whether that rule scores routes. If neither it nor the GNN does, the fixed prior does.
+    #[serde(default)]
+    pub rule_in_use: bool,
 }
 
 /// Counts of a member's confirmed and contradicted bounds.
@@ -89,14 +116,20 @@ impl Record {
 }
 
 impl Beliefs {
-    /// The scores of both priors, and which one is in use.
+    /// The scores of the priors, and which one is in use.
     #[must_use]
     pub fn calibration(&self) -> Calibration {
-        let Losses { results, weight, model, bounds } = self.losses;
-        let mean = |sum: u64| sum as f64 / weight.max(1) as f64;
-        let other = self.estimates.as_ref().is_none_or(|it| it.prior != Prior::Model);
-        let model_in_use = !other && !self.losses.prefers_bounds();
-        Calibration { results, model_loss: mean(model), bounds_loss: mean(bounds), model_in_use }
+        let losses = &self.losses;
+        let mean = |sum: u64| sum as f64 / losses.weight.max(1) as f64;
+        let in_use = self.estimates.as_ref().map(|estimates| estimates.in_use(losses));
+        Calibration {
+            results: losses.results,
+            model_loss: mean(losses.model),
+            bounds_loss: mean(losses.bounds),
+            model_in_use: in_use == Some(Prior::Model),
+            rule_loss: mean(losses.rule),
+            rule_in_use: in_use == Some(Prior::DearerSideEmpty),
+        }
     }
 
     /// The trust in a member's reports, from 0 to 1.
@@ -126,20 +159,63 @@ impl Beliefs {
         if let Some((member, confirmed)) = promised.or(denied) {
             self.records.entry(member).or_default().add(confirmed, now_s);
         }
-        let open = bound.low_sat < sat && sat <= bound.high_sat;
-        if let Some(shape) = self.estimates.as_ref().filter(|_| open).and_then(|it| it.shape(way)) {
-            let chances = [shape, Shape::Fixed]
-                .map(|shape| Faded::new(entry.bound, bound).chance(&shape, sat));
-            let [model, bounds] = chances.map(|chance| if passed { chance } else { 1.0 - chance });
-            self.losses.add(model, bounds);
+        if bound.low_sat < sat && sat <= bound.high_sat {
+            let trial = Trial { way, sat, passed, faded: Faded::new(entry.bound, bound), bound };
+            self.score_history(&trial, now_s);
+            self.score_priors(&trial);
         }
+    }
+
+    fn score_priors(&mut self, trial: &Trial) {
+        let Some(estimates) = &self.estimates else { return };
+        let Some(distribution) = estimates.distribution(trial.way) else { return };
+        let Some(fee_rate) = estimates.fee_rate(trial.way) else { return };
+        self.losses.add(&Likelihoods {
+            model: trial.likelihood(&Shape::learned(distribution, self.losses.correction)),
+            rule: trial.likelihood(&Shape::simple(Bimodal::dearer_side_empty(fee_rate))),
+            fixed: trial.likelihood(&Shape::FIXED),
+        });
+        // Only here is the probability the GNN's alone. Retries would teach it other errors.
+        if trial.is_unbounded() && self.history.range(trial.way).is_none() {
+            let uncorrected = Shape::learned(distribution, Correction::default());
+            self.losses.correction.learn(trial.faded.chance(&uncorrected, trial.sat), trial.passed);
+        }
+    }
+
+    fn score_history(&mut self, trial: &Trial, now_s: u64) {
+        if let Some(range) = self.history.range(trial.way).filter(|_| trial.is_unbounded()) {
+            let prior = self.prior(trial.way);
+            let if_held = trial.likelihood(&prior.with_evidence(range.shares(&trial.bound), 1.0));
+            self.history.learn(range.freshness(now_s), if_held, trial.likelihood(&prior));
+        }
+    }
+}
+
+/// A result that the bounds did not decide.
+struct Trial {
+    way: Way,
+    sat: u64,
+    passed: bool,
+    faded: Faded,
+    /// What was left of the bounds.
+    bound: Bound,
+}
+
+impl Trial {
+    fn likelihood(&self, shape: &Shape) -> f64 {
+        let chance = self.faded.chance(shape, self.sat);
+        if self.passed { chance } else { 1.0 - chance }
+    }
+
+    const fn is_unbounded(&self) -> bool {
+        self.bound.low_sat == 0 && self.bound.high_sat == self.bound.usable_sat
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::ModelGraph;
     use super::super::tests::{WAY, range};
+    use super::super::{ModelGraph, Stored};
     use super::*;
     use crate::map::{Edge, Map, Policy};
 
@@ -166,29 +242,70 @@ mod tests {
         assert_eq!(beliefs.credibility(liar, NOW_S + 4 * 86_400), 1.0);
     }
 
-    #[test]
-    fn the_model_is_set_aside_while_it_predicts_worse_than_the_fixed_prior() {
+    fn way(id: u64) -> Way {
+        Way { id, ..WAY }
+    }
+
+    /// The GNN on 1,000 channels whose first end is the cheaper one, if that end holds `local_sat`
+    /// in our own. Those have the ids from 900 on.
+    fn estimated(local_sat: u64) -> Beliefs {
         let policy = |ppm| Some(Policy { ppm, max_msat: 990_000_000, ..Policy::default() });
-        let edge = |id: u8| Edge {
-            id: id.into(),
+        let edge = |id: u64| Edge {
+            id,
             capacity_sat: WAY.capacity_sat,
-            ends: [[id % 20; 33], [20 + id / 20; 33]],
+            ends: [[(id % 100) as u8; 33], [(100 + (id + id / 100) % 100) as u8; 33]],
             policies: [policy(10), policy(900)],
         };
-        let map = Map::new([0; 33], &(0..200).map(edge).collect::<Vec<_>>());
-        let way = |id| Way { id, ..WAY };
-        // In our own channels the cheaper side is empty, and the model expects that everywhere.
-        let own: Vec<(Way, u64)> = (0..200).step_by(7).map(|id| (way(id), 5_000)).collect();
+        let map = Map::new([0; 33], &(0..1_000).map(edge).collect::<Vec<_>>());
+        let own: Vec<(Way, u64)> = (900..1_000).map(|id| (way(id), local_sat)).collect();
         let mut beliefs = Beliefs::default();
-        let fixed = beliefs.chance(way(199), 100_000, NOW_S);
         beliefs.estimate(&ModelGraph::new(&map), Prior::Model, &own, NOW_S);
-        assert!(beliefs.calibration().model_in_use);
-        assert!(beliefs.chance(way(199), 100_000, NOW_S) < fixed - 0.2);
-        (1..20).for_each(|id| beliefs.passed(way(id), 100_000, NOW_S));
+        beliefs
+    }
+
+    #[test]
+    fn own_results_choose_among_the_model_the_rule_and_the_fixed_prior() {
+        let chance = |beliefs: &Beliefs| beliefs.chance(way(899), 490_000, NOW_S);
+        // In our own channels the cheaper side is empty, and the model expects that everywhere.
+        let mut beliefs = estimated(5_000);
+        assert!(beliefs.calibration().model_in_use && chance(&beliefs) < 0.3);
+        (0..20).for_each(|id| beliefs.passed(way(id), 490_000, NOW_S));
         let scores = beliefs.calibration();
-        assert!(!scores.model_in_use && scores.model_loss > scores.bounds_loss, "{scores:?}");
-        assert_eq!((scores.results, beliefs.chance(way(199), 100_000, NOW_S)), (17, fixed));
-        (20..100).for_each(|id| beliefs.refused(way(id), 100_000, NOW_S));
+        assert!(scores.rule_in_use && !scores.model_in_use, "{scores:?}");
+        assert!(scores.rule_loss < scores.bounds_loss && scores.bounds_loss < scores.model_loss);
+        assert_eq!(scores.results, 20);
+        assert!((chance(&beliefs) - 0.8).abs() < 1e-6);
+
+        (20..40).for_each(|id| beliefs.refused(way(id), 490_000, NOW_S));
+        let scores = beliefs.calibration();
+        assert!(!scores.rule_in_use && !scores.model_in_use, "{scores:?}");
+        assert!((chance(&beliefs) - 0.5).abs() < 1e-6);
+
+        (40..200).for_each(|id| beliefs.refused(way(id), 490_000, NOW_S));
         assert!(beliefs.calibration().model_in_use);
+    }
+
+    #[test]
+    fn own_results_correct_the_model_and_the_correction_survives_a_restart() {
+        let mut beliefs = estimated(5_000);
+        let before = beliefs.chance(way(899), 490_000, NOW_S);
+        (0..200).for_each(|id| beliefs.refused(way(id), 490_000, NOW_S));
+        let stored = serde_json::to_string(&Stored::from(&beliefs)).unwrap();
+        let mut restarted = estimated(5_000);
+        restarted.merge(serde_json::from_str::<Stored>(&stored).unwrap().into());
+        assert!(restarted.calibration().model_in_use);
+        assert!(restarted.chance(way(899), 490_000, NOW_S) < 0.7 * before);
+    }
+
+    #[test]
+    fn the_state_of_4d07068_opens_without_the_scores_of_its_model() {
+        let stored = r#"{"bounds":[{"id":7,"usable_sat":980000,"low_sat":0,"high_sat":99999,
+            "low_at_s":0,"high_at_s":1000000,"moved_sat":0,"moved_at_s":0,"by":[null,null],
+            "own_at_s":1000000,"own_moved_sat":0,"stated_at_s":0}],
+            "members":[[5,{"right":0,"wrong":9000,"at_s":1000000}]],
+            "losses":{"results":40,"weight":37000,"model":30000,"bounds":20000}}"#;
+        let beliefs = Beliefs::from(serde_json::from_str::<Stored>(stored).unwrap());
+        assert_eq!(range(&beliefs, WAY, NOW_S), (0, 99_999));
+        assert_eq!((beliefs.records.len(), beliefs.calibration().results), (1, 0));
     }
 }

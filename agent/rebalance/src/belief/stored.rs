@@ -1,5 +1,6 @@
 //! The estimator's state in `learned.json`, which an agent and its rebalances write in turn.
 
+use super::history::History;
 use super::scores::{Losses, Record};
 use super::{Beliefs, Entry, MAX_BOUNDS, Witness};
 use serde::{Deserialize, Serialize};
@@ -18,26 +19,40 @@ pub(crate) struct Stored {
     bounds: Vec<Channel>,
     #[serde(default)]
     members: Vec<(Witness, Record)>,
+    /// Release 4d07068 wrote `losses`. They judged another model, and are not read.
     #[serde(default)]
-    losses: Losses,
+    scores: Losses,
+    #[serde(default)]
+    history: History,
 }
 
 impl From<&Beliefs> for Stored {
     fn from(beliefs: &Beliefs) -> Self {
         let bounds = beliefs.entries.iter().map(|(id, entry)| Channel { id: *id, entry: *entry });
         let members = beliefs.records.iter().map(|(member, record)| (*member, *record));
-        Self { bounds: bounds.collect(), members: members.collect(), losses: beliefs.losses }
+        Self {
+            bounds: bounds.collect(),
+            members: members.collect(),
+            scores: beliefs.losses,
+            history: beliefs.history.clone(),
+        }
     }
 }
 
 impl From<Stored> for Beliefs {
-    fn from(Stored { bounds, members, losses }: Stored) -> Self {
+    fn from(Stored { bounds, members, scores, history }: Stored) -> Self {
         let is_sound = |Channel { entry, .. }: &Channel| {
             entry.bound.is_sound() && entry.own_bound().is_sound()
         };
         let sound = bounds.into_iter().filter(is_sound).take(MAX_BOUNDS);
         let entries = sound.map(|Channel { id, entry }| (id, entry)).collect();
-        Self { entries, records: members.into_iter().collect(), losses, ..Self::default() }
+        Self {
+            entries,
+            records: members.into_iter().collect(),
+            losses: scores,
+            history,
+            ..Self::default()
+        }
     }
 }
 
@@ -54,6 +69,7 @@ impl Beliefs {
             let ours = self.records.entry(member).or_insert(record);
             *ours = if record.at_s > ours.at_s { record } else { *ours };
         }
+        self.history.merge(&other.history);
         if other.losses.results > self.losses.results {
             self.losses = other.losses;
         }
@@ -63,6 +79,7 @@ impl Beliefs {
     pub fn forget(&mut self, now_s: u64) {
         let kept: BTreeSet<u64> = self.kept(now_s).into_iter().map(|(id, _)| id).collect();
         self.entries.retain(|id, _| kept.contains(id));
+        self.history.forget(now_s);
         self.records.retain(|_, record| !record.is_forgotten(now_s));
     }
 }

@@ -103,15 +103,18 @@ fn last_failure(failed: &Value) -> Option<String> {
 /// How well the GNN has predicted this node's own attempts. A log loss is the logarithm of the
 /// probability that was typically given to the actual result.
 fn estimator(scores: &Value) -> Option<String> {
-    let in_use = if scores["model_in_use"].as_bool()? { "GNN" } else { "plain bounds" };
+    const RULE: &str = "the rule that the dearer side is empty";
+    let fallback = if scores["rule_in_use"] == true { RULE } else { "a fixed prior" };
+    let in_use = if scores["model_in_use"].as_bool()? { "GNN" } else { fallback };
     let percent = |field: &str| Some((100.0 * (-scores[field].as_f64()?).exp()).round());
     let model = percent("model_loss")?;
-    let bounds = percent("bounds_loss")?;
+    let fixed = percent("bounds_loss")?;
+    let rule = percent("rule_loss").map(|rule| format!(", {RULE} {rule} %")).unwrap_or_default();
     Some(match scores["results"].as_u64()? {
         0 => format!("{in_use}; this node has not yet tried a hop with an uncertain result"),
         count => format!(
-            "{in_use}; over {} the GNN typically gave the actual result {model} %, and plain \
-             bounds {bounds} %{}",
+            "{in_use}; over {} the GNN typically gave the actual result {model} %{rule}, and a \
+             fixed prior {fixed} %{}",
             counted(count, "uncertain hop"),
             if count < RESULTS_TO_JUDGE { "; too few to judge" } else { "" }
         ),
@@ -138,7 +141,8 @@ mod tests {
                 "saved_msat": 340_000, "disputed_msat": 5_000,
                 "open_cycles": [{ "id": "3f2a1b9c77", "amount_msat": 599_999_000, "age_s": 240, "expiry_height": 912 }],
                 "last_failure": { "id": "0c", "amount_msat": 90_000_000, "age_s": 5, "reason": "no route" },
-                "estimator": { "model_in_use": false, "model_loss": 0.7, "bounds_loss": 0.55, "results": 40 } },
+                "estimator": { "model_in_use": false, "model_loss": 0.7, "bounds_loss": 0.55,
+                    "rule_in_use": true, "rule_loss": 0.5, "results": 40 } },
         });
         let lines =
             group_summary(&status).into_iter().map(|(label, text)| format!("{label} {text}"));
@@ -147,8 +151,9 @@ mod tests {
             "leader No quorum",
             "open cycle 3f2a1b9c of 599,999 sat, for 4 min, expires at about block 912",
             "last failed 0c of 90,000 sat, 5 s ago: no route",
-            "estimator plain bounds; over 40 uncertain hops the GNN typically gave the actual \
-             result 50 %, and plain bounds 58 %",
+            "estimator the rule that the dearer side is empty; over 40 uncertain hops the GNN \
+             typically gave the actual result 50 %, the rule that the dearer side is empty 61 %, \
+             and a fixed prior 58 %",
             "saved 340 sat; 22 cycles moved 1,980,000 sat for -2 sat",
             "rebates 5 sat disputed",
         ];

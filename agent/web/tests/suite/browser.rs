@@ -219,7 +219,10 @@ fn member(browser: &mut Browser, runtime: &Runtime) {
         ("#group", "3 of 4 members online. Leader of epoch 1207: dave."),
         ("#group", "frank (offline)"),
         ("#group", "alice owes you 12 sat\n2 sat disputed"),
-        ("#group", "the GNN typically gave the actual result 66 %, and plain bounds 55 %"),
+        (
+            "#group",
+            "result 66 %, the rule that the dearer side is empty 61 %, and a fixed prior 55 %",
+        ),
         ("#requests", "The channel with alice is nearly empty"),
         ("#now", "Saved by the group\n340 sat"),
         ("#rows .rates", "ppm\npeer "),

@@ -11,9 +11,11 @@ use debal_bench::BenchError;
 use debal_bench::b1::state_name;
 use debal_bench::experiment::Watch;
 use debal_bench::report::{Column, Report, Row};
+use debal_learn::arcs::balances::Bimodal;
 use debal_rebalance::ask::LEAST_SAT;
 use debal_rebalance::map::Policy;
 use debal_rebalance::model::{Line, Network, Sender};
+use rand::Rng;
 use rand::seq::{IndexedRandom, SliceRandom};
 use sim_cluster::balances::StartingBalances;
 use sim_cluster::random::stream;
@@ -39,6 +41,36 @@ pub const COLUMNS: [Column; 6] = [
 /// What is drawn: metric and title.
 pub const PLOTS: [(&str, &str); 2] =
     [("fulfilled", "Success ratio"), ("htlcs_per_fulfilled", "HTLCs per successful rebalance")];
+
+/// How the hidden balances are drawn.
+#[derive(Clone, Copy)]
+pub struct Balances {
+    pub shares: StartingBalances,
+    /// The dearer side gets the smaller share in four of five channels, as on mainnet.
+    pub realistic: bool,
+}
+
+impl Balances {
+    /// What the first end of each channel holds, msat.
+    fn draw(self, graph: &Graph, seed: u64) -> Vec<u64> {
+        let mut held_msat = self.shares.draw(graph, seed);
+        if self.realistic {
+            let rng = &mut stream(seed, "emptier sides", 0);
+            for (held, channel) in held_msat.iter_mut().zip(&graph.channels) {
+                let [first, second] = channel.policies.map(|policy| policy.ppm);
+                let emptier = Bimodal::dearer_side_empty(first.cmp(&second)).below(0.5);
+                let rest = channel.capacity_msat() - *held;
+                *held = if rng.random_bool(emptier) { rest.min(*held) } else { rest.max(*held) };
+            }
+        }
+        held_msat
+    }
+
+    fn name(self) -> String {
+        let prefix = if self.realistic { "realistic " } else { "" };
+        format!("{prefix}{}", state_name(self.shares))
+    }
+}
 
 fn policy(policy: topology::Policy, inbound: InboundFee) -> Policy {
     Policy {
@@ -127,7 +159,7 @@ fn summed(name: &str, nodes: &[Vec<Reached>]) -> Row {
 /// Runs so many wishes with the methods whose names contain one of the `words`, or with all.
 pub fn run(
     graph: &Graph,
-    balances: StartingBalances,
+    balances: Balances,
     count: usize,
     words: &[String],
     watch: &mut Watch<'_>,
@@ -161,7 +193,7 @@ pub fn run(
         experiment: "b8".to_owned(),
         graph: format!("{} nodes", graph.nodes.len()),
         seeds,
-        state: state_name(balances).to_owned(),
+        state: balances.name(),
         rows: methods.iter().zip(&all).map(|(method, nodes)| summed(name(method), nodes)).collect(),
     })
 }

@@ -30,7 +30,9 @@ fn debal_comes_near_the_optimum_and_the_other_tools_near_their_real_htlcs() {
 #[test]
 fn wishes_on_a_graph_are_repeatable_and_a_graph_without_any_is_refused() {
     let graph = sim_cluster::topology::embedded().unwrap();
-    let run = |balances| public::run(&graph, balances, 10, &[], &mut |_| {});
+    let run = |shares| {
+        public::run(&graph, public::Balances { shares, realistic: true }, 10, &[], &mut |_| {})
+    };
     let report = run(StartingBalances::Uniform).unwrap();
     assert!(figure(&report, "debal", "moved") > 0.0, "{report:?}");
     assert_eq!(run(StartingBalances::Uniform).unwrap(), report);

@@ -6,9 +6,11 @@
 
 mod distribution;
 mod inputs;
+mod rule;
 
 pub use distribution::{BINS, Distribution};
 pub use inputs::{Known, Topology};
+pub use rule::Bimodal;
 
 use super::Network;
 use crate::model::{Kind, ModelFile, Refused};

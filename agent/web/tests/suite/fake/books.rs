@@ -42,7 +42,7 @@ impl Fake {
             "committed": 22, "rolled_back": 3, "moved_msat": 1_980_000_000, "cost_msat": 61_000,
             "saved_msat": 340_000, "owed_to_us_msat": 12_000, "owed_by_us_msat": 4_000,
             "disputed_msat": 2_000,
-            "estimator": { "model_in_use": true, "model_loss": 0.42, "bounds_loss": 0.6, "results": 40 } });
+            "estimator": { "model_in_use": true, "model_loss": 0.42, "bounds_loss": 0.6, "rule_loss": 0.5, "results": 40 } });
         state.status["pending_htlcs"] = json!([{ "channel": "800000x10x0", "side": "outgoing",
             "amount_msat": 21_000_000, "expiry": state.status["height"].as_u64().unwrap_or(0) + 80 }]);
         state.status["requests"] = json!([{ "cause": "outbound", "text": "The channel with alice is \

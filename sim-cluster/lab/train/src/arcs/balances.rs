@@ -1,7 +1,7 @@
-//! Training of the balance model, on generated graphs with balances from a wide family of laws.
+//! Training of the balance model, on generated graphs whose balances relate to fees as on mainnet.
 //!
-//! Nobody knows which law real balances follow. Each step therefore draws a new one, and the model
-//! learns to infer it from the channels that are known. It never sees a graph from a file.
+//! Each step draws a new law of balances. Most laws are near the aggregate figures of mainnet; the
+//! others teach the model to follow known channels that disagree. It never sees a real graph.
 
 use super::module::{Inputs, Module, fresh};
 use super::training::{Effort, State, adam};
@@ -17,9 +17,14 @@ use rand_chacha::ChaCha8Rng;
 /// Layers of the model.
 pub const LAYERS: usize = 2;
 /// Steps of the shipped model.
-pub const STEPS: usize = 8_000;
+pub const STEPS: usize = 12_000;
 /// Networks over which a loss is measured.
 const CHECKS: u64 = 100;
+/// The share of laws near mainnet's figures: the dearer side is the emptier one in about four of
+/// five channels, and one side holds under 10 % in 56 % of them and under 1 % in 32 %.
+const LIKE_MAINNET: f64 = 0.9;
+/// The share of networks of which nothing is known but the graph.
+const WITHOUT_BOUNDS: f64 = 0.1;
 
 /// A graph, a node's known bounds on it, and the share that the first end of each channel holds.
 struct Case {
@@ -57,25 +62,89 @@ fn graph(rng: &mut ChaCha8Rng) -> Result<Graph, Error> {
     Graph::new(nodes as u32, channels.collect()).map_err(|error| usage(&error))
 }
 
-/// Balances from Beta(a, a). Which end is the emptier one may depend on the fees (cheap directions
-/// drain, or operators raise the fee of a depleted one), on the nodes, and on their degrees.
-fn shares(graph: &Graph, rng: &mut ChaCha8Rng) -> Vec<f64> {
-    let shape = log_uniform(rng, 0.15, 1.5);
-    let (by_fee, by_degree) = (sometimes(rng, 0.65, -1.5..2.2), sometimes(rng, 0.2, -0.5..0.5));
-    let (by_node, softness) = (sometimes(rng, 0.4, 0.0..1.5), sometimes(rng, 0.5, 0.0..2.0));
-    let pull: Vec<f64> = (0..graph.nodes())
-        .map(|node| by_node * normal(rng) + by_degree * (graph.leaving(node).len() as f64).ln())
-        .collect();
-    let share = |channel: &Channel| {
-        let [own, other] = channel.fees.map(|fee| fee.map_or(0.0, |it| f64::from(it.ppm).ln_1p()));
-        let cheaper = (other - own) / ((other - own).abs() + softness + 1e-9);
-        let [first, second] = channel.ends.map(|end| pull[end as usize]);
-        let emptier = 1.0 / (1.0 + (first - second - by_fee * cheaper).exp());
-        let share = beta(rng, shape);
-        let low = share.min(1.0 - share);
-        if rng.random_bool(emptier) { low } else { 1.0 - low }
+/// How the balances of one network are drawn.
+struct Law {
+    /// Shares follow Beta(shape, shape).
+    shape: f64,
+    /// The share of channels whose dearer side is the emptier one, if nothing else has an effect.
+    dearer_empty: f64,
+    /// The gap between the logarithms of two fee rates that has half the effect of a very wide one.
+    softness: f64,
+    /// At 0, fees say as much about a nearly balanced channel as about a depleted one.
+    by_depletion: f64,
+    /// The spread of the nodes' tendencies to fill or drain all their channels.
+    by_node: f64,
+    by_degree: f64,
+}
+
+impl Law {
+    fn draw(rng: &mut ChaCha8Rng) -> Self {
+        let mut law = Self {
+            shape: log_uniform(rng, 0.18, 0.45),
+            dearer_empty: rng.random_range(0.72..0.92),
+            softness: sometimes(rng, 0.8, 0.0..3.0),
+            by_depletion: rng.random_range(0.0..1.0),
+            by_node: sometimes(rng, 0.4, 0.0..1.0),
+            by_degree: sometimes(rng, 0.2, -0.3..0.3),
+        };
+        if !rng.random_bool(LIKE_MAINNET) {
+            law.shape = log_uniform(rng, 0.15, 1.5);
+            law.dearer_empty = 0.5 - sometimes(rng, 0.7, 0.1..0.4);
+        }
+        law
+    }
+}
+
+fn logistic(logit: f64) -> f64 {
+    1.0 / (1.0 + (-logit).exp())
+}
+
+/// The factor on `signals` at which their signs are right in this share of the cases.
+fn strength(signals: &[f64], share: f64) -> f64 {
+    let sizes: Vec<f64> =
+        signals.iter().map(|signal| signal.abs()).filter(|size| *size > 0.0).collect();
+    let mut range = -20.0..20.0;
+    for _ in 0..12 {
+        let middle = f64::midpoint(range.start, range.end);
+        let right: f64 = sizes.iter().map(|size| logistic(middle * size)).sum();
+        if right < share * sizes.len() as f64 {
+            range.start = middle;
+        } else {
+            range.end = middle;
+        }
+    }
+    f64::midpoint(range.start, range.end)
+}
+
+/// The share that the first end of each channel holds.
+fn shares(graph: &Graph, law: &Law, rng: &mut ChaCha8Rng) -> Vec<f64> {
+    let mut pulls = Vec::new();
+    // Operators differ in how closely their fees follow their balances.
+    let mut responses = Vec::new();
+    for node in 0..graph.nodes() {
+        let degree = (graph.leaving(node).len().max(1) as f64).ln();
+        pulls.push(law.by_node * normal(rng) + law.by_degree * degree);
+        responses.push((0.4 * normal(rng)).exp());
+    }
+    let mut smaller_shares = Vec::new();
+    // Above zero where the first end is the dearer one.
+    let mut signals = Vec::new();
+    for channel in graph.channels() {
+        let share = beta(rng, law.shape);
+        let [own, other] =
+            channel.fees.map(|fee| fee.map_or(0.0, |fee| f64::from(fee.ppm).ln_1p()));
+        let dearer = (own - other) / ((own - other).abs() + law.softness + 1e-9);
+        let response: f64 = channel.ends.iter().map(|end| responses[*end as usize]).product();
+        signals.push(dearer * response * (2.0 * share - 1.0).abs().powf(law.by_depletion));
+        smaller_shares.push(share.min(1.0 - share));
+    }
+    let by_fee = strength(&signals, law.dearer_empty);
+    let share = |(number, channel): (usize, &Channel)| {
+        let [first, second] = channel.ends.map(|end| pulls[end as usize]);
+        let first_is_emptier = rng.random_bool(logistic(by_fee * signals[number] + second - first));
+        if first_is_emptier { smaller_shares[number] } else { 1.0 - smaller_shares[number] }
     };
-    graph.channels().iter().map(share).collect()
+    graph.channels().iter().enumerate().map(share).collect()
 }
 
 /// Some operators set `max_htlc` by their balance; the others keep a fixed share of the capacity.
@@ -131,9 +200,14 @@ fn knowledge(graph: &Graph, shares: &mut [f64], rng: &mut ChaCha8Rng) -> Vec<Kno
 fn case(seed: u64, purpose: &str, index: u64) -> Result<Case, Error> {
     let rng = &mut stream(seed, purpose, index);
     let graph = graph(rng)?;
-    let mut shares = shares(&graph, rng);
+    let law = Law::draw(rng);
+    let mut shares = shares(&graph, &law, rng);
     let limits = max_htlcs(&graph, &shares, rng);
-    let known = knowledge(&graph, &mut shares, rng);
+    let known = if rng.random_bool(WITHOUT_BOUNDS) {
+        Vec::new()
+    } else {
+        knowledge(&graph, &mut shares, rng)
+    };
     Ok(Case { topology: Topology::new(graph, &limits), known, shares })
 }
 
@@ -203,4 +277,36 @@ pub fn evaluate(model: &BalanceModel, seed: u64) -> Result<[f64; 2], Error> {
     let total: f64 = counts.iter().sum();
     let fixed: f64 = counts.iter().map(|count| -count * (count.max(1.0) / total).ln()).sum();
     Ok([learned / total, fixed / total])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn generated_balances_have_the_aggregate_figures_of_mainnet() {
+        let mut dearer_empty = Vec::new();
+        let mut smaller_shares = Vec::new();
+        for index in 0..200 {
+            let rng = &mut stream(1, "aggregates", index);
+            let graph = graph(rng).unwrap();
+            let law = Law::draw(rng);
+            for (channel, share) in graph.channels().iter().zip(shares(&graph, &law, rng)) {
+                let [own, other] = channel.fees.map(|fee| fee.unwrap().ppm);
+                if own != other {
+                    dearer_empty.push((own > other) == (share < 0.5));
+                }
+                smaller_shares.push(share.min(1.0 - share));
+            }
+        }
+        let below = |limit: f64| {
+            let count = smaller_shares.iter().filter(|share| **share < limit).count();
+            count as f64 / smaller_shares.len() as f64
+        };
+        let agreeing = dearer_empty.iter().filter(|agrees| **agrees).count();
+        let agreeing = agreeing as f64 / dearer_empty.len() as f64;
+        assert!((0.72..0.82).contains(&agreeing), "{agreeing}");
+        assert!((below(0.1) - 0.56).abs() < 0.04, "{}", below(0.1));
+        assert!((below(0.01) - 0.32).abs() < 0.04, "{}", below(0.01));
+    }
 }

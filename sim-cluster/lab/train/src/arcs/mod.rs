@@ -4,6 +4,7 @@
 //! For that model, labels are results of payments and of probes, and balances are for scoring
 //! alone. The model for Lightning graphs (`balances`) has the same layers and learns from balances.
 
+pub(crate) mod announced;
 pub(crate) mod balances;
 pub mod history;
 pub mod module;

@@ -28,6 +28,8 @@ use world::{Network, World};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Balances {
+    /// Bimodal, and in four of five channels the dearer side is the depleted one, as on mainnet
+    Realistic,
     /// Beta(0.25, 0.25)
     Bimodal,
     /// Bimodal, and in four of five channels the cheaper direction is the depleted one
@@ -55,6 +57,10 @@ enum Arm {
     Bounds,
     /// The same with the prior "the cheaper side is empty"
     CheaperEmpty,
+    /// The same with the rule "the dearer side is empty"
+    DearerEmpty,
+    /// Each member alone again, in the reverse order: the control for "worse off"
+    AloneAgain,
     /// The optimal joint and individual plans, with all balances known
     Exact,
 }
@@ -104,11 +110,20 @@ fn sample(world: &World<'_>, arms: &[Arm]) -> Result<Sample, Error> {
         (Arm::Together, Prior::Model),
         (Arm::Bounds, Prior::Fixed),
         (Arm::CheaperEmpty, Prior::CheaperSideEmpty),
+        (Arm::DearerEmpty, Prior::DearerSideEmpty),
     ];
     let chosen = priors.into_iter().filter(|(arm, _)| *arm == Arm::Together || arms.contains(arm));
     let groups = chosen.map(|(arm, prior)| Ok((arm, group::together(world.clone(), prior)?)));
+    let mut groups: BTreeMap<Arm, Tally> = groups.collect::<Result<_, Error>>()?;
+    if arms.contains(&Arm::AloneAgain) {
+        let mut reversed = world.clone();
+        reversed.members.reverse();
+        let mut again = arm::alone(reversed);
+        again.gains_sat.reverse();
+        groups.insert(Arm::AloneAgain, again);
+    }
     Ok(Sample {
-        groups: groups.collect::<Result<_, Error>>()?,
+        groups,
         alone: arm::alone(world.clone()),
         exact: arms.contains(&Arm::Exact).then(|| exact::gains_sat(world)).transpose()?,
     })

@@ -35,6 +35,8 @@ struct Row {
     alone_over_exact_alone: Option<f64>,
     /// The share of members that gain less than alone, by more than one sat.
     worse_than_alone: f64,
+    /// The same share for a second run alone, which measures its noise.
+    worse_than_alone_control: Option<f64>,
     /// Failed HTLCs per sat moved, `together` over `alone`.
     failures_over_alone: f64,
     /// `together` over each arm without the GNN.
@@ -99,6 +101,13 @@ fn failures(one: &[&Tally], other: &[&Tally]) -> (f64, f64) {
     (over / under, over / under * interval(&deviations).1)
 }
 
+/// The share of members that gain over one sat less in one arm than in the other.
+fn worse_off(one: &[&Tally], other: &[&Tally]) -> f64 {
+    let seeds = one.iter().zip(other);
+    let members = seeds.flat_map(|(one, other)| one.gains_sat.iter().zip(&other.gains_sat));
+    ratio(members.map(|(one, other)| (f64::from(one + 1.0 < *other), 1.0))).0
+}
+
 impl Means {
     fn of(arm: &[&Tally]) -> Self {
         let mean =
@@ -126,6 +135,17 @@ impl Report {
         Self { experiment: "b10", graph, seeds: seeds.len(), first_seed, rows: Vec::new() }
     }
 
+    /// The share is mostly noise, so it is shown only beside its control.
+    fn write_worse_off(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let cells = |row: &Row| {
+            let control = percent(row.worse_than_alone_control?);
+            let world = name(row.balances, row.group, row.members);
+            Some(vec![world, percent(row.worse_than_alone), control])
+        };
+        let rows = self.rows.iter().filter_map(cells).collect();
+        table(f, "Members worse off than alone:", &["world", "together", "alone again"], rows)
+    }
+
     pub(super) fn add(
         &mut self,
         balances: Balances,
@@ -142,7 +162,9 @@ impl Report {
             ("together".to_owned(), Means::of(&together)),
         ]);
         let mut model_over = BTreeMap::new();
-        for (name, other) in [Arm::Bounds, Arm::CheaperEmpty].map(|it| (word(&it), arm(it))) {
+        for (name, other) in
+            [Arm::Bounds, Arm::CheaperEmpty, Arm::DearerEmpty].map(|it| (word(&it), arm(it)))
+        {
             if other.is_empty() {
                 continue;
             }
@@ -166,10 +188,7 @@ impl Report {
                 samples.iter().map(|it| Some((of(it, it.exact?), it.exact?[0]))).collect();
             pairs.map(|pairs| ratio(pairs.into_iter()).0)
         };
-        let each = together
-            .iter()
-            .zip(&alone)
-            .flat_map(|(own, other)| own.gains_sat.iter().zip(&other.gains_sat));
+        let again = arm(Arm::AloneAgain);
         let (gain_over_alone, gain_over_alone_ci95) = gain(&together, &alone);
         self.rows.push(Row {
             balances,
@@ -179,8 +198,8 @@ impl Report {
             gain_over_alone_ci95,
             exact_gain_over_alone: exact(|_, [_, joint]| joint),
             alone_over_exact_alone: exact(|sample, _| sample.alone.gain_sat()),
-            worse_than_alone: ratio(each.map(|(own, alone)| (f64::from(own + 1.0 < *alone), 1.0)))
-                .0,
+            worse_than_alone: worse_off(&together, &alone),
+            worse_than_alone_control: (!again.is_empty()).then(|| worse_off(&again, &alone)),
             failures_over_alone: failures(&together, &alone).0,
             model_over,
             arms,
@@ -237,7 +256,6 @@ impl fmt::Display for Report {
                 with_interval(row.gain_over_alone, row.gain_over_alone_ci95),
                 number(row.exact_gain_over_alone.unwrap_or(f64::NAN), 2),
                 number(row.failures_over_alone, 2),
-                percent(row.worse_than_alone),
             ]);
             for (arm, it) in &row.model_over {
                 let [gain, failures] = [
@@ -271,9 +289,10 @@ impl fmt::Display for Report {
         table(
             f,
             "Together over alone:",
-            &["world", "net gain", "exact plans", "failed HTLCs", "worse off"],
+            &["world", "net gain", "exact plans", "failed HTLCs"],
             gains,
         )?;
+        self.write_worse_off(f)?;
         table(
             f,
             "With the GNN over without:",

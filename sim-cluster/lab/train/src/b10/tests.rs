@@ -30,11 +30,12 @@ fn a_group_gains_more_than_its_members_alone_and_less_than_the_exact_plan() {
 
 #[test]
 fn rows_name_their_group_and_tables_fit_80_columns() {
-    let words = "--members 3 --groups strangers --balances half-drained --seeds 2 --first-seed 101 --arms cheaper-empty";
+    let words = "--members 3 --groups strangers --balances half-drained --seeds 2 --first-seed 101 --arms cheaper-empty,alone-again";
     let report = measure(words).unwrap();
     let row = &serde_json::to_value(&report).unwrap()["rows"][0];
     assert_eq!((row["members"].as_u64(), row["group"].as_str()), (Some(3), Some("strangers")));
     assert!(row["gain_over_alone"].as_f64().unwrap() > 0.5, "{row}");
+    assert!(row["worse_than_alone_control"].is_f64(), "{row}");
     assert!(report.to_string().lines().all(|line| line.chars().count() <= 80), "{report}");
     let small = Network::new(&debal_topology::embedded().unwrap()).check_size(20).unwrap_err();
     assert!(small.to_string().contains("too few for 20 members"), "{small}");

@@ -3,6 +3,7 @@
 use super::{Balances, Group};
 use crate::Error;
 use debal_cycles::{Cycle, HopFailure, NodeKey, Outcome};
+use debal_learn::arcs::balances::Bimodal;
 use debal_rebalance::map::{Edge, Policy};
 use debal_rebalance::node::Graph;
 use debal_topology::generate::Generator;
@@ -48,6 +49,12 @@ pub(crate) fn key(node: usize) -> NodeKey {
 
 pub(crate) fn channel(arc: usize) -> ChannelId {
     ChannelId(arc as u64 / 2)
+}
+
+/// Draws the emptier end of a channel from the fee rates of both, as on mainnet: it is the dearer
+/// one in four of five channels.
+fn first_end_is_emptier([first_ppm, second_ppm]: [u64; 2], rng: &mut impl Rng) -> bool {
+    rng.random_bool(Bimodal::dearer_side_empty(first_ppm.cmp(&second_ppm)).below(0.5))
 }
 
 /// A graph for a clone without data.
@@ -150,6 +157,11 @@ impl<'a> World<'a> {
         for [there, back] in network.arcs.as_chunks::<2>().0 {
             let (share, flip) = match balances {
                 Balances::Bimodal => (beta(rng, 0.25), false),
+                Balances::Realistic => {
+                    let share = beta(rng, 0.25);
+                    let rates = [there.policy.ppm, back.policy.ppm];
+                    (share.min(1.0 - share), !first_end_is_emptier(rates, rng))
+                }
                 Balances::Worn => {
                     let (share, cheaper) = (beta(rng, 0.25), there.policy.ppm < back.policy.ppm);
                     (share.min(1.0 - share), cheaper != rng.random_bool(0.8))

@@ -109,9 +109,12 @@ pub struct Evaluate {
     /// Also evaluate on recorded forwards (`unix_ms,chan_in,chan_out,in_msat,out_msat`).
     #[arg(long, value_name = "FILE")]
     pub forwards: Option<PathBuf>,
-    /// Also evaluate on this graph file (`--what rounds`).
+    /// Also evaluate on this graph file (`--what rounds`, or `--announced`).
     #[arg(long, value_name = "FILE")]
     pub graph: Option<PathBuf>,
+    /// Score `--what balances` on the real balances that nodes of `--graph` reveal by `max_htlc`.
+    #[arg(long, requires = "graph")]
+    pub announced: bool,
     /// Experiment B3 instead of the many-channel node (`--what policy`).
     #[arg(long)]
     pub b3: bool,

@@ -1,9 +1,10 @@
 //! `debal learn ... --what balances`: the GNN for Lightning graphs.
 
-use super::args::{Evaluate, Profile, Train};
+use super::args::{Evaluate, Profile, Train, What};
 use super::files::{self, Made};
 use super::{Shown, teller};
 use crate::Error;
+use crate::arcs::announced;
 use crate::arcs::balances::{self, LAYERS, STEPS};
 use crate::arcs::module;
 use crate::arcs::training::{CI, Effort, FULL};
@@ -47,10 +48,35 @@ pub fn train(given: &Train, command: &str, err: &mut dyn Write) -> Result<Shown,
     Ok(Shown { json, text })
 }
 
-pub fn evaluate(given: &Evaluate) -> Result<Vec<Row>, Error> {
+fn model(given: &Evaluate) -> Result<BalanceModel, Error> {
     let path = given.model.as_deref();
-    let model = BalanceModel::new(&files::read_model(path, MODEL)?)
-        .map_err(|refused| files::content(path, &refused))?;
+    BalanceModel::new(&files::read_model(path, MODEL)?)
+        .map_err(|refused| files::content(path, &refused))
+}
+
+pub fn evaluate_announced(given: &Evaluate) -> Result<Shown, Error> {
+    let path = given.graph.as_ref().filter(|_| given.what == What::Balances);
+    let path = path.ok_or_else(|| Error::Usage("--announced needs --what balances".to_owned()))?;
+    let graph = debal_topology::load(path).map_err(|error| Error::Usage(error.to_string()))?;
+    let scores = announced::evaluate(&model(given)?, &graph)?;
+    let losses = &scores.log_loss;
+    let mut text = format!(
+        "{} nodes reveal the balances of {} channels. Log loss; lower is better:\n",
+        scores.nodes, scores.channels
+    );
+    for (loss, name) in [
+        (losses.gnn, "GNN that knows the channels of the other revealing nodes"),
+        (losses.gnn_without_bounds, "GNN without bounds"),
+        (losses.dearer_empty, "the dearer side is empty"),
+        (losses.fixed, "fixed prior"),
+    ] {
+        text += &format!("{loss:.3}  {name}\n");
+    }
+    Ok(Shown { json: json!(scores), text })
+}
+
+pub fn evaluate(given: &Evaluate) -> Result<Vec<Row>, Error> {
+    let model = model(given)?;
     let mut rows = vec![Row::new("learned"), Row::new("best fixed histogram")];
     for seed in 0..given.seeds as u64 {
         for (row, loss) in rows.iter_mut().zip(balances::evaluate(&model, seed)?) {

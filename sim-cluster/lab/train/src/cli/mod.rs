@@ -200,6 +200,9 @@ fn export(
 }
 
 fn evaluate(given: &Evaluate, err: &mut dyn Write) -> Result<Shown, Error> {
+    if given.announced {
+        return balances::evaluate_announced(given);
+    }
     let mut watch = teller(err);
     let (name, rows, metrics, extra) = match given.what {
         What::Policy if given.b3 => {

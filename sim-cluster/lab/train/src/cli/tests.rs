@@ -71,6 +71,8 @@ fn what_cannot_be_done_is_named() {
     let (code, _, err) = learn("train --what routes --out x");
     assert_eq!((code, err.contains("rounds")), (2, true), "{err}");
     assert_eq!(learn("train").0, 2);
+    assert_eq!(learn("evaluate --what balances --announced").0, 2);
+    assert_eq!(learn("evaluate --what policy --announced --graph x").0, 3);
     assert_eq!(learn("evaluate --what policy --model no-such-file").0, 1);
     assert_eq!(learn("--help").0, 0);
 }

@@ -1,0 +1,220 @@
+//! The bounds on one channel's balance: how results change them, and how they fade.
+
+use super::shape::Shape;
+use super::{FADE_S, NONE, RESERVE, Way, Witness};
+use serde::{Deserialize, Serialize};
+
+/// What was found out about one channel: how much can be sent away from its smaller key. The way
+/// back carries the rest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Bound {
+    /// What both ends can send, together, sat.
+    pub usable_sat: u64,
+    /// At least this much, sat.
+    pub low_sat: u64,
+    /// At most this much, sat.
+    pub high_sat: u64,
+    /// When the lower bound was found, Unix seconds.
+    pub low_at_s: u64,
+    /// When the upper bound was found, Unix seconds.
+    pub high_at_s: u64,
+    /// What we moved away from the smaller key since; below zero towards it. A channel that was
+    /// nearly full before still is, but for this.
+    pub moved_sat: i64,
+    /// When we last did, Unix seconds.
+    pub moved_at_s: u64,
+}
+
+impl Bound {
+    pub(super) const fn nothing(capacity_sat: u64) -> Self {
+        let usable_sat = capacity_sat - capacity_sat / RESERVE * 2;
+        Self {
+            usable_sat,
+            low_sat: 0,
+            high_sat: usable_sat,
+            low_at_s: 0,
+            high_at_s: 0,
+            moved_sat: 0,
+            moved_at_s: 0,
+        }
+    }
+
+    /// What is left of it now.
+    pub(super) fn now(self, now_s: u64) -> Self {
+        let left = |value: u64, at_s: u64| {
+            let fresh = FADE_S.saturating_sub(now_s.saturating_sub(at_s));
+            let part = u128::from(value) * u128::from(fresh) / u128::from(FADE_S);
+            u64::try_from(part).unwrap_or(value)
+        };
+        let missing = self.usable_sat.saturating_sub(self.high_sat);
+        let high_sat = self.usable_sat - left(missing, self.high_at_s);
+        let moved = left(self.moved_sat.unsigned_abs(), self.moved_at_s);
+        let moved = i64::try_from(moved).unwrap_or(i64::MAX);
+        let moved_sat = moved * self.moved_sat.signum();
+        Self { low_sat: left(self.low_sat, self.low_at_s), high_sat, moved_sat, ..self }
+    }
+
+    /// The same, seen from the other end.
+    pub(super) const fn back(self) -> Self {
+        let Self { usable_sat, low_sat, high_sat, low_at_s, high_at_s, .. } = self;
+        Self {
+            moved_sat: self.moved_sat.saturating_neg(),
+            moved_at_s: self.moved_at_s,
+            usable_sat,
+            low_sat: usable_sat.saturating_sub(high_sat),
+            high_sat: usable_sat.saturating_sub(low_sat),
+            low_at_s: high_at_s,
+            high_at_s: low_at_s,
+        }
+    }
+
+    pub(super) fn is_sound(&self) -> bool {
+        self.low_sat <= self.high_sat && self.high_sat <= self.usable_sat
+    }
+
+    pub(super) fn latest_s(&self) -> u64 {
+        self.low_at_s.max(self.high_at_s)
+    }
+
+    /// The share of the channel that `sat` were before our own payments moved it.
+    pub(super) fn share(&self, sat: f64) -> f64 {
+        ((sat + self.moved_sat as f64) / self.usable_sat.max(1) as f64).clamp(0.0, 1.0)
+    }
+
+    /// The probability that `sat` get through.
+    pub(super) fn chance(&self, shape: &Shape, sat: u64) -> f64 {
+        if sat <= self.low_sat || sat > self.high_sat {
+            return if sat <= self.low_sat { 1.0 } else { 0.0 };
+        }
+        let amounts = [self.low_sat, sat, self.high_sat];
+        let [low, at, high] = amounts.map(|sat| shape.below(self.share(sat as f64)));
+        // Bounds may contradict what channels are like; then every amount between is as likely.
+        let even = || (self.high_sat - sat) as f64 / (self.high_sat - self.low_sat) as f64;
+        if high - low < NONE { even() } else { (high - at) / (high - low) }
+    }
+}
+
+/// A direction's bounds after decay.
+///
+/// A depleted channel mostly stays so, and is otherwise refilled by a large amount. An upper bound
+/// therefore either still holds or has widened, and the second grows more likely as it fades.
+#[derive(Clone, Copy)]
+pub(super) struct Faded {
+    pub(super) widened: Bound,
+    pub(super) holding: Bound,
+    /// The probability that it has widened.
+    pub(super) doubt: f64,
+}
+
+impl Faded {
+    pub(super) fn new(found: Bound, widened: Bound) -> Self {
+        let holding = Bound { high_sat: found.high_sat.max(widened.low_sat), ..widened };
+        let [gone, whole] =
+            [widened.high_sat, found.usable_sat].map(|sat| sat.saturating_sub(found.high_sat));
+        Self { widened, holding, doubt: gone as f64 / whole.max(1) as f64 }
+    }
+
+    pub(super) fn chance(&self, shape: &Shape, sat: u64) -> f64 {
+        let widened = if self.doubt > 0.0 { self.widened.chance(shape, sat) } else { 0.0 };
+        self.doubt * widened + (1.0 - self.doubt) * self.holding.chance(shape, sat)
+    }
+}
+
+/// A bound, and where it comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Entry {
+    #[serde(flatten)]
+    pub(super) bound: Bound,
+    /// The members that reported the lower and the upper bound; `None` for our own results.
+    #[serde(default)]
+    pub(super) by: [Option<Witness>; 2],
+    /// When one of our own HTLCs last showed something.
+    #[serde(default)]
+    pub(super) own_at_s: u64,
+    /// The amount that our own payments have moved. Unlike [`Bound::moved_sat`] it does not fade.
+    #[serde(default)]
+    pub(super) own_moved_sat: i64,
+    /// When one of the channel's ends last published its balance.
+    #[serde(default)]
+    pub(super) stated_at_s: u64,
+    /// The bounds from our own HTLCs alone, once reports have changed `bound`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) own: Option<Bound>,
+}
+
+impl Entry {
+    pub(super) const fn new(bound: Bound) -> Self {
+        Self { bound, by: [None; 2], own_at_s: 0, own_moved_sat: 0, stated_at_s: 0, own: None }
+    }
+
+    pub(super) fn has_reports(&self) -> bool {
+        self.own.is_some() || self.by != [None; 2]
+    }
+
+    /// The bounds without any report.
+    pub(super) fn own_bound(&self) -> Bound {
+        if let Some(own) = self.own {
+            return own;
+        }
+        let mut own = self.bound;
+        let [low_reported, high_reported] = self.by.map(|by| by.is_some());
+        if low_reported {
+            own = Bound { low_sat: 0, low_at_s: 0, moved_sat: 0, ..own };
+        }
+        if high_reported {
+            own = Bound { high_sat: own.usable_sat, high_at_s: 0, moved_sat: 0, ..own };
+        }
+        own
+    }
+
+    /// The same, seen from the end that sends in `way`.
+    pub(super) fn along(self, way: Way) -> Self {
+        if !way.back {
+            return self;
+        }
+        let ([low, high], own_moved_sat) = (self.by, self.own_moved_sat.saturating_neg());
+        let own = self.own.map(Bound::back);
+        Self { bound: self.bound.back(), by: [high, low], own_moved_sat, own, ..self }
+    }
+
+    /// Raises the lower bound; `now` is what is left of the bounds.
+    pub(super) fn at_least(&mut self, now: Bound, sat: u64, by: Option<Witness>, at_s: u64) {
+        let (bound, [low_by, high_by]) = (&mut self.bound, &mut self.by);
+        let sat = sat.min(bound.usable_sat);
+        if sat > now.high_sat {
+            (bound.high_sat, bound.high_at_s, *high_by) = (bound.usable_sat, 0, None);
+        }
+        if sat > now.low_sat {
+            (bound.low_sat, bound.low_at_s, *low_by) = (sat, at_s, by);
+        }
+        bound.high_sat = bound.high_sat.max(bound.low_sat);
+    }
+
+    /// Lowers the upper bound.
+    pub(super) fn at_most(&mut self, now: Bound, sat: u64, by: Option<Witness>, at_s: u64) {
+        let (bound, [low_by, high_by]) = (&mut self.bound, &mut self.by);
+        if sat < now.low_sat {
+            (bound.low_sat, bound.low_at_s, *low_by) = (0, 0, None);
+        }
+        if sat < now.high_sat {
+            (bound.high_sat, bound.high_at_s, *high_by) = (sat, at_s, by);
+        }
+        bound.low_sat = bound.low_sat.min(bound.high_sat);
+    }
+
+    /// Moves `sat` to the other end; `surely` unless a parallel channel may have carried them.
+    pub(super) fn shift(&mut self, sat: u64, surely: bool, by: Option<Witness>, at_s: u64) {
+        let (bound, [_, high_by]) = (&mut self.bound, &mut self.by);
+        bound.low_sat = bound.low_sat.saturating_sub(sat);
+        if surely {
+            // An amount that reached the other end is still there, so it acts as a measured upper
+            // bound.
+            if bound.high_at_s == 0 {
+                (bound.high_at_s, *high_by) = (at_s, by);
+            }
+            bound.high_sat = bound.high_sat.saturating_sub(sat);
+            let more = i64::try_from(sat).unwrap_or(i64::MAX);
+            (bound.moved_sat, bound.moved_at_s) = (bound.moved_sat.saturating_add(more), at_s);
+        }
+    }
+}

@@ -1,0 +1,213 @@
+//! The slow history: where our own HTLCs last found each channel's balance.
+//!
+//! Depleted channels mostly stay so for days, but some are refilled, and a channel that is never
+//! tried again is never found out. So the history only makes a range more likely, and our own
+//! results decide by how much.
+
+use super::{Beliefs, Bound, FADE_S, MAX_BOUNDS, Way};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+/// The weight of a range halves in this time.
+const HALF_LIFE_S: u64 = 7 * 86_400;
+/// A range is dropped after this time.
+pub(super) const KEPT_S: u64 = 4 * HALF_LIFE_S;
+/// The weight of a new range before any result has tested one.
+const FIRST_PERSISTENCE: f64 = 0.5;
+/// The most that results can raise it to.
+const MAX_PERSISTENCE: f64 = 0.75;
+/// The step of gradient ascent on the likelihood of a result.
+const RATE: f64 = 0.01;
+/// The learned weight is kept in millionths.
+const UNIT: f64 = 1e6;
+/// The weight of what the node's other payments have just found. It fades as a bound does.
+const IMPORTED_WEIGHT: f64 = 0.9;
+/// The node also records our own attempts, at about the time at which we do.
+const SAME_ATTEMPT_S: u64 = 10;
+
+/// What a direction could send at some time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Range {
+    pub(super) low_sat: u64,
+    pub(super) high_sat: u64,
+    pub(super) at_s: u64,
+}
+
+impl Range {
+    /// The range as shares of a channel whose current bounds are `now`.
+    pub(super) fn shares(&self, now: &Bound) -> RangeInclusive<f64> {
+        now.share(self.low_sat as f64)..=now.share(self.high_sat as f64)
+    }
+
+    /// The part of its weight that it has left.
+    pub(super) fn freshness(&self, now_s: u64) -> f64 {
+        0.5_f64.powf(now_s.saturating_sub(self.at_s) as f64 / HALF_LIFE_S as f64)
+    }
+}
+
+/// A range, and the probability that it still holds.
+pub(super) struct SoftEvidence {
+    pub(super) range: Range,
+    pub(super) weight: f64,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct History {
+    /// By channel, for the direction that leaves the smaller key. Searches clone the beliefs often.
+    #[serde(with = "shared_map")]
+    ranges: Arc<BTreeMap<u64, Range>>,
+    /// What results have added to [`FIRST_PERSISTENCE`].
+    persistence: i32,
+    /// The number of those results.
+    results: u64,
+}
+
+impl History {
+    /// Replaces a channel's range with the bounds that our own HTLCs give it now.
+    pub(super) fn record(&mut self, id: u64, now: &Bound, now_s: u64) {
+        let range = Range { low_sat: now.low_sat, high_sat: now.high_sat, at_s: now_s };
+        Arc::make_mut(&mut self.ranges).insert(id, range);
+    }
+
+    pub(super) fn range(&self, way: Way) -> Option<Range> {
+        let range = *self.ranges.get(&way.id)?;
+        let rest = |sat| Bound::nothing(way.capacity_sat).usable_sat.saturating_sub(sat);
+        let back = Range { low_sat: rest(range.high_sat), high_sat: rest(range.low_sat), ..range };
+        Some(if way.back { back } else { range })
+    }
+
+    fn persistence(&self) -> f64 {
+        (FIRST_PERSISTENCE + f64::from(self.persistence) / UNIT).clamp(0.0, MAX_PERSISTENCE)
+    }
+
+    /// Learns from a result that had the probability `if_held` if its channel's range still held,
+    /// and `otherwise` under the prior.
+    pub(super) fn learn(&mut self, freshness: f64, if_held: f64, otherwise: f64) {
+        let weight = self.persistence() * freshness;
+        let likelihood = weight * if_held + (1.0 - weight) * otherwise;
+        let step = RATE * freshness * (if_held - otherwise) / likelihood.max(0.1);
+        self.persistence = ((self.persistence() + step - FIRST_PERSISTENCE) * UNIT) as i32;
+        self.results = self.results.saturating_add(1);
+    }
+
+    /// Takes from `other` whatever is newer there.
+    pub(super) fn merge(&mut self, other: &Self) {
+        let ranges = Arc::make_mut(&mut self.ranges);
+        for (id, range) in other.ranges.iter() {
+            if ranges.get(id).is_none_or(|ours| range.at_s > ours.at_s) {
+                ranges.insert(*id, *range);
+            }
+        }
+        if other.results > self.results {
+            self.persistence = other.persistence;
+            self.results = other.results;
+        }
+    }
+
+    /// Drops expired ranges, and the oldest beyond [`MAX_BOUNDS`].
+    pub(super) fn forget(&mut self, now_s: u64) {
+        let mut kept: Vec<(u64, Range)> =
+            self.ranges.iter().map(|(id, range)| (*id, *range)).collect();
+        kept.retain(|(_, range)| now_s < range.at_s.saturating_add(KEPT_S));
+        kept.sort_by_key(|(_, range)| std::cmp::Reverse(range.at_s));
+        self.ranges = Arc::new(kept.into_iter().take(MAX_BOUNDS).collect());
+    }
+}
+
+/// Stores the map behind its `Arc`.
+mod shared_map {
+    use super::{Arc, BTreeMap, MAX_BOUNDS, Range};
+    use serde::{Deserialize, Deserializer, Serializer};
+
+    type Ranges = Arc<BTreeMap<u64, Range>>;
+
+    pub(super) fn serialize<S: Serializer>(ranges: &Ranges, to: S) -> Result<S::Ok, S::Error> {
+        to.collect_seq(ranges.iter())
+    }
+
+    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Ranges, D::Error> {
+        let ranges = Vec::<(u64, Range)>::deserialize(from)?;
+        Ok(Arc::new(ranges.into_iter().take(MAX_BOUNDS).collect()))
+    }
+}
+
+impl Beliefs {
+    /// The newer of a direction's history and what was imported about it.
+    pub(super) fn soft_evidence(&self, way: Way, now_s: u64) -> Option<SoftEvidence> {
+        let own = self.history.range(way);
+        let is_news = |imported: &Range| {
+            own.is_none_or(|own| imported.at_s > own.at_s.saturating_add(SAME_ATTEMPT_S))
+        };
+        let imported = self.imported.range(way).filter(is_news);
+        let range = imported.or(own)?;
+        let mut weight = self.history.persistence() * range.freshness(now_s);
+        if imported.is_some() {
+            let faded = now_s.saturating_sub(range.at_s) as f64 / FADE_S as f64;
+            weight = weight.max(IMPORTED_WEIGHT * (1.0 - faded));
+        }
+        Some(SoftEvidence { range, weight })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::Stored;
+    use super::super::tests::{BACK, WAY};
+    use super::*;
+
+    const NOW_S: u64 = 10_000_000;
+    const DAY_S: u64 = 86_400;
+
+    fn restarted(beliefs: &Beliefs) -> Beliefs {
+        let stored = serde_json::to_string(&Stored::from(beliefs)).unwrap();
+        serde_json::from_str::<Stored>(&stored).unwrap().into()
+    }
+
+    #[test]
+    fn a_failure_lowers_the_probability_for_weeks_and_survives_a_restart() {
+        let mut beliefs = Beliefs::default();
+        let unknown = beliefs.chance(WAY, 100_000, NOW_S);
+        beliefs.refused(WAY, 100_000, NOW_S);
+        beliefs.forget(NOW_S + DAY_S);
+        let mut beliefs = restarted(&beliefs);
+        let after = |way, days| beliefs.chance(way, 100_000, NOW_S + days * DAY_S) / unknown;
+        assert!((after(WAY, 7) - 0.75).abs() < 1e-6, "{}", after(WAY, 7));
+        assert!(after(WAY, 1) < after(WAY, 7) && after(BACK, 1) > 1.0);
+        assert_eq!(beliefs.own_findings(NOW_S + DAY_S).count(), 0);
+        beliefs.forget(NOW_S + KEPT_S);
+        assert_eq!(beliefs, Beliefs::default());
+    }
+
+    #[test]
+    fn own_results_decide_how_much_the_history_counts() {
+        let persistence = |refilled: bool| {
+            let mut beliefs = Beliefs::default();
+            for id in 0..100 {
+                let way = Way { id, ..WAY };
+                beliefs.refused(way, 100_000, NOW_S);
+                if refilled {
+                    beliefs.passed(way, 100_000, NOW_S + DAY_S);
+                } else {
+                    beliefs.refused(way, 100_000, NOW_S + DAY_S);
+                }
+            }
+            restarted(&beliefs).history.persistence()
+        };
+        assert_eq!([persistence(true), persistence(false)], [0.0, MAX_PERSISTENCE]);
+    }
+
+    #[test]
+    fn reports_leave_no_history_and_only_the_newest_channels_are_kept() {
+        let mut beliefs = Beliefs::default();
+        beliefs.hear_bounds(WAY, (0, 0), super::super::Witness::of(&[2; 33]), NOW_S);
+        assert_eq!(beliefs.history.range(WAY), None);
+        for id in 0..=MAX_BOUNDS as u64 {
+            beliefs.refused(Way { id, ..WAY }, 100_000, NOW_S + id);
+        }
+        beliefs.forget(NOW_S + DAY_S);
+        assert_eq!(beliefs.history.ranges.len(), MAX_BOUNDS);
+        assert_eq!(beliefs.history.range(Way { id: 0, ..WAY }), None);
+    }
+}

@@ -47,7 +47,10 @@ impl Task {
         let ends = |name: &str, ends: &[&str]| ends.iter().any(|end| name.ends_with(end));
         match self {
             Self::Observe => {
-                fees.into_iter().filter(|(name, _)| !name.contains("/Update")).collect()
+                let reads = fees.into_iter().filter(|(name, _)| !name.contains("/Update"));
+                reads
+                    .chain(pays.filter(|(name, _)| ends(name, &["/QueryMissionControl"])))
+                    .collect()
             }
             Self::Fees => fees,
             Self::Settle => pays.filter(|(name, _)| !ends(name, &["/SignMessage"])).collect(),
@@ -64,7 +67,9 @@ impl Task {
         let pays = debal_cln::payments::allow_list();
         let fees = debal_cln::allow_list();
         match self {
-            Self::Observe => fees.filter(|name| *name != "setchannel").collect(),
+            Self::Observe => {
+                fees.filter(|name| *name != "setchannel").chain(["askrene-listlayers"]).collect()
+            }
             Self::Fees => fees.collect(),
             Self::Settle => {
                 let pays = pays.chain(debal_cln::payments::around::allow_list());

@@ -91,7 +91,7 @@ pub fn verify(crypto: &Crypto, file: &str) -> Result<VerifiedCertificate, Certif
 fn verify_roster(crypto: &Crypto, stored: StoredRoster) -> Option<Roster> {
     stored.charter.check().ok()?;
     let (mut roster, length) = (Roster::new(stored.charter), stored.decisions.len());
-    roster.merge_decisions(crypto, stored.decisions);
+    roster.merge_decisions(crypto, stored.decisions, 0);
     for record in stored.records {
         (roster.judge(crypto, &record) == Merged::New).then(|| roster.add(record))?;
     }

@@ -129,8 +129,14 @@ impl Council {
         self.decisions.push(decision);
     }
 
-    /// Takes a peer's consecutive decisions; returns whether the chain has changed.
-    pub(crate) fn merge(&mut self, crypto: &Crypto, decisions: Vec<Decision>) -> bool {
+    /// Takes a peer's consecutive decisions; returns whether the chain has changed. Our first
+    /// `final_height` decisions yield only to a branch that our present voters have signed.
+    pub(crate) fn merge(
+        &mut self,
+        crypto: &Crypto,
+        decisions: Vec<Decision>,
+        final_height: usize,
+    ) -> bool {
         let branch: Vec<_> = decisions
             .into_iter()
             .skip_while(|decision| self.ids.contains(&decision.id()))
@@ -154,7 +160,13 @@ impl Council {
         // competed, which a sole voter's decisions never do: it may be one of two seats now.
         let ours = self.seats.iter().filter(|seat| signers.contains(&seat.identity())).count();
         let is_half = !had_sole_voter && ours >= self.seats.len().div_ceil(2);
-        let credible = fork == self.ids.len() || is_half || is_majority(ours, self.seats.len());
+        // Competing promotions can add seats faster than the branches meet, until the voters whom
+        // they share are a minority on both.
+        let is_provisional = !had_sole_voter && fork >= final_height;
+        let credible = fork == self.ids.len()
+            || is_provisional
+            || is_half
+            || is_majority(ours, self.seats.len());
         let better = (other.ids.len(), self.head()) > (self.ids.len(), other.head());
         if credible && better {
             *self = other;

@@ -23,6 +23,7 @@ mod council;
 mod crypto;
 mod election;
 mod error;
+mod finality;
 mod invitation;
 pub mod limits;
 mod machine;

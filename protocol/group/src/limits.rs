@@ -57,6 +57,9 @@ pub const CLOCK_TOLERANCE_MS: u64 = 15_000;
 pub(crate) const UNANNOUNCED_EPOCHS: u8 = 2;
 /// Epochs from the proposal of a start to that start, so that it is announced once before.
 pub(crate) const START_DELAY_EPOCHS: u64 = 2;
+/// The time for which a new decision yields to any better branch. Neighbours repair a fork within
+/// seconds, and this allows for slow links and short outages.
+pub(crate) const PROVISIONAL_MS: u64 = 600_000;
 /// Largest correction of a clock that does not have a majority of all voters behind it.
 pub(crate) const CLOCK_DISPUTE_MS: u64 = 3_600_000;
 /// A voter that failed this many of the last 32 elections can be left out of the last round.

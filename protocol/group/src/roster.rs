@@ -134,8 +134,14 @@ impl Roster {
         digest(Purpose::Roster, &(self.council.head(), members))
     }
 
-    pub(crate) fn merge_decisions(&mut self, crypto: &Crypto, decisions: Vec<Decision>) -> bool {
-        let changed = self.council.merge(crypto, decisions);
+    /// See [`Council::merge`].
+    pub(crate) fn merge_decisions(
+        &mut self,
+        crypto: &Crypto,
+        decisions: Vec<Decision>,
+        final_height: usize,
+    ) -> bool {
+        let changed = self.council.merge(crypto, decisions, final_height);
         if changed {
             self.refresh();
         }

@@ -3,6 +3,7 @@
 
 mod capabilities;
 mod dishonest;
+mod forks;
 mod released;
 
 use crate::certificate::{self, CertificateError};
@@ -342,68 +343,6 @@ fn only_the_founder_may_have_more_than_sixteen_guests() {
             assert_eq!(world.roster(1).1.len(), 17);
         }
     }
-}
-
-#[test]
-fn the_founder_cannot_rewrite_the_chain_from_the_time_when_it_was_alone() {
-    for voters in [2, 3] {
-        let (mut world, mut forged) = (World::of(voters), World::founded());
-        for member in 10..14 {
-            assert_eq!(forged.admit(0, member), Standing::Member);
-            for voter in [0].into_iter().chain(10..member) {
-                let _ = forged.at(voter, |group, now| group.promote(node(member), now));
-                forged.deliver();
-            }
-        }
-        assert_eq!(forged.roster(0).0, [0, 10, 11, 12, 13]);
-        world.groups.insert(0, forged.groups.remove(&0).unwrap());
-        world.connect(0);
-        assert_eq!(world.roster(1).0, (0..voters).collect::<Vec<_>>());
-    }
-}
-
-#[test]
-fn two_decisions_on_one_base_end_as_one_chain_with_both() {
-    let mut world = World::of(7);
-    world.offline.extend([2, 3, 5, 6]);
-    world.vote(&[0, 1, 4], Group::remove, 5);
-    world.vote(&[0, 1, 4], Group::remove, 6);
-    world.connect(2);
-    world.connect(3);
-    // Each of the two casts the deciding vote while the other cannot receive it.
-    world.offline.extend([2, 3]);
-    world.vote(&[2], Group::remove, 5);
-    world.vote(&[3], Group::remove, 6);
-    assert_ne!(world.roster(2), world.roster(3));
-    world.connect(2);
-    world.connect(3);
-    world.pass(EPOCH_MS);
-    (0..5).for_each(|member| assert_eq!(world.roster(member).0, [0, 1, 2, 3, 4]));
-}
-
-#[test]
-fn a_departure_outlasts_the_rollback_of_its_removal() {
-    let mut world = World::of(7);
-    world.vote(&[0, 1, 2], Group::remove, 4);
-    world.vote(&[0, 1, 2], Group::remove, 5);
-    let unaware = [0, 1, 2].map(|member| (member, world.groups[&member].snapshot()));
-    world.offline.extend([3, 4, 5]);
-    world.at(6, Group::leave);
-    world.pass(5_000);
-    let witness = world.groups.remove(&6).unwrap().snapshot();
-
-    // The same voters, having lost their last state, make a longer chain.
-    for (member, snapshot) in unaware {
-        world.groups.insert(member, Group::restore(crypto(member), &snapshot).unwrap());
-    }
-    world.connect(3);
-    world.vote(&[3], Group::remove, 4);
-    world.vote(&[3], Group::remove, 5);
-    assert_eq!(world.roster(3).0, [0, 1, 2, 3, 6]);
-    world.start(6, Group::restore(crypto(6), &witness).unwrap());
-    world.pass(EPOCH_MS);
-    assert_eq!(world.groups[&6].standing(), Standing::Ended);
-    assert_eq!(world.roster(3).0, [0, 1, 2, 3]);
 }
 
 #[test]

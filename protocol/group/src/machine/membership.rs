@@ -4,6 +4,7 @@ use super::Group;
 use crate::council::Admitted;
 use crate::crypto::{Crypto, checksum};
 use crate::error::{GroupError, JoinRefusal};
+use crate::finality::Finality;
 use crate::invitation::Invitation;
 use crate::limits::{INVITATIONS, MEMBERS, MOTIONS_PER_VOTER, NAME_BYTES};
 use crate::message::Message;
@@ -37,7 +38,7 @@ impl Group {
         let first =
             Decision { base, change, admission: Some(admission), approvals: Bounded::new() };
         let mut roster = Roster::new(charter);
-        if !roster.merge_decisions(&crypto, vec![first]) {
+        if !roster.merge_decisions(&crypto, vec![first], 0) {
             return Err(GroupError::Binding);
         }
         Ok(Self { unsaved: true, ..Self::new(crypto, profile, roster) })
@@ -193,6 +194,8 @@ impl Group {
         if let Some(me) = me.filter(|_| self.joining.is_some()) {
             (self.id, self.profile) = (me.admitted.id, me.admitted.admission.profile.clone());
             (self.joining, self.unsaved) = (None, true);
+            // Or the group's former majorities could each replace a newcomer's chain.
+            self.finality = Finality::new(self.roster.council.ids.len());
         }
     }
 

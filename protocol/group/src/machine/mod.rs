@@ -13,6 +13,7 @@ use crate::clock::{Clock, Timekeepers};
 use crate::crypto::Crypto;
 use crate::election::{Election, Ticket, Vote};
 use crate::error::JoinRefusal;
+use crate::finality::Finality;
 use crate::limits::{LAPSE_EPOCHS, ROUNDS};
 use crate::message::Message;
 use crate::motions::Motions;
@@ -108,6 +109,7 @@ pub struct Group {
     id: Digest,
     /// Shared with the results of past elections.
     roster: Arc<Roster>,
+    finality: Finality,
     motions: Motions,
     election: Election,
     clock: Clock,
@@ -138,12 +140,14 @@ pub struct Group {
 
 impl Group {
     fn new(crypto: Crypto, profile: Profile, roster: impl Into<Arc<Roster>>) -> Self {
+        let roster: Arc<Roster> = roster.into();
         Self {
             crypto,
             id: profile.id(),
             announcements: Announcements::new(profile.identity),
             profile,
-            roster: roster.into(),
+            finality: Finality::new(roster.council.ids.len()),
+            roster,
             motions: Motions::default(),
             election: Election::default(),
             clock: Clock::default(),

@@ -132,8 +132,13 @@ impl Group {
         more: bool,
         now: Now,
     ) {
+        let final_height = self.finality.final_height(now);
         let mut progress = !decisions.is_empty()
-            && Arc::make_mut(&mut self.roster).merge_decisions(&self.crypto, decisions);
+            && Arc::make_mut(&mut self.roster).merge_decisions(
+                &self.crypto,
+                decisions,
+                final_height,
+            );
         if progress {
             self.roster_changed(now);
         }
@@ -181,6 +186,7 @@ impl Group {
     }
 
     pub(super) fn roster_changed(&mut self, now: Now) {
+        self.finality.observe(self.roster.council.ids.len(), now);
         self.motions.prune(&self.roster);
         (self.inventory, self.former) = (None, None);
         (self.unsaved, self.motions_changed) = (true, true);

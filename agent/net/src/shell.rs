@@ -178,6 +178,7 @@ impl Shell {
         if self.ticks.is_multiple_of(TICKS_PER_ROUND) {
             self.heal_scores();
             self.cut_silent_peers();
+            self.cut_unsubscribed_peers();
             self.fill_up();
             self.adapt_explicit_gossip();
         }

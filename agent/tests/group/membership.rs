@@ -14,18 +14,17 @@ fn count(status: &Value, field: &str, value: impl Into<Value>) -> usize {
 
 /// Waits until `nodes` have one roster of so many voters, see each other and follow one of them.
 fn agreed(harness: &Harness, nodes: &[usize], voters: usize) -> Value {
-    let mut first = Value::Null;
     harness.until("one roster and one leader", || {
         let all: Vec<_> = nodes.iter().map(|node| harness.group_status(*node)).collect();
-        first = all[0].clone();
-        nodes.iter().any(|node| first["leader"] == harness.key(*node))
+        let first = &all[0];
+        let is_agreed = nodes.iter().any(|node| first["leader"] == harness.key(*node))
             && all.iter().all(|status| {
                 ["roster", "epoch", "leader"].iter().all(|field| status[field] == first[field])
                     && count(status, "role", "voter") == voters
                     && count(status, "online", true) == nodes.len()
-            })
-    });
-    first
+            });
+        if is_agreed { Ok(first.clone()) } else { Err(Value::from(all).to_string()) }
+    })
 }
 
 #[needs(lnd)]

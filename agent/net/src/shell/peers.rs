@@ -379,6 +379,24 @@ impl Shell {
             let _ = self.swarm.disconnect_peer_id(peer);
         }
     }
+
+    /// Disconnects peers whose gossip subscriptions have not arrived, so that both sides start over.
+    /// A peer sends them on its first connection only. If we restart and connect before it has
+    /// noticed that the old connection is dead, we would never publish to it.
+    pub(super) fn cut_unsubscribed_peers(&mut self) {
+        let is_overdue = |peer: &PeerId| {
+            let link = self.peers.links.get(peer);
+            link.is_some_and(|link| link.verified && link.since.elapsed() > IDENTIFY_DEADLINE)
+        };
+        let unsubscribed: Vec<PeerId> = (self.swarm.behaviour().gossip.all_peers())
+            .filter(|(peer, topics)| topics.is_empty() && is_overdue(peer))
+            .map(|(peer, _)| *peer)
+            .collect();
+        for peer in unsubscribed {
+            tracing::debug!(%peer, "peer disconnected: its gossip subscriptions never arrived");
+            let _ = self.swarm.disconnect_peer_id(peer);
+        }
+    }
 }
 
 /// Whether an address a peer states for itself can lead anywhere from here.

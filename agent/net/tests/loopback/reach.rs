@@ -2,7 +2,10 @@
 
 use std::{
     io,
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering::SeqCst},
+    },
 };
 
 use debal_net::{
@@ -11,9 +14,17 @@ use debal_net::{
 
 use crate::node::{Node, config, warm_up};
 
-/// Lightning nodes in a line, each connected to its neighbours only, and the agent that was killed.
+/// The kind of a frame that ends a stream, as its listening and its dialling side send it.
+const RESET_KINDS: [u8; 2] = [0x03, 0x83];
+
+/// Lightning nodes in a line, each connected to its neighbours only.
 #[derive(Clone, Default)]
-struct Line(Arc<Mutex<[Option<LightningLink>; 3]>>, Arc<Mutex<Option<usize>>>);
+struct Line {
+    links: Arc<Mutex<[Option<LightningLink>; 3]>>,
+    /// The agent whose messages are lost.
+    killed: Arc<Mutex<Option<usize>>>,
+    loses_resets: Arc<AtomicBool>,
+}
 
 const fn peer(index: usize) -> LightningPeer {
     LightningPeer::new([index as u8; 33])
@@ -30,15 +41,16 @@ impl Line {
         let (link, transport) = LightningLink::new(move |to, message| {
             let (line, to) = (line.clone(), usize::from(to.key()[0]));
             Box::pin(async move {
-                if *line.1.lock().unwrap() == Some(own) {
+                let is_lost = line.loses_resets.load(SeqCst) && RESET_KINDS.contains(&message[0]);
+                if is_lost || *line.killed.lock().unwrap() == Some(own) {
                     return Ok(());
                 }
-                let link = line.0.lock().unwrap()[to].clone().filter(|_| to.abs_diff(own) == 1);
+                let link = line.links.lock().unwrap()[to].clone().filter(|_| to.abs_diff(own) == 1);
                 link.ok_or(io::ErrorKind::NotConnected)?.receive(peer(own), &message);
                 Ok(())
             })
         });
-        self.0.lock().unwrap()[own] = Some(link);
+        self.links.lock().unwrap()[own] = Some(link);
         let mut options = NetOptions::default();
         (options.lightning, options.dial_ip) = (Some(transport), false);
         Node::start_with(config, options).await
@@ -69,7 +81,7 @@ async fn agents_without_a_port_talk_through_their_nodes_and_relay_for_each_other
     assert_eq!(carol.direct(alice.key).await, b"consent");
 
     // Alice's node restarts; Bob redials by himself.
-    line.0.lock().unwrap()[0].as_ref().unwrap().reset();
+    line.links.lock().unwrap()[0].as_ref().unwrap().reset();
     alice.peer_down(bob.key).await;
     alice.peer_up(bob.key).await;
 }
@@ -83,8 +95,31 @@ async fn an_agent_that_was_killed_on_lightning_and_returns_over_tcp_can_publish(
     bob.peer_up(alice.key).await;
 
     // Her node stays connected, so Bob is not notified.
-    *line.1.lock().unwrap() = Some(0);
+    *line.killed.lock().unwrap() = Some(0);
     let mut alice = Node::join(200, &[&bob]).await;
+    warm_up(&mut alice, &mut bob, Topic::Receipts).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_agent_that_returns_before_its_old_connection_has_ended_can_publish() {
+    let line = Line::default();
+    let mut alice = line.agent(0).await;
+    let mut bob = line.agent(1).await;
+    bob.handle.dial(alice.key, peer(0).address());
+    warm_up(&mut alice, &mut bob, Topic::Summaries).await;
+
+    line.loses_resets.store(true, SeqCst);
+    *line.killed.lock().unwrap() = Some(0);
+    alice.handle.shutdown().await;
+    let mut alice = line.agent(0).await;
+    *line.killed.lock().unwrap() = None;
+    alice.handle.set_explicit_peer(bob.key);
+    alice.handle.dial(bob.key, peer(1).address());
+    alice.peer_up(bob.key).await;
+    line.loses_resets.store(false, SeqCst);
+    // Bob's old connection ends when he uses it. Alice notices that she lacks his subscriptions.
+    warm_up(&mut bob, &mut alice, Topic::Plans).await;
+    alice.peer_down(bob.key).await;
     warm_up(&mut alice, &mut bob, Topic::Receipts).await;
 }
 

@@ -117,7 +117,9 @@ impl Conduct {
         if standing.strikes < STRIKES {
             return None;
         }
-        let epochs = SUSPENSION_EPOCHS.saturating_mul(2_u64.saturating_pow(standing.suspensions));
+        let epochs = standing.suspensions.checked_sub(1).map_or(0, |doublings| {
+            SUSPENSION_EPOCHS.saturating_mul(2_u64.saturating_pow(doublings))
+        });
         standing.until_epoch =
             epoch.saturating_add(1).saturating_add(epochs.min(SUSPENSION_EPOCHS_MAX));
         standing.suspensions = standing.suspensions.saturating_add(1);

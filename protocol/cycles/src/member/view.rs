@@ -36,6 +36,11 @@ impl Member {
         recent.map(|(_, attempt)| attempt)
     }
 
+    /// The cycles of the last day, each with the time of its commit in Unix milliseconds.
+    pub fn commits(&self) -> impl Iterator<Item = (u64, &Attempt)> {
+        self.state.committed.iter().map(|(at_ms, attempt)| (*at_ms, attempt))
+    }
+
     pub(super) fn knows(&self, id: CycleId) -> bool {
         self.planned.contains_key(&id) || self.state.open.contains_key(&id)
     }

@@ -27,7 +27,11 @@ impl Book {
     /// method. Recording it again changes nothing.
     pub fn note_purchase(&mut self, channel: u64, amount_sat: u64, cost_msat: u64, at_s: u64) {
         let amount_sat = amount_sat.max(SMALLEST_SAT);
-        let ppm = cost_msat.saturating_mul(1_000).div_ceil(amount_sat);
+        self.note_paid_rate(channel, cost_msat.saturating_mul(1_000).div_ceil(amount_sat), at_s);
+    }
+
+    /// The same for a purchase whose rate is known.
+    pub fn note_paid_rate(&mut self, channel: u64, ppm: u64, at_s: u64) {
         let new = PaidRate { channel, at_s, ppm };
         if ppm == 0 || self.paid_rates.iter().any(|old| old.covers(&new)) {
             return;

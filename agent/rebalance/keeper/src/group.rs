@@ -80,11 +80,14 @@ pub(crate) struct Bidding {
 
 /// Records in `book` what the member has paid for cycles, so that it asks no less for that balance.
 pub fn note_cycle_purchases(book: &mut Book, member: &Member) {
-    for attempt in member.committed_since(0) {
+    // The time of the commit counts, since a hop can hold a cycle for a week. So does the full
+    // rate of a small cycle: it is within the bid, whatever the base fees were.
+    for (committed_ms, attempt) in member.commits() {
         let [channel, _] = attempt.channels;
         let [amount_msat, _] = attempt.amounts_msat;
-        let started_s = attempt.started_ms / 1_000;
-        book.note_purchase(channel.0, amount_msat / 1_000, attempt.party.share_msat, started_s);
+        let paid_ppm =
+            attempt.party.share_msat.saturating_mul(1_000_000).div_ceil(amount_msat.max(1));
+        book.note_paid_rate(channel.0, paid_ppm, committed_ms / 1_000);
     }
 }
 

@@ -6,6 +6,7 @@
 use super::fees::LearnedFees;
 use super::manager::{LiquidityManager, Quotes};
 use super::traffic::{Totals, Traffic};
+use super::triggers::NodeWatch;
 use super::world::{STEP_S, Scenario};
 use super::{Arm, DAY_S, Job};
 use crate::Error;
@@ -79,6 +80,8 @@ struct Simulation<'a> {
     traffic: Traffic,
     /// By place in the group: whether the hourly budget has held the member up.
     is_waiting: Vec<bool>,
+    /// By place in the group; empty in the arms that rebalance only in rounds.
+    watches: Vec<NodeWatch>,
     circular: Tally,
     /// By node: the fees from members' circular payments.
     forwarded_msat: Vec<u64>,
@@ -101,12 +104,14 @@ pub(super) fn simulate(
     let mut world = scenario.world.clone();
     world.members.truncate(job.members);
     let is_by_rule = matches!(job.arm, Arm::Rule | Arm::RuleTogether);
+    let is_watching = matches!(job.arm, Arm::Requests | Arm::RequestsTogether);
     let mut simulation = Simulation {
         scenario,
         job,
         advisor: if is_by_rule { Advisor::default() } else { Advisor::deciding(model.clone()) },
         traffic: scenario.traffic.clone(),
         is_waiting: vec![false; job.members],
+        watches: vec![NodeWatch::default(); if is_watching { job.members } else { 0 }],
         circular: Tally::default(),
         forwarded_msat: vec![0; world.network.leaving.len()],
     };
@@ -115,8 +120,12 @@ pub(super) fn simulate(
         Arm::Off => {
             steps(simulation.span_s()).for_each(|now_s| simulation.step(&mut world, now_s));
         }
-        Arm::Together | Arm::RuleTogether => cycles = simulation.together(&mut world)?,
-        Arm::Rule | Arm::Alone | Arm::Reordered | Arm::Fees => simulation.alone(&mut world)?,
+        Arm::Together | Arm::RuleTogether | Arm::RequestsTogether => {
+            cycles = simulation.together(&mut world)?
+        }
+        Arm::Rule | Arm::Alone | Arm::Reordered | Arm::Fees | Arm::Requests => {
+            simulation.alone(&mut world)?
+        }
     }
     Ok((simulation.finish(&world, &cycles), world.local_msat))
 }
@@ -136,12 +145,17 @@ impl Simulation<'_> {
     }
 
     /// The places of the members that rebalance in this step, in their order.
-    fn due(&self, now_s: u64) -> Vec<usize> {
+    fn due(&mut self, world: &World<'_>, now_s: u64) -> Vec<usize> {
         let is_round = (now_s - START_S).is_multiple_of(ROUND_S);
         let mut places: Vec<usize> = (0..self.job.members).collect();
         let purpose = if self.job.arm == Arm::Reordered { "b11 other order" } else { "b11 order" };
         places.shuffle(&mut stream(self.scenario.seed, purpose, now_s));
-        places.retain(|place| is_round || self.is_waiting[*place]);
+        places.retain(|place| {
+            let is_scheduled = is_round || self.is_waiting[*place];
+            let Some(watch) = self.watches.get_mut(*place) else { return is_scheduled };
+            let node = world.members[*place];
+            watch.runs_pass(world, node, &self.traffic.histories.nodes[node], is_scheduled, now_s)
+        });
         places
     }
 
@@ -180,7 +194,7 @@ impl Simulation<'_> {
                 members: start.members.clone(),
                 local_msat: std::mem::take(&mut start.local_msat),
             };
-            for place in self.due(now_s) {
+            for place in self.due(&world, now_s) {
                 let manager = &mut managers[place];
                 let planner = &mut planners[place];
                 let history = &self.traffic.histories.nodes[manager.node];
@@ -203,7 +217,7 @@ impl Simulation<'_> {
     fn together(&mut self, world: &mut World<'_>) -> Result<Tally, Error> {
         let mut run = Run::new(world.clone(), Prior::Model, self.managers(world)?);
         for now_s in steps(self.span_s()) {
-            let due = self.due(now_s);
+            let due = self.due(&run.world, now_s);
             if !due.is_empty() {
                 self.round(&mut run, &due, now_s)?;
             }

@@ -14,6 +14,7 @@ mod scorer;
 #[cfg(test)]
 mod tests;
 mod traffic;
+mod triggers;
 mod world;
 
 pub use report::Report;
@@ -47,6 +48,10 @@ enum Arm {
     Together,
     /// The group, by the rule
     RuleTogether,
+    /// Each member alone, with further passes for requests and failed forwards
+    Requests,
+    /// The same in the group
+    RequestsTogether,
 }
 
 /// Options of `bench b11`.

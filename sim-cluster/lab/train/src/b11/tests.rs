@@ -49,9 +49,32 @@ fn every_arm_repeats_and_conserves_funds() {
 }
 
 #[test]
+fn a_new_request_or_a_failed_forward_starts_one_pass() {
+    let network = small_network();
+    let mut world = Scenario::new(&network, SMALL, 1).world;
+    let node = world.members[0];
+    let arc = network.leaving[node][0];
+    let capacity_msat = network.arcs[arc].capacity_sat * 1_000;
+    let mut history = history::History::default();
+    let mut watch = triggers::NodeWatch::default();
+    let mut runs_pass = |local_msat: u64, history: &history::History, hour: u64| {
+        world.local_msat[arc] = local_msat;
+        watch.runs_pass(&world, node, history, hour == 0, hour * 3_600)
+    };
+    assert!(runs_pass(capacity_msat / 2, &history, 0));
+    assert!(!runs_pass(capacity_msat / 2, &history, 2));
+    assert!(runs_pass(0, &history, 4));
+    assert!(!runs_pass(0, &history, 6));
+    let failed = debal_fees::state::FailedForward { timestamp: 0, chan_id_out: 1, amt_msat: 1 };
+    history.failed.push(failed);
+    assert!(runs_pass(0, &history, 8));
+    assert!(!runs_pass(0, &history, 10));
+}
+
+#[test]
 fn rows_have_their_ratios_and_tables_fit_80_columns() {
     let words =
-        "b11 --members 2,4 --seeds 2 --months 2 --first-seed 1 --arms rule-together,together";
+        "b11 --members 2,4 --seeds 2 --months 2 --first-seed 1 --arms requests-together,together";
     let options = Line::parse_from(words.split(' ')).options;
     let scale = Scale { days: 1, ..SMALL };
     let report = measure(&small_network(), scale, &options, &model(), &mut |_| true).unwrap();

@@ -1,7 +1,8 @@
 //! A generated routing node with five weeks of payments and routes.
 //!
-//! The laws are those of B9, over wider ranges of size, traffic and polling interval. No network or
-//! seed of B9 is used, so all of them are unseen when the policy is evaluated there.
+//! The laws are those of B9, over wider ranges of size, traffic and polling interval, and with
+//! routes that can be as scarce as on the public graph. No network or seed of B9 or B11 is used, so
+//! all of them are unseen when the policy is evaluated there.
 
 use crate::draw::Draw;
 
@@ -126,7 +127,7 @@ impl Demand {
 impl Case {
     pub fn new(seed: u64, index: u64) -> Self {
         let draw = &mut Draw::new(seed, index);
-        let (count, scale) = (5 + draw.below(4), log_uniform(draw, 0.5, 3.0));
+        let (count, scale) = (5 + draw.below(4), log_uniform(draw, 0.5, 15.0));
         let proportional = draw.uniform() < 0.35;
         let mut sinks: Vec<bool> = (0..count).map(|at| at % 2 == 1).collect();
         let channels = sinks.iter().map(|it| channel(draw, scale, *it, proportional)).collect();
@@ -141,12 +142,15 @@ impl Case {
             probes: if draw.uniform() < 0.25 { draw.between(0.0, 0.15) } else { 0.0 },
         };
         let reversals = per_step([0.0, 0.01, 0.03, 0.1][draw.below(4)]);
+        let route_availability = [1.0, 1.0, 0.3, 0.1][draw.below(4)];
         let step = |step: usize| {
             let mut liquidity = Vec::new();
             for (route, hops) in hops.iter().enumerate() {
                 if step == 0 || draw.uniform() < per_step(1.0) {
+                    let is_available = draw.uniform() < route_availability;
                     let each = (0..*hops).map(|_| scale * draw.between(5e5, 5e6) * share(draw));
-                    liquidity.push((route, each.fold(f64::MAX, f64::min)));
+                    let bottleneck_sat = each.fold(f64::MAX, f64::min);
+                    liquidity.push((route, if is_available { bottleneck_sat } else { 0.0 }));
                 }
             }
             sinks.iter_mut().for_each(|sink| *sink ^= draw.uniform() < reversals);

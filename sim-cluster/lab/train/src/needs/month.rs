@@ -13,6 +13,9 @@ const MARGIN: f64 = 0.2;
 const FEE_MAX_PPM: f64 = 1_000.0;
 const DAY_BUDGET_SAT: f64 = 5_000.0;
 const MIN_PAYMENT_SAT: f64 = 50_000.0;
+/// The valuation's limit on demand that consists of failed forwards, and its least value.
+const DEMAND_PER_SETTLED: f64 = 10.0;
+const LEAST_SHARE: f64 = 0.15;
 /// Requests of one channel in a pass.
 const REQUESTS_MAX: usize = 3;
 
@@ -93,6 +96,16 @@ impl Node<'_> {
         self.fee_at(source, local) * unsold / sat
     }
 
+    /// The mean value of `sat` more, where only the least value counts beyond the credible demand.
+    fn credible_ppm(&self, channel: usize, sat: f64, asked_ppm: f64) -> f64 {
+        let flow = self.flows[channel];
+        let local_sat = self.local_sat[channel];
+        let credible_sat = DEMAND_PER_SETTLED * (flow.out_sat - flow.failed_sat) - local_sat;
+        let credible = (credible_sat / sat).clamp(0.0, 1.0);
+        let least_ppm = asked_ppm.min(LEAST_SHARE * self.fee_at(channel, local_sat));
+        credible * asked_ppm + (1.0 - credible) * least_ppm
+    }
+
     /// Buys up to `wanted` over the cheapest routes; whether anything moved.
     fn rebalance(&mut self, target: usize, wanted: f64, value_ppm: f64) -> bool {
         let mut left = wanted;
@@ -132,7 +145,8 @@ impl Node<'_> {
                 };
                 let sat = asked.amount_sat as f64;
                 let fee_after_ppm = self.fee_at(channel, self.local_sat[channel] + sat);
-                if !self.rebalance(channel, sat, fee_after_ppm.min(asked.value_ppm as f64)) {
+                let value_ppm = self.credible_ppm(channel, sat, asked.value_ppm as f64);
+                if !self.rebalance(channel, sat, fee_after_ppm.min(value_ppm)) {
                     break;
                 }
             }

@@ -12,6 +12,8 @@ use debal_fees_history::{FeeHistory, ForwardRow, HistoryError};
 use debal_fees_manager::{
     ChannelRun, FeeNode, Listener, Manager, ManagerError, Pace, RecentForwards,
 };
+use debal_keeper::keeper::SALES_DAYS;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -67,6 +69,7 @@ pub struct FeeRules<'a> {
     listener: Listener,
     forwards: Vec<ForwardRow>,
     forwards_read_s: i64,
+    sales_sat: BTreeMap<u64, u64>,
     recent: RecentForwards,
 }
 
@@ -87,6 +90,7 @@ impl<'a> FeeRules<'a> {
             listener,
             forwards: Vec::new(),
             forwards_read_s: 0,
+            sales_sat: BTreeMap::new(),
             recent: RecentForwards::default(),
         }
     }
@@ -94,6 +98,11 @@ impl<'a> FeeRules<'a> {
     /// Forwards that came in since this was last called.
     pub fn forwards(&mut self) -> Vec<ForwardRow> {
         std::mem::take(&mut self.forwards)
+    }
+
+    /// See [`debal_keeper::StateSource::sales_sat`].
+    pub fn sales_sat(&mut self) -> BTreeMap<u64, u64> {
+        std::mem::take(&mut self.sales_sat)
     }
 
     /// The rules in force. A file that cannot be read leaves the last ones in force.
@@ -166,6 +175,11 @@ impl<'a> FeeRules<'a> {
         needs.failed_s = needs.failed_s.max(demand_s);
         let state = manager.snapshot(now_s, &needs).await.map_err(|error| describe(&error))?;
         self.recent = std::mem::take(manager.recent_forwards());
+        let today = now_s / DAY_S;
+        let earnings = manager.history().earnings(today - i64::from(SALES_DAYS), today + 1);
+        self.sales_sat = (earnings.map_err(|error| describe(&error.into()))?.into_iter())
+            .map(|earning| (earning.channel, earning.out_msat.unsigned_abs() / 1_000))
+            .collect();
         self.fee_rates.update(&state, &std::mem::take(&mut self.runs));
         // The clock may have been set back since.
         let since_s =

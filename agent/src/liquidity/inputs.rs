@@ -72,6 +72,10 @@ impl StateSource for Inputs<'_> {
         forecasts.times_to_depletion()
     }
 
+    fn sales_sat(&mut self) -> BTreeMap<u64, u64> {
+        self.fees.as_mut().map(FeeRules::sales_sat).unwrap_or_default()
+    }
+
     async fn quotes(&mut self, need: &Need) -> Vec<Result<Quote, Reason>> {
         let mut quotes = Vec::new();
         for method in self.methods.iter() {

@@ -1,17 +1,13 @@
-//! Each channel's need, and the verdict that explains the decision.
-//!
-//! By the rule, a rebalance is worth what it sells within the horizon, at the fees that apply while
-//! it drains. The learned policy can take the rule's place. Neither exceeds the valuation.
+//! The inputs of a pass, and the verdict that explains its decision for each channel.
 
 use crate::advice::{Advice, Advisor};
-use crate::demand::{dependable, flow};
+use crate::demand::dependable;
 use crate::look::Look;
 use crate::terms::{Mode, Terms, part};
 use crate::value::{ChannelValue, InboundRates, Prices};
 use debal_fees::state::{Channel as FeeChannel, NodeState};
 use debal_fees::worth::{Demand, Move, Valuation, Worth};
 use debal_fees::{Rules, state};
-use debal_learn::needs::{NeedModel, Observation, RECENT_DAYS};
 use debal_liquidity::{
     Book, ChannelState, Method, Need, Origin, Policy, Proposal, Quote, Reason, Remaining, Request,
     choose, fee_text, thousands,
@@ -146,15 +142,6 @@ impl Assessment {
     }
 }
 
-fn gain_msat(worth: &Worth) -> u64 {
-    u64::try_from(worth.gain_msat).unwrap_or(0)
-}
-
-/// Pending HTLCs count as ours, as they do in the deficit.
-const fn expected_sat(channel: &ChannelState) -> u64 {
-    channel.local_sat.saturating_add(channel.pending_sat)
-}
-
 /// Whole percents of a channel's capacity.
 #[must_use]
 pub fn percent(sat: u64, capacity_sat: u64) -> u64 {
@@ -180,21 +167,17 @@ pub(crate) struct Survey<'a> {
     pub(crate) terms: &'a Terms,
     pub(crate) policy: Arc<Policy>,
     pub(crate) look: &'a Look,
-    valuation: Valuation<'a>,
+    pub(crate) valuation: Valuation<'a>,
     fee_channels: BTreeMap<u64, &'a FeeChannel>,
     pub(crate) book: Book,
     stuck: BTreeSet<u64>,
     pub(crate) advisor: Arc<Advisor>,
     pub(crate) inbound: InboundRates,
     pub(crate) requests: BTreeSet<Request>,
+    /// See [`crate::StateSource::sales_sat`].
+    pub(crate) sales_sat: BTreeMap<u64, u64>,
     /// Computed on first use, after the advisor is set.
     values: BTreeMap<u64, OnceCell<Result<ChannelValue, String>>>,
-}
-
-/// A request of the learned policy.
-pub(crate) struct LearnedRequest {
-    pub(crate) sat: u64,
-    pub(crate) ppm: u64,
 }
 
 impl<'a> Survey<'a> {
@@ -223,6 +206,7 @@ impl<'a> Survey<'a> {
             advisor,
             inbound,
             requests,
+            sales_sat: BTreeMap::new(),
             values,
         }
     }
@@ -253,7 +237,7 @@ impl<'a> Survey<'a> {
         self.policy.enforce_target || settings.target_sat(channel.capacity_sat).is_some()
     }
 
-    fn fee_rate_ppm(&self, id: u64) -> Option<i64> {
+    pub(crate) fn fee_rate_ppm(&self, id: u64) -> Option<i64> {
         self.fee_channels.get(&id).map(|channel| channel.local_policy.fee_ppm)
     }
 
@@ -293,132 +277,6 @@ impl<'a> Survey<'a> {
         let mut assessment = Assessment { verdict, grounds };
         let need = need.map_err(|reason| assessment.reject(&[reason])).ok();
         (assessment, need)
-    }
-
-    fn need(
-        &self,
-        channel: &ChannelState,
-        verdict: &mut Verdict,
-        advice: &mut Option<Advice>,
-    ) -> Result<Need, Reason> {
-        let deficit = self.policy.deficit(channel)?;
-        let most_sat = deficit.amount_sat;
-        let whole = match self.fee_rate_ppm(channel.id) {
-            Some(_) => self.worth(channel.id, signed(most_sat)).map_err(Reason::BadRules),
-            None => Err(Reason::PolicyUnknown),
-        };
-        if deficit.origin == Origin::Target {
-            let value_msat = whole.as_ref().map_or(0, gain_msat);
-            return Ok(self.policy.need(channel, deficit.origin, most_sat, value_msat));
-        }
-        if self.policy.serves_requests {
-            let amount_sat = self.requested_sat(channel, most_sat)?;
-            let worth = whole
-                .and_then(|_| self.worth(channel.id, signed(amount_sat)).map_err(Reason::BadRules));
-            let value_msat = worth.as_ref().map_or(0, gain_msat);
-            return Ok(self.policy.need(channel, Origin::Target, amount_sat, value_msat));
-        }
-        let whole = whole?;
-        let mut chosen = self.by_rule(channel, (most_sat, &whole), verdict.demand);
-        if let Some(model) = self.advisor.model() {
-            let learned = self.by_model(model, channel, most_sat);
-            let wish = |(wish, _): &(Wish, Worth)| *wish;
-            let rule = chosen.as_ref().ok().map(wish);
-            *advice = Some(Advice { rule, learned: learned.as_ref().map(wish) });
-            if self.advisor.decides() {
-                // Where both decline, the rule can say why.
-                let waits = Reason::NotRequested { local_percent: channel.local_percent() };
-                chosen = learned.ok_or(chosen.err().unwrap_or(waits));
-            }
-        }
-        let (wish, worth) = chosen?;
-        verdict.fee_ppm = [worth.fee_before_ppm, worth.fee_after_ppm];
-        let value = self.value(channel).map_err(Reason::BadRules)?;
-        match wish.gain_msat.min(value.gain_msat(expected_sat(channel), wish.sat)) {
-            0 => Err(Reason::NoGain),
-            gain_msat => Ok(self.policy.need(channel, deficit.origin, wish.sat, gain_msat)),
-        }
-    }
-
-    /// Requests the amount that dependable demand will use within the horizon. `whole` is the worth
-    /// of the whole deficit.
-    fn by_rule(
-        &self,
-        channel: &ChannelState,
-        (most_sat, whole): (u64, &Worth),
-        demand: Demand,
-    ) -> Result<(Wish, Worth), Reason> {
-        let sold_msat = whole.served_after_msat.saturating_sub(whole.served_before_msat);
-        let sold_sat = u64::try_from(sold_msat / 1_000).unwrap_or(0);
-        if sold_sat == 0 {
-            return Err(self.no_demand(channel, demand));
-        }
-        // More than is sold would only cost.
-        let least_sat = self.policy.min_payment_sat().min(most_sat);
-        let sat = sold_sat.next_multiple_of(1_000).clamp(least_sat, most_sat);
-        let worth = if sat == most_sat { Ok(*whole) } else { self.worth(channel.id, signed(sat)) };
-        let worth = worth.map_err(Reason::BadRules)?;
-        match gain_msat(&worth) {
-            0 => Err(Reason::NoGain),
-            gain_msat => Ok((Wish { sat, gain_msat }, worth)),
-        }
-    }
-
-    fn by_model(
-        &self,
-        model: &NeedModel,
-        channel: &ChannelState,
-        most_sat: u64,
-    ) -> Option<(Wish, Worth)> {
-        let traffic = self.traffic(channel);
-        let request =
-            self.learned_request(model, channel.id, traffic, expected_sat(channel), most_sat);
-        let LearnedRequest { sat, ppm } = request.ok()??;
-        let worth = self.worth(channel.id, signed(sat)).ok()?;
-        let gain_msat = sat.saturating_mul(ppm) / 1_000;
-        (gain_msat > 0).then_some((Wish { sat, gain_msat }, worth))
-    }
-
-    /// The learned policy's inputs that do not depend on the balance.
-    pub(crate) fn traffic(&self, channel: &ChannelState) -> Observation {
-        let mut seen = Observation::default();
-        seen.capacity_sat = channel.capacity_sat;
-        seen.min_payment_sat = self.policy.min_payment_sat();
-        seen.days = self.terms.demand_days;
-        seen.flow = flow(&self.valuation, channel.id, seen.days);
-        seen.recent = flow(&self.valuation, channel.id, RECENT_DAYS);
-        seen
-    }
-
-    /// What the learned policy requests at a balance.
-    pub(crate) fn learned_request(
-        &self,
-        model: &NeedModel,
-        id: u64,
-        mut seen: Observation,
-        local_sat: u64,
-        deficit_sat: u64,
-    ) -> Result<Option<LearnedRequest>, String> {
-        let fee_after = |sat: u64| self.fee_ppm_at(id, local_sat.saturating_add(sat));
-        seen.local_sat = local_sat;
-        seen.deficit_sat = deficit_sat;
-        seen.fee_ppm = [fee_after(0)?, fee_after(deficit_sat)?];
-        let Some(request) = model.decide(&seen) else { return Ok(None) };
-        // Rules may cut the fee once the channel is rebalanced. That is the rate at which it sells.
-        let ppm = request.value_ppm.min(fee_after(request.amount_sat)?);
-        Ok(Some(LearnedRequest { sat: request.amount_sat, ppm }))
-    }
-
-    fn no_demand(&self, channel: &ChannelState, demand: Demand) -> Reason {
-        let (local_percent, horizon_h) = (channel.local_percent(), self.terms.horizon_h);
-        let daily_sat = demand.out_msat_per_day.saturating_sub(demand.in_msat_per_day) / 1_000;
-        if demand.out_msat_per_day == 0 {
-            Reason::NoForwards { local_percent, days: self.terms.demand_days }
-        } else if daily_sat.saturating_mul(horizon_h.into()) / 24 > channel.local_sat {
-            Reason::IrregularDemand { local_percent }
-        } else {
-            Reason::Sufficient { local_percent, days: horizon_h / 24 }
-        }
     }
 
     /// Chooses among the answers of all methods, and writes the result into the verdict.

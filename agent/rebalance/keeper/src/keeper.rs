@@ -54,6 +54,12 @@ pub trait StateSource {
         BTreeMap::new()
     }
 
+    /// By channel: the amount that settled forwards have taken from it in the last [`SALES_DAYS`],
+    /// as far as that is known beyond the state's forwards. It follows [`Self::state`].
+    fn sales_sat(&mut self) -> BTreeMap<u64, u64> {
+        BTreeMap::new()
+    }
+
     /// The quotes of methods other than circular payments, or their reasons for not quoting.
     async fn quotes(&mut self, _need: &Need) -> Vec<Result<Quote, Reason>> {
         Vec::new()
@@ -77,6 +83,9 @@ pub trait StateSource {
     /// Takes the offers for that group, and the graph if this pass has read it anew.
     fn offer(&mut self, _offers: GroupOffers, _graph: Option<&Graph>) {}
 }
+
+/// The period in which a channel's settled forwards make its failed ones credible.
+pub const SALES_DAYS: u32 = 90;
 
 /// The former name of [`StateSource`].
 pub use StateSource as Eyes;
@@ -171,6 +180,7 @@ impl Keeper<'_> {
         let mut survey =
             Survey::new(desk.terms(), desk.policy(), &look, (&rules, &state), book, stuck);
         survey.advisor = desk.advisor();
+        survey.sales_sat = self.follow_sales(source.sales_sat());
         survey.find_requests(&source.times_to_depletion(&look.channels));
         let assess = |channel| {
             let (assessment, need) = survey.assess(channel);
@@ -236,6 +246,18 @@ impl Keeper<'_> {
         for failed in &mut state.node.failed_forwards {
             failed.chan_id_out = ids.current(failed.chan_id_out);
         }
+    }
+
+    /// Sums the sales under each channel's current id.
+    fn follow_sales(&self, sales_sat: BTreeMap<u64, u64>) -> BTreeMap<u64, u64> {
+        let mut current: BTreeMap<u64, u64> = BTreeMap::new();
+        self.desk.book(|book| {
+            for (id, sat) in sales_sat {
+                let sum = current.entry(book.channel_ids().current(id)).or_default();
+                *sum = sum.saturating_add(sat);
+            }
+        });
+        current
     }
 
     async fn choose_all(

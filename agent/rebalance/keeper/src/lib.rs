@@ -28,6 +28,7 @@ mod identity;
 pub mod judge;
 pub mod keeper;
 pub mod look;
+mod need;
 pub mod quote;
 mod requests;
 pub mod terms;

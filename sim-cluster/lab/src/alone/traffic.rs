@@ -17,6 +17,7 @@ use debal_train::keeper::{FIXED_FEES, node_state};
 use rand::Rng;
 use rand::seq::IndexedRandom;
 use sim_cluster::random::{exponential, normal, stream};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 pub const HOUR_S: u64 = 3_600;
@@ -71,6 +72,8 @@ pub struct Traffic {
     ours: Vec<(u32, bool)>,
     rules: Arc<Rules>,
     state: NodeState,
+    /// By channel, also from before the state's week.
+    sales_sat: BTreeMap<u64, u64>,
 }
 
 impl Traffic {
@@ -88,7 +91,18 @@ impl Traffic {
         let mut files = |name: &str| Err(format!("no file {name}"));
         let rules = Rules::compile(kind.rules, kind.name, &mut files, Options::default());
         let rules = Arc::new(rules.map_err(broken)?);
-        Ok(Self { network, earned_msat: 0, swaps: false, kind, seed, ours, rules, state })
+        let sales_sat = BTreeMap::new();
+        Ok(Self {
+            network,
+            earned_msat: 0,
+            swaps: false,
+            kind,
+            seed,
+            ours,
+            rules,
+            state,
+            sales_sat,
+        })
     }
 
     /// What the node can send over all its channels.
@@ -210,6 +224,7 @@ impl Traffic {
             (*theirs, *gains) = (*theirs - msat - fee, *gains + msat + fee);
             (*ours, *leaves) = (*ours - msat, *leaves + msat);
             self.earned_msat += fee;
+            *self.sales_sat.entry(chan_id_out).or_default() += sat;
             node.forwards.push(Forward {
                 timestamp,
                 chan_id_in,
@@ -227,6 +242,10 @@ impl StateSource for Traffic {
     async fn state(&mut self, now_s: u64) -> Result<(Arc<Rules>, NodeState), String> {
         self.look(now_s);
         Ok((Arc::clone(&self.rules), self.state.clone()))
+    }
+
+    fn sales_sat(&mut self) -> BTreeMap<u64, u64> {
+        self.sales_sat.clone()
     }
 
     async fn quotes(&mut self, need: &Need) -> Vec<Result<Quote, Reason>> {

@@ -16,6 +16,9 @@ use std::collections::BTreeMap;
 
 /// The share of a channel's fee rate that its local balance is worth without any demand.
 const LEAST_SHARE_PPM: u32 = 150_000;
+/// Demand raises the value of at most this multiple of what customers have paid for. Beyond that,
+/// it consists of failed forwards, which anyone can cause for free.
+const DEMAND_PER_SETTLED: u64 = 10;
 /// The fee rules and the learned policy are evaluated at this many balances.
 const LEVELS: u64 = 20;
 const HOUR_S: u64 = 3_600;
@@ -148,6 +151,10 @@ impl Survey<'_> {
         }
         claims.outbound.extend(self.learned_claims(channel)?);
         let earning_sat = claims.outbound.iter().map(|claim| claim.up_to_sat).max().unwrap_or(0);
+        let credible_sat = self.settled_sat(id).saturating_mul(DEMAND_PER_SETTLED);
+        for claim in &mut claims.outbound {
+            claim.up_to_sat = claim.up_to_sat.min(credible_sat);
+        }
         let earned_ppm = self.inbound.by_channel.get(&id).copied().unwrap_or(0);
         claims.inbound.push(Claim { up_to_sat: inflow_sat, ppm: earned_ppm });
 
@@ -190,6 +197,13 @@ impl Survey<'_> {
             claimed_below_sat,
             inflow_sat,
         })
+    }
+
+    /// The amount of the forwards that are known to have left through a channel.
+    fn settled_sat(&self, id: u64) -> u64 {
+        let sent_msat = self.valuation.activity(id, self.terms.demand_days).sent_msat;
+        let recent_sat = sent_msat.into_iter().fold(0, u64::saturating_add) / 1_000;
+        recent_sat.max(self.sales_sat.get(&id).copied().unwrap_or(0))
     }
 
     /// The requests that the learned policy would make at each balance, if it decides.

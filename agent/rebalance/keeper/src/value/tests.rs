@@ -69,6 +69,8 @@ struct TestNode {
     parallel: bool,
     /// The number of forwards of 100,000 sat that have failed on each channel.
     failures: u64,
+    /// What each channel has forwarded before the last week.
+    earlier_sales_sat: u64,
     book: Book,
 }
 
@@ -89,6 +91,7 @@ impl TestNode {
             learned: false,
             parallel: false,
             failures: 0,
+            earlier_sales_sat: 0,
             book: Book::default(),
         }
     }
@@ -166,6 +169,8 @@ impl TestNode {
         if self.learned {
             survey.advisor = Arc::new(Advisor::deciding(NeedModel::read(MODEL).unwrap()));
         }
+        survey.sales_sat =
+            look.channels.iter().map(|channel| (channel.id, self.earlier_sales_sat)).collect();
         survey.find_requests(&BTreeMap::new());
         let needs = look
             .channels
@@ -291,6 +296,23 @@ fn failed_forwards_do_not_free_inbound_capacity_that_customers_use() {
 }
 
 #[test]
+fn failed_forwards_raise_a_price_only_beside_settled_ones() {
+    for learned in [false, true] {
+        let bid = |outgoing, earlier_sales_sat| {
+            let empty = TestChannel { local_sat: 0, fee_ppm: 1_000, outgoing, ..QUIET };
+            let mut node = TestNode::new(&[empty]);
+            node.learned = learned;
+            node.failures = 40;
+            node.earlier_sales_sat = earlier_sales_sat;
+            tiers(&node.first_offer().receive)[0]
+        };
+        assert_eq!(bid(0, 0), (2_500_000, 120), "the least value, less the margin");
+        assert_eq!(bid(0, 125_000), (2_500_000, 460), "half of it at the fee rate");
+        assert_eq!(bid(3, 0), (2_500_000, if learned { 799 } else { 800 }));
+    }
+}
+
+#[test]
 fn a_channel_asks_what_it_paid_until_the_horizon_has_passed() {
     let mut node = TestNode::new(&[QUIET]);
     node.book.note_purchase(node.id(0), 1_000_000, 1_200_000, NOW_S - 7 * 86_400 - 1);
@@ -349,6 +371,7 @@ fn random_node(rng: &mut ChaCha8Rng) -> TestNode {
     };
     let mut node = TestNode::new(&(0..count).map(channel).collect::<Vec<_>>());
     node.learned = rng.random();
+    node.failures = [0, 0, 30][rng.random_range(0..3)];
     node.rules = if rng.random_ratio(1, 4) { PROPORTIONAL_FEES } else { FIXED_FEES };
     node.policy.enforce_target = rng.random_ratio(1, 6);
     node.policy.floor_ppm = [200_000, 500_000][rng.random_range(0..2)];

@@ -6,12 +6,15 @@
 use crate::b10::world::{Network, World, channel};
 use debal_fees::state::{FailedForward, Forward};
 use debal_fees_learn::span::Sample;
+use std::collections::BTreeMap;
 
 /// One node's forwards, oldest first.
 #[derive(Clone, Default)]
 pub(super) struct History {
     pub(super) forwards: Vec<Forward>,
     pub(super) failed: Vec<FailedForward>,
+    /// By channel, also from before the recording: an agent reads its node's last 90 days.
+    pub(super) sales_sat: BTreeMap<u64, u64>,
 }
 
 #[derive(Clone)]
@@ -63,10 +66,13 @@ impl Histories {
             let (into, in_msat) = hops[hop - 1];
             let (out, out_msat) = hops[hop];
             let node = network.arcs[out].from;
+            let chan_id_out = channel(out).0;
+            if failed.is_none() {
+                *self.nodes[node].sales_sat.entry(chan_id_out).or_default() += out_msat / 1_000;
+            }
             if !self.is_recording[node] {
                 continue;
             }
-            let chan_id_out = channel(out).0;
             if failed == Some(hop) {
                 let amt_msat = out_msat.cast_signed();
                 self.nodes[node].failed.push(FailedForward { timestamp, chan_id_out, amt_msat });

@@ -40,6 +40,7 @@ pub(super) type Quotes = BTreeMap<u64, Vec<Quote>>;
 /// The inputs and the results of one pass.
 struct Pass {
     state: Option<(Arc<Rules>, NodeState)>,
+    sales_sat: BTreeMap<u64, u64>,
     terms: GroupTerms,
     cycle_costs: Spent,
     quotes: Quotes,
@@ -51,6 +52,10 @@ struct Pass {
 impl StateSource for Pass {
     async fn state(&mut self, _: u64) -> Result<(Arc<Rules>, NodeState), String> {
         self.state.take().ok_or_else(|| "a pass has read the node twice".to_owned())
+    }
+
+    fn sales_sat(&mut self) -> BTreeMap<u64, u64> {
+        std::mem::take(&mut self.sales_sat)
     }
 
     async fn quotes(&mut self, need: &Need) -> Vec<Result<Quote, Reason>> {
@@ -195,6 +200,7 @@ impl LiquidityManager {
         }
         let mut pass = Pass {
             state: Some((Arc::clone(&self.rules), self.node_state(world, history, now_s))),
+            sales_sat: history.sales_sat.clone(),
             terms,
             cycle_costs: member.map(|member| cycle_costs(member, now_s)).unwrap_or_default(),
             quotes,

@@ -380,7 +380,7 @@ impl Shell {
         }
     }
 
-    /// Disconnects peers whose gossip subscriptions have not arrived, so that both sides start over.
+    /// Disconnects peers whose gossip subscriptions are missing, so that both sides start over.
     /// A peer sends them on its first connection only. If we restart and connect before it has
     /// noticed that the old connection is dead, we would never publish to it.
     pub(super) fn cut_unsubscribed_peers(&mut self) {

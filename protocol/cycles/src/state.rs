@@ -145,6 +145,7 @@ pub(crate) enum Change {
     FullSnapshot(State, Additions),
     Forwarded { id: CycleId, at_ms: u64, settled_ms: u64 },
     Expired { member: NodeKey },
+    ClockCorrected { now_ms: u64 },
 }
 
 /// An entry of a member's journal.
@@ -224,6 +225,7 @@ impl State {
             Change::PaymentFailed { member } => self.account(member).paying = None,
             Change::WrittenOff { member, cycles } => self.write_off(member, &cycles),
             Change::Expired { member } => _ = self.accounts.remove(&member),
+            Change::ClockCorrected { now_ms } => self.limit_times(now_ms),
         }
         self.accounts.retain(|_, account| !account.is_empty());
     }

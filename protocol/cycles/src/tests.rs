@@ -1,5 +1,6 @@
 //! Two members on the ring a > x > b > y > a, where x and y are no members.
 
+mod clock;
 mod dishonest;
 mod epoch;
 mod exposure;

@@ -323,6 +323,17 @@ impl FeeHistory {
         self.wrap(self.connection.query_row(&sql, values, |row| row.get(0)))
     }
 
+    /// Dates the changes of a clock that was over ten minutes ahead back to now. They would hold up
+    /// their channels' next changes until their date.
+    ///
+    /// # Errors
+    /// [`HistoryError`] names file and reason.
+    pub fn limit_change_times(&self, now_s: i64) -> Result<(), HistoryError> {
+        let sql = "UPDATE changes SET decided_s = min(decided_s, ?1), ended_s = min(ended_s, ?1) \
+                   WHERE coalesce(ended_s, decided_s) > ?1 + 600";
+        self.wrap(self.connection.execute(sql, [now_s])).map(drop)
+    }
+
     /// The changes of the newest run of the rules whose changes are the newest of their channels:
     /// those that were taken back, or changed since, are not among them.
     ///

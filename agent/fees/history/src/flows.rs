@@ -62,6 +62,16 @@ impl FeeHistory {
         self.wrap(self.connection.query_row(sql, [], |row| row.get(0)))
     }
 
+    /// [`Self::newest_forward_ns`] among the forwards that settled up to a Unix second.
+    ///
+    /// # Errors
+    /// [`HistoryError`] names file and reason.
+    pub fn newest_forward_until_ns(&self, until_s: i64) -> Result<Option<i64>, HistoryError> {
+        let sql = "SELECT max(timestamp_ns) FROM forwards WHERE timestamp_ns < ?1";
+        let end_ns = until_s.saturating_add(1).saturating_mul(1_000_000_000);
+        self.wrap(self.connection.query_row(sql, [end_ns], |row| row.get(0)))
+    }
+
     /// When the oldest forward settled, unix nanoseconds.
     ///
     /// # Errors

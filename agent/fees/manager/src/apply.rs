@@ -157,6 +157,7 @@ impl Manager<'_> {
         let mut resolved = if dry_run { 0 } else { self.recover(now_s).await?.len() };
         let mut needs = rules.needs();
         if !dry_run {
+            self.history.limit_change_times(now_s)?;
             // Reports, learning and the watch over changes live on what went through, whatever
             // rules ask.
             needs.forwards_s = needs.forwards_s.max(1);

@@ -77,7 +77,9 @@ impl Manager<'_> {
         // A history that lasts is filled once, as far back as rules usually look.
         let reach_s = if self.history.lasts() { needed_s.max(LOOK_BACK_S) } else { needed_s };
         let begin_s = now_s.saturating_sub(reach_s);
-        let newest_s = self.history.newest_forward_ns()?.map(|ns| ns.div_euclid(1_000_000_000));
+        // A forward from a clock that was ahead would hide all others until its date.
+        let newest_ns = self.history.newest_forward_until_ns(now_s)?;
+        let newest_s = newest_ns.map(|ns| ns.div_euclid(1_000_000_000));
         let known = match self.history.mark(READ_FROM)? {
             Some(from_s) => from_s <= begin_s,
             // Older histories did not say; they were filled all the same.

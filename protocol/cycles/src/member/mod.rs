@@ -2,6 +2,7 @@
 
 mod attempts;
 mod billing;
+mod clock;
 mod consent;
 mod customers;
 mod io;
@@ -57,6 +58,8 @@ pub struct Member {
     me: NodeKey,
     limits: CreditLimits,
     state: State,
+    /// The latest time of any input or record.
+    latest_ms: u64,
     // A restart loses everything below.
     offers: Offers,
     /// The tag of the offers before these. A plan for them can still arrive.
@@ -96,6 +99,7 @@ impl Member {
         Self {
             me,
             limits,
+            latest_ms: state.latest_ms(),
             state,
             offers: Offers::default(),
             previous_tag: None,
@@ -136,6 +140,7 @@ impl Member {
     /// Handles one input at `now_ms`, Unix milliseconds.
     pub fn handle(&mut self, input: Input, now_ms: u64) -> Step {
         let mut turn = Turn { member: self, now_ms, step: Step::default() };
+        turn.follow_clock();
         match input {
             Input::Tick => turn.tick(),
             Input::Node(node) => turn.read_node(node),

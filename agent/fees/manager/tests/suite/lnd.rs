@@ -273,3 +273,27 @@ async fn a_pass_in_which_nothing_happened_leaves_next_to_nothing_behind() {
     let state = debal_fees::NodeState::from_json(&state).unwrap();
     assert_eq!((state.channels.len(), state.node.forwards.len()), (3, 0));
 }
+
+#[tokio::test]
+async fn records_from_a_clock_that_was_ahead_hold_up_no_change_and_hide_no_forward() {
+    let world = World::new().await;
+    let ahead_s = NOW_S + 30 * 86_400;
+    let settle = |at_s: i64| {
+        world.fake.with(|node| {
+            let mut forward = node.forwards[0];
+            forward.timestamp_ns = at_s.unsigned_abs() * 1_000_000_000;
+            node.forwards.push(forward);
+        });
+    };
+    settle(ahead_s);
+    assert!(world.apply(RULES, false, ahead_s).await.is_complete());
+    settle(NOW_S + 1);
+
+    let rules = compiled(&RULES.replace("777", "999"));
+    let mut manager = Manager::new(&world.node, world.history(), Pace::DAEMON);
+    let held = manager.apply(&rules, "other", false, NOW_S + 2).await.unwrap();
+    assert!(matches!(held.channels[0].outcome, Outcome::HeldBack(_)), "{held:?}");
+    assert_eq!(world.history().forwards_since(NOW_S + 1).unwrap().len(), 2);
+    let next_day = manager.apply(&rules, "other", false, NOW_S + 86_400).await.unwrap();
+    assert_eq!(outcomes(&next_day), vec![Outcome::Changed; 3]);
+}

@@ -390,6 +390,116 @@ pub struct ChannelCloseSummary {
     #[prost(uint64, tag = "15")]
     pub zero_conf_confirmed_scid: u64,
 }
+/// The same responses with the fields that show who paid which fee. The generated types above are
+/// released through the scripted node, and cannot grow.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TransactionRecords {
+    #[prost(message, repeated, tag = "1")]
+    pub transactions: ::prost::alloc::vec::Vec<TransactionRecord>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TransactionRecord {
+    #[prost(string, tag = "1")]
+    pub tx_hash: ::prost::alloc::string::String,
+    #[prost(int64, tag = "2")]
+    pub amount: i64,
+    #[prost(int32, tag = "3")]
+    pub num_confirmations: i32,
+    #[prost(int32, tag = "5")]
+    pub block_height: i32,
+    #[prost(int64, tag = "6")]
+    pub time_stamp: i64,
+    #[prost(int64, tag = "7")]
+    pub total_fees: i64,
+    #[prost(string, tag = "10")]
+    pub label: ::prost::alloc::string::String,
+    #[prost(message, repeated, tag = "11")]
+    pub output_details: ::prost::alloc::vec::Vec<OutputDetail>,
+    #[prost(message, repeated, tag = "12")]
+    pub previous_outpoints: ::prost::alloc::vec::Vec<PreviousOutPoint>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OutputDetail {
+    #[prost(int64, tag = "4")]
+    pub output_index: i64,
+    #[prost(int64, tag = "5")]
+    pub amount: i64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PreviousOutPoint {
+    #[prost(string, tag = "1")]
+    pub outpoint: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ChannelCloseRecords {
+    #[prost(message, repeated, tag = "1")]
+    pub channels: ::prost::alloc::vec::Vec<ChannelCloseRecord>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ChannelCloseRecord {
+    #[prost(string, tag = "1")]
+    pub channel_point: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub chan_id: u64,
+    #[prost(string, tag = "4")]
+    pub closing_tx_hash: ::prost::alloc::string::String,
+    #[prost(string, tag = "5")]
+    pub remote_pubkey: ::prost::alloc::string::String,
+    #[prost(int64, tag = "6")]
+    pub capacity: i64,
+    #[prost(uint32, tag = "7")]
+    pub close_height: u32,
+    #[prost(int64, tag = "8")]
+    pub settled_balance: i64,
+    #[prost(enumeration = "channel_close_record::Initiator", tag = "11")]
+    pub open_initiator: i32,
+    #[prost(message, repeated, tag = "13")]
+    pub resolutions: ::prost::alloc::vec::Vec<Resolution>,
+    #[prost(uint64, tag = "15")]
+    pub zero_conf_confirmed_scid: u64,
+}
+/// Nested message and enum types in `ChannelCloseRecord`.
+pub mod channel_close_record {
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+    #[repr(i32)]
+    pub enum Initiator {
+        Unknown = 0,
+        Local = 1,
+        Remote = 2,
+        Both = 3,
+    }
+    impl Initiator {
+        /// String value of the enum field names used in the ProtoBuf definition.
+        ///
+        /// The values are not transformed in any way and thus are considered stable
+        /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+        pub fn as_str_name(&self) -> &'static str {
+            match self {
+                Self::Unknown => "INITIATOR_UNKNOWN",
+                Self::Local => "INITIATOR_LOCAL",
+                Self::Remote => "INITIATOR_REMOTE",
+                Self::Both => "INITIATOR_BOTH",
+            }
+        }
+        /// Creates an enum from field names used in the ProtoBuf definition.
+        pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+            match value {
+                "INITIATOR_UNKNOWN" => Some(Self::Unknown),
+                "INITIATOR_LOCAL" => Some(Self::Local),
+                "INITIATOR_REMOTE" => Some(Self::Remote),
+                "INITIATOR_BOTH" => Some(Self::Both),
+                _ => None,
+            }
+        }
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Resolution {
+    #[prost(message, optional, tag = "3")]
+    pub outpoint: ::core::option::Option<OutPoint>,
+    #[prost(uint64, tag = "4")]
+    pub amount_sat: u64,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PolicyUpdateRequest {
     #[prost(int64, tag = "3")]

@@ -55,6 +55,7 @@ mod history;
 mod htlc;
 mod json;
 mod macaroon;
+pub mod onchain;
 pub mod payments;
 pub mod peers;
 mod permission;

@@ -24,14 +24,19 @@ pub use model::{Node, OWN_KEY, OpenChannel, PEERS, chan_id, sample};
 pub use pay::{Network, Plugin, pair};
 
 use fault::Faults;
+use serde_json::Value;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
+
+/// Sees a call's method and parameters, and may return its result.
+type Interceptor = Arc<dyn Fn(&str, &Value) -> Option<Value> + Send + Sync>;
 
 /// What the server shares with the test.
 pub(crate) struct Inner {
     node: Mutex<Node>,
     faults: Mutex<Faults>,
     calls: Mutex<Vec<String>>,
+    interceptor: Mutex<Option<Interceptor>>,
     network: Network,
     layers: Mutex<Vec<serde_json::Value>>,
 }
@@ -55,6 +60,7 @@ impl Fake {
             node: Mutex::new(node),
             faults: Mutex::default(),
             calls: Mutex::default(),
+            interceptor: Mutex::default(),
             network: network.clone(),
             layers: Mutex::default(),
         };
@@ -88,6 +94,15 @@ impl Fake {
     /// Breaks the `nth` call (1 is the next one) of `method`, or of any method if it is empty.
     pub fn fail(&self, method: &'static str, nth: u32, fault: Fault) {
         self.inner.faults.lock().unwrap().add(method, nth, fault);
+    }
+
+    /// Shows each call to `interceptor`, which may block. The node answers if that returns `None`.
+    /// A test uses this to have a real node sign and pay in this one's place.
+    pub fn intercept(
+        &self,
+        interceptor: impl Fn(&str, &Value) -> Option<Value> + Send + Sync + 'static,
+    ) {
+        *self.inner.interceptor.lock().unwrap() = Some(Arc::new(interceptor));
     }
 
     /// Opens the socket, or takes it away: a node that is down or starting.

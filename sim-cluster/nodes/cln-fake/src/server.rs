@@ -38,6 +38,22 @@ async fn serve(inner: Arc<Inner>, mut stream: UnixStream) {
     }
 }
 
+async fn dispatch(inner: &Inner, method: &str, params: &Value) -> answer::Answer {
+    let interceptor = inner.interceptor.lock().unwrap().clone();
+    if let Some(interceptor) = interceptor {
+        let method = method.to_owned();
+        let params = params.clone();
+        let intercepted = tokio::task::spawn_blocking(move || interceptor(&method, &params));
+        if let Some(result) = intercepted.await.unwrap() {
+            return Ok(result);
+        }
+    }
+    match pay::answer(inner, method, params).await {
+        Some(answer) => answer,
+        None => answer::answer(&mut inner.node.lock().unwrap(), method, params),
+    }
+}
+
 /// Answers one request; whether the connection lives on.
 async fn reply(inner: &Inner, stream: &mut UnixStream, request: &Value) -> bool {
     let method = request["method"].as_str().unwrap_or_default().to_owned();
@@ -52,10 +68,7 @@ async fn reply(inner: &Inner, stream: &mut UnixStream, request: &Value) -> bool 
     let answer = match &fault {
         Some(Fault::Refuse(code, message)) => Err((*code, (*message).to_owned())),
         _ if request["jsonrpc"] != "2.0" => Err((-32_600, "no JSON-RPC 2.0".to_owned())),
-        _ => match pay::answer(inner, &method, &request["params"]).await {
-            Some(answer) => answer,
-            None => answer::answer(&mut inner.node.lock().unwrap(), &method, &request["params"]),
-        },
+        _ => dispatch(inner, &method, &request["params"]).await,
     };
     let id = &request["id"];
     let whole = match answer {

@@ -87,6 +87,8 @@ async function load() {
 
 export function refresh(status, nameOf) {
   [names, inGroup] = [nameOf, status.cycles != null];
+  // Only a version 1 network has swaps.
+  part("[value=swaps]").hidden = status.group !== undefined && status.swaps == null;
   return load();
 }
 

@@ -47,6 +47,9 @@ const MODES = {
   act: ["Act mode", "The agent rebalances unattended, within your limits"],
 };
 
+/** A member that has set no mode pays for the group's cycles, and for nothing else. */
+const NO_MODE = ["Mode not set: cycles run", "The group's cycles run within your budget; payments and fee changes are only shown"];
+
 /** The first thing to read: whether anything needs the operator. */
 function verdict() {
   const list = [...all.values()];
@@ -97,7 +100,7 @@ function actions({ channel, peer }) {
 function head() {
   put(byId("node"), status.alias || short(status.node));
   document.title = `${status.alias || "DEBAL"}${waiting ? ` (${waiting})` : ""}`;
-  const mode = MODES[status.mode];
+  const mode = status.mode === null && status.group ? NO_MODE : MODES[status.mode];
   byId("mode").hidden = !mode;
   if (mode) [byId("mode").textContent, byId("mode").title] = mode;
   byId("rebalance-open").hidden = !takesOrders() || all.size < 2;

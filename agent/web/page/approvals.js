@@ -37,6 +37,7 @@ export function show(answer, onChange) {
   byId("approvals").hidden = shown.length === 0;
   byId("approve-all").hidden = shown.length < 2;
   byId("would").hidden = would.length === 0;
+  byId("would-why").textContent = answer?.cycles_run ? "Only the group's cycles run; these proposals are not executed." : "In observe mode none is executed.";
   keep(byId("approvals").querySelector(".items"), shown.map(one => item(one, buttons(one))), JSON.stringify(shown.map(({ id }) => id)));
   keep(byId("would").querySelector(".items"), would.map(one => item(one, null)), JSON.stringify(would));
   return shown.length;

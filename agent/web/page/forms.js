@@ -44,7 +44,16 @@ export function openRebalance(channels, names, status, { from, to }) {
     const gaps = [target && target.capacity_msat / 2 - target.local_msat, source && source.local_msat - source.capacity_msat / 2];
     const toHalf = Math.floor(Math.min(...gaps.filter(gap => gap != null)) / 1e6) * 1000;
     [fields.from.value, fields.to.value] = [from ?? "", target?.channel ?? ""];
-    [fields.amount.value, fields.ppm.value] = [toHalf > 0 && toHalf < Infinity ? toHalf : "", status.fee_max_ppm];
+    fields.amount.value = toHalf > 0 && toHalf < Infinity ? toHalf : "";
+    // Paying more than the target charges would lose money.
+    const suggest = () => {
+      const charged = sorted.find(one => one.channel === fields.to.value)?.fee_ppm;
+      fields.ppm.value = Math.min(status.fee_max_ppm, charged || Infinity);
+    };
+    suggest();
+    // A limit that the operator has typed stays.
+    fields.to.oninput = suggest;
+    fields.ppm.oninput = () => { fields.to.oninput = null; };
     labelPayButton();
     result();
   }

@@ -31,11 +31,12 @@ function account(one) {
   return el("li", {}, el("div", {}, owed, el("span", { class: disputed_msat || overdue ? "soft alarm" : "soft" }, facts.filter(Boolean).join(" · "))));
 }
 
-function sums({ committed, moved_msat, cost_msat, saved_msat, without_quote }) {
+function sums({ committed, moved_msat, cost_msat, saved_msat, without_quote, since_unix_ms }) {
   if (!committed) return "";
   const cost = cost_msat < 0 ? `earned ${sat(-cost_msat)}` : `cost ${sat(cost_msat)}`;
   const saved = saved_msat < 0 ? `${sat(-saved_msat)} more` : `${sat(saved_msat)} less`;
-  const moved = `${counted(committed, "cycle")} moved ${sat(moved_msat)} and ${cost} after rebates`;
+  const since = since_unix_ms ? ` since ${new Date(since_unix_ms).toISOString().slice(0, 10)}` : "";
+  const moved = `${counted(committed, "cycle")}${since} moved ${sat(moved_msat)} and ${cost} after rebates`;
   if (without_quote === committed) return `${moved}. There was no quote without the group to compare with.`;
   const unknown = without_quote ? ` ${without_quote} had no quote to compare with.` : "";
   return `${moved}: ${saved} than the best quotes without the group.${unknown}`;
@@ -80,8 +81,8 @@ async function invite({ target }) {
 async function settle({ target }) {
   const answer = await order(target, "Bill and pay all open rebates now?", "Settle", { op: "settle_rebates" });
   if (!answer) return;
-  const open = answer.accounts.filter(one => Math.abs(one.net_msat) >= 1000).map(nameOf);
-  say(open.length ? `Not settled yet with ${open.join(", ")}. Both agents must be online.` : "All rebates are settled.");
+  const open = answer.accounts.filter(one => one.unsettled).map(one => `Not settled with ${nameOf(one)}: ${one.unsettled.text}.`);
+  say(open.join(" ") || "All rebates are settled.");
 }
 
 function guest(member) {
@@ -107,7 +108,9 @@ export function show({ group, cycles, read_only }, rebates) {
   put(byId("group-head"), group ? `Group${group.name ? `: ${group.name}` : ""}` : "Rebates");
   put(part(".who"), states[group?.state]?.() ?? group?.problems?.join(" ") ?? "");
   byId("group-certificate").hidden = !group?.leader;
-  put(part(".state"), group && cycles?.state ? cycles.state[0].toUpperCase() + cycles.state.slice(1) : "");
+  // The page has a place for everything that the agent's advice names a command for.
+  const state = cycles?.state?.replace(/; see `debal .*`$/, "");
+  put(part(".state"), group && state ? state[0].toUpperCase() + state.slice(1) : "");
   part(".chips").replaceChildren(...members.map(member =>
     el("li", { class: member.online ? "" : "offline", title: `${member.role} ${member.key}` }, nameOf(member), member.online ? null : " (offline)")));
   put(part(".sums"), sums(cycles ?? {}));

@@ -19,6 +19,7 @@ use crate::words::{self, Names, Weight};
 use outbox::Outbox;
 use retry::Pauses;
 use serde_json::{Value, json};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::Semaphore;
@@ -68,6 +69,7 @@ pub struct Message {
 pub struct Notifier {
     telling: Arc<Telling>,
     pauses: Arc<Pauses>,
+    state_file: Option<PathBuf>,
 }
 
 /// The released name of [`Notifier`].
@@ -77,7 +79,17 @@ impl Notifier {
     /// Returns `None` if no service is configured.
     #[must_use]
     pub fn new(telling: Telling) -> Option<Self> {
-        telling.is_on().then(|| Self { telling: Arc::new(telling), pauses: Arc::default() })
+        telling.is_on().then(|| Self {
+            telling: Arc::new(telling),
+            pauses: Arc::default(),
+            state_file: None,
+        })
+    }
+
+    /// Keeps the lasting conditions that it has reported in `file`, so that a restart repeats none.
+    #[must_use]
+    pub fn with_state_file(self, file: PathBuf) -> Self {
+        Self { state_file: Some(file), ..self }
     }
 
     /// Sends a test message to every service and returns each result.
@@ -156,9 +168,10 @@ impl Notifier {
     /// Follows the agent's events and tells of them, until the task is dropped.
     pub async fn run(self, source: Arc<dyn Source>) {
         let mut outbox = Outbox::new(self.telling.floor, self.telling.quiet);
-        let (mut watch, mut names) = (Watch::default(), Names::default());
+        let mut watch = Watch::open(self.state_file.clone());
+        let mut names = Names::default();
         // What happened before is no news.
-        let since_ms = now_s().saturating_mul(1_000);
+        let mut since_ms = now_s().saturating_mul(1_000);
         let (mut cursor, mut looked_s) = (0, 0);
         let queue = |service| (service, Arc::new(Semaphore::new(QUEUED)));
         let queues: Vec<_> = self.services().into_iter().map(queue).collect();
@@ -171,7 +184,11 @@ impl Notifier {
                     }
                 }
             }
-            if now_s().saturating_sub(looked_s) >= LOOK_S {
+            // The clock may have been set back.
+            if now_s().saturating_mul(1_000) < since_ms {
+                since_ms = 0;
+            }
+            if now_s().abs_diff(looked_s) >= LOOK_S {
                 looked_s = now_s();
                 let status = source.ask(Ask::Status).await;
                 let waiting = source.ask(Ask::Approvals).await.unwrap_or(Value::Null);

@@ -50,6 +50,9 @@ impl Outbox {
 
     /// What is to be sent now.
     pub fn due(&mut self, now_s: u64) -> Option<Message> {
+        // The clock may have been set back.
+        self.first_s = self.first_s.min(now_s);
+        self.sent_s = self.sent_s.min(now_s);
         let weight = self.waiting.iter().map(|(said, _)| said.weight).max()?;
         let alarm = weight == Weight::Alarm;
         let rest_s = if alarm { GATHER_S } else { BETWEEN_S };
@@ -83,6 +86,16 @@ mod tests {
 
     fn said(weight: Weight, text: &str) -> Said {
         Said { weight, text: text.to_owned() }
+    }
+
+    #[test]
+    fn a_corrected_clock_delays_a_message_by_one_pause_at_most() {
+        let mut outbox = Outbox::new(Weight::Notice, None);
+        outbox.hear(said(Weight::Alarm, "sent"), 9_000_000);
+        assert!(outbox.due(9_000_000).is_some());
+        outbox.hear(said(Weight::Warning, "waits"), 9_000_001);
+        assert_eq!(outbox.due(1_000), None);
+        assert_eq!(outbox.due(1_000 + BETWEEN_S).unwrap().text, "waits");
     }
 
     #[test]

@@ -2,12 +2,13 @@
 //! that run dry, budgets that are used up, fees that were set back, and questions that
 //! wait for the operator.
 //!
-//! Each is told once.
+//! Each is told once, also across restarts.
 
 use crate::source::Refusal;
 use crate::words::{Said, Weight, line, plain, sat, span};
 use serde_json::Value;
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 
 /// So many blocks before an agent must have been back, its operator should know: six hours.
 const NEAR_BLOCKS: u64 = 36;
@@ -20,15 +21,34 @@ const RECOVERED_MS: u64 = 4 * DRY_MS;
 /// A budget is rarely spent to the msat: the last twentieth pays for no refill.
 const BUDGET_REST: u64 = 20;
 
+const DRY_KEY: &str = "dry ";
+
 /// Remembers what was told.
 #[derive(Debug, Default)]
 pub struct Watch {
     told: BTreeSet<String>,
     /// Fee changes up to this number are no news; unknown before the first look.
     newest_change: Option<i64>,
+    /// Where `told` is kept between runs.
+    file: Option<PathBuf>,
 }
 
 impl Watch {
+    /// A file that cannot be read or written only makes warnings repeat.
+    pub fn open(file: Option<PathBuf>) -> Self {
+        let stored = file.as_ref().and_then(|file| std::fs::read(file).ok());
+        let told = stored.and_then(|bytes| serde_json::from_slice(&bytes).ok());
+        Self { told: told.unwrap_or_default(), newest_change: None, file }
+    }
+
+    fn save(&self) {
+        if let Some(file) = &self.file
+            && let Err(error) = std::fs::write(file, serde_json::json!(self.told).to_string())
+        {
+            tracing::debug!(%error, "the sent warnings were not saved");
+        }
+    }
+
     /// What is new, worth a message, and not an event.
     pub fn look(&mut self, status: &Result<Value, Refusal>, waiting: &Value) -> Vec<Said> {
         let mut found: Vec<(String, Said)> = Vec::new();
@@ -53,8 +73,15 @@ impl Watch {
                 Said { weight: Weight::Warning, text },
             ));
         }
-        let keys: BTreeSet<String> = found.iter().map(|(key, _)| key.clone()).collect();
+        let mut keys: BTreeSet<String> = found.iter().map(|(key, _)| key.clone()).collect();
+        // A status from before the first poll of the node does not show that a channel is well.
+        if !status.as_ref().is_ok_and(|status| status["channels"][0].is_object()) {
+            keys.extend(self.told.iter().filter(|key| key.starts_with(DRY_KEY)).cloned());
+        }
         let told = std::mem::replace(&mut self.told, keys);
+        if told != self.told {
+            self.save();
+        }
         found.into_iter().filter(|(key, _)| !told.contains(key)).map(|(_, said)| said).collect()
     }
 
@@ -81,7 +108,7 @@ impl Watch {
         for channel in status["channels"].as_array().into_iter().flatten() {
             let Some(lasts_ms) = channel["depletion_ms"].as_u64() else { continue };
             let id = plain(channel["channel"].as_str().unwrap_or("-"));
-            let key = format!("dry {id}");
+            let key = format!("{DRY_KEY}{id}");
             let warned = self.told.contains(&key);
             let limit_ms = if warned { RECOVERED_MS } else { DRY_MS };
             // A channel that has been empty for long would be reported after every restart.
@@ -160,6 +187,20 @@ mod tests {
                     See `debal why 1x2x3`";
         assert_eq!(lasting(5), [text]);
         assert_eq!([7, 5, 30, 5].map(|hours| lasting(hours).len()), [0, 0, 0, 1]);
+    }
+
+    #[test]
+    fn a_restart_repeats_no_warning() {
+        let directory = tempfile::tempdir().unwrap();
+        let status = json!({ "fees_day_msat": 9_000, "budget_day_msat": 9_000 });
+        let mut polled = status.clone();
+        polled["channels"] = json!([{ "channel": "1x2x3", "depletion_ms": 3_600_000 }]);
+        let waiting = json!({ "approvals": [{ "id": "r7", "what": "Move 5 sat" }] });
+        let run = || {
+            let mut watch = Watch::open(Some(directory.path().join("notified.json")));
+            [&status, &polled].map(|status| watch.look(&Ok(status.clone()), &waiting).len())
+        };
+        assert_eq!([run(), run()], [[2, 1], [0, 0]]);
     }
 
     #[test]

@@ -69,8 +69,11 @@ fn header(model: &Model) -> Vec<Line<'static>> {
         Some(alias) => plain(alias),
         None => crate::words::short(status["node"].as_str().unwrap_or("-")),
     };
-    let mode =
-        status["mode"].as_str().map_or_else(String::new, |mode| format!("  {}", plain(mode)));
+    let mode = match status.get("mode").map(Value::as_str) {
+        Some(Some(mode)) => format!("  {}", plain(mode)),
+        Some(None) if status["group"].is_object() => "  mode not set: cycles run".to_owned(),
+        _ => String::new(),
+    };
     let moves = match status["rebalancing"].as_bool() {
         Some(false) => "  rebalancing paused",
         _ => "",

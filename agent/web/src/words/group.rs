@@ -39,7 +39,11 @@ fn savings(cycles: &Value) -> Option<String> {
         all if all == cycles["committed"].as_u64() => "no quote to compare with".to_owned(),
         Some(count) => format!("{saved}, with no quote for {}", counted(count, "cycle")),
     };
-    Some(format!("{saved}; {settled} moved {moved} for {cost}"))
+    let since = cycles["since_unix_ms"].as_u64().map(|unix_ms| {
+        let (year, month, day) = crate::date(unix_ms / 86_400_000);
+        format!(" since {year:04}-{month:02}-{day:02}")
+    });
+    Some(format!("{saved}; {settled}{} moved {moved} for {cost}", since.unwrap_or_default()))
 }
 
 fn rebates(cycles: &Value) -> Option<String> {

@@ -269,7 +269,12 @@ fn daily_look(browser: &mut Browser, runtime: &Runtime) {
     shows(browser, &page, "#activity", "insufficient local balance");
     for (button, question, place, answer) in [
         ("#group .guests button", "a voter?", "#said", "Voted: 1 of the 2 votes needed."),
-        ("#settle", "open rebates now?", "#said", "Not settled yet with alice."),
+        (
+            "#settle",
+            "open rebates now?",
+            "#said",
+            "Not settled with alice: its agent does not respond.",
+        ),
         ("#invite", "Create an invitation?", "#invitation", "It expires in 24 h"),
     ] {
         let earlier = fake.ordered().len();

@@ -120,7 +120,8 @@ pub(super) fn answer(state: &mut State, request: Request) -> Answer {
             json!({ "role": "guest", "promotion_votes": 1, "majority": 2 })
         }
         Request::SettleRebates {} => {
-            json!({ "accounts": [{ "alias": "alice", "net_msat": 12_000 }] })
+            let unsettled = json!({ "reason": "offline", "text": "its agent does not respond" });
+            json!({ "accounts": [{ "alias": "alice", "net_msat": 12_000, "unsettled": unsettled }] })
         }
         Request::Rebates {} => json!({ "accounts": [
             { "member": node(1), "alias": "alice", "net_msat": 12_000, "disputed_msat": 2_000 },

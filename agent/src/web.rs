@@ -2,6 +2,7 @@
 
 use crate::config::{AgentConfig, ConfigError, telling};
 use crate::error::StartError;
+use crate::store::DataDir;
 use crate::task;
 use debal_crypto::{Digest, Domain, Identity};
 use debal_web::tell::Teller;
@@ -50,6 +51,7 @@ pub async fn start(
     }
     let telling = config.tell.as_deref().map(telling::read).transpose()?.flatten();
     if let Some(teller) = telling.and_then(Teller::new) {
+        let teller = teller.with_state_file(DataDir::new(&config.data_dir).sent_warnings());
         tracing::info!(services = teller.services().join(", "), "notifications enabled");
         shown.teller = Some(teller.clone());
         shown.tasks.push(task::spawn(teller.run(source)));

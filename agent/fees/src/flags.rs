@@ -2,8 +2,8 @@
 //!
 //! It must never act on a flag: what each one means is the caller's.
 
-/// The flags, read.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+/// The flags, read. Their `Debug` form leaves out the two that can contain a macaroon.
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct Flags {
     /// `--dry-run`: nothing is sent.
     pub dry_run: bool,
@@ -25,6 +25,21 @@ pub struct Flags {
     pub macaroon: Option<String>,
     /// `--grpc HOST:PORT`.
     pub grpc: Option<String>,
+}
+
+impl std::fmt::Debug for Flags {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Flags")
+            .field("dry_run", &self.dry_run)
+            .field("check", &self.check)
+            .field("verbose", &self.verbose)
+            .field("very_verbose", &self.very_verbose)
+            .field("circuitbreaker", &self.circuitbreaker)
+            .field("config", &self.config)
+            .field("lnddir", &self.lnddir)
+            .field("tlscert", &self.tlscert)
+            .finish_non_exhaustive()
+    }
 }
 
 /// Why a word is no flag.

@@ -20,6 +20,7 @@ const WORKERS: usize = 2;
 pub struct Args {
     /// The configuration file [default: debal.toml here or in debal-data].
     #[arg(long, value_name = "FILE")]
+    #[arg(value_parser = super::args::home_path())]
     config: Option<PathBuf>,
     /// Override one key of the configuration; may be repeated.
     #[arg(long = "set", value_name = "KEY=VALUE")]

@@ -3,20 +3,40 @@
 //! This module only parses; the sibling modules run the commands.
 
 use super::filter::Books;
+use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
+
+/// Expands a leading `~`, which no shell does after `--flag=`, or in a unit file's variables.
+/// Earlier releases took it literally, and may have kept their data under that name.
+pub(super) fn expand_home(path: impl Into<PathBuf>) -> PathBuf {
+    let path = path.into();
+    if path.exists() { path } else { debal_access::expand_home(&path) }
+}
+
+pub(super) fn home_path() -> impl TypedValueParser<Value = PathBuf> {
+    PathBufValueParser::new().map(expand_home)
+}
+
+/// The agent's data directory, if the environment names it.
+pub(super) fn data_dir_from_environment() -> Option<PathBuf> {
+    std::env::var_os("DEBAL_DATA_DIR").map(expand_home)
+}
 
 /// Options that locate the running agent.
 #[derive(Clone, Debug, Default, Args)]
 pub struct Target {
     /// The agent's data directory.
     #[arg(long, value_name = "DIR", env = "DEBAL_DATA_DIR")]
+    #[arg(value_parser = home_path())]
     pub data_dir: Option<PathBuf>,
     /// The agent's control socket.
     #[arg(long, value_name = "FILE")]
+    #[arg(value_parser = home_path())]
     pub socket: Option<PathBuf>,
     /// The agent's configuration file.
     #[arg(long, value_name = "FILE")]
+    #[arg(value_parser = home_path())]
     pub config: Option<PathBuf>,
 }
 

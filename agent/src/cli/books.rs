@@ -3,15 +3,12 @@
 //! It reads the database beside the agent, running or not, and writes nothing.
 
 use super::filter::{Books, Moves, Rows, Since};
-use super::other_costs::OtherCosts;
-use super::routes::{self, GroupCycles};
+use super::routes::{self, Attempt, GroupCycles};
 use super::{Failure, Shown, paid, show};
 use crate::clock;
-use crate::node::{ChannelCost, CostError};
-use crate::store::reader::{HistoryReader, ON_CHAIN, Selection, net_msat, signed};
+use crate::store::reader::{HistoryReader, ON_CHAIN, REBATES, Selection, net_msat, signed};
 use comfy_table::{Cell, ContentArrangement};
 use debal_store::history::{ChannelPeerRow, EventRow, MoveKind, MoveRow, PaymentRow};
-use debal_types::ChannelId;
 use debal_web::words::{self, Names};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -21,7 +18,7 @@ use std::ops::Range;
 const ALIAS_MAX: usize = 12;
 
 /// A kind of row. Its fields are released, as JSON and CSV; the table may change.
-trait Listed {
+pub(super) trait Listed {
     const FIELDS: &'static [&'static str];
     const COLUMNS: &'static [&'static str];
 
@@ -31,16 +28,24 @@ trait Listed {
 
 /// The peers of channels, by channel, and the names of a group's members.
 #[derive(Default)]
-struct Aliases(BTreeMap<String, ChannelPeerRow>, Names);
+pub(super) struct Aliases(BTreeMap<String, ChannelPeerRow>, Names);
 
 impl Aliases {
-    fn of(&self, channel: &str) -> Option<String> {
+    pub(super) fn of_peers(records: &HistoryReader) -> Self {
+        Self(records.peers(), Names::default())
+    }
+
+    pub(super) fn of(&self, channel: &str) -> Option<String> {
         let alias = words::plain(&self.0.get(channel)?.alias);
         Some(alias.chars().take(ALIAS_MAX).collect())
     }
 
     fn or_id(&self, channel: &str) -> Cell {
-        let id = if channel == ON_CHAIN { "on-chain" } else { channel };
+        let id = match channel {
+            ON_CHAIN => "on-chain",
+            REBATES => "-",
+            id => id,
+        };
         Cell::new(self.of(channel).unwrap_or_else(|| id.to_owned()))
     }
 }
@@ -60,35 +65,34 @@ pub fn run(what: Books) -> Result<Shown, Failure> {
             moves(&asked.rows, &records, records.forwards(&selection)?)
         }
         Books::Cycles { id: Some(id), moves, .. } => super::plan::cycle(&id, &moves.rows),
-        Books::Cycles { id: None, kind, moves: asked } => {
-            let (records, selection) = select(&asked)?;
-            let wanted = |of: MoveKind| kind.as_ref().is_none_or(|name| json!(of) == *name);
-            let rows = records.rebalances(&selection, |row| wanted(row.kind))?;
-            let mut shown = moves(&asked.rows, &records, rows)?;
-            if wanted(MoveKind::Cycle) {
-                let cycles = GroupCycles::read(&records, &asked.rows, &selection)?;
-                cycles.add_details(&mut shown.json);
-                shown.text.extend((!asked.rows.since.csv).then(|| cycles.text()));
-            }
-            Ok(shown)
-        }
+        Books::Cycles { id: None, kind, all, moves } => cycles(&moves, kind.as_deref(), all),
         Books::Events { kind, channel, rows } => events(&rows, kind.as_deref(), channel.as_deref()),
-        Books::Profit(since) => {
-            let (records, mut accounts) = (paid::records(&since)?, BTreeMap::new());
-            records.totals(&since.span(), &mut |row| book(&mut accounts, &row, since.days))?;
-            let others = OtherCosts::read(&since.target, since.span().start / 1_000);
-            add_other_costs(&mut accounts, &others, &records, since.days);
-            let accounts: Vec<Account> = accounts.into_values().collect();
-            let footer = profit_footer(&accounts, since.days) + &others_footer(&accounts, &others);
-            Ok(shown(
-                &since,
-                &since.span(),
-                &accounts,
-                &Aliases(records.peers(), Names::default()),
-                &footer,
-            ))
-        }
+        Books::Profit(since) => super::profit::run(&since),
     }
+}
+
+fn cycles(asked: &Moves, kind: Option<&str>, all: bool) -> Result<Shown, Failure> {
+    let (records, selection) = select(asked)?;
+    let wanted = |of: MoveKind| kind.is_none_or(|name| json!(of) == name);
+    let mut rows = records.rebalances(&selection, |row| wanted(row.kind))?;
+    let since = &asked.rows.since;
+    let is_table = !since.json && !since.csv;
+    let mut cycles = GroupCycles::default();
+    if wanted(MoveKind::Cycle) {
+        cycles = GroupCycles::read(&records, &asked.rows, &selection, all || is_table)?;
+    }
+    if is_table {
+        cycles.show_planned_amounts(&mut rows);
+    }
+    let mut listed = if all && !is_table {
+        let attempts = asked.rows.newest(cycles.attempts(rows))?;
+        shown(since, &asked.rows.span(), &attempts, &Aliases::default(), "")
+    } else {
+        moves(&asked.rows, &records, rows)?
+    };
+    cycles.add_details(&mut listed.json);
+    listed.text.extend(is_table.then(|| cycles.text()));
+    Ok(listed)
 }
 
 fn msat(sat: Option<u64>) -> u64 {
@@ -114,13 +118,7 @@ fn moves(asked: &Rows, records: &HistoryReader, rows: Vec<MoveRow>) -> Result<Sh
     let moved = rows.iter().map(amount_msat).fold(0, u64::saturating_add);
     let verb = if net < 0 { "paid" } else { "earned" };
     let footer = format!("{} sat moved, {} sat {verb}\n", show::sat(moved), exact_sat(net.abs()));
-    Ok(shown(
-        &asked.since,
-        &asked.span(),
-        &rows,
-        &Aliases(records.peers(), Names::default()),
-        &footer,
-    ))
+    Ok(shown(&asked.since, &asked.span(), &rows, &Aliases::of_peers(records), &footer))
 }
 
 fn events(asked: &Rows, kind: Option<&str>, channel: Option<&str>) -> Result<Shown, Failure> {
@@ -172,7 +170,7 @@ fn mentions(detail: &Value, name: &str) -> bool {
 }
 
 /// Builds only the format that was asked for: a list can have a million rows.
-fn shown<R: Listed>(
+pub(super) fn shown<R: Listed>(
     since: &Since,
     span: &Range<u64>,
     rows: &[R],
@@ -206,14 +204,6 @@ fn shown<R: Listed>(
 pub(super) fn exact_sat(msat: i64) -> String {
     let (sign, msat) = (if msat < 0 { "-" } else { "" }, msat.unsigned_abs());
     format!("{sign}{}.{:03}", show::sat(msat), msat % 1_000)
-}
-
-/// A sum in whole sat, as `status` and the dashboard show it; with decimals below one sat.
-fn whole_sat(msat: i64) -> String {
-    match msat.unsigned_abs() {
-        1..1_000 => exact_sat(msat),
-        whole => format!("{}{}", if msat < 0 { "-" } else { "" }, show::sat(whole)),
-    }
 }
 
 fn name(kind: impl serde::Serialize) -> Cell {
@@ -251,7 +241,7 @@ impl Listed for PaymentRow {
 }
 
 /// The amount of a move without its fee.
-fn amount_msat(row: &MoveRow) -> u64 {
+pub(super) fn amount_msat(row: &MoveRow) -> u64 {
     row.in_msat.min(row.out_msat)
 }
 
@@ -277,12 +267,43 @@ impl Listed for MoveRow {
         let time = clock::date_time(self.done_ms);
         vec![
             Cell::new(time.rsplit_once(':').map_or("", |(minute, _)| minute)),
-            if self.channel_out == ON_CHAIN { name("swap") } else { name(self.kind) },
+            match self.channel_out.as_str() {
+                ON_CHAIN => name("swap"),
+                REBATES => name("rebate cost"),
+                _ => name(self.kind),
+            },
             aliases.or_id(&self.channel_in),
             aliases.or_id(&self.channel_out),
             show::right(show::sat(amount_msat(self))),
             show::right(exact_sat(net_msat(self))),
         ]
+    }
+}
+
+impl Listed for Attempt {
+    const FIELDS: &[&str] = &[
+        "time",
+        "kind",
+        "in over",
+        "in msat",
+        "out over",
+        "out msat",
+        "net msat",
+        "id",
+        "amount msat",
+        "outcome",
+        "reason",
+    ];
+    const COLUMNS: &[&str] = MoveRow::COLUMNS;
+
+    fn fields(&self) -> Vec<Value> {
+        let mut fields = self.moved.fields();
+        fields.extend([json!(self.amount_msat), json!(self.outcome), json!(self.reason)]);
+        fields
+    }
+
+    fn cells(&self, aliases: &Aliases) -> Vec<Cell> {
+        self.moved.cells(aliases)
     }
 }
 
@@ -312,160 +333,13 @@ impl Listed for EventRow {
     }
 }
 
-/// One channel's earnings and costs over a period, in msat.
-#[derive(Default)]
-struct Account {
-    channel: String,
-    days: u32,
-    /// Fees of the forwards out of it.
-    earned: u64,
-    /// Fees of the rebalances into it.
-    spent: u64,
-    forwarded: u64,
-    rebalanced: u64,
-    /// Fees of other tools' rebalances into it; `None` if they are unknown.
-    other_rebalances: Option<u64>,
-    /// The on-chain fee of opening it; `None` if that is unknown.
-    opening: Option<u64>,
-}
-
-impl Account {
-    fn net(&self) -> i64 {
-        signed(self.earned).saturating_sub(signed(self.spent))
-    }
-}
-
-/// A forward earns for its outgoing channel; a rebalance costs its target channel.
-fn book(accounts: &mut BTreeMap<String, Account>, row: &MoveRow, days: u32) {
-    let forward = row.kind == MoveKind::Forward;
-    let channel = if forward { &row.channel_out } else { &row.channel_in };
-    let new = || Account { channel: channel.clone(), days, ..Account::default() };
-    let account = accounts.entry(channel.clone()).or_insert_with(new);
-    if forward {
-        account.forwarded = account.forwarded.saturating_add(row.out_msat);
-    } else {
-        account.rebalanced = account.rebalanced.saturating_add(row.in_msat);
-    }
-    account.earned = account.earned.saturating_add(row.in_msat.saturating_sub(row.out_msat));
-    account.spent = account.spent.saturating_add(row.out_msat.saturating_sub(row.in_msat));
-}
-
-fn add_other_costs(
-    accounts: &mut BTreeMap<String, Account>,
-    others: &OtherCosts,
-    records: &HistoryReader,
-    days: u32,
-) {
-    let channel_of = |cost: &ChannelCost| records.current_id(ChannelId(cost.channel)).to_string();
-    let by_channel = |costs: &Result<Vec<ChannelCost>, CostError>| {
-        let mut sums = BTreeMap::<String, u64>::new();
-        for cost in costs.as_ref().ok()? {
-            let sum = sums.entry(channel_of(cost)).or_default();
-            *sum = sum.saturating_add(cost.msat);
-        }
-        Some(sums)
-    };
-    let [rebalances, openings] = [&others.rebalances, &others.openings].map(by_channel);
-    for channel in rebalances.iter().chain(&openings).flat_map(BTreeMap::keys) {
-        let new = || Account { channel: channel.clone(), days, ..Account::default() };
-        accounts.entry(channel.clone()).or_insert_with(new);
-    }
-    for (channel, account) in accounts {
-        let own = |sums: &BTreeMap<String, u64>| sums.get(channel).copied().unwrap_or(0);
-        account.other_rebalances = rebalances.as_ref().map(own);
-        account.opening = openings.as_ref().map(own);
-    }
-}
-
-/// The costs outside the table, and those that are not counted.
-fn others_footer(accounts: &[Account], others: &OtherCosts) -> String {
-    let mut net = accounts.iter().map(Account::net).fold(0, i64::saturating_add);
-    let mut known = Vec::new();
-    let mut unknown = String::new();
-    let kinds =
-        [("rebalances by other tools", &others.rebalances), ("channel openings", &others.openings)];
-    for (what, costs) in kinds {
-        match costs {
-            Ok(costs) => {
-                let msat = costs.iter().map(|cost| signed(cost.msat)).fold(0, i64::saturating_add);
-                net = net.saturating_sub(msat);
-                known.push(format!("{what} {}", whole_sat(msat)));
-            }
-            Err(error) => {
-                unknown += &debal_text::wrapped(&format!("Not counted: {what}: {error}"), 2)
-            }
-        }
-    }
-    let known = (!known.is_empty()).then(|| {
-        debal_text::wrapped(&format!("Also paid: {}; net {}", known.join(", "), whole_sat(net)), 2)
-    });
-    known.unwrap_or_default() + &unknown + "Not counted: on-chain fees of closing channels\n"
-}
-
-fn profit_footer(accounts: &[Account], days: u32) -> String {
-    // The net is the difference of the two figures as they are shown.
-    let total = |of: fn(&Account) -> u64| {
-        let msat = signed(accounts.iter().map(of).fold(0, u64::saturating_add));
-        if msat < 1_000 { msat } else { msat - msat % 1_000 }
-    };
-    let earned = total(|account| account.earned);
-    let spent = total(|account| account.spent);
-    let [earned, spent, net] = [earned, spent, earned - spent].map(whole_sat);
-    format!("In sat, over {days} days: earned {earned}, spent {spent}, net {net}\n")
-}
-
-impl Listed for Account {
-    const FIELDS: &[&str] = &[
-        "channel",
-        "sold sat",
-        "earned msat",
-        "refilled sat",
-        "spent msat",
-        "net msat",
-        "paid back in days",
-        "other rebalances msat",
-        "opening fee msat",
-    ];
-    const COLUMNS: &[&str] =
-        &["channel", "peer", "forwarded", "earned", "rebalanced", "spent", "net"];
-
-    fn fields(&self) -> Vec<Value> {
-        // Total cost divided by daily earnings.
-        let payback = self.spent.saturating_mul(self.days.into()).checked_div(self.earned);
-        vec![
-            json!(self.channel),
-            json!(self.forwarded / 1_000),
-            json!(self.earned),
-            json!(self.rebalanced / 1_000),
-            json!(self.spent),
-            json!(self.net()),
-            json!(payback.filter(|_| self.spent > 0)),
-            json!(self.other_rebalances),
-            json!(self.opening),
-        ]
-    }
-
-    fn cells(&self, aliases: &Aliases) -> Vec<Cell> {
-        let peer = aliases.of(&self.channel).unwrap_or_else(|| "-".to_owned());
-        let sums = [self.forwarded, self.earned, self.rebalanced, self.spent].map(signed);
-        let sums = sums.into_iter().chain([self.net()]).map(|msat| show::right(whole_sat(msat)));
-        [Cell::new(&self.channel), Cell::new(peer)].into_iter().chain(sums).collect()
-    }
-}
-
-fn csv<R: Listed>(rows: &[R]) -> String {
+pub(super) fn csv<R: Listed>(rows: &[R]) -> String {
     super::csv::write(R::FIELDS, rows.iter().map(R::fields))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn moved(kind: MoveKind, ways: [&str; 2], [in_msat, out_msat]: [u64; 2]) -> MoveRow {
-        let [channel_in, channel_out] = ways.map(str::to_owned);
-        let transfer_id = format!("{kind:?}{in_msat}");
-        MoveRow { transfer_id, kind, channel_in, in_msat, channel_out, out_msat, done_ms: 0 }
-    }
 
     #[test]
     fn failed_dials_are_routine_but_other_warnings_are_not() {
@@ -478,27 +352,6 @@ mod tests {
         };
         assert!(routine("peer ab unreachable after 2 attempts: no addresses"));
         assert!(!routine("cannot listen on /ip4/127.0.0.1/tcp/1"));
-    }
-
-    #[test]
-    fn a_refill_costs_where_it_arrives_and_a_forward_earns_where_it_leaves() {
-        let mut accounts = BTreeMap::new();
-        for row in [
-            moved(MoveKind::Forward, ["1x1x1", "2x2x2"], [1_000_300, 1_000_000]),
-            moved(MoveKind::Rebalance, ["2x2x2", "1x1x1"], [900_000, 900_060]),
-        ] {
-            book(&mut accounts, &row, 10);
-        }
-        let accounts: Vec<Account> = accounts.into_values().collect();
-        assert_eq!(
-            csv(&accounts).lines().skip(1).collect::<Vec<_>>(),
-            ["2x2x2,1000,300,900,60,240,2,,"]
-        );
-        let footer = "In sat, over 10 days: earned 0.300, spent 0.060, net 0.240\n";
-        assert_eq!(profit_footer(&accounts, 10), footer);
-        let loss = [Account { earned: 98_900, spent: 599_100, ..Account::default() }];
-        assert!(profit_footer(&loss, 1).ends_with("earned 98, spent 599, net -501\n"));
-        assert_eq!([-1_298_999, 0].map(whole_sat), ["-1,298", "0"]);
     }
 
     #[test]

@@ -59,26 +59,14 @@ pub(super) fn rebates(
     let mut text =
         format!("{accounts}Credit limits: {member} sat per member, {total} sat in total.\n");
     let mut code = 0;
-    for account in list(&answer, "accounts").iter().filter(|_| settle) {
-        let Some(reason) = why_unsettled(account) else { continue };
-        text += &debal_text::wrapped(&reason, 2);
-        // With a member that is online, the payment goes on in the background.
-        code |= u8::from(account["online"] != true);
+    for account in list(&answer, "accounts") {
+        let Some(reason) = account["unsettled"]["text"].as_str() else { continue };
+        let member = words::plain(account["alias"].as_str().unwrap_or_default());
+        text += &debal_text::wrapped(&format!("Not settled with {member}: {reason}"), 2);
+        // In a group the payment goes on in the background.
+        code |= u8::from(account["unsettled"]["reason"] != "pending");
     }
     Ok(Shown { json: answer, text, code })
-}
-
-/// Why an account is still open after `--settle`. Less than one sat is never paid.
-fn why_unsettled(account: &Value) -> Option<String> {
-    if account["net_msat"].as_i64()?.unsigned_abs() < 1_000 {
-        return None;
-    }
-    let reason = match account["online"].as_bool() {
-        None => "you are no longer in one group. It is paid when you are again",
-        Some(false) => "its agent is offline. Try again when it is back",
-        Some(true) => "the payment has not completed yet; see `debal events`",
-    };
-    Some(format!("Not settled with {}: {reason}", words::plain(text(account, "alias"))))
 }
 
 fn tiers(tiers: &[Value]) -> Cell {
@@ -144,20 +132,4 @@ pub(super) fn privacy(privacy: &Value) -> String {
         out += &format!("  {} {}\n", text(it, "channel"), words::plain(text(it, "alias")));
     }
     out
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use serde_json::json;
-
-    #[test]
-    fn an_open_account_of_a_sat_or_more_has_a_reason() {
-        let reason = |net_msat: i64, online: Option<bool>| {
-            why_unsettled(&json!({ "alias": "bob", "net_msat": net_msat, "online": online }))
-        };
-        assert!(reason(-246_000, Some(false)).unwrap().contains("bob: its agent is offline"));
-        assert!(reason(246_000, None).unwrap().contains("no longer in one group"));
-        assert_eq!(reason(999, Some(false)), None);
-    }
 }

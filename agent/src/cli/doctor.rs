@@ -13,12 +13,14 @@ const INDENT: usize = 9;
 pub struct Args {
     /// The configuration file [default: debal.toml here or in debal-data].
     #[arg(long, value_name = "FILE")]
+    #[arg(value_parser = super::args::home_path())]
     config: Option<PathBuf>,
     /// Override one key of the configuration; may be repeated.
     #[arg(long = "set", value_name = "KEY=VALUE")]
     set: Vec<String>,
     /// lnd's configuration file [default: lnd.conf in lightning.lnddir].
     #[arg(long, value_name = "FILE")]
+    #[arg(value_parser = super::args::home_path())]
     lnd_conf: Option<PathBuf>,
 }
 

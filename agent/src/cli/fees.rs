@@ -7,14 +7,14 @@ use crate::config::{AgentConfig, Sources};
 use crate::daemon::configured_node;
 use crate::liquidity::manual::Grant;
 use crate::store::{CONFIG_NAME, DataDir};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 /// The history of `debal fees` without an agent.
 const OWN_HISTORY: &str = "debal-fees.db";
 
 /// The arguments of `debal fees` without `--data-dir`, and with the options that it stands for.
 pub(super) fn with_agent(mut words: Vec<String>) -> Vec<String> {
-    let named = rebalance::take(&mut words, "--data-dir").map(PathBuf::from);
+    let named = rebalance::take(&mut words, "--data-dir").map(super::args::expand_home);
     let has = |flag| rebalance::has(&words, &[flag]);
     let names_node = debal_access::names_node(words.iter().map(String::as_str))
         || (named.is_none() && debal_access::environment_names_node());
@@ -29,7 +29,7 @@ pub(super) fn with_agent(mut words: Vec<String>) -> Vec<String> {
     if named.is_none() && (names_node || names_history || Path::new(OWN_HISTORY).exists()) {
         return words;
     }
-    let data_dir = named.or_else(|| std::env::var_os("DEBAL_DATA_DIR").map(PathBuf::from));
+    let data_dir = named.or_else(super::args::data_dir_from_environment);
     let target = Target { data_dir, ..Target::default() };
     let Ok(directory) = client::directory_of(&target) else { return words };
     let history = DataDir::new(&directory).fee_history();

@@ -43,11 +43,14 @@ pub enum Books {
     /// List cycles and circular payments, or show one cycle.
     Cycles {
         /// Show this group cycle's hops, prices and shares. The start of its id is enough.
-        #[arg(conflicts_with_all = ["kind", "channel", "min_sat", "last", "csv"])]
+        #[arg(conflicts_with_all = ["kind", "channel", "min_sat", "last", "csv", "all"])]
         id: Option<String>,
         /// Only group cycles, or only this node's circular payments.
         #[arg(long, value_parser = ["cycle", "rebalance"])]
         kind: Option<String>,
+        /// Add open and failed cycles to --json and --csv. The table always has them.
+        #[arg(long)]
+        all: bool,
         #[command(flatten)]
         moves: Moves,
     },
@@ -79,6 +82,7 @@ pub struct Since {
     pub json: bool,
     /// State directory of `debal rebalance`, if it is not the default.
     #[arg(long, value_name = "DIR")]
+    #[arg(value_parser = super::args::home_path())]
     pub state_dir: Option<PathBuf>,
     #[command(flatten)]
     pub target: Target,

@@ -245,7 +245,7 @@ fn unsettled(cycles: &Value) -> Option<String> {
     let [to_us, by_us] = owed.map(sat);
     let text = format!(
         "Unsettled rebates: {to_us} sat owed to you, {by_us} sat by you. They stay in the books, \
-         and are paid when both members are in one group again."
+         and are settled when both agents are running; see `debal rebates --settle`."
     );
     owed.iter().any(|msat| *msat >= 1_000).then(|| wrapped(&text, 0))
 }

@@ -111,11 +111,21 @@ fn members(status: &Value) -> String {
     text
 }
 
-pub(super) fn certificate(verified: VerifiedCertificate) -> Shown {
+pub(super) fn certificate(verified: VerifiedCertificate, members: &[Value]) -> Shown {
     let VerifiedCertificate { group, roster, epoch, round, leader, issuer, .. } = verified;
     let keys = |keys: &[NodeKey]| keys.iter().map(ToString::to_string).collect::<Vec<_>>();
     let name = debal_text::visible(&verified.name);
-    let mut text = format!("valid: the leader of epoch {epoch} (round {round}) is\n  {leader}\n");
+    let alias = |node: &NodeKey| {
+        let member = members.iter().find(|member| member["key"] == node.to_string())?;
+        member["alias"].as_str().map(debal_web::words::plain)
+    };
+    let row = |label: &str, node: &NodeKey| {
+        let alias = alias(node).map(|alias| format!("{:INDENT$}{alias}\n", ""));
+        format!("{label:INDENT$}{node}\n{}", alias.unwrap_or_default())
+    };
+    let named = alias(&leader).map(|alias| format!(" {alias}")).unwrap_or_default();
+    let mut text =
+        format!("valid: the leader of epoch {epoch} (round {round}) is{named}\n  {leader}\n");
     text += &format!("group    {name}\nid       {group}\nissuer   {issuer}\n");
     text += &format!(
         "votes    {} of {} eligible voters\n",
@@ -123,12 +133,9 @@ pub(super) fn certificate(verified: VerifiedCertificate) -> Shown {
         verified.counted.len()
     );
     for node in &verified.counted {
-        text += &format!(
-            "{:INDENT$}{node}\n",
-            if verified.votes.contains(node) { "voted" } else { "no vote" }
-        );
+        text += &row(if verified.votes.contains(node) { "voted" } else { "no vote" }, node);
     }
-    text.extend(verified.not_counted.iter().map(|node| format!("{:INDENT$}{node}\n", "left out")));
+    text.extend(verified.not_counted.iter().map(|node| row("left out", node)));
     if !verified.not_counted.is_empty() {
         text +=
             "The issuer's claim that the excluded voters were offline or new is not verified.\n";

@@ -13,6 +13,7 @@ const CONF_MAX_BYTES: u64 = 1 << 20;
 pub struct Args {
     /// The new data directory.
     #[arg(long, value_name = "DIR", default_value = DATA_DIR, env = "DEBAL_DATA_DIR")]
+    #[arg(value_parser = super::args::home_path())]
     data_dir: PathBuf,
     /// Write all keys to the configuration file, not only the common ones.
     #[arg(long)]

@@ -174,11 +174,14 @@ pub fn why(why: &Value) -> String {
         out += &wrapped("value", &format!("{worth}; members pay {ask_ppm} ppm for local balance"));
     }
     if let Some(needs) = why["needs_msat"].as_u64() {
+        let purpose = match number(fees, "worth_ppm") {
+            0 => "to meet the target".to_owned(),
+            ppm => format!("would earn {ppm} ppm"),
+        };
         let _ = writeln!(
             out,
-            "rebalance  {} sat would earn {} ppm (fee {} ppm now, {} after)",
+            "rebalance  {} sat {purpose} (fee {} ppm now, {} after)",
             sat(needs),
-            fees["worth_ppm"],
             fees["fee_before_ppm"],
             fees["fee_after_ppm"]
         );

@@ -21,10 +21,10 @@ mod kept;
 pub mod lab;
 mod leaving;
 mod manual;
-mod other_costs;
 mod paid;
 mod permissions;
 mod plan;
+mod profit;
 mod rebalance;
 mod routes;
 pub(crate) mod show;
@@ -98,6 +98,8 @@ impl Failure {
 
     fn report(self, json: bool) -> ExitCode {
         let Self { code, kind, message } = self;
+        // A macaroon that was pasted in the wrong place would be quoted.
+        let message = message.split(' ').map(debal_lnd::redacted).collect::<Vec<_>>().join(" ");
         if json {
             println!("{}", json!({ "error": { "kind": kind, "message": message } }));
         }
@@ -317,7 +319,12 @@ fn verify(file: &Path) -> Result<Shown, Failure> {
     let bytes = read(file).map_err(|error| Failure::invalid(named(&error)))?;
     if bytes.starts_with(debal_group::certificate::HEADER.as_bytes()) {
         let verified = crate::group::verify_certificate(&bytes);
-        return verified.map(group_status::certificate).map_err(|it| Failure::invalid(named(&it)));
+        let verified = verified.map_err(|error| Failure::invalid(named(&error)))?;
+        // A certificate has no aliases; those of the agent's own group are at hand.
+        let data_dir = args::data_dir_from_environment();
+        let directory = client::directory_of(&args::Target { data_dir, ..Default::default() });
+        let members = directory.map(|path| crate::group::stored_members(&path));
+        return Ok(group_status::certificate(verified, &members.unwrap_or_default()));
     }
     v1::cli::verify(&bytes).map_err(|error| Failure::invalid(named(&error)))
 }

@@ -27,6 +27,7 @@ pub struct Args {
     profit: bool,
     /// The configuration file [default: debal.toml here or in debal-data].
     #[arg(long, value_name = "FILE", conflicts_with = "tasks")]
+    #[arg(value_parser = super::args::home_path())]
     config: Option<PathBuf>,
 }
 

@@ -55,12 +55,12 @@ pub(super) fn run(mut words: Vec<String>) -> Option<Result<ExitCode, Failure>> {
         return Some(Ok(ExitCode::SUCCESS));
     }
     let [data_dir, socket, config] = ["--data-dir", "--socket", "--config"]
-        .map(|name| take(&mut words, name).map(PathBuf::from));
+        .map(|name| take(&mut words, name).map(super::args::expand_home));
     if debal_rebalance::cli::names_node(words.iter().map(String::as_str)) {
         let file = config.or(data_dir.map(|directory| directory.join(CONFIG_NAME)));
         return Some(settings(file).map(|settings| pay(&words, &settings).into()));
     }
-    let data_dir = data_dir.or_else(|| std::env::var_os("DEBAL_DATA_DIR").map(PathBuf::from));
+    let data_dir = data_dir.or_else(super::args::data_dir_from_environment);
     let target = Target { data_dir, socket, config };
     if !client::runs(&target).unwrap_or(false) {
         // An agent that is only down keeps its settings and budget, so there must be none at all.

@@ -5,7 +5,7 @@ use super::{Failure, client, paid, show};
 use crate::api::Op;
 use crate::clock;
 use crate::store::reader::{HistoryReader, Selection};
-use debal_store::history::EventRow;
+use debal_store::history::{EventRow, MoveKind, MoveRow};
 use debal_web::words::{line, plain, short, span};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,13 +16,23 @@ pub(super) const EVENT_KIND: &str = "group_cycle";
 const DETAILS: [&str; 5] = ["route", "probability_ppm", "outcome", "role", "lone_cost_msat"];
 
 /// This node's cycles, oldest first.
+#[derive(Default)]
 pub(super) struct GroupCycles(Vec<Value>);
+
+/// A row of `--all`. A cycle that is open or has failed has moved nothing.
+pub(super) struct Attempt {
+    pub(super) moved: MoveRow,
+    pub(super) amount_msat: u64,
+    pub(super) outcome: String,
+    pub(super) reason: Option<String>,
+}
 
 impl GroupCycles {
     pub(super) fn read(
         records: &HistoryReader,
         asked: &Rows,
         selection: &Selection,
+        with_open: bool,
     ) -> Result<Self, Failure> {
         let ids: Vec<String> = selection.channels.iter().map(ToString::to_string).collect();
         let is_selected = |cycle: &Value| {
@@ -32,7 +42,7 @@ impl GroupCycles {
         };
         let is_wanted = |row: &EventRow| row.kind == EVENT_KIND && is_selected(&row.detail);
         let rows = paid::history_rows(records, asked, is_wanted)?;
-        let mut open = open_cycles(asked);
+        let mut open = if with_open { open_cycles(asked) } else { Vec::new() };
         open.retain(|cycle| {
             is_selected(cycle) && asked.span().contains(&show::number(cycle, "unix_ms"))
         });
@@ -45,10 +55,58 @@ impl GroupCycles {
         Ok(Self(cycles))
     }
 
+    fn by_id(&self) -> BTreeMap<&str, &Value> {
+        self.0.iter().map(|cycle| (show::text(cycle, "id"), cycle)).collect()
+    }
+
+    /// The moves, and the cycles that are open or have failed, oldest first.
+    pub(super) fn attempts(&self, moves: Vec<MoveRow>) -> Vec<Attempt> {
+        let settled = |moved: MoveRow| Attempt {
+            amount_msat: super::books::amount_msat(&moved),
+            outcome: "committed".to_owned(),
+            reason: None,
+            moved,
+        };
+        let unsettled = |cycle: &Value| Attempt {
+            moved: MoveRow {
+                transfer_id: show::text(cycle, "id").to_owned(),
+                kind: MoveKind::Cycle,
+                channel_in: show::text(cycle, "to").to_owned(),
+                in_msat: 0,
+                channel_out: show::text(cycle, "from").to_owned(),
+                out_msat: 0,
+                done_ms: show::number(cycle, "unix_ms"),
+            },
+            amount_msat: show::number(cycle, "amount_msat"),
+            outcome: show::text(cycle, "outcome").to_owned(),
+            reason: cycle["reason"].as_str().map(str::to_owned),
+        };
+        // A forwarder shows its opener's report before its own node has the forward.
+        let booked: BTreeSet<String> = moves.iter().map(|row| row.transfer_id.clone()).collect();
+        let others = self.0.iter().filter(|cycle| {
+            cycle["cost_msat"].is_null() && !booked.contains(show::text(cycle, "id"))
+        });
+        let mut attempts: Vec<Attempt> =
+            moves.into_iter().map(settled).chain(others.map(unsettled)).collect();
+        attempts.sort_by_key(|attempt| attempt.moved.done_ms);
+        attempts
+    }
+
+    /// A forwarder's amounts include the later hops' fees. In a table, a cycle has one amount.
+    pub(super) fn show_planned_amounts(&self, moves: &mut [MoveRow]) {
+        let by_id = self.by_id();
+        for row in moves {
+            let Some(cycle) = by_id.get(row.transfer_id.as_str()) else { continue };
+            let own_msat = super::books::amount_msat(row);
+            for msat in [&mut row.in_msat, &mut row.out_msat] {
+                *msat = (*msat - own_msat).saturating_add(show::number(cycle, "amount_msat"));
+            }
+        }
+    }
+
     /// Adds the details to those rows of a JSON list that are group cycles.
     pub(super) fn add_details(&self, rows: &mut Value) {
-        let by_id: BTreeMap<&str, &Value> =
-            self.0.iter().map(|it| (show::text(it, "id"), it)).collect();
+        let by_id = self.by_id();
         for row in rows.as_array_mut().into_iter().flatten() {
             let Some(cycle) = by_id.get(show::text(row, "id")).copied() else { continue };
             DETAILS.into_iter().for_each(|field| row[field] = cycle[field].clone());
@@ -66,11 +124,8 @@ impl GroupCycles {
     }
 }
 
-/// The cycles in flight, which only a running agent knows. JSON and CSV have no rows for them.
+/// The cycles in flight, which only a running agent knows.
 fn open_cycles(asked: &Rows) -> Vec<Value> {
-    if asked.since.json || asked.since.csv {
-        return Vec::new();
-    }
     let status = client::ask(&asked.since.target, &Op::Status).unwrap_or_default();
     status["cycles"]["open_cycles"].as_array().cloned().unwrap_or_default()
 }

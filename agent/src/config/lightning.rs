@@ -51,6 +51,13 @@ pub(crate) fn node_access(read: &Reader) -> Result<Option<NodeAccess>, ConfigErr
     access.macaroon_path = inline.or_else(|| path("lightning.macaroon_path"));
     access.cln_rpc = path("lightning.cln_rpc");
     access.lightning_dir = path("lightning.lightning_dir");
+    for key in ["lightning.cln_rpc", "lightning.lightning_dir"] {
+        let written = read.text(key);
+        if debal_lnd::redacted(&written) != written {
+            let text = format!("{key} must be a path; an lndconnect URI belongs in lightning.grpc");
+            return Err(ConfigError::Invalid(text));
+        }
+    }
     if access.cln_rpc.is_some() && access.lightning_dir.is_some() {
         return Err(read.wrong("lightning.lightning_dir", "unset if lightning.cln_rpc is set"));
     }

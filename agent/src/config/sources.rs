@@ -5,7 +5,9 @@ use super::reader::defaults;
 use std::path::PathBuf;
 
 /// Where the values come from, strongest last in [`super::AgentConfig::load`].
-#[derive(Clone, Debug, Default)]
+///
+/// Its `Debug` form shows no values, because variables and flags can hold any secret.
+#[derive(Clone, Default)]
 pub struct Sources {
     /// The file, if there is one.
     pub file: Option<PathBuf>,
@@ -13,6 +15,12 @@ pub struct Sources {
     pub environment: Vec<(String, String)>,
     /// `KEY=VALUE` flags.
     pub flags: Vec<String>,
+}
+
+impl std::fmt::Debug for Sources {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Sources").field("file", &self.file).finish_non_exhaustive()
+    }
 }
 
 impl Sources {

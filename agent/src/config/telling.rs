@@ -32,7 +32,17 @@ pub fn read(path: &Path) -> Result<Option<Telling>, ConfigError> {
     let file: File = toml::from_str(&text).map_err(|error| {
         let start = error.span().map_or(0, |span| span.start);
         let line = text.get(..start).unwrap_or_default().lines().count().max(1);
-        invalid(&format!("line {line}: {}", error.message()))
+        invalid(&format!("line {line}: {}", without_value(error.message())))
     })?;
     Ok(file.tell)
+}
+
+/// serde quotes a value of the wrong type, which can be a token or a password.
+fn without_value(message: &str) -> String {
+    let found = message.strip_prefix("invalid type: ");
+    match found.and_then(|found| found.rsplit_once(", expected ")) {
+        Some((_, expected)) if expected.starts_with("struct") => "expected a table".to_owned(),
+        Some((_, expected)) => format!("invalid type, expected {expected}"),
+        None => message.to_owned(),
+    }
 }

@@ -137,6 +137,7 @@ impl Daemon {
         });
         services.tasks.push(task::spawn(Arc::clone(&api).serve(listener)));
         services.tasks.push(group.resume());
+        services.tasks.push(group.serve_direct_link());
         services.tasks.extend(discovery::start(&config, None, &api.feed));
         if let Some(listener) = metrics_listener {
             services.tasks.push(task::spawn(serve_metrics(

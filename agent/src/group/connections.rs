@@ -182,45 +182,45 @@ impl Dialer {
         };
         let key = LightningKey(peer.node.into());
         if !is_near {
-            let error = self.connect_nodes(node, &peer, hosts).await.err();
+            let policy = self.address_policy;
+            let host_policy = if peer.is_inviter { policy.for_invitation() } else { policy };
+            let error = connect_nodes(node, key, hosts, host_policy, policy).await.err();
             self.last_error.send_replace(error);
         }
         self.net.dial_only(identity, vec![LightningPeer::new(key.0).address()]);
     }
+}
 
-    /// Tries `hosts`, then the addresses in the channel graph. The error is for the operator.
-    async fn connect_nodes(
-        &self,
-        node: &dyn PeerLink,
-        peer: &Peer,
-        hosts: Vec<String>,
-    ) -> Result<(), String> {
-        let key = LightningKey(peer.node.into());
-        let mut in_graph = node.addresses_of(key).await.unwrap_or_default();
-        in_graph.retain(|address| !hosts.contains(address));
-        in_graph.truncate(debal_group::limits::ADDRESSES);
-        let policy = self.address_policy;
-        let host_policy = if peer.is_inviter { policy.for_invitation() } else { policy };
-        let hosts = hosts.into_iter().map(|host| (host, host_policy));
-        let in_graph = in_graph.into_iter().map(|host| (host, policy));
-        let candidates: Vec<_> = hosts.chain(in_graph).collect();
-        let mut node_error = None;
-        let mut skipped = None;
-        for (address, policy) in candidates {
-            let targets = policy.targets(&address).await.unwrap_or_else(|reason| {
-                skipped = Some(format!("{address} is not dialled: {reason}"));
-                Vec::new()
-            });
-            for target in targets {
-                let Err(error) = node.connect_to(key, &target).await else { return Ok(()) };
-                node_error = Some(format!("{target}: {error}"));
-            }
+/// Tries `hosts`, then the addresses in the channel graph. The error is for the operator.
+pub(super) async fn connect_nodes(
+    node: &dyn PeerLink,
+    key: LightningKey,
+    hosts: Vec<String>,
+    host_policy: AddressPolicy,
+    policy: AddressPolicy,
+) -> Result<(), String> {
+    let mut in_graph = node.addresses_of(key).await.unwrap_or_default();
+    in_graph.retain(|address| !hosts.contains(address));
+    in_graph.truncate(debal_group::limits::ADDRESSES);
+    let hosts = hosts.into_iter().map(|host| (host, host_policy));
+    let in_graph = in_graph.into_iter().map(|host| (host, policy));
+    let candidates: Vec<_> = hosts.chain(in_graph).collect();
+    let mut node_error = None;
+    let mut skipped = None;
+    for (address, policy) in candidates {
+        let targets = policy.targets(&address).await.unwrap_or_else(|reason| {
+            skipped = Some(format!("{address} is not dialled: {reason}"));
+            Vec::new()
+        });
+        for target in targets {
+            let Err(error) = node.connect_to(key, &target).await else { return Ok(()) };
+            node_error = Some(format!("{target}: {error}"));
         }
-        let reason = node_error.or(skipped).unwrap_or_else(|| "it has no known address".to_owned());
-        let reason = debal_text::visible(&reason);
-        tracing::debug!(%key, %reason, "a member's node is unreachable");
-        Err(format!("node {key} is unreachable ({reason})"))
     }
+    let reason = node_error.or(skipped).unwrap_or_else(|| "it has no known address".to_owned());
+    let reason = debal_text::visible(&reason);
+    tracing::debug!(%key, %reason, "a member's node is unreachable");
+    Err(format!("node {key} is unreachable ({reason})"))
 }
 
 #[cfg(test)]

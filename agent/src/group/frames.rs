@@ -2,6 +2,7 @@
 //!
 //! Other nodes get no response, so they neither learn that this one runs DEBAL nor cost it memory.
 
+use super::direct::DirectLink;
 use crate::discovery::transport::RETRY_AFTER;
 use debal_cycles::NodeKey;
 use debal_htlc::LightningKey;
@@ -65,9 +66,16 @@ impl FrameFilter {
     }
 
     /// Runs until the task is dropped.
-    pub(super) async fn forward(self, peers: Arc<dyn PeerLink>, link: LightningLink) {
+    pub(super) async fn forward(
+        self,
+        peers: Arc<dyn PeerLink>,
+        link: LightningLink,
+        direct: Arc<DirectLink>,
+    ) {
+        let _listening = direct.session_listens();
         let received = |from: LightningKey, frame: &[u8]| {
-            if self.admits(from.0.into(), frame.len(), Instant::now()) {
+            let node = NodeKey::from(from.0);
+            if !direct.receive(node, frame) && self.admits(node, frame.len(), Instant::now()) {
                 link.receive(LightningPeer::new(from.0), frame);
             }
         };

@@ -1,5 +1,6 @@
 //! The group's interface to the rest of the agent: members, leader and messages.
 
+use super::direct::DirectLink;
 use debal_crypto::Digest;
 use debal_cycles::{Capabilities, NodeKey};
 pub(crate) use debal_net::Topic;
@@ -66,6 +67,7 @@ pub(crate) struct GroupLink {
     view: watch::Receiver<Option<GroupView>>,
     outbound: mpsc::Sender<Outbound>,
     shared: Arc<Shared>,
+    pub(super) direct: Arc<DirectLink>,
 }
 
 /// The group runtime's side of a [`GroupLink`].
@@ -73,6 +75,7 @@ pub(crate) struct LinkEnd {
     pub(super) view: watch::Sender<Option<GroupView>>,
     pub(super) outbound: mpsc::Receiver<Outbound>,
     pub(super) inbound: mpsc::Sender<Inbound>,
+    pub(super) direct: Arc<DirectLink>,
 }
 
 impl GroupLink {
@@ -82,8 +85,14 @@ impl GroupLink {
         let (inbound, inbound_receiver) = mpsc::channel(QUEUE);
         let shared =
             Arc::new(Shared { inbound: Mutex::new(Some(inbound_receiver)), ..Shared::default() });
-        let end = LinkEnd { view: view_sender, outbound: outbound_receiver, inbound };
-        (Self { view, outbound, shared }, end)
+        let direct = DirectLink::new();
+        let end = LinkEnd {
+            view: view_sender,
+            outbound: outbound_receiver,
+            inbound,
+            direct: Arc::clone(&direct),
+        };
+        (Self { view, outbound, shared, direct }, end)
     }
 
     /// `None` outside a group.

@@ -128,6 +128,12 @@ impl Membership {
         status
     }
 
+    /// Carries the messages about rebates that the group cannot, also outside a group.
+    pub(crate) fn serve_direct_link(self: &Arc<Self>) -> JoinHandle<()> {
+        let this = Arc::clone(self);
+        task::spawn(async move { this.link.direct.run(&this.settings).await })
+    }
+
     /// Keeps a session running whenever the data directory belongs to a member.
     pub(crate) fn resume(self: &Arc<Self>) -> JoinHandle<()> {
         let this = Arc::clone(self);

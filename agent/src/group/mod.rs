@@ -7,6 +7,7 @@ mod addresses;
 mod alerts;
 mod connections;
 pub(crate) mod cycles;
+mod direct;
 mod frames;
 pub(crate) mod link;
 mod membership;

@@ -16,7 +16,8 @@ const MAX_INVITATION_S: u64 = 30 * 86_400;
 /// The kind of the error with which a member of a version 1 network answers these requests.
 pub(crate) const IN_NETWORK: &str = "in_network";
 
-#[derive(Debug, Serialize, Deserialize)]
+/// It has no `Debug` form, because an invitation is a secret.
+#[derive(Serialize, Deserialize)]
 #[serde(tag = "op", deny_unknown_fields)]
 pub(crate) enum Request {
     #[serde(rename = "group_create")]

@@ -158,7 +158,7 @@ impl Session {
         let (net, events) = debal_net::start_with(config, options).await?;
         let (filter, mut tasks) = (FrameFilter::default(), JoinSet::new());
         if let Some((node, frames)) = node.clone().zip(frames) {
-            tasks.spawn(filter.clone().forward(node, frames).boxed());
+            tasks.spawn(filter.clone().forward(node, frames, Arc::clone(&link.direct)).boxed());
         }
         let (peers, peers_receiver) = watch::channel(Vec::new());
         let (recipients, recipients_receiver) = mpsc::channel(debal_group::limits::MEMBERS);

@@ -185,6 +185,7 @@ impl<'a> FeeRules<'a> {
         let since_s =
             self.forwards_read_s.min(now_s).max(now_s.saturating_sub(demand_s.max(FORECAST_S)));
         self.forwards = manager.history().forwards_since(since_s).unwrap_or_default();
+        self.forwards.retain(|forward| forward.timestamp_ns / 1_000_000_000 <= now_s);
         let ids = self.shared.approvals.book(|book| book.channel_ids().clone());
         for forward in &mut self.forwards {
             forward.channel_in = ids.current(forward.channel_in);

@@ -15,6 +15,8 @@ use std::time::Duration;
 const START_MSAT: u64 = 1 << 50;
 /// Odds are given for these times: an epoch, an hour, three hours.
 const AHEAD_S: [u64; 3] = [600, 3_600, 10_800];
+/// The node's clock may be this far ahead of ours.
+const FUTURE_MS: u64 = 3_600_000;
 /// Beyond a week the past hours say nothing.
 const HORIZON_S: u64 = 7 * 86_400;
 
@@ -77,6 +79,11 @@ impl Forecasts {
 
     /// Forecasts all channels anew.
     pub fn update<'a>(&mut self, channels: impl Iterator<Item = &'a Channel>, now_ms: u64) {
+        // The clock was ahead and has been corrected. Its forwards would hide all newer ones.
+        if self.newest_ns.unsigned_abs() / 1_000_000 > now_ms.saturating_add(FUTURE_MS) {
+            self.flows.clear();
+            self.newest_ns = 0;
+        }
         let forecast = |channel: &Channel| {
             // The reserve cannot be sent. More than 2 % is held back only by HTLC limits, which
             // apply to one payment at a time.
@@ -166,5 +173,11 @@ mod tests {
         };
         forecasts.update([&at_reserve].into_iter(), now_ms);
         assert_eq!(forecasts.current(2).unwrap().depletion_s[1], Some(0));
+
+        let corrected_ms = now_ms / 2;
+        forecasts.update([&at_reserve].into_iter(), corrected_ms);
+        assert_eq!(forecasts.current(2), None);
+        forecasts.observe(&forwards[..144]);
+        assert!(forecasts.of(2, half, corrected_ms).unwrap().depletion_s[1].is_some());
     }
 }

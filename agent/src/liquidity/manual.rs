@@ -66,7 +66,9 @@ pub struct Paid {
 }
 
 /// The reservation and options with which `debal rebalance` runs on the agent's node.
-#[derive(Debug, Serialize, Deserialize)]
+///
+/// It has no `Debug` form, because the options can contain the macaroon.
+#[derive(Serialize, Deserialize)]
 pub(crate) struct Grant {
     /// The reservation to finish afterwards; none for a dry run.
     pub(crate) reservation: Option<u64>,

@@ -48,6 +48,23 @@ impl<'a> RequestWatcher<'a> {
         }
     }
 
+    /// The same for a node that lists its failed forwards instead of streaming them.
+    pub(super) async fn poll_failures(&self) {
+        let failures = self.shared.context.node.failed_forwards(super::now_s());
+        let Some(mut failures) = failures.filter(|_| self.shared.config.watches_requests) else {
+            return;
+        };
+        loop {
+            let asked = Instant::now();
+            // The next pass reports a node that does not respond.
+            for channel in failures.poll().await.unwrap_or_default() {
+                self.trigger.borrow_mut().forward_failed(channel);
+            }
+            tokio::time::sleep(READ_EVERY.max(asked.elapsed().saturating_mul(PAUSE_PER_READ)))
+                .await;
+        }
+    }
+
     /// Call this after a pass. It returns when the next one should start.
     pub(super) async fn next_cause(&self) -> PassCause {
         if !self.shared.config.watches_requests {

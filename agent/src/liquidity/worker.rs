@@ -73,7 +73,7 @@ async fn manage(
             };
             let (heard_tx, heard_rx) = mpsc::channel(1);
             let relay = watcher.relay(heard_rx, failures_tx);
-            tokio::join!(listen(fees, heard_tx, FIRST_PAUSE), relay, poll);
+            tokio::join!(listen(fees, heard_tx, FIRST_PAUSE), relay, poll, watcher.poll_failures());
         }
         std::future::pending().await
     };

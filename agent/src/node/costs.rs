@@ -1,8 +1,9 @@
-//! Costs that only the node knows: other tools' rebalances, and the fees of opening channels.
+//! Costs that only the node knows: other tools' rebalances, and on-chain fees.
 
 use super::{NodeClient, lnd_config, lnd_reader};
 use crate::config::{ConfigError, NodeAccess};
 use debal_lnd::circular::CircularPayments;
+use debal_lnd::onchain::OnchainFees;
 use debal_lnd::{Config, Error};
 use debal_rebalance::lnd::INVOICE_MEMO;
 
@@ -55,30 +56,7 @@ impl NodeClient {
             .collect())
     }
 
-    /// What the wallet paid to open channels. Channels of one transaction share its fee.
-    pub(crate) async fn opening_fees(&self, since_s: u64) -> Result<Vec<ChannelCost>, CostError> {
-        let lnd = lnd_reader(self.lnd_files()?)?;
-        let open = lnd.list_channels().await?;
-        let closed = lnd.closed_channels().await?;
-        let open = open.iter().map(|one| (one.point.txid, one.confirmed_id, one.channel_id));
-        let closed = closed.iter().map(|one| (one.point.txid, one.confirmed_id, one.channel_id));
-        let mut by_transaction = std::collections::BTreeMap::<_, Vec<u64>>::new();
-        for (txid, confirmed_id, id) in open.chain(closed) {
-            by_transaction.entry(txid).or_default().push(confirmed_id.unwrap_or(id));
-        }
-        let mut costs = Vec::new();
-        for paid in lnd.get_transactions(0, -1).await? {
-            let is_counted = paid.time_s >= since_s && paid.fee_sat > 0;
-            let Some(channels) = by_transaction.get(&paid.txid).filter(|_| is_counted) else {
-                continue;
-            };
-            let mut left_msat = paid.fee_sat.saturating_mul(1_000);
-            for (sharing, channel) in (1..=channels.len() as u64).rev().zip(channels) {
-                let msat = left_msat / sharing;
-                left_msat -= msat;
-                costs.push(ChannelCost { channel: *channel, msat });
-            }
-        }
-        Ok(costs)
+    pub(crate) async fn onchain_fees(&self, since_s: u64) -> Result<OnchainFees, CostError> {
+        Ok(lnd_reader(self.lnd_files()?)?.onchain_fees(since_s).await?)
     }
 }

@@ -3,6 +3,7 @@
 //! Each task has a client of its own, which can call only the methods that the task needs.
 
 mod costs;
+mod failures;
 mod ldk;
 mod marker;
 mod permissions;

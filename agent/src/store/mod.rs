@@ -63,6 +63,11 @@ impl DataDir {
         Book::open(&self.0)
     }
 
+    /// The lasting conditions that notifications have reported.
+    pub(crate) fn sent_warnings(&self) -> PathBuf {
+        self.0.join("notified.json")
+    }
+
     /// Exists exactly while this node is in a group.
     pub(crate) fn group_state(&self) -> StateFile {
         StateFile(self.0.join("group.state"))

@@ -20,6 +20,8 @@ const NODE_KEY_DIGITS: usize = 66;
 
 /// The source channel of a swap.
 pub(crate) const ON_CHAIN: &str = "chain";
+/// In place of a channel, for the costs of rebates, which belong to no one cycle.
+pub(crate) const REBATES: &str = "rebates";
 
 /// A failure to read the records.
 #[derive(Debug, thiserror::Error)]

@@ -86,6 +86,7 @@ fn kill_during_a_cycle(harness: &mut Harness, target: f64, role: &str) {
     let open = &status["cycles"]["open_cycles"][0];
     assert!(open["expiry_height"].as_u64() > status["height"].as_u64(), "{status}");
     assert!(harness.text(victim, &["cycles"]).contains("pending for "));
+    assert!(harness.text(victim, &["cycles", "--all", "--csv"]).contains(",pending,"));
     harness.kill(victim);
     signal(harness, 2, Signal::CONT);
     if role == "forwarder" {
@@ -160,6 +161,14 @@ fn a_failed_cycle_is_replanned_within_the_first_epoch() {
             "{shown}"
         );
     }
+    let listed = |words: &[&str]| harness.json(0, words).as_array().unwrap().clone();
+    assert!(listed(&["cycles"]).iter().all(|row| row["in_msat"] != 0));
+    harness.until("the failure in the full list", || {
+        listed(&["cycles", "--all"]).iter().any(|row| {
+            row["id"] == failed["id"] && row["outcome"] == "rolled_back" && row["net_msat"] == 0
+        })
+    });
+    assert!(harness.text(0, &["cycles", "--all", "--csv"]).contains(",rolled_back,"));
     assert_eq!(harness.run(0, &["cycles", "zz"]).status.code(), Some(3));
     harness.until("the failure's event", || {
         harness.text(0, &["events", "--kind", "cycle_failed"]).contains("insufficient")
@@ -207,7 +216,8 @@ fn two_members_rebalance_through_non_members_whichever_agent_is_killed() {
     PAIR.iter().for_each(|it| _ = harness.text(*it, &["drain"]));
     println!("{}", harness.text(0, &["rebates"]));
     harness.until("empty accounts", || {
-        PAIR.iter().all(|it| harness.json(*it, &["rebates", "--settle"])["accounts"] == json!([]))
+        PAIR.iter().for_each(|member| _ = harness.run(*member, &["rebates", "--settle"]));
+        PAIR.iter().all(|member| harness.json(*member, &["rebates"])["accounts"] == json!([]))
     });
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let audit = runtime.block_on(harness.network.settle(Duration::from_secs(30))).unwrap();

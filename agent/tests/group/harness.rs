@@ -81,6 +81,12 @@ impl Harness {
         std::fs::write(directory.join("debal.toml"), text).unwrap();
     }
 
+    /// Settings with which a node wants `to` filled to 30 %, and lets `from` fall to 20 %.
+    pub fn targets(&self, from: usize, to: usize) -> String {
+        let table = |peer, target| format!("[peers.\"{}\"]\ntarget = {target}\n", self.key(peer));
+        table(to, 0.3) + &table(from, 0.2)
+    }
+
     /// Starts a configured agent, and waits until it answers.
     pub fn start(&mut self, node: usize) {
         self.agents[node].start();

@@ -6,9 +6,12 @@
 mod common;
 mod cycles;
 mod harness;
+mod leaving;
 mod library;
 mod links;
 mod membership;
+mod mixed_nodes;
+mod onchain;
 mod prices;
 mod proxy;
 mod released;

@@ -25,15 +25,18 @@ struct Soak {
 }
 
 /// What an agent's process holds.
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 struct Usage {
-    rss_bytes: i64,
+    /// Without the pages of its program, which the kernel drops and reloads as it likes.
+    heap_kb: u64,
     files: usize,
 }
 
 impl Soak {
     fn start() -> Self {
-        let ring = MEMBERS.map(|from| channel(from, (from + 1) % 4, 500_000, 100));
+        let mut ring = MEMBERS.map(|from| channel(from, (from + 1) % 4, 500_000, 100));
+        // Customers take the cheaper direction both ways, so the ring keeps draining.
+        ring.iter_mut().for_each(|channel| channel.policies[1].ppm = 600);
         let customers = [channel(4, 0, 600_000, 300), channel(2, 5, 600_000, 300)];
         let mut harness = Harness::new(6, &[&ring[..], &customers].concat());
         let settings = format!(
@@ -115,9 +118,13 @@ impl Soak {
     }
 
     fn usage(&self) -> Usage {
-        let status = self.harness.json(0, &["status"]);
-        let files = std::fs::read_dir(format!("/proc/{}/fd", status["pid"])).unwrap().count();
-        Usage { rss_bytes: number(&status["rss_bytes"]), files }
+        let process = format!("/proc/{}", self.harness.agents[0].pid().as_raw_nonzero());
+        let status = std::fs::read_to_string(format!("{process}/status")).unwrap();
+        let heap = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).unwrap();
+        Usage {
+            heap_kb: heap.trim_end_matches("kB").trim().parse().unwrap(),
+            files: std::fs::read_dir(format!("{process}/fd")).unwrap().count(),
+        }
     }
 
     /// Forwarding fees and received rebates, less the cost of all payments, by lnd's own records.
@@ -168,7 +175,8 @@ fn a_group_keeps_exact_books_through_restarts_and_changes() {
     let length = Duration::from_secs(60) * minutes;
     let mut soak = Soak::start();
     let started = Instant::now();
-    let mut halfway = None;
+    // The peaks of each third of the run.
+    let mut peaks = [Usage::default(); 3];
     for step in 0.. {
         // Customers change direction now and then, or their own channels would run dry.
         let payer = step / 2 % 2;
@@ -176,20 +184,20 @@ fn a_group_keeps_exact_books_through_restarts_and_changes() {
             soak.pay(CUSTOMERS[payer], CUSTOMERS[1 - payer]);
             std::thread::sleep(Duration::from_secs(2));
         }
-        if started.elapsed() > length / 2 {
-            halfway.get_or_insert_with(|| soak.usage());
-        }
-        if started.elapsed() > length {
-            break;
-        }
+        let third = usize::try_from(3 * started.elapsed().as_secs() / length.as_secs()).unwrap();
+        let Some(peak) = peaks.get_mut(third) else { break };
+        let usage = soak.usage();
+        peak.heap_kb = peak.heap_kb.max(usage.heap_kb);
+        peak.files = peak.files.max(usage.files);
+        let cycles = total(&soak.harness, 0, "committed");
+        println!("{} s: {cycles} cycles, {usage:?}", started.elapsed().as_secs());
         soak.disturb();
     }
     soak.audit();
-    let halfway = halfway.unwrap();
-    let end = soak.usage();
     let cycles = MEMBERS.map(|member| total(&soak.harness, member, "committed"));
     let epoch = &soak.harness.group_status(0)["epoch"];
-    println!("epoch {epoch}, cycles {cycles:?}, halfway {halfway:?}, at the end {end:?}");
+    println!("epoch {epoch}, cycles {cycles:?}, peaks {peaks:?}");
     assert!(cycles.iter().any(|count| *count > 0));
-    assert!(end.rss_bytes <= halfway.rss_bytes * 5 / 4 && end.files <= halfway.files + 8);
+    let [_, middle, last] = peaks;
+    assert!(last.heap_kb <= middle.heap_kb * 11 / 10 && last.files <= middle.files + 4);
 }

@@ -235,3 +235,88 @@ async fn a_data_directory_of_another_node_is_refused_with_advice_that_works() {
     let findings = agent.refusal("doctor");
     assert!(findings.contains("another node") && findings.contains("debal.macaroon"), "{findings}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_forward_that_core_lightning_fails_for_lack_of_balance_starts_a_pass() {
+    let fake = debal_cln_fake::Fake::start(debal_cln_fake::circle());
+    let table = format!("cln_rpc = \"{}\"", fake.socket().display());
+    let agent = super::start_with(&table, "", &["rebalancing.interval_s=3600"]);
+    agent.until("status", |status| status["channels"][0].is_object());
+    fake.with(|node| {
+        let failed = json!({
+            "in_channel": node.channels[0].scid, "out_channel": node.channels[1].scid,
+            "in_msat": 500_000_000, "status": "local_failed", "failcode": 0x1007,
+            "received_time": now_s() + 1,
+        });
+        node.forwards.insert(4, failed);
+    });
+    wait_for("a pass", agent.limit, || agent.log().contains("FailedForward"));
+}
+
+#[test]
+fn no_debug_form_of_a_configuration_shows_a_macaroon() {
+    let macaroon = "0201036c6e64feedface";
+    let uri = format!("lndconnect://127.0.0.1:1?macaroon={macaroon}");
+    let sources = debal::config::Sources {
+        file: None,
+        environment: vec![("DEBAL_LIGHTNING_GRPC".to_owned(), uri.clone())],
+        flags: vec![format!("lightning.macaroon_path={macaroon}")],
+    };
+    let config = debal::config::AgentConfig::load(sources.clone()).unwrap();
+    let flags = debal_fees::Flags {
+        grpc: Some(uri),
+        macaroon: Some(macaroon.to_owned()),
+        ..Default::default()
+    };
+    let shown = format!("{sources:?} {config:?} {flags:?}");
+    assert!(shown.contains("127.0.0.1:1") && !shown.contains("feedface"), "{shown}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_tilde_that_no_shell_has_expanded_is_the_home_directory() {
+    let node = Node::start().await;
+    let agent = start(&node.table, "");
+    for command in
+        ["status --data-dir=~", "profit --config=~/debal.toml", "permissions --config=~/debal.toml"]
+    {
+        agent.text(command);
+    }
+    let output = agent.command().env("DEBAL_DATA_DIR", "~").arg("status").output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+}
+
+#[test]
+fn a_secret_in_the_wrong_place_is_not_quoted() {
+    let agent = Agent::new();
+    let node = "[lightning]\ngrpc = \"127.0.0.1:1\"\n";
+    for text in [
+        format!("{node}[tell]\nwebhook = \"http://127.0.0.1:1/777777\""),
+        format!("{node}[tell.telegram]\ntoken = 777777\nchat = 1"),
+        format!("{node}public_certificate = \"0201036c6e64777777\""),
+        "[lightning]\ncln_rpc = \"lndconnect://127.0.0.1:1?macaroon=777777\"".to_owned(),
+    ] {
+        agent.write("debal.toml", &text);
+        for command in ["agent --check", "doctor"] {
+            let refusal = agent.refusal(command);
+            assert!(!refusal.contains("777777"), "{refusal}");
+        }
+    }
+    let refusal = agent.refusal("init --lnddir lndconnect://127.0.0.1:1?macaroon=777777");
+    assert!(!refusal.contains("777777"), "{refusal}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_exclusion_follows_a_splice_that_confirmed_while_the_agent_was_stopped() {
+    let fake = debal_cln_fake::Fake::start(debal_cln_fake::circle());
+    let table = format!("cln_rpc = \"{}\"", fake.socket().display());
+    let mut agent = start(&table, "[channels.800000x102x1]\nmanaged = false");
+    let excluded =
+        agent.until("why 800000x102x1", |why| why["reason"].is_string())["reason"].clone();
+    assert_ne!(agent.json("why 800000x101x1")["reason"], excluded);
+    agent.stop();
+    fake.with(|node| node.splice(1, "849990x7x0"));
+    agent.start();
+    let why = agent.until("why 849990x7x0", |why| why["reason"].is_string());
+    wait_for_polls(&agent, 1);
+    assert_eq!((&why["reason"], &agent.json("status")["warnings"]), (&excluded, &json!([])));
+}

@@ -1,16 +1,16 @@
 //! The cycles' rows of the agent's history. History may be lost, so nothing waits for it.
 
 use super::DAY_MS;
-use super::log::{Entry, Log};
+use super::entry::Entry;
+use super::log::Log;
 use crate::clock;
 use crate::store::HistoryWriter;
+use crate::store::reader::REBATES;
 use debal_cycles::{Attempt, Event, Member};
 use debal_store::history::{EventRow, MoveKind, MoveRow};
 
 /// The kind of the history's rows that hold an [`Entry`].
 const EVENT_KIND: &str = "group_cycle";
-/// In place of a channel, for costs that belong to no one cycle.
-const REBATES: &str = "rebates";
 /// The totals begin this long before the agent started.
 const TOTALS_MS: u64 = 30 * DAY_MS;
 

@@ -1,197 +1,16 @@
 //! The log of cycles, for display. Nothing here is read to decide anything.
 
+use super::entry::{Entry, Stage};
+use super::news::{member_name, name, rebate_news, sat, suspended};
 use super::planning::Route;
 use crate::clock;
 use crate::group::link::GroupView;
-use debal_cycles::{
-    Attempt, Cycle, CycleId, Event, HopFailure, Member, NodeKey, Outcome, PartyRole, Plan, Scorer,
-    Suspension,
-};
+use debal_cycles::{Attempt, CycleId, Event, Member, NodeKey, Outcome, Plan};
 use debal_liquidity::thousands;
-use debal_web::words;
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use std::collections::{BTreeMap, VecDeque};
 
 const ENTRIES: usize = 2_000;
-
-/// The digits of a cycle's id that messages show.
-const SHORT_ID: usize = 8;
-
-/// A hop and the node that sends it. Earlier agents stored only the first four fields.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub(super) struct Sender {
-    /// Empty if it is not known.
-    node: String,
-    alias: String,
-    member: bool,
-    channel: String,
-    amount_msat: Option<u64>,
-    /// The routing fee that the sender earns; none for the opener.
-    fee_msat: Option<u64>,
-    /// This node's own estimate.
-    probability_ppm: Option<u32>,
-    price_msat: Option<u64>,
-    share_msat: Option<u64>,
-}
-
-/// The hops of a cycle. Without `route`, only the parties are named.
-fn senders(cycle: &Cycle, route: Option<&Route>) -> Vec<Sender> {
-    let sender = |(index, hop): (usize, &debal_cycles::Hop)| {
-        let party = cycle.parties.iter().find(|party| usize::from(party.hop) == index);
-        let named = route.and_then(|route| route.senders.get(index));
-        let node = named.map(|(key, _)| *key).or(party.map(|party| party.node));
-        let incoming = index.checked_sub(1).and_then(|before| cycle.hops.get(before));
-        Sender {
-            node: node.map(|key| key.to_string()).unwrap_or_default(),
-            alias: named.map(|(_, alias)| alias.clone()).unwrap_or_default(),
-            member: party.is_some(),
-            channel: hop.channel.to_string(),
-            amount_msat: Some(hop.amount_msat),
-            fee_msat: incoming.map(|into| into.amount_msat.saturating_sub(hop.amount_msat)),
-            probability_ppm: route.and_then(|route| *route.probabilities_ppm.get(index)?),
-            price_msat: party.map(|party| party.price_msat),
-            share_msat: party.map(|party| party.share_msat),
-        }
-    };
-    cycle.hops.iter().enumerate().map(sender).collect()
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(super) enum Stage {
-    Pending,
-    Committed,
-    RolledBack,
-    Refused,
-    Stuck,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub(super) enum Role {
-    Opener,
-    Forwarder,
-}
-
-/// A planned cycle and its outcome.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(super) struct Entry {
-    id: String,
-    pub(super) epoch: u64,
-    unix_ms: u64,
-    amount_msat: u64,
-    route: Vec<Sender>,
-    hops: usize,
-    members: usize,
-    through_non_members: bool,
-    probability_ppm: u32,
-    scorer: Scorer,
-    outcome: Stage,
-    reason: Option<String>,
-    role: Option<Role>,
-    external_fee_msat: u64,
-    /// Ours, after rebates; known once it has committed.
-    cost_msat: Option<i64>,
-    lone_cost_msat: Option<u64>,
-    /// From the plan to the outcome.
-    duration_ms: Option<u64>,
-    from: Option<String>,
-    to: Option<String>,
-    /// About the block at which its first HTLC expires.
-    #[serde(default)]
-    expiry_height: Option<u32>,
-    /// It was open when the agent started.
-    #[serde(skip)]
-    is_resumed: bool,
-    /// It has been rolled back here, and waits for its opener's report to be stored.
-    #[serde(skip)]
-    awaits_report: bool,
-}
-
-impl Entry {
-    fn new(id: CycleId, epoch: u64, cycle: &Cycle, me: NodeKey) -> Self {
-        let party = cycle.party(me);
-        let hops = party.and_then(|party| cycle.hops_of(party));
-        Self {
-            id: id.to_string(),
-            epoch,
-            unix_ms: clock::unix_ms(),
-            amount_msat: cycle.amount_msat(),
-            route: senders(cycle, None),
-            hops: cycle.hops.len(),
-            members: cycle.parties.len(),
-            through_non_members: cycle.passes_non_members(),
-            probability_ppm: cycle.probability_ppm.min(1_000_000),
-            scorer: cycle.scorer,
-            outcome: Stage::Pending,
-            reason: None,
-            role: party.map(|it| if it.hop == 0 { Role::Opener } else { Role::Forwarder }),
-            external_fee_msat: cycle.external_fee_msat(),
-            cost_msat: None,
-            lone_cost_msat: None,
-            duration_ms: None,
-            from: hops.map(|(_, out)| out.channel.to_string()),
-            to: hops.map(|(into, _)| into.channel.to_string()),
-            expiry_height: None,
-            is_resumed: false,
-            awaits_report: false,
-        }
-    }
-
-    /// The entry as a status has it, with its age.
-    pub(super) fn with_age(&self) -> serde_json::Value {
-        let mut shown = serde_json::json!(self);
-        shown["age_s"] = (clock::unix_ms().saturating_sub(self.unix_ms) / 1_000).into();
-        shown
-    }
-
-    /// The kind and text of the event for a cycle that has failed or is stuck.
-    pub(super) fn failure_news(&self) -> (&'static str, String) {
-        let id = self.id.get(..SHORT_ID).unwrap_or(&self.id);
-        let cycle = format!("Cycle {id} of {} sat", sat(self.amount_msat));
-        if self.outcome != Stage::Stuck {
-            let reason = self.reason.as_deref().unwrap_or("no reason was reported");
-            return ("cycle_failed", format!("{cycle} failed: {reason}"));
-        }
-        let expiry =
-            self.expiry_height.map(|height| format!("; it expires at about block {height}"));
-        ("cycle_stuck", format!("{cycle} is stuck{}", expiry.unwrap_or_default()))
-    }
-
-    /// The name of the node that sends a hop.
-    fn sender(&self, hop: usize) -> Option<String> {
-        let sender = self.route.get(hop.checked_rem(self.hops)?)?;
-        (!sender.node.is_empty()).then(|| name(&sender.alias, &sender.node))
-    }
-
-    fn failure(&self, hop: u8, failure: HopFailure) -> String {
-        let hop = usize::from(hop);
-        let Some((from, to)) = self.sender(hop).zip(self.sender(hop + 1)) else {
-            return "the payment failed".to_owned();
-        };
-        match failure {
-            HopFailure::Liquidity => format!("insufficient liquidity from {from} to {to}"),
-            HopFailure::Policy(_) => format!("{from} has changed its policy towards {to}"),
-            HopFailure::Offline => format!("the channel from {from} to {to} is offline"),
-            _ => "the payment failed".to_owned(),
-        }
-    }
-}
-
-fn name(alias: &str, key: &str) -> String {
-    if alias.trim().is_empty() { key.chars().take(8).collect() } else { words::plain(alias) }
-}
-
-/// A member's alias, or the start of its key.
-pub(super) fn member_name(view: Option<&GroupView>, member: NodeKey) -> String {
-    let found = view.into_iter().flat_map(|view| &view.members).find(|it| it.key == member);
-    name(found.map_or("", |it| &it.alias), &member.to_string())
-}
-
-pub(super) fn sat(msat: u64) -> String {
-    thousands(msat / 1_000)
-}
 
 /// Our own cycles that have ended.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
@@ -206,6 +25,8 @@ pub(super) struct Totals {
     pub(super) saved_msat: i64,
     /// The committed cycles that had none.
     pub(super) without_quote: u64,
+    /// The time of the first committed cycle. A start of the agent drops those over 30 days old.
+    pub(super) since_unix_ms: Option<u64>,
 }
 
 impl Totals {
@@ -225,6 +46,7 @@ impl Totals {
         self.rolled_back += u64::from(entry.outcome == Stage::RolledBack);
         let Some(cost_msat) = entry.cost_msat else { return };
         self.committed += 1;
+        self.since_unix_ms.get_or_insert(entry.unix_ms);
         self.moved_msat = self.moved_msat.saturating_add(entry.amount_msat);
         self.cost_msat = self.cost_msat.saturating_add(cost_msat);
         self.without_quote += u64::from(entry.lone_cost_msat.is_none());
@@ -276,16 +98,20 @@ impl Log {
     ) {
         for (id, cycle) in plan.identified().filter(|(_, cycle)| cycle.check().is_ok()) {
             if self.find(id).is_none() {
-                self.push(Entry {
-                    route: senders(cycle, routes.get(&id)),
-                    expiry_height: cycle
-                        .hops
-                        .first()
-                        .map(|hop| height.saturating_add(hop.cltv_delta)),
-                    ..Entry::new(id, plan.epoch, cycle, me)
-                });
+                let entry = Entry::new(id, plan.epoch, cycle, me);
+                self.push(entry.with_route(cycle, routes.get(&id), height));
             }
         }
+    }
+
+    /// A member's name. A former member keeps the alias that it had in its last cycle.
+    pub(super) fn name_of(&self, view: Option<&GroupView>, node: NodeKey) -> String {
+        if view.is_some_and(|view| view.members.iter().any(|member| member.key == node)) {
+            return member_name(view, node);
+        }
+        let key = node.to_string();
+        let alias = self.entries.iter().rev().find_map(|entry| entry.alias_of(&key));
+        name(alias.unwrap_or_default(), &key)
     }
 
     /// Lists the cycles that an earlier process has left open.
@@ -423,85 +249,16 @@ impl Log {
             }
             Event::Committed(attempt) => self.committed(attempt),
             Event::Released(attempt) => self.released(attempt),
-            _ => Noted { ended: None, news: rebate_news(event, view) },
+            _ => Noted { ended: None, news: rebate_news(event, |node| self.name_of(view, *node)) },
         }
     }
-}
-
-pub(super) fn suspended(suspension: &Suspension, view: Option<&GroupView>) -> String {
-    let name = member_name(view, suspension.member);
-    let (role, reason) = match suspension.role {
-        PartyRole::Opener => ("an opener", "its cycles held this node's offers and did not arrive"),
-        _ => ("a forwarder", "it did not respond, or failed its own hop"),
-    };
-    format!("{name} is suspended as {role} until epoch {}: {reason}", suspension.until_epoch)
-}
-
-fn rebate_news(event: &Event, view: Option<&GroupView>) -> Option<(&'static str, String)> {
-    let who = |member: &NodeKey| member_name(view, *member);
-    Some(match event {
-        Event::RebateReceived(member, msat) => {
-            ("rebate_received", format!("{} paid {} sat of rebates", who(member), sat(*msat)))
-        }
-        Event::RebatePaid(member, msat, fee_msat) => {
-            let (who, amount, fee) = (who(member), sat(*msat), sat(*fee_msat));
-            (
-                "rebate_paid",
-                format!("Paid {amount} sat of rebates to {who}; routing cost {fee} sat"),
-            )
-        }
-        Event::Unroutable(member, msat) => {
-            let (who, amount) = (who(member), sat(*msat));
-            (
-                "rebate_unroutable",
-                format!(
-                    "No route within the fee limit and budget for {amount} sat of rebates to \
-                     {who}. The payment will be retried"
-                ),
-            )
-        }
-        Event::Disputed(member, msat) => {
-            let (who, amount) = (who(member), sat(*msat));
-            (
-                "rebate_disputed",
-                format!(
-                    "{who} disputes {amount} sat of rebates. They count against its credit limit \
-                     until you clear them; see `debal rebates`"
-                ),
-            )
-        }
-        Event::StatementRejected(member, msat) => {
-            let (who, amount) = (who(member), sat(*msat));
-            (
-                "rebate_disputed",
-                format!(
-                    "{who} billed {amount} sat for forwards that this node has no record of. They \
-                     will not be paid"
-                ),
-            )
-        }
-        Event::Overdue(member, msat) => {
-            let (who, amount) = (who(member), sat(*msat));
-            (
-                "rebate_overdue",
-                format!(
-                    "{amount} sat of rebates from {who} are overdue and count against its credit \
-                     limit; see `debal rebates`"
-                ),
-            )
-        }
-        Event::WrittenOff(member, msat) => (
-            "rebate_cleared",
-            format!("Wrote off {} sat of rebates from {}", sat(msat.unsigned_abs()), who(member)),
-        ),
-        _ => return None,
-    })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use debal_cycles::{Hop, Party};
+    use crate::group::cycles::entry::SHORT_ID;
+    use debal_cycles::{Cycle, Hop, HopFailure, Party, Scorer};
     use debal_types::ChannelId;
 
     const ME: [u8; 33] = [2; 33];

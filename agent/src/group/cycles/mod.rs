@@ -7,14 +7,17 @@
 mod bids;
 mod books;
 mod customers;
+mod entry;
 mod epochs;
 mod interceptor;
 mod journal;
 mod log;
 mod method;
+mod news;
 mod node;
 mod plan;
 mod planning;
+mod rebates;
 mod refusals;
 mod service;
 mod show;
@@ -28,12 +31,11 @@ use crate::liquidity::Context;
 use crate::task;
 use debal_cycles::{Conditions, Input, Member, NodeKey, Summary, Urgency};
 use debal_keeper::{ApprovalQueue, GroupOffers};
-use debal_liquidity::{Book, Method, Mode, Policy, Spent};
+use debal_liquidity::{Book, Method, Policy, Spent};
 use debal_rebalance::node::Graph;
 use debal_rebalance::rebates::RebateNode;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
 
 const HOUR_MS: u64 = 3_600_000;
@@ -69,6 +71,8 @@ struct State {
     /// What became of our bids in the group's last turn.
     bids: Vec<bids::BidResult>,
     failed: customers::FailedCycles,
+    /// The creditors that our node has failed to pay since the operator last settled.
+    unroutable: BTreeSet<NodeKey>,
     log: log::Log,
     calibration: Option<debal_joint::Calibration>,
     /// The error that stopped the service, if any.
@@ -125,6 +129,7 @@ impl Handle {
             summaries: BTreeMap::new(),
             bids: Vec::new(),
             failed: customers::FailedCycles::default(),
+            unroutable: BTreeSet::new(),
             log,
             calibration: None,
             failure: None,
@@ -181,9 +186,8 @@ impl Handle {
         let (policy, now_ms) = (self.desk.policy(), clock::unix_ms());
         let mut conditions = Conditions::default();
         conditions.paused = self.desk.is_paused() || *self.stop.borrow();
-        conditions.read_only = policy.group_mode == Mode::Observe;
-        let members = self.view().into_iter().flat_map(|view| view.members);
-        conditions.online = members.filter(|it| it.online).map(|it| it.key).collect();
+        conditions.read_only = self.is_read_only();
+        conditions.online = self.online();
         self.desk.book(|book| {
             let mut state = self.state();
             let mut mirror = |state: &State| {
@@ -231,26 +235,6 @@ impl Handle {
         if self.commands.send(Command::Operator(input, done)).await.is_ok() {
             // A service that has ended says so in its status.
             let _ = waited.await;
-        }
-    }
-
-    /// Bills and pays all open rebates, and waits for that for a few seconds.
-    pub(crate) async fn settle(&self) {
-        self.order(Input::SettleAll).await;
-        for _ in 0..60 {
-            let online: BTreeSet<_> = self
-                .view()
-                .into_iter()
-                .flat_map(|it| it.members)
-                .filter(|it| it.online)
-                .map(|it| it.key)
-                .collect();
-            let balances = self.balances();
-            if !balances.iter().any(|it| online.contains(&it.member) && it.net_msat.abs() >= 1_000)
-            {
-                return;
-            }
-            tokio::time::sleep(Duration::from_millis(250)).await;
         }
     }
 

@@ -2,7 +2,7 @@
 
 use super::Handle;
 use super::bids::BidResult;
-use super::log::member_name;
+use super::news::member_name;
 use crate::error::ApiError;
 use crate::group::link::MemberView;
 use debal_cycles::{Summary, Tier};

@@ -30,6 +30,8 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 const TICK: Duration = Duration::from_millis(250);
+/// Outside a group, accounts still age and the clock can still be corrected.
+const IDLE_TICK: Duration = Duration::from_secs(60);
 /// Pause between readings of the node while a fresh consent is open, and while one is stuck.
 const READ_EVERY: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(15)];
 const FRESH_MS: u64 = 180_000;
@@ -140,30 +142,49 @@ pub(super) async fn run(parts: Parts, mut commands: mpsc::Receiver<Command>) {
 
 pub(super) type Result<T = ()> = std::result::Result<T, journal::Error>;
 
+const fn is_billing(message: &Message) -> bool {
+    matches!(message, Message::Statement(_) | Message::Unpaid(..) | Message::RequestStatement)
+}
+
 impl<'a> Service<'a> {
     async fn serve(&mut self, commands: &mut mpsc::Receiver<Command>) -> Result {
         let (mut views, mut stop) = (self.handle.link.view(), self.handle.stop.subscribe());
         let mut inbound = self.handle.link.take_inbound().unwrap_or_else(|| mpsc::channel(1).1);
+        let mut direct =
+            self.handle.link.direct.take_inbound().unwrap_or_else(|| mpsc::channel(1).1);
         let mut ticks = interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut idle_ticks = interval(IDLE_TICK);
+        idle_ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         views.mark_changed();
         while !(*stop.borrow_and_update() && self.paying.is_empty()) {
-            let idle = self.view.is_none() && self.tasks.is_empty() && !self.handle.is_busy();
+            let idle = self.view.is_none()
+                && self.tasks.is_empty()
+                && !self.handle.is_busy()
+                && self.handle.online().is_empty();
             tokio::select! {
                 Ok(()) = views.changed() => {
                     let view = views.borrow_and_update().clone();
                     self.on_view(view);
+                    self.handle.update_contacts();
                 }
                 Some(message) = inbound.recv() => self.receive(message)?,
+                Some(message) = direct.recv() => self.receive_direct(message)?,
                 Some(done) = self.pending.next() => self.finish(done)?,
                 Some(command) = commands.recv() => self.on_command(command)?,
-                _ = ticks.tick(), if !idle => self.apply(Input::Tick)?,
+                _ = ticks.tick(), if !idle => self.tick()?,
+                _ = idle_ticks.tick() => self.tick()?,
                 _ = stop.changed() => {}
             }
             self.tick_epoch();
             self.drive_node();
         }
         Ok(())
+    }
+
+    fn tick(&mut self) -> Result {
+        self.handle.update_contacts();
+        self.apply(Input::Tick)
     }
 
     fn on_view(&mut self, view: Option<GroupView>) {
@@ -223,20 +244,27 @@ impl<'a> Service<'a> {
             tracing::debug!(?from, "a member sent a malformed message");
             return Ok(());
         };
-        for message in messages {
-            match message {
-                Message::Summary(summary) => self.drive_epoch(EpochInput::Summary(from, summary)),
-                Message::Plan(plan) => self.drive_epoch(EpochInput::Plan(from, plan)),
-                Message::Statement(statement) if self.checking.insert(from) => {
-                    let checked = self.node.check(from, statement);
-                    self.spawn(async move {
-                        let warn =
-                            |error| tracing::info!(%error, "cannot verify a rebate statement");
-                        Done::Checked(from, checked.await.map_err(warn).ok())
-                    });
-                }
-                message => self.apply(Input::Message(from, message))?,
+        messages.into_iter().try_for_each(|message| self.on_message(from, message))
+    }
+
+    /// A node outside the group can only settle its account.
+    fn receive_direct(&mut self, Inbound { from, payload }: Inbound) -> Result {
+        let messages = Message::decode(&payload).unwrap_or_default().into_iter();
+        messages.filter(is_billing).try_for_each(|message| self.on_message(from, message))
+    }
+
+    fn on_message(&mut self, from: NodeKey, message: Message) -> Result {
+        match message {
+            Message::Summary(summary) => self.drive_epoch(EpochInput::Summary(from, summary)),
+            Message::Plan(plan) => self.drive_epoch(EpochInput::Plan(from, plan)),
+            Message::Statement(statement) if self.checking.insert(from) => {
+                let checked = self.node.check(from, statement);
+                self.spawn(async move {
+                    let warn = |error| tracing::info!(%error, "cannot verify a rebate statement");
+                    Done::Checked(from, checked.await.map_err(warn).ok())
+                });
             }
+            message => self.apply(Input::Message(from, message))?,
         }
         Ok(())
     }
@@ -327,6 +355,7 @@ impl<'a> Service<'a> {
     pub(super) fn apply(&mut self, input: Input) -> Result {
         let stale =
             self.epochs.as_ref().is_some_and(|epochs| epochs.has_outdated_offers(self.handle));
+        let is_failed_rebate = matches!(input, Input::RebateFailed(_));
         let step = self.handle.with_budget(|state| {
             if stale {
                 state.member.set_offers(debal_cycles::Offers::default());
@@ -339,6 +368,12 @@ impl<'a> Service<'a> {
         let mut outbox: BTreeMap<Option<NodeKey>, Vec<Message>> = BTreeMap::new();
         for effect in step.effects {
             match effect {
+                Effect::Send(to, message) if is_billing(&message) => {
+                    if is_failed_rebate {
+                        self.handle.state().unroutable.insert(to);
+                    }
+                    self.send_billing(to, message);
+                }
                 Effect::Send(to, message) => outbox.entry(Some(to)).or_default().push(message),
                 Effect::Publish(message) => outbox.entry(None).or_default().push(message),
                 Effect::Pay(id, deadline_ms) => self.pay(id, deadline_ms),
@@ -358,6 +393,20 @@ impl<'a> Service<'a> {
             }
         }
         Ok(())
+    }
+
+    /// The group may still list a node as online that has left it.
+    fn send_billing(&self, to: NodeKey, message: Message) {
+        let link = &self.handle.link;
+        let me = self.view.as_ref().map(|view| view.me);
+        let Ok(payload) = Message::encode(&interceptor::outgoing(me, Some(to), message)) else {
+            return;
+        };
+        if link.direct.online().contains(&to) {
+            link.direct.send(to, &payload);
+        } else if self.view.is_some() {
+            link.send(to, payload);
+        }
     }
 
     /// Without its order, the cycle is resolved like one of an earlier process.

@@ -1,12 +1,12 @@
 //! The service's answers on the control socket.
 
-use super::log::{Entry, member_name, sat, suspended};
+use super::entry::Entry;
+use super::news::{member_name, sat, suspended};
 use super::{Handle, State};
 use crate::clock;
-use crate::error::ApiError;
 use crate::group::link::GroupView;
 use debal_cycles::limits::BUCKETS;
-use debal_cycles::{Balance, ChannelSummary, Input, Tiers};
+use debal_cycles::{Balance, ChannelSummary, Tiers};
 use debal_liquidity::{Mode, thousands};
 use serde_json::{Value, json};
 
@@ -67,8 +67,10 @@ impl Handle {
         let mut lines = vec![format!("Cycles: {situation}")];
         if totals.committed > 0 {
             let (moved, cost) = (thousands(totals.moved_msat / 1_000), totals.cost_msat / 1_000);
+            let since = clock::date_time(totals.since_unix_ms.unwrap_or_default());
+            let day = since.split(' ').next().unwrap_or_default();
             lines.push(format!(
-                "{} committed: moved {moved} sat, cost {cost} sat",
+                "{} committed since {day}: moved {moved} sat, cost {cost} sat",
                 totals.committed
             ));
             lines.push(totals.savings());
@@ -112,59 +114,6 @@ impl Handle {
         let state = self.state();
         let entries = &state.log.entries;
         json!({ "cycles": entries.iter().skip(entries.len().saturating_sub(last)).collect::<Vec<_>>() })
-    }
-
-    /// The accounts, after settling them or clearing one.
-    pub(crate) async fn rebates(
-        &self,
-        settle: bool,
-        clear: Option<&str>,
-    ) -> Result<Value, ApiError> {
-        if let Some(name) = clear {
-            self.order(Input::WriteOff(self.account_to_clear(name)?.member)).await;
-        }
-        if settle {
-            self.settle().await;
-        }
-        let (view, balances) = (self.view(), self.state().member.balances(clock::unix_ms()));
-        let members = view.as_ref().map_or(&[][..], |view| &view.members);
-        let account = |it: &Balance| {
-            let member = members.iter().find(|member| member.key == it.member);
-            json!({
-                "online": member.map(|member| member.online),
-                "member": it.member.to_string(),
-                "alias": member_name(view.as_ref(), it.member),
-                "net_msat": it.net_msat,
-                "disputed_msat": it.disputed_msat,
-                "credit_used_msat": it.credit_used_msat,
-                "cycles": it.cycles,
-                "oldest_unix_ms": it.oldest_ms,
-                "overdue": it.overdue,
-                "settling": it.settling,
-            })
-        };
-        Ok(json!({
-            "accounts": balances.iter().map(account).collect::<Vec<_>>(),
-            "credit_member_msat": self.config().credit.per_member_msat,
-            "credit_total_msat": self.config().credit.total_msat,
-        }))
-    }
-
-    /// A member chooses its own alias, so a name that fits two accounts selects neither.
-    fn account_to_clear(&self, name: &str) -> Result<Balance, ApiError> {
-        let (view, wanted) = (self.view(), name.trim().to_lowercase());
-        let mut found = self.state().member.balances(clock::unix_ms());
-        found.retain(|it| {
-            member_name(view.as_ref(), it.member).to_lowercase() == wanted
-                || (wanted.len() >= 8 && it.member.to_string().starts_with(&wanted))
-        });
-        let refuse = |code, text: &str| Err(ApiError::new(code, format!("{name:?}: {text}")));
-        match found[..] {
-            [] => refuse("not_found", "no member with that alias or key has outstanding rebates"),
-            [one] if one.overdue || one.disputed_msat > 0 => Ok(one),
-            [_] => refuse("not_found", "this member has no disputed or overdue rebates"),
-            _ => refuse("invalid", "several members have that alias; specify the node key"),
-        }
     }
 
     /// Everything that the last summary told the group; `None` outside a group.

@@ -1,0 +1,184 @@
+//! One cycle as the log shows it and the history stores it.
+
+use super::news::{name, sat};
+use super::planning::Route;
+use crate::clock;
+use debal_cycles::{Cycle, CycleId, HopFailure, NodeKey, Scorer};
+use serde::{Deserialize, Serialize};
+
+/// The digits of a cycle's id that messages show.
+pub(super) const SHORT_ID: usize = 8;
+
+/// A hop and the node that sends it. Earlier agents stored only the first four fields.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Sender {
+    /// Empty if it is not known.
+    node: String,
+    alias: String,
+    member: bool,
+    channel: String,
+    amount_msat: Option<u64>,
+    /// The routing fee that the sender earns; none for the opener.
+    fee_msat: Option<u64>,
+    /// This node's own estimate.
+    probability_ppm: Option<u32>,
+    price_msat: Option<u64>,
+    share_msat: Option<u64>,
+}
+
+/// The hops of a cycle. Without `route`, only the parties are named.
+fn senders(cycle: &Cycle, route: Option<&Route>) -> Vec<Sender> {
+    let sender = |(index, hop): (usize, &debal_cycles::Hop)| {
+        let party = cycle.parties.iter().find(|party| usize::from(party.hop) == index);
+        let named = route.and_then(|route| route.senders.get(index));
+        let node = named.map(|(key, _)| *key).or(party.map(|party| party.node));
+        let incoming = index.checked_sub(1).and_then(|before| cycle.hops.get(before));
+        Sender {
+            node: node.map(|key| key.to_string()).unwrap_or_default(),
+            alias: named.map(|(_, alias)| alias.clone()).unwrap_or_default(),
+            member: party.is_some(),
+            channel: hop.channel.to_string(),
+            amount_msat: Some(hop.amount_msat),
+            fee_msat: incoming.map(|into| into.amount_msat.saturating_sub(hop.amount_msat)),
+            probability_ppm: route.and_then(|route| *route.probabilities_ppm.get(index)?),
+            price_msat: party.map(|party| party.price_msat),
+            share_msat: party.map(|party| party.share_msat),
+        }
+    };
+    cycle.hops.iter().enumerate().map(sender).collect()
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Stage {
+    Pending,
+    Committed,
+    RolledBack,
+    Refused,
+    Stuck,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Role {
+    Opener,
+    Forwarder,
+}
+
+/// A planned cycle and its outcome.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Entry {
+    pub(super) id: String,
+    pub(super) epoch: u64,
+    pub(super) unix_ms: u64,
+    pub(super) amount_msat: u64,
+    route: Vec<Sender>,
+    pub(super) hops: usize,
+    members: usize,
+    through_non_members: bool,
+    probability_ppm: u32,
+    scorer: Scorer,
+    pub(super) outcome: Stage,
+    pub(super) reason: Option<String>,
+    pub(super) role: Option<Role>,
+    external_fee_msat: u64,
+    /// Ours, after rebates; known once it has committed.
+    pub(super) cost_msat: Option<i64>,
+    pub(super) lone_cost_msat: Option<u64>,
+    /// From the plan to the outcome.
+    pub(super) duration_ms: Option<u64>,
+    pub(super) from: Option<String>,
+    pub(super) to: Option<String>,
+    /// About the block at which its first HTLC expires.
+    #[serde(default)]
+    expiry_height: Option<u32>,
+    /// It was open when the agent started.
+    #[serde(skip)]
+    pub(super) is_resumed: bool,
+    /// It has been rolled back here, and waits for its opener's report to be stored.
+    #[serde(skip)]
+    pub(super) awaits_report: bool,
+}
+
+impl Entry {
+    pub(super) fn new(id: CycleId, epoch: u64, cycle: &Cycle, me: NodeKey) -> Self {
+        let party = cycle.party(me);
+        let hops = party.and_then(|party| cycle.hops_of(party));
+        Self {
+            id: id.to_string(),
+            epoch,
+            unix_ms: clock::unix_ms(),
+            amount_msat: cycle.amount_msat(),
+            route: senders(cycle, None),
+            hops: cycle.hops.len(),
+            members: cycle.parties.len(),
+            through_non_members: cycle.passes_non_members(),
+            probability_ppm: cycle.probability_ppm.min(1_000_000),
+            scorer: cycle.scorer,
+            outcome: Stage::Pending,
+            reason: None,
+            role: party.map(|it| if it.hop == 0 { Role::Opener } else { Role::Forwarder }),
+            external_fee_msat: cycle.external_fee_msat(),
+            cost_msat: None,
+            lone_cost_msat: None,
+            duration_ms: None,
+            from: hops.map(|(_, out)| out.channel.to_string()),
+            to: hops.map(|(into, _)| into.channel.to_string()),
+            expiry_height: None,
+            is_resumed: false,
+            awaits_report: false,
+        }
+    }
+
+    /// Adds what our own graph and node know of a planned cycle.
+    pub(super) fn with_route(self, cycle: &Cycle, route: Option<&Route>, height: u32) -> Self {
+        let expiry_height = cycle.hops.first().map(|hop| height.saturating_add(hop.cltv_delta));
+        Self { route: senders(cycle, route), expiry_height, ..self }
+    }
+
+    /// The alias of a node on the route, by its key in hex.
+    pub(super) fn alias_of(&self, key: &str) -> Option<&str> {
+        let sender = self.route.iter().find(|sender| sender.node == key)?;
+        Some(sender.alias.as_str()).filter(|alias| !alias.is_empty())
+    }
+
+    /// The entry as a status has it, with its age.
+    pub(super) fn with_age(&self) -> serde_json::Value {
+        let mut shown = serde_json::json!(self);
+        shown["age_s"] = (clock::unix_ms().saturating_sub(self.unix_ms) / 1_000).into();
+        shown
+    }
+
+    /// The kind and text of the event for a cycle that has failed or is stuck.
+    pub(super) fn failure_news(&self) -> (&'static str, String) {
+        let id = self.id.get(..SHORT_ID).unwrap_or(&self.id);
+        let cycle = format!("Cycle {id} of {} sat", sat(self.amount_msat));
+        if self.outcome != Stage::Stuck {
+            let reason = self.reason.as_deref().unwrap_or("no reason was reported");
+            return ("cycle_failed", format!("{cycle} failed: {reason}"));
+        }
+        let expiry =
+            self.expiry_height.map(|height| format!("; it expires at about block {height}"));
+        ("cycle_stuck", format!("{cycle} is stuck{}", expiry.unwrap_or_default()))
+    }
+
+    /// The name of the node that sends a hop.
+    pub(super) fn sender(&self, hop: usize) -> Option<String> {
+        let sender = self.route.get(hop.checked_rem(self.hops)?)?;
+        (!sender.node.is_empty()).then(|| name(&sender.alias, &sender.node))
+    }
+
+    pub(super) fn failure(&self, hop: u8, failure: HopFailure) -> String {
+        let hop = usize::from(hop);
+        let Some((from, to)) = self.sender(hop).zip(self.sender(hop + 1)) else {
+            return "the payment failed".to_owned();
+        };
+        match failure {
+            HopFailure::Liquidity => format!("insufficient liquidity from {from} to {to}"),
+            HopFailure::Policy(_) => format!("{from} has changed its policy towards {to}"),
+            HopFailure::Offline => format!("the channel from {from} to {to} is offline"),
+            _ => "the payment failed".to_owned(),
+        }
+    }
+}

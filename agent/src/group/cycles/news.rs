@@ -1,0 +1,92 @@
+//! Names, and the sentences about suspensions and rebates.
+
+use crate::group::link::GroupView;
+use debal_cycles::{Event, NodeKey, PartyRole, Suspension};
+use debal_liquidity::thousands;
+use debal_web::words;
+
+pub(super) fn name(alias: &str, key: &str) -> String {
+    if alias.trim().is_empty() { key.chars().take(8).collect() } else { words::plain(alias) }
+}
+
+/// A member's alias, or the start of its key.
+pub(super) fn member_name(view: Option<&GroupView>, member: NodeKey) -> String {
+    let found = view.into_iter().flat_map(|view| &view.members).find(|it| it.key == member);
+    name(found.map_or("", |it| &it.alias), &member.to_string())
+}
+
+pub(super) fn sat(msat: u64) -> String {
+    thousands(msat / 1_000)
+}
+
+pub(super) fn suspended(suspension: &Suspension, view: Option<&GroupView>) -> String {
+    let name = member_name(view, suspension.member);
+    let (role, reason) = match suspension.role {
+        PartyRole::Opener => ("an opener", "its cycles held this node's offers and did not arrive"),
+        _ => ("a forwarder", "it did not respond, or failed its own hop"),
+    };
+    format!("{name} is suspended as {role} until epoch {}: {reason}", suspension.until_epoch)
+}
+
+pub(super) fn rebate_news(
+    event: &Event,
+    who: impl Fn(&NodeKey) -> String,
+) -> Option<(&'static str, String)> {
+    Some(match event {
+        Event::RebateReceived(member, msat) => {
+            ("rebate_received", format!("{} paid {} sat of rebates", who(member), sat(*msat)))
+        }
+        Event::RebatePaid(member, msat, fee_msat) => {
+            let (who, amount, fee) = (who(member), sat(*msat), sat(*fee_msat));
+            (
+                "rebate_paid",
+                format!("Paid {amount} sat of rebates to {who}; routing cost {fee} sat"),
+            )
+        }
+        Event::Unroutable(member, msat) => {
+            let (who, amount) = (who(member), sat(*msat));
+            (
+                "rebate_unroutable",
+                format!(
+                    "No route within the fee limit and budget for {amount} sat of rebates to \
+                     {who}. The payment will be retried"
+                ),
+            )
+        }
+        Event::Disputed(member, msat) => {
+            let (who, amount) = (who(member), sat(*msat));
+            (
+                "rebate_disputed",
+                format!(
+                    "{who} disputes {amount} sat of rebates. They count against its credit limit \
+                     until you clear them; see `debal rebates`"
+                ),
+            )
+        }
+        Event::StatementRejected(member, msat) => {
+            let (who, amount) = (who(member), sat(*msat));
+            (
+                "rebate_disputed",
+                format!(
+                    "{who} billed {amount} sat for forwards that this node has no record of. They \
+                     will not be paid"
+                ),
+            )
+        }
+        Event::Overdue(member, msat) => {
+            let (who, amount) = (who(member), sat(*msat));
+            (
+                "rebate_overdue",
+                format!(
+                    "{amount} sat of rebates from {who} are overdue and count against its credit \
+                     limit; see `debal rebates`"
+                ),
+            )
+        }
+        Event::WrittenOff(member, msat) => (
+            "rebate_cleared",
+            format!("Wrote off {} sat of rebates from {}", sat(msat.unsigned_abs()), who(member)),
+        ),
+        _ => return None,
+    })
+}

@@ -1,0 +1,295 @@
+//! Rebates with nodes that the group does not reach: former members, and members that seem
+//! offline because they left while this agent was stopped.
+//!
+//! Statements then travel as custom messages between the two nodes, whose Lightning connection
+//! authenticates them. Only a node with an open account is heard.
+
+use super::addresses::AddressPolicy;
+use super::connections::connect_nodes;
+use super::link::Inbound;
+use super::node::Node;
+use super::settings::Settings;
+use crate::discovery::transport::RETRY_AFTER;
+use debal_cycles::NodeKey;
+use debal_htlc::LightningKey;
+use debal_settle::peers::PeerLink;
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt as _, StreamExt as _};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+use tokio::sync::{mpsc, watch};
+
+/// The first byte of a frame. The group's transport, which shares the message type, uses others.
+const PING: u8 = 0x40;
+const PONG: u8 = 0x41;
+const PAYLOAD: u8 = 0x42;
+
+/// A member that is only reconnecting to the group is back by then.
+const FIRST_PING_AFTER: Duration = Duration::from_secs(15);
+const PING_EVERY: Duration = Duration::from_secs(60);
+const ONLINE_FOR: Duration = Duration::from_secs(150);
+const DIAL_EVERY: Duration = Duration::from_secs(600);
+/// Frames that wait in each direction. More are dropped, and their senders repeat them.
+const QUEUE: usize = 256;
+const CONCURRENT_SENDS: usize = 16;
+
+/// A node with an open account.
+#[derive(Default)]
+struct Contact {
+    /// `None` while there is no reason to look for it.
+    next_ping: Option<Instant>,
+    heard_at: Option<Instant>,
+    dialled_at: Option<Instant>,
+    /// Why our node could not send it the last frame.
+    error: Option<String>,
+}
+
+struct Outbound {
+    to: NodeKey,
+    frame: Vec<u8>,
+}
+
+pub(crate) struct DirectLink {
+    contacts: Mutex<BTreeMap<NodeKey, Contact>>,
+    inbound: mpsc::Sender<Inbound>,
+    inbound_receiver: Mutex<Option<mpsc::Receiver<Inbound>>>,
+    outbound: mpsc::Sender<Outbound>,
+    outbound_receiver: tokio::sync::Mutex<mpsc::Receiver<Outbound>>,
+    listeners: watch::Sender<Listeners>,
+}
+
+/// Core Lightning's plugin gives each frame to one subscriber, so there must never be two.
+#[derive(Clone, Copy, Default)]
+struct Listeners {
+    has_contacts: bool,
+    sessions: usize,
+}
+
+impl Listeners {
+    const fn needs_own(&self) -> bool {
+        self.has_contacts && self.sessions == 0
+    }
+}
+
+/// While it exists, a session receives the frames and passes them to [`DirectLink::receive`].
+pub(super) struct SessionListens(Arc<DirectLink>);
+
+impl Drop for SessionListens {
+    fn drop(&mut self) {
+        self.0.listeners.send_modify(|listeners| listeners.sessions -= 1);
+    }
+}
+
+impl DirectLink {
+    pub(super) fn new() -> Arc<Self> {
+        let (inbound, inbound_receiver) = mpsc::channel(QUEUE);
+        let (outbound, outbound_receiver) = mpsc::channel(QUEUE);
+        Arc::new(Self {
+            contacts: Mutex::default(),
+            inbound,
+            inbound_receiver: Mutex::new(Some(inbound_receiver)),
+            outbound,
+            outbound_receiver: outbound_receiver.into(),
+            listeners: watch::Sender::default(),
+        })
+    }
+
+    fn contacts(&self) -> MutexGuard<'_, BTreeMap<NodeKey, Contact>> {
+        self.contacts.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The contacts' payloads, with an empty one for each ping or reply. `None` after the first
+    /// call.
+    pub(super) fn take_inbound(&self) -> Option<mpsc::Receiver<Inbound>> {
+        self.inbound_receiver.lock().unwrap_or_else(PoisonError::into_inner).take()
+    }
+
+    /// Replaces the nodes that have an account, each with whether to look for it.
+    pub(super) fn set_contacts(&self, accounts: &BTreeMap<NodeKey, bool>) {
+        let mut contacts = self.contacts();
+        contacts.retain(|node, _| accounts.contains_key(node));
+        for (node, is_sought) in accounts {
+            let contact = contacts.entry(*node).or_default();
+            let first = || Instant::now() + FIRST_PING_AFTER;
+            contact.next_ping = is_sought.then(|| contact.next_ping.unwrap_or_else(first));
+        }
+        let has_contacts = !contacts.is_empty();
+        self.listeners.send_if_modified(|listeners| {
+            std::mem::replace(&mut listeners.has_contacts, has_contacts) != has_contacts
+        });
+    }
+
+    /// The contacts whose agents have sent a frame recently.
+    pub(super) fn online(&self) -> Vec<NodeKey> {
+        let is_online =
+            |contact: &Contact| contact.heard_at.is_some_and(|at| at.elapsed() < ONLINE_FOR);
+        let contacts = self.contacts();
+        contacts.iter().filter(|(_, contact)| is_online(contact)).map(|(node, _)| *node).collect()
+    }
+
+    /// Why our node cannot reach a contact's node, if it cannot.
+    pub(super) fn error(&self, node: NodeKey) -> Option<String> {
+        self.contacts().get(&node)?.error.clone()
+    }
+
+    /// Forgets what is known of the nodes that are sought, so that they are dialled again.
+    pub(super) fn reset(&self) {
+        for contact in self.contacts().values_mut().filter(|contact| contact.next_ping.is_some()) {
+            *contact = Contact { next_ping: contact.next_ping, ..Contact::default() };
+        }
+    }
+
+    /// Pings the nodes that are sought and have neither replied nor failed. Returns their number.
+    pub(super) fn ping_silent(&self) -> usize {
+        let contacts = self.contacts();
+        let silent = contacts.iter().filter(|(_, contact)| {
+            contact.next_ping.is_some() && contact.heard_at.is_none() && contact.error.is_none()
+        });
+        silent.inspect(|(node, _)| self.enqueue(**node, vec![PING])).count()
+    }
+
+    /// Sends a payload, best effort.
+    pub(super) fn send(&self, to: NodeKey, payload: &[u8]) {
+        self.enqueue(to, [&[PAYLOAD], payload].concat());
+    }
+
+    fn enqueue(&self, to: NodeKey, frame: Vec<u8>) {
+        if self.outbound.try_send(Outbound { to, frame }).is_err() {
+            tracing::debug!("a message about rebates was dropped: the queue is full");
+        }
+    }
+
+    /// Takes a custom message. Returns `false` if it is for the group's transport.
+    pub(super) fn receive(&self, from: NodeKey, frame: &[u8]) -> bool {
+        let Some((kind @ (&PING | &PONG | &PAYLOAD), payload)) = frame.split_first() else {
+            return false;
+        };
+        if let Some(contact) = self.contacts().get_mut(&from) {
+            contact.heard_at = Some(Instant::now());
+            contact.error = None;
+            if *kind == PING {
+                self.enqueue(from, vec![PONG]);
+            }
+            let _ = self.inbound.try_send(Inbound { from, payload: payload.to_vec() });
+        }
+        true
+    }
+
+    pub(super) fn session_listens(self: &Arc<Self>) -> SessionListens {
+        self.listeners.send_modify(|listeners| listeners.sessions += 1);
+        SessionListens(Arc::clone(self))
+    }
+
+    /// Runs until the task is dropped. It does nothing for a node without custom messages.
+    pub(super) async fn run(&self, settings: &Settings) {
+        let Ok(peers) = settings.node.peers() else { return };
+        tokio::join!(
+            self.send_queued(settings, &*peers),
+            self.listen(&*peers),
+            self.ping_regularly()
+        );
+    }
+
+    async fn send_queued(&self, settings: &Settings, peers: &dyn PeerLink) {
+        let mut queue = self.outbound_receiver.lock().await;
+        let mut sending = FuturesUnordered::new();
+        loop {
+            tokio::select! {
+                Some(outbound) = queue.recv(), if sending.len() < CONCURRENT_SENDS => {
+                    sending.push(self.deliver(settings, peers, outbound).boxed());
+                }
+                Some(()) = sending.next() => {}
+                else => return,
+            }
+        }
+    }
+
+    async fn ping_regularly(&self) {
+        loop {
+            tokio::time::sleep(FIRST_PING_AFTER).await;
+            let now = Instant::now();
+            for (node, contact) in self.contacts().iter_mut() {
+                if contact.next_ping.is_some_and(|at| at <= now) {
+                    contact.next_ping = Some(now + PING_EVERY);
+                    self.enqueue(*node, vec![PING]);
+                }
+            }
+        }
+    }
+
+    async fn listen(&self, peers: &dyn PeerLink) {
+        let mut listeners = self.listeners.subscribe();
+        let received = |from: LightningKey, frame: &[u8]| _ = self.receive(from.0.into(), frame);
+        while listeners.wait_for(Listeners::needs_own).await.is_ok() {
+            let superseded = async { listeners.wait_for(|now| !now.needs_own()).await.is_ok() };
+            tokio::select! {
+                _ = peers.receive_frames(&received) => tokio::time::sleep(RETRY_AFTER).await,
+                _ = superseded => {}
+            }
+        }
+    }
+
+    async fn deliver(&self, settings: &Settings, peers: &dyn PeerLink, outbound: Outbound) {
+        let Outbound { to, frame } = outbound;
+        let mut sent = send_frame(peers, to, &frame).await;
+        if sent.is_err() {
+            if !self.take_dial(to) {
+                return;
+            }
+            sent = match dial(settings, peers, to).await {
+                Ok(()) => send_frame(peers, to, &frame).await,
+                Err(error) => Err(error),
+            };
+        }
+        if let Some(contact) = self.contacts().get_mut(&to) {
+            contact.error = sent.err();
+        }
+    }
+
+    fn take_dial(&self, node: NodeKey) -> bool {
+        let mut contacts = self.contacts();
+        let is_due =
+            |contact: &&mut Contact| contact.dialled_at.is_none_or(|at| at.elapsed() >= DIAL_EVERY);
+        let Some(contact) = contacts.get_mut(&node).filter(is_due) else { return false };
+        contact.dialled_at = Some(Instant::now());
+        true
+    }
+}
+
+async fn send_frame(peers: &dyn PeerLink, to: NodeKey, frame: &[u8]) -> Result<(), String> {
+    peers.send_frame(LightningKey(to.into()), frame).await.map_err(|error| error.to_string())
+}
+
+/// Connects to a node at its addresses in the channel graph.
+async fn dial(settings: &Settings, peers: &dyn PeerLink, node: NodeKey) -> Result<(), String> {
+    let own = Node::connect(&settings.node).await.map_err(|error| error.to_string())?;
+    let mut own_addresses = peers.addresses_of(own.info.key).await.unwrap_or_default();
+    own_addresses.extend_from_slice(&settings.transport.announce);
+    let policy = AddressPolicy::new(settings.transport.is_local_group, &own_addresses);
+    connect_nodes(peers, LightningKey(node.into()), Vec::new(), policy, policy).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_node_with_an_account_is_heard_and_answered() {
+        let link = DirectLink::new();
+        let mut inbound = link.take_inbound().unwrap();
+        let [creditor, stranger] = [1, 2].map(|byte| NodeKey::from([byte; 33]));
+        link.set_contacts(&[(creditor, false)].into());
+        for node in [stranger, creditor] {
+            assert!(link.receive(node, &[0x40]) && link.receive(node, &[0x42, 7]));
+            assert!(!link.receive(node, &[0x81, 0]) && !link.receive(node, &[]));
+        }
+        let heard: Vec<Inbound> = std::iter::from_fn(|| inbound.try_recv().ok()).collect();
+        assert_eq!(heard, [vec![], vec![7]].map(|payload| Inbound { from: creditor, payload }));
+        let mut outbound = link.outbound_receiver.try_lock().unwrap();
+        let reply = outbound.try_recv().unwrap();
+        assert_eq!((reply.to, reply.frame), (creditor, vec![0x41]));
+        assert!(outbound.is_empty());
+        assert_eq!(link.online(), [creditor]);
+    }
+}

@@ -1,0 +1,51 @@
+//! Forwards that Core Lightning has failed for lack of local balance. lnd streams its own.
+
+use super::NodeClient;
+use crate::config::NodeAccess;
+use debal_cln::{Cln, Limits};
+use debal_types::ChannelId;
+use std::collections::BTreeSet;
+
+/// BOLT 4's `temporary_channel_failure`.
+const NO_BALANCE: u32 = 0x1007;
+/// Failures cost their sender nothing. Beyond these pages, the rest is read by the next poll.
+const PAGES_PER_POLL: usize = 10;
+
+pub(crate) struct FailedForwards {
+    cln: Cln,
+    since_s: u64,
+    /// The node's index of the last failure that was read.
+    last: Option<u64>,
+}
+
+impl NodeClient {
+    /// Follows the failures from a Unix second on; `None` for a node that cannot list them.
+    pub(crate) fn failed_forwards(&self, since_s: u64) -> Option<FailedForwards> {
+        let NodeAccess::Cln { socket } = &self.access else { return None };
+        let cln = Cln::new(socket.clone(), Limits::default());
+        Some(FailedForwards { cln, since_s, last: None })
+    }
+}
+
+impl FailedForwards {
+    /// The outgoing channels of the failures since the last call.
+    pub(crate) async fn poll(&mut self) -> debal_cln::Result<BTreeSet<ChannelId>> {
+        let mut last = match self.last {
+            Some(last) => last,
+            None => self.cln.refused_before(self.since_s).await?,
+        };
+        let mut channels = BTreeSet::new();
+        for _ in 0..PAGES_PER_POLL {
+            let page = self.cln.refused_after(last).await?;
+            let missed =
+                page.forwards.iter().filter(|forward| forward.fail_code == Some(NO_BALANCE));
+            channels.extend(missed.map(|forward| ChannelId(forward.channel_out)));
+            last = page.last;
+            if !page.more {
+                break;
+            }
+        }
+        self.last = Some(last);
+        Ok(channels)
+    }
+}

@@ -136,8 +136,7 @@ impl Daemon {
             stop: watch::Sender::new(false),
         });
         services.tasks.push(task::spawn(Arc::clone(&api).serve(listener)));
-        services.tasks.push(group.resume());
-        services.tasks.push(group.serve_direct_link());
+        services.tasks.extend([group.resume(), group.serve_direct_link()]);
         services.tasks.extend(discovery::start(&config, None, &api.feed));
         if let Some(listener) = metrics_listener {
             services.tasks.push(task::spawn(serve_metrics(

@@ -1,8 +1,8 @@
 //! A group of an lnd member and a Core Lightning member, with an inbound discount on the route.
 //!
-//! The second agent talks to the scripted Core Lightning and its real hold plugins. That node copies
-//! the key, channels and graph of a real lnd, without inbound fees. The real one signs for it, and
-//! repeats each of its payments on the same route, so real nodes check every fee.
+//! The second agent talks to the scripted Core Lightning and its real hold plugins. That node
+//! copies the key, channels and graph of a real lnd, without inbound fees. The real one signs for
+//! it, and repeats each of its payments on the same route, so real nodes check every fee.
 
 use crate::common::free_address;
 use crate::cycles::{cycles, number, total};

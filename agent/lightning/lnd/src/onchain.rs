@@ -100,7 +100,7 @@ impl<'a> Chain<'a> {
         }
         for transaction in wallet {
             let txid = transaction.tx_hash.as_str();
-            // Our own force close pays nothing to the wallet, which lists it as unconfirmed for ever.
+            // Our force close pays nothing to the wallet, which never marks it as confirmed.
             if transaction.num_confirmations > 0 || chain.closed_by.contains_key(txid) {
                 chain.confirmed.insert(txid, transaction);
             }

@@ -234,7 +234,10 @@ fn member(browser: &mut Browser, runtime: &Runtime) {
         "[...document.querySelectorAll('.days text')].map(text => text.textContent).join()";
     let labels = browser.eval(&page, labels).to_string();
     assert!(labels.contains(",0,200,400,600,") && labels.matches(' ').count() == 5, "{labels}");
-    lists(browser, &page);
+    lists(browser, &page, &fake);
+    fake.set("mode", json!(null));
+    shows(browser, &page, "#mode", "Mode not set: cycles run");
+    fake.set("mode", json!("suggest"));
 
     click(browser, &page, "#approve-all");
     shows(browser, &page, "#sure", "Approve 2 rebalances for at most 151 sat, and 1 fee change?");
@@ -290,12 +293,15 @@ fn daily_look(browser: &mut Browser, runtime: &Runtime) {
     is_clean(browser, &page, &door);
 }
 
-fn lists(browser: &mut Browser, page: &Page) {
+fn lists(browser: &mut Browser, page: &Page, fake: &Fake) {
     let rows =
         |count| format!("document.querySelectorAll('#activity tbody tr').length === {count}");
     browser.until(page, &rows(10));
     click(browser, page, "#activity .older");
     browser.until(page, &rows(30));
+    assert_eq!(browser.eval(page, "document.querySelector('[value=swaps]').hidden"), true);
+    fake.set("swaps", json!({ "open": [] }));
+    shows(browser, page, "[value=swaps]", "Swaps");
     click(browser, page, "[value=swaps]");
     shows(browser, page, "#activity", "on-chain → alice");
     click(browser, page, "[value=cycles]");

@@ -40,7 +40,7 @@ pub struct Conditions {
     pub paused: bool,
     /// Whether no invoice may be created or paid either.
     pub read_only: bool,
-    /// The members that are online.
+    /// The members that are online, and the former members that a statement can reach (D9).
     pub online: BTreeSet<NodeKey>,
 }
 

@@ -8,7 +8,7 @@ pub(crate) struct Claim {
 }
 
 /// The claims on a channel's two sides.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Claims {
     /// Expected earnings of the local balance.
     pub(crate) outbound: Vec<Claim>,

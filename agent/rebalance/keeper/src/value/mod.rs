@@ -28,6 +28,8 @@ const DAY_S: i64 = 86_400;
 #[derive(Clone, Debug)]
 pub(crate) struct ChannelValue {
     curve: Curve,
+    /// The same, but a recent price does not count beyond the credible demand. It is never higher.
+    bid_curve: Curve,
     /// The least that other members are charged, even where we would gain inbound capacity.
     least_ask_ppm: u64,
     /// The policy may pay for local balance up to here.
@@ -50,7 +52,7 @@ pub(crate) struct Prices {
 impl ChannelValue {
     /// The value of adding `amount_sat` to `local_sat`.
     pub(crate) fn gain_msat(&self, local_sat: u64, amount_sat: u64) -> u64 {
-        self.curve.value_msat(local_sat, local_sat.saturating_add(amount_sat), i64::MIN)
+        self.bid_curve.value_msat(local_sat, local_sat.saturating_add(amount_sat), i64::MIN)
     }
 
     /// The cost of taking `amount_sat` from `local_sat` for our own payment.
@@ -177,9 +179,6 @@ impl Survey<'_> {
         let parallel = self.look.channels.iter().filter(|other| other.peer == channel.peer);
         let paid = parallel.map(|other| self.book.highest_paid_ppm(other.id, since_s));
         let paid_ppm = paid.max().unwrap_or(0);
-        if paid_ppm > 0 {
-            claims.paid.push(Claim { up_to_sat: capacity_sat, ppm: paid_ppm });
-        }
         let mut bought_below_sat = earning_sat.min(target_sat);
         if has_target || self.policy.serves_requests {
             // The target is restored at up to the fee limit.
@@ -190,8 +189,16 @@ impl Survey<'_> {
         let claimed_below_sat =
             if paid_ppm > 0 { capacity_sat } else { earning_sat.max(target_sat) };
         let least_ask_ppm = if surplus_is_free { 0 } else { least_ppm };
+        let curve_with_paid_price = |up_to_sat: u64| {
+            let mut claims = claims.clone();
+            if paid_ppm > 0 {
+                claims.paid.push(Claim { up_to_sat, ppm: paid_ppm });
+            }
+            Curve::new(capacity_sat, &claims)
+        };
         Ok(ChannelValue {
-            curve: Curve::new(capacity_sat, &claims),
+            curve: curve_with_paid_price(capacity_sat),
+            bid_curve: curve_with_paid_price(credible_sat),
             least_ask_ppm,
             bought_below_sat,
             claimed_below_sat,

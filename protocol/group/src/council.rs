@@ -161,8 +161,11 @@ impl Council {
         let ours = self.seats.iter().filter(|seat| signers.contains(&seat.identity())).count();
         let is_half = !had_sole_voter && ours >= self.seats.len().div_ceil(2);
         // Competing promotions can add seats faster than the branches meet, until the voters whom
-        // they share are a minority on both.
-        let is_provisional = !had_sole_voter && fork >= final_height;
+        // they share are a minority on both. Removals get no such benefit: a departure approves one
+        // on every base, so a single voter could sign it.
+        let only_promotes =
+            other.decisions.iter().skip(fork).all(|decision| decision.admission.is_some());
+        let is_provisional = !had_sole_voter && only_promotes && fork >= final_height;
         let credible = fork == self.ids.len()
             || is_provisional
             || is_half

@@ -307,6 +307,11 @@ impl Group {
         self.roster.council.group
     }
 
+    #[cfg(test)]
+    pub(crate) fn decisions(&self) -> &[crate::records::Decision] {
+        &self.roster.council.decisions
+    }
+
     /// This node's own profile.
     #[must_use]
     pub const fn profile(&self) -> &Profile {

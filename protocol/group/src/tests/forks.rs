@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::limits::PROVISIONAL_MS;
+use debal_types::Bounded;
 
 const FIRST_SIDE: [u8; 4] = [0, 2, 4, 6];
 const SECOND_SIDE: [u8; 4] = [1, 3, 5, 7];
@@ -60,6 +61,46 @@ fn a_former_majority_cannot_replace_final_decisions() {
     let mut world = forked();
     world.elapsed_ms += PROVISIONAL_MS;
     assert_eq!(distinct_rosters_after_reconnecting(&mut world), 2);
+}
+
+#[test]
+fn one_voter_cannot_replace_provisional_decisions_with_anothers_departure() {
+    let mut world = World::of(2);
+    let earlier = world.groups[&1].snapshot();
+    for guest in [2, 3] {
+        assert_eq!(world.admit(0, guest), Standing::Member);
+        for voter in 0..guest {
+            let _ = world.at(voter, |group, now| group.promote(node(guest), now));
+            world.deliver();
+        }
+    }
+    let founder = world.id(0);
+    world.at(0, Group::leave);
+    let effects = world.groups.remove(&0).unwrap().take_effects();
+    let Some(Effect::Publish(departure)) = effects.first() else { panic!("{effects:?}") };
+    for voter in 1..4 {
+        world.at(voter, |group, now| group.receive_gossip(founder, departure, now));
+    }
+    world.deliver();
+    assert_eq!(world.roster(2).0, [1, 2, 3]);
+
+    // The voter 1 takes that departure back to the time when it and the founder had all seats.
+    world.offline.extend([2, 3]);
+    world.groups.insert(1, Group::restore(crypto(1), &earlier).unwrap());
+    world.at(1, |group, now| group.receive_gossip(founder, departure, now));
+    for member in 10..14 {
+        assert_eq!(world.admit(1, member), Standing::Member);
+        for voter in [1].into_iter().chain(10..member) {
+            let _ = world.at(voter, |group, now| group.promote(node(member), now));
+            world.deliver();
+        }
+    }
+    assert_eq!(world.roster(1).0, [1, 10, 11, 12, 13]);
+    let decisions = Bounded::first_of(world.groups[&1].decisions().iter().cloned());
+    let page = Message::Page { decisions, records: Bounded::new(), more: false }.encode();
+    let sender = world.id(1);
+    world.at(2, |group, now| group.receive_direct(sender, &page, now));
+    assert_eq!(world.roster(2).0, [1, 2, 3]);
 }
 
 #[test]

@@ -105,12 +105,16 @@ impl Conduct {
             .last
             .replace(incident)
             .is_some_and(|last| last.epoch == epoch && last.round == round && last.waste == waste);
-        if epoch < standing.until_epoch || (is_repeated && waste != Waste::Unpaid) {
+        if is_repeated && waste != Waste::Unpaid {
             return None;
         }
         let wasted_msat = amount_msat.saturating_mul(waste.strikes().into());
         let wasted_msat = wasted_msat.div_ceil(STRIKES.into());
         standing.balance_msat = standing.balance_msat.saturating_sub(signed(wasted_msat));
+        // The amount counts even then, or a small cycle would shield the large ones of its plan.
+        if epoch < standing.until_epoch {
+            return None;
+        }
         if standing.balance_msat < 0 {
             standing.strikes = standing.strikes.saturating_add(waste.strikes());
         }
@@ -138,5 +142,27 @@ impl Conduct {
             until_epoch: standing.until_epoch,
         });
         all.filter(move |suspension| epoch < suspension.until_epoch)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_small_commit_does_not_excuse_a_large_cycle_that_was_wasted_after_a_small_one() {
+        let member = NodeKey::from([2; 33]);
+        let unpaid = |sat: u64, epoch| Incident {
+            waste: Waste::Unpaid,
+            amount_msat: sat * 1_000,
+            epoch,
+            round: 0,
+        };
+        let mut conduct = Conduct::default();
+        conduct.wasted(member, PartyRole::Opener, unpaid(50_000, 1));
+        conduct.wasted(member, PartyRole::Opener, unpaid(2_000_000, 1));
+        conduct.committed(member, PartyRole::Opener, 50_000_000);
+        let second = conduct.wasted(member, PartyRole::Opener, unpaid(50_000, 2));
+        assert_eq!(second.map(|suspension| suspension.until_epoch), Some(11));
     }
 }

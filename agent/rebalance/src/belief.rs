@@ -122,8 +122,8 @@ impl Beliefs {
         others.any(|(_, entry)| entry.has_reports()).then(|| {
             let bounds = self.entries.iter().map(|(id, entry)| (*id, entry.own_bound()));
             let known = bounds.filter(|(_, bound)| bound.latest_s() > 0);
+            // Without the calibration: that is scored on estimates that include the reports.
             Self {
-                losses: self.losses,
                 history: self.history.clone(),
                 imported: Arc::clone(&self.imported),
                 estimates: self.unaided_estimates.clone(),

@@ -32,6 +32,8 @@ const ONLINE_FOR: Duration = Duration::from_secs(150);
 const DIAL_EVERY: Duration = Duration::from_secs(600);
 /// Frames that wait in each direction. More are dropped, and their senders repeat them.
 const QUEUE: usize = 256;
+/// A contact's frames beyond this number in [`PING_EVERY`] are dropped. Settling takes a few.
+const FRAMES_PER_PERIOD: u32 = 30;
 const CONCURRENT_SENDS: usize = 16;
 
 /// A node with an open account.
@@ -43,6 +45,24 @@ struct Contact {
     dialled_at: Option<Instant>,
     /// Why our node could not send it the last frame.
     error: Option<String>,
+    allowance: Allowance,
+}
+
+/// The frames that a contact has sent in the current period.
+#[derive(Clone, Copy, Default)]
+struct Allowance {
+    period_ends: Option<Instant>,
+    frames: u32,
+}
+
+impl Allowance {
+    fn admit(&mut self, now: Instant) -> bool {
+        if self.period_ends.is_none_or(|end| end <= now) {
+            *self = Self { period_ends: Some(now + PING_EVERY), frames: 0 };
+        }
+        self.frames = self.frames.saturating_add(1);
+        self.frames <= FRAMES_PER_PERIOD
+    }
 }
 
 struct Outbound {
@@ -168,6 +188,9 @@ impl DirectLink {
         if let Some(contact) = self.contacts().get_mut(&from) {
             contact.heard_at = Some(Instant::now());
             contact.error = None;
+            if !contact.allowance.admit(Instant::now()) {
+                return true;
+            }
             if *kind == PING {
                 self.enqueue(from, vec![PONG]);
             }
@@ -291,5 +314,20 @@ mod tests {
         assert_eq!((reply.to, reply.frame), (creditor, vec![0x41]));
         assert!(outbound.is_empty());
         assert_eq!(link.online(), [creditor]);
+    }
+
+    #[test]
+    fn a_flood_from_one_contact_does_not_displace_another() {
+        let link = DirectLink::new();
+        let mut inbound = link.take_inbound().unwrap();
+        let [flooder, creditor] = [1, 2].map(|byte| NodeKey::from([byte; 33]));
+        link.set_contacts(&[(flooder, false), (creditor, false)].into());
+        for _ in 0..1_000 {
+            link.receive(flooder, &[0x42, 7]);
+        }
+        link.receive(creditor, &[0x42, 7]);
+        let heard: Vec<Inbound> = std::iter::from_fn(|| inbound.try_recv().ok()).collect();
+        assert_eq!(heard.len(), 31);
+        assert_eq!(heard[30].from, creditor);
     }
 }

@@ -33,6 +33,13 @@ pub(super) struct Lightning<'a> {
     pub(super) refusals: &'a Refusals,
 }
 
+/// A statement whose invoice the node has read.
+pub(super) struct CheckedStatement {
+    pub(super) input: Input,
+    /// It decides between two statements that cross, and is not known outside a group.
+    pub(super) own_key: NodeKey,
+}
+
 impl Lightning<'_> {
     async fn in_time<T>(self, call: Call, read: impl Future<Output = Result<T>>) -> Result<T> {
         let late = |_| Err(Error::Refused("the node did not respond in time".to_owned()));
@@ -100,13 +107,18 @@ impl Lightning<'_> {
         Input::CycleEnded(id, outcome)
     }
 
-    pub(super) async fn check(self, from: NodeKey, statement: Statement) -> Result<Input> {
+    pub(super) async fn check(
+        self,
+        from: NodeKey,
+        statement: Statement,
+    ) -> Result<CheckedStatement> {
         self.in_time(Call::CheckInvoice, async {
             let read = self.rebates.decode_invoice(statement.invoice()).await?;
             let mut terms =
                 InvoiceTerms::new(read.payee.into(), read.hash, read.amount_msat, read.expires_s);
             terms.unused = self.rebates.is_unused(read.hash).await?;
-            Ok(Input::Statement(from, statement, terms))
+            let own_key = self.payer.info().await?.key.into();
+            Ok(CheckedStatement { input: Input::Statement(from, statement, terms), own_key })
         })
         .await
     }

@@ -3,7 +3,7 @@
 use super::books::Books;
 use super::epochs::Epochs;
 use super::journal::{self, Journal};
-use super::node::Lightning;
+use super::node::{CheckedStatement, Lightning};
 use super::planning::{Planning, Route};
 use super::refusals::Refusals;
 use super::{Command, Handle, interceptor};
@@ -64,7 +64,7 @@ pub(super) enum Done {
     Ready(Reader),
     Planned(Plan),
     Paid(CycleId, Input),
-    Checked(NodeKey, Option<Input>),
+    Checked(NodeKey, Option<CheckedStatement>),
     Task(Task, Option<Input>),
     Nothing,
 }
@@ -307,9 +307,12 @@ impl<'a> Service<'a> {
                 Some(hash) => self.end_payment(hash, input)?,
                 None => self.apply(input)?,
             },
-            Done::Checked(from, input) => {
+            Done::Checked(from, checked) => {
                 self.checking.remove(&from);
-                input.map(|input| self.apply(input)).transpose()?;
+                if let Some(CheckedStatement { input, own_key }) = checked {
+                    self.handle.state().member.set_key(own_key);
+                    self.apply(input)?;
+                }
             }
             Done::Task(task, input) => {
                 if let Some(runs) = self.tasks.get_mut(&task) {

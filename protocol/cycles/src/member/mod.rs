@@ -127,6 +127,11 @@ impl Member {
         *self = Self::new(me, self.limits, [self.snapshot()]);
     }
 
+    /// Names this node, for a member that was restored before its key was known.
+    pub const fn set_key(&mut self, me: NodeKey) {
+        self.me = me;
+    }
+
     /// Replaces the offers. Cycles that are reserved or open keep their terms.
     pub fn set_offers(&mut self, offers: Offers) {
         self.previous_tag = std::mem::replace(&mut self.offers, offers).tag;

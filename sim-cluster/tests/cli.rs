@@ -82,7 +82,8 @@ fn the_agent_is_in_the_same_executable() {
     let directory = tempfile::tempdir().unwrap();
     let output = sim_cluster(directory.path(), &["debal", "--version"]);
     assert!(output.status.success());
-    assert!(String::from_utf8(output.stdout).unwrap().starts_with("debal "));
+    let expected = concat!("debal ", env!("CARGO_PKG_VERSION"));
+    assert!(String::from_utf8(output.stdout).unwrap().starts_with(expected));
 }
 
 #[test]

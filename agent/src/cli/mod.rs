@@ -51,7 +51,7 @@ const CERTIFICATE_MAX_BYTES: u64 = debal_group::certificate::FILE_MAX_BYTES as u
 
 /// Keeps the channels of Lightning nodes liquid.
 #[derive(Debug, Parser)]
-#[command(name = "debal", version, max_term_width = 80)]
+#[command(name = "debal", version = env!("DEBAL_VERSION"), max_term_width = 80)]
 #[command(after_help = "Exit codes: 0 success, 1 failure, 2 usage error, 3 invalid input.")]
 struct Cli {
     /// The subcommand.

@@ -115,12 +115,14 @@ fn a_quiet_channel_is_sold_only_at_its_least_ask_and_a_refill_at_its_cost() {
 #[needs(lnd)]
 #[test]
 fn liquidity_that_the_learned_policy_buys_is_not_sold_for_less() {
-    let mut harness = ring(5_000_000, 3_200_000, 400);
+    // A refill costs more than the least ask of 300 ppm, and less than the model bids.
+    let mut harness = ring(5_000_000, 3_200_000, 340);
     let shop = format!("--dest={}", harness.key(SHOP));
     let channels = harness.lncli(TAKER, &["listchannels", "--peer", harness.key(VICTIM)]);
     let via_victim =
         format!("--outgoing_chan_id={}", channels["channels"][0]["scid"].as_str().unwrap());
-    for _ in 0..12 {
+    // The balance still covers a week of this demand, so only the learned policy refills it.
+    for _ in 0..15 {
         let pay = ["sendpayment", "--keysend", "--force", "--json", "--amt=100000"];
         let words = [&pay[..], &["--fee_limit=1000", &shop, &via_victim]].concat();
         assert_eq!(harness.lncli(TAKER, &words)["status"], "SUCCEEDED");
@@ -132,12 +134,12 @@ fn liquidity_that_the_learned_policy_buys_is_not_sold_for_less() {
     let local_msat = || shop_channel(&harness)["local_msat"].as_i64().unwrap();
     harness.until("a refill", || {
         println!("{}", why_shop(&harness)["explanation"]);
-        local_msat() > 2_010_000_000
+        local_msat() > 1_710_000_000
     });
     wait_epochs(&harness, 6);
 
     // Whatever it has paid, it still has the liquidity, at no more than the price of one refill.
     let cost_msat = before_msat - final_worth_msat(&harness);
-    let gained_msat = local_msat() - 1_995_000_000;
-    assert!(cost_msat <= gained_msat.max(0) * 400 / 1_000_000 + 5_000, "{cost_msat} {gained_msat}");
+    let gained_msat = local_msat() - 1_695_000_000;
+    assert!(cost_msat <= gained_msat.max(0) * 340 / 1_000_000 + 5_000, "{cost_msat} {gained_msat}");
 }

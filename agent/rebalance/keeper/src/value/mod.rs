@@ -173,12 +173,7 @@ impl Survey<'_> {
             ppm: part(self.inbound.typical_ppm, LEAST_SHARE_PPM),
         });
 
-        let memory_s = (horizon_h * HOUR_S).max(self.policy.cooldown_s);
-        let since_s = self.look.now_s.saturating_sub(memory_s);
-        // The peer chooses which of its channels a refill arrives on.
-        let parallel = self.look.channels.iter().filter(|other| other.peer == channel.peer);
-        let paid = parallel.map(|other| self.book.highest_paid_ppm(other.id, since_s));
-        let paid_ppm = paid.max().unwrap_or(0);
+        let paid_ppm = self.recently_paid_ppm(channel);
         let mut bought_below_sat = earning_sat.min(target_sat);
         if has_target || self.policy.serves_requests {
             // The target is restored at up to the fee limit.
@@ -204,6 +199,15 @@ impl Survey<'_> {
             claimed_below_sat,
             inflow_sat,
         })
+    }
+
+    /// The highest rate that a refill has cost within the horizon or the cooldown.
+    fn recently_paid_ppm(&self, channel: &ChannelState) -> u64 {
+        let memory_s = (u64::from(self.terms.horizon_h) * HOUR_S).max(self.policy.cooldown_s);
+        let since_s = self.look.now_s.saturating_sub(memory_s);
+        // The peer chooses which of its channels a refill arrives on.
+        let parallel = self.look.channels.iter().filter(|other| other.peer == channel.peer);
+        parallel.map(|other| self.book.highest_paid_ppm(other.id, since_s)).max().unwrap_or(0)
     }
 
     /// The amount of the forwards that are known to have left through a channel.

@@ -70,11 +70,23 @@ fn until_committed(harness: &Harness, more_than: u64) -> u64 {
     count
 }
 
-/// Holds the next cycle at a non-member, kills the agent that has `role` in it, and lets it go on.
-fn kill_during_a_cycle(harness: &mut Harness, target: f64, role: &str) {
+/// Stops a non-member's node, and waits until a cycle is held up there. Returns its opener.
+fn hold_a_cycle(harness: &Harness, target: f64) -> usize {
     signal(harness, 2, Signal::STOP);
     set_targets(harness, target);
-    harness.until("an HTLC to leave", || has_htlcs(harness, 0));
+    let opens = |node: &usize| {
+        let is_ours = |cycle: &Value| cycle["outcome"] == "pending" && cycle["role"] == "opener";
+        cycles(harness, *node).iter().any(is_ours)
+    };
+    // An HTLC alone could be the rebate for the previous cycle.
+    let opener = harness.until("a cycle of both members", || PAIR.into_iter().find(opens));
+    harness.until("its HTLC to leave", || has_htlcs(harness, opener));
+    opener
+}
+
+/// Holds the next cycle at a non-member, kills the agent that has `role` in it, and lets it go on.
+fn kill_during_a_cycle(harness: &mut Harness, target: f64, role: &str) {
+    hold_a_cycle(harness, target);
     harness.until("the HTLC in the status", || {
         harness.json(0, &["status"])["pending_htlcs"][0]["amount_msat"].is_u64()
     });
@@ -98,14 +110,7 @@ fn kill_during_a_cycle(harness: &mut Harness, target: f64, role: &str) {
 
 /// Stops the opener's node while it holds the cycle's returning HTLC. Its agent keeps running.
 fn restart_node_during_a_cycle(harness: &Harness, target: f64) {
-    signal(harness, 2, Signal::STOP);
-    set_targets(harness, target);
-    harness.until("an HTLC to leave", || has_htlcs(harness, 0));
-    let opens = |node: &usize| {
-        let is_ours = |cycle: &Value| cycle["outcome"] == "pending" && cycle["role"] == "opener";
-        cycles(harness, *node).iter().any(is_ours)
-    };
-    let opener = PAIR.into_iter().find(opens).expect("a cycle of both members");
+    let opener = hold_a_cycle(harness, target);
     let agent = &harness.agents[opener];
     let holds = || {
         let invoices = harness.lncli(opener, &["listinvoices", "--pending_only"]);

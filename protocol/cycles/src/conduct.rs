@@ -121,9 +121,7 @@ impl Conduct {
         if standing.strikes < STRIKES {
             return None;
         }
-        let epochs = standing.suspensions.checked_sub(1).map_or(0, |doublings| {
-            SUSPENSION_EPOCHS.saturating_mul(2_u64.saturating_pow(doublings))
-        });
+        let epochs = SUSPENSION_EPOCHS.saturating_mul(2_u64.saturating_pow(standing.suspensions));
         standing.until_epoch =
             epoch.saturating_add(1).saturating_add(epochs.min(SUSPENSION_EPOCHS_MAX));
         standing.suspensions = standing.suspensions.saturating_add(1);
@@ -162,7 +160,7 @@ mod tests {
         conduct.wasted(member, PartyRole::Opener, unpaid(50_000, 1));
         conduct.wasted(member, PartyRole::Opener, unpaid(2_000_000, 1));
         conduct.committed(member, PartyRole::Opener, 50_000_000);
-        let second = conduct.wasted(member, PartyRole::Opener, unpaid(50_000, 2));
-        assert_eq!(second.map(|suspension| suspension.until_epoch), Some(11));
+        let second = conduct.wasted(member, PartyRole::Opener, unpaid(50_000, 6));
+        assert_eq!(second.map(|suspension| suspension.until_epoch), Some(15));
     }
 }

@@ -20,9 +20,8 @@ pub const ROUNDS: u8 = 4;
 pub const BUSY_CYCLES: usize = 8;
 /// Epochs in a row for which a member's own rebalancing waits for a busy group.
 pub const KEPT_TURNS: u32 = 5;
-/// Epochs of a member's second suspension. Each further one lasts twice as long. The first ends
-/// with its epoch, because one crash or lost message can cause it.
-pub const SUSPENSION_EPOCHS: u64 = 8;
+/// Epochs of a member's first suspension. Each further one lasts twice as long.
+pub const SUSPENSION_EPOCHS: u64 = 4;
 /// Epochs of the longest suspension.
 pub const SUSPENSION_EPOCHS_MAX: u64 = 64;
 /// Hops of a cycle.

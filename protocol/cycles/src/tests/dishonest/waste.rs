@@ -6,8 +6,8 @@ use super::*;
 fn an_opener_that_never_pays_is_suspended_for_twice_as_long_each_time() {
     let mut b = Victim::new(1_000_000, 0);
     let consented: Vec<u64> = (1..=33).filter(|_| b.stall(500_000)).collect();
-    assert_eq!(consented, [1, 2, 11, 28]);
-    let suspension = Suspension { member: key(A), role: PartyRole::Opener, until_epoch: 61 };
+    assert_eq!(consented, [1, 6, 15, 32]);
+    let suspension = Suspension { member: key(A), role: PartyRole::Opener, until_epoch: 65 };
     assert_eq!(b.member.suspensions(b.epoch).collect::<Vec<_>>(), [suspension]);
     let (id, effects) = b.plan(0, through_b(key(A), b.tagged_msat(500_000), 0, 0));
     assert_eq!(effects, [declined(id), Effect::Event(Event::Declined(id, key(B)))]);
@@ -20,7 +20,7 @@ fn committed_cycles_excuse_a_stalled_one_only_up_to_their_amount() {
         let mut b = Victim::new(2_000_000, 0);
         b.owe(key(A), committed_sat, 0);
         assert!(b.stall(500_000));
-        assert_eq!(b.member.suspensions(b.epoch - 1).count() == 0, is_excused);
+        assert_eq!(b.member.suspensions(b.epoch).count() == 0, is_excused);
     }
 }
 
@@ -60,7 +60,7 @@ fn an_opener_that_only_reports_failures_is_suspended_after_twelve_plans() {
             b.next_epoch();
         }
     }
-    assert_eq!(b.member.suspensions(b.epoch - 1).count(), 1);
+    assert_eq!(b.member.suspensions(b.epoch).count(), 1);
 }
 
 #[test]

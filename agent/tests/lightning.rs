@@ -15,7 +15,9 @@ mod spending;
 
 use common::Agent;
 use common::v1::Miner;
-use debal_test_support::{needs, wait_for};
+use debal_lnd_lab::Lab;
+use debal_test_support::{needs, seed, wait_for};
+use proxy::{Breakpoint, Moment, PUBLISH, SEND, SETTLE};
 use ring::{LIMIT, Ring, Transport};
 
 const NODES: usize = 3;
@@ -44,20 +46,94 @@ fn a_member_moves_to_a_group_with_its_books(agent: &Agent) {
     assert!(agent.text("cycles --csv").contains(cycles.lines().nth(1).unwrap()));
 }
 
-fn mine_until_logged(ring: &Ring, text: &str, times: usize) {
-    let miner = Miner::new(&ring.lab);
-    wait_for(text, LIMIT, || {
-        let is_logged = ring.count_in_logs(text) >= times;
-        if !is_logged {
+const BUYER: usize = 0;
+const SELLER: usize = 1;
+
+fn mine_until(lab: &Lab, what: &str, is_done: impl Fn() -> bool) {
+    let miner = Miner::new(lab);
+    wait_for(what, LIMIT, || {
+        let is_done = is_done();
+        if !is_done {
             miner.tick();
         }
-        is_logged
+        is_done
     });
+}
+
+/// One point in each of a swap's three steps.
+struct SwapKillPoints {
+    funding: Breakpoint,
+    payment: Breakpoint,
+    sweep: Breakpoint,
+}
+
+impl SwapKillPoints {
+    /// Twelve consecutive seeds give all combinations.
+    fn choose(seed: usize) -> Self {
+        let first = |moment, method| Breakpoint { moment, method, nth: 1 };
+        let moments = [Moment::Before, Moment::After];
+        // A payment that was journaled but never sent rolls the swap back, so it is not among them.
+        let payments = [
+            first(Moment::After, SEND),
+            first(Moment::Before, SETTLE),
+            first(Moment::After, SETTLE),
+        ];
+        Self {
+            funding: first(moments[seed % 2], PUBLISH),
+            payment: payments[seed / 4 % payments.len()],
+            sweep: first(moments[seed / 2 % 2], PUBLISH),
+        }
+    }
+}
+
+fn kill_both_agents_and_the_sellers_node(ring: &mut Ring) {
+    ring.agents[..=SELLER].iter_mut().for_each(Agent::kill);
+    ring.lab.restart(SELLER);
+    ring.proxy.resume(&[BUYER, SELLER]);
+}
+
+/// Starts both agents, and returns the node whose agent has reached `point`.
+fn run_swap_to(ring: &mut Ring, point: Breakpoint) -> usize {
+    ring.proxy.run_to(point, || {
+        // One agent may reach the point before the other is ready.
+        ring.agents[..=SELLER].iter_mut().for_each(|agent| agent.spawn_agent(&[]));
+        mine_until(&ring.lab, point.method, || ring.proxy.is_stopped());
+    })
+}
+
+/// Node 0 buys from node 1, and both are killed in each step.
+fn swap_with_three_crashes(ring: &mut Ring, points: &SwapKillPoints) {
+    let funder = ring.proxy.run_to(points.funding, || {
+        let miner = Miner::new(&ring.lab);
+        // A swap with node 2 is proposed too, and is never answered.
+        spending::approve_until(&ring.agents[BUYER], "swap", || {
+            // A request that came to nothing is repeated after some blocks.
+            miner.tick();
+            ring.proxy.is_stopped()
+        });
+    });
+    assert_eq!(funder, BUYER);
+    kill_both_agents_and_the_sellers_node(ring);
+
+    run_swap_to(ring, points.payment);
+    let is_settled = points.payment.method == SETTLE && points.payment.moment == Moment::After;
+    ring.wait_for_open_htlcs(usize::from(!is_settled));
+    assert!(ring.agents[BUYER].text("status").contains(", confirming"));
+    kill_both_agents_and_the_sellers_node(ring);
+
+    assert_eq!(run_swap_to(ring, points.sweep), SELLER);
+    ring.wait_for_open_htlcs(0);
+    kill_both_agents_and_the_sellers_node(ring);
+
+    ring.agents[..=SELLER].iter_mut().for_each(Agent::start);
+    let has_ended = |agent: &Agent| agent.json("swaps")["swaps"][0]["stage"] == "done";
+    mine_until(&ring.lab, "the end of the swap", || ring.agents[..=SELLER].iter().all(has_ended));
 }
 
 #[needs(lnd)]
 #[test]
 fn a_node_that_has_spent_its_balance_buys_more_whatever_is_killed() {
+    let points = SwapKillPoints::choose(seed().try_into().unwrap());
     let mut ring = Ring::new(NODES, Transport::Tcp);
     // Node 0 is left with a tenth of each channel, which no cycle can change.
     ring.lab.pay_next(0, 800_000);
@@ -70,23 +146,9 @@ fn a_node_that_has_spent_its_balance_buys_more_whatever_is_killed() {
         agent.write("debal.toml", &(agent.read("debal.toml") + swaps));
     }
     ring.start_all();
-    let miner = Miner::new(&ring.lab);
-    // A swap with node 2 is proposed too, and is never answered.
-    spending::approve_until(&ring.agents[0], "swap", || {
-        // A request that came to nothing is repeated after some blocks.
-        miner.tick();
-        ring.count_in_logs("swap confirming") > 0
-    });
-    mine_until_logged(&ring, "swap confirming", 2);
-    assert!(ring.agents[0].text("status").contains(", confirming"));
-    for (next, times) in [("swap sweeping", 1), ("swap done", 2)] {
-        ring.agents[..2].iter_mut().for_each(Agent::kill);
-        ring.lab.restart(1);
-        ring.agents[..2].iter_mut().for_each(Agent::start);
-        mine_until_logged(&ring, next, times);
-    }
+    swap_with_three_crashes(&mut ring, &points);
 
-    let buyer = &ring.agents[0];
+    let buyer = &ring.agents[BUYER];
     assert!(buyer.text("drain").contains("nothing is pending"));
     let listed = buyer.json("swaps");
     let sat = listed["swaps"][0]["amount_sat"].as_u64().unwrap();

@@ -2,14 +2,11 @@
 
 use crate::NODES;
 use crate::common::{Agent, free_address};
-use crate::proxy::{Breakpoint, Moment, SEND};
+use crate::proxy::{Breakpoint, HOLD, Moment, SEND, SETTLE};
 use crate::ring::{LIMIT, Ring, Transport};
 use debal_test_support::{needs, seed, wait_for};
 use std::io::ErrorKind;
 use std::path::Path;
-
-const HOLD: &str = "AddHoldInvoice";
-const SETTLE: &str = "SettleInvoice";
 
 /// Both sides of each write of a cycle. The legs are sent in order, and settled in reverse. The
 /// hold invoices are created concurrently, so only the first is a reproducible point.
@@ -42,9 +39,7 @@ fn stop_cycle_at(ring: &Ring, point: Breakpoint) -> StoppedCycle {
     let mut unsent_leg_expiry = None;
     match (point.method, point.moment) {
         (SEND, Moment::Before) => unsent_leg_expiry = Some(expiry(&ring.agents[node], "outgoing")),
-        (SEND, Moment::After) => wait_for("the HTLC in both nodes' commitments", LIMIT, || {
-            ring.balances().iter().map(|node| node.open_htlcs).sum::<usize>() == 2 * point.nth
-        }),
+        (SEND, Moment::After) => ring.wait_for_open_htlcs(point.nth),
         _ => {}
     }
     StoppedCycle { node, unsent_leg_expiry }

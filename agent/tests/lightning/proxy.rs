@@ -23,7 +23,10 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName,
 use tokio_rustls::rustls::{self, DigitallySignedStruct, SignatureScheme};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
+pub const HOLD: &str = "AddHoldInvoice";
 pub const SEND: &str = "SendToRouteV2";
+pub const SETTLE: &str = "SettleInvoice";
+pub const PUBLISH: &str = "PublishTransaction";
 
 type Error = Box<dyn std::error::Error + Send + Sync>;
 
@@ -136,6 +139,10 @@ impl Proxy {
             State::Stopped { node, is_reached: true, .. } => Some(node),
             _ => None,
         })
+    }
+
+    pub fn is_stopped(&self) -> bool {
+        matches!(*self.state.lock().unwrap(), State::Stopped { .. })
     }
 
     /// Forwards calls again. The waiting calls of the agents that were killed are dropped.

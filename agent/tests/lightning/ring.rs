@@ -106,6 +106,14 @@ impl Ring {
         })
     }
 
+    /// Waits until so many HTLCs are in the commitments of both their nodes.
+    #[track_caller]
+    pub fn wait_for_open_htlcs(&self, count: usize) {
+        wait_for(&format!("{count} open HTLCs"), LIMIT, || {
+            self.balances().iter().map(|node| node.open_htlcs).sum::<usize>() == 2 * count
+        });
+    }
+
     /// Each node's total balance.
     #[track_caller]
     pub fn owned_at_rest(&self) -> Vec<u64> {

@@ -4,11 +4,12 @@
 use async_trait::async_trait;
 use debal_htlc::{HtlcNode, conformance};
 use debal_ldk_client::wire::routing::{FailureCause, InvoiceStatus, PaymentStatus, RouteHtlc};
-use debal_ldk_client::wire::{Hop, Paid};
+use debal_ldk_client::wire::{ChannelFields, Hop, Paid};
 use debal_ldk_client::{Fee, Hint, LdkNetwork, NewChannel, Program};
 use debal_protocol::htlc::PaymentSecret;
 use debal_protocol::{LockHash, Secret};
 use debal_test_support::wait_for_async;
+use rustix::process::{Pid, Signal, kill_process};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
@@ -112,29 +113,75 @@ async fn payments_cross_nodes_for_their_public_fees() {
     assert_eq!(audit.fees_msat, 6_000 + split.fee_msat);
 }
 
+/// How far a payment from node 0 to node 2 has come when node 1 is killed.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum KillPoint {
+    /// Node 1 has not read the HTLC.
+    Offered,
+    /// Node 2 has not read the HTLC.
+    Forwarded,
+    /// Node 1 has paid node 2, and node 0 has not read the preimage.
+    Claimed,
+}
+
+fn signal(network: &LdkNetwork, node: usize, signal: Signal) {
+    let pid = network.pids().nth(node).unwrap();
+    kill_process(Pid::from_raw(pid.try_into().unwrap()).unwrap(), signal).unwrap();
+}
+
+async fn channel_to_next(network: &LdkNetwork, node: usize) -> ChannelFields {
+    let channels = network.members[node].node.list().await.unwrap();
+    channels.into_iter().find(|channel| channel.peer == network.members[node + 1].key).unwrap()
+}
+
+async fn wait_for_htlcs_to_next(network: &LdkNetwork, node: usize, count: u32) {
+    wait_for_async(&format!("{count} HTLCs at node {node}"), LIMIT, async || {
+        channel_to_next(network, node).await.open_htlcs == count
+    })
+    .await;
+}
+
+/// Paused nodes keep the payment at `point`.
+async fn pay_and_kill_at(network: &mut LdkNetwork, point: KillPoint, msat: u64) -> Paid {
+    let mut route = Vec::new();
+    for node in [0, 1] {
+        network.ready(node).await.unwrap();
+        let ChannelFields { channel, peer, .. } = channel_to_next(network, node).await;
+        route.push(Hop { channel, to: peer, fee_msat: 0, cltv: 60 });
+    }
+    let invoice = network.members[2].node.invoice(msat).await.unwrap();
+    let last_sender = usize::from(point != KillPoint::Offered);
+    signal(network, last_sender + 1, Signal::STOP);
+    let payer = network.members[0].node.clone();
+    let payment = tokio::spawn(async move { payer.pay_route(invoice, route).await.unwrap() });
+    wait_for_htlcs_to_next(network, last_sender, 1).await;
+    if point == KillPoint::Claimed {
+        signal(network, 0, Signal::STOP);
+        signal(network, 2, Signal::CONT);
+        wait_for_htlcs_to_next(network, 1, 0).await;
+    }
+    network.kill(1).unwrap();
+    signal(network, 0, Signal::CONT);
+    signal(network, 2, Signal::CONT);
+    network.begin_again(1).unwrap();
+    network.ready(1).await.unwrap();
+    payment.await.unwrap()
+}
+
 #[tokio::test]
 async fn a_node_killed_under_payments_loses_nothing_and_no_channel() {
+    const AMOUNT_MSAT: u64 = 5_000_000;
     let (_directory, mut network) = network(3, &[even(0, 1), even(1, 2)]).await;
-    let (payer, payee) = (network.members[0].node.clone(), network.members[2].node.clone());
-    let paying = tokio::spawn(async move {
-        let mut succeeded = 0_u64;
-        for _ in 0..30 {
-            let invoice = payee.invoice(5_000_000).await.unwrap();
-            let paid = payer.pay(invoice, Duration::from_secs(5), 0).await.unwrap();
-            succeeded += u64::from(paid.succeeded);
-        }
-        succeeded
-    });
-    for pause_ms in [137, 61, 203, 89] {
-        tokio::time::sleep(Duration::from_millis(pause_ms)).await;
-        network.restart(1).await.unwrap();
+    let mut moved = 0;
+    for point in [KillPoint::Offered, KillPoint::Forwarded, KillPoint::Claimed] {
+        let paid = pay_and_kill_at(&mut network, point, AMOUNT_MSAT).await;
+        assert!(paid.succeeded || point != KillPoint::Claimed, "{paid:?}");
+        moved += u64::from(paid.succeeded) * AMOUNT_MSAT;
+        let audit = network.settle(LIMIT).await.unwrap();
+        assert!(audit.is_clean() && audit.forced == 0, "{point:?}: {audit:?}");
+        let expected = [500_000_000 - moved, 1_000_000_000, 500_000_000 + moved];
+        assert_eq!(audit.owned_msat, expected, "{point:?}");
     }
-    let succeeded = paying.await.unwrap();
-    let audit = network.settle(LIMIT).await.unwrap();
-    assert!(audit.is_clean() && audit.forced == 0, "{audit:?}");
-    let moved = succeeded * 5_000_000;
-    assert_eq!(audit.owned_msat, [500_000_000 - moved, 1_000_000_000, 500_000_000 + moved]);
-    assert!(succeeded > 0);
 }
 
 #[tokio::test]

@@ -42,6 +42,20 @@ pub fn has_htlcs(harness: &Harness, node: usize) -> bool {
     channels(harness, node).iter().any(|it| it["pending_htlcs"] != json!([]))
 }
 
+/// Waits until `profit` explains every msat of the change in the node's balance, and returns that
+/// change. The history is written after the journal, by another thread.
+#[track_caller]
+pub fn wait_for_books(harness: &Harness, node: usize, before_msat: i64) -> i64 {
+    harness.until("the books to match the node", || {
+        let profit = harness.json(node, &["profit"]);
+        let rows = profit.as_array().unwrap().iter();
+        let net_msat: i64 = rows.map(|row| number(&row["net_msat"])).sum();
+        let change_msat = owned_msat(harness, node) - before_msat;
+        let is_equal = change_msat == net_msat && !has_htlcs(harness, node);
+        if is_equal { Ok(net_msat) } else { Err(format!("{change_msat} msat, but {profit}")) }
+    })
+}
+
 /// Sets the target of both members' empty channels. Their full ones may fall to a fifth.
 fn set_targets(harness: &Harness, target: f64) {
     for (member, peer, source) in [(0, 4, 1), (3, 2, 4)] {
@@ -78,9 +92,16 @@ fn hold_a_cycle(harness: &Harness, target: f64) -> usize {
         let is_ours = |cycle: &Value| cycle["outcome"] == "pending" && cycle["role"] == "opener";
         cycles(harness, *node).iter().any(is_ours)
     };
-    // An HTLC alone could be the rebate for the previous cycle.
     let opener = harness.until("a cycle of both members", || PAIR.into_iter().find(opens));
-    harness.until("its HTLC to leave", || has_htlcs(harness, opener));
+    // A smaller HTLC is the rebate for the previous cycle.
+    let is_cycle = |htlc: &Value| htlc["incoming"] == false && number(&htlc["amount"]) > 10_000;
+    harness.until("its HTLC to leave", || {
+        let channels = channels(harness, opener);
+        channels
+            .iter()
+            .flat_map(|channel| channel["pending_htlcs"].as_array().unwrap())
+            .any(is_cycle)
+    });
     opener
 }
 
@@ -229,10 +250,7 @@ fn two_members_rebalance_through_non_members_whichever_agent_is_killed() {
     assert!(audit.is_clean(), "{audit:?}");
     for (member, before_msat) in PAIR.into_iter().zip(before_msat) {
         // The books explain every msat, and count no cycle as a customer's payment.
-        let profit = harness.json(member, &["profit"]);
-        let net_msat: i64 =
-            profit.as_array().unwrap().iter().map(|it| number(&it["net_msat"])).sum();
-        assert_eq!(owned_msat(&harness, member) - before_msat, net_msat);
+        let net_msat = wait_for_books(&harness, member, before_msat);
         assert_eq!(harness.json(member, &["forwards"]), json!([]));
         let status = harness.json(member, &["status"]);
         assert!(status["cycles"]["saved_msat"].as_i64() > Some(0));

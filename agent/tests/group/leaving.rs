@@ -1,6 +1,6 @@
 //! A debt outlives its debtor's membership, and is paid without a group.
 
-use crate::cycles::{has_htlcs, number, owned_msat, total};
+use crate::cycles::{owned_msat, total, wait_for_books};
 use crate::harness::{Harness, ring};
 use debal_test_support::needs;
 use serde_json::{Value, json};
@@ -40,7 +40,9 @@ fn a_member_that_left_while_its_creditor_was_offline_pays_after_a_restart() {
     });
     let debt = accounts(&harness, DEBTOR)[0].clone();
 
-    assert!(harness.text(DEBTOR, &["group", "status"]).contains(" committed since 20"));
+    harness.until("the cycle in the totals", || {
+        harness.text(DEBTOR, &["group", "status"]).contains(" committed since 20")
+    });
 
     harness.agents[CREDITOR].stop();
     assert!(harness.text(DEBTOR, &["group", "leave"]).contains("Unsettled rebates"));
@@ -58,10 +60,6 @@ fn a_member_that_left_while_its_creditor_was_offline_pays_after_a_restart() {
     harness.until("the creditor to see the payment", || accounts(&harness, CREDITOR) == json!([]));
     assert_eq!(harness.group_status(DEBTOR)["state"], "none");
     for (member, before_msat) in MEMBERS.into_iter().zip(before_msat) {
-        harness.until("the last HTLC", || !has_htlcs(&harness, member));
-        let profit = harness.json(member, &["profit"]);
-        let rows = profit.as_array().unwrap().iter();
-        let net_msat: i64 = rows.map(|row| number(&row["net_msat"])).sum();
-        assert_eq!(owned_msat(&harness, member) - before_msat, net_msat);
+        wait_for_books(&harness, member, before_msat);
     }
 }

@@ -68,12 +68,12 @@ fn four_nodes_form_a_group_with_one_command_each_and_outlive_its_founder() {
 
     a_second_agent_on_the_same_node_is_refused(&harness);
 
-    // The founder and one more are gone.
-    [0, 1].into_iter().for_each(|node| harness.kill(node));
-    let epoch = |status: Value| status["epoch"].as_u64().unwrap();
-    let gone_in = epoch(harness.group_status(2));
+    // The founder and one more are gone. `debal-group` tests how many epochs that costs.
+    agreed(&harness, &ALL, 4);
+    harness.kill(0);
+    harness.kill(1);
     harness.until("the two to lapse", || count(&harness.group_status(2), "lapsed", true) == 2);
-    assert!(epoch(agreed(&harness, &[2, 3], 4)) <= gone_in + 6);
+    agreed(&harness, &[2, 3], 4);
     assert!(harness.log(2).contains("has had no leader"));
     the_certificate_names_who_was_counted(&harness, &status);
 

@@ -1,7 +1,7 @@
 //! A member that sets its own targets and limits so as to take another member's liquidity, on real
 //! lnd nodes. The ring is taker > victim > shop > taker.
 
-use crate::cycles::{has_htlcs, owned_msat, total};
+use crate::cycles::{has_htlcs, number, owned_msat, total};
 use crate::harness::{Harness, channel};
 use debal_test_support::needs;
 use serde_json::Value;
@@ -48,6 +48,12 @@ fn shop_channel(harness: &Harness) -> Value {
     channels.find(|channel| channel["peer"] == harness.key(SHOP)).unwrap().clone()
 }
 
+/// From the node: the agent reports the balance of its last pass.
+fn shop_balance_msat(harness: &Harness) -> i64 {
+    let listed = harness.lncli(VICTIM, &["listchannels", "--peer", harness.key(SHOP)]);
+    number(&listed["channels"][0]["local_balance"]) * 1_000
+}
+
 fn why_shop(harness: &Harness) -> Value {
     harness.json(VICTIM, &["why", shop_channel(harness)["channel"].as_str().unwrap()])
 }
@@ -81,6 +87,7 @@ fn final_worth_msat(harness: &Harness) -> i64 {
 fn a_quiet_channel_is_sold_only_at_its_least_ask_and_a_refill_at_its_cost() {
     let mut harness = ring(1_000_000, 900_000, 900);
     let before_msat = owned_msat(&harness, VICTIM);
+    let opening_msat = shop_balance_msat(&harness);
     start_group(&mut harness, "", 1);
     wait_epochs(&harness, 4);
     assert_eq!(total(&harness, VICTIM, "committed"), 0, "nothing is free");
@@ -89,15 +96,19 @@ fn a_quiet_channel_is_sold_only_at_its_least_ask_and_a_refill_at_its_cost() {
     let config = harness.data_dir(TAKER).join("debal.toml");
     let settings = std::fs::read_to_string(&config).unwrap();
     std::fs::write(config, settings.replace("fee_max_ppm = 1\n", "fee_max_ppm = 400\n")).unwrap();
-    harness.kill(TAKER);
+    harness.agents[TAKER].stop();
     harness.start(TAKER);
     // The channel is new, so nothing below its target is lent.
     harness.until("the surplus to be sold", || {
         shop_channel(&harness)["outbound_percent"].as_u64() <= Some(60)
     });
     harness.text(TAKER, &["drain"]);
-    harness.until("the last cycle", || total(&harness, VICTIM, "open") == 0);
-    let sold_msat = total(&harness, VICTIM, "moved_msat").cast_signed();
+    let sold_msat = harness.until("the last cycle in the totals", || {
+        let is_idle = total(&harness, VICTIM, "open") == 0;
+        let moved_msat = total(&harness, VICTIM, "moved_msat").cast_signed();
+        let sold_msat = opening_msat - shop_balance_msat(&harness);
+        (is_idle && (sold_msat - moved_msat).abs() < sold_msat / 100).then_some(moved_msat)
+    });
     assert!(sold_msat <= 400_000_000, "{sold_msat}");
 
     let shop = shop_channel(&harness)["channel"].as_str().unwrap().to_owned();
@@ -140,6 +151,6 @@ fn liquidity_that_the_learned_policy_buys_is_not_sold_for_less() {
 
     // Whatever it has paid, it still has the liquidity, at no more than the price of one refill.
     let cost_msat = before_msat - final_worth_msat(&harness);
-    let gained_msat = local_msat() - 1_695_000_000;
+    let gained_msat = shop_balance_msat(&harness) - 1_695_000_000;
     assert!(cost_msat <= gained_msat.max(0) * 340 / 1_000_000 + 5_000, "{cost_msat} {gained_msat}");
 }

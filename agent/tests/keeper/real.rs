@@ -110,6 +110,7 @@ fn beside_a_real_node_it_observes_with_a_read_only_macaroon_and_acts_when_told()
     let after = acting.until(&["status"], |status| local(status) >= before.max(400_000_000));
     println!("refilled: {would}\nspent {} msat", after["fees_day_msat"]);
     assert!(after["fees_day_msat"].as_u64() <= after["budget_hour_msat"].as_u64());
+    acting.text("drain");
     acting.stop();
     assert_eq!(acting.json(&["payments", "--direction", "forwarded"])[1]["amount_sat"], 350_000);
     profit_counts_another_tools_rebalance(&lab, &acting);
@@ -160,6 +161,7 @@ fn beside_a_real_node_the_learned_policy_advises_and_then_decides() {
         amounts.any(|sat| sat.unwrap().abs_diff(asked_sat) <= asked_sat / 100),
         "{advice} {paid}"
     );
+    acting.text("drain");
     acting.stop();
 
     // Without an agent, variables name the node; beside an option they are ignored.

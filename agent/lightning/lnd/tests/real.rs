@@ -12,7 +12,7 @@ use debal_lnd::{
     Address, Certificate, Config, HistoryQuery, Lnd, Macaroon, PolicyUpdate, Prefer, ReadBack,
     Transport,
 };
-use debal_test_support::needs;
+use debal_test_support::{needs, report_skipped};
 use std::path::PathBuf;
 
 fn setting(name: &str, default: &str) -> String {
@@ -42,7 +42,7 @@ async fn write_what_is_there(lnd: &Lnd) {
     let identity = lnd.get_info().await.unwrap();
     let channels = lnd.list_channels().await.unwrap();
     let Some(channel) = channels.iter().find(|channel| channel.active && !channel.private) else {
-        println!("not written: the node has no active public channel");
+        report_skipped("the policy update, which needs an active public channel");
         return;
     };
     let edge = lnd.get_chan_info(channel.channel_id).await.unwrap();
@@ -90,7 +90,9 @@ async fn a_real_node_says_the_same_over_both_transports() {
         assert_eq!(graph.skipped, 0);
         println!("estimate for 6 blocks: {:?}", lnd.estimate_fee(6).await);
         answers.push((identity.node, policies, forwards, closed, transactions, report, graph));
-        if identity.network != "mainnet" {
+        if identity.network == "mainnet" {
+            report_skipped("the policy update, because the node is on mainnet");
+        } else {
             write_what_is_there(lnd).await;
         }
     }

@@ -11,7 +11,7 @@ use debal_fees::NodeState;
 use debal_fees_history::FeeHistory;
 use debal_fees_manager::{ClnNode, FeeNode, LndNode, Manager, Outcome, Pace};
 use debal_lnd::{Address, Certificate, Config, Lnd, Macaroon, Prefer, Transport};
-use debal_test_support::needs;
+use debal_test_support::{needs, report_skipped};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -64,13 +64,13 @@ async fn suite(reached: &Reached) {
     }
     let Some(channel) = state.channels.iter().find(|channel| channel.active && !channel.private)
     else {
-        println!("not written: the node has no active public channel");
+        report_skipped("the fee update, which needs an active public channel");
         return;
     };
     let id = channel.chan_id.to_string();
     command(directory, &["test-channel", &id, "-c", "starter.conf"], flags).await;
     if !reached.may_write {
-        println!("not written: the node is on mainnet");
+        report_skipped("the fee update, because the node is on mainnet");
         return;
     }
     let before = reached.node.policy(channel.chan_id).await.unwrap().unwrap();

@@ -13,12 +13,13 @@ use debal_cycles::NodeKey;
 use debal_group::{Capabilities, Charter, Crypto, Group, Invitation, Profile};
 use debal_htlc::{Error, LightningKey, Result};
 use debal_settle::peers::{OnGreeting, PeerLink};
+use debal_test_support::wait_for_async;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 
 /// Longest wait for one condition, on a busy machine.
 const LIMIT: Duration = Duration::from_secs(240);
@@ -203,9 +204,8 @@ async fn members_join_over_tcp_and_a_node_with_a_used_invitation_hears_no_gossip
     let group = Group::found(crypto, charter.clone(), profile).unwrap();
     let mut members = vec![Member::start(0, (group, None), None).await];
     let founder = members[0].session.clone();
-    while founder.call(|session| session.addresses()).await.unwrap().is_empty() {
-        sleep(Duration::from_millis(10)).await;
-    }
+    let listens = async || !founder.call(|session| session.addresses()).await.unwrap().is_empty();
+    wait_for_async("the founder's address", LIMIT, listens).await;
     let invite = |secret| {
         founder.call(move |it| {
             let addresses = it.addresses();
@@ -220,9 +220,10 @@ async fn members_join_over_tcp_and_a_node_with_a_used_invitation_hears_no_gossip
         members[1].sees_online(members.len().min(3)).await;
     }
     let outsider = members.pop().unwrap();
-    while outsider.session.call(|it| it.connected.is_empty()).await.unwrap() {
-        sleep(Duration::from_millis(10)).await;
-    }
+    wait_for_async("the outsider's connection", LIMIT, async || {
+        !outsider.session.call(|session| session.connected.is_empty()).await.unwrap()
+    })
+    .await;
     let (link, payload) = (members[0].link.clone(), vec![7; 40_000]);
     let expected = Inbound { from: node(0), payload: payload.clone() };
     members[2].receives(expected, || link.publish(Topic::Plans, payload.clone())).await;

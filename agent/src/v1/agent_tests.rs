@@ -9,6 +9,7 @@ use debal_backends::conformance::{self, Pair};
 use debal_fees_history::FeeHistory;
 use debal_protocol::config::Liquidity;
 use debal_store::JournalError;
+use debal_test_support::wait_for_async;
 use serde_json::Value;
 use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -21,6 +22,12 @@ async fn pay(from: &Agent, to: &Agent, amount_msat: u64) -> Value {
     let invoice = ask(to, Op::Invoice { amount_msat, expiry_ms: 60_000 }).await;
     let invoice: Invoice = serde_json::from_value(invoice).unwrap();
     ask(from, Op::Pay { invoice, attempts: None, max_fee_msat: None, min_success_ppm: None }).await
+}
+
+/// Repeats a payment until the payer knows a route.
+async fn with_a_route(pay: impl AsyncFn() -> Value) -> Value {
+    let routed = async || Some(pay().await).filter(|paid| paid["reason"] != "no_route");
+    wait_for_async("a route", LIMIT, routed).await
 }
 
 /// The same invoice at the same time and later again: one payment.
@@ -75,15 +82,8 @@ async fn closes(agents: &[Agent], local_msat: u64) {
     let channel = || "1x2x3".to_owned();
     let withdrawn = agents[0].service().run(Op::CancelChannel { channel: channel() }).await;
     assert!(withdrawn.unwrap_err().message.contains("close it instead"));
-    let mut closed = Err(crate::api::ApiError::invalid("not tried"));
-    for _ in 0..20 {
-        closed = agents[0].service().run(Op::CloseChannel { channel: channel() }).await;
-        if closed.is_ok() {
-            break;
-        }
-        tokio::time::sleep(std::time::Duration::from_millis(250)).await;
-    }
-    assert_eq!(closed.unwrap()["local_msat"], local_msat);
+    let close = async || agents[0].service().run(Op::CloseChannel { channel: channel() }).await;
+    assert_eq!(wait_for_async("the close", LIMIT, close).await["local_msat"], local_msat);
     for agent in agents {
         let listed = ask(agent, Op::Channels).await;
         assert_eq!(listed, serde_json::json!({ "channels": [], "openings": [] }));
@@ -107,14 +107,7 @@ async fn a_circular_payment_moves_outbound_from_one_channel_to_another() {
         max_fee_ppm: Some(1_000),
         min_success_ppm: None,
     };
-    let mut paid = Value::Null;
-    for _ in 0..20 {
-        paid = ask(&agents[0], rebalance.clone()).await;
-        if paid["reason"] != "no_route" {
-            break;
-        }
-        tokio::time::sleep(std::time::Duration::from_millis(250)).await;
-    }
+    let paid = with_a_route(async || ask(&agents[0], rebalance.clone()).await).await;
     assert_eq!(paid["outcome"], "succeeded", "{paid}");
     let fee = paid["fee_msat"].as_u64().unwrap();
     assert_eq!(local_msat(&agents[0], "1x0x0").await, 800_000_000 - fee);
@@ -137,11 +130,13 @@ async fn kept_forwards(world: &World, agent: &Agent) -> Vec<(u64, u64)> {
     let mut fees =
         crate::fees::Fees::new(driver, service.node, Liquidity::default(), config, board);
     let mut history = FeeHistory::open(&world.path(9).with_extension("sqlite")).unwrap();
-    // The last hop to be paid back may still be on its way; what was kept is not kept twice.
-    for _ in 0..20 {
-        tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+    wait_for_async("the forward to settle", LIMIT, async || {
         fees.keep(&mut history, 0).await.unwrap();
-    }
+        !history.forwards_since(0).unwrap().is_empty()
+    })
+    .await;
+    // It is not stored twice.
+    fees.keep(&mut history, 0).await.unwrap();
     let kept = history.forwards_since(0).unwrap();
     kept.iter().map(|forward| (forward.channel_in, forward.channel_out)).collect()
 }
@@ -153,14 +148,7 @@ async fn a_payer_is_told_which_channel_refused_and_why() {
     open([&agents[0], &agents[1]], "1x0x0", CAPACITY, 900_000_000).await;
     // 61,000 sat are within the lowest sixteenth, which is all that others know.
     open([&agents[1], &agents[2]], "2x0x0", CAPACITY, 60_000_000).await;
-    let mut paid = Value::Null;
-    for _ in 0..20 {
-        paid = pay(&agents[0], &agents[2], 61_000_000).await;
-        if paid["reason"] != "no_route" {
-            break;
-        }
-        tokio::time::sleep(std::time::Duration::from_millis(250)).await;
-    }
+    let paid = with_a_route(async || pay(&agents[0], &agents[2], 61_000_000).await).await;
     let refused = (&paid["reason"], &paid["refused_channel"]);
     assert_eq!(refused, (&"insufficient".into(), &"2x0x0".into()), "{paid}");
     stop(agents).await;
@@ -236,16 +224,8 @@ async fn a_newcomer_with_a_channel_is_vouched_for_and_everyone_waits_for_it() {
 
 /// The first change of the roster that this agent knows of.
 async fn waiting_in(agent: &Agent) -> Value {
-    let search = async {
-        loop {
-            let roster = ask(agent, Op::Roster).await;
-            if let Some(change) = roster["waiting"].get(0) {
-                return change.clone();
-            }
-            tokio::time::sleep(std::time::Duration::from_millis(50)).await;
-        }
-    };
-    tokio::time::timeout(LIMIT, search).await.expect("no change is waiting")
+    let first = async || ask(agent, Op::Roster).await["waiting"].get(0).cloned();
+    wait_for_async("a change of the roster", LIMIT, first).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

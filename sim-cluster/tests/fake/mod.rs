@@ -169,8 +169,11 @@ impl Starter for FakeStarter {
         let (ticking, epoch) = (Arc::clone(&self.world), self.epoch);
         timer.get_or_insert_with(|| {
             tokio::spawn(async move {
+                // An interval makes up for late ticks, so their number does not depend on the load.
+                let mut epochs = tokio::time::interval(epoch);
+                epochs.tick().await;
                 loop {
-                    tokio::time::sleep(epoch).await;
+                    epochs.tick().await;
                     ticking.lock().unwrap().tick();
                 }
             })

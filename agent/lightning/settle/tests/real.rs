@@ -24,8 +24,9 @@ use debal_settle::permission::{Task, with_swaps};
 use debal_settle::wallet::{ClnWallet, LndWallet};
 use debal_settle::{ClnNode, LndNode};
 use debal_swap::Wallet as _;
-use debal_test_support::{needs, wait_for};
+use debal_test_support::{needs, wait_for, wait_for_async};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 fn config(lab: &lab::Lab, node: usize, task: Task) -> debal_lnd::Config {
     let grants = rights::grants(task);
@@ -60,7 +61,9 @@ impl conformance::Lab for Real {
     async fn restart(&self, node: usize) -> bool {
         tokio::task::block_in_place(|| self.lab.lock().unwrap().restart(node));
         // The first request may still go into the connection that ended.
-        while self.nodes[node].info().await.is_err() {}
+        let node = Arc::clone(&self.nodes[node]);
+        let responds = async move || node.info().await;
+        wait_for_async("the restarted node", Duration::from_secs(60), responds).await;
         true
     }
 }
@@ -120,7 +123,7 @@ impl conformance::Lab for Named {
         let runtime = tokio::runtime::Handle::current();
         for node in &self.nodes {
             let is_synced = || runtime.block_on(height(Arc::clone(node))) >= wanted;
-            let limit = std::time::Duration::from_secs(120);
+            let limit = Duration::from_secs(120);
             tokio::task::block_in_place(|| wait_for("the new blocks", limit, is_synced));
         }
     }

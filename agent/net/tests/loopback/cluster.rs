@@ -97,20 +97,21 @@ async fn settle(handles: &[NetHandle], deliveries: &mut mpsc::UnboundedReceiver<
     let mut probe = 1_u64 << 32;
     for (source, handle) in handles.iter().enumerate() {
         let settled = timeout(DEADLINE, async {
-            loop {
-                probe += 1;
-                let _ = handle.publish(Topic::Receipts, payload(probe));
-                let mut reached = HashSet::new();
-                let all = timeout(Duration::from_millis(500), async {
-                    while reached.len() < NODES - 1 {
-                        let delivery = deliveries.recv().await.unwrap();
-                        if delivery.message == probe {
-                            reached.insert(delivery.node);
+            // A probe counts however late it arrives, so a slow machine only sends more of them.
+            let mut reached: HashMap<u64, HashSet<usize>> = HashMap::new();
+            let mut resend = tokio::time::interval(Duration::from_millis(500));
+            while reached.values().all(|nodes| nodes.len() < NODES - 1) {
+                tokio::select! {
+                    _ = resend.tick() => {
+                        probe += 1;
+                        reached.insert(probe, HashSet::new());
+                        let _ = handle.publish(Topic::Receipts, payload(probe));
+                    }
+                    Some(delivery) = deliveries.recv() => {
+                        if let Some(nodes) = reached.get_mut(&delivery.message) {
+                            nodes.insert(delivery.node);
                         }
                     }
-                });
-                if all.await.is_ok() {
-                    return;
                 }
             }
         });

@@ -1,6 +1,7 @@
 //! Conformance checks for every [`RebateNode`].
 
 use debal_rebalance::rebates::{InvoiceState, PaymentState, RebateNode};
+use debal_test_support::wait_for_async;
 use sha2::{Digest, Sha256};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -50,12 +51,13 @@ pub async fn is_paid_once<const N: usize>(
     assert_eq!(payee.cancel_invoice(hash).await, Ok(InvoiceState::Unknown));
     let invoice = payee.create_invoice(preimage, amount_msat, "rebate", 600).await.unwrap();
     assert_eq!(payee.cancel_invoice(hash).await, Ok(InvoiceState::Cancelled));
-    let mut refused = payer.pay_invoice(&invoice, 5_000).await;
+    let refused = payer.pay_invoice(&invoice, 5_000).await;
     // Core Lightning lists a failed payment as pending for a moment after it has answered.
-    while refused == Ok(PaymentState::Pending) {
-        tokio::time::sleep(Duration::from_millis(50)).await;
-        refused = payer.payment_state(hash).await;
+    if refused == Ok(PaymentState::Pending) {
+        let has_ended = async || payer.payment_state(hash).await != Ok(PaymentState::Pending);
+        wait_for_async("the payment to end", Duration::from_secs(60), has_ended).await;
+    } else {
+        assert!(matches!(refused, Ok(PaymentState::Failed { .. })), "{refused:?}");
     }
-    assert!(matches!(refused, Ok(PaymentState::Failed { .. })), "{refused:?}");
     assert!(matches!(payer.payment_state(hash).await, Ok(PaymentState::Failed { .. })));
 }

@@ -13,7 +13,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer};
 use tokio_rustls::rustls::{ServerConfig, crypto};
 
-const PORTS: &str = "DEBAL_TEST_PORTS";
+const PORTS: &str = "DEBAL_WEB_TEST_PORTS";
 /// STARTTLS, with a further reply in plain text before the handshake.
 const INJECTED: &str = "injected";
 

@@ -1,7 +1,7 @@
 //! Certificate files, with the real curves.
 
 use crate::bounded::Bounded;
-use crate::election::file::{CertificateFileError, HEADER, verify_file, write_file};
+use crate::election::file::{CertificateFileError, HEADER, read_file, verify_file, write_file};
 use crate::election::{Certificate, Claim, Endorsement, Tip};
 use crate::ids::Epoch;
 use crate::roster::{Member, Roster};
@@ -105,5 +105,5 @@ fn a_certificate_of_the_largest_roster_fits_a_file() {
     let votes: Vec<_> = votes.collect();
     let certificate = Certificate { votes: Bounded::try_from(votes).unwrap(), ..certificate };
     let file = write_file(&full, &certificate).unwrap();
-    println!("{} characters", file.len());
+    assert_eq!(read_file(file.as_bytes()).unwrap(), (full, certificate));
 }

@@ -64,7 +64,8 @@ impl Drop for Process {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::time::{Duration, Instant};
+    use debal_test_support::wait_for;
+    use std::time::Duration;
 
     fn runs(id: u32) -> bool {
         let status = std::fs::read_to_string(format!("/proc/{id}/stat")).unwrap_or_default();
@@ -84,10 +85,6 @@ mod tests {
         let mut left = start();
         assert_eq!(left.exited(), None);
         drop(left.0.stdin.take());
-        let deadline = Instant::now() + Duration::from_secs(10);
-        while left.exited().is_none() {
-            assert!(Instant::now() < deadline, "it runs on");
-            std::thread::sleep(Duration::from_millis(10));
-        }
+        wait_for("the program to end", Duration::from_secs(10), || left.exited());
     }
 }

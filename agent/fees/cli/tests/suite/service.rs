@@ -185,9 +185,10 @@ async fn failed_forwards_reach_the_history_over_a_cut_and_a_kill() {
     daemon.says("retrying in 1 s").await;
     daemon.says("resubscribed to failed forwards").await;
     let failed = async || operator.json(&["status", "--json"]).await.1["failed"].clone();
-    while failed().await["forwards_7d"] != 2 {}
+    wait_for_async("two failures", PATIENCE, async || failed().await["forwards_7d"] == 2).await;
     operator.fake.emit(failure(3));
-    while failed().await["forwards_7d"] != 3 {}
+    wait_for_async("the third failure", PATIENCE, async || failed().await["forwards_7d"] == 3)
+        .await;
     daemon.signal("KILL");
     assert_eq!(daemon.ended().await.0, None);
     let daemon = Daemon::start(&operator, &[]);

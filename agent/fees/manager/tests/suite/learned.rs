@@ -11,7 +11,9 @@ use debal_fees_manager::{ChannelRun, LndNode, Manager, Outcome, Pace};
 use debal_lnd::{Certificate, Config, Lnd, Macaroon, Prefer};
 use debal_lnd_fake::proto::lnrpc::ForwardingEvent;
 use debal_lnd_fake::{Fake, Sample, chan_id, sample};
+use debal_test_support::wait_for_async;
 use std::path::PathBuf;
+use std::time::Duration;
 
 const START_S: i64 = 1_720_000_000;
 const CHANNEL: u64 = chan_id_of_first();
@@ -223,8 +225,12 @@ async fn too_little_data_leaves_the_rules_own_rate_and_a_lost_answer_does_not_ch
     assert!(due.learned && due.new.fee_ppm != 200, "{due:?}");
     // The process dies with the update sent and no answer: the change stays open on disk.
     world.fake.fail(UPDATE, 1, debal_lnd_fake::Fault::Hang);
-    let pass = world.pass("fees.db", false, now_s);
-    assert!(tokio::time::timeout(std::time::Duration::from_millis(700), pass).await.is_err());
+    let updates = world.fake.count(UPDATE);
+    let is_sent = async || world.fake.count(UPDATE) > updates;
+    tokio::select! {
+        ended = world.pass("fees.db", false, now_s) => panic!("the pass ended: {ended:?}"),
+        () = wait_for_async("the update", Duration::from_secs(60), is_sent) => {}
+    }
     let open = FeeHistory::open(&world.path("fees.db")).unwrap().open_changes().unwrap();
     assert_eq!((open.len(), open[0].state, open[0].new), (1, ChangeState::Sent, due.new));
     let next = world.pass("fees.db", false, now_s + 600).await;

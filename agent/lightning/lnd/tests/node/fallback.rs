@@ -1,9 +1,10 @@
 //! The fallback falls back, both ways, and says so.
 
 use crate::writes::update;
-use crate::{BOTH, both, config, impatient, limits, other, usual, wire};
+use crate::{BOTH, LIMIT, both, config, impatient, limits, other, usual, wire};
 use debal_lnd::{Certificate, CertificateProblem, Config, Error, Limits, Lnd, Transport};
 use debal_lnd_fake::{Door, Fake, Fault, Sample, Shape, chan_id, sample};
+use debal_test_support::wait_for_async;
 use std::time::Duration;
 
 fn used(fake: &Fake, transport: Transport) -> usize {
@@ -44,7 +45,7 @@ async fn a_hung_interface_is_left_for_the_other() {
         fake.door(wire(first), Door::Hang);
         let lnd = both(&fake, first, Limits { connect: impatient().connect, ..limits() });
         // On a busy machine the other may need a second try within the short deadline.
-        while lnd.get_info().await.is_err() {}
+        wait_for_async("a response", LIMIT, async || lnd.get_info().await).await;
         assert_eq!(used(&fake, first), 0);
         assert_eq!(lnd.transport(), other(first));
     }

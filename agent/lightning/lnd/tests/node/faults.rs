@@ -1,9 +1,10 @@
 //! What breaks between client and node, and that no write is ever sent twice.
 
 use crate::writes::{own, update};
-use crate::{BOTH, both, config, impatient, only, only_with, other, usual, wire};
+use crate::{BOTH, LIMIT, both, config, impatient, only, only_with, other, usual, wire};
 use debal_lnd::{Config, Error, ReadBack, StatusAction};
 use debal_lnd_fake::{Door, Fault, chan_id};
+use debal_test_support::wait_for_async;
 use futures::StreamExt as _;
 use std::time::Duration;
 
@@ -83,7 +84,7 @@ async fn a_slow_node_times_out_and_answers_later_calls() {
         assert!(matches!(result, Err(Error::Unavailable { .. })), "{result:?}");
         fake.fail(UPDATE, 1, Fault::Hang);
         // The version is asked for first; on a busy machine that too may time out.
-        while lnd.get_info().await.is_err() {}
+        wait_for_async("a response", LIMIT, async || lnd.get_info().await).await;
         let result = lnd.update_channel_policy(&update(0)).await;
         assert!(ambiguous(&result), "{transport}: {result:?}");
     }

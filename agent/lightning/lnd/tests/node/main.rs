@@ -18,6 +18,8 @@ use std::time::Duration;
 
 /// Both transports.
 const BOTH: [Transport; 2] = [Transport::Grpc, Transport::Rest];
+/// Longest wait for one condition, on a busy machine.
+const LIMIT: Duration = Duration::from_secs(60);
 
 /// Deadlines that no healthy call meets on a busy machine, and that a hung one ends soon enough.
 fn limits() -> Limits {

@@ -1,6 +1,6 @@
 //! The client that may pay, against two scripted nodes with two channels between them.
 
-use crate::{BOTH, config, other, wire};
+use crate::{BOTH, LIMIT, config, other, wire};
 use debal_lnd::payments::{
     HeldHtlc, HoldInvoice, Hop, InvoiceState, Outcome, PaymentHash, PaymentState, Payments,
     Preimage, Route, allow_list,
@@ -8,6 +8,7 @@ use debal_lnd::payments::{
 use debal_lnd::{Config, Error, Prefer, Transport};
 use debal_lnd_fake::proto::lnrpc::{ChannelUpdate, Failure, FailureCode};
 use debal_lnd_fake::{Door, Fake, Fault, Network, OWN_KEY, PEERS, Sample, chan_id, pair};
+use debal_test_support::wait_for_async;
 use futures::StreamExt as _;
 
 const SEND: &str = "/routerrpc.Router/SendToRouteV2";
@@ -166,7 +167,8 @@ async fn a_claim_whose_transport_fails_goes_by_the_other() {
             pair.until(InvoiceState::Accepted).await;
             pair.fakes[1].door(wire(transport), Door::Refuse);
             // A connection may break under the request: it is asked again.
-            while pair.payee.settle_invoice(&PREIMAGE).await.is_err() {}
+            let settle = async || pair.payee.settle_invoice(&PREIMAGE).await;
+            wait_for_async("the settlement", LIMIT, settle).await;
         };
         let (outcome, ()) = tokio::join!(pair.payer.send_to_route(pair.hash, &route), claim);
         assert!(matches!(outcome, Ok(Outcome::Paid { .. })), "{transport}: {outcome:?}");

@@ -8,7 +8,9 @@ use debal_lnd_fake::{Door, Fake, Fault, Network, Sample, Wire, chan_id, pair};
 use debal_protocol::htlc::Height;
 use debal_protocol::{ChannelId, Msat, Secret};
 use debal_settle::{LndNode, permission::Task};
+use debal_test_support::wait_for_async;
 use std::sync::Arc;
+use std::time::Duration;
 
 const SEND: &str = "/routerrpc.Router/SendToRouteV2";
 
@@ -73,7 +75,9 @@ impl Lab for Scripted {
             self.fakes[node].door(wire, Door::Open);
         }
         // The first request may still go into the connection that ended.
-        while self.nodes[node].info().await.is_err() {}
+        let node = Arc::clone(&self.nodes[node]);
+        let responds = async move || node.info().await;
+        wait_for_async("the restarted node", Duration::from_secs(60), responds).await;
         true
     }
 }

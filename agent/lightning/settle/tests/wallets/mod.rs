@@ -6,8 +6,11 @@ use debal_htlc::{LightningChannel, LightningKey};
 use debal_protocol::Secret;
 use debal_store::{OpenOptions, SimDisk};
 use debal_swap::{Book, Outcome, Policy, Seed, Swapper, Wallet};
+use debal_test_support::wait_for_async;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+const LIMIT: Duration = Duration::from_secs(180);
 
 const POLICY: Policy = Policy {
     enabled: true,
@@ -47,18 +50,16 @@ impl Both<'_> {
             for (_, message) in self.agents[end].outgoing() {
                 self.agents[1 - end].hear(self.keys[end], message).await.unwrap();
             }
-            tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
 
     /// Both agents sleep through `missed` blocks after the funding. Returns the outcome, and the
     /// fees of the second node.
     async fn swap(&mut self, buyer: usize, sat: u64, missed: u32) -> (Outcome, u64) {
-        let (channel, started) = (self.channel(buyer).await, Instant::now());
+        let channel = self.channel(buyer).await;
         for node in self.lab.nodes() {
-            while !node.info().await.unwrap().synced {
-                tokio::time::sleep(Duration::from_millis(50)).await;
-            }
+            let is_synced = async || node.info().await.unwrap().synced;
+            wait_for_async("the node to follow the chain", LIMIT, is_synced).await;
         }
         self.agents[buyer].buy(&channel, sat).await.unwrap();
         self.talk().await;
@@ -68,15 +69,19 @@ impl Both<'_> {
             assert_eq!(self.agents[0].recover().await.unwrap(), 1);
         }
         self.lab.mine(missed).await;
-        loop {
+        wait_for_async("the outcome", LIMIT, async || {
             self.talk().await;
             let [one, two] = self.agents.each_ref().map(|agent| agent.rows().pop().unwrap());
             if let Some(outcome) = one.outcome.filter(|_| one.outcome == two.outcome) {
-                return (outcome, two.fee_sat);
+                return Ok((outcome, two.fee_sat));
             }
-            assert!(started.elapsed() < Duration::from_secs(180), "{one:?} {two:?}");
-            self.lab.mine(1).await;
-        }
+            // Deadlines are block heights, so blocks would let a slow HTLC change the outcome.
+            if one.stage != "paying" && two.stage != "paying" {
+                self.lab.mine(1).await;
+            }
+            Err(format!("{one:?} {two:?}"))
+        })
+        .await
     }
 }
 

@@ -4,7 +4,7 @@ use debal_test_support::try_wait_for;
 use serde_json::{Value, json};
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdin, Command, Stdio};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
 
 /// The machines that run tests can be busy.
@@ -175,13 +175,9 @@ impl Browser {
         std::fs::write(path, decoded.unwrap()).unwrap();
     }
 
-    fn listen(&mut self) {
-        loop {
-            match self.from.recv_timeout(Duration::from_millis(100)) {
-                Ok(message) => self.told.push(message),
-                Err(RecvTimeoutError::Timeout | RecvTimeoutError::Disconnected) => return,
-            }
-        }
+    /// Collects the page's events so far: they arrive before the response to a later call.
+    fn listen(&mut self, page: &Page) {
+        self.eval(page, "0");
     }
 
     fn of<'a>(&'a self, page: &'a Page, method: &'a str) -> impl Iterator<Item = &'a Value> {
@@ -192,7 +188,7 @@ impl Browser {
 
     /// Errors that a page's console shows.
     pub fn faults(&mut self, page: &Page) -> Vec<String> {
-        self.listen();
+        self.listen(page);
         let logged =
             self.of(page, "Log.entryAdded").filter(|told| told["entry"]["level"] == "error");
         let said = self.of(page, "Runtime.consoleAPICalled").filter(|told| told["type"] == "error");
@@ -202,7 +198,7 @@ impl Browser {
 
     /// Addresses that a page asked.
     pub fn asked(&mut self, page: &Page) -> Vec<String> {
-        self.listen();
+        self.listen(page);
         let sent = self.of(page, "Network.requestWillBeSent");
         sent.map(|told| told["request"]["url"].as_str().unwrap().to_owned()).collect()
     }

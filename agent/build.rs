@@ -9,17 +9,24 @@ fn git(arguments: &[&str]) -> Option<String> {
     output.status.success().then(|| text.trim().to_owned())
 }
 
+/// Runs this script again when a file of the repository changes. Returns whether it exists.
+fn watch(name: &str) -> bool {
+    let path = git(&["rev-parse", "--git-path", name]).filter(|path| Path::new(path).exists());
+    if let Some(path) = &path {
+        println!("cargo::rerun-if-changed={path}");
+    }
+    path.is_some()
+}
+
 fn checked_out_commit() -> Option<String> {
     // A copy of the source may lie inside another project's repository.
     if git(&["rev-parse", "--show-prefix"])? != "agent/" {
         return None;
     }
-    // HEAD names a branch, so its log is the file that changes with every commit.
-    for name in ["HEAD", "logs/HEAD"] {
-        let path = git(&["rev-parse", "--git-path", name])?;
-        if Path::new(&path).exists() {
-            println!("cargo::rerun-if-changed={path}");
-        }
+    watch("HEAD");
+    // HEAD names a branch, so it does not change with a commit. Its log does, if there is one.
+    if !watch("logs/HEAD") && !watch("reftable") {
+        watch("refs/heads");
     }
     git(&["rev-parse", "--short=8", "HEAD"])
 }

@@ -5,11 +5,11 @@
 #   packaging/build.sh aarch64-unknown-linux-musl     # only this one
 #   packaging/build.sh host                           # for this machine's system, not static
 #
-# The output is in target/packages. `host` needs Rust, a C compiler and dpkg-deb. A static target also needs
-# its standard library (rustup target add TARGET) and a C compiler for musl: Debian's musl-tools for this
-# machine's own architecture; for the other one, or for both, cargo-zigbuild with ziglang
-# (cargo install --locked cargo-zigbuild; pip install ziglang). Missing tools are reported before anything
-# is built.
+# The output is in target/packages. `host` needs Rust and a C compiler; without dpkg-deb there is only the
+# tarball. A static target also needs its standard library (rustup target add TARGET) and a C compiler for
+# musl: Debian's musl-tools for this machine's own architecture; for the other one, or for both,
+# cargo-zigbuild with ziglang (cargo install --locked cargo-zigbuild; pip install ziglang). Missing tools are
+# reported before anything is built.
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -25,7 +25,8 @@ machine=$(uname -m)
 host=$(rustc -vV | sed -n 's/^host: //p')
 
 # One commit gives one package, byte for byte.
-SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || date +%s)}
+# Without .git, git would find the repository of a directory above.
+SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$([ -e .git ] && git log -1 --format=%ct || date +%s)}
 export SOURCE_DATE_EPOCH
 number=$(sed -n '/^\[workspace.package\]/,/^$/s/^version = "\(.*\)"/\1/p' Cargo.toml)
 version=$number+$(date -u -d "@$SOURCE_DATE_EPOCH" +%Y%m%d.%H%M)
@@ -108,7 +109,7 @@ for target in "$@"; do
   builder "$target" >/dev/null || missing=1
 done
 [ -z "$missing" ] || exit 1
-command -v dpkg-deb >/dev/null || { say "dpkg-deb is missing; install dpkg"; exit 1; }
+command -v dpkg-deb >/dev/null || say "dpkg-deb is missing, so no Debian package is made"
 
 mkdir -p "$out"
 work=$(mktemp -d)
@@ -133,14 +134,16 @@ mkdir "$work/texts"
 for target in "$@"; do
   triple=$target
   [ "$target" != host ] || triple=$host
-  case ${triple%%-*} in
-    x86_64) architecture=amd64 ;;
-    aarch64) architecture=arm64 ;;
-    *) architecture=$(dpkg --print-architecture) ;;
-  esac
   processor=${triple%%-*}
+  if command -v dpkg-deb >/dev/null; then
+    case $processor in
+      x86_64) architecture=amd64 ;;
+      aarch64) architecture=arm64 ;;
+      *) architecture=$(dpkg --print-architecture) ;;
+    esac
+    debian_package "$(programs "$target")" "$work/texts" "$architecture"
+  fi
   [ "$target" != host ] || processor=$processor-gnu
-  debian_package "$(programs "$target")" "$work/texts" "$architecture"
   tarball "$(programs "$target")" "$work/texts" "$processor"
 done
 ls -l "$out"

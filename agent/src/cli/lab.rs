@@ -15,10 +15,11 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> ExitCode {
     let own = std::env::current_exe().unwrap_or_default();
     let beside = own.with_file_name(LAB);
     let release = own.components().any(|part| part.as_os_str() == "release");
+    // The features of the whole workspace are those of the first run, whose build is then reused.
     let build =
-        if release { "cargo build --release -p debal-lab" } else { "cargo build -p debal-lab" };
+        if release { "build --release -p debal-lab" } else { "build --workspace --bin debal-lab" };
     if !beside.exists() {
-        build_under_cargo(build, release);
+        build_under_cargo(build);
     }
     let program = if beside.exists() { beside } else { PathBuf::from(LAB) };
     match Command::new(&program).args(words).status() {
@@ -29,7 +30,7 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> ExitCode {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
             eprintln!(
                 "training and benchmarks need the separate program {LAB}, which was not found: run \
-                 `{build}` in the source tree and install it next to {}",
+                 `cargo {build}` in the source tree and install it next to {}",
                 own.display()
             );
             ExitCode::from(1)
@@ -42,15 +43,13 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> ExitCode {
 }
 
 /// `cargo run` tells its program where cargo and the source are.
-fn build_under_cargo(build: &str, release: bool) {
+fn build_under_cargo(build: &str) {
     let (Some(cargo), Some(source)) =
         (std::env::var_os("CARGO"), std::env::var_os("CARGO_MANIFEST_DIR"))
     else {
         return;
     };
-    eprintln!("building {LAB} once ({build})");
-    let mode = release.then_some("--release");
-    let command = ["build", "-p", LAB].into_iter().chain(mode);
+    eprintln!("building {LAB} once (cargo {build})");
     // What goes wrong is on the screen; the program is then missing, and that is said.
-    let _ = Command::new(cargo).args(command).current_dir(Path::new(&source)).status();
+    let _ = Command::new(cargo).args(build.split(' ')).current_dir(Path::new(&source)).status();
 }

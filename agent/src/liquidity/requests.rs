@@ -17,6 +17,8 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 const READ_EVERY: Duration = Duration::from_secs(3);
+/// A large node is read less often, so that reading costs it and us the same share of a core.
+const PAUSE_PER_CHANNEL: Duration = Duration::from_millis(20);
 /// The pause is at least this many times as long as the node took to list its channels.
 const PAUSE_PER_READ: u32 = 20;
 /// lnd's failure detail for a lack of local balance.
@@ -71,17 +73,23 @@ impl<'a> RequestWatcher<'a> {
             return std::future::pending().await;
         }
         let answered = self.shared.approvals.requests();
-        let known: Vec<Request> = answered.iter().map(|answered| answered.request).collect();
-        self.trigger.borrow_mut().pass_ended(&known);
-        let mut pause = READ_EVERY;
+        let mut requests: Vec<Request> = answered.iter().map(|answered| answered.request).collect();
+        self.trigger.borrow_mut().pass_ended(&requests);
+        let channels = self.shared.approvals.picture(|picture| picture.channels.len());
+        let mut next_read = Instant::now() + read_pause(channels.unwrap_or(0), Duration::ZERO);
         loop {
-            tokio::time::sleep(pause).await;
+            // Failed forwards need no reading, so they are answered as quickly on any node.
+            tokio::time::sleep_until(next_read.min(Instant::now() + READ_EVERY)).await;
             let asked = Instant::now();
-            // The next pass reports a node that does not respond.
-            let Ok(channels) = self.node.channels().await else { continue };
-            pause = READ_EVERY.max(asked.elapsed().saturating_mul(PAUSE_PER_READ));
-            self.shared.htlcs.update(&channels);
-            let requests = self.requests(&channels);
+            if asked >= next_read {
+                let read = self.node.channels().await;
+                let count = read.as_ref().map_or(0, Vec::len);
+                next_read = Instant::now() + read_pause(count, asked.elapsed());
+                // The next pass reports a node that does not respond.
+                let Ok(channels) = read else { continue };
+                self.shared.htlcs.update(&channels);
+                requests = self.requests(&channels);
+            }
             let now_ms = u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX);
             if let Some(cause) = self.trigger.borrow_mut().poll(&requests, now_ms) {
                 return cause;
@@ -108,6 +116,12 @@ impl<'a> RequestWatcher<'a> {
     }
 }
 
+/// The time between two readings of so many channels, the last of which took `latency`.
+fn read_pause(channels: usize, latency: Duration) -> Duration {
+    let by_size = PAUSE_PER_CHANNEL.saturating_mul(u32::try_from(channels).unwrap_or(u32::MAX));
+    READ_EVERY.max(by_size).max(latency.saturating_mul(PAUSE_PER_READ))
+}
+
 fn to_json(answered: &AnsweredRequest) -> Value {
     json!({
         "cause": answered.request.name(),
@@ -132,5 +146,17 @@ impl LiquidityManager {
     /// The median of the forecast; `None` if that is over a week, or if there is no forecast.
     pub(crate) fn time_to_depletion(&self, channel: ChannelId) -> Option<Duration> {
         self.forecast(channel)?.time_to_depletion()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn large_and_slow_nodes_are_read_less_often() {
+        let pause_s = |channels, ms| read_pause(channels, Duration::from_millis(ms)).as_secs();
+        assert_eq!([pause_s(0, 0), pause_s(150, 150)], [3, 3]);
+        assert_eq!([pause_s(2_000, 100), pause_s(10, 500)], [40, 10]);
     }
 }

@@ -24,6 +24,21 @@ const SHORTAGE_GAP_S: u64 = 3_600;
 const CREDITED_WITHIN: Duration = Duration::from_secs(2);
 /// The first pause after a round that failed or left a payment open. It doubles.
 const RETRY_AFTER: Duration = Duration::from_secs(5);
+/// mimalloc keeps freed memory for at least a second.
+const PURGE_AFTER: Duration = Duration::from_millis(1_500);
+/// A block of this size has an allocator page of its own.
+const PURGE_BLOCK_BYTES: usize = 4 << 20;
+
+/// Sleeps, and meanwhile returns the memory that the pass has freed to the system.
+///
+/// mimalloc only does that when it frees a further page, which an idle agent may not do for
+/// minutes. Its direct call for it needs unsafe code.
+async fn idle(pause: Duration) {
+    let until_purge = pause.min(PURGE_AFTER);
+    tokio::time::sleep(until_purge).await;
+    drop(std::hint::black_box(Vec::<u8>::with_capacity(PURGE_BLOCK_BYTES)));
+    tokio::time::sleep(pause.saturating_sub(until_purge)).await;
+}
 
 pub(super) struct Rounds<'a> {
     keeper: Keeper<'a>,
@@ -98,7 +113,7 @@ impl<'a> Rounds<'a> {
             }
             // A manual payment wakes this loop when it has ended.
             self.may_have_paid = tokio::select! {
-                () = tokio::time::sleep(pause) => false,
+                () = idle(pause) => false,
                 () = desk.decided() => true,
                 cause = watcher.next_cause() => {
                     tracing::info!(?cause, "a pass starts before the next poll");

@@ -41,7 +41,10 @@ impl RecentForwards {
         // The last second may be incomplete.
         let next_s = self.forwards.last().map_or(from_s, |last| last.timestamp);
         self.invalidate_from(next_s);
-        self.forwards.extend(history.forwards_since(next_s)?.iter().map(seen_by_rules));
+        let new = history.forwards_since(next_s)?;
+        // The usual doubling would reserve room for a second week.
+        self.forwards.reserve_exact(new.len());
+        self.forwards.extend(new.iter().map(seen_by_rules));
         let first = self.position(now_s.saturating_sub(span_s));
         Ok(self.forwards.get(first..).unwrap_or_default().to_vec())
     }

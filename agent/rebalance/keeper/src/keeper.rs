@@ -5,6 +5,7 @@ use crate::desk::{ApprovalQueue, Picture};
 use crate::group::{Bidding, GroupOffers, GroupTerms};
 use crate::judge::{Assessment, Survey, plain, rename};
 use crate::look::{GraphCache, LONG_S, Look};
+use crate::quote::RouteSearch;
 use crate::requests::Decisions;
 use async_trait::async_trait;
 use debal_fees::{NodeState, Rules};
@@ -268,10 +269,11 @@ impl Keeper<'_> {
         assessed: &mut [Assessed<'_>],
     ) -> Result<Vec<Proposal>, KeeperError> {
         let (now_s, provided) = (survey.look.now_s, source.provided().await);
+        let search = &mut RouteSearch::new(self.node.hop_results().await);
         let needy = assessed.iter_mut().filter_map(|it| Some((it.need.take()?, it)));
         let mut needy: Vec<(Need, &mut Assessed<'_>)> = needy.collect();
         // Channels whose last search failed go last, so that they cannot starve the others.
-        let Last { misses, bidding, graph: GraphCache { search, .. }, .. } = &mut self.last;
+        let Last { misses, bidding, .. } = &mut self.last;
         // Those that the group has left unserved, and that have a route, go first.
         let falls_back = |id: &u64| group.is_some_and(|it| it.planned.contains(id));
         misses.retain(|id, _| !(falls_back(id) && bidding.has_route(*id)));

@@ -2,7 +2,6 @@
 //!
 //! Plans are made over [`Still`]: whatever a plan does, no HTLC can leave by it.
 
-use crate::quote::RouteSearch;
 use async_trait::async_trait;
 use debal_rebalance::ask::HANGS_S;
 use debal_rebalance::map::Key;
@@ -82,7 +81,7 @@ impl Look {
     }
 }
 
-/// The public graph between passes, with the route search on it.
+/// The public graph between passes.
 #[derive(Debug, Default)]
 pub(crate) struct GraphCache {
     graph: Option<Graph>,
@@ -90,7 +89,6 @@ pub(crate) struct GraphCache {
     pub(crate) read_s: u64,
     /// Our channels that it lacked then. A node may never list one, such as a pruned channel.
     unlisted: BTreeSet<u64>,
-    pub(crate) search: RouteSearch,
 }
 
 impl GraphCache {
@@ -103,14 +101,10 @@ impl GraphCache {
     ) -> Result<Look> {
         let is_fresh = (self.read_s..self.read_s.saturating_add(max_age_s)).contains(&now_s);
         let known = self.graph.take().filter(|_| is_fresh);
-        if known.is_none() {
-            self.search = RouteSearch::default();
-        }
         let (look, fresh) = Look::reusing(node, known, &self.unlisted, now_s).await?;
         if fresh {
-            *self = Self { read_s: now_s, unlisted: look.unlisted(), ..Self::default() };
+            *self = Self { read_s: now_s, unlisted: look.unlisted(), graph: None };
         }
-        self.search.begin_pass(node.hop_results().await);
         Ok(look)
     }
 

@@ -18,33 +18,28 @@ use std::path::Path;
 /// A second search is made for sources that would save this share of a need's value.
 const SAVING_PPM: u32 = 200_000;
 
-/// The route search of the passes that use one graph.
+/// The route search of one pass. Its index of the public graph takes several times the memory of
+/// the graph itself, and a small part of the pass to build, so it is not kept for the next one.
 #[derive(Debug, Default)]
 pub(crate) struct RouteSearch {
     quoter: Option<Quoter>,
-    /// Whether the quoter has the balances of the current pass.
-    current: bool,
     /// What the node's payments had found when the pass began.
     hop_results: Vec<HopResult>,
 }
 
 impl RouteSearch {
-    pub(crate) fn begin_pass(&mut self, hop_results: Vec<HopResult>) {
-        self.current = false;
-        self.hop_results = hop_results;
+    pub(crate) const fn new(hop_results: Vec<HopResult>) -> Self {
+        Self { quoter: None, hop_results }
     }
 
     /// Prepared on first use, since most passes search for no route.
     fn quoter(&mut self, look: &Look, state: Option<&Path>) -> &mut Quoter {
-        let node = || (look.info.clone(), look.channels.clone(), &look.graph);
-        let mut quoter = match self.quoter.take() {
-            Some(quoter) if self.current => return self.quoter.insert(quoter),
-            Some(quoter) => quoter.updated(node(), state, look.now_s),
-            None => Quoter::new(node(), state, look.now_s),
-        };
-        quoter.import(&self.hop_results);
-        self.current = true;
-        self.quoter.insert(quoter)
+        self.quoter.get_or_insert_with(|| {
+            let node = (look.info.clone(), look.channels.clone(), &look.graph);
+            let mut quoter = Quoter::new(node, state, look.now_s);
+            quoter.import(&self.hop_results);
+            quoter
+        })
     }
 }
 

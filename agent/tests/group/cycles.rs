@@ -6,6 +6,7 @@ use debal_protocol::ChannelId;
 use debal_test_support::needs;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 const EPOCH_MS: u64 = 4_000;
@@ -259,6 +260,53 @@ fn two_members_rebalance_through_non_members_whichever_agent_is_killed() {
     println!("{}{}", harness.text(0, &["cycles"]), harness.text(0, &["group", "status"]));
 }
 
+/// One member's view of a channel with another.
+#[derive(Debug)]
+struct OwnChannel {
+    owner: String,
+    id: String,
+    local_sat: i64,
+    capacity_sat: i64,
+}
+
+impl OwnChannel {
+    fn is_balanced(&self) -> bool {
+        (20..=80).contains(&(100 * self.local_sat / self.capacity_sat))
+    }
+
+    fn apply(&mut self, cycle: &Value) {
+        for hop in cycle["route"].as_array().unwrap() {
+            if hop["channel"] == self.id {
+                let sat = number(&hop["amount_msat"]) / 1_000;
+                self.local_sat += if hop["node"] == self.owner { -sat } else { sat };
+            }
+        }
+    }
+}
+
+fn member_channels(harness: &Harness, members: &[usize]) -> Vec<OwnChannel> {
+    let mut all = Vec::new();
+    for member in members {
+        for channel in channels(harness, *member) {
+            if members.iter().any(|peer| channel["remote_pubkey"] == harness.key(*peer)) {
+                all.push(OwnChannel {
+                    owner: harness.key(*member).to_owned(),
+                    id: ChannelId(number(&channel["scid"]).unsigned_abs()).to_string(),
+                    local_sat: number(&channel["local_balance"]),
+                    capacity_sat: number(&channel["capacity"]),
+                });
+            }
+        }
+    }
+    all
+}
+
+fn online_members(harness: &Harness, node: usize) -> usize {
+    let status = harness.group_status(node);
+    let members = status["members"].as_array().into_iter().flatten();
+    members.filter(|member| member["online"] == true).count()
+}
+
 #[needs(lnd)]
 #[test]
 fn four_members_with_targets_and_no_fees_to_spend_are_balanced_after_two_epochs() {
@@ -288,22 +336,29 @@ fn four_members_with_targets_and_no_fees_to_spend_are_balanced_after_two_epochs(
         harness.configure(member, "group", &targets);
         harness.start(member);
     }
+    let opening = member_channels(&harness, &members);
+    // Every cycle passes node 0, so no epoch is spent on the part of the group that joins first.
+    harness.agents[0].request(json!({ "op": "drain", "on": true }));
     harness.form_group(&members, 2 * EPOCH_MS);
-    let mut shares = Vec::new();
-    harness.until("balanced channels between the members", || {
-        let all = members.into_iter().flat_map(|member| channels(&harness, member));
-        let share = |it: Value| {
-            let id = ChannelId(number(&it["scid"]).unsigned_abs());
-            (id, 100 * number(&it["local_balance"]) / number(&it["capacity"]))
-        };
-        shares = all.filter(|it| it["remote_pubkey"] != harness.key(4)).map(share).collect();
-        let idle = members.iter().all(|it| total(&harness, *it, "open") == 0);
-        idle && shares.iter().all(|(_, percent)| (20..=80).contains(percent))
+    harness.until("all members in every view", || {
+        members.iter().all(|member| online_members(&harness, *member) == members.len())
     });
-    let all = cycles(&harness, 0);
-    let committed = all.iter().filter(|it| it["outcome"] == "committed");
-    let epochs: std::collections::BTreeSet<_> = committed.map(|it| it["epoch"].as_u64()).collect();
-    println!("{shares:?} in epochs {epochs:?}\n{}", harness.text(0, &["cycles"]));
-    assert!(epochs.len() <= 2, "{all:#?}");
+    harness.agents[0].request(json!({ "op": "drain", "on": false }));
+    harness.until("balanced channels between the members", || {
+        let is_balanced = member_channels(&harness, &members).iter().all(OwnChannel::is_balanced);
+        is_balanced && members.iter().all(|member| total(&harness, *member, "open") == 0)
+    });
+
+    // Further epochs may have passed before the poll, so the first two are replayed.
+    let mut committed = cycles(&harness, 0);
+    committed.retain(|cycle| cycle["outcome"] == "committed");
+    let epochs: BTreeSet<i64> = committed.iter().map(|cycle| number(&cycle["epoch"])).collect();
+    let first_two: Vec<i64> = epochs.into_iter().take(2).collect();
+    committed.retain(|cycle| first_two.contains(&number(&cycle["epoch"])));
+    println!("{}", harness.text(0, &["cycles"]));
+    for mut channel in opening {
+        committed.iter().for_each(|cycle| channel.apply(cycle));
+        assert!(channel.is_balanced(), "{channel:?} after epochs {first_two:?}");
+    }
     assert_eq!(members.map(|member| total(&harness, member, "cost_msat")), [0; 4]);
 }

@@ -92,11 +92,13 @@ fn kill_both_agents_and_the_sellers_node(ring: &mut Ring) {
     ring.proxy.resume(&[BUYER, SELLER]);
 }
 
-/// Starts both agents, and returns the node whose agent has reached `point`.
+/// Starts the agents that are down, and returns the node whose agent has reached `point`.
 fn run_swap_to(ring: &mut Ring, point: Breakpoint) -> usize {
     ring.proxy.run_to(point, || {
         // One agent may reach the point before the other is ready.
-        ring.agents[..=SELLER].iter_mut().for_each(|agent| agent.spawn_agent(&[]));
+        for agent in ring.agents[..=SELLER].iter_mut().filter(|agent| !agent.is_started()) {
+            agent.spawn_agent(&[]);
+        }
         mine_until(&ring.lab, point.method, || ring.proxy.is_stopped());
     })
 }
@@ -115,6 +117,13 @@ fn swap_with_three_crashes(ring: &mut Ring, points: &SwapKillPoints) {
     assert_eq!(funder, BUYER);
     kill_both_agents_and_the_sellers_node(ring);
 
+    if points.funding.moment == Moment::Before {
+        // The seller gives up after six blocks without the funding.
+        ring.agents[BUYER].start();
+        wait_for("the funding to be published", LIMIT, || {
+            ring.lab.try_cli(BUYER, &["walletbalance"]).unwrap()["unconfirmed_balance"] != "0"
+        });
+    }
     run_swap_to(ring, points.payment);
     let is_settled = points.payment.method == SETTLE && points.payment.moment == Moment::After;
     ring.wait_for_open_htlcs(usize::from(!is_settled));
@@ -126,7 +135,10 @@ fn swap_with_three_crashes(ring: &mut Ring, points: &SwapKillPoints) {
     kill_both_agents_and_the_sellers_node(ring);
 
     ring.agents[..=SELLER].iter_mut().for_each(Agent::start);
-    let has_ended = |agent: &Agent| agent.json("swaps")["swaps"][0]["stage"] == "done";
+    // The seller also lists the requests that came to nothing.
+    let has_ended = |agent: &Agent| {
+        agent.json("swaps")["swaps"].as_array().unwrap().iter().any(|swap| swap["stage"] == "done")
+    };
     mine_until(&ring.lab, "the end of the swap", || ring.agents[..=SELLER].iter().all(has_ended));
 }
 

@@ -259,7 +259,7 @@ impl GroupReport {
             _ => "They keep forwarding payments that would go through the hub",
         };
         let together = format!(
-            "A shared cycle costs {} ppm and refills three members. {effect}.",
+            "A shared cycle costs {} ppm and serves three members. {effect}.",
             economy::SHARED_COST_PPM,
         );
         let explained = ARM_NAMES.into_iter().zip([off, alone, together]);

@@ -105,12 +105,14 @@ fn group_details(
 ) -> Result<(), DrawingError> {
     page.push_str("<h2>More figures</h2>");
     comparison(page, group.detail_rows(report))?;
+    let refusals = &report.cycles.refusals;
+    let refused = if refusals.is_empty() { "none".to_owned() } else { reasons(refusals) };
     write!(
         page,
         "<p>{} of {} epochs had a leader. Cycles that a member refused: {}.</p>",
         report.elections.certified,
         report.epochs,
-        escape(&reasons(&report.cycles.refusals)),
+        escape(&refused),
     )?;
     Ok(())
 }

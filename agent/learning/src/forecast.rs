@@ -163,9 +163,8 @@ impl Forecast {
     /// What people see: the odds and the times, as integers.
     pub fn report(&self, at_s: [u64; 3], horizon_s: u64) -> Report {
         let (depleted_ppm, saturated_ppm) = self.odds_ppm(at_s);
-        let times = |passage: &Passage| {
-            [0.1, 0.5, 0.9].map(|p| passage.quantile(p, horizon_s as f64).map(|s| s.round() as u64))
-        };
+        let times =
+            |passage: &Passage| [0.1, 0.5, 0.9].map(|p| passage.rounded_quantile(p, horizon_s));
         Report {
             at_s,
             depleted_ppm,

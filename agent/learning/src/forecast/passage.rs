@@ -53,6 +53,16 @@ impl Passage {
     /// Seconds after which the barrier is reached with probability `p`; nothing if that is not
     /// within `horizon_s`.
     pub fn quantile(&self, p: f64, horizon_s: f64) -> Option<f64> {
+        self.bisect(p, horizon_s, |_, _| false)
+    }
+
+    /// [`Self::quantile`] rounded to seconds, which needs a third of its steps.
+    pub(super) fn rounded_quantile(&self, p: f64, horizon_s: u64) -> Option<u64> {
+        let seconds = self.bisect(p, horizon_s as f64, |low, high| low.round() == high.round())?;
+        Some(seconds.round() as u64)
+    }
+
+    fn bisect(&self, p: f64, horizon_s: f64, is_precise: fn(f64, f64) -> bool) -> Option<f64> {
         if self.distance <= 0.0 {
             return Some(0.0);
         }
@@ -61,6 +71,9 @@ impl Passage {
         }
         let (mut low, mut high) = (0.0, horizon_s);
         for _ in 0..60 {
+            if is_precise(low, high) {
+                break;
+            }
             let middle = 0.5 * (low + high);
             if self.probability_within(middle) < p { low = middle } else { high = middle }
         }
@@ -93,6 +106,17 @@ fn known(distance: f64, drift: f64, variance: f64, seconds: f64) -> f64 {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+
+    #[test]
+    fn a_rounded_quantile_is_the_exact_one_rounded() {
+        for distance in [0.0, 1e3, 3e7, 5e8, 1e12] {
+            let passage = Passage { distance, drift: 9e3, variance: 4e10, drift_variance: 1e6 };
+            for p in [0.1, 0.5, 0.9] {
+                let exact = passage.quantile(p, 604_800.0).map(|seconds| seconds.round() as u64);
+                assert_eq!(passage.rounded_quantile(p, 604_800), exact, "{distance} {p}");
+            }
+        }
+    }
 
     fn passage(distance: f64, drift: f64, variance: f64) -> Passage {
         Passage { distance, drift, variance, drift_variance: 0.0 }

@@ -1,7 +1,7 @@
 //! Many dry runs on one reading of the node.
 //!
 //! On the public graph, indexing it and running the GNN take several times longer than a search.
-//! So the index is built once per graph, and the GNN runs once per set of balances.
+//! So the index is built once per [`Quoter`], and the GNN runs once per set of balances.
 
 use crate::ask::{Ask, Read};
 use crate::belief::ModelGraph;

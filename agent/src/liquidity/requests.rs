@@ -76,15 +76,18 @@ impl<'a> RequestWatcher<'a> {
         let mut requests: Vec<Request> = answered.iter().map(|answered| answered.request).collect();
         self.trigger.borrow_mut().pass_ended(&requests);
         let channels = self.shared.approvals.picture(|picture| picture.channels.len());
-        let mut next_read = Instant::now() + read_pause(channels.unwrap_or(0), Duration::ZERO);
+        let mut pause = read_pause(channels.unwrap_or(0), Duration::ZERO);
+        let mut next_read = Instant::now() + pause;
         loop {
             // Failed forwards need no reading, so they are answered as quickly on any node.
             tokio::time::sleep_until(next_read.min(Instant::now() + READ_EVERY)).await;
             let asked = Instant::now();
             if asked >= next_read {
                 let read = self.node.channels().await;
-                let count = read.as_ref().map_or(0, Vec::len);
-                next_read = Instant::now() + read_pause(count, asked.elapsed());
+                if let Ok(channels) = &read {
+                    pause = read_pause(channels.len(), asked.elapsed());
+                }
+                next_read = Instant::now() + pause;
                 // The next pass reports a node that does not respond.
                 let Ok(channels) = read else { continue };
                 self.shared.htlcs.update(&channels);

@@ -195,7 +195,8 @@ impl Keeper<'_> {
         if let Some(terms) = &group {
             self.last.bidding.begin(terms, &needs.keys().copied().collect(), now_s);
         }
-        let proposals = self.choose_all(&survey, source, group.as_ref(), &mut assessed).await?;
+        let mut proposals = self.choose_all(&survey, source, group.as_ref(), &mut assessed).await?;
+        proposals.sort_by_key(|proposal| Reverse(proposal.net_msat()));
         let version = group.as_ref().map(|_| (look.graph.edges.len(), self.last.graph.read_s));
         let fresh = std::mem::replace(&mut self.last.shared_graph, version) != version;
         let mut asks_ppm = BTreeMap::new();
@@ -329,7 +330,6 @@ impl Keeper<'_> {
             proposals.extend(chosen);
         }
         self.release_cycles(&cycles_expected, now_s)?;
-        proposals.sort_by_key(|proposal| Reverse(proposal.net_msat()));
         Ok(proposals)
     }
 

@@ -9,6 +9,7 @@ use crate::v1::genesis::{Founding, GenesisFile, MemberEntry, member_entry, netwo
 use crate::{clock, init};
 use debal_protocol::NodeId;
 use debal_protocol::time::Timetable;
+use debal_test_support::wait_for_async;
 use serde_json::Value;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -132,6 +133,16 @@ pub async fn open(agents: [&Agent; 2], channel: &str, capacity: u64, local: u64)
     let propose = Op::OpenChannel(opening(channel, first, capacity, capacity - local));
     let opened = tokio::time::timeout(LIMIT, agents[1].service().run(propose)).await;
     assert_eq!(opened.unwrap().unwrap()["channel"], channel);
+    // An agent answers a peer's proposal even before it has identified that peer, and until then it
+    // refuses to pay over the channel.
+    for agent in agents {
+        wait_for_async("a usable channel", LIMIT, async || {
+            let listed = ask(agent, Op::Channels).await;
+            let mut channels = listed["channels"].as_array().unwrap().iter();
+            channels.any(|entry| entry["channel"] == channel && entry["peer_up"] == true)
+        })
+        .await;
+    }
 }
 
 /// One operation, unwrapped.

@@ -13,8 +13,10 @@ use std::ops::{ControlFlow, Range};
 
 /// Nanoseconds of a second.
 pub(crate) const SECOND_NS: i64 = 1_000_000_000;
-/// Each channel appends to its own page of two indexes. With SQLite's default of 2 MiB, a large
-/// node's pages are written out and read back for almost every row.
+/// SQLite's own default.
+const DEFAULT_CACHE_KIB: i64 = 2_000;
+/// Each channel appends to its own page of two indexes. With the default cache, a large node's
+/// pages are written out and read back for almost every row.
 const INSERT_CACHE_KIB: i64 = 32 * 1_024;
 
 const FORWARD_COLUMNS: &str = "timestamp_ns, channel_in, channel_out, in_msat, out_msat, fee_msat";
@@ -39,6 +41,10 @@ impl FeeHistory {
             let transaction = self.connection.transaction()?;
             let new = insert_forwards(&transaction, all)?;
             transaction.commit()?;
+            // The C allocator can only return the cache to the system if nothing lies above it, so
+            // it is freed before the next statement allocates anything.
+            self.connection.release_memory()?;
+            self.connection.pragma_update(None, "cache_size", -DEFAULT_CACHE_KIB)?;
             Ok(new)
         })();
         self.wrap(added)

@@ -11,6 +11,9 @@ use hyper::body::Incoming;
 use hyper::header::HeaderValue;
 use std::pin::Pin;
 
+/// Only the graph and pages of history are larger.
+const LARGE_BODY_BYTES: usize = 4 << 20;
+
 /// The macaroon as a header value that is never logged and never put into a compression table.
 pub(crate) fn secret(macaroon: &Macaroon) -> Result<HeaderValue, Failure> {
     let value = HeaderValue::from_str(macaroon.hex());
@@ -28,6 +31,11 @@ pub(crate) async fn collect(mut body: Incoming, limit_bytes: usize) -> Result<Ve
         let Ok(data) = frame.into_data() else { continue };
         if buffer.len() + data.len() > limit_bytes {
             return Err(Failure::TooLarge);
+        }
+        if buffer.len() > LARGE_BODY_BYTES {
+            // Untouched pages take no memory, but each doubling would leave a copy of the body with
+            // the allocator. Where the system refuses the reservation, the buffer doubles anyway.
+            let _ = buffer.try_reserve_exact(limit_bytes - buffer.len());
         }
         buffer.extend_from_slice(&data);
     }

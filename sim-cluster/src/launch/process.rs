@@ -145,10 +145,14 @@ impl Drop for Process {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
+    use debal_test_support::wait_for;
+    use rustix::io::Errno;
+    use rustix::process::{WaitOptions, waitpid};
     use std::path::Path;
+    use std::time::Duration;
 
     fn sleeper(directory: &Path) -> Box<dyn Running> {
-        let script = "echo started; exec sleep 600".to_owned();
+        let script = "echo $$; exec sleep 600".to_owned();
         let starter = ProcessStarter::new("/bin/sh".into(), vec!["-c".to_owned(), script]);
         let at = |name: &str| directory.join(name);
         let (index, node) = (0, String::new());
@@ -174,10 +178,14 @@ mod tests {
     fn a_dropped_process_is_gone_even_when_it_was_paused() {
         let directory = tempfile::tempdir().unwrap();
         let mut process = sleeper(directory.path());
+        let pid = wait_for("the process id", Duration::from_secs(60), || {
+            let log = std::fs::read_to_string(directory.path().join("log")).unwrap();
+            log.trim().parse().ok().and_then(Pid::from_raw)
+        });
         process.signal(Signal::Pause).unwrap();
         drop(process);
-        // Dropping reaps, so a second wait would fail: there is no child left to wait for.
-        assert!(rustix::process::wait(rustix::process::WaitOptions::NOHANG).is_err());
+        // Dropping reaps the child. A wait for any child would see those of other tests.
+        assert_eq!(waitpid(Some(pid), WaitOptions::NOHANG).unwrap_err(), Errno::CHILD);
     }
 
     #[test]

@@ -13,6 +13,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 const SEND: &str = "/routerrpc.Router/SendToRouteV2";
+const TRACK: &str = "/routerrpc.Router/TrackPaymentV2";
+/// More than a payer makes in half a minute.
+const REFUSED_LOOKUPS: u32 = 40;
 
 pub struct Scripted {
     pub network: Network,
@@ -95,7 +98,15 @@ async fn a_lost_answer_is_ambiguous_and_the_hash_is_never_handed_over_again() {
         let lab = Scripted::start(Wire::Grpc).await;
         let (_, pay) = lab.leg().await;
         lab.fakes[0].fail(SEND, 1, fault);
+        // The first lookup precedes the payment. A later one could find it on disk before the
+        // answer is lost, and then nothing would be ambiguous.
+        for lookup in 2..=REFUSED_LOOKUPS {
+            lab.fakes[0].fail(TRACK, lookup, Fault::Refuse("busy"));
+        }
         assert_eq!(lab.nodes[0].pay_peer(pay.clone()).await, Err(Error::Ambiguous));
+        while lab.fakes[0].count(TRACK) < REFUSED_LOOKUPS as usize {
+            lab.nodes[0].outgoing(pay.hash).await.unwrap_err();
+        }
         let state = lab.nodes[0].state(pay.hash).await.unwrap();
         assert_eq!(state.outgoing == Outgoing::InFlight, left, "{state:?}");
         // Unknown is not failed.

@@ -111,8 +111,9 @@ impl Proxy {
     /// Returns the port that leads to the gRPC interface of a node.
     pub fn listen(&self, node: usize, lnd_directory: &Path, lnd_port: u16) -> u16 {
         let port = debal_ports::reserve().unwrap();
-        let listener = self.runtime.block_on(TcpListener::bind((Ipv4Addr::LOCALHOST, port)));
-        let listener = listener.unwrap();
+        // A child that another test is starting may still have a copy of the reservation's probe.
+        let bind = || self.runtime.block_on(TcpListener::bind((Ipv4Addr::LOCALHOST, port)));
+        let listener = wait_for("the reserved port", crate::LIMIT, bind);
         let (acceptor, connector) = tls(lnd_directory);
         let state = Arc::clone(&self.state);
         let last_payer = Arc::clone(&self.last_payer);

@@ -174,8 +174,11 @@ async fn a_stream_that_is_silent_from_the_start_is_open_all_the_same() {
         let lnd = only_with(&fake, transport, config);
         let name = "/routerrpc.Router/SubscribeHtlcEvents";
         fake.fail(name, 1, Fault::Slow(Duration::from_millis(900)));
-        let mut events = lnd.subscribe_htlc_events().await.unwrap();
+        // On a busy machine the handshake may time out. No call has then reached the node.
+        let subscribe = async || lnd.subscribe_htlc_events().await;
+        let mut events = wait_for_async("a connection", LIMIT, subscribe).await;
         assert!(events.next().await.unwrap().is_ok(), "{transport}");
+        assert_eq!(fake.count(name), 1, "{transport}");
     }
 }
 

@@ -74,7 +74,7 @@ fn four_nodes_form_a_group_with_one_command_each_and_outlive_its_founder() {
     harness.kill(1);
     harness.until("the two to lapse", || count(&harness.group_status(2), "lapsed", true) == 2);
     agreed(&harness, &[2, 3], 4);
-    assert!(harness.log(2).contains("has had no leader"));
+    two_skipped_epochs_cause_a_warning(&harness, 2);
     the_certificate_names_who_was_counted(&harness, &status);
 
     // Two of four cannot remove anybody; the vote of a third, which is back, completes it.
@@ -94,6 +94,24 @@ fn four_nodes_form_a_group_with_one_command_each_and_outlive_its_founder() {
     harness.text(2, &["group", "leave"]);
     assert!(harness.agents[2].refusal(&["group", "join", &invitation]).contains("has been used"));
     assert_eq!(count(&agreed(&harness, &[0, 1, 3], 2), "role", "guest"), 1);
+}
+
+/// Two kills within one epoch cost two epochs. If an epoch begins between them, the first member
+/// lapses earlier, and they can cost only one.
+fn two_skipped_epochs_cause_a_warning(harness: &Harness, node: usize) {
+    harness.until("a warning exactly after two epochs without a leader", || {
+        let events = harness.json(node, &["events", "--kind", "epoch_skipped"]);
+        let events = events.as_array().unwrap().iter();
+        let skipped: Vec<u64> =
+            events.map(|event| event["detail"]["epoch"].as_u64().unwrap()).collect();
+        let two_in_a_row = skipped.iter().any(|epoch| skipped.contains(&(epoch + 1)));
+        let warned = harness.log(node).contains("has had no leader");
+        if !skipped.is_empty() && warned == two_in_a_row {
+            Ok(())
+        } else {
+            Err(format!("skipped epochs {skipped:?}, warned: {warned}"))
+        }
+    });
 }
 
 fn a_second_agent_on_the_same_node_is_refused(harness: &Harness) {

@@ -15,7 +15,6 @@ const CHILD_DIR: &str = "DEBAL_STORE_TEST_LOCK_DIR";
 
 /// Runs only as a child: takes the lock, says so, and waits until its standard input is closed.
 #[test]
-#[ignore = "the child process of another test"]
 fn child() {
     let Some(dir) = std::env::var_os(CHILD_DIR) else { return };
     let outcome = DirLock::acquire(Path::new(&dir));
@@ -37,7 +36,7 @@ fn alone() -> MutexGuard<'static, ()> {
 /// Starts a child on `dir` and returns it with the line it printed.
 fn start_child(dir: &Path) -> (Child, String) {
     let mut child = Command::new(std::env::current_exe().unwrap())
-        .args(["--exact", "child", "--ignored", "--nocapture", "--test-threads=1"])
+        .args(["--exact", "child", "--nocapture", "--test-threads=1"])
         .env(CHILD_DIR, dir)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())

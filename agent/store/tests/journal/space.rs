@@ -166,7 +166,6 @@ const SMALL_DISK: &str = "DEBAL_STORE_TEST_SMALL_DISK";
 
 /// Runs only as a child of the next test: fills a real file system of 64 KiB.
 #[test]
-#[ignore = "the child process of another test"]
 fn child_on_a_small_disk() {
     let Some(dir) = std::env::var_os(SMALL_DISK) else { return };
     let dir = std::path::Path::new(&dir);
@@ -198,7 +197,7 @@ fn a_real_full_disk_is_met_by_the_allocation_and_loses_nothing() {
         .args(["--user", "--map-root-user", "--mount", "sh", "-c", script, "sh"])
         .arg(dir.path())
         .arg(std::env::current_exe().unwrap())
-        .args(["--exact", "space::child_on_a_small_disk", "--ignored", "--nocapture"])
+        .args(["--exact", "space::child_on_a_small_disk", "--nocapture"])
         .env(SMALL_DISK, dir.path())
         .output();
     match output {

@@ -19,7 +19,6 @@ const INJECTED: &str = "injected";
 
 /// The second process: it sends when it is told where to, and prints what became of it.
 #[tokio::test]
-#[ignore = "the child process of another test"]
 async fn sender() {
     let Ok(ports) = std::env::var(PORTS) else { return };
     let [https, smtp, security] = ports.split(',').collect::<Vec<_>>()[..] else { panic!() };
@@ -34,7 +33,7 @@ async fn sender() {
 
 fn send(ports: &str, trusted: &std::path::Path) -> String {
     let mut sender = Command::new(std::env::current_exe().unwrap());
-    sender.args(["--exact", "secure::sender", "--ignored", "--nocapture"]).env(PORTS, ports);
+    sender.args(["--exact", "secure::sender", "--nocapture"]).env(PORTS, ports);
     let output = sender.env("SSL_CERT_FILE", trusted).env_remove("SSL_CERT_DIR").output().unwrap();
     String::from_utf8(output.stdout).unwrap()
 }

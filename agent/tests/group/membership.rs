@@ -6,6 +6,9 @@ use debal_test_support::needs;
 use serde_json::Value;
 
 const ALL: [usize; 4] = [0, 1, 2, 3];
+/// An outage usually costs two epochs. A member that has missed the same votes before has a leader
+/// sooner (G22), and no warning is due. A restart makes it forget those votes.
+const OUTAGE_ATTEMPTS: usize = 5;
 
 fn count(status: &Value, field: &str, value: impl Into<Value>) -> usize {
     let value = value.into();
@@ -69,12 +72,8 @@ fn four_nodes_form_a_group_with_one_command_each_and_outlive_its_founder() {
     a_second_agent_on_the_same_node_is_refused(&harness);
 
     // The founder and one more are gone. `debal-group` tests how many epochs that costs.
-    agreed(&harness, &ALL, 4);
-    harness.kill(0);
-    harness.kill(1);
-    harness.until("the two to lapse", || count(&harness.group_status(2), "lapsed", true) == 2);
-    agreed(&harness, &[2, 3], 4);
-    two_skipped_epochs_cause_a_warning(&harness, 2);
+    lose_two_voters_for_two_epochs(&mut harness);
+    assert!(harness.log(2).contains("has had no leader"));
     the_certificate_names_who_was_counted(&harness, &status);
 
     // Two of four cannot remove anybody; the vote of a third, which is back, completes it.
@@ -96,9 +95,28 @@ fn four_nodes_form_a_group_with_one_command_each_and_outlive_its_founder() {
     assert_eq!(count(&agreed(&harness, &[0, 1, 3], 2), "role", "guest"), 1);
 }
 
-/// Two kills within one epoch cost two epochs. If an epoch begins between them, the first member
-/// lapses earlier, and they can cost only one.
-fn two_skipped_epochs_cause_a_warning(harness: &Harness, node: usize) {
+fn lose_two_voters_for_two_epochs(harness: &mut Harness) {
+    for attempt in 0..OUTAGE_ATTEMPTS {
+        if attempt > 0 {
+            harness.kill(2);
+            harness.kill(3);
+            for node in ALL {
+                harness.start(node);
+            }
+        }
+        agreed(harness, &ALL, 4);
+        harness.kill(0);
+        harness.kill(1);
+        harness.until("the two to lapse", || count(&harness.group_status(2), "lapsed", true) == 2);
+        agreed(harness, &[2, 3], 4);
+        if skipped_two_epochs_in_a_row(harness, 2) {
+            break;
+        }
+    }
+}
+
+/// Also checks that the node has warned exactly in that case.
+fn skipped_two_epochs_in_a_row(harness: &Harness, node: usize) -> bool {
     harness.until("a warning exactly after two epochs without a leader", || {
         let events = harness.json(node, &["events", "--kind", "epoch_skipped"]);
         let events = events.as_array().unwrap().iter();
@@ -107,11 +125,11 @@ fn two_skipped_epochs_cause_a_warning(harness: &Harness, node: usize) {
         let two_in_a_row = skipped.iter().any(|epoch| skipped.contains(&(epoch + 1)));
         let warned = harness.log(node).contains("has had no leader");
         if !skipped.is_empty() && warned == two_in_a_row {
-            Ok(())
+            Ok(two_in_a_row)
         } else {
             Err(format!("skipped epochs {skipped:?}, warned: {warned}"))
         }
-    });
+    })
 }
 
 fn a_second_agent_on_the_same_node_is_refused(harness: &Harness) {

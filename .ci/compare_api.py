@@ -5,21 +5,30 @@
 
 cargo-semver-checks runs on each library that changed. It ignores the types in signatures,
 hand-written trait implementations and re-exports from other crates, so those are compared here.
+So are additions: outside `debal::daemon`, a new public item must be `#[doc(hidden)]`.
 """
 
 import gc
 import hashlib
 import json
+import re
 import subprocess
 import sys
 from pathlib import Path
+from typing import NamedTuple
 
 TYPES = ("struct", "enum", "union", "trait", "type_alias")
 # Marks a type that users cannot name.
 PRIVATE = "(private)"
-# Fields whose type had no public name in the release. agent/rebalance/tests/suggest.rs pins its
-# members, which this script cannot compare.
-NAMED_SINCE = {"debal_rebalance::cli::Args::access": "debal_access::Access"}
+# The one module whose documented API may grow.
+LIBRARY = "debal::daemon::"
+# Hidden items are internal, except these, which were released before that rule.
+RELEASED_HIDDEN = {
+    "debal::intercept_messages",
+    "debal_fees_history::FeeHistory::plan",
+    "sim_cluster::passthrough::DISHONEST",
+    "sim_cluster::passthrough::run_dishonest",
+}
 # What cargo-semver-checks exits with when it ran and found a break.
 LINTS_FAILED = 100
 # These lints also fire for an item that is re-exported from another crate. `signatures` follows
@@ -30,9 +39,26 @@ REMOVALS = [
 ]
 
 
+class Signature(NamedTuple):
+    """A public item as its callers see it."""
+
+    text: str
+    hidden: bool
+    # True in `debal::daemon`, and for a trait implementation, since a derived one cannot be hidden.
+    may_be_added: bool
+
+
+def named_types(text):
+    return set(re.findall(r"\w+(?:::\w+)+", text))
+
+
 def unpack(tagged):
     """The variant and content of one of rustdoc's enums."""
     return (tagged, None) if isinstance(tagged, str) else next(iter(tagged.items()))
+
+
+def is_hidden(item):
+    return any("doc(hidden)" in str(attribute) for attribute in item["attrs"])
 
 
 def member_ids(kind, inner):
@@ -48,8 +74,12 @@ class Api:
 
     def __init__(self, directory):
         self.files, self.features, self.crates = {}, {}, {}
+        # Also procedural macros, whose items are not compared.
+        self.libraries = set()
         for package in json.loads((directory / "metadata").read_bytes())["packages"]:
             for target in package["targets"]:
+                if any(kind.endswith(("lib", "proc-macro")) for kind in target["kind"]):
+                    self.libraries.add(package["name"])
                 if "lib" in target["kind"]:
                     name = target["name"].replace("-", "_")
                     self.files[package["name"]] = directory / f"{name}.json"
@@ -63,10 +93,20 @@ class Api:
         }
         # (public path, is a type) -> (crate, item)
         self.public = {}
+        # The paths without a hidden segment, also of modules and of re-exports from other projects.
+        self.documented = set()
         for name, crate in self.crates.items():
-            self.walk(name, *self.find(crate, crate["root"]), parents=[])
+            self.walk(name, *self.find(crate, crate["root"]), parents=[], hidden=False)
         # Where a type is defined -> what to call it.
         self.names = {self.origin(*found): path for path, found in self.types()}
+        # Where a type is defined -> its paths that are not hidden.
+        self.documented_as = {origin: [] for origin in self.names}
+        for path, found in self.types():
+            if path in self.documented:
+                self.documented_as[self.origin(*found)].append(path)
+        self.hidden_types = {
+            self.names[origin] for origin, paths in self.documented_as.items() if not paths
+        }
 
     def find(self, crate, number):
         """An item of this or another library of the workspace."""
@@ -75,7 +115,7 @@ class Api:
         summary = crate["paths"].get(str(number))
         return summary and self.definitions.get((tuple(summary["path"]), summary["kind"]))
 
-    def walk(self, path, crate, module, parents):
+    def walk(self, path, crate, module, parents, hidden):
         if any(module is parent for parent in parents):
             return
         for number in module["inner"]["module"]["items"]:
@@ -83,14 +123,20 @@ class Api:
             if not found or found[1]["visibility"] != "public":
                 continue
             name, use = found[1]["name"], found[1]["inner"].get("use")
+            internal = hidden or is_hidden(found[1])
             if use:
                 name, found = use["name"], self.find(crate, use["id"])
+            internal = internal or bool(found and is_hidden(found[1]))
+            kind = found and unpack(found[1]["inner"])[0]
+            inside = path if use and use["is_glob"] else f"{path}::{name}"
+            if not internal and inside != path:
+                self.documented.add(inside)
+            elif not internal and kind != "module":
+                self.documented.add(f"{path}::{name}::*")
             if not found:
                 continue
-            kind = unpack(found[1]["inner"])[0]
-            inside = path if use and use["is_glob"] else f"{path}::{name}"
             if kind == "module":
-                self.walk(inside, *found, parents + [module])
+                self.walk(inside, *found, parents + [module], internal)
             elif inside != path:
                 self.public[inside, kind in TYPES] = found
 
@@ -112,15 +158,11 @@ class Api:
         return tuple(crate["paths"][str(item["id"])]["path"])
 
     def follow(self, current):
-        """Calls types by their current names; returns the names of those that changed crate."""
-        moved = set()
+        """Calls types by their current names."""
         for path, found in self.types():
             if (path, True) in current.public:
                 old, new = self.origin(*found), current.origin(*current.public[path, True])
                 self.names[old] = current.names[new]
-                if old[0] != new[0]:
-                    moved.add(current.names[new])
-        return moved
 
     def closed_members(self, crate, item):
         """The members that callers must all name: in a literal, a `match` or an `impl`."""
@@ -128,7 +170,7 @@ class Api:
         members = [crate["index"].get(str(number)) for number in member_ids(kind, inner)]
         if kind == "trait":
             bodies = ((one["name"], unpack(one["inner"])[1]) for one in members)
-            return sorted(name for name, body in bodies if not body.get("has_body"))
+            return sorted(name for name, body in bodies if not body.get("has_body")) or ["none"]
         is_open = kind == "struct" and not all(it and it["visibility"] == "public" for it in members)
         if is_open or "non_exhaustive" in item["attrs"] or not members:
             return []
@@ -166,49 +208,62 @@ class Api:
         form = {"tuple": "({})", "slice": "[{}]", "dyn_trait": "dyn {}", "impl_trait": "impl {}"}
         return form.get(kind, "{}").format(each([inner]))
 
-    def signatures(self, moved):
+    def signatures(self):
         """What each public item, member and trait implementation looks like to a caller."""
-        shown = {}
-        for (path, _), (crate, item) in self.public.items():
-            if unpack(item["inner"])[0] in TYPES:
-                origin = self.origin(crate, item)
-                kinds = (self.definitions.get((origin, kind)) for kind in TYPES)
-                # Members are listed once, under the type's main name.
-                shown.setdefault(path, "")
-                path = self.names[origin]
-                crate, item = next(filter(None, kinds))
-                members = self.closed_members(crate, item) if path in moved else None
-                if members:
-                    shown[f"the exhaustive members of {path}"] = ", ".join(members)
-            self.describe(shown, path, crate, item, "Self")
-        return {key: text for key, text in shown.items() if PRIVATE not in key}
+        shown = {path: Signature("", False, path.startswith(LIBRARY)) for path in self.documented}
+        for (path, is_type), (crate, item) in self.public.items():
+            scope = Signature("", path not in self.documented, path.startswith(LIBRARY))
+            if is_type:
+                shown.setdefault(path, scope)
+            else:
+                self.describe(shown, path, crate, item, "Self", scope)
+        # A type can have several paths. Its members are listed once, under its main name.
+        for origin, paths in self.documented_as.items():
+            path = self.names[origin]
+            crate, item = next(filter(None, (self.definitions.get((origin, kind)) for kind in TYPES)))
+            in_library = "::".join(origin).startswith(LIBRARY)
+            in_library = in_library or all(one.startswith(LIBRARY) for one in paths)
+            scope, by_path = Signature("", not paths, in_library), shown[path]
+            self.describe(shown, path, crate, item, "Self", scope)
+            shown[path] = by_path._replace(text=shown[path].text)
+            members = self.closed_members(crate, item)
+            if members:
+                shown[f"the exhaustive members of {path}"] = Signature(", ".join(members), not paths, True)
+        return {key: signature for key, signature in shown.items() if PRIVATE not in key}
 
-    def describe(self, shown, path, crate, item, own):
+    def describe(self, shown, path, crate, item, own, scope):
+        """Adds an item and its members. They inherit the flags of `scope`."""
         kind, inner = unpack(item["inner"])
-        shown[path] = ""
+        _, hidden, may_be_added = scope
+        text = ""
         if kind == "function":
             inputs = self.show(crate, [typed for _, typed in inner["sig"]["inputs"]], own)
-            shown[path] = f"{'async ' * inner['header']['is_async']}fn({inputs})"
+            text = f"{'async ' * inner['header']['is_async']}fn({inputs})"
             if inner["sig"]["output"]:
-                shown[path] += f" -> {self.show(crate, inner['sig']['output'], own)}"
+                text += f" -> {self.show(crate, inner['sig']['output'], own)}"
         elif kind in ("constant", "static", "assoc_const", "type_alias"):
-            shown[path] = self.show(crate, inner["type"], own)
+            text = self.show(crate, inner["type"], own)
         elif kind == "struct_field":
-            shown[path] = self.show(crate, inner, own)
-        members = [(number, own, kind == "struct") for number in member_ids(kind, inner)]
+            text = self.show(crate, inner, own)
+        shown[path] = scope._replace(text=text)
+        members = [(number, own, kind == "struct", hidden) for number in member_ids(kind, inner)]
         for number in inner.get("impls", inner.get("implementations", [])) if kind in TYPES else []:
             block = crate["index"][str(number)]["inner"]["impl"]
             if block["is_synthetic"]:
                 continue
             target, trait = self.show(crate, block["for"]), self.show(crate, block["trait"])
             if not trait:
-                members += [(member, target, True) for member in block["items"]]
+                internal = hidden or is_hidden(crate["index"][str(number)])
+                members += [(member, target, True, internal) for member in block["items"]]
             elif trait not in ("StructuralPartialEq", "TrivialClone"):
-                shown[f"impl {trait} for {target}"] = ""
-        for number, own, may_be_private in members:
+                named = named_types(f"{trait} {target}")
+                internal = hidden or not named.isdisjoint(self.hidden_types)
+                shown[f"impl {trait} for {target}"] = Signature("", internal, may_be_added=True)
+        for number, own, may_be_private, in_hidden in members:
             member = crate["index"].get(str(number))
             if member and (member["visibility"] == "public" or not may_be_private):
-                self.describe(shown, f"{path}::{member['name']}", crate, member, own)
+                scope = Signature("", in_hidden or is_hidden(member), may_be_added)
+                self.describe(shown, f"{path}::{member['name']}", crate, member, own, scope)
 
     def digest(self, package):
         """Equal for two versions of a library that differ only in bodies, comments or place."""
@@ -262,12 +317,31 @@ def collect(docs, api):
         (path.with_suffix("") / "index.html").touch()
 
 
+def signature_breaks(before, now):
+    for key, old in sorted(before.items()):
+        parent = key.rpartition("::")[0]
+        if old.hidden and key not in RELEASED_HIDDEN:
+            continue
+        if key not in now:
+            if parent in now or parent not in before:
+                yield f"{key}: removed"
+        elif now[key].text != old.text:
+            yield f"{key}: changed\n    released: {old.text}\n    now:      {now[key].text}"
+        elif now[key].hidden and not old.hidden and not (parent in now and now[parent].hidden):
+            yield f"{key}: released, so it cannot become #[doc(hidden)]"
+
+
+def additions(before, now):
+    """The new documented items, without the members of those."""
+    is_new = lambda key: key not in before or before[key].hidden
+    added = {key for key, new in now.items() if is_new(key) and not new.hidden and not new.may_be_added}
+    return sorted(key for key in added if key.rpartition("::")[0] not in added)
+
+
 def compare(tool, released, current):
     released, current = Api(Path(released)), Api(Path(current))
-    moved = released.follow(current)
+    released.follow(current)
     breaks = []
-    for package in sorted(current.files.keys() - released.files.keys()):
-        print(f"compat: skipping {package}, which is new", file=sys.stderr)
     for package in sorted(released.files):
         if package not in current.files:
             breaks.append(f"{package}: the library was removed or renamed")
@@ -276,18 +350,26 @@ def compare(tool, released, current):
             breaks.append(f"{package}: the feature {feature} was removed")
         if not semver_checks(tool, released, current, package):
             breaks.append(f"{package}: cargo-semver-checks failed, see above")
-    before, now = released.signatures(moved), current.signatures(moved)
-    for key, text in sorted(before.items()):
-        parent = key.rpartition("::")[0]
-        if key not in now and (parent in now or parent not in before):
-            breaks.append(f"{key}: removed")
-        elif now.get(key, text) not in (text, NAMED_SINCE.get(key)):
-            breaks.append(f"{key}: changed\n    released: {text}\n    now:      {now[key]}")
+    before, now = released.signatures(), current.signatures()
+    breaks += signature_breaks(before, now)
+    added = [
+        f"{package}: a new library; put its code in an existing crate"
+        for package in sorted(current.libraries - released.libraries)
+    ]
+    added += [
+        f"{key}: make it pub(crate), or #[doc(hidden)] if another crate needs it"
+        for key in additions(before, now)
+        if key.partition("::")[0] in released.crates
+    ]
     for line in breaks:
         print(f"break: {line}")
-    verdict = "incompatible; see CONTRIBUTING.md" if breaks else "compatible"
+    for line in added:
+        print(f"addition: {line}")
+    verdict = "compatible, and no additions outside debal::daemon"
+    if breaks or added:
+        verdict = f"{len(breaks)} breaks, {len(added)} additions outside debal::daemon; see CONTRIBUTING.md"
     print(f"compat: {len(released.files)} libraries, {len(before)} signatures: {verdict}")
-    return 1 if breaks else 0
+    return 1 if breaks or added else 0
 
 
 if __name__ == "__main__":

@@ -6,6 +6,8 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod common;
+#[path = "keeper/fee_pass.rs"]
+mod fee_pass;
 #[path = "keeper/real.rs"]
 mod real;
 #[path = "keeper/unattended.rs"]

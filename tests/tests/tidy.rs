@@ -168,7 +168,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("agent/net", ""),
     ("agent/net/ports", ""),
     ("agent/store", ""),
-    ("agent/web", ""),
+    ("agent/web", "text"),
     ("agent/liquidity", "types"),
     ("agent/rebalance", "access fees learn liquidity types lnd cln text"),
     ("agent/rebalance/joint", "cycles learn planner types rebalance"),
@@ -198,7 +198,7 @@ const LAYERS: &[(&str, &str)] = &[
         "agent",
         "crypto protocol planner plan fees fees-cli fees-history fees-manager learn metrics \
          net store backends htlc text import rebalance keeper web settle lnd cln ldk-client swap \
-         liquidity cycles group joint access types",
+         liquidity cycles group joint access types breaker",
     ),
     ("sim-cluster/simulator", "crypto types protocol cycles group planner store htlc swap"),
     (

@@ -101,11 +101,18 @@ impl Rules {
     /// that nobody reads, lines that became part of a value.
     #[must_use]
     pub fn passed_over(&self) -> Vec<Fault> {
+        let mut faults = self.passed_over.clone();
+        faults.extend(self.ignored_keys());
+        faults
+    }
+
+    /// The part of [`Rules::passed_over`] that is in rule files, and not in their lists.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn ignored_keys(&self) -> Vec<Fault> {
         let mut found = Findings(Vec::new());
         keys::lint_unread(self, &mut found);
-        let mut faults = self.passed_over.clone();
-        faults.extend(found.in_order().into_iter().map(|finding| finding.fault));
-        faults
+        found.in_order().into_iter().map(|finding| finding.fault).collect()
     }
 }
 

@@ -10,7 +10,8 @@ use std::sync::Arc;
 use crate::criteria::{Dialect, ReadFile, Test};
 use crate::fault::{Fault, Place};
 use crate::ini::Document;
-use crate::names::{Property, Strategy};
+use crate::names::{Kind, Property, Strategy};
+use crate::number;
 
 /// A compiled rule file.
 #[derive(Debug)]
@@ -131,6 +132,19 @@ impl Rules {
                 section.setting(Property::LearningEnabled).is_some()
                     || inner.is_some_and(|inner| inner.learns())
             })
+    }
+
+    /// The first place where an enabled section sets a property, also in an included file. A flag
+    /// counts only where it is true.
+    #[doc(hidden)]
+    pub fn place_of(&self, property: Property) -> Option<&Place> {
+        let counts = |setting: &&Setting| {
+            property.kind() != Kind::Flag || number::flag(&setting.text) != Some(false)
+        };
+        self.sections.iter().filter(|section| section.enabled).find_map(|section| {
+            let own = section.setting(property).filter(counts).map(|setting| &setting.place);
+            own.or_else(|| section.included.as_ref()?.as_ref().ok()?.place_of(property))
+        })
     }
 
     /// Faults for which no channel may be touched: a threshold that is no number would otherwise

@@ -3,9 +3,10 @@
 //! The log goes to standard error and never holds a secret.
 
 use super::{DATA_DIR, Failure, Shown};
-use crate::config::{AgentConfig, ConfigError, LiquidityConfig, Sources};
+use crate::config::{AgentConfig, ConfigError, LiquidityConfig, NodeAccess, Sources};
 use crate::daemon::{Daemon, configured_node};
 use crate::error::StartError;
+use crate::fees::keys_not_in_force;
 use crate::store::{CONFIG_NAME, DataDir};
 use serde_json::json;
 use std::io::IsTerminal;
@@ -76,17 +77,31 @@ impl Launch {
     pub(super) fn check(&self) -> Result<Shown, Failure> {
         let config = &self.config;
         let changes = self.liquidity.sources.changes()?;
-        configured_node(config)?.check_files()?;
+        let node = configured_node(config)?;
+        node.check_files()?;
+        let warnings = self.fee_warnings(&node.access);
         let mode = self.liquidity.mode();
         let name = mode.unwrap_or_default().name();
-        let json = json!({ "network": null, "mode": name, "data_dir": config.data_dir });
+        let json = json!({ "network": null, "mode": name, "data_dir": config.data_dir, "warnings": warnings });
         let role = match (DataDir::new(&config.data_dir).group_state().exists(), mode) {
             (true, None) => "group member; no mode is set, so only cycles run".to_owned(),
             (true, Some(_)) => format!("group member, {name} mode"),
             (false, _) => format!("standalone Lightning node, {name} mode"),
         };
-        let text = format!("{changes}configuration is valid: {role}\n");
+        let warning = |text: &String| debal_text::wrapped(&format!("warning: {text}"), 2);
+        let warnings: String = warnings.iter().map(warning).collect();
+        let text = format!("{changes}{warnings}configuration is valid: {role}\n");
         Ok(Shown::new(json, text))
+    }
+
+    /// The parts of the rule file that this configuration leaves without effect.
+    fn fee_warnings(&self, node: &NodeAccess) -> Vec<String> {
+        let Some(fees) = &self.config.fees else { return Vec::new() };
+        let mode = self.liquidity.mode().unwrap_or_default();
+        match debal_fees_cli::read_rule_file(&fees.rules) {
+            Ok(file) => keys_not_in_force(&file.rules, &self.liquidity.fee_options, mode, node),
+            Err(why) => vec![format!("Fee rules: none is in force: {why}")],
+        }
     }
 
     /// Starts the log and the runtime, and runs `agent` to its end.

@@ -407,6 +407,21 @@ const AGENT: &[Knob] = &[
          not changed.",
     ),
     knob(
+        "fees.auto_rollback",
+        Kind::Switch,
+        "",
+        "false",
+        "Revert a fee change that has reduced revenue, where the rule file sets \
+         `enable_auto_rollback`. In suggest mode, each rollback awaits approval.",
+    ),
+    knob(
+        "fees.circuitbreaker",
+        Kind::Text,
+        "host:port",
+        "",
+        "gRPC address of circuitbreaker, which receives the rule file's `cb_*` limits in act mode.",
+    ),
+    knob(
         "fees.interval_s",
         whole(1, 86_400),
         "s",

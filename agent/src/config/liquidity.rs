@@ -3,7 +3,7 @@
 use super::keeping::{self, KeepingConfig};
 use super::raw::ConfigError;
 use super::reader::Reader;
-use super::{AgentConfig, Sources};
+use super::{AgentConfig, FeeOptions, Sources};
 use debal_liquidity::{Mode, Policy, Settings, Thresholds};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -25,6 +25,7 @@ pub(crate) struct LiquidityConfig {
     pub(crate) swaps: SwapBudget,
     /// Whether the learned policy sets needs, instead of the rule.
     pub(crate) learned: bool,
+    pub(crate) fee_options: FeeOptions,
     /// The configuration sources, for reloading.
     pub(crate) sources: Sources,
     read: Reader,
@@ -44,7 +45,15 @@ impl LiquidityConfig {
             "learned" => true,
             _ => return Err(read.wrong("rebalancing.policy", "rule, learned or thresholds")),
         };
-        Ok(Self { settings, swaps: SwapBudget::default(), learned, sources: sources.clone(), read })
+        let fee_options = FeeOptions::read(&read)?;
+        Ok(Self {
+            settings,
+            swaps: SwapBudget::default(),
+            learned,
+            fee_options,
+            sources: sources.clone(),
+            read,
+        })
     }
 
     /// `rebalancing.mode`, if the operator has set it.

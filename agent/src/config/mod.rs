@@ -25,6 +25,7 @@ pub use lightning::NodeAccess;
 pub(crate) use liquidity::{LiquidityConfig, SwapBudget};
 pub use raw::{ConfigError, Peer};
 pub(crate) use reader::Reader;
+pub(crate) use services::FeeOptions;
 pub use services::{FeesConfig, Model, WebConfig};
 pub use sources::Sources;
 

@@ -2,6 +2,7 @@
 
 use super::raw::{ConfigError, Value};
 use super::reader::Reader;
+use debal_breaker::Breaker;
 use debal_web::Secret;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
@@ -38,6 +39,25 @@ pub struct Model {
     pub demand_days: u32,
     /// What a move must be worth beyond its cost, ppm of its worth: hysteresis.
     pub margin_ppm: u32,
+}
+
+/// The optional parts of a pass of the fee rules.
+#[derive(Clone, Debug)]
+pub(crate) struct FeeOptions {
+    pub(crate) auto_rollback: bool,
+    pub(crate) breaker: Option<Breaker>,
+}
+
+impl FeeOptions {
+    pub(super) fn read(read: &Reader) -> Result<Self, ConfigError> {
+        let key = "fees.circuitbreaker";
+        let address = Some(read.text(key)).filter(|address| !address.is_empty());
+        let breaker = address.map(|address| Breaker::new(&address)).transpose();
+        Ok(Self {
+            auto_rollback: read.switch("fees.auto_rollback"),
+            breaker: breaker.map_err(|_| read.wrong(key, "host:port"))?,
+        })
+    }
 }
 
 pub(crate) fn web(read: &Reader) -> Result<Option<WebConfig>, ConfigError> {

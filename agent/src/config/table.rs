@@ -147,6 +147,7 @@ fn example(key: &str) -> &'static str {
         "lightning.lightning_dir" => "/var/lib/lightning",
         "lightning.ldk_token" => "token",
         "fees.rules" => "rules.conf",
+        "fees.circuitbreaker" => "127.0.0.1:9234",
         "history.keep_days" => "730",
         "loopback" => "true",
         "rebalancing.budget_day_sat" => "5000",
@@ -184,7 +185,7 @@ fn is_version_1(knob: &Knob) -> bool {
 }
 
 /// The keys that a running agent applies when the file changes.
-const RELOADED_KEYS: [&str; 28] = [
+const RELOADED_KEYS: &[&str] = &[
     "rebalancing.enabled",
     "rebalancing.mode",
     "rebalancing.budget_day_sat",
@@ -213,6 +214,8 @@ const RELOADED_KEYS: [&str; 28] = [
     "policy.price_ppm",
     "fees.margin",
     "fees.rules",
+    "fees.auto_rollback",
+    "fees.circuitbreaker",
 ];
 
 /// Whether a change of this key takes full effect only after a restart. The core of a version 1
@@ -263,10 +266,11 @@ pub fn document() -> String {
          Precedence: flag (`--set KEY=VALUE`), then environment, then file, then default. An\n\
          unknown key is rejected with file, line, column and the nearest valid name.\n\n\
          A running agent applies a saved file within seconds: the mode, the budgets and all else\n\
-         in `[rebalancing]` except `interval_s`; `[caps]`; `[policy]`; `fees.rules` and\n\
-         `fees.margin`; and the tables of channels and peers. A rebalance that has begun ends\n\
-         within its reservation. For any other change, and for an invalid file, the agent keeps\n\
-         the old values, and says so in a warning and in `debal status`.\n\n",
+         in `[rebalancing]` except `interval_s`; `[caps]`; `[policy]`; `rules`, `margin`,\n\
+         `auto_rollback` and `circuitbreaker` in `[fees]`; and the tables of channels and peers.\n\
+         A rebalance that has begun ends within its reservation. For any other change, and for\n\
+         an invalid file, the agent keeps the old values, and says so in a warning and in\n\
+         `debal status`.\n\n",
     );
     text += &reference_table(KNOBS.iter().filter(|knob| !is_version_1(knob)));
     text.push_str(PER_CHANNEL);

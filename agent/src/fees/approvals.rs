@@ -2,7 +2,7 @@
 
 use super::report;
 use crate::store::DataDir;
-use debal_fees_manager::{Applied, ChannelRun, Outcome, Proposal};
+use debal_fees_manager::{ChannelRun, Outcome, Pass, Proposal};
 use debal_keeper::{ApprovalQueue, Mode};
 use debal_liquidity::{FeeChange, FeeChangeState};
 use debal_types::ChannelId;
@@ -26,6 +26,10 @@ fn why(run: &ChannelRun) -> String {
     let [section, strategy] = [&run.section, &run.strategy].map(|it| it.as_deref().unwrap_or("-"));
     let rule = format!("section [{section}] of the fee rules, strategy {strategy}");
     run.notes.iter().fold(rule, |text, note| format!("{text}; {note}"))
+}
+
+fn why_revert(run: &ChannelRun) -> String {
+    format!("automatic rollback: since the last change, {}", run.notes.concat())
 }
 
 /// The old file's queue, and how many changes it ever had.
@@ -95,16 +99,12 @@ impl Approvals {
     }
 
     /// Queues what a pass held back, and returns a sentence for each new proposal.
-    pub fn after(
-        &self,
-        applied: &Applied,
-        digest: &str,
-        now_s: u64,
-    ) -> Result<Vec<String>, String> {
+    pub fn after(&self, pass: &Pass, digest: &str, now_s: u64) -> Result<Vec<String>, String> {
         let open =
             |run: &&ChannelRun| run.waits_for_approval() || run.outcome == Outcome::NotReached;
+        let runs = pass.applied.channels.iter().chain(&pass.rollbacks);
         let open: BTreeMap<u64, &ChannelRun> =
-            applied.channels.iter().filter(open).map(|run| (run.chan_id, run)).collect();
+            runs.filter(open).map(|run| (run.chan_id, run)).collect();
         let mode = self.mode();
         let stands = |change: &FeeChange| {
             if mode != Mode::Suggest && change.state != FeeChangeState::Waiting {
@@ -117,13 +117,15 @@ impl Approvals {
         let news = self.desk.update(|book| {
             book.retain_fee_changes(now_s, stands);
             let mut news = Vec::new();
-            for run in applied.channels.iter().filter(|run| run.waits_for_approval()) {
-                if book.has_fee_change(run.chan_id) {
+            let changes = pass.applied.channels.iter().map(|run| (run, false));
+            for (run, reverts) in changes.chain(pass.rollbacks.iter().map(|run| (run, true))) {
+                if !run.waits_for_approval() || book.has_fee_change(run.chan_id) {
                     continue;
                 }
                 let (mut change, text) = (FeeChange::default(), report::change(run));
                 (change.channel, change.proposal) = (run.chan_id, json!(Proposal::from(run)));
-                (change.what, change.why) = (format!("Change {text}"), why(run));
+                change.what = format!("{} {text}", if reverts { "Revert" } else { "Change" });
+                change.why = if reverts { why_revert(run) } else { why(run) };
                 digest.clone_into(&mut change.digest);
                 let id = book.propose_fee_change(change, now_s);
                 news.push(match mode {

@@ -3,7 +3,7 @@
 //! A pass that changed nothing and found no new fault must never write a line.
 
 use crate::events::{Entry, Feed, FeedEvent, report};
-use debal_fees_manager::{Applied, ChannelRun, FeeMetrics, Manager, Outcome, Proposal};
+use debal_fees_manager::{Applied, ChannelRun, FeeMetrics, Manager, Outcome, Pass, Proposal};
 use debal_types::ChannelId;
 use debal_web::words::plain;
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,6 +33,13 @@ pub fn change(run: &ChannelRun) -> String {
     format!("{}{}: {}", ChannelId(run.chan_id), alias.unwrap_or_default(), parts.join(", "))
 }
 
+fn failure(outcome: &Outcome) -> Option<&str> {
+    match outcome {
+        Outcome::Refused(why) | Outcome::NotInForce(why) | Outcome::Error(why) => Some(why),
+        _ => None,
+    }
+}
+
 impl Report {
     pub const fn new(feed: Feed, metrics: FeeMetrics) -> Self {
         Self { metrics, feed, known: BTreeSet::new() }
@@ -57,23 +64,44 @@ impl Report {
         }
         let mut causes: BTreeMap<&str, (u64, usize)> = BTreeMap::new();
         for run in &applied.channels {
-            match &run.outcome {
-                Outcome::Changed => self.news("fee_changed", format!("Changed {}", change(run))),
-                Outcome::Refused(why) | Outcome::NotInForce(why) | Outcome::Error(why) => {
-                    causes
-                        .entry(why)
-                        .and_modify(|(_, more)| *more += 1)
-                        .or_insert((run.chan_id, 0));
-                }
-                _ => {}
+            if let Some(why) = failure(&run.outcome) {
+                causes.entry(why).and_modify(|(_, more)| *more += 1).or_insert((run.chan_id, 0));
             }
         }
+        self.changes(applied);
+        let limits = applied.limits.iter().filter_map(|limit| {
+            Some(format!("the limit of peer {}: {}", limit.peer, failure(&limit.outcome)?))
+        });
         let channels = causes.into_iter().map(|(why, (first, more))| match more {
             0 => format!("{}: {why}", ChannelId(first)),
             _ => format!("{} and {more} more: {why}", ChannelId(first)),
         });
         let whole = applied.faults.iter().chain(&applied.stopped).chain(&applied.remarks);
-        whole.cloned().chain(channels).collect()
+        whole.cloned().chain(channels).chain(limits).collect()
+    }
+
+    fn changes(&self, applied: &Applied) {
+        for run in applied.channels.iter().filter(|run| run.outcome == Outcome::Changed) {
+            self.news("fee_changed", format!("Changed {}", change(run)));
+        }
+        for limit in applied.limits.iter().filter(|limit| limit.outcome == Outcome::Changed) {
+            let verb = if limit.new.is_some() { "Set" } else { "Cleared" };
+            let text = format!("{verb} the circuit breaker's limit of peer {}", limit.peer);
+            self.news("peer_limit_changed", text);
+        }
+    }
+
+    /// Counts and reports the rollbacks of a pass, and returns their errors.
+    pub fn rollbacks(&self, pass: &Pass) -> Vec<String> {
+        self.metrics.rolled_back(pass.reverted().count());
+        for run in pass.reverted() {
+            self.news("fee_changed", format!("Reverted {}; {}", change(run), run.notes.concat()));
+        }
+        let refused = pass.rollbacks.iter().filter_map(|run| {
+            Some(format!("{}: {}", ChannelId(run.chan_id), failure(&run.outcome)?))
+        });
+        let errors = refused.chain(pass.rollback_error.iter().map(ToString::to_string));
+        errors.map(|error| format!("a rollback failed: {error}")).collect()
     }
 
     /// Tells those faults of a pass that the pass before did not have.

@@ -1,16 +1,20 @@
-//! The node as its fee rules see it: policies, forwards and failed forwards.
+//! The agent's side of a fee pass: [`FeeRules::read`], [`FeeRules::decide`], [`FeeRules::apply`].
 //!
-//! The fee rules are also applied here: in `act` by themselves, in `suggest` as far as they were
-//! approved. In `observe` no fee changes.
+//! The pass itself is that of `debal fees daemon`. This adds the mode, the approval queue, events,
+//! and the forwards that the valuation needs. Only `apply` changes a fee: in `act` mode by itself,
+//! in `suggest` mode after approval, and in `observe` mode never.
 
 use super::Shared;
 use super::fee_rates::FeeRates;
-use crate::fees::{Approvals, Report};
-use debal_fees::{NodeState, Options, Rules};
+use super::warnings::Topic;
+use crate::config::FeeOptions;
+use crate::fees::{Approvals, Report, keys_not_in_force};
+use debal_fees::{Needs, NodeState, Options, Rules};
 use debal_fees_cli::read_rule_file;
 use debal_fees_history::{FeeHistory, ForwardRow, HistoryError};
 use debal_fees_manager::{
-    ChannelRun, FeeNode, Listener, Manager, ManagerError, Pace, RecentForwards,
+    AutoRollback, ChannelRun, FeeNode, Listener, Manager, ManagerError, Pace, Plan, Reading,
+    RecentForwards,
 };
 use debal_keeper::keeper::SALES_DAYS;
 use std::collections::BTreeMap;
@@ -50,6 +54,46 @@ fn describe(error: &ManagerError) -> String {
     }
 }
 
+/// Why the node's fees and forwards are unknown.
+pub(super) struct ReadError {
+    pub(super) text: String,
+    pub(super) is_from_node: bool,
+}
+
+impl From<ManagerError> for ReadError {
+    fn from(error: ManagerError) -> Self {
+        Self { text: describe(&error), is_from_node: matches!(error, ManagerError::Node(_)) }
+    }
+}
+
+impl From<HistoryError> for ReadError {
+    fn from(error: HistoryError) -> Self {
+        ManagerError::from(error).into()
+    }
+}
+
+impl From<String> for ReadError {
+    fn from(text: String) -> Self {
+        Self { text, is_from_node: false }
+    }
+}
+
+/// The rules in force and the node, at the start of a pass.
+pub(super) struct FeeReading<'a> {
+    rules: Arc<Rules>,
+    digest: String,
+    now_s: i64,
+    rollback: AutoRollback,
+    manager: Manager<'a>,
+    node: NodeReading,
+}
+
+enum NodeReading {
+    ForRules(Reading),
+    /// There are no rules, or they cannot run now. Rebalances are still judged.
+    StateOnly(NodeState),
+}
+
 /// The fee rules of one node.
 pub struct FeeRules<'a> {
     node: &'a dyn FeeNode,
@@ -64,11 +108,12 @@ pub struct FeeRules<'a> {
     report: Report,
     /// The errors of this pass so far.
     faults: Vec<String>,
-    /// What the rules have decided for each channel in this pass.
-    runs: Vec<ChannelRun>,
     listener: Listener,
     forwards: Vec<ForwardRow>,
+    /// The next reading of forwards starts here.
     forwards_read_s: i64,
+    /// Becomes `forwards_read_s` once `forwards` are taken, which a failed pass does not do.
+    forwards_pending_s: i64,
     sales_sat: BTreeMap<u64, u64>,
     recent: RecentForwards,
 }
@@ -86,10 +131,10 @@ impl<'a> FeeRules<'a> {
             fee_rates: &shared.fee_rates,
             report: Report::new(shared.context.feed.clone(), shared.fee_metrics.clone()),
             faults: Vec::new(),
-            runs: Vec::new(),
             listener,
             forwards: Vec::new(),
             forwards_read_s: 0,
+            forwards_pending_s: 0,
             sales_sat: BTreeMap::new(),
             recent: RecentForwards::default(),
         }
@@ -97,6 +142,12 @@ impl<'a> FeeRules<'a> {
 
     /// Forwards that came in since this was last called.
     pub fn forwards(&mut self) -> Vec<ForwardRow> {
+        let ids = self.shared.approvals.book(|book| book.channel_ids().clone());
+        for forward in &mut self.forwards {
+            forward.channel_in = ids.current(forward.channel_in);
+            forward.channel_out = ids.current(forward.channel_out);
+        }
+        self.forwards_read_s = self.forwards_pending_s;
         std::mem::take(&mut self.forwards)
     }
 
@@ -127,71 +178,141 @@ impl<'a> FeeRules<'a> {
         Ok((Arc::clone(&known.rules), known.digest.clone()))
     }
 
-    /// One pass of the rules. Whatever goes wrong in it, rebalances are still judged.
-    async fn apply(&mut self, manager: &mut Manager<'_>, rules: &Rules, digest: &str, now_s: i64) {
-        let mut faults = std::mem::take(&mut self.faults);
-        faults.extend(rules.passed_over().iter().map(ToString::to_string));
-        if let Some(approved) = self.approvals.approved(digest, now_s.unsigned_abs()) {
-            manager.only_approved(approved);
-        }
-        match manager.apply(rules, digest, false, now_s).await {
-            Ok(applied) => {
-                faults.extend(self.report.applied(manager, &applied, now_s));
-                match self.approvals.after(&applied, digest, now_s.unsigned_abs()) {
-                    Ok(news) => {
-                        news.into_iter().for_each(|text| self.report.news("fee_suggested", text))
-                    }
-                    Err(why) => faults.push(why),
-                }
-                self.runs = applied.channels;
-            }
-            Err(error) => {
-                self.report.metrics.pass_failed(matches!(error, ManagerError::Node(_)));
-                faults.push(format!("no fees were updated: {}", describe(&error)));
-            }
-        }
-        faults.extend(self.node.remarks());
-        self.report.faults(faults);
-        self.report.metrics.heard(&self.listener);
-    }
-
-    /// Applies the rules, then reads the node.
-    pub async fn state(&mut self, now_s: u64) -> Result<(Arc<Rules>, NodeState), String> {
+    /// Reads the rule file and the node. It changes nothing on the node.
+    pub(super) async fn read(&mut self, now_s: u64) -> Result<FeeReading<'a>, ReadError> {
         let now_s = i64::try_from(now_s).unwrap_or(i64::MAX);
+        self.faults.clear();
         let (rules, digest) = self.read_rules()?;
-        let history = FeeHistory::open(&self.history).map_err(|error| describe(&error.into()))?;
-        let mut manager = Manager::new(self.node, history, Pace::DAEMON);
+        let options = self.shared.reloaded.borrow().fee_options.clone();
+        self.warn_of_keys(&rules, &options);
+        let mut manager = Manager::new(self.node, FeeHistory::open(&self.history)?, Pace::DAEMON);
         *manager.recent_forwards() = std::mem::take(&mut self.recent);
         let messages = self.listener.take(&mut manager, now_s, true);
         let messages = messages
             .unwrap_or_else(|error| vec![format!("failed forwards were not recorded: {error}")]);
         messages.iter().for_each(|line| tracing::debug!("{line}"));
+        let needs = self.needs(&rules);
+        let mut for_rules = None;
         if self.rules.is_some() {
-            self.apply(&mut manager, &rules, &digest, now_s).await;
+            manager = manager.with_breaker(options.breaker);
+            for_rules = Some(manager.read(&rules, &digest, needs.clone(), now_s).await);
         }
-        let mut needs = rules.needs();
-        let demand_s = i64::from(self.days) * DAY_S;
-        needs.forwards_s = needs.forwards_s.max(demand_s);
-        needs.failed_s = needs.failed_s.max(demand_s);
-        let state = manager.snapshot(now_s, &needs).await.map_err(|error| describe(&error))?;
+        let node = match for_rules.transpose() {
+            Ok(Some(reading)) => NodeReading::ForRules(reading),
+            failed => {
+                // An outage of the circuit breaker must not stop rebalancing.
+                manager = manager.with_breaker(None);
+                let state = manager.snapshot(now_s, &needs).await?;
+                if let Err(error) = failed {
+                    self.pass_failed(&error);
+                }
+                NodeReading::StateOnly(state)
+            }
+        };
         self.recent = std::mem::take(manager.recent_forwards());
+        self.read_sales(manager.history(), now_s)?;
+        if let Some(approved) = self.approvals.approved(&digest, now_s.unsigned_abs()) {
+            manager.only_approved(approved);
+        }
+        let rollback = if options.auto_rollback { AutoRollback::On } else { AutoRollback::Off };
+        Ok(FeeReading { rules, digest, now_s, rollback, manager, node })
+    }
+
+    /// The fee changes that are due; `None` if no rules run in this pass.
+    pub(super) fn decide(reading: &FeeReading<'_>) -> Result<Option<Plan>, ManagerError> {
+        let NodeReading::ForRules(node) = &reading.node else { return Ok(None) };
+        reading.manager.decide(&reading.rules, node, reading.rollback).map(Some)
+    }
+
+    /// Sends the changes, queues those that need approval, and reports errors. Returns the rules,
+    /// and the node with the fees that are now in force.
+    pub(super) async fn apply(
+        &mut self,
+        mut reading: FeeReading<'_>,
+        plan: Result<Option<Plan>, ManagerError>,
+    ) -> (Arc<Rules>, NodeState) {
+        let runs = match plan {
+            Ok(Some(plan)) => self.execute(&mut reading, plan).await,
+            Ok(None) => Ok(Vec::new()),
+            Err(error) => Err(error),
+        };
+        let runs = runs.inspect_err(|error| self.pass_failed(error)).unwrap_or_default();
+        if self.rules.is_some() {
+            self.faults.extend(self.node.remarks());
+            self.report.faults(std::mem::take(&mut self.faults));
+            self.report.metrics.heard(&self.listener);
+        }
+        let state = match reading.node {
+            NodeReading::ForRules(reading) => reading.state,
+            NodeReading::StateOnly(state) => state,
+        };
+        self.fee_rates.update(&state, &runs);
+        (reading.rules, state)
+    }
+
+    async fn execute(
+        &mut self,
+        reading: &mut FeeReading<'_>,
+        plan: Plan,
+    ) -> Result<Vec<ChannelRun>, ManagerError> {
+        let FeeReading { rules, digest, now_s, manager, node, .. } = reading;
+        let NodeReading::ForRules(node) = node else { return Ok(Vec::new()) };
+        let pass = manager.execute(rules, node, plan).await?;
+        self.faults.extend(self.report.applied(manager, &pass.applied, *now_s));
+        self.faults.extend(self.report.rollbacks(&pass));
+        match self.approvals.after(&pass, digest, now_s.unsigned_abs()) {
+            Ok(texts) => texts.into_iter().for_each(|text| self.report.news("fee_suggested", text)),
+            Err(why) => self.faults.push(why),
+        }
+        Ok(pass.applied.channels)
+    }
+
+    fn pass_failed(&mut self, error: &ManagerError) {
+        self.report.metrics.pass_failed(matches!(error, ManagerError::Node(_)));
+        self.faults.push(format!("no fees were updated: {}", describe(error)));
+    }
+
+    fn warn_of_keys(&mut self, rules: &Rules, options: &FeeOptions) {
+        let Shared { approvals, context, warnings, .. } = self.shared;
+        if self.rules.is_none() {
+            return warnings.set(Topic::FeeKeys, None);
+        }
+        let mode = approvals.policy().mode;
+        warnings.set(Topic::FeeKeys, keys_not_in_force(rules, options, mode, &context.node.access));
+        // Skipped entries of lists can be too many for a status.
+        let keys = rules.ignored_keys();
+        let entries = rules.passed_over().into_iter().filter(|fault| !keys.contains(fault));
+        self.faults.extend(entries.map(|fault| fault.to_string()));
+        if options.breaker.as_ref().is_some_and(|breaker| !breaker.is_local()) {
+            let text = "the circuit breaker does not use TLS; anyone on the network path can read \
+                        and change its limits";
+            self.faults.push(text.to_owned());
+        }
+    }
+
+    fn demand_s(&self) -> i64 {
+        i64::from(self.days) * DAY_S
+    }
+
+    /// The data for the rules and for the valuation.
+    fn needs(&self, rules: &Rules) -> Needs {
+        let mut needs = rules.needs();
+        needs.forwards_s = needs.forwards_s.max(self.demand_s());
+        needs.failed_s = needs.failed_s.max(self.demand_s());
+        needs
+    }
+
+    fn read_sales(&mut self, history: &FeeHistory, now_s: i64) -> Result<(), HistoryError> {
         let today = now_s / DAY_S;
-        let earnings = manager.history().earnings(today - i64::from(SALES_DAYS), today + 1);
-        self.sales_sat = (earnings.map_err(|error| describe(&error.into()))?.into_iter())
+        self.sales_sat = (history.earnings(today - i64::from(SALES_DAYS), today + 1)?.into_iter())
             .map(|earning| (earning.channel, earning.out_msat.unsigned_abs() / 1_000))
             .collect();
-        self.fee_rates.update(&state, &std::mem::take(&mut self.runs));
         // The clock may have been set back since.
-        let since_s =
-            self.forwards_read_s.min(now_s).max(now_s.saturating_sub(demand_s.max(FORECAST_S)));
-        self.forwards = manager.history().forwards_since(since_s).unwrap_or_default();
+        let oldest_s = now_s.saturating_sub(self.demand_s().max(FORECAST_S));
+        let since_s = self.forwards_read_s.min(now_s).max(oldest_s);
+        self.forwards = history.forwards_since(since_s).unwrap_or_default();
         self.forwards.retain(|forward| forward.timestamp_ns / 1_000_000_000 <= now_s);
-        let ids = self.shared.approvals.book(|book| book.channel_ids().clone());
-        for forward in &mut self.forwards {
-            forward.channel_in = ids.current(forward.channel_in);
-            forward.channel_out = ids.current(forward.channel_out);
-        }
-        self.forwards_read_s = now_s.saturating_sub(60);
-        Ok((rules, state))
+        self.forwards_pending_s = now_s.saturating_sub(60);
+        Ok(())
     }
 }

@@ -1,7 +1,7 @@
 //! The inputs of a pass other than balances: forwards, fee rules and the methods' quotes.
 
 use super::Shared;
-use super::fee_rules::{FeeRules, no_rules};
+use super::fee_rules::{FeeRules, ReadError, no_rules};
 use super::method::Methods;
 use async_trait::async_trait;
 use debal_fees::{NodeState, Rules};
@@ -19,6 +19,8 @@ pub(super) struct Inputs<'a> {
     pub(super) fees: Option<FeeRules<'a>>,
     pub(super) fees_optional: bool,
     pub(super) fees_failed: bool,
+    /// The result of this pass's [`Inputs::run_fee_pass`].
+    pub(super) fee_state: Option<Result<(Arc<Rules>, NodeState), ReadError>>,
     pub(super) methods: &'a Methods,
     pub(super) shared: &'a Shared,
     /// The forwards that this pass has read.
@@ -36,14 +38,32 @@ fn without_fees(now_s: u64) -> Result<(Arc<Rules>, NodeState), String> {
     Ok((Arc::new(no_rules()?), state.map_err(|error| error.to_string())?))
 }
 
-#[async_trait(?Send)]
-impl StateSource for Inputs<'_> {
-    async fn state(&mut self, now_s: u64) -> Result<(Arc<Rules>, NodeState), String> {
+impl Inputs<'_> {
+    /// Reads fees and forwards, and applies the fee rules.
+    pub(super) async fn run_fee_pass(&mut self, now_s: u64) {
+        // The methods must know their own forwards, to hide them.
         for method in self.methods.iter() {
             method.refresh().await;
         }
-        let Some(fees) = &mut self.fees else { return without_fees(now_s) };
-        let read = fees.state(now_s).await;
+        let Some(fees) = &mut self.fees else { return };
+        self.fee_state = Some(match fees.read(now_s).await {
+            Ok(reading) => {
+                let plan = FeeRules::decide(&reading);
+                Ok(fees.apply(reading, plan).await)
+            }
+            Err(error) => Err(error),
+        });
+    }
+}
+
+#[async_trait(?Send)]
+impl StateSource for Inputs<'_> {
+    async fn state(&mut self, now_s: u64) -> Result<(Arc<Rules>, NodeState), String> {
+        let Some(read) = self.fee_state.take() else { return without_fees(now_s) };
+        let read = read.map_err(|error| {
+            self.shared.fee_metrics.pass_failed(error.is_from_node);
+            error.text
+        });
         let warned = std::mem::replace(&mut self.fees_failed, read.is_err());
         match read {
             Ok((rules, state)) => {

@@ -24,7 +24,7 @@ mod worker;
 pub use forecasts::DepletionForecast;
 pub(crate) use method::{Method, MethodError, MethodKind, reserve_for_cycles};
 
-use crate::config::{AgentConfig, ConfigError, KeepingConfig, LiquidityConfig};
+use crate::config::{AgentConfig, ConfigError, FeeOptions, KeepingConfig, LiquidityConfig};
 use crate::error::ApiError;
 use crate::events::Feed;
 use crate::fees::Approvals;
@@ -146,6 +146,7 @@ impl ManagerBuilder {
             reloaded: watch::Sender::new(Reloaded {
                 mode: config.requirements.mode,
                 rules: config.rules.clone(),
+                fee_options: config.liquidity.fee_options.clone(),
             }),
             fee_metrics_registered: Once::new(),
             outage: Outage::new(context.feed.clone()),
@@ -202,6 +203,7 @@ struct Reloaded {
     mode: Option<Mode>,
     /// The file of fee rules.
     rules: Option<PathBuf>,
+    fee_options: FeeOptions,
 }
 
 impl Shared {

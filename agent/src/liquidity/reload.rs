@@ -77,7 +77,8 @@ impl Reloader<'_> {
             approvals.pause(!config.rebalancing);
         }
         let rules = config.fees.as_ref().map(|fees| fees.rules.clone());
-        self.shared.reloaded.send_replace(Reloaded { mode: fresh.mode(), rules });
+        let fee_options = fresh.fee_options.clone();
+        self.shared.reloaded.send_replace(Reloaded { mode: fresh.mode(), rules, fee_options });
         approvals.wake();
         let mode = fresh.mode().map_or("not set", |mode| mode.name());
         let text = format!("Rebalancing settings were reloaded; the mode is {mode}");

@@ -191,6 +191,7 @@ impl<'a> Rounds<'a> {
 
     async fn plan(&mut self) -> Result<Vec<Proposal>, KeeperError> {
         self.inputs.started_ms = crate::clock::unix_ms();
+        self.inputs.run_fee_pass(now_s()).await;
         let chosen = self.keeper.plan(&mut self.inputs, now_s()).await?;
         let forwards = std::mem::take(&mut self.inputs.forwards);
         let channels = self.keeper.desk.picture(|it| it.channels.clone()).unwrap_or_default();

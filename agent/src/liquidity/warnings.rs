@@ -11,6 +11,8 @@ pub(super) enum Topic {
     /// The configuration file is not, or not fully, in force.
     ConfigFile,
     UnknownChannels,
+    /// Keys of the fee rules that have no effect.
+    FeeKeys,
     /// The status has a field of its own for these.
     Permissions,
 }
@@ -20,6 +22,7 @@ impl Topic {
         match self {
             Self::OtherAgent => "other_agent",
             Self::ConfigFile | Self::UnknownChannels => "settings_problem",
+            Self::FeeKeys => "fee_fault",
             Self::Permissions => "permission_missing",
         }
     }

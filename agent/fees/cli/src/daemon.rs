@@ -9,15 +9,12 @@ use crate::access::{breaker, connect, connect_for, history, now_s};
 use crate::args::{Access, Common, DialectName};
 use crate::evaluate::passed_over;
 use crate::failure::Failure;
-use crate::live::{RuleFile, block, rule_file, stopped};
+use crate::live::{RuleFile, block, rule_file};
 use crate::metrics::{bind, serve};
 use crate::show;
-use crate::undo::undo;
-use debal_fees_learn::guard::Watch;
 use debal_fees_manager::{
-    Applied, FIRST_PAUSE, FeeMetrics, FeeNode, Listener, Manager, Pace, listen,
+    AutoRollback, FIRST_PAUSE, FeeMetrics, FeeNode, Listener, Manager, ManagerError, Pace, listen,
 };
-use std::collections::BTreeMap;
 use std::io::Write;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -102,7 +99,7 @@ pub fn run(
         let Some(every) = how.every else {
             let ended = pass(&mut manager, node, &file, &metrics).await;
             let code = u8::from(ended.is_err());
-            let text = ended.unwrap_or_else(|failure| pass_failed(&failure));
+            let text = ended.unwrap_or_else(|error| pass_failed(&error));
             return Ok(Shown { text, notes: String::new(), code });
         };
         if let Some(text) = how.metrics {
@@ -200,9 +197,9 @@ impl Passes<'_, '_> {
                 self.metrics.pass_done();
                 line
             }
-            Err(failure) => {
-                self.metrics.pass_failed(failure.kind == "node");
-                pass_failed(&failure)
+            Err(error) => {
+                self.metrics.pass_failed(matches!(error, ManagerError::Node(_)));
+                pass_failed(&error)
             }
         };
         self.say(&line);
@@ -237,50 +234,35 @@ impl Passes<'_, '_> {
     }
 }
 
-fn pass_failed(failure: &Failure) -> String {
-    format!("pass failed: {}\n", failure.message)
+fn pass_failed(error: &ManagerError) -> String {
+    format!("pass failed: {error}\n")
 }
 
-/// One pass: rules, then what the rules allow to be taken back.
+/// Runs one pass, and returns its lines for the log.
 async fn pass(
     manager: &mut Manager<'_>,
     node: &dyn FeeNode,
     file: &RuleFile,
     metrics: &FeeMetrics,
-) -> Result<String, Failure> {
+) -> Result<String, ManagerError> {
     let now_s = now_s();
-    let applied = manager.apply(&file.rules, &file.digest, false, now_s).await;
-    let applied = applied.map_err(|error| stopped(&error))?;
-    let left = manager.budget_left(&applied, now_s).map_err(|error| stopped(&error))?;
-    metrics.applied(&applied, left);
-    let mut line = show::one_line(&applied);
-    for remark in applied.remarks.iter().cloned().chain(node.remarks()) {
-        line += &format!("{remark}\n");
+    let mut reading = manager.read(&file.rules, &file.digest, file.rules.needs(), now_s).await?;
+    let plan = manager.decide(&file.rules, &reading, AutoRollback::On)?;
+    let pass = manager.execute(&file.rules, &mut reading, plan).await?;
+    let reverted = pass.reverted().count();
+    metrics.applied(&pass.applied, manager.budget_left(&pass.applied, now_s)?);
+    metrics.rolled_back(reverted);
+    let mut lines = show::one_line(&pass.applied);
+    for remark in pass.applied.remarks.iter().cloned().chain(node.remarks()) {
+        lines += &format!("{remark}\n");
     }
-    if applied.stopped.is_some() {
-        return Ok(line);
+    if reverted > 0 {
+        lines += &format!("{reverted} changes reverted\n");
     }
-    let watches = watches(&applied);
-    let judged = manager.judge(|channel| watches.get(&channel).copied(), now_s);
-    let judged = judged.map_err(|error| stopped(&error))?;
-    let points: BTreeMap<u64, String> =
-        applied.channels.iter().map(|channel| (channel.chan_id, channel.point.clone())).collect();
-    let undone = undo(manager, &judged, &points, now_s).await?;
-    if !undone.is_empty() {
-        metrics.rolled_back(undone.len());
-        line += &format!("{} changes reverted\n", undone.len());
+    if pass.rollbacks.len() > reverted {
+        lines += &format!("{} changes could not be reverted\n", pass.rollbacks.len() - reverted);
     }
-    Ok(line)
-}
-
-/// Channels whose rules want a change watched.
-fn watches(applied: &Applied) -> BTreeMap<u64, Watch> {
-    let watched = applied.channels.iter().filter(|channel| channel.safety.enable_auto_rollback);
-    let of = |channel: &debal_fees_manager::ChannelRun| {
-        let threshold = channel.safety.rollback_threshold;
-        (channel.chan_id, Watch { threshold, ..Watch::default() })
-    };
-    watched.map(of).collect()
+    pass.rollback_error.map_or(Ok(lines), Err)
 }
 
 /// The interval, up to a fifth longer or shorter, so that nodes do not gossip in step.

@@ -94,7 +94,7 @@ pub fn rollback(
 }
 
 /// Takes back what the guard says, each once.
-pub async fn undo(
+async fn undo(
     manager: &Manager<'_>,
     judged: &[Candidate],
     points: &BTreeMap<u64, String>,

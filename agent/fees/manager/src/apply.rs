@@ -1,23 +1,16 @@
-//! One run of the rules over a node.
+//! The steps of a pass for one channel, and their results.
 //!
-//! Order: resolve what an earlier run left open, take in what happened, decide everything, then
-//! change channel by channel. It must never send a change that is not on disk as decided.
+//! It must never send a change that is not on disk as decided.
 
 use crate::approval::WAITS;
 use crate::error::{ManagerError, NodeError};
-use crate::learn::Pasts;
 use crate::limits::LimitRun;
 use crate::policy::wanted;
 use crate::recover::{Found, resolve};
 use crate::{Manager, Target};
 use debal_fees::state::{Channel, Node, NodeState};
-use debal_fees::{
-    Decision, ErrorKind, Evaluation, PolicyUpdate, Rules, Safety, Status, Strategy,
-    evaluate_advised, explain,
-};
-use debal_fees_history::{
-    Bounds, ChangeId, ChangeState, Decided, Intent, Origin, Policy, RunEnd, RunId,
-};
+use debal_fees::{Decision, ErrorKind, Evaluation, PolicyUpdate, Rules, Safety, Status, explain};
+use debal_fees_history::{Bounds, ChangeId, ChangeState, Decided, Intent, Origin, Policy, RunId};
 use debal_fees_learn::DAY_S;
 use serde::Serialize;
 
@@ -142,73 +135,8 @@ impl Applied {
 }
 
 impl Manager<'_> {
-    /// Runs rules over the node. `digest` names the rule file's content.
-    ///
-    /// # Errors
-    /// [`ManagerError`] if the node or the history fails before anything is decided; later
-    /// failures are in the result.
-    pub async fn apply(
-        &mut self,
-        rules: &Rules,
-        digest: &str,
-        dry_run: bool,
-        now_s: i64,
-    ) -> Result<Applied, ManagerError> {
-        let mut resolved = if dry_run { 0 } else { self.recover(now_s).await?.len() };
-        let mut needs = rules.needs();
-        if !dry_run {
-            self.history.limit_change_times(now_s)?;
-            // Reports, learning and the watch over changes live on what went through, whatever
-            // rules ask.
-            needs.forwards_s = needs.forwards_s.max(1);
-        }
-        let mut state = self.snapshot(now_s, &needs).await?;
-        if !dry_run {
-            // Only now is it known that the circuit breaker is this node's.
-            resolved += self.recover_limits(now_s).await?;
-        }
-        if rules.names(Strategy::RevenueMax) {
-            self.add_trials(&mut state, now_s)?;
-        }
-        self.remember(&state, now_s)?;
-        let foreign = if dry_run { Vec::new() } else { self.note_foreign(&state, digest, now_s)? };
-        let pasts = Pasts::new(&self.history, now_s);
-        let mut evaluation = evaluate_advised(rules, &state, Some(&pasts));
-        pasts.end()?;
-        let run = self.history.begin_run(now_s, digest, dry_run)?;
-        let mut channels = Vec::with_capacity(state.channels.len());
-        for (decision, channel) in evaluation.decisions.iter_mut().zip(&state.channels) {
-            let wanted = self.looked_at(&state.node, (decision, channel), digest, now_s)?;
-            channels.push(self.as_approved(decision, wanted));
-        }
-        let pairs = || evaluation.decisions.iter().zip(&state.channels);
-        self.keep_decisions(run, rules, pairs().zip(&channels), now_s)?;
-        let mut applied = Applied {
-            run,
-            dry_run,
-            resolved,
-            foreign,
-            faults: evaluation.refused.iter().map(ToString::to_string).collect(),
-            stopped: None,
-            remarks: std::mem::take(&mut self.remarks),
-            channels,
-            limits: Self::limits_to_change(&evaluation.breaker, state.circuitbreaker.as_ref()),
-        };
-        self.go_through(&mut applied, &evaluation, &state, digest, now_s).await?;
-        for index in 0..applied.limits.len() {
-            self.go_on_with_limit(&mut applied, index, now_s).await;
-        }
-        let end = match (&applied.stopped, applied.is_complete()) {
-            (Some(_), _) => RunEnd::Stopped,
-            (None, true) => RunEnd::Finished,
-            (None, false) => RunEnd::Partly,
-        };
-        self.history.end_run(run, now_s, end)?;
-        Ok(applied)
-    }
-
     /// Changes channel by channel, until the node goes away or somebody asks to end.
-    async fn go_through(
+    pub(crate) async fn go_through(
         &self,
         applied: &mut Applied,
         evaluation: &Evaluation,
@@ -240,7 +168,7 @@ impl Manager<'_> {
     }
 
     /// Changes a peer's limit, unless the run has ended early or changes nothing.
-    async fn go_on_with_limit(&self, applied: &mut Applied, index: usize, now_s: i64) {
+    pub(crate) async fn go_on_with_limit(&self, applied: &mut Applied, index: usize, now_s: i64) {
         let stopped = applied.stopped.is_some();
         let Some(limit) = applied.limits.get_mut(index).filter(|_| !applied.dry_run) else {
             return;
@@ -263,7 +191,7 @@ impl Manager<'_> {
     }
 
     /// What is to become of a channel, unless the run ends before it.
-    fn looked_at(
+    pub(crate) fn looked_at(
         &self,
         node: &Node,
         (decision, channel): (&mut Decision, &Channel),
@@ -432,7 +360,7 @@ impl Manager<'_> {
     }
 
     /// Keeps what leads to a change, and what is new or a day old: the rest was decided before.
-    fn keep_decisions<'d>(
+    pub(crate) fn keep_decisions<'d>(
         &mut self,
         run: RunId,
         rules: &Rules,

@@ -19,9 +19,11 @@ mod mend;
 mod metrics;
 mod node;
 mod pace;
+mod pass;
 mod policy;
 mod recent;
 mod recover;
+mod rollback;
 mod snapshot;
 mod undo;
 
@@ -35,6 +37,8 @@ pub use lnd::LndNode;
 pub use metrics::FeeMetrics;
 pub use node::{Failures, FeeNode, Page, Place, Target};
 pub use pace::Pace;
+#[doc(hidden)]
+pub use pass::{AutoRollback, Pass, Plan, Reading};
 pub use policy::{changed, recorded, wanted};
 pub use recent::RecentForwards;
 pub use undo::{Candidate, Undone};

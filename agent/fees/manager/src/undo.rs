@@ -120,6 +120,17 @@ impl Manager<'_> {
         Ok(judge(watch, &known, changed_s(change), now_s))
     }
 
+    /// The policy before a change, within the limits that the node has now.
+    pub(crate) fn restored(&self, change: &Change) -> Policy {
+        let (least, caps) = &self.limits;
+        let cap = caps.get(&change.channel).filter(|cap| **cap > 0).copied().unwrap_or(i64::MAX);
+        Policy {
+            time_lock_delta: change.old.time_lock_delta.max(*least),
+            max_htlc_msat: change.old.max_htlc_msat.min(cap),
+            ..change.old
+        }
+    }
+
     /// Brings the whole policy before a change back into force.
     ///
     /// # Errors
@@ -132,14 +143,7 @@ impl Manager<'_> {
         reason: &str,
         now_s: i64,
     ) -> Result<Undone, ManagerError> {
-        // What the node took then, it may refuse now.
-        let (least, caps) = &self.limits;
-        let cap = caps.get(&change.channel).filter(|cap| **cap > 0).copied().unwrap_or(i64::MAX);
-        let old = Policy {
-            time_lock_delta: change.old.time_lock_delta.max(*least),
-            max_htlc_msat: change.old.max_htlc_msat.min(cap),
-            ..change.old
-        };
+        let old = self.restored(change);
         let intent = Intent {
             run: None,
             channel: change.channel,

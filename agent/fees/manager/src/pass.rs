@@ -1,0 +1,211 @@
+//! One pass of the fee rules: read, decide, execute. `debal fees` and the agent both run it.
+//!
+//! Only [`Manager::execute`] changes anything on the node or the circuit breaker.
+
+use crate::error::ManagerError;
+use crate::learn::Pasts;
+use crate::rollback::Rollback;
+use crate::{Applied, ChannelRun, LimitRun, Manager, Outcome};
+use debal_fees::{Evaluation, Needs, NodeState, Rules, Strategy, evaluate_advised};
+use debal_fees_history::RunEnd;
+
+/// The node at the start of a pass.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Reading {
+    /// The input of the rules. [`Manager::execute`] updates the policies that it changes.
+    pub state: NodeState,
+    /// Identifies the rule file's content.
+    digest: String,
+    dry_run: bool,
+    now_s: i64,
+    /// The number of changes of an earlier pass whose outcome is now known.
+    resolved: usize,
+    /// Channels that were changed outside DEBAL since the last pass.
+    foreign: Vec<u64>,
+}
+
+/// Whether a pass acts on `enable_auto_rollback`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum AutoRollback {
+    /// The key is ignored.
+    Off,
+    /// A change that has reduced revenue is reverted.
+    On,
+}
+
+/// The decisions of a pass, after rate limits and approvals.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Plan {
+    /// Every channel, in the node's order. [`Outcome::WouldChange`] marks the changes to send.
+    pub channels: Vec<ChannelRun>,
+    evaluation: Evaluation,
+    limits: Vec<LimitRun>,
+    rollbacks: Vec<Rollback>,
+}
+
+/// The results of a pass.
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Pass {
+    /// The changes that the rules call for.
+    pub applied: Applied,
+    /// The rollbacks that were due, each with its reason as the only note.
+    pub rollbacks: Vec<ChannelRun>,
+    /// The error that ended the rollbacks early.
+    pub rollback_error: Option<ManagerError>,
+}
+
+impl Pass {
+    /// The rollbacks that are now in force.
+    pub fn reverted(&self) -> impl Iterator<Item = &ChannelRun> {
+        self.rollbacks.iter().filter(|run| run.outcome == Outcome::Changed)
+    }
+}
+
+impl Manager<'_> {
+    /// Runs rules over the node. `digest` names the rule file's content.
+    ///
+    /// # Errors
+    /// [`ManagerError`] if the node or the history fails before anything is decided; later
+    /// failures are in the result.
+    pub async fn apply(
+        &mut self,
+        rules: &Rules,
+        digest: &str,
+        dry_run: bool,
+        now_s: i64,
+    ) -> Result<Applied, ManagerError> {
+        let mut reading = self.read_for_run(rules, digest, rules.needs(), dry_run, now_s).await?;
+        let plan = self.decide(rules, &reading, AutoRollback::Off)?;
+        Ok(self.execute(rules, &mut reading, plan).await?.applied)
+    }
+
+    /// Reads the node, and records it in the history. `needs` must cover those of the rules.
+    ///
+    /// # Errors
+    /// [`ManagerError`] if the node, the circuit breaker or the history fails.
+    #[doc(hidden)]
+    pub async fn read(
+        &mut self,
+        rules: &Rules,
+        digest: &str,
+        needs: Needs,
+        now_s: i64,
+    ) -> Result<Reading, ManagerError> {
+        self.read_for_run(rules, digest, needs, false, now_s).await
+    }
+
+    async fn read_for_run(
+        &mut self,
+        rules: &Rules,
+        digest: &str,
+        mut needs: Needs,
+        dry_run: bool,
+        now_s: i64,
+    ) -> Result<Reading, ManagerError> {
+        let mut resolved = if dry_run { 0 } else { self.recover(now_s).await?.len() };
+        if !dry_run {
+            self.history.limit_change_times(now_s)?;
+            // Reports, learning and rollback need the forwards, even if no rule does.
+            needs.forwards_s = needs.forwards_s.max(1);
+        }
+        let mut state = self.snapshot(now_s, &needs).await?;
+        if !dry_run {
+            // Only now is it known that the circuit breaker is this node's.
+            resolved += self.recover_limits(now_s).await?;
+        }
+        if rules.names(Strategy::RevenueMax) {
+            self.add_trials(&mut state, now_s)?;
+        }
+        self.remember(&state, now_s)?;
+        let foreign = if dry_run { Vec::new() } else { self.note_foreign(&state, digest, now_s)? };
+        Ok(Reading { state, digest: digest.to_owned(), dry_run, now_s, resolved, foreign })
+    }
+
+    /// Decides every change of a pass from the reading and the history. It writes nothing, and
+    /// uses neither the node nor a clock.
+    ///
+    /// # Errors
+    /// [`ManagerError::History`].
+    #[doc(hidden)]
+    pub fn decide(
+        &self,
+        rules: &Rules,
+        reading: &Reading,
+        rollback: AutoRollback,
+    ) -> Result<Plan, ManagerError> {
+        let Reading { state, digest, now_s, .. } = reading;
+        let pasts = Pasts::new(&self.history, *now_s);
+        let mut evaluation = evaluate_advised(rules, state, Some(&pasts));
+        pasts.end()?;
+        let mut channels = Vec::with_capacity(state.channels.len());
+        for (decision, channel) in evaluation.decisions.iter_mut().zip(&state.channels) {
+            let wanted = self.looked_at(&state.node, (decision, channel), digest, *now_s)?;
+            channels.push(self.as_approved(decision, wanted));
+        }
+        let limits = Self::limits_to_change(&evaluation.breaker, state.circuitbreaker.as_ref());
+        let rollbacks = match rollback {
+            AutoRollback::On => self.due_rollbacks(&channels, *now_s)?,
+            AutoRollback::Off => Vec::new(),
+        };
+        Ok(Plan { channels, evaluation, limits, rollbacks })
+    }
+
+    /// Sends the changes of a plan: fees, then peer limits, then rollbacks. Each is written to the
+    /// history first.
+    ///
+    /// # Errors
+    /// [`ManagerError::History`]; failures of the node are in the result.
+    #[doc(hidden)]
+    pub async fn execute(
+        &mut self,
+        rules: &Rules,
+        reading: &mut Reading,
+        plan: Plan,
+    ) -> Result<Pass, ManagerError> {
+        let Plan { channels, evaluation, limits, rollbacks } = plan;
+        let now_s = reading.now_s;
+        let run = self.history.begin_run(now_s, &reading.digest, reading.dry_run)?;
+        let decided = evaluation.decisions.iter().zip(&reading.state.channels).zip(&channels);
+        self.keep_decisions(run, rules, decided, now_s)?;
+        let mut applied = Applied {
+            run,
+            dry_run: reading.dry_run,
+            resolved: reading.resolved,
+            foreign: reading.foreign.clone(),
+            faults: evaluation.refused.iter().map(ToString::to_string).collect(),
+            stopped: None,
+            remarks: std::mem::take(&mut self.remarks),
+            channels,
+            limits,
+        };
+        self.go_through(&mut applied, &evaluation, &reading.state, &reading.digest, now_s).await?;
+        for index in 0..applied.limits.len() {
+            self.go_on_with_limit(&mut applied, index, now_s).await;
+        }
+        let end = match (&applied.stopped, applied.is_complete()) {
+            (Some(_), _) => RunEnd::Stopped,
+            (None, true) => RunEnd::Finished,
+            (None, false) => RunEnd::Partly,
+        };
+        self.history.end_run(run, now_s, end)?;
+        let mut pass = Pass { applied, rollbacks: Vec::new(), rollback_error: None };
+        self.roll_back(&mut pass, rollbacks, now_s).await;
+        update_policies(&mut reading.state, &pass);
+        Ok(pass)
+    }
+}
+
+/// Saves the caller a second reading of the node.
+fn update_policies(state: &mut NodeState, pass: &Pass) {
+    let runs = pass.applied.channels.iter().chain(&pass.rollbacks);
+    for run in runs.filter(|run| run.outcome == Outcome::Changed) {
+        let mut channels = state.channels.iter_mut();
+        if let Some(channel) = channels.find(|channel| channel.chan_id == run.chan_id) {
+            channel.local_policy = run.new;
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! Automatic rollback within a pass, for channels whose rules set `enable_auto_rollback`.
+//!
+//! A change that the rules call for comes first, because it supersedes the one under review.
+
+use crate::approval::WAITS;
+use crate::error::ManagerError;
+use crate::policy::changed;
+use crate::{ChannelRun, Manager, Outcome, Pass, Proposal};
+use debal_fees_history::Change;
+use debal_fees_learn::guard::{Verdict, Watch};
+use std::collections::BTreeMap;
+
+/// A change that has reduced its channel's revenue.
+#[derive(Debug)]
+pub(crate) struct Rollback {
+    change: Change,
+    /// The way back, in the form in which any change is approved and reported.
+    run: ChannelRun,
+}
+
+impl Manager<'_> {
+    pub(crate) fn due_rollbacks(
+        &self,
+        channels: &[ChannelRun],
+        now_s: i64,
+    ) -> Result<Vec<Rollback>, ManagerError> {
+        // A channel has at most one proposal in the approval queue.
+        let watched: BTreeMap<u64, &ChannelRun> = channels
+            .iter()
+            .filter(|run| run.safety.enable_auto_rollback && !run.waits_for_approval())
+            .map(|run| (run.chan_id, run))
+            .collect();
+        if watched.is_empty() {
+            return Ok(Vec::new());
+        }
+        let watch_of = |channel| {
+            let threshold = watched.get(&channel)?.safety.rollback_threshold;
+            Some(Watch { threshold, ..Watch::default() })
+        };
+        let due = self.judge(watch_of, now_s)?.into_iter().filter_map(|candidate| {
+            let Verdict::RollBack(figures) = candidate.verdict else { return None };
+            let change = candidate.change;
+            let mut run = ChannelRun::clone(watched.get(&change.channel)?);
+            run.old = change.new;
+            run.new = self.restored(&change);
+            run.notes = vec![format!("revenue fell by {:.0} %", 100.0 * figures.drop)];
+            run.outcome = if self.may_roll_back(&run) {
+                Outcome::WouldChange
+            } else {
+                Outcome::HeldBack(WAITS.to_owned())
+            };
+            Some(Rollback { change, run })
+        });
+        Ok(due.collect())
+    }
+
+    /// An approval of other figures in the same direction does not cover a rollback.
+    fn may_roll_back(&self, run: &ChannelRun) -> bool {
+        let covers = |proposal: &Proposal| proposal.fits(run) && !changed(&proposal.new, &run.new);
+        self.approved.as_ref().is_none_or(|approved| approved.iter().any(covers))
+    }
+
+    pub(crate) async fn roll_back(&self, pass: &mut Pass, due: Vec<Rollback>, now_s: i64) {
+        for Rollback { change, mut run } in due {
+            let newest = self.history.confirmed(change.channel, 1);
+            let is_newest = |newest: Vec<Change>| newest.iter().any(|one| one.id == change.id);
+            match newest.map(is_newest) {
+                Ok(true) => {}
+                // This pass has changed the channel again.
+                Ok(false) => continue,
+                Err(error) => pass.rollback_error = Some(error.into()),
+            }
+            let has_ended = pass.applied.stopped.is_some() || pass.rollback_error.is_some();
+            if has_ended || self.is_to_stop() {
+                run.outcome = Outcome::NotReached;
+            } else if run.outcome == Outcome::WouldChange {
+                let undone = self.undo(&change, &run.point, &run.notes.concat(), now_s).await;
+                run.outcome =
+                    undone.as_ref().map_or(Outcome::NotReached, |one| one.outcome.clone());
+                pass.rollback_error = undone.err();
+            }
+            pass.rollbacks.push(run);
+        }
+    }
+}

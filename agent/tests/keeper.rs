@@ -5,6 +5,8 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+#[path = "keeper/accidents.rs"]
+mod accidents;
 mod common;
 #[path = "keeper/fee_pass.rs"]
 mod fee_pass;

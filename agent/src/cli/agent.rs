@@ -71,6 +71,7 @@ impl Launch {
             sources.flags.push(format!("data_dir={DATA_DIR}"));
         }
         let config = AgentConfig::load(sources.clone())?;
+        DataDir::new(&config.data_dir).check_config(&sources)?;
         Ok(Self { config, liquidity: LiquidityConfig::load(&sources)?, check_only: args.check })
     }
 

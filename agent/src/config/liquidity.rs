@@ -61,6 +61,10 @@ impl LiquidityConfig {
         Mode::named(&self.read.text("rebalancing.mode"))
     }
 
+    pub(crate) fn names_node(&self) -> bool {
+        matches!(super::lightning::node_access(&self.read), Ok(Some(_)))
+    }
+
     pub(crate) fn has_swaps(&self) -> bool {
         self.read.switch("swaps.enabled")
     }

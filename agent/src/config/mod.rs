@@ -15,6 +15,7 @@ pub(crate) mod services;
 mod sources;
 pub mod table;
 pub mod telling;
+mod truncation;
 
 pub use crate::compat::config::{AgentConfig, LightningConfig};
 pub use crate::compat::config_paths::*;
@@ -28,6 +29,7 @@ pub(crate) use reader::Reader;
 pub(crate) use services::FeeOptions;
 pub use services::{FeesConfig, Model, WebConfig};
 pub use sources::Sources;
+pub(crate) use truncation::ConfigText;
 
 #[cfg(test)]
 mod tests;

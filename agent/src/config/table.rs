@@ -270,7 +270,8 @@ pub fn document() -> String {
          `auto_rollback` and `circuitbreaker` in `[fees]`; and the tables of channels and peers.\n\
          A rebalance that has begun ends within its reservation. For any other change, and for\n\
          an invalid file, the agent keeps the old values, and says so in a warning and in\n\
-         `debal status`.\n\n",
+         `debal status`. So it does for a file that has been\n\
+         [emptied or cut off](guide/node.md#a-damaged-configuration-file).\n\n",
     );
     text += &reference_table(KNOBS.iter().filter(|knob| !is_version_1(knob)));
     text.push_str(PER_CHANNEL);

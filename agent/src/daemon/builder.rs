@@ -3,6 +3,7 @@
 use super::{Daemon, Error, Mode};
 use crate::config::{AgentConfig, ConfigError, LiquidityConfig, Sources};
 use crate::error::StartError;
+use crate::store::DataDir;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -104,6 +105,7 @@ impl Builder {
                 config.data_dir.display()
             )));
         }
+        DataDir::new(&config.data_dir).check_config(&sources)?;
         Ok((config, LiquidityConfig::load(&sources)?))
     }
 }

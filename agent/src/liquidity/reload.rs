@@ -2,8 +2,9 @@
 
 use super::warnings::Topic;
 use super::{Reloaded, Shared, policy};
-use crate::config::{AgentConfig, ConfigError, LiquidityConfig, table, telling};
+use crate::config::{AgentConfig, ConfigError, ConfigText, LiquidityConfig, table, telling};
 use crate::events::report;
+use debal_keeper::Mode;
 use std::path::Path;
 use std::time::Duration;
 
@@ -14,8 +15,16 @@ pub(super) async fn watch(shared: &Shared) {
     let started = &shared.config.liquidity;
     let Some(path) = &started.sources.file else { return std::future::pending().await };
     let stamp = || std::fs::metadata(path).ok().map(|file| (file.modified().ok(), file.len()));
-    let mut reloader =
-        Reloader { shared, path, in_force: started.clone(), tell: telling::digest(path) };
+    let mut reloader = Reloader {
+        shared,
+        path,
+        in_force: started.clone(),
+        last_text: shared.context.store.directory.last_config(),
+        tell: telling::digest(path),
+    };
+    if let Ok(file) = reloader.read_complete() {
+        reloader.remember(file);
+    }
     // The first comparison also catches an edit between the start of the agent and now.
     let mut applied = None;
     let mut seen = stamp();
@@ -39,6 +48,7 @@ struct Reloader<'a> {
     path: &'a Path,
     /// The last valid content of the file.
     in_force: LiquidityConfig,
+    last_text: String,
     /// The digest of `[tell]` at the start.
     tell: Option<[u8; 32]>,
 }
@@ -47,20 +57,61 @@ impl Reloader<'_> {
     /// Returns a warning if a changed key needs a restart.
     fn reload(&mut self) -> Result<Option<String>, ConfigError> {
         let started = &self.shared.config.liquidity;
+        let file = self.read_complete()?;
         let config = AgentConfig::load(started.sources.clone())?;
         let mut fresh = LiquidityConfig::load(&started.sources)?;
+        // Each load reads the file anew. The save that is under way causes another reload.
+        if ConfigText::read(self.path)? != file {
+            return Ok(None);
+        }
+        self.check_omissions(&fresh)?;
         fresh.swaps = started.swaps;
         let changed = fresh.differences(&self.in_force);
         let is_reloaded = |key: &&str| !table::needs_restart(key, false);
         if changed.iter().any(is_reloaded) || fresh.settings != self.in_force.settings {
             self.apply(&config, &fresh, &changed);
+            self.report(&fresh, &file.removed_keys(&self.last_text));
         }
         let mut waiting = fresh.differences(started);
         waiting.retain(|key| table::needs_restart(key, config.is_version_1()));
         waiting.extend((telling::digest(self.path) != self.tell).then_some("[tell]"));
         self.in_force = fresh;
+        self.remember(file);
         Ok((!waiting.is_empty())
             .then(|| format!("Not in force until the agent is restarted: {}", waiting.join(", "))))
+    }
+
+    fn is_member(&self) -> bool {
+        self.shared.context.store.directory.group_state().exists()
+    }
+
+    fn read_complete(&self) -> Result<ConfigText, ConfigError> {
+        let file = ConfigText::read(self.path)?;
+        file.check_complete(&self.last_text, self.is_member()).map_err(|error| {
+            ConfigError::Invalid(format!("{error}; `debal agent --check` shows how to continue"))
+        })?;
+        Ok(file)
+    }
+
+    /// Some keys are too important to be dropped from a running agent by omission.
+    fn check_omissions(&self, fresh: &LiquidityConfig) -> Result<(), ConfigError> {
+        let was_restricted = matches!(self.in_force.mode(), Some(Mode::Observe | Mode::Suggest));
+        let omission = if self.in_force.names_node() && !fresh.names_node() {
+            "no longer names a Lightning node"
+        } else if was_restricted && fresh.mode().is_none() && self.is_member() {
+            "no longer sets rebalancing.mode, so paid cycles would run; restart the agent if that \
+             is intended"
+        } else {
+            return Ok(());
+        };
+        Err(ConfigError::Invalid(format!("{} {omission}", self.path.display())))
+    }
+
+    fn remember(&mut self, file: ConfigText) {
+        if let Err(error) = self.shared.context.store.directory.store_last_config(&file.text) {
+            tracing::warn!(%error, "cannot keep a copy of the configuration file");
+        }
+        self.last_text = file.text;
     }
 
     fn apply(&self, config: &AgentConfig, fresh: &LiquidityConfig, changed: &[&str]) {
@@ -80,8 +131,14 @@ impl Reloader<'_> {
         let fee_options = fresh.fee_options.clone();
         self.shared.reloaded.send_replace(Reloaded { mode: fresh.mode(), rules, fee_options });
         approvals.wake();
+    }
+
+    fn report(&self, fresh: &LiquidityConfig, removed: &[String]) {
         let mode = fresh.mode().map_or("not set", |mode| mode.name());
-        let text = format!("Rebalancing settings were reloaded; the mode is {mode}");
-        report(&context.feed, "settings_reloaded", text);
+        let mut text = format!("Rebalancing settings were reloaded; the mode is {mode}");
+        if !removed.is_empty() {
+            text += &format!(". No longer in the file: {}", removed.join(", "));
+        }
+        report(&self.shared.context.feed, "settings_reloaded", text);
     }
 }

@@ -1,6 +1,7 @@
 //! The data directory: the names of its files, its lock, and the history's writer and reader.
 
 mod group_state;
+mod last_config;
 pub(crate) mod manual;
 pub(crate) mod reader;
 mod writer;

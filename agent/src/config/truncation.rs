@@ -1,0 +1,145 @@
+//! Recognises a configuration file that a failed save has emptied or cut off.
+//!
+//! Such a file is often valid, and the defaults of its lost keys can be wider than the operator's
+//! limits. It is therefore compared with the last file that was in force. The removal of the last
+//! lines of one table is taken for an edit, because nothing distinguishes the two.
+
+use super::channels;
+use super::raw::{self, ConfigError, Value};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+/// A full disk or a quota ends a file at a multiple of this.
+const BLOCK_BYTES: u64 = 512;
+
+/// The content of a configuration file at one moment.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct ConfigText {
+    path: PathBuf,
+    pub(crate) text: String,
+    /// The size on disk, which depends on the encoding.
+    bytes: u64,
+}
+
+impl ConfigText {
+    pub(crate) fn read(path: &Path) -> Result<Self, ConfigError> {
+        let text = raw::read(path)?;
+        let bytes = std::fs::metadata(path).map_or(0, |file| file.len());
+        Ok(Self { path: path.to_owned(), text, bytes })
+    }
+
+    /// The keys that `previous` sets and this file does not.
+    pub(crate) fn removed_keys(&self, previous: &str) -> Vec<String> {
+        let now = settings(&self.text).unwrap_or_default();
+        let before = settings(previous).unwrap_or_default();
+        before.into_keys().filter(|key| !now.contains_key(key)).collect()
+    }
+
+    /// Fails if this looks like a damaged successor of `previous`.
+    pub(crate) fn check_complete(
+        &self,
+        previous: &str,
+        is_member: bool,
+    ) -> Result<(), ConfigError> {
+        let Some(damage) = self.damage(previous, is_member) else { return Ok(()) };
+        let path = self.path.display();
+        Err(ConfigError::Invalid(format!("{path} {damage}, as after a failed save")))
+    }
+
+    fn damage(&self, previous: &str, is_member: bool) -> Option<&'static str> {
+        let before = settings(previous)?;
+        let now = settings(&self.text)?;
+        if before.iter().all(|(key, value)| now.get(key) == Some(value)) {
+            return None;
+        }
+        let removed = self.removed_keys(previous);
+        if self.text.trim().is_empty() || (removed.len() > 1 && removed.len() == before.len()) {
+            return Some("has lost all its settings");
+        }
+        let ends_line = self.text.ends_with('\n');
+        let ends_block = self.bytes.is_multiple_of(BLOCK_BYTES);
+        let is_cut_off = match previous.strip_prefix(&self.text) {
+            Some(lost) => {
+                let within_line = !ends_line && !lost.starts_with('\n') && lost.contains('\n');
+                let tables: BTreeSet<&str> = removed.iter().map(|key| table_of(key)).collect();
+                // A member without a mode pays for cycles.
+                let lost_mode = is_member && removed.iter().any(|key| key == "rebalancing.mode");
+                ends_block || within_line || tables.len() > 1 || lost_mode
+            }
+            // The save that failed may have included an edit.
+            None => ends_block && !ends_line && self.text.len() < previous.len(),
+        };
+        is_cut_off.then_some("ends early")
+    }
+}
+
+fn table_of(key: &str) -> &str {
+    key.rsplit_once('.').map_or("", |(table, _)| table)
+}
+
+/// The values of a file by their full keys; `None` if it is invalid.
+fn settings(text: &str) -> Option<BTreeMap<String, Value>> {
+    let path = Path::new("");
+    let node_wide = raw::from_text(path, text).ok()?.into_iter();
+    let mut all: BTreeMap<_, _> =
+        node_wide.map(|(key, (value, _))| (key.to_owned(), value)).collect();
+    for (subject, values) in channels::from_text(path, text).ok()? {
+        all.extend(values.into_iter().map(|(key, (value, _))| (format!("{subject}.{key}"), value)));
+    }
+    Some(all)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FILE: &str = "# Mine.\n[lightning]\nlnddir = \"lnd\"\n[rebalancing]\nmode = \"observe\"\n\
+                        budget_day_sat = 100\n[channels.1x2x3]\nfloor = 0.25\nnever_source = true\n";
+
+    fn file(text: &str) -> ConfigText {
+        ConfigText { path: PathBuf::new(), text: text.to_owned(), bytes: text.len() as u64 }
+    }
+
+    #[test]
+    fn a_file_that_is_cut_anywhere_is_refused_unless_only_whole_lines_of_its_last_table_are_lost() {
+        let last_table = FILE.find("\n[channels").unwrap();
+        for end in 0..FILE.len() {
+            let (text, lost) = FILE.split_at(end);
+            let is_edit = end >= last_table && (text.ends_with('\n') || lost.starts_with('\n'));
+            let is_accepted = settings(text).is_some() && file(text).damage(FILE, false).is_none();
+            assert_eq!(is_accepted, is_edit, "{text:?}");
+        }
+    }
+
+    #[test]
+    fn a_member_does_not_lose_its_mode_with_the_last_line() {
+        let previous = "[lightning]\nlnddir = \"lnd\"\n[rebalancing]\nmode = \"observe\"\n";
+        let cut = file(previous.split("mode").next().unwrap());
+        assert_eq!(cut.damage(previous, true), Some("ends early"));
+        assert_eq!(cut.damage(previous, false), None);
+    }
+
+    #[test]
+    fn a_file_that_ends_with_a_disk_block_is_cut_off_even_after_an_edit() {
+        let edited = FILE.replace("Mine", "Ours");
+        for text in [FILE.split("never").next().unwrap(), edited.split("5\nnever").next().unwrap()]
+        {
+            assert_eq!(file(text).damage(FILE, false), None);
+            let at_block = ConfigText { bytes: 4_096, ..file(text) };
+            assert_eq!(at_block.damage(FILE, false), Some("ends early"));
+        }
+    }
+
+    #[test]
+    fn edits_are_accepted_but_not_an_addition_to_an_emptied_file() {
+        for edited in [
+            FILE.replace("budget_day_sat = 100\n", ""),
+            FILE.replace("100", "10").trim_end().to_owned(),
+            format!("{}# end\n", FILE.split("budget").next().unwrap()),
+        ] {
+            assert_eq!(file(&edited).damage(FILE, true), None, "{edited}");
+        }
+        assert_eq!(file("").damage("# Only comments.\n", true), None);
+        assert!(file("[channels.9x9x9]\nfloor = 0\n").damage(FILE, false).is_some());
+    }
+}

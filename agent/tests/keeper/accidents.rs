@@ -1,0 +1,59 @@
+//! No accident widens a limit: a damaged configuration file, a restart, a second agent.
+
+use super::{found, now_s, wait_for_polls};
+use crate::common::Agent;
+use debal_lnd_fake::{Fake, lopsided};
+use debal_settle::permission::Task;
+use serde_json::json;
+
+const PAY: &str = "/routerrpc.Router/SendToRouteV2";
+
+/// A scripted lnd with a channel that is worth a rebalance, and the `[lightning]` table for it.
+async fn lnd(agent: &Agent) -> (Fake, String) {
+    let fake = Fake::start(lopsided(now_s())).await;
+    let table = format!("[lightning]\n{}\n", found(&fake, agent.directory(), &Task::ALL));
+    (fake, table)
+}
+
+fn wait_for_warning(agent: &Agent, part: &str) {
+    agent.until("status", |status| status["warnings"].to_string().contains(part));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_damaged_file_lifts_no_limit_at_a_reload_or_at_the_start() {
+    let mut agent = Agent::new();
+    let (fake, lightning) = lnd(&agent).await;
+    let settings = "[fees]\nmargin = 0.1\n[caps]\nfee_max_ppm = 5000\n\
+                    [rebalancing]\ninterval_s = 1\nmode = \"act\"\n";
+    let whole = format!("{lightning}{settings}# Nothing for now.\nbudget_day_sat = 0\n");
+    let cut_off = whole.split(" for now").next().unwrap();
+    agent.write("debal.toml", &whole);
+    agent.start();
+    agent.until("why alias-peer2", |why| why["reason"] == "budget_total");
+    for (text, cause) in [
+        ("", "has lost all its settings"),
+        ("[caps]\nfee_max_ppm = 5000\n", "no longer names a Lightning node"),
+        (cut_off, "ends early"),
+    ] {
+        agent.write("debal.toml", text);
+        wait_for_warning(&agent, cause);
+        wait_for_polls(&agent, 1);
+        let status = agent.json("status");
+        assert_eq!((&status["mode"], &status["budget_day_msat"]), (&json!("act"), &json!(0)));
+    }
+    agent.kill();
+    agent.spawn_agent(&[]);
+    assert_eq!(agent.wait_for_exit().code(), Some(3));
+    // In a container, the node is often named outside the file.
+    agent.write("debal.toml", "");
+    let refusal = agent.refusal(&format!("agent --check --set lightning.grpc={}", fake.grpc()));
+    assert!(refusal.contains("last-config.toml"), "{refusal}");
+    assert_eq!((agent.read("last-config.toml"), fake.count(PAY)), (whole.clone(), 0));
+
+    agent.write("debal.toml", &whole);
+    agent.start();
+    wait_for_polls(&agent, 1);
+    agent.write("debal.toml", &format!("{lightning}{settings}# No limit.\n"));
+    let removed = "No longer in the file: rebalancing.budget_day_sat";
+    agent.until("events --kind settings_reloaded", |rows| rows.to_string().contains(removed));
+}

@@ -5,6 +5,7 @@ use super::{Answers, ApiError, Extensions, Op, serve_with};
 use crate::events::{self, Feed};
 use crate::group::{Membership, cycles};
 use crate::liquidity::LiquidityManager;
+use crate::store::DataDir;
 use async_trait::async_trait;
 use debal_liquidity::Spent;
 use debal_web::Door;
@@ -14,6 +15,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::net::UnixListener;
 use tokio::sync::watch;
+
+/// The explanation of a pause, wherever it is shown.
+pub(crate) const PAUSED: &str = "rebalancing is paused, but fees still change by your rules";
 
 /// The parts of the daemon that a request can reach.
 pub(crate) struct DaemonApi {
@@ -45,6 +49,40 @@ impl DaemonApi {
             group: self.group.clone(),
         };
         serve_with(listener, self, extensions).await;
+    }
+
+    /// Pauses rebalancing until the operator resumes it, also after a restart.
+    pub(crate) fn set_paused(&self, paused: bool) -> Result<(), ApiError> {
+        let approvals = self.manager.approvals();
+        let directory = DataDir::new(&self.directory);
+        let was_paused = directory.is_paused();
+        // A pause takes effect even if it cannot be stored.
+        if paused {
+            approvals.pause(true);
+        }
+        directory.store_pause(paused).map_err(|error| {
+            let state = if paused { "is paused only until a restart" } else { "stays paused" };
+            let path = self.directory.display();
+            ApiError::new("failed", format!("rebalancing {state}; cannot write to {path}: {error}"))
+        })?;
+        approvals.pause(paused);
+        if paused && !was_paused {
+            events::report(&self.feed, "paused", format!("Until it is resumed, {PAUSED}"));
+        } else if was_paused && !paused {
+            events::report(&self.feed, "resumed", "Rebalancing was resumed".to_owned());
+        }
+        Ok(())
+    }
+
+    async fn why(&self, channel: &str) -> Result<Value, ApiError> {
+        let id = common::channel_named(Some(&self.manager), channel).await?;
+        let mut why = self.manager.why(id).ok_or_else(|| ApiError::unknown_channel(id))?;
+        why["bid"] = json!(self.cycles.as_ref().map(|cycles| cycles.bid_result(id)));
+        if why["reason"] == "paused" {
+            why["explanation"] = json!(PAUSED);
+            why["next"] = json!("debal pause --off");
+        }
+        Ok(why)
     }
 
     /// The status without the group's part.
@@ -91,12 +129,7 @@ impl Answers for DaemonApi {
             }
             (Op::Roster, Some(group)) => group.roster().await,
             (Op::Certificate { epoch }, Some(group)) => group.certificate(epoch).await,
-            (Op::Why { channel }, _) => {
-                let id = common::channel_named(Some(&self.manager), &channel).await?;
-                let mut why = self.manager.why(id).ok_or_else(|| ApiError::unknown_channel(id))?;
-                why["bid"] = json!(self.cycles.as_ref().map(|cycles| cycles.bid_result(id)));
-                Ok(why)
-            }
+            (Op::Why { channel }, _) => self.why(&channel).await,
             (Op::Events { after }, _) => {
                 let page = events::poll(&self.feed, after).await;
                 let events = page.entries.iter().map(|(seq, entry)| events::entry(*seq, entry));
@@ -109,12 +142,14 @@ impl Answers for DaemonApi {
                 Ok(answer)
             }
             (Op::SetRebalancing { enabled }, _) => {
-                approvals.pause(!enabled);
-                Ok(json!({}))
+                self.set_paused(!enabled)?;
+                Ok(json!({ "stored": true }))
             }
+            // A drain ends with the process, and its end does not lift a pause.
             (Op::Drain { on }, _) => {
-                approvals.pause(on);
-                Ok(json!({}))
+                let paused = DataDir::new(&self.directory).is_paused();
+                approvals.pause(on || paused);
+                Ok(json!({ "paused": paused }))
             }
             // `debal drain` waits until nothing is open.
             (Op::Audit, _) => {

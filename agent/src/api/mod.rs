@@ -14,7 +14,7 @@ pub use crate::compat::api::*;
 pub use crate::error::ApiError;
 pub use crate::store::SOCKET_NAME;
 pub use common::rss_bytes;
-pub(crate) use daemon::DaemonApi;
+pub(crate) use daemon::{DaemonApi, PAUSED};
 pub(crate) use extension::{BanList, Extension, Extensions};
 pub use op::Request;
 pub(crate) use op::channel_id;

@@ -3,6 +3,7 @@
 //! The log goes to standard error and never holds a secret.
 
 use super::{DATA_DIR, Failure, Shown};
+use crate::api::PAUSED;
 use crate::config::{AgentConfig, ConfigError, LiquidityConfig, NodeAccess, Sources};
 use crate::daemon::{Daemon, configured_node};
 use crate::error::StartError;
@@ -81,9 +82,10 @@ impl Launch {
         let node = configured_node(config)?;
         node.check_files()?;
         let warnings = self.fee_warnings(&node.access);
+        let is_paused = !config.rebalancing || DataDir::new(&config.data_dir).is_paused();
         let mode = self.liquidity.mode();
         let name = mode.unwrap_or_default().name();
-        let json = json!({ "network": null, "mode": name, "data_dir": config.data_dir, "warnings": warnings });
+        let json = json!({ "network": null, "mode": name, "data_dir": config.data_dir, "rebalancing": !is_paused, "warnings": warnings });
         let role = match (DataDir::new(&config.data_dir).group_state().exists(), mode) {
             (true, None) => "group member; no mode is set, so only cycles run".to_owned(),
             (true, Some(_)) => format!("group member, {name} mode"),
@@ -91,7 +93,8 @@ impl Launch {
         };
         let warning = |text: &String| debal_text::wrapped(&format!("warning: {text}"), 2);
         let warnings: String = warnings.iter().map(warning).collect();
-        let text = format!("{changes}{warnings}configuration is valid: {role}\n");
+        let paused = if is_paused { format!("{PAUSED}\n") } else { String::new() };
+        let text = format!("{changes}{warnings}configuration is valid: {role}\n{paused}");
         Ok(Shown::new(json, text))
     }
 

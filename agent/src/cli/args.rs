@@ -193,6 +193,14 @@ pub enum Command {
     },
     #[command(flatten)]
     History(Books),
+    /// Pause automatic rebalancing; fees still change.
+    Pause {
+        /// Resume rebalancing.
+        #[arg(long)]
+        off: bool,
+        #[command(flatten)]
+        target: Target,
+    },
     /// Stop new activity and wait for pending HTLCs and swaps.
     Drain {
         /// Resume normal operation.

@@ -19,6 +19,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
             "approve",
             "decline",
             "test-message",
+            "pause",
             "drain",
             "stop",
         ],

@@ -104,9 +104,11 @@ pub fn manager_lines(status: &Value) -> String {
         "act" => "act: unattended, within the budget",
         other => other,
     });
-    let paused = if status["rebalancing"] == false { "   paused" } else { "" };
     if let Some(mode) = mode {
-        let _ = writeln!(out, "mode         {mode}{paused}");
+        let _ = writeln!(out, "mode         {mode}");
+        if status["rebalancing"] == false {
+            out += &indented(12, "", crate::api::PAUSED);
+        }
     }
     for missing in status["missing_permissions"].as_array().into_iter().flatten() {
         out += &indented(12, "error", &line(missing.as_str().unwrap_or("-")));

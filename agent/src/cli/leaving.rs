@@ -2,7 +2,7 @@
 
 use super::args::Target;
 use super::{Failure, Shown, client, show};
-use crate::api::Op;
+use crate::api::{Op, PAUSED};
 use serde_json::json;
 use std::io::IsTerminal;
 use std::time::Duration;
@@ -46,12 +46,29 @@ pub fn stop(target: &Target) -> Result<Shown, Failure> {
     Ok(Shown::new(answer, text))
 }
 
+/// `debal pause`.
+pub(super) fn pause(target: &Target, off: bool) -> Result<Shown, Failure> {
+    let answer = client::ask(target, &Op::SetRebalancing { enabled: off })?;
+    // Agents of earlier releases and of version 1 networks keep a pause only in memory.
+    let end = if answer["stored"] == true { ", also after a restart" } else { " or a restart" };
+    let text = if off {
+        "rebalancing resumed\n".to_owned()
+    } else {
+        format!("{PAUSED}\nThe pause lasts until `debal pause --off`{end}.\n")
+    };
+    Ok(Shown::new(json!({ "rebalancing": off }), text))
+}
+
 /// `debal drain`.
 pub fn drain(target: &Target, off: bool) -> Result<Shown, Failure> {
-    client::ask(target, &Op::Drain { on: !off })?;
+    let answer = client::ask(target, &Op::Drain { on: !off })?;
     if off {
-        let text = "cycles and payments resumed\n".to_owned();
-        return Ok(Shown::new(json!({ "draining": false }), text));
+        let text = if answer["paused"] == true {
+            "no longer draining, but still paused; `debal pause --off` resumes rebalancing\n"
+        } else {
+            "cycles and payments resumed\n"
+        };
+        return Ok(Shown::new(json!({ "draining": false }), text.to_owned()));
     }
     let shown = std::io::stderr().is_terminal();
     loop {

@@ -284,6 +284,7 @@ fn look(command: Command) -> Result<Shown, Failure> {
             Ok(Shown::new(json!({}), String::new()))
         }
         Command::History(what) => books::run(what),
+        Command::Pause { off, target } => leaving::pause(&target, off),
         Command::Drain { off, target } => leaving::drain(&target, off),
         Command::Stop { target } => leaving::stop(&target),
         Command::Completions { shell } => Ok(manual::completions(shell)),

@@ -264,7 +264,8 @@ const AGENT: &[Knob] = &[
         Kind::Switch,
         "",
         "true",
-        "Enable rebalancing at startup; `debal status` shows the current state.",
+        "Enable rebalancing at startup, unless `debal pause` has paused it; `debal status` shows the \
+         current state.",
     ),
     knob(
         "rebalancing.mode",

@@ -107,17 +107,14 @@ impl Daemon {
         let (cycle_config, limits) = watch::channel(liquidity.group(&config));
         let settings = group::Settings::of(&config, &liquidity, context.node.clone(), limits)?;
         let group = Membership::new(settings, link.clone(), link_end, context.feed.clone());
-        let mode = match liquidity.mode() {
-            Some(mode) => mode.name(),
-            None if context.store.directory.group_state().exists() => "not set: cycles run",
-            None => "not set: observing",
-        };
+        let mode = mode_for_log(&liquidity, &context.store.directory);
         let keeping = liquidity.of_member(&config, Duration::MAX);
         let manager_config = ManagerConfig::new(&config, liquidity, keeping);
         let mut builder =
             ManagerBuilder::new(context.clone(), manager_config, context.node.payer()?)?;
         let approvals = Arc::clone(builder.approvals());
-        if !config.rebalancing {
+        let paused = !config.rebalancing || context.store.directory.is_paused();
+        if paused {
             approvals.pause(true);
         }
         let cycles = cycles::Handle::start(&context, link, cycle_config, approvals)?;
@@ -145,7 +142,7 @@ impl Daemon {
                 context.metrics,
             )));
         }
-        tracing::info!(mode, "agent started with a Lightning node");
+        tracing::info!(mode, paused, "agent started with a Lightning node");
         let epoch_length = Duration::from_millis(group::DEFAULT_EPOCH_MS);
         Ok(Self { api, group, epoch_length, services, _lock: lock })
     }
@@ -187,6 +184,14 @@ impl Drop for Daemon {
             let group = Arc::clone(&self.group);
             runtime.spawn(async move { group.stop().await });
         }
+    }
+}
+
+fn mode_for_log(liquidity: &LiquidityConfig, directory: &DataDir) -> &'static str {
+    match liquidity.mode() {
+        Some(mode) => mode.name(),
+        None if directory.group_state().exists() => "not set: cycles run",
+        None => "not set: observing",
     }
 }
 

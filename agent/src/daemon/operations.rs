@@ -53,6 +53,23 @@ impl Daemon {
         Ok(())
     }
 
+    /// Starts no automatic rebalance and no cycle until [`Daemon::resume`], also after a restart.
+    /// The fee rules still change fees, and [`Daemon::rebalance`] still works.
+    ///
+    /// # Errors
+    /// The pause cannot be stored. It then lasts until the daemon stops.
+    pub fn pause(&self) -> Result<(), Error> {
+        Ok(self.api.set_paused(true)?)
+    }
+
+    /// Ends a pause.
+    ///
+    /// # Errors
+    /// The stored pause cannot be removed, and stays in force.
+    pub fn resume(&self) -> Result<(), Error> {
+        Ok(self.api.set_paused(false)?)
+    }
+
     /// Has the liquidity manager read the node now, instead of at its next interval, and serve the
     /// needs that it finds, as far as the mode and the budget allow.
     ///

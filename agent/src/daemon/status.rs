@@ -11,6 +11,8 @@ use std::time::Duration;
 pub struct Status {
     /// `None` until the node has responded.
     pub node: Option<NodeKey>,
+    /// Whether automatic rebalancing is paused. The fee rules still change fees.
+    pub paused: bool,
     /// The open channels.
     pub channels: Vec<ChannelStatus>,
     /// The thresholds that are crossed.
@@ -98,6 +100,7 @@ impl Daemon {
         let [_, others_msat] = approvals.book(|book| book.spent_msat(now_s()));
         Status {
             node: approvals.picture(|picture| picture.info.key.into()),
+            paused: approvals.is_paused(),
             channels: channels.collect(),
             requests: approvals.requests().iter().map(|answered| answered.request).collect(),
             spent_day_msat: others_msat.saturating_add(cycles_msat),

@@ -125,7 +125,7 @@ impl Reloader<'_> {
             approvals.set_advisor(policy::advisor(fresh, &context.feed));
         }
         if changed.contains(&"rebalancing.enabled") {
-            approvals.pause(!config.rebalancing);
+            approvals.pause(!config.rebalancing || context.store.directory.is_paused());
         }
         let rules = config.fees.as_ref().map(|fees| fees.rules.clone());
         let fee_options = fresh.fee_options.clone();

@@ -64,6 +64,26 @@ impl DataDir {
         Book::open(&self.0)
     }
 
+    /// Whether the operator has paused rebalancing. In doubt, they have.
+    pub(crate) fn is_paused(&self) -> bool {
+        self.pause_file().try_exists().unwrap_or(true)
+    }
+
+    /// The file is empty, so that it can be written on a full disk and cannot be damaged.
+    pub(crate) fn store_pause(&self, paused: bool) -> io::Result<()> {
+        if paused {
+            return debal_text::replace(&self.pause_file(), &[]);
+        }
+        match std::fs::remove_file(self.pause_file()) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            removed => removed,
+        }
+    }
+
+    fn pause_file(&self) -> PathBuf {
+        self.0.join("paused")
+    }
+
     /// The lasting conditions that notifications have reported.
     pub(crate) fn sent_warnings(&self) -> PathBuf {
         self.0.join("notified.json")

@@ -57,3 +57,53 @@ async fn a_damaged_file_lifts_no_limit_at_a_reload_or_at_the_start() {
     let removed = "No longer in the file: rebalancing.budget_day_sat";
     agent.until("events --kind settings_reloaded", |rows| rows.to_string().contains(removed));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_pause_outlasts_a_crash_and_a_drain_and_says_that_fees_still_change() {
+    let mut agent = Agent::new();
+    let (fake, lightning) = lnd(&agent).await;
+    agent.write("rules.conf", "[default]\nstrategy = static\nfee_ppm = 2345\n");
+    let settings = "[fees]\nmargin = 0.1\nrules = \"rules.conf\"\n[caps]\nfee_max_ppm = 5000\n\
+                    [rebalancing]\ninterval_s = 1\n";
+    agent.write("debal.toml", &(lightning + settings));
+    agent.start();
+    assert!(agent.text("pause").contains("also after a restart"));
+    agent.kill();
+    agent.start_with(&["rebalancing.mode=act"]);
+    agent.until("events --kind fee_changed", |rows| !rows[0].is_null());
+    agent.text("drain");
+    assert!(agent.text("drain --off").contains("still paused"));
+    wait_for_polls(&agent, 2);
+    assert_eq!((&agent.json("status")["rebalancing"], fake.count(PAY)), (&json!(false), 0));
+    for command in ["status", "why alias-peer2", "agent --check"] {
+        let text = agent.text(command);
+        assert!(text.contains("paused, but fees still change"), "{command}: {text}");
+    }
+
+    agent.text("pause --off");
+    agent.until("events --kind refill", |rows| !rows[0].is_null());
+    agent.text("drain");
+    agent.stop();
+    agent.start();
+    assert_eq!(agent.json("status")["rebalancing"], true, "a drain is not stored");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_program_finds_its_pause_again() {
+    let place = Agent::new();
+    let (_fake, lightning) = lnd(&place).await;
+    place.write("debal.toml", &lightning);
+    let start = || debal::Daemon::builder().config_file(place.path("debal.toml")).start();
+    let daemon = start().await.unwrap();
+    assert!(!daemon.status().paused);
+    daemon.pause().unwrap();
+    daemon.stop().await;
+    // A command that another test is starting can briefly share the directory's lock.
+    let daemon =
+        debal_test_support::wait_for_async("the lock", place.limit, async || start().await.ok())
+            .await;
+    assert!(daemon.status().paused);
+    daemon.resume().unwrap();
+    assert!(!daemon.status().paused);
+    daemon.stop().await;
+}

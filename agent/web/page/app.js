@@ -50,6 +50,9 @@ const MODES = {
 /** A member that has set no mode pays for the group's cycles, and for nothing else. */
 const NO_MODE = ["Mode not set: cycles run", "The group's cycles run within your budget; payments and fee changes are only shown"];
 
+const PAUSED = "Rebalancing is paused, but fees still change by your rules";
+const isPaused = () => status.rebalancing === false;
+
 /** The first thing to read: whether anything needs the operator. */
 function verdict() {
   const list = [...all.values()];
@@ -62,6 +65,7 @@ function verdict() {
   const leaderless = panels.leaderless(status);
   const todo = [
     status.trouble && ["", `The Lightning node is unavailable: ${status.trouble}`],
+    isPaused() && ["", PAUSED],
     status.stale && status.looked_unix_ms && ["channels", "The channels are shown as they were before the outage"],
     ...[...(status.missing_permissions ?? []), ...(status.warnings ?? [])].map(text => ["", text]),
     ...(status.swaps?.open ?? []).filter(swap => swap.alert).map(swap => ["", `Swap with ${names(swap.channel)}: ${swap.alert}`]),
@@ -78,7 +82,7 @@ function verdict() {
   const active = `${number(list.length - frozen - offline)} of ${counted(list.length, "channel")} active`;
   const text = todo.length ? `${counted(todo.length, "item")} ${todo.length === 1 ? "needs" : "need"} attention` : `No problems: ${active}`;
   const none = status.trouble ? "The Lightning node is unavailable" : "The agent is running and has no channels yet";
-  put(byId("verdict"), list.length ? text : none);
+  put(byId("verdict"), `${isPaused() ? "Rebalancing is paused. " : ""}${list.length ? text : none}`);
   const items = todo.map(([place, text]) => el("li", {}, place ? el("a", { href: `#${place}` }, text) : text));
   keep(byId("todo"), items, JSON.stringify(todo));
 }
@@ -102,9 +106,9 @@ function head() {
   document.title = `${status.alias || "DEBAL"}${waiting ? ` (${waiting})` : ""}`;
   const mode = status.mode === null && status.group ? NO_MODE : MODES[status.mode];
   byId("mode").hidden = !mode;
-  if (mode) [byId("mode").textContent, byId("mode").title] = mode;
+  if (mode) [byId("mode").textContent, byId("mode").title] = isPaused() ? [`${mode[0]}, paused`, PAUSED] : mode;
   byId("rebalance-open").hidden = !takesOrders() || all.size < 2;
-  byId("pause").hidden = status.rebalancing == null || status.mode === "observe" || status.read_only;
+  byId("pause").hidden = status.rebalancing == null || (status.mode === "observe" && !isPaused()) || status.read_only;
   byId("whole").hidden = !member;
   const told = status.messages ?? [];
   byId("messages").hidden = told.length === 0;
@@ -271,7 +275,7 @@ byId("leave").addEventListener("click", async () => {
 });
 byId("pause").addEventListener("click", event => {
   const enabled = !status.rebalancing;
-  panels.decide(event.target, { op: "set_rebalancing", enabled }, enabled ? "Rebalancing resumed." : "Rebalancing paused. Forwarding is not affected.");
+  panels.decide(event.target, { op: "set_rebalancing", enabled }, enabled ? "Rebalancing resumed." : "Rebalancing paused. Fees still change, and forwarding is not affected.");
 });
 document.addEventListener("changed", aside);
 byId("rebalance-open").addEventListener("click", () => openRebalance({}));

@@ -75,7 +75,7 @@ fn header(model: &Model) -> Vec<Line<'static>> {
         _ => String::new(),
     };
     let moves = match status["rebalancing"].as_bool() {
-        Some(false) => "  rebalancing paused",
+        Some(false) => "  rebalancing paused, fees still change",
         _ => "",
     };
     let leader = status["leader"].as_str().map_or_else(

@@ -325,7 +325,11 @@ impl Model {
                 Some((question, Ask::RollBackFee { id }))
             }
             (_, 'p') => self.status()["rebalancing"].as_bool().map(|on| {
-                let question = if on { "Pause rebalancing?" } else { "Resume rebalancing?" };
+                let question = if on {
+                    "Pause rebalancing? Fees still change."
+                } else {
+                    "Resume rebalancing?"
+                };
                 (question.to_owned(), Ask::SetRebalancing { enabled: !on })
             }),
             _ => None,

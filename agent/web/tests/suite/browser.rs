@@ -69,6 +69,7 @@ fn the_page_works_in_a_real_browser() {
     locked(&mut browser, &runtime);
     first_start(&mut browser, &runtime);
     bare(&mut browser, &runtime);
+    paused(&mut browser, &runtime);
     observing(&mut browser, &runtime);
     deciding(&mut browser, &runtime);
     member(&mut browser, &runtime);
@@ -130,6 +131,21 @@ fn bare(browser: &mut Browser, runtime: &Runtime) {
     only_what_is_told(&shown);
     browser.shoot(&page, "bare");
     is_clean(browser, &page, &door);
+}
+
+fn paused(browser: &mut Browser, runtime: &Runtime) {
+    let fake = Arc::new(Fake::with_channels(3));
+    fake.set("mode", json!("act"));
+    fake.set("rebalancing", json!(false));
+    let door = serve(runtime, &fake);
+    let page = enter(browser, &door, PHONE, false);
+    let mut text = |id| browser.eval(&page, &format!("document.getElementById('{id}').innerText"));
+    assert_eq!(text("mode"), "Act mode, paused");
+    assert!(text("verdict").as_str().unwrap().starts_with("Rebalancing is paused. "));
+    assert!(text("todo").as_str().unwrap().contains("fees still change"));
+    browser.shoot(&page, "paused");
+    browser.eval(&page, "document.getElementById('pause').click()");
+    browser.until(&page, "document.getElementById('mode').innerText === 'Act mode'");
 }
 
 fn observing(browser: &mut Browser, runtime: &Runtime) {

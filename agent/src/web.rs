@@ -42,7 +42,8 @@ pub async fn start(
     if let Some(page) = &config.web {
         let (hosts, password) = (page.hosts.clone(), page.password.clone());
         let setup = Setup { listen: page.listen, hosts, password, key: Some(key) };
-        let web = Web::open(setup, Arc::clone(&source)).await;
+        let logins = DataDir::new(&config.data_dir).dashboard_logins();
+        let web = Web::open_with(setup, Arc::clone(&source), Some(logins)).await;
         let web = web.map_err(|error| ConfigError::Invalid(format!("web.listen: {error}")))?;
         let door = web.door();
         tracing::info!(address = %door.address(), "dashboard listening; `debal web-link` prints a login link");

@@ -84,6 +84,11 @@ impl DataDir {
         self.0.join("paused")
     }
 
+    /// Signs the dashboard's cookies, together with the identity. Removing it ends all logins.
+    pub(crate) fn dashboard_logins(&self) -> PathBuf {
+        self.0.join("dashboard.logins")
+    }
+
     /// The lasting conditions that notifications have reported.
     pub(crate) fn sent_warnings(&self) -> PathBuf {
         self.0.join("notified.json")

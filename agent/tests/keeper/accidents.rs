@@ -1,10 +1,12 @@
 //! No accident widens a limit: a damaged configuration file, a restart, a second agent.
 
 use super::{found, now_s, wait_for_polls};
-use crate::common::Agent;
+use crate::common::{Agent, free_address};
 use debal_lnd_fake::{Fake, lopsided};
 use debal_settle::permission::Task;
 use serde_json::json;
+use std::io::{Read as _, Write as _};
+use std::net::{SocketAddr, TcpStream};
 
 const PAY: &str = "/routerrpc.Router/SendToRouteV2";
 
@@ -106,4 +108,48 @@ async fn a_program_finds_its_pause_again() {
     daemon.resume().unwrap();
     assert!(!daemon.status().paused);
     daemon.stop().await;
+}
+
+/// Posts to the dashboard's API, and returns the whole response.
+fn post(address: SocketAddr, name: &str, cookie: &str, body: &str) -> String {
+    let mut stream = TcpStream::connect(address).unwrap();
+    let request = format!(
+        "POST /api/{name} HTTP/1.1\r\nHost: {address}\r\nOrigin: http://{address}\r\n\
+         Cookie: {cookie}\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}",
+        body.len()
+    );
+    stream.write_all(request.as_bytes()).unwrap();
+    let mut response = Vec::new();
+    // The server may reset a connection whose body it has not read.
+    let _ = stream.read_to_end(&mut response);
+    String::from_utf8(response).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_login_outlasts_a_restart_but_not_a_logout_or_a_new_password() {
+    let mut agent = Agent::new();
+    agent.text("init");
+    let (_fake, lightning) = lnd(&agent).await;
+    let address = free_address();
+    agent.write("debal.toml", &format!("{lightning}[web]\nlisten = \"{address}\"\n"));
+    let mut restart = |password: &str| {
+        agent.kill();
+        agent.start_with(&[&format!("web.password={password}")]);
+    };
+    let log_in = || {
+        let response = post(address, "enter", "", r#"{"password":"the first password"}"#);
+        response.split("set-cookie: ").nth(1).unwrap().split(';').next().unwrap().to_owned()
+    };
+    let is_valid = |cookie: &str| post(address, "ask", cookie, "[]").starts_with("HTTP/1.1 200");
+    restart("the first password");
+    let cookie = log_in();
+    restart("the first password");
+    assert!(is_valid(&cookie));
+    post(address, "leave", &cookie, "{}");
+    restart("the first password");
+    assert!(!is_valid(&cookie));
+    let cookie = log_in();
+    assert!(is_valid(&cookie));
+    restart("the second password");
+    assert!(!is_valid(&cookie));
 }

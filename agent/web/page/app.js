@@ -269,8 +269,8 @@ byId("password").addEventListener("submit", async event => {
   start();
 });
 byId("leave").addEventListener("click", async () => {
-  await leave().catch(() => {});
-  why = "";
+  const answer = await leave().catch(() => null);
+  why = answer?.error?.kind === "failed" ? answer.error.message : "";
   start();
 });
 byId("pause").addEventListener("click", event => {

@@ -4,9 +4,11 @@
 //! A cookie is signed, not remembered, so that no stranger can fill memory. Nothing here may tell a
 //! wrong secret from a right one by time, or write one to a log.
 
+use super::logins::Logins;
 use crate::secret::Secret;
 use hyper::header::{COOKIE, HOST, HeaderMap, HeaderName, ORIGIN};
 use std::net::IpAddr;
+use std::path::PathBuf;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
@@ -19,8 +21,6 @@ pub const COOKIE_S: u64 = 30 * 86_400;
 const LINKS_MAX: usize = 8;
 /// Wrong passwords in a minute, from anybody.
 const WRONG_MAX: usize = 10;
-/// Cookies that were given back and are not yet too old.
-const ENDED_MAX: usize = 1_024;
 
 const SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
@@ -42,8 +42,6 @@ struct Memory {
     links: Vec<(blake3::Hash, u64)>,
     /// When wrong passwords came.
     wrong: Vec<u64>,
-    /// Marks of cookies that were given back.
-    ended: Vec<String>,
 }
 
 /// Decides who may look.
@@ -53,13 +51,22 @@ pub struct Gate {
     hosts: Vec<String>,
     cookie: String,
     memory: Mutex<Memory>,
+    pub(super) logins: Logins,
 }
 
 impl Gate {
-    pub fn new(key: [u8; 32], password: Option<&Secret>, hosts: Vec<String>) -> Self {
+    pub fn new(
+        key: [u8; 32],
+        password: Option<&Secret>,
+        hosts: Vec<String>,
+        logins_file: Option<PathBuf>,
+    ) -> Self {
         // Browsers do not tell ports apart: two agents on one machine need names of their own.
         let name = blake3::keyed_hash(&key, b"name").to_hex();
+        let mut keyed = blake3::Hasher::new_keyed(&key);
+        keyed.update(b"password ").update(password.map_or("", Secret::reveal).as_bytes());
         Self {
+            logins: Logins::open(logins_file, keyed.finalize()),
             cookie: format!("debal_{}", name.get(..8).unwrap_or_default()),
             password: password.map(|password| blake3::hash(password.reveal().as_bytes())),
             key: Zeroizing::new(key),
@@ -125,31 +132,23 @@ impl Gate {
     }
 
     fn mark(&self, body: &str) -> String {
-        blake3::keyed_hash(&self.key, format!("cookie {body}").as_bytes()).to_hex().to_string()
+        let signed = format!("cookie {} {body}", self.logins.generation());
+        blake3::keyed_hash(&self.key, signed.as_bytes()).to_hex().to_string()
     }
 
-    /// The mark of the valid cookie that came along.
-    pub fn known(&self, headers: &HeaderMap, now_s: u64) -> Option<String> {
+    /// Whether the request has a valid cookie.
+    pub fn is_logged_in(&self, headers: &HeaderMap, now_s: u64) -> bool {
         let sent = headers.get_all(COOKIE).iter().filter_map(|value| value.to_str().ok());
-        let mut values = sent
+        let values = sent
             .flat_map(|all| all.split(';'))
             .filter_map(|one| one.trim().strip_prefix(self.cookie.as_str())?.strip_prefix('='));
-        values.find_map(|value| {
+        let mut valid = values.filter_map(|value| {
             let (body, mark) = value.rsplit_once('.')?;
             let until_s: u64 = body.split_once('.')?.0.parse().ok()?;
             let right = bool::from(self.mark(body).as_bytes().ct_eq(mark.as_bytes()));
-            let ended = || self.memory().ended.iter().any(|ended| ended == mark);
-            (right && until_s > now_s && !ended()).then(|| mark.to_owned())
-        })
-    }
-
-    /// Ends a cookie before its time.
-    pub fn end(&self, mark: String) {
-        let mut memory = self.memory();
-        if memory.ended.len() >= ENDED_MAX {
-            memory.ended.remove(0);
-        }
-        memory.ended.push(mark);
+            Some(right && until_s > now_s)
+        });
+        valid.any(|is_valid| is_valid)
     }
 
     /// Whether the request is meant for this server. A page elsewhere may point its own name at
@@ -205,7 +204,7 @@ mod tests {
 
     fn gate() -> Gate {
         let password = Secret::new("correct horse".to_owned());
-        Gate::new([7; 32], Some(&password), vec!["node.example.org".to_owned()])
+        Gate::new([7; 32], Some(&password), vec!["node.example.org".to_owned()], None)
     }
 
     fn headers(fields: &[(&'static str, &str)]) -> HeaderMap {
@@ -235,7 +234,7 @@ mod tests {
         }
         assert_eq!(gate.by_password("correct horse", 64), Err(Closed::Wait));
         assert_eq!(gate.by_password("correct horse", 65), Ok(()));
-        let without = Gate::new([7; 32], None, Vec::new());
+        let without = Gate::new([7; 32], None, Vec::new(), None);
         assert_eq!(without.by_password("", 5), Err(Closed::Password));
     }
 
@@ -246,17 +245,41 @@ mod tests {
         assert!(set.ends_with("; HttpOnly; SameSite=Strict; Secure"), "{set}");
         let pair = set.split(';').next().unwrap();
         let sent = headers(&[("cookie", &format!("theme=dark; {pair}"))]);
-        let mark = gate.known(&sent, 101).unwrap();
-        assert_eq!(gate.known(&sent, 100 + COOKIE_S), None);
+        assert!(gate.is_logged_in(&sent, 101));
+        assert!(!gate.is_logged_in(&sent, 100 + COOKIE_S));
         let longer = pair.replacen("=2592100.", "=9999999.", 1);
         assert_ne!(longer, pair);
-        assert_eq!(gate.known(&headers(&[("cookie", &longer)]), 101), None);
+        assert!(!gate.is_logged_in(&headers(&[("cookie", &longer)]), 101));
         // The same key knows it after a restart, another key never does.
-        let again = Gate::new([7; 32], None, Vec::new());
-        assert!(again.known(&sent, 101).is_some());
-        assert_eq!(Gate::new([8; 32], None, Vec::new()).known(&sent, 101), None);
-        gate.end(mark);
-        assert_eq!(gate.known(&sent, 101), None);
+        assert!(self::gate().is_logged_in(&sent, 101));
+        let password = Secret::new("correct horse".to_owned());
+        assert!(!Gate::new([8; 32], Some(&password), Vec::new(), None).is_logged_in(&sent, 101));
+        gate.logins.end_all().unwrap();
+        assert!(!gate.is_logged_in(&sent, 101));
+    }
+
+    #[test]
+    fn a_logout_a_new_password_or_a_damaged_file_ends_all_logins_for_good() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("logins");
+        let start = |password: &str| {
+            let password = Secret::new(password.to_owned());
+            Gate::new([7; 32], Some(&password), Vec::new(), Some(file.clone()))
+        };
+        let endings: [&dyn Fn(); 4] = [
+            &|| start("first").logins.end_all().unwrap(),
+            &|| assert!(start("second").has_password()),
+            &|| std::fs::write(&file, "").unwrap(),
+            &|| std::fs::remove_file(&file).unwrap(),
+        ];
+        for end in endings {
+            let cookie = start("first").cookie(100, false).unwrap();
+            let sent = headers(&[("cookie", cookie.split(';').next().unwrap())]);
+            assert!(start("first").is_logged_in(&sent, 101));
+            end();
+            assert!(!start("first").is_logged_in(&sent, 101));
+            assert!(!start("second").is_logged_in(&sent, 101));
+        }
     }
 
     #[test]

@@ -10,7 +10,7 @@ use hyper::body::Bytes;
 use serde_json::{Map, Value, json};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep, timeout};
 
 /// Pieces on their way to a window.
@@ -28,14 +28,16 @@ const PAST_MAX: usize = 200;
 /// Answers read to get there.
 const PAGES_MAX: usize = 64;
 
-/// Starts telling.
-pub fn follow(desk: Arc<Desk>) -> mpsc::Receiver<Bytes> {
+/// Streams updates until the window is closed, or `logout` changes.
+pub fn follow(desk: Arc<Desk>, mut logout: watch::Receiver<blake3::Hash>) -> mpsc::Receiver<Bytes> {
     let (pieces, receiver) = mpsc::channel(PIECES_MAX);
     tokio::spawn(async move {
         let mut window =
             Window { desk, pieces, status: Value::Null, cursor: 0, earlier: Vec::new() };
-        // It ends when the window is closed.
-        let _ = window.run().await;
+        tokio::select! {
+            _ = window.run() => {}
+            _ = logout.changed() => {}
+        }
     });
     receiver
 }

@@ -7,6 +7,7 @@ mod content;
 mod files;
 mod gate;
 mod live;
+mod logins;
 mod routes;
 
 use crate::desk::Desk;
@@ -18,6 +19,7 @@ use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use std::convert::Infallible;
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -49,7 +51,7 @@ pub struct Setup {
     pub hosts: Vec<String>,
     /// Lets in as well as a link does.
     pub password: Option<Secret>,
-    /// Signs the cookies: with the same key they outlive a restart. Drawn if absent.
+    /// Signs the cookies: with the same key and password they outlive a restart. Drawn if absent.
     pub key: Option<[u8; 32]>,
 }
 
@@ -126,6 +128,19 @@ impl Web {
     /// # Errors
     /// The port is taken, or the password too short.
     pub async fn open(setup: Setup, source: Arc<dyn Source>) -> Result<Self, WebError> {
+        Self::open_with(setup, source, None).await
+    }
+
+    /// As [`Web::open`]. With `logins_file`, a logout lasts beyond a restart.
+    ///
+    /// # Errors
+    /// As [`Web::open`].
+    #[doc(hidden)]
+    pub async fn open_with(
+        setup: Setup,
+        source: Arc<dyn Source>,
+        logins_file: Option<PathBuf>,
+    ) -> Result<Self, WebError> {
         let short = |password: &Secret| password.reveal().chars().count() < PASSWORD_MIN;
         if setup.password.as_ref().is_some_and(short) {
             return Err(WebError::Password);
@@ -141,7 +156,7 @@ impl Web {
         let taken = |error| WebError::Bind(setup.listen, error);
         let listener = TcpListener::bind(setup.listen).await.map_err(taken)?;
         let at = listener.local_addr().map_err(taken)?;
-        let gate = Gate::new(key, setup.password.as_ref(), setup.hosts);
+        let gate = Gate::new(key, setup.password.as_ref(), setup.hosts, logins_file);
         let members = source.members().into_iter().map(Desk::new).map(Arc::new).collect();
         let shop = Arc::new(Shop { gate, desk: Arc::new(Desk::new(source)), members });
         Ok(Self { listener, door: Door { shop, at } })

@@ -16,6 +16,7 @@ use hyper::{Method, Request, Response, StatusCode};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::sync::Arc;
+use tokio::sync::watch;
 
 /// Largest request.
 const REQUEST_MAX_BYTES: usize = 16 * 1024;
@@ -85,28 +86,34 @@ impl Shop {
         if self.gate.is_foreign(headers) {
             return refuse(StatusCode::FORBIDDEN, "foreign", "cross-site requests are not allowed");
         }
-        let known = self.gate.known(headers, now_s());
-        if known.is_some() {
+        // Before the check, so that no logout falls between the two.
+        let logout = self.gate.logins.subscribe();
+        let known = self.gate.is_logged_in(headers, now_s());
+        if known {
             trusted();
         }
         match (request.method(), name, known) {
             (&Method::POST, "enter", _) => self.enter(request).await,
             // Whether this window is open, and whether a password would open it.
-            (&Method::GET, "door", known) => {
-                let (open, password) = (known.is_some(), self.gate.has_password());
+            (&Method::GET, "door", open) => {
+                let password = self.gate.has_password();
                 json_reply(StatusCode::OK, &json!({ "ok": { "open": open, "password": password } }))
             }
-            (_, _, None) => {
+            (_, _, false) => {
                 let text = "not logged in; `debal web-link` prints a login link";
                 refuse(StatusCode::UNAUTHORIZED, "locked", text)
             }
-            (&Method::GET, "live", Some(_)) => self.live(&request),
-            (&Method::POST, "ask", Some(_)) => self.ask(request).await,
-            (&Method::POST, "leave", Some(mark)) => {
+            (&Method::GET, "live", true) => self.live(&request, logout),
+            (&Method::POST, "ask", true) => self.ask(request).await,
+            (&Method::POST, "leave", true) => {
                 if !self.gate.is_from_us(request.headers()) {
                     return not_from_us();
                 }
-                self.gate.end(mark);
+                if let Err(error) = self.gate.logins.end_all() {
+                    let text = format!("logged out only until the agent restarts: {error}");
+                    tracing::warn!("{text}");
+                    return refuse(StatusCode::INTERNAL_SERVER_ERROR, "failed", &text);
+                }
                 json_reply(StatusCode::OK, &json!({ "ok": {} }))
             }
             _ => refuse(StatusCode::NOT_FOUND, "not_found", "not found"),
@@ -158,8 +165,8 @@ impl Shop {
         Arc::clone(member.unwrap_or(&self.desk))
     }
 
-    fn live(&self, request: &Request<Incoming>) -> Reply {
-        let mut reply = Response::new(Content::Live(live::follow(self.desk_for(request))));
+    fn live(&self, request: &Request<Incoming>, logout: watch::Receiver<blake3::Hash>) -> Reply {
+        let mut reply = Response::new(Content::Live(live::follow(self.desk_for(request), logout)));
         let headers = reply.headers_mut();
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("text/event-stream"));
         // nginx collects answers otherwise, and news would come in heaps.

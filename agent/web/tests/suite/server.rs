@@ -109,6 +109,25 @@ async fn a_link_opens_one_window_and_leaving_closes_it() {
 }
 
 #[tokio::test]
+async fn a_logout_ends_the_logins_and_the_live_updates_of_other_browsers() {
+    let site = site().await;
+    let (first, second) = (site.enter().await, site.enter().await);
+    let mut live = TcpStream::connect(site.door.address()).await.unwrap();
+    let request =
+        format!("GET /api/live HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n{second}\r\n");
+    live.write_all(request.as_bytes()).await.unwrap();
+    let mut head = [0; 12];
+    live.read_exact(&mut head).await.unwrap();
+    assert_eq!(&head, b"HTTP/1.1 200");
+    assert!(site.post("/api/leave", &first, "{}").await.starts_with("HTTP/1.1 200"));
+    assert!(site.post("/api/ask", &second, "[]").await.starts_with("HTTP/1.1 401"));
+    let mut rest = Vec::new();
+    let ended =
+        tokio::time::timeout(std::time::Duration::from_secs(60), live.read_to_end(&mut rest));
+    ended.await.expect("the stream ends").unwrap();
+}
+
+#[tokio::test]
 async fn a_password_opens_too_and_is_not_repeated() {
     let site = site().await;
     let enter = |word: &str| format!(r#"{{"password":"{word}"}}"#);

@@ -1,0 +1,70 @@
+//! The generation of the dashboard's logins. Every cookie is signed with it, so a new generation
+//! ends them all.
+//!
+//! A logout or another password starts a new one. So does a file that is missing or damaged.
+
+use std::io;
+use std::path::PathBuf;
+use tokio::sync::watch;
+
+pub(super) struct Logins {
+    /// Without a file, a logout lasts only as long as the process.
+    file: Option<PathBuf>,
+    /// A keyed hash of the password.
+    password: blake3::Hash,
+    generation: watch::Sender<blake3::Hash>,
+}
+
+impl Logins {
+    pub(super) fn open(file: Option<PathBuf>, password: blake3::Hash) -> Self {
+        let logins = Self { file, password, generation: watch::Sender::new(password) };
+        if logins.file.is_none() {
+            return logins;
+        }
+        match logins.stored() {
+            Some(generation) => _ = logins.generation.send_replace(generation),
+            None => {
+                if let Err(error) = logins.end_all() {
+                    tracing::warn!(%error, "cannot store the state of the dashboard's logins");
+                }
+            }
+        }
+        logins
+    }
+
+    fn stored(&self) -> Option<blake3::Hash> {
+        let text = std::fs::read_to_string(self.file.as_ref()?).ok()?;
+        let (generation, password) = text.trim().split_once(' ')?;
+        let is_current = blake3::Hash::from_hex(password).ok()? == self.password;
+        blake3::Hash::from_hex(generation).ok().filter(|_| is_current)
+    }
+
+    pub(super) fn generation(&self) -> blake3::Hash {
+        *self.generation.borrow()
+    }
+
+    /// Changes when the current logins end.
+    pub(super) fn subscribe(&self) -> watch::Receiver<blake3::Hash> {
+        self.generation.subscribe()
+    }
+
+    /// An error means that the logins could be valid again after a restart.
+    pub(super) fn end_all(&self) -> io::Result<()> {
+        let mut outcome = Ok(());
+        // The lock keeps two logouts from writing at once.
+        self.generation.send_modify(|generation| {
+            let mut bytes = *blake3::hash(generation.as_bytes()).as_bytes();
+            let drawn = getrandom::fill(&mut bytes).map_err(io::Error::from);
+            *generation = blake3::Hash::from_bytes(bytes);
+            outcome = self.store(*generation).and(drawn);
+        });
+        outcome
+    }
+
+    fn store(&self, generation: blake3::Hash) -> io::Result<()> {
+        let Some(file) = &self.file else { return Ok(()) };
+        let text = format!("{generation} {}\n", self.password);
+        // A full disk still allows the removal.
+        debal_text::replace(file, text.as_bytes()).or_else(|_| std::fs::remove_file(file))
+    }
+}

@@ -3,6 +3,7 @@
 use super::{fee_changes, start, start_with_rules, wait_for_polls};
 use crate::common::Agent;
 use debal_lnd_lab as lab;
+use debal_lnd_network::Ground;
 use debal_settle::permission::{Task, bake_macaroon};
 use debal_test_support::{needs, wait_for};
 use serde_json::Value;
@@ -127,6 +128,40 @@ fn beside_a_real_node_it_observes_with_a_read_only_macaroon_and_acts_when_told()
     asking.text(&["approve", waiting[0]["id"].as_str().unwrap()]);
     asking.until(&["events", "--kind", "fee_changed"], |events| !events[0].is_null());
     assert_eq!(changed(), 1);
+}
+
+/// One node without channels is enough, and starts quickly.
+#[needs(lnd)]
+#[test]
+fn only_one_agent_marks_a_node_that_deletes_cancelled_invoices() {
+    let place = tempfile::tempdir().unwrap();
+    let ports = debal_ports::reserve_many(Ground::ports(1)).unwrap();
+    let options = ["--gc-canceled-invoices-on-the-fly"];
+    let ground =
+        Ground::start(&lab::programs().unwrap(), place.path(), 1, ports, &options).unwrap();
+    let lightning = format!(
+        "grpc = \"127.0.0.1:{}\"\nnetwork = \"regtest\"\nlnddir = \"{}\"",
+        ground.node_ports(0)[0],
+        ground.node_directory(0).display()
+    );
+    // Until then lnd reports no cancellation, and a newcomer would rightly take over.
+    wait_for("lnd to start", Duration::from_secs(120), || {
+        ground.cli(0, &["state"]).is_ok_and(|answer| answer["state"] == "SERVER_ACTIVE")
+    });
+    let first = start(&lightning, "mode = \"act\"");
+    let has_only_the_first_marker = || {
+        let listed = ground.cli(0, &["listinvoices"]).ok()?;
+        let [marker] = listed["invoices"].as_array()?.as_slice() else { return None };
+        marker["memo"].as_str()?.contains(first.directory().to_str()?).then_some(())
+    };
+    wait_for("the marker", first.limit, has_only_the_first_marker);
+    // Whether the deletion leaves a gap is a race, which the second agent won half of the time.
+    for _ in 0..6 {
+        let second = start(&lightning, "mode = \"act\"");
+        second.until("status", |status| status["warnings"].to_string().contains("another DEBAL"));
+        wait_for("the renewed marker", first.limit, has_only_the_first_marker);
+    }
+    assert_eq!(first.json("status")["warnings"], Value::Array(Vec::new()));
 }
 
 #[needs(lnd)]

@@ -152,7 +152,7 @@ impl HtlcNode for ClnNode {
     }
 
     async fn occupy(&self, _: &str) -> Result<Occupied> {
-        Ok(alone::alone(self.socket.parent()))
+        Ok(alone::alone(&self.socket))
     }
 
     async fn fee_rate(&self) -> Result<Option<u64>> {

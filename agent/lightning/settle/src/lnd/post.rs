@@ -5,13 +5,21 @@
 //! agent that lives sets the next one at once; from one that crashed nothing comes, and the
 //! newcomer sets it.
 //!
+//! lnd can delete cancelled invoices, which leaves gaps in the numbers. Two agents could then each
+//! add a different one, or the same one in turn. A newcomer therefore looks past short gaps, and
+//! looks again after it has set its mark. The holder keeps checking its own number and the lower
+//! ones: it moves its mark into a gap, and yields to another agent's mark.
+//!
 //! It must never touch an invoice that is no mark.
 
 use super::{port_error, wire};
 use debal_htlc::{Error, Occupied, Result};
-use debal_lnd::payments::{HoldInvoice, InvoiceState, PaymentHash, Payments};
+use debal_lnd::payments::{
+    HoldInvoice, Invoice, InvoiceState, PaymentAddress, PaymentHash, Payments,
+};
 use debal_protocol::Secret;
 use futures::StreamExt as _;
+use std::ops::Range;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -24,6 +32,14 @@ const PAUSE: Duration = Duration::from_millis(200);
 const LASTS_S: u32 = 30 * 86_400;
 /// Most marks looked for at a time.
 const AT_ONCE: u32 = 32;
+/// The search for marks ends after this many unused numbers in a row.
+/// `gc-canceled-invoices-on-the-fly` leaves at most two below an open mark.
+const GAP_MAX: u32 = 3;
+/// The first check of a new mark: after lnd has deleted the previous one, and well within
+/// [`ANSWER_WITHIN`], because newcomers of earlier releases stop at the first gap.
+const FIRST_CHECK: Duration = Duration::from_secs(1);
+/// Between further checks, for up to [`AT_ONCE`] marks. It grows with their number.
+const CHECK_EVERY: Duration = Duration::from_secs(10);
 /// More starts than any node sees.
 const MARKS_MAX: u32 = 1 << 20;
 /// 10 BTC. Some lnd versions accept any keysend record in place of the payment secret, so the
@@ -49,15 +65,31 @@ enum Series {
 
 /// All marks there ever were.
 struct Marks {
-    /// The first number that nobody has used.
+    /// The lowest number without an invoice.
     free: u32,
     /// Marks that stand, with the agents that set them.
     open: Vec<(PaymentHash, String)>,
 }
 
+/// The invoice under one number.
+enum Slot {
+    Unused,
+    Closed,
+    /// With the agent that has set it.
+    Open(String),
+}
+
+/// A mark that this agent has set.
+struct OwnMark {
+    number: u32,
+    hash: PaymentHash,
+    /// Tells it from another agent's invoice under the same hash, after lnd has deleted ours.
+    address: PaymentAddress,
+}
+
 /// What became of an attempt to set a mark.
 enum Set {
-    Ours(PaymentHash),
+    Ours(OwnMark),
     /// Another agent was faster.
     Taken(String),
 }
@@ -81,6 +113,10 @@ fn named(note: &str) -> Option<&str> {
     note.strip_prefix(NOTE)?.strip_suffix(REST)
 }
 
+fn is_open(invoice: &Invoice) -> bool {
+    matches!(invoice.state, InvoiceState::Open | InvoiceState::Accepted)
+}
+
 impl Post {
     pub(super) async fn take(&self, calls: Arc<Payments>, agent: &str) -> Result<Occupied> {
         let node = calls.get_info().await.map_err(port_error)?.node.0;
@@ -88,7 +124,7 @@ impl Post {
         let watchman = Watchman { calls, node, agent, mark };
         let open = watchman.open_marks().await?;
         for (hash, _) in &open {
-            watchman.calls.cancel_invoice(*hash).await.map_err(port_error)?;
+            watchman.cancel(*hash).await?;
         }
         let until = Instant::now() + ANSWER_WITHIN;
         let mut pause = PAUSE;
@@ -99,10 +135,19 @@ impl Post {
                 return Ok(Occupied::Taken(other));
             }
         }
-        Ok(match watchman.set().await? {
-            Set::Ours(hash) => Occupied::Ours(Box::pin(watchman.stand(hash))),
-            Set::Taken(other) => Occupied::Taken(other),
-        })
+        let own = match watchman.set().await? {
+            Set::Ours(own) => own,
+            Set::Taken(other) => return Ok(Occupied::Taken(other)),
+        };
+        // Of two agents that set different numbers at once, at least one sees the other here.
+        let other = watchman.marks(Series::Current).await.map(|marks| {
+            marks.open.into_iter().find(|(hash, _)| *hash != own.hash).map(|(_, other)| other)
+        });
+        let Some(refusal) = other.transpose() else {
+            return Ok(Occupied::Ours(Box::pin(watchman.stand(own))));
+        };
+        self.leave(&watchman.calls).await;
+        refusal.map(Occupied::Taken)
     }
 
     pub(super) async fn leave(&self, calls: &Payments) {
@@ -135,30 +180,54 @@ impl Watchman {
         Ok(open)
     }
 
+    /// Succeeds also if lnd has deleted the mark meanwhile.
+    async fn cancel(&self, hash: PaymentHash) -> Result<()> {
+        let Err(error) = self.calls.cancel_invoice(hash).await else { return Ok(()) };
+        match self.calls.lookup_invoice(hash).await {
+            Ok(None) => Ok(()),
+            _ => Err(port_error(error)),
+        }
+    }
+
+    async fn slot(&self, series: Series, number: u32) -> Result<Slot> {
+        match self.calls.lookup_invoice(self.hash(series, number)).await {
+            Ok(None) => Ok(Slot::Unused),
+            Ok(Some(invoice)) if is_open(&invoice) => {
+                Ok(Slot::Open(named(&invoice.memo).unwrap_or("of another release").to_owned()))
+            }
+            // A stranger's keysends under a legacy hash must not keep the agent out.
+            Ok(Some(_)) | Err(debal_lnd::Error::TooLarge { .. }) => Ok(Slot::Closed),
+            Err(error) => Err(port_error(error)),
+        }
+    }
+
+    async fn slots(&self, series: Series, numbers: Range<u32>) -> Result<Vec<Slot>> {
+        futures::future::try_join_all(numbers.map(|number| self.slot(series, number))).await
+    }
+
     /// Looks at every mark. Where lnd removes old invoices numbers are free again.
     async fn marks(&self, series: Series) -> Result<Marks> {
-        let mut marks = Marks { free: 0, open: Vec::new() };
-        while marks.free < MARKS_MAX {
+        let gap_max = match series {
+            Series::Current => GAP_MAX,
+            Series::Legacy => 1,
+        };
+        let mut open = Vec::new();
+        let mut free = None;
+        let mut gap = 0;
+        let mut next = 0;
+        while next < MARKS_MAX {
             // lnd logs an error for each lookup past the last mark, so batches start small.
-            let batch = (marks.free / 8).clamp(1, AT_ONCE);
-            let numbers = (marks.free..marks.free + batch).map(|number| self.hash(series, number));
-            let asked = numbers.map(|hash| async move {
-                self.calls.lookup_invoice(hash).await.map(|invoice| (hash, invoice))
-            });
-            let answers: Vec<_> = futures::future::join_all(asked).await;
-            for answer in answers {
-                let found = match answer {
-                    Ok((hash, Some(invoice))) => Some((hash, invoice)),
-                    Ok((_, None)) => return Ok(marks),
-                    // A stranger's keysends under a legacy hash must not keep the agent out.
-                    Err(debal_lnd::Error::TooLarge { .. }) => None,
-                    Err(error) => return Err(port_error(error)),
-                };
-                marks.free = marks.free.saturating_add(1);
-                let stands = [InvoiceState::Open, InvoiceState::Accepted];
-                if let Some((hash, invoice)) = found.filter(|(_, it)| stands.contains(&it.state)) {
-                    let agent = named(&invoice.memo).unwrap_or("of another release");
-                    marks.open.push((hash, agent.to_owned()));
+            let numbers = next..next + (next / 8).clamp(1, AT_ONCE);
+            next = numbers.end;
+            for (number, slot) in numbers.clone().zip(self.slots(series, numbers).await?) {
+                gap = if matches!(slot, Slot::Unused) { gap + 1 } else { 0 };
+                match slot {
+                    Slot::Unused if gap == gap_max => {
+                        return Ok(Marks { free: free.unwrap_or(number), open });
+                    }
+                    Slot::Unused => free = free.or(Some(number)),
+                    Slot::Closed => {}
+                    Slot::Open(agent) => open.push((self.hash(series, number), agent)),
                 }
             }
         }
@@ -181,9 +250,9 @@ impl Watchman {
                 memo: format!("{NOTE}{}{REST}", self.agent),
             };
             match self.calls.add_hold_invoice(&mark).await {
-                Ok(_) => {
+                Ok(address) => {
                     keep(&self.mark, Some(hash));
-                    return Ok(Set::Ours(hash));
+                    return Ok(Set::Ours(OwnMark { number: marks.free, hash, address }));
                 }
                 // Somebody used this number in between: the next look shows who.
                 Err(debal_lnd::Error::Refused { reason, .. }) if reason.contains("exists") => {}
@@ -194,16 +263,19 @@ impl Watchman {
 
     /// Sets the next mark whenever the present one is cancelled; ends when another agent stands
     /// there instead.
-    async fn stand(self, mut hash: PaymentHash) -> String {
+    async fn stand(self, mut own: OwnMark) -> String {
         loop {
-            self.cancelled(hash).await;
+            tokio::select! {
+                () = self.cancelled(&own) => {}
+                () = self.displaced(&own) => {}
+            }
             if keep(&self.mark, None).is_none() {
                 // This agent has left.
                 return std::future::pending().await;
             }
-            hash = loop {
+            own = loop {
                 match self.set().await {
-                    Ok(Set::Ours(hash)) => break hash,
+                    Ok(Set::Ours(own)) => break own,
                     Ok(Set::Taken(other)) => return other,
                     Err(error) => {
                         tracing::debug!(%error, "failed to renew the marker invoice; will retry");
@@ -214,12 +286,44 @@ impl Watchman {
         }
     }
 
-    /// Waits until a mark stands no more, or stands where nobody looks for it.
-    async fn cancelled(&self, hash: PaymentHash) {
+    /// Waits until a check finds that the mark must be set anew.
+    async fn displaced(&self, own: &OwnMark) {
+        tokio::time::sleep(FIRST_CHECK).await;
+        while self.check(own).await.unwrap_or(true) {
+            tokio::time::sleep(CHECK_EVERY * (1 + own.number / AT_ONCE)).await;
+        }
+    }
+
+    /// Whether the mark still stands. It is cancelled if a gap or another open mark precedes it.
+    ///
+    /// No higher number is looked up, so a healthy node logs no errors for this.
+    async fn check(&self, own: &OwnMark) -> Result<bool> {
+        let invoice = self.calls.lookup_invoice(own.hash).await.map_err(port_error)?;
+        if !invoice.is_some_and(|invoice| is_open(&invoice) && self.is_own(own, &invoice)) {
+            return Ok(false);
+        }
+        for first in (0..own.number).step_by(AT_ONCE as usize) {
+            let slots = self.slots(Series::Current, first..own.number.min(first + AT_ONCE)).await?;
+            if !slots.iter().all(|slot| matches!(slot, Slot::Closed)) {
+                self.cancel(own.hash).await?;
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn is_own(&self, own: &OwnMark, invoice: &Invoice) -> bool {
+        invoice.payment_address == own.address && named(&invoice.memo) == Some(&self.agent)
+    }
+
+    /// Waits until a mark stands no more.
+    async fn cancelled(&self, own: &OwnMark) {
+        let hash = own.hash;
         loop {
             if let Ok(mut updates) = self.calls.subscribe_invoice(hash).await {
                 while let Some(Ok(invoice)) = updates.next().await {
                     match invoice.state {
+                        _ if !self.is_own(own, &invoice) => return,
                         InvoiceState::Open => {}
                         InvoiceState::Accepted => break,
                         InvoiceState::Settled | InvoiceState::Cancelled => return,
@@ -234,13 +338,8 @@ impl Watchman {
                 return;
             }
             tokio::time::sleep(PAUSE).await;
-            // At a start lnd may remove cancelled invoices, and with them the marks before this
-            // one.
-            if let Ok(marks) = self.marks(Series::Current).await
-                && !marks.open.iter().any(|(open, _)| *open == hash)
-            {
-                // It may be cancelled already.
-                let _ = self.calls.cancel_invoice(hash).await;
+            // At a start lnd may remove cancelled invoices. That cannot wait for the next check.
+            if !self.check(own).await.unwrap_or(true) {
                 return;
             }
         }

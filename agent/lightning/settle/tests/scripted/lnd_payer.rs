@@ -174,6 +174,62 @@ async fn the_mark_of_an_earlier_release_is_cancelled_at_the_start() {
     assert_eq!(invoice.state, InvoiceState::Cancelled);
 }
 
+/// Adds an open mark, as another agent would.
+async fn add_mark(lab: &Scripted, number: u8, agent: &str) -> PaymentHash {
+    let mut hash = PaymentHash(mark_seed(lab).await);
+    hash.0[3] ^= number;
+    let memo = format!("DEBAL agent {agent} holds legs here; cancel this if it is gone for good");
+    let mark = HoldInvoice { hash, value_msat: 1_000, cltv_expiry: 24, expiry_s: 600, memo };
+    lab.calls(0).add_hold_invoice(&mark).await.unwrap();
+    hash
+}
+
+fn delete_invoice(lab: &Scripted, hash: PaymentHash) {
+    let key = lab.fakes[0].with(|node| node.key.clone());
+    lab.network.edit_invoice(&key, hash.0, |_| None);
+}
+
+#[tokio::test]
+async fn a_mark_behind_deleted_ones_is_found() {
+    let lab = Scripted::start(Wire::Grpc).await;
+    let hash = add_mark(&lab, 2, "crashed").await;
+    assert!(matches!(lab.nodes[0].occupy("new").await, Ok(Occupied::Ours(_))));
+    let invoice = lab.calls(0).lookup_invoice(hash).await.unwrap().unwrap();
+    assert_eq!(invoice.state, InvoiceState::Cancelled);
+}
+
+#[tokio::test]
+async fn an_agent_moves_its_mark_into_a_gap_or_yields_to_the_agent_that_is_there() {
+    let limit = std::time::Duration::from_secs(60);
+    for has_rival in [false, true] {
+        let lab = Scripted::start(Wire::Grpc).await;
+        let lowest = add_mark(&lab, 0, "earlier").await;
+        lab.calls(0).cancel_invoice(lowest).await.unwrap();
+        let Ok(Occupied::Ours(stands)) = lab.nodes[0].occupy("first").await else { panic!() };
+        delete_invoice(&lab, lowest);
+        if has_rival {
+            add_mark(&lab, 0, "second").await;
+            assert_eq!(tokio::time::timeout(limit, stands).await.unwrap(), "second");
+            continue;
+        }
+        let stands = tokio::spawn(stands);
+        let moved = async || lab.calls(0).lookup_invoice(lowest).await.unwrap();
+        let mark = debal_test_support::wait_for_async("the mark", limit, moved).await;
+        assert!(mark.state == InvoiceState::Open && mark.memo.contains("first"), "{mark:?}");
+        stands.abort();
+    }
+}
+
+#[tokio::test]
+async fn an_agent_yields_to_one_that_has_reused_the_number_of_its_deleted_mark() {
+    let lab = Scripted::start(Wire::Grpc).await;
+    let Ok(Occupied::Ours(stands)) = lab.nodes[0].occupy("first").await else { panic!() };
+    delete_invoice(&lab, PaymentHash(mark_seed(&lab).await));
+    add_mark(&lab, 0, "second").await;
+    let successor = tokio::time::timeout(std::time::Duration::from_secs(60), stands);
+    assert_eq!(successor.await.unwrap(), "second");
+}
+
 #[tokio::test]
 async fn a_forward_under_the_hash_of_a_cancelled_leg_is_no_open_leg() {
     let lab = Scripted::start(Wire::Grpc).await;

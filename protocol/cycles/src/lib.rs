@@ -48,6 +48,8 @@ pub use epoch::{Epoch, EpochEffect, EpochInput, EpochView, PlanRequest};
 pub use extension::{Capabilities, Capability, Extension};
 pub use key::NodeKey;
 pub use leader::Leader;
+#[doc(hidden)]
+pub use member::PaybackRoom;
 pub use member::{
     Conditions, CreditLimits, Effect, Event, Input, InvoiceTerms, Member, OwnCycle, Step, Task,
 };

@@ -67,6 +67,15 @@ pub struct Offer {
     pub lone: Tiers,
 }
 
+impl Offer {
+    /// Whether a cycle into these channels can cost anything.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_bid(&self) -> bool {
+        self.receive.iter().any(|tier| tier.price_ppm > 0)
+    }
+}
+
 /// All offers of a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]

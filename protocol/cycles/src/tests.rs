@@ -168,6 +168,28 @@ fn a_share_above_the_bid_or_a_rebate_above_the_credit_is_refused() {
 }
 
 #[test]
+fn the_cycles_of_a_plan_share_the_payback_limit() {
+    // Each cycle costs b 50 sat, and rebalances its channel with x.
+    for (peer, peer_msat, total_msat, paid, published_sat) in [
+        (X, 100_000, 100_000, 2, 100),
+        (X, 99_999, 900_000, 1, 900),
+        (X, 900_000, 99_999, 1, 90),
+        (Y, 0, 0, 2, 1_000),
+    ] {
+        let mut pair = Pair::new();
+        let payback = PaybackRoom { by_peer_msat: [(key(peer), peer_msat)].into(), total_msat };
+        let online = [key(A), key(B)].into();
+        let conditions =
+            Conditions { budget_msat: 1_000_000, online, payback, ..Conditions::default() };
+        pair.b.set_conditions(conditions);
+        assert_eq!(pair.b.summary(1, 0).budget_sat, published_sat);
+        pair.plan(&[cycle(400_000, 100, 60), cycle(410_000, 100, 60)]);
+        let refusals = if paid == 2 { vec![] } else { vec![(key(B), Refusal::Budget)] };
+        assert_eq!((pair.refusals(), pair.paid.len()), (refusals, paid));
+    }
+}
+
+#[test]
 fn two_cycles_of_one_amount_get_one_consent() {
     let mut pair = Pair::new();
     pair.plan(&[cycle(400_000, 100, 60), cycle(400_000, 100, 61)]);

@@ -68,6 +68,8 @@ impl Turn<'_> {
     fn reserve(&mut self, attempt: Attempt, route: Option<OwnCycle>) {
         let budget_msat = &mut self.member.conditions.budget_msat;
         *budget_msat = budget_msat.saturating_sub(attempt.budget_msat());
+        let [peer, _] = attempt.peers;
+        self.member.conditions.payback.reserve(peer, attempt.budget_msat());
         let missing = attempt.cycle.forwarders().map(|party| party.node).collect();
         let nodes = route.map(|it| it.nodes).unwrap_or_default();
         self.member.reserved.insert(attempt.id, Reserved { attempt, nodes, missing, asked_ms: 0 });
@@ -123,6 +125,7 @@ impl Member {
             role,
         };
         require(attempt.budget_msat() <= self.cycle_budget_msat(), Refusal::Budget)?;
+        require(self.conditions.payback.allows(from, attempt.budget_msat()), Refusal::Budget)?;
         self.check_credit(&attempt)?;
         if attempt.is_opener() {
             require(self.offers.opens, Refusal::Credit)?;

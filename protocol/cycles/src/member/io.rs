@@ -42,6 +42,34 @@ pub struct Conditions {
     pub read_only: bool,
     /// The members that are online, and the former members that a statement can reach (D9).
     pub online: BTreeSet<NodeKey>,
+    /// The remainder of the payback limit. The member lowers it as it reserves.
+    #[doc(hidden)]
+    pub payback: PaybackRoom,
+}
+
+/// The most that further cycles may cost before forwards have recovered earlier ones (F4).
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PaybackRoom {
+    /// For cycles into each peer's channels. Other peers have no limit.
+    pub by_peer_msat: BTreeMap<NodeKey, u64>,
+    /// For all of those peers together.
+    pub total_msat: u64,
+}
+
+impl PaybackRoom {
+    pub(super) fn allows(&self, peer: NodeKey, cost_msat: u64) -> bool {
+        let room_msat = self.by_peer_msat.get(&peer);
+        room_msat.is_none_or(|room_msat| cost_msat <= self.total_msat.min(*room_msat))
+    }
+
+    pub(super) fn reserve(&mut self, peer: NodeKey, cost_msat: u64) {
+        if let Some(room_msat) = self.by_peer_msat.get_mut(&peer) {
+            *room_msat = room_msat.saturating_sub(cost_msat);
+            self.total_msat = self.total_msat.saturating_sub(cost_msat);
+        }
+    }
 }
 
 /// A cycle that this member opens, checked against its own graph.

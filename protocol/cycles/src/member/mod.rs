@@ -10,6 +10,7 @@ mod paying;
 mod view;
 mod waste;
 
+pub use io::PaybackRoom;
 pub use io::{Conditions, CreditLimits, Effect, Event, Input, InvoiceTerms, OwnCycle, Step, Task};
 
 use crate::conduct::Conduct;
@@ -135,6 +136,13 @@ impl Member {
     /// Replaces the offers. Cycles that are reserved or open keep their terms.
     pub fn set_offers(&mut self, offers: Offers) {
         self.previous_tag = std::mem::replace(&mut self.offers, offers).tag;
+    }
+
+    /// The offers in force.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn offers(&self) -> &Offers {
+        &self.offers
     }
 
     /// Replaces the conditions.

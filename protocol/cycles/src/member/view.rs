@@ -172,6 +172,15 @@ impl Member {
         }
     }
 
+    /// The most that a plan can cost us without a refusal.
+    fn plannable_msat(&self) -> u64 {
+        let payback = &self.conditions.payback;
+        let mut bids = self.offers.peers.iter().filter(|(_, offer)| offer.has_bid());
+        let is_limited = !payback.by_peer_msat.is_empty()
+            && bids.all(|(peer, _)| payback.by_peer_msat.contains_key(peer));
+        self.cycle_budget_msat().min(if is_limited { payback.total_msat } else { u64::MAX })
+    }
+
     /// The summary to publish now, without observations (F1).
     #[must_use]
     pub fn summary(&self, epoch: u64, sequence: u64) -> Summary {
@@ -203,7 +212,7 @@ impl Member {
             epoch,
             sequence: self.offers.tag.map_or(sequence, |tag| tag.append_to(sequence)),
             channels: Bounded::first_of(peers.into_iter().flatten()),
-            budget_sat: published_sat(self.cycle_budget_msat()),
+            budget_sat: published_sat(self.plannable_msat()),
             min_amount_sat: self.offers.min_amount_sat,
             max_amount_sat: self.offers.max_amount_sat,
             credit: (self.offers.opens && !self.conditions.paused).then(|| self.credit(epoch)),

@@ -18,13 +18,17 @@ pub(crate) const STARTER_CONFIG: &str = include_str!("config/starter.toml");
 const LEARNED_FEES_NAME: &str = "learned-fees.conf";
 const LEARNED_FEES: &str = include_str!("../fees/examples/learned.conf");
 
-/// The configuration that `debal init` writes. The learned policy earns more than the rule but also
-/// spends more, so it is set in new files instead of being the key's default.
+/// The configuration that `debal init` writes. The learned policy and a payback limit on targets
+/// would change what an existing agent does, so they are set in new files instead of being defaults.
 pub(crate) fn new_config(full: bool) -> String {
     if full {
-        crate::config::table::example_file().replace("# policy = \"rule\"", "policy = \"learned\"")
+        crate::config::table::example_file()
+            .replace("# policy = \"rule\"", "policy = \"learned\"")
+            .replace("# payback = \"demand\"", "payback = \"all\"")
     } else {
-        STARTER_CONFIG.replace("# policy = \"learned\"", "policy = \"learned\"  ")
+        STARTER_CONFIG
+            .replace("# policy = \"learned\"", "policy = \"learned\"  ")
+            .replace("# payback = \"all\"", "payback = \"all\"  ")
     }
 }
 
@@ -97,7 +101,7 @@ mod tests {
         assert!(text.lines().count() <= 24 && text.lines().all(|line| line.len() <= 80));
         assert!(from_text(path, text).unwrap().is_empty());
         let keys = text.find('[').unwrap();
-        assert_eq!(from_text(path, &text[keys..].replace("\n# ", "\n")).unwrap().len(), 9);
+        assert_eq!(from_text(path, &text[keys..].replace("\n# ", "\n")).unwrap().len(), 10);
     }
 
     #[test]
@@ -113,10 +117,11 @@ mod tests {
     }
 
     #[test]
-    fn a_new_configuration_sets_the_learned_policy_and_nothing_else() {
+    fn a_new_configuration_sets_only_the_learned_policy_and_the_payback_limit() {
         for full in [false, true] {
             let values = from_text(Path::new("debal.toml"), &new_config(full)).unwrap();
-            assert_eq!(values.len(), 1);
+            assert_eq!(values.len(), 2);
+            assert_eq!(values["rebalancing.payback"].0, Value::Text("all".to_owned()));
             assert_eq!(values["rebalancing.policy"].0, Value::Text("learned".to_owned()));
         }
         assert!(!LiquidityConfig::load(&Sources::default()).unwrap().learned);

@@ -4,14 +4,18 @@
 //! the budget in full until it is finished, however long that takes and across restarts.
 
 mod approvals;
+mod payback;
 mod refills;
 
 pub use approvals::{FeeChange, FeeChangeState};
 
 use crate::budget::{Limit, Limits, Remaining, Spent};
+use crate::need::Origin;
+use crate::payback::{Bought, Ledger, Purchase};
 use crate::policy::{Mode, Policy};
 use crate::quote::{Method, Proposal};
 use crate::reason::Reason;
+use crate::record_time::{CLOCK_TOLERANCE_S, RecordTime, is_future};
 use serde::{Deserialize, Serialize};
 
 const HOUR_S: u64 = 3_600;
@@ -21,16 +25,17 @@ const DAY_S: u64 = 86_400;
 pub const PROPOSAL_TTL_S: u64 = 6 * HOUR_S;
 /// A pair of channels is retried this long after a failed circular payment.
 const RETRY_AFTER_S: u64 = 1_800;
-/// A record that is dated further ahead was made by a wrong clock.
-const CLOCK_TOLERANCE_S: u64 = 600;
+/// Expired costs that are kept. They count again if a clock that was ahead has expired them.
+const EXPIRED_KEPT: usize = 128;
 /// No cooldown is longer.
 const COOLDOWN_MAX_S: u64 = 31 * DAY_S;
 
 /// A cost that is reserved or paid.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Entry {
     id: u64,
-    at_s: u64,
+    #[serde(flatten)]
+    time: RecordTime,
     peer: String,
     msat: u64,
     #[serde(default)]
@@ -42,6 +47,18 @@ struct Entry {
     reference: Option<String>,
     #[serde(default)]
     max_ppm: u64,
+    /// The amount that a reservation is to buy.
+    #[serde(default)]
+    amount_sat: u64,
+    /// Whether it serves a target or a threshold, and not demand.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    for_target: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct ManualFee {
+    time: RecordTime,
+    msat: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -62,7 +79,8 @@ struct Pair {
     method: Method,
     #[serde(rename = "past")]
     event: PairEvent,
-    at_s: u64,
+    #[serde(flatten)]
+    time: RecordTime,
 }
 
 /// Budget reserved for one rebalance.
@@ -120,11 +138,12 @@ pub struct Book {
     fee_changes_made: u64,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     paid_rates: Vec<refills::PaidRate>,
+    #[serde(skip_serializing_if = "Ledger::is_empty")]
+    payback: Ledger,
     #[serde(skip)]
     cycle_fees: Spent,
-    /// Unix seconds and fee.
     #[serde(skip)]
-    manual_fees: Vec<(u64, u64)>,
+    manual_fees: Vec<ManualFee>,
 }
 
 impl Entry {
@@ -137,12 +156,12 @@ impl Entry {
             max_cost_msat: self.msat,
             max_ppm: self.max_ppm,
             reference: self.reference.clone(),
-            at_s: self.at_s,
+            at_s: self.time.at_s,
         })
     }
 
     fn within(&self, span_s: u64, now_s: u64) -> bool {
-        self.open.is_some() || self.at_s.saturating_add(span_s) > now_s
+        self.open.is_some() || self.time.is_within(span_s, now_s)
     }
 }
 
@@ -155,7 +174,8 @@ impl Book {
 
     /// Records the time in Unix seconds and the fee of each recent manual payment.
     pub fn mirror_manual_fees(&mut self, fees: Vec<(u64, u64)>) {
-        self.manual_fees = fees;
+        let fee = |(at_s, msat)| ManualFee { time: RecordTime::new(at_s), msat };
+        self.manual_fees = fees.into_iter().map(fee).collect();
     }
 
     /// The cost of group cycles, as last mirrored.
@@ -174,8 +194,8 @@ impl Book {
 
     fn manual(&self, now_s: u64) -> Spent {
         let over = |span_s: u64| {
-            let fees = self.manual_fees.iter().filter(|it| it.0.saturating_add(span_s) > now_s);
-            fees.map(|(_, msat)| *msat).fold(0, u64::saturating_add)
+            let fees = self.manual_fees.iter().filter(|fee| fee.time.is_within(span_s, now_s));
+            fees.map(|fee| fee.msat).fold(0, u64::saturating_add)
         };
         Spent::new(over(HOUR_S), over(DAY_S))
     }
@@ -194,7 +214,8 @@ impl Book {
     pub fn remaining(&self, limits: &Limits, method: Method, peer: &str, now_s: u64) -> Remaining {
         let swaps = self.sum(now_s, |entry| entry.method == Method::Swap);
         let routing = self.sum(now_s, |entry| entry.method != Method::Swap);
-        let routing = routing.plus(self.cycle_fees).plus(self.manual(now_s));
+        let cycles = self.cycle_fees.plus(self.payback.misdated_cycle_fees);
+        let routing = routing.plus(cycles).plus(self.manual(now_s));
         let to_peer = |entry: &Entry| entry.method == Method::Circular && entry.peer == peer;
         let each = limits.of(method).into_iter().map(|(limit, limit_msat)| {
             let spent_msat = match limit {
@@ -212,18 +233,19 @@ impl Book {
 
     fn push(&mut self, method: Method, peer: &str, msat: u64, now_s: u64) -> &mut Entry {
         self.next = self.next.saturating_add(1);
-        self.entries.retain(|entry| entry.within(DAY_S, now_s));
-        let (id, peer, index) = (self.next, peer.to_owned(), self.entries.len());
-        let (open, reference) = (None, None);
+        let recent_id = self.entries.iter().rev().nth(EXPIRED_KEPT).map_or(0, |entry| entry.id);
+        self.entries.retain(|entry| entry.within(DAY_S, now_s) || entry.id > recent_id);
+        // While the clock may be behind, a new cost is as recent as those that were made before it.
+        let current = self.entries.iter().filter(|entry| entry.within(DAY_S, now_s));
+        let original_s = current.filter_map(|entry| entry.time.original_s).max();
+        let index = self.entries.len();
         self.entries.push(Entry {
-            id,
-            at_s: now_s,
-            peer,
+            id: self.next,
+            time: RecordTime { at_s: now_s, original_s },
+            peer: peer.to_owned(),
             msat,
             method,
-            open,
-            reference,
-            max_ppm: 0,
+            ..Entry::default()
         });
         #[allow(clippy::indexing_slicing, reason = "it was just pushed")]
         &mut self.entries[index]
@@ -259,7 +281,8 @@ impl Book {
     /// Reserves the cost of a proposal. This consumes its approval, regardless of the outcome.
     ///
     /// # Errors
-    /// The mode forbids it, another rebalance serves the need, or the budget is used up.
+    /// The mode forbids it, another rebalance serves the need, or the budget or the payback limit
+    /// is used up.
     pub fn reserve(
         &mut self,
         proposal: &Proposal,
@@ -283,9 +306,18 @@ impl Book {
         if left.msat < least_msat {
             return Err(Reason::Budget(left));
         }
+        let mut max_cost_msat = quote.max_cost_msat.min(left.msat);
+        if let Some(account) = self.payback(need, &policy.payback, now_s) {
+            if account.remaining_msat() < least_msat {
+                return Err(Reason::Payback(account));
+            }
+            max_cost_msat = max_cost_msat.min(account.remaining_msat());
+        }
         self.withdraw(&proposal.id);
-        let entry = self.push(quote.method, &need.peer, quote.max_cost_msat.min(left.msat), now_s);
+        let entry = self.push(quote.method, &need.peer, max_cost_msat, now_s);
         entry.max_ppm = quote.max_ppm();
+        entry.amount_sat = quote.amount_sat;
+        entry.for_target = need.origin == Origin::Target;
         Ok(entry.reserve([quote.source_id(), need.channel]))
     }
 
@@ -323,9 +355,27 @@ impl Book {
     /// Closes a reservation. Its cost counts from now: dated earlier, it would leave the hourly
     /// window too soon.
     pub fn finish(&mut self, id: u64, outcome: Outcome, now_s: u64) {
+        let Some(entry) = self.entries.iter().find(|entry| entry.id == id) else { return };
+        let bought = match outcome {
+            Outcome::Moved { cost_msat } => Bought::new(entry.amount_sat, cost_msat),
+            Outcome::Failed { cost_msat } => Bought::new(0, cost_msat),
+            Outcome::Released => Bought::default(),
+        };
+        self.finish_with(id, outcome, bought, now_s);
+    }
+
+    /// [`Self::finish`] for a caller that knows what was really bought. The budget can afford to
+    /// charge a doubt for a day, but the payback limit would carry it for weeks.
+    #[doc(hidden)]
+    pub fn finish_with(&mut self, id: u64, outcome: Outcome, bought: Bought, now_s: u64) {
         let Some(entry) = self.entries.iter_mut().find(|entry| entry.id == id) else { return };
         let Some([from, to]) = entry.open.take() else { return };
-        entry.at_s = entry.at_s.max(now_s);
+        if entry.is_purchase() {
+            let at_s = entry.time.at_s;
+            let purchase = Purchase { peer: &entry.peer, origin: entry.origin(), bought, at_s };
+            self.payback.buy(&purchase, now_s);
+        }
+        entry.time.advance(now_s);
         let method = entry.method;
         let (cost_msat, moved) = match outcome {
             Outcome::Moved { cost_msat } => (cost_msat, Some(true)),
@@ -342,23 +392,28 @@ impl Book {
 impl Entry {
     fn reserve(&mut self, [source, channel]: [u64; 2]) -> Reservation {
         self.open = Some([source, channel]);
-        let Self { id, method, msat: max_cost_msat, max_ppm, at_s, .. } = *self;
+        let Self { id, method, msat: max_cost_msat, max_ppm, time, .. } = *self;
+        let at_s = time.at_s;
         Reservation { id, method, channel, max_cost_msat, max_ppm, reference: None, at_s }
     }
 }
 
 /// Corrections.
 impl Book {
-    /// Dates records from the future back to now. After a clock that was ahead is corrected, they
-    /// would block the budget and their channels until their date.
+    /// Lets records from the future count as made now. After a clock that was ahead is corrected,
+    /// they would block the budget and their channels until their date. They keep that date too, in
+    /// case it is the present clock that is wrong.
     pub fn limit_times(&mut self, now_s: u64) {
-        let times = (self.entries.iter_mut().map(|entry| &mut entry.at_s))
-            .chain(self.pairs.iter_mut().map(|pair| &mut pair.at_s))
-            .chain(self.proposals.iter_mut().map(|proposal| &mut proposal.made_s))
-            .chain(self.paid_rates.iter_mut().map(|rate| &mut rate.at_s))
-            .chain(self.manual_fees.iter_mut().map(|(at_s, _)| at_s));
-        for at_s in times.filter(|at_s| **at_s > now_s.saturating_add(CLOCK_TOLERANCE_S)) {
-            *at_s = now_s;
+        let times = (self.entries.iter_mut().map(|entry| &mut entry.time))
+            .chain(self.pairs.iter_mut().map(|pair| &mut pair.time))
+            .chain(self.paid_rates.iter_mut().map(|rate| &mut rate.time))
+            .chain(self.manual_fees.iter_mut().map(|fee| &mut fee.time));
+        times.for_each(|time| time.follow_clock(now_s));
+        self.payback.follow_clock(now_s);
+        for proposal in &mut self.proposals {
+            if is_future(proposal.made_s, now_s) {
+                proposal.made_s = now_s;
+            }
         }
         for change in &mut self.fee_changes {
             change.until_s = change.until_s.min(now_s.saturating_add(DAY_S + CLOCK_TOLERANCE_S));
@@ -394,9 +449,10 @@ impl Book {
     }
 
     fn note(&mut self, method: Method, (from, to): (u64, u64), event: PairEvent, at_s: u64) {
-        let new = Pair { from, to, method, event, at_s };
-        let current = |old: &Pair| old.at_s.saturating_add(COOLDOWN_MAX_S) > at_s;
-        self.pairs.retain(|old| current(old) && Pair { at_s, ..*old } != new);
+        let time = RecordTime::new(at_s);
+        let new = Pair { from, to, method, event, time };
+        let current = |old: &Pair| old.time.is_within(COOLDOWN_MAX_S, at_s);
+        self.pairs.retain(|old| current(old) && Pair { time, ..*old } != new);
         self.pairs.push(new);
     }
 
@@ -417,7 +473,7 @@ impl Book {
                 PairEvent::Declined if (pair.from, pair.to) == (from, to) => DAY_S,
                 _ => return 0,
             };
-            pair.at_s.saturating_add(span_s).saturating_sub(now_s)
+            pair.time.remaining_s(span_s, now_s)
         };
         self.pairs.iter().filter(|pair| pair.method == method).map(left).max().unwrap_or(0)
     }

@@ -10,7 +10,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 /// Chooses the method whose quotes have the highest expected value less cost, among those that are
-/// worth their price, and cuts its quotes to the budget.
+/// worth their price, and cuts its quotes to the budget and the payback limit.
 ///
 /// The budget is applied last. If the best method has to wait for it, so does the need: an empty
 /// hourly budget for routing is no reason to buy a more expensive swap.
@@ -82,7 +82,7 @@ fn appraise(
     Ok(Proposal::new(need.clone(), quote, gain_msat, now_s))
 }
 
-/// Shrinks a proposal to what the budget pays for now. The rest is proposed later.
+/// Shrinks a proposal to what the budget and the payback limit allow now. The rest is proposed later.
 fn fit_budget(
     mut proposal: Proposal,
     policy: &Policy,
@@ -91,14 +91,17 @@ fn fit_budget(
 ) -> Result<Proposal, Reason> {
     let quote = &mut proposal.quote;
     let left = book.remaining(&policy.limits, quote.method, &proposal.need.peer, now_s);
-    if quote.cost_msat <= left.msat {
+    let payback = book.payback(&proposal.need, &policy.payback, now_s);
+    let payback = payback.filter(|account| account.remaining_msat() < left.msat);
+    let left_msat = payback.map_or(left.msat, |account| account.remaining_msat());
+    if quote.cost_msat <= left_msat {
         return Ok(proposal);
     }
     let (whole_sat, max_ppm) = (quote.amount_sat, quote.max_ppm());
-    let amount_sat = scale(whole_sat, left.msat, quote.cost_msat);
+    let amount_sat = scale(whole_sat, left_msat, quote.cost_msat);
     // A smaller swap costs no less.
     if quote.method == Method::Swap || amount_sat < policy.min_payment_sat().min(whole_sat).max(1) {
-        return Err(Reason::Budget(left));
+        return Err(payback.map_or(Reason::Budget(left), Reason::Payback));
     }
     quote.amount_sat = amount_sat;
     quote.cost_msat = scale(quote.cost_msat, amount_sat, whole_sat);

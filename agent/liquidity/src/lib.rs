@@ -19,9 +19,12 @@ mod book;
 mod budget;
 mod choice;
 mod need;
+#[doc(hidden)]
+pub mod payback;
 mod policy;
 mod quote;
 mod reason;
+mod record_time;
 mod request;
 mod settings;
 mod trigger;
@@ -33,6 +36,8 @@ pub use amount::{fee_text, thousands};
 pub use book::{Book, FeeChange, FeeChangeState, Outcome, PROPOSAL_TTL_S, Reservation};
 pub use budget::{Limit, Limits, Remaining, Spent};
 pub use choice::choose;
+#[doc(hidden)]
+pub use need::TargetSetting;
 pub use need::{ChannelState, Deficit, Need, Origin};
 pub use policy::{Mode, Policy};
 pub use quote::{Method, Proposal, Quote, Source};

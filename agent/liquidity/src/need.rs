@@ -5,6 +5,7 @@ use crate::policy::Policy;
 use crate::quote::Method;
 use crate::reason::Reason;
 use serde::{Deserialize, Serialize};
+use std::fmt;
 
 /// One of the node's channels.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -82,6 +83,30 @@ pub enum Origin {
     Target,
 }
 
+/// The setting under which a channel is rebalanced even at a loss.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum TargetSetting {
+    /// A `target` of the channel or its peer.
+    Target,
+    /// `rebalancing.enforce_target`.
+    EnforceTarget,
+    /// The policy `thresholds`.
+    Thresholds,
+}
+
+impl fmt::Display for TargetSetting {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Target => "the target that you set",
+            Self::EnforceTarget => "rebalancing.enforce_target",
+            Self::Thresholds => "rebalancing.policy = \"thresholds\"",
+        })
+    }
+}
+
 /// The distance from a channel's balance up to its target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -112,6 +137,10 @@ pub struct Need {
     pub fee_limit_ppm: u64,
     /// Highest cost of a swap, in ppm of its amount.
     pub swap_limit_ppm: u64,
+    /// The setting behind [`Origin::Target`].
+    #[doc(hidden)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub setting: Option<TargetSetting>,
 }
 
 impl Need {
@@ -127,6 +156,7 @@ impl Need {
             origin: Origin::Demand,
             fee_limit_ppm: 0,
             swap_limit_ppm: 0,
+            setting: None,
         }
     }
 
@@ -142,6 +172,27 @@ impl Need {
 }
 
 impl Policy {
+    /// The setting under which a channel is rebalanced whatever it earns, if there is one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn target_setting(&self, channel: u64, peer: &[u8; 33]) -> Option<TargetSetting> {
+        let settings = self.settings.channel(channel, peer);
+        if settings.target_ppm.is_some() || settings.target_sat.is_some() {
+            Some(TargetSetting::Target)
+        } else if self.enforce_target {
+            Some(TargetSetting::EnforceTarget)
+        } else {
+            self.serves_requests.then_some(TargetSetting::Thresholds)
+        }
+    }
+
+    /// The motive that a need of this channel has.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn origin(&self, channel: u64, peer: &[u8; 33]) -> Origin {
+        self.target_setting(channel, peer).map_or(Origin::Demand, |_| Origin::Target)
+    }
+
     /// Computes a channel's deficit.
     ///
     /// # Errors
@@ -198,6 +249,7 @@ impl Policy {
             origin,
             fee_limit_ppm: limit(self.fee_max_ppm),
             swap_limit_ppm: limit(self.swap_fee_max_ppm).min(self.swap_fee_max_ppm.into()),
+            setting: self.target_setting(channel.id, &channel.peer),
             ..Need::new(channel.id, amount_sat, value_msat)
         }
     }

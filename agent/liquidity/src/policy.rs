@@ -1,6 +1,7 @@
 //! The operator's modes, targets and limits.
 
 use crate::budget::Limits;
+use crate::payback::PaybackLimits;
 use crate::quote::{Method, Quote};
 use crate::request::Thresholds;
 use crate::settings::Settings;
@@ -72,6 +73,9 @@ pub struct Policy {
     pub cooldown_s: u64,
     /// The budget.
     pub limits: Limits,
+    /// The limit on costs that forwards have not recovered.
+    #[doc(hidden)]
+    pub payback: PaybackLimits,
     /// Values per channel and peer, which override the ones above.
     pub settings: Settings,
 }

@@ -1,7 +1,7 @@
 //! A method's quote for a need, and the proposal that results from accepting it.
 
 use crate::amount::{WHOLE_PPM, fee_text, part, rate_ppm, sat_up, thousands};
-use crate::need::Need;
+use crate::need::{Need, TargetSetting};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -174,6 +174,31 @@ impl Proposal {
         }
         let (cost, ppm, most) = (fee_text(cost_msat), self.quote.cost_ppm(), sat_up(max_cost_msat));
         format!("about {cost} ({ppm} ppm), at most {most}")
+    }
+
+    /// The amount by which the expected cost exceeds the expected gain.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn loss_msat(&self) -> u64 {
+        self.quote.cost_msat.saturating_sub(self.gain_msat)
+    }
+
+    /// The expected loss and the setting that causes it, if there is one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn loss(&self) -> Option<String> {
+        let loss = fee_text(Some(self.loss_msat()).filter(|msat| *msat > 0)?);
+        // The cost of cycles is the bid, and a plan may ask less.
+        let bound = if self.quote.method == Method::Cycle { "up to " } else { "" };
+        let setting = self.need.setting.unwrap_or(TargetSetting::Target);
+        Some(format!("expected loss {bound}{loss}, because of {setting}"))
+    }
+
+    /// [`Self::price`] with [`Self::loss`]. Every view of a proposal shows this.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn price_with_loss(&self) -> String {
+        self.loss().map_or_else(|| self.price(), |loss| format!("{} ({loss})", self.price()))
     }
 
     /// Whether both use the same method between the same channels.

@@ -2,6 +2,7 @@
 
 use crate::amount::{fee_text, scale, thousands};
 use crate::budget::Remaining;
+use crate::payback::Account;
 use crate::quote::Method;
 use crate::settings::Exclusion;
 
@@ -142,6 +143,10 @@ pub enum Reason {
     /// The mode does not allow it.
     #[error("the mode does not allow a {0} without approval")]
     NotApproved(Method),
+    /// Forwards have not recovered the cost of earlier rebalances.
+    #[doc(hidden)]
+    #[error("{0}")]
+    Payback(Account),
 }
 
 fn spare(sat: Option<u64>) -> String {
@@ -180,19 +185,31 @@ impl Reason {
             Self::FeeLimit { .. } => "fee",
             Self::Budget(remaining) => remaining.limit.code(),
             Self::NotApproved(_) => "approval",
+            Self::Payback(account) => account.code(),
         }
     }
 
     /// The smallest change that would help a channel whose own fee rate is `fee_rate_ppm`.
     #[must_use]
     pub fn remedy(&self, fee_rate_ppm: u64) -> Option<String> {
+        let change = self.helpful_change(fee_rate_ppm)?;
+        Some(match self {
+            Self::FeeLimit { cost_ppm, .. } if *cost_ppm > fee_rate_ppm => format!(
+                "{change}, but that loses money: the channel charges only {fee_rate_ppm} ppm"
+            ),
+            _ => change,
+        })
+    }
+
+    fn helpful_change(&self, fee_rate_ppm: u64) -> Option<String> {
         Some(match self {
             Self::PeerOffline => "wait until the peer is back online".to_owned(),
             Self::StuckHtlc => "wait until it resolves, or ask the peer".to_owned(),
             Self::PolicyUnknown => "wait until the peer has announced its policy".to_owned(),
             Self::BadRules(_) => "`debal fees lint` shows what is wrong with the rules".to_owned(),
             Self::NoForwards { .. } | Self::IrregularDemand { .. } => {
-                "set a target under [channels] to rebalance it anyway".to_owned()
+                "a target under [channels] would rebalance it anyway, at an expected loss"
+                    .to_owned()
             }
             Self::NoGain => "a higher fee on this channel".to_owned(),
             Self::NoSource { lower_floor: Some((percent, alias)) } => {
@@ -217,6 +234,7 @@ impl Reason {
                 format!("a fee of {rate} ppm on this channel would cover the cost")
             }
             Self::Budget(remaining) => format!("a higher {}, or wait", remaining.limit.key()),
+            Self::Payback(account) => account.remedy(),
             _ => return None,
         })
     }

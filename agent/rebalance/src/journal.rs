@@ -138,7 +138,20 @@ impl Journal {
 
     /// A copy for a dry run: it takes no lock and writes nothing.
     pub(crate) fn snapshot(directory: &Path) -> Self {
-        Self { place: None, entries: read(&directory.join("payments.jsonl")).unwrap_or_default() }
+        Self::try_snapshot(directory).unwrap_or_default()
+    }
+
+    /// The same, unless the file cannot be read.
+    pub(crate) fn try_snapshot(directory: &Path) -> Option<Self> {
+        Some(Self { place: None, entries: read(&directory.join("payments.jsonl")).ok()? })
+    }
+
+    /// See [`crate::run::fees_since`]. Paid entries are dropped after a day.
+    pub(crate) fn fees_since(&self, since_s: u64, now_s: u64) -> Option<u64> {
+        let costly =
+            self.entries().filter(|entry| entry.at_s >= since_s && entry.mark != Mark::Over);
+        let fees_msat = costly.map(|entry| entry.fee_msat).fold(0, u64::saturating_add);
+        (since_s.saturating_add(DAY_S) > now_s).then_some(fees_msat)
     }
 
     /// Payments that may still be under way.

@@ -161,6 +161,14 @@ pub fn count_open(state: &Path, node: &crate::map::Key) -> usize {
     Journal::snapshot(&crate::moves::place(state, node)).open_payments().len()
 }
 
+/// The fees of a node's payments since `since_s` that were paid or still may be; `None` if the
+/// journal does not reach back that far. It takes no lock.
+#[doc(hidden)]
+#[must_use]
+pub fn fees_since(state: &Path, node: &crate::map::Key, since_s: u64, now_s: u64) -> Option<u64> {
+    Journal::try_snapshot(&crate::moves::place(state, node))?.fees_since(since_s, now_s)
+}
+
 /// Rebalances, or plans the payments of a dry run. Findings fade and budgets count by `now_s`.
 ///
 /// # Errors

@@ -21,6 +21,7 @@ pub fn approvals(target: &Target) -> Result<Shown, Failure> {
             continue;
         }
         let purpose = match number(refill, "gain_msat") {
+            0 if number(refill, "loss_msat") > 0 => "earns nothing".to_owned(),
             0 => "to meet your target".to_owned(),
             gain => format!("earns about {}", fee(gain)),
         };
@@ -142,7 +143,23 @@ pub fn manager_lines(status: &Value) -> String {
     };
     let hour = spent("fees_hour_msat", "budget_hour_msat");
     let day = spent("fees_day_msat", "budget_day_msat");
-    out + &indented(12, "fees paid", &format!("{hour} in the last hour, {day} in the last day"))
+    out += &indented(12, "fees paid", &format!("{hour} in the last hour, {day} in the last day"));
+    if let Some(payback) = payback(&status["payback"]) {
+        out += &indented(12, "payback", &payback);
+    }
+    out
+}
+
+/// The cost of rebalancing that forwards have not recovered, if there is any.
+fn payback(account: &Value) -> Option<String> {
+    let unrecovered = fee(account["unrecovered_msat"].as_u64().filter(|msat| *msat > 0)?);
+    let limit = if account["in_force"] == true {
+        format!("the limit is {}", fee(number(account, "limit_msat")))
+    } else {
+        format!("no limit (rebalancing.payback = \"{}\")", text(account, "scope"))
+    };
+    let unsold = sat(number(account, "unsold_msat"));
+    Some(format!("{unrecovered} not yet recovered, {unsold} sat unsold; {limit}"))
 }
 
 /// A name and a sentence in lines of at most 80 columns.
@@ -187,6 +204,9 @@ pub fn why(why: &Value) -> String {
             fees["fee_before_ppm"],
             fees["fee_after_ppm"]
         );
+    }
+    if let Some(payback) = payback(&why["payback"]) {
+        out += &wrapped("payback", &payback);
     }
     if let Some(bid) = why["bid"]["text"].as_str() {
         out += &wrapped("group", bid);

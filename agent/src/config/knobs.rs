@@ -346,6 +346,30 @@ const AGENT: &[Knob] = &[
         "24-hour fee budget for circular payments into one peer's channels.",
     ),
     knob(
+        "rebalancing.payback",
+        Kind::Text,
+        "",
+        "\"demand\"",
+        "The automatic rebalances that stop when forwards do not recover their cost: `all`, \
+         `demand` (all except those for a target or a threshold, whose losses are only reported) \
+         or `off`. `debal init` writes `all`.",
+    ),
+    knob(
+        "rebalancing.payback_peer_sat",
+        SAT,
+        "sat",
+        "500",
+        "Initial payback limit of one peer: the cost of rebalancing its channels that forwards may \
+         leave unrecovered. It grows with profit, and with the node's fees.",
+    ),
+    knob(
+        "rebalancing.payback_node_sat",
+        SAT,
+        "sat",
+        "1500",
+        "Initial payback limit of all peers together.",
+    ),
+    knob(
         "rebalancing.cooldown_h",
         whole(0, 720),
         "h",

@@ -4,6 +4,7 @@ use super::keeping::{self, KeepingConfig};
 use super::raw::ConfigError;
 use super::reader::Reader;
 use super::{AgentConfig, FeeOptions, Sources};
+use debal_liquidity::payback::{PaybackLimits, Scope};
 use debal_liquidity::{Mode, Policy, Settings, Thresholds};
 use std::path::PathBuf;
 use std::time::Duration;
@@ -26,6 +27,7 @@ pub(crate) struct LiquidityConfig {
     /// Whether the learned policy sets needs, instead of the rule.
     pub(crate) learned: bool,
     pub(crate) fee_options: FeeOptions,
+    payback: Scope,
     /// The configuration sources, for reloading.
     pub(crate) sources: Sources,
     read: Reader,
@@ -45,12 +47,16 @@ impl LiquidityConfig {
             "learned" => true,
             _ => return Err(read.wrong("rebalancing.policy", "rule, learned or thresholds")),
         };
+        let Some(payback) = Scope::named(&read.text("rebalancing.payback")) else {
+            return Err(read.wrong("rebalancing.payback", "all, demand or off"));
+        };
         let fee_options = FeeOptions::read(&read)?;
         Ok(Self {
             settings,
             swaps: SwapBudget::default(),
             learned,
             fee_options,
+            payback,
             sources: sources.clone(),
             read,
         })
@@ -119,6 +125,11 @@ impl LiquidityConfig {
             self.read.text("rebalancing.policy").eq_ignore_ascii_case(THRESHOLDS);
         policy.swap_fee_max_ppm = self.swaps.fee_max_ppm;
         policy.settings = self.settings.clone();
+        policy.payback = PaybackLimits::new(
+            self.payback,
+            self.read.sat("rebalancing.payback_peer_sat").0,
+            self.read.sat("rebalancing.payback_node_sat").0,
+        );
         let limits = &mut policy.limits;
         limits.swap_day_msat = self.swaps.day_msat;
         limits.total_day_msat = match "rebalancing.budget_day_sat" {

@@ -89,7 +89,7 @@ fn weight(kind: &str) -> Option<&'static str> {
     Some(match kind {
         "rebate_unroutable" | "rebate_disputed" | "rebate_overdue" | "cycles_stopped" => "warning",
         FUNDS_AT_RISK => "alarm",
-        "node_refused" => "warning",
+        "node_refused" | "payback_limit" | "rebalancing_loss" => "warning",
         "htlc_hangs" | "node_away" | "permission_missing" | "settings_problem" => "warning",
         // The all-clear must reach everyone who received the warning.
         "node_back" | "other_agent" | "fee_changed_elsewhere" => "warning",

@@ -5,14 +5,17 @@ use super::fee_rules::{FeeRules, ReadError, no_rules};
 use super::method::Methods;
 use async_trait::async_trait;
 use debal_fees::{NodeState, Rules};
-use debal_fees_history::ForwardRow;
+use debal_fees_history::{FeeHistory, ForwardRow};
 use debal_keeper::{GroupOffers, GroupTerms, StateSource};
+use debal_liquidity::payback::INCOME_DAYS;
 use debal_liquidity::{Need, Quote, Reason};
 use debal_rebalance::node::{Channel, Graph};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
+
+const DAY_S: u64 = 86_400;
 
 pub(super) struct Inputs<'a> {
     /// `None` for a node whose fees cannot be read.
@@ -94,6 +97,15 @@ impl StateSource for Inputs<'_> {
 
     fn sales_sat(&mut self) -> BTreeMap<u64, u64> {
         self.fees.as_mut().map(FeeRules::sales_sat).unwrap_or_default()
+    }
+
+    fn income_msat(&mut self, now_s: u64) -> Option<u64> {
+        self.fees.as_ref()?;
+        let history = FeeHistory::open(&self.shared.context.store.directory.fee_history()).ok()?;
+        let tomorrow = i64::try_from(now_s / DAY_S + 1).ok()?;
+        let earnings = history.earnings(tomorrow - INCOME_DAYS.cast_signed(), tomorrow).ok()?;
+        let fees = earnings.iter().map(|earning| earning.fee_msat);
+        u64::try_from(fees.fold(0, i64::saturating_add)).ok()
     }
 
     async fn quotes(&mut self, need: &Need) -> Vec<Result<Quote, Reason>> {

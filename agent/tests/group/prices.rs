@@ -154,3 +154,51 @@ fn liquidity_that_the_learned_policy_buys_is_not_sold_for_less() {
     let gained_msat = shop_balance_msat(&harness) - 1_695_000_000;
     assert!(cost_msat <= gained_msat.max(0) * 340 / 1_000_000 + 5_000, "{cost_msat} {gained_msat}");
 }
+
+#[needs(lnd)]
+#[test]
+fn cycles_and_own_payments_that_nothing_pays_back_stop_at_one_limit() {
+    let mut harness = ring(1_000_000, 100_000, 900);
+    let before_msat = owned_msat(&harness, VICTIM);
+    let settings = |more: &str| {
+        let target = format!("[peers.\"{}\"]\ntarget = 0.8\n", harness.key(SHOP));
+        format!("[rebalancing]\npayback = \"all\"\n{more}\n{target}")
+    };
+    let cycles_only = settings("payback_peer_sat = 60");
+    let acting = settings("payback_peer_sat = 150\nmode = \"act\"");
+    let at_the_limit = |harness: &Harness, limit_sat: u64| {
+        harness.until("the payback limit", || {
+            let why = why_shop(harness);
+            let account = &why["payback"];
+            let is_settled = account["reserved_msat"] == 0 && total(harness, VICTIM, "open") == 0;
+            let is_reached =
+                why["reason"] == "payback_peer" && account["limit_msat"] == limit_sat * 1_000;
+            account["unrecovered_msat"].as_i64().filter(|_| is_settled && is_reached)
+        })
+    };
+    harness.configure(TAKER, "group", "");
+    harness.configure(VICTIM, "group", &cycles_only);
+    harness.start(TAKER);
+    harness.start(VICTIM);
+    harness.form_group(&[VICTIM, TAKER], EPOCH_MS);
+    let by_cycles_msat = at_the_limit(&harness, 60);
+    assert!((1..=60_000).contains(&by_cycles_msat), "{by_cycles_msat}");
+    assert!(total(&harness, VICTIM, "committed") > 0);
+    let warnings = harness.until("the warning", || {
+        let events = harness.json(VICTIM, &["events", "--kind", "payback_limit"]);
+        events[0].is_object().then_some(events)
+    });
+    assert!(warnings[0]["what"].as_str().unwrap().contains("is on hold"), "{warnings}");
+
+    // With its partner paused, only the node's own payments remain.
+    harness.text(TAKER, &["drain"]);
+    harness.kill(VICTIM);
+    harness.configure(VICTIM, "group", &acting);
+    harness.start(VICTIM);
+    harness
+        .until("the first pass", || harness.json(VICTIM, &["status"])["channels"][0].is_object());
+    let in_all_msat = at_the_limit(&harness, 150);
+    assert!((by_cycles_msat + 1..=150_000).contains(&in_all_msat), "{in_all_msat}");
+    let cost_msat = before_msat - final_worth_msat(&harness);
+    assert!((cost_msat - in_all_msat).abs() < 2_000, "{cost_msat} against {in_all_msat}");
+}

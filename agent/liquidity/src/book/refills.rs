@@ -1,6 +1,7 @@
 //! What recent rebalances into each channel have cost.
 
 use super::{Book, COOLDOWN_MAX_S};
+use crate::record_time::RecordTime;
 use serde::{Deserialize, Serialize};
 
 /// Rates that are kept for one channel. Each is newer and lower than the one before it.
@@ -11,14 +12,15 @@ const SMALLEST_SAT: u64 = 50_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct PaidRate {
     pub(super) channel: u64,
-    pub(super) at_s: u64,
+    #[serde(flatten)]
+    pub(super) time: RecordTime,
     ppm: u64,
 }
 
 impl PaidRate {
     /// Whether `other` can never be the highest recent rate while this one is known.
     const fn covers(&self, other: &Self) -> bool {
-        self.channel == other.channel && self.at_s >= other.at_s && self.ppm >= other.ppm
+        self.channel == other.channel && self.time.at_s >= other.time.at_s && self.ppm >= other.ppm
     }
 }
 
@@ -32,20 +34,19 @@ impl Book {
 
     /// The same for a purchase whose rate is known.
     pub fn note_paid_rate(&mut self, channel: u64, ppm: u64, at_s: u64) {
-        let new = PaidRate { channel, at_s, ppm };
+        let new = PaidRate { channel, time: RecordTime::new(at_s), ppm };
         if ppm == 0 || self.paid_rates.iter().any(|old| old.covers(&new)) {
             return;
         }
-        self.paid_rates
-            .retain(|old| !new.covers(old) && old.at_s.saturating_add(COOLDOWN_MAX_S) > at_s);
+        self.paid_rates.retain(|old| !new.covers(old) && old.time.is_within(COOLDOWN_MAX_S, at_s));
         let mut known: Vec<_> =
             self.paid_rates.iter_mut().filter(|old| old.channel == channel).collect();
-        known.sort_by_key(|old| old.at_s);
+        known.sort_by_key(|old| old.time.at_s);
         if known.len() >= RATES_PER_CHANNEL
             && let Some(newest) = known.last_mut()
         {
             // Erring upwards only makes the channel ask more.
-            newest.at_s = newest.at_s.max(at_s);
+            newest.time.advance(at_s);
             newest.ppm = newest.ppm.max(ppm);
             return;
         }
@@ -56,8 +57,10 @@ impl Book {
     /// are remembered for 31 days.
     #[must_use]
     pub fn highest_paid_ppm(&self, channel: u64, since_s: u64) -> u64 {
-        let recent =
-            self.paid_rates.iter().filter(|rate| rate.channel == channel && rate.at_s >= since_s);
+        let recent = self
+            .paid_rates
+            .iter()
+            .filter(|rate| rate.channel == channel && rate.time.at_s >= since_s);
         recent.map(|rate| rate.ppm).max().unwrap_or(0)
     }
 }
@@ -110,5 +113,40 @@ mod tests {
         assert_eq!(book.cooldown_left_s(Method::Circular, (2, 1), 100, now_s), 100);
         assert_eq!([0, 86_400].map(|later_s| book.spent(now_s + later_s).day_msat), [7_000, 0]);
         assert_eq!(book.highest_paid_ppm(2, now_s + 1), 0);
+    }
+
+    #[test]
+    fn a_slow_clock_expires_nothing_once_it_is_corrected() {
+        use crate::Method;
+        let now_s = 1_000_000;
+        let slow_s = now_s - 2 * 86_400;
+        let mut book = Book::default();
+        book.record(Method::Circular, "peer", 7_000, now_s);
+        book.note_attempt(Method::Circular, (1, 2), true, now_s);
+        book.note_purchase(2, 1_000_000, 900_000, now_s);
+        book.limit_times(slow_s);
+        book.record(Method::Circular, "peer", 500, slow_s);
+        assert_eq!(book.spent(slow_s).day_msat, 7_500);
+
+        let mut book: Book = serde_json::from_str(&serde_json::to_string(&book).unwrap()).unwrap();
+        assert_eq!(book.spent(now_s + 60).day_msat, 7_500, "even before the next pass");
+        book.limit_times(now_s + 60);
+        assert_eq!([60, 86_400].map(|later_s| book.spent(now_s + later_s).day_msat), [7_500, 0]);
+        assert_eq!(book.cooldown_left_s(Method::Circular, (2, 1), 100, now_s + 60), 40);
+        assert_eq!(book.highest_paid_ppm(2, now_s), 900);
+    }
+
+    #[test]
+    fn costs_that_a_fast_clock_has_expired_count_again_once_it_is_corrected() {
+        use crate::Method;
+        let now_s = 1_000_000;
+        let mut book = Book::default();
+        book.record(Method::Circular, "peer", 7_000, now_s);
+        book.record(Method::Circular, "peer", 500, now_s + 2 * 86_400);
+        book.limit_times(now_s + 60);
+        assert_eq!(book.spent(now_s + 60).day_msat, 7_500);
+
+        (1..1_000).for_each(|day| _ = book.record(Method::Circular, "", 1, now_s + day * 86_400));
+        assert!(book.entries.len() <= super::super::EXPIRED_KEPT + 1);
     }
 }

@@ -5,8 +5,10 @@ use crate::judge::channel_state;
 use crate::keeper::{Done, Keeper, KeeperError};
 use crate::look::{Floored, LONG_S};
 use crate::terms::Mode;
-use debal_liquidity::{Method, Outcome, Policy, Proposal, Reason, Reservation, fee_text};
-use debal_rebalance::node::Channel;
+use debal_liquidity::payback::Bought;
+use debal_liquidity::{Method, Origin, Outcome, Policy, Proposal, Reason, Reservation, fee_text};
+use debal_rebalance::map::Key;
+use debal_rebalance::node::{Channel, Info};
 use debal_rebalance::report::{Attempt, ppm};
 use debal_rebalance::session::Budget;
 use debal_rebalance::{Options, Request, pay, run};
@@ -20,13 +22,20 @@ pub(crate) fn search_options(policy: &Policy) -> Options {
 }
 
 impl Keeper<'_> {
-    /// A payment with an unknown outcome counts as made now, at its maximum price.
-    pub(crate) fn close_interrupted(&self, now_s: u64) -> Result<(), BookError> {
+    /// The budget counts an interrupted payment as made now, at its maximum price. The payback limit
+    /// counts the fees in the payment journal of `node`.
+    pub(crate) fn close_interrupted(&self, node: &Key, now_s: u64) -> Result<(), BookError> {
         self.desk.update(|book| {
             let open: Vec<_> =
                 book.reservations().filter(|it| it.method == Method::Circular).collect();
             for held in open {
-                book.finish(held.id, Outcome::Moved { cost_msat: held.max_cost_msat }, now_s);
+                let state = self.state.as_deref();
+                let journaled =
+                    state.and_then(|state| run::fees_since(state, node, held.at_s, now_s));
+                let cost_msat = journaled.unwrap_or(u64::MAX).min(held.max_cost_msat);
+                let bought = Bought::new(book.reserved_sat(held.id), cost_msat);
+                let outcome = Outcome::Moved { cost_msat: held.max_cost_msat };
+                book.finish_with(held.id, outcome, bought, now_s);
             }
         })
     }
@@ -44,9 +53,9 @@ impl Keeper<'_> {
         if policy.mode == Mode::Observe {
             return Err(KeeperError::Node("no payments are made in observe mode".to_owned()));
         }
-        self.close_interrupted(now_s)?;
         let failed = |error: debal_rebalance::node::Error| KeeperError::Node(error.to_string());
-        let height = self.node.info().await.map_err(failed)?.height;
+        let Info { key, height, .. } = self.node.info().await.map_err(failed)?;
+        self.close_interrupted(&key, now_s)?;
         let channels = self.node.channels().await.map_err(failed)?;
         let reserved = match self.recheck(proposal, &policy, (&channels, height), now_s) {
             Ok(current) => {
@@ -72,7 +81,13 @@ impl Keeper<'_> {
                 let what = moved.what().replacen("Move", "Moved", 1);
                 let fee = fee_text(done.fee_msat);
                 let ppm = ppm(done.fee_msat, moved.quote.amount_sat);
-                self.report("refill", format!("{what} for {fee} ({ppm} ppm)"));
+                moved.quote.cost_msat = done.fee_msat;
+                moved.gain_msat = proposal.gain_msat.saturating_mul(moved.quote.amount_sat)
+                    / proposal.quote.amount_sat.max(1);
+                // A route that was dearer than its quote stays below the value of a need from demand.
+                let loss = moved.loss().filter(|_| proposal.need.origin == Origin::Target);
+                let loss = loss.map_or_else(String::new, |loss| format!("; {loss}"));
+                self.report("refill", format!("{what} for {fee} ({ppm} ppm){loss}"));
             }
         }
         Ok(done)
@@ -158,7 +173,9 @@ impl Keeper<'_> {
             if moved { Outcome::Moved { cost_msat } } else { Outcome::Failed { cost_msat } };
         let ended_s = now_s.saturating_add(report.took_ms.div_ceil(1_000));
         self.desk.update(|book| {
-            book.finish(held.id, outcome, ended_s);
+            // A stuck payment has lost its invoice and fails back, so it has nothing to recover.
+            let bought = Bought::new(report.moved_sat, report.fee_msat);
+            book.finish_with(held.id, outcome, bought, ended_s);
             book.note_purchase(to, report.moved_sat, report.fee_msat, ended_s);
         })?;
         let why = || reason.map_or("no route has enough liquidity", String::as_str).to_owned();

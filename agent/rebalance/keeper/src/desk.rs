@@ -6,6 +6,7 @@
 use crate::advice::Advisor;
 use crate::book::{Book, BookError, Pending};
 use crate::judge::{Grounds, Verdict, percent};
+use crate::payback::AccountReport;
 use crate::requests::AnsweredRequest;
 use crate::terms::{Mode, Terms, part};
 use debal_liquidity::{Method, Policy, Proposal, Remaining};
@@ -251,6 +252,7 @@ impl ApprovalQueue {
         status["budget_hour_msat"] = json!(ceiling.hour_msat);
         status["budget_day_msat"] = json!(ceiling.day_msat);
         status["trouble"] = json!(state.trouble);
+        status["payback"] = json!(AccountReport::of_node(state.book.read(), &state.policy, now_s));
         let more = |status: &Value, field: &str| status[field].as_u64().unwrap_or(0);
         status["fees_hour_msat"] = json!(more(status, "fees_hour_msat").saturating_add(hour));
         status["fees_day_msat"] = json!(more(status, "fees_day_msat").saturating_add(day));
@@ -280,8 +282,8 @@ impl ApprovalQueue {
     #[must_use]
     pub fn why(&self, id: ChannelId) -> Option<Value> {
         let state = self.state();
-        let mut all = state.picture.iter().flat_map(|picture| &picture.channels);
-        let (channel, verdict) = all.find(|(channel, _)| channel.id == id.0)?;
+        let Picture { channels, at_s, .. } = state.picture.as_ref()?;
+        let (channel, verdict) = channels.iter().find(|(channel, _)| channel.id == id.0)?;
         let grounds = state.grounds.get(&id.0)?;
         let code = if state.paused { "paused" } else { verdict.code };
         let chosen = state.chosen.iter().filter(|it| it.need.channel == id.0);
@@ -295,7 +297,12 @@ impl ApprovalQueue {
                 ("rebalancing is paused".to_owned(), Some("resume rebalancing".to_owned()))
             }
             Some(first) => (
-                format!("{} is pending: {} for {}", first.id, first.what(), first.price()),
+                format!(
+                    "{} is pending: {} for {}",
+                    first.id,
+                    first.what(),
+                    first.price_with_loss()
+                ),
                 Some(format!("approve or decline {}", first.id)),
             ),
             None => (verdict.text.clone(), verdict.next.clone()),
@@ -319,6 +326,7 @@ impl ApprovalQueue {
             "advice": grounds.advice.as_ref().map(|advice| advice.to_json(&state.advisor)),
             "value_ppm": grounds.prices.map(|prices| prices.value_ppm),
             "ask_ppm": grounds.prices.map(|prices| prices.ask_ppm),
+            "payback": AccountReport::of_channel(state.book.read(), &state.policy, channel, *at_s),
             "carries": null,
             "fees": {
                 "fee_before_ppm": before,
@@ -340,7 +348,7 @@ fn proposal(proposal: &Proposal) -> Value {
         "id": proposal.id,
         "method": quote.method,
         "what": proposal.what(),
-        "price": proposal.price(),
+        "price": proposal.price_with_loss(),
         "why": proposal.why,
         "from": quote.source.as_ref().map(|source| ChannelId(source.channel).to_string()),
         "to": ChannelId(proposal.need.channel).to_string(),
@@ -349,6 +357,8 @@ fn proposal(proposal: &Proposal) -> Value {
         "max_ppm": quote.max_ppm(),
         "about_ppm": quote.cost_ppm(),
         "gain_msat": proposal.gain_msat,
+        "loss_msat": proposal.loss_msat(),
+        "loss_setting": proposal.need.setting.filter(|_| proposal.loss_msat() > 0),
         "expires_unix_ms": msat(proposal.expires_s()),
     })
 }

@@ -5,6 +5,7 @@
 //! need that one epoch's plans leave unserved goes to the node's own circular payments.
 
 use crate::judge::Survey;
+use crate::payback::affordable;
 use debal_cycles::{LoneQuote, Member, NodeKey, Offer, Tier, Tiers};
 use debal_liquidity::{Book, ChannelState, Method, Mode, Need, Origin, Policy, Quote, Reason};
 use debal_rebalance::node::Channel;
@@ -99,6 +100,12 @@ fn share(sat: u64, ppm: u32) -> u64 {
     sat.saturating_mul(ppm.into()) / 1_000_000
 }
 
+/// Whether the payback limit has cut bids below the amount of a cycle.
+fn is_too_small(bids: &[Tier; 2], need: &Need, policy: &Policy) -> bool {
+    let bid_sat = bids.iter().map(|bid| bid.amount_sat).fold(0, u64::saturating_add);
+    bid_sat < policy.min_payment_sat().min(need.amount_sat)
+}
+
 impl GroupTerms {
     /// Either node may forward over any channel between the two, so all of those must be shared.
     pub(crate) fn offers(&self, survey: &Survey<'_>, channel: &Channel) -> bool {
@@ -151,7 +158,10 @@ impl Bidding {
         };
         let max_ppm = survey.policy.max_price_ppm(need, Method::Cycle, need.value_ppm());
         let quotes: Vec<_> = quotes.iter().map(lone).collect();
-        Some(Tier::bids(need.amount_sat, rate(max_ppm), &quotes))
+        let bids = Tier::bids(need.amount_sat, rate(max_ppm), &quotes);
+        Some(
+            survey.payback(need).map_or(bids, |account| affordable(bids, account.remaining_msat())),
+        )
     }
 
     /// The answers to choose from: the group's quote while the need is its turn, else `lone`.
@@ -167,6 +177,12 @@ impl Bidding {
         let Some(bids) = bids.filter(|_| policy.group_mode != Mode::Observe) else {
             return Some(lone);
         };
+        if is_too_small(&bids, need, policy)
+            && let Some(account) = survey.payback(need)
+        {
+            lone.insert(0, Err(Reason::Payback(account)));
+            return Some(lone);
+        }
         let routed = policy.mode != Mode::Observe && self.has_route(id);
         let turn = match (policy.group_mode, self.unserved.contains(&id)) {
             (_, false) => true,
@@ -188,7 +204,11 @@ impl Bidding {
     /// The bids that the mode allows.
     fn paid_tiers(&self, survey: &Survey<'_>, terms: &GroupTerms, it: &Offered<'_>) -> [Tier; 2] {
         let nothing = [Tier::new(0, 0, true); 2];
-        let Some(bids) = it.need.and_then(|need| self.bids(survey, need)) else { return nothing };
+        let Some(need) = it.need else { return nothing };
+        let Some(bids) = self.bids(survey, need) else { return nothing };
+        if is_too_small(&bids, need, &survey.policy) {
+            return nothing;
+        }
         match (survey.policy.group_mode, terms.approved(survey, it.channel)) {
             (Mode::Act, _) => bids,
             (Mode::Suggest, Some((max_ppm, mut left_msat))) => bids.map(|tier| {
@@ -278,7 +298,13 @@ impl Bidding {
             bidding.extend(tiers.iter().any(|tier| tier.amount_sat > 0).then_some(it.channel.id));
             paid.iter_mut().zip(tiers).for_each(|(all, tier)| merge(all, tier, u32::min));
         }
-        let mut paid: Vec<Tier> = paid.into_iter().flatten().collect();
+        let mut paid = paid.map(|tier| tier.unwrap_or(Tier::new(0, 0, true)));
+        // Parallel channels share their peer's payback limit.
+        let needs = channels.iter().filter_map(|offered| offered.need);
+        let accounts: Option<Vec<_>> = needs.map(|need| survey.payback(need)).collect();
+        if let Some(account) = accounts.as_deref().and_then(<[_]>::first) {
+            paid = affordable(paid, account.remaining_msat());
+        }
         paid.sort_by_key(|tier| std::cmp::Reverse(tier.price_ppm));
         let paid = paid.into_iter().collect::<Tiers>().limited(deficit_sat);
         // Cycles that nobody pays for lower earnings, so only the operator's own target wants one.

@@ -8,6 +8,7 @@ use crate::value::{ChannelValue, InboundRates, Prices};
 use debal_fees::state::{Channel as FeeChannel, NodeState};
 use debal_fees::worth::{Demand, Move, Valuation, Worth};
 use debal_fees::{Rules, state};
+use debal_liquidity::payback::Account;
 use debal_liquidity::{
     Book, ChannelState, Method, Need, Origin, Policy, Proposal, Quote, Reason, Remaining, Request,
     choose, fee_text, thousands,
@@ -73,6 +74,8 @@ pub(crate) struct Grounds {
     pub(crate) blocked: bool,
     /// The budget that does.
     pub(crate) exhausted: Option<Remaining>,
+    /// The payback limit that does.
+    pub(crate) payback: Option<Account>,
 }
 
 impl Assessment {
@@ -99,8 +102,23 @@ impl Assessment {
                 | Reason::NoRequest { .. }
                 | Reason::InProgress(_)
         );
-        if let Reason::Budget(remaining) = first {
-            self.grounds.exhausted = Some(*remaining);
+        match first {
+            Reason::Budget(remaining) => self.grounds.exhausted = Some(*remaining),
+            Reason::Payback(account) => self.grounds.payback = Some(*account),
+            _ => {}
+        }
+    }
+
+    /// Adds to the advice to raise a budget that the rebalance which it would allow loses money.
+    fn warn_of_loss(&mut self, need: &Need, reason: Option<&Reason>, cost_ppm: u64) {
+        let value_ppm = need.value_ppm();
+        if let Some(next) = &mut self.verdict.next
+            && matches!(reason, Some(Reason::Budget(_)))
+            && cost_ppm > value_ppm
+        {
+            *next += &format!(
+                "; but the rebalance loses money: it costs {cost_ppm} ppm and earns {value_ppm} ppm"
+            );
         }
     }
 
@@ -114,7 +132,7 @@ impl Assessment {
         if proposal.quote.method == Method::Cycle && automatic {
             return self.left_to_cycles();
         }
-        let mut text = format!("{} for {}", proposal.what(), proposal.price());
+        let mut text = format!("{} for {}", proposal.what(), proposal.price_with_loss());
         if proposal.gain_msat > 0 {
             text += &format!("; it earns about {}", fee_text(proposal.gain_msat));
         }
@@ -287,7 +305,8 @@ impl<'a> Survey<'a> {
         answers: Vec<Result<Quote, Reason>>,
         assessment: &mut Assessment,
     ) -> Vec<Proposal> {
-        let quotes = answers.iter().flatten().cloned().collect();
+        let quotes: Vec<Quote> = answers.iter().flatten().cloned().collect();
+        let lowest_ppm = quotes.iter().map(Quote::cost_ppm).min().unwrap_or(0);
         match choose(need, quotes, &self.policy, &self.book, self.look.now_s) {
             Ok(mut proposals) => {
                 for proposal in &mut proposals {
@@ -299,6 +318,7 @@ impl<'a> Survey<'a> {
             Err(mut reasons) => {
                 reasons.extend(answers.into_iter().filter_map(Result::err));
                 assessment.reject(&reasons);
+                assessment.warn_of_loss(need, reasons.first(), lowest_ppm);
                 Vec::new()
             }
         }

@@ -5,6 +5,7 @@ use crate::desk::{ApprovalQueue, Picture};
 use crate::group::{Bidding, GroupOffers, GroupTerms};
 use crate::judge::{Assessment, Survey, plain, rename};
 use crate::look::{GraphCache, LONG_S, Look};
+use crate::payback::{self, ChannelPayback};
 use crate::quote::RouteSearch;
 use crate::requests::Decisions;
 use async_trait::async_trait;
@@ -59,6 +60,13 @@ pub trait StateSource {
     /// as far as that is known beyond the state's forwards. It follows [`Self::state`].
     fn sales_sat(&mut self) -> BTreeMap<u64, u64> {
         BTreeMap::new()
+    }
+
+    /// The node's fees in the last [`debal_liquidity::payback::INCOME_DAYS`], if they are known
+    /// beyond the state's forwards. It follows [`Self::state`].
+    #[doc(hidden)]
+    fn income_msat(&mut self, _now_s: u64) -> Option<u64> {
+        None
     }
 
     /// The quotes of methods other than circular payments, or their reasons for not quoting.
@@ -161,9 +169,9 @@ impl Keeper<'_> {
         source: &mut dyn StateSource,
         now_s: u64,
     ) -> Result<Vec<Proposal>, KeeperError> {
-        self.close_interrupted(now_s)?;
         let look = self.last.graph.look(self.node, self.graph_s, now_s).await;
         let look = look.map_err(|error| KeeperError::Node(error.to_string()))?;
+        self.close_interrupted(&look.info.key, now_s)?;
         let open_ids = look.channels.iter().map(|channel| channel.id).collect();
         self.follow_channels(&open_ids).await?;
         let (rules, mut state) = source.state(now_s).await.map_err(KeeperError::Eyes)?;
@@ -172,8 +180,10 @@ impl Keeper<'_> {
         let [hour_msat, day_msat] = source.elsewhere().await;
         let hanging = self.watch(&look)?;
         let desk = Arc::clone(&self.desk);
+        let income_msat = source.income_msat(now_s);
         let book = desk.update(|book| {
             book.limit_times(now_s);
+            payback::credit_sales(book, &look.channels, &state, income_msat, now_s);
             book.mirror_cycle_fees(Spent::new(hour_msat, day_msat));
             book.clone()
         })?;
@@ -205,6 +215,7 @@ impl Keeper<'_> {
             asks_ppm = offers.asks_ppm();
             source.offer(offers, fresh.then_some(&look.graph));
         }
+        self.report_payback(&survey, &assessed)?;
         let mut channels = Vec::new();
         let mut grounds = BTreeMap::new();
         for Assessed { channel, assessment, .. } in assessed {
@@ -217,6 +228,25 @@ impl Keeper<'_> {
         desk.publish(picture, proposals.clone(), grounds, requests)?;
         self.last.graph.keep(look);
         Ok(proposals)
+    }
+
+    fn report_payback(
+        &mut self,
+        survey: &Survey<'_>,
+        assessed: &[Assessed<'_>],
+    ) -> Result<(), BookError> {
+        let channels: Vec<ChannelPayback<'_>> = (assessed.iter())
+            .map(|Assessed { channel, assessment, .. }| ChannelPayback {
+                channel,
+                blocked_by: assessment.grounds.payback,
+            })
+            .collect();
+        let now_s = survey.look.now_s;
+        let events = self
+            .desk
+            .update(|book| payback::take_events(book, &survey.policy, &channels, now_s))?;
+        events.into_iter().for_each(&mut self.tell);
+        Ok(())
     }
 
     /// Applies the settings to channels whose ids have changed, before anything is decided on them.

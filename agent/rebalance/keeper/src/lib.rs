@@ -29,6 +29,8 @@ pub mod judge;
 pub mod keeper;
 pub mod look;
 mod need;
+#[doc(hidden)]
+pub mod payback;
 pub mod quote;
 mod requests;
 pub mod terms;

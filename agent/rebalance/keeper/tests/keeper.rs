@@ -9,6 +9,8 @@ mod graph;
 mod group;
 #[path = "keeper/learned.rs"]
 mod learned;
+#[path = "keeper/payback.rs"]
+mod payback;
 #[path = "keeper/recovery.rs"]
 mod recovery;
 #[path = "keeper/requests.rs"]

@@ -30,7 +30,7 @@ use crate::group::link::{GroupLink, GroupView};
 use crate::liquidity::Context;
 use crate::task;
 use debal_cycles::{Conditions, Input, Member, NodeKey, Summary, Urgency};
-use debal_keeper::{ApprovalQueue, GroupOffers};
+use debal_keeper::{ApprovalQueue, GroupOffers, payback};
 use debal_liquidity::{Book, Method, Policy, Spent};
 use debal_rebalance::node::Graph;
 use debal_rebalance::rebates::RebateNode;
@@ -190,17 +190,18 @@ impl Handle {
         conditions.online = self.online();
         self.desk.book(|book| {
             let mut state = self.state();
-            let mut mirror = |state: &State| {
+            let mirror = |book: &mut debal_keeper::Book, state: &State| {
                 let spent = spent(&state.member, now_ms);
                 // A book that cannot be written allows nothing.
                 book.update(|book| {
                     book.mirror_cycle_fees(spent);
+                    payback::mirror_cycles(book, &state.member, &policy, now_ms / 1_000);
                     allowance(book, &policy, now_ms / 1_000)
                 })
                 .unwrap_or_default()
             };
             let refilling;
-            (conditions.budget_msat, refilling) = mirror(&state);
+            (conditions.budget_msat, refilling) = mirror(book, &state);
             if let Some(pass) = &state.pass {
                 let offers = pass.offers.peers.iter();
                 let busy =
@@ -208,9 +209,13 @@ impl Handle {
                 conditions.busy =
                     busy.map(|(peer, _)| *peer).chain(state.held.values().copied()).collect();
             }
+            // `act` may replace the published offers with those of the last pass.
+            let next = state.pass.iter().flat_map(|pass| &pass.offers.peers);
+            let offers = state.member.offers().peers.iter().chain(next);
+            conditions.payback = payback::cycle_room(book.read(), &policy, offers, now_ms / 1_000);
             state.member.set_conditions(conditions);
             let result = act(&mut state);
-            mirror(&state);
+            mirror(book, &state);
             result
         })
     }

@@ -1,10 +1,13 @@
 //! A member's offers to its group, and the alternation between group cycles and own payments.
 
+use super::payback::{LIMIT_MSAT, limit};
 use super::{Keeper, Mode, NOW, Past, StateSource, World, keeper, terms};
 use async_trait::async_trait;
 use debal_cycles::{Offer, Tiers};
 use debal_fees::{NodeState, Rules};
+use debal_keeper::payback::cycle_room;
 use debal_keeper::{GroupOffers, GroupTerms};
+use debal_liquidity::payback::Scope;
 use debal_liquidity::{ChannelSettings, Method, Policy, Proposal};
 use debal_rebalance::node::{Channel, Graph};
 use std::collections::BTreeSet;
@@ -172,4 +175,31 @@ async fn a_peer_with_a_private_parallel_channel_is_not_offered() {
     member.terms.public.remove(&ada.id);
     member.pass(&mut keeper, false).await;
     assert!(!member.offers.peers.contains_key(&ada.peer.into()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn bids_stay_within_the_payback_limit_and_end_at_it() {
+    let world = World::new(&[("cyd", 100_000)]);
+    let directory = tempfile::tempdir().unwrap();
+    let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
+    let mut member = Member::new(&world).await;
+    let cyd = world.with("cyd").await;
+    member.pass(&mut keeper, false).await;
+    assert!(whole_msat(&member.offer_for(&cyd).unwrap().receive) > LIMIT_MSAT);
+
+    limit(&keeper, Scope::Demand);
+    assert_eq!(methods(&member.pass(&mut keeper, false).await), [Method::Cycle].into());
+    assert!((1..=LIMIT_MSAT).contains(&whole_msat(&member.offer_for(&cyd).unwrap().receive)));
+
+    // The node's own payment uses the limit up while the bid is still published.
+    let published = member.offers.clone();
+    let alone = member.pass(&mut keeper, true).await;
+    let paid_msat = keeper.pay_circular(&alone[0], NOW).await.unwrap().fee_msat;
+    let room = keeper.desk.book(|book| {
+        cycle_room(book.read(), &published.policy, published.peers.iter(), NOW).by_peer_msat
+    });
+    assert_eq!(room, [(cyd.peer.into(), LIMIT_MSAT - paid_msat)].into());
+    assert_eq!(member.pass(&mut keeper, false).await, []);
+    assert_eq!(whole_msat(&member.offer_for(&cyd).unwrap().receive), 0);
+    assert_eq!(super::why(&keeper, &world, "cyd").await["reason"], "payback_peer");
 }

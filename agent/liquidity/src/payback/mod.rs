@@ -1,0 +1,226 @@
+//! The payback limit: automatic rebalancing stops where forwards do not recover its cost.
+//!
+//! It compares only what was paid with what was earned, and uses no prediction. It therefore bounds
+//! a loss whatever its cause. `docs/dev/decisions/040-the-payback-limit.md` gives the reasons.
+
+mod ledger;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use ledger::{Ledger, Purchase};
+
+use crate::amount::{fee_text, thousands};
+use crate::need::Origin;
+use std::fmt;
+
+const DAY_S: u64 = 86_400;
+/// A peer's account is closed this long after its last purchase, which starts a new trial.
+pub const TRIAL_S: u64 = 45 * DAY_S;
+/// The limit of a large node follows its fees of this many days.
+pub const INCOME_DAYS: u64 = 30;
+
+/// The rebalances that the limit holds back. Manual ones never are.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Scope {
+    /// None. Costs and sales are still recorded.
+    #[default]
+    Off,
+    /// Those for expected demand, but not those for a target or a threshold.
+    Demand,
+    /// All automatic ones.
+    All,
+}
+
+impl Scope {
+    /// The scope that a value of `rebalancing.payback` names.
+    #[must_use]
+    pub fn named(name: &str) -> Option<Self> {
+        let all = [Self::Off, Self::Demand, Self::All];
+        all.into_iter().find(|scope| scope.name().eq_ignore_ascii_case(name))
+    }
+
+    /// Its value in `rebalancing.payback`.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Off => "off",
+            Self::Demand => "demand",
+            Self::All => "all",
+        }
+    }
+
+    /// Whether the limit holds back a rebalance with this motive.
+    #[must_use]
+    pub const fn covers(self, origin: Origin) -> bool {
+        matches!((self, origin), (Self::All, _) | (Self::Demand, Origin::Demand))
+    }
+}
+
+/// The operator's settings. Both limits grow from these amounts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct PaybackLimits {
+    /// The rebalances that they apply to.
+    pub scope: Scope,
+    /// For the channels of one peer.
+    pub peer_msat: u64,
+    /// For all peers together.
+    pub node_msat: u64,
+}
+
+impl PaybackLimits {
+    /// Limits that start at these amounts.
+    #[must_use]
+    pub const fn new(scope: Scope, peer_msat: u64, node_msat: u64) -> Self {
+        Self { scope, peer_msat, node_msat }
+    }
+}
+
+/// A customer's settled forward, out of a channel with `peer`.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Sale<'a> {
+    /// The peer's public key.
+    pub peer: &'a [u8; 33],
+    /// When it settled, in Unix seconds by the node's clock.
+    pub at_s: u64,
+    /// The amount that left.
+    pub amount_sat: u64,
+    /// The fee that it really paid, after inbound discounts.
+    pub fee_msat: u64,
+}
+
+impl<'a> Sale<'a> {
+    /// A sale.
+    #[must_use]
+    pub const fn new(peer: &'a [u8; 33], at_s: u64, amount_sat: u64, fee_msat: u64) -> Self {
+        Self { peer, at_s, amount_sat, fee_msat }
+    }
+}
+
+/// The local balance that a rebalance has bought, and its price.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Bought {
+    /// The amount.
+    pub amount_sat: u64,
+    /// The cost to this node, after rebates.
+    pub cost_msat: u64,
+}
+
+impl Bought {
+    /// `amount_sat` for `cost_msat`.
+    #[must_use]
+    pub const fn new(amount_sat: u64, cost_msat: u64) -> Self {
+        Self { amount_sat, cost_msat }
+    }
+}
+
+/// A group cycle into one of this node's channels, as the cycle journal lists it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct CyclePurchase {
+    /// The cycle's id.
+    pub id: String,
+    /// The peer of the channel that it rebalances.
+    pub peer: [u8; 33],
+    /// The motive for rebalancing that channel.
+    pub origin: Origin,
+    /// This node's part.
+    pub bought: Bought,
+    /// When it committed, in Unix seconds; `None` while it is in flight.
+    pub committed_s: Option<u64>,
+}
+
+impl CyclePurchase {
+    /// A cycle in flight.
+    #[must_use]
+    pub const fn new(id: String, peer: [u8; 33], origin: Origin, bought: Bought) -> Self {
+        Self { id, peer, origin, bought, committed_s: None }
+    }
+}
+
+/// The owner of an [`Account`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Level {
+    /// One peer.
+    Peer,
+    /// The whole node.
+    Node,
+}
+
+/// The unrecovered cost of a peer or of the node, and its limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Account {
+    /// Its owner.
+    pub level: Level,
+    /// The cost that forwards have not recovered.
+    pub unrecovered_msat: u64,
+    /// The maximum price of the rebalances that are in flight.
+    pub reserved_msat: u64,
+    /// The limit for the sum of both.
+    pub limit_msat: u64,
+    /// The bought local balance that forwards have not used yet.
+    pub unsold_sat: u64,
+    /// Seconds until an unrecovered cost is written off, if nothing more is bought.
+    pub new_trial_in_s: Option<u64>,
+}
+
+impl Account {
+    /// The most that further rebalances may cost.
+    #[must_use]
+    pub const fn remaining_msat(&self) -> u64 {
+        self.limit_msat.saturating_sub(self.unrecovered_msat.saturating_add(self.reserved_msat))
+    }
+
+    /// Stable name, for JSON.
+    #[must_use]
+    pub const fn code(&self) -> &'static str {
+        match self.level {
+            Level::Peer => "payback_peer",
+            Level::Node => "payback_node",
+        }
+    }
+
+    /// The events that would let rebalancing continue.
+    #[must_use]
+    pub fn remedy(&self) -> String {
+        let first = match (self.unrecovered_msat, self.unsold_sat) {
+            (0, _) if self.reserved_msat > 0 => "wait for the rebalance in flight".to_owned(),
+            (0, _) => {
+                let key = if self.level == Level::Peer { "peer" } else { "node" };
+                format!("a higher rebalancing.payback_{key}_sat, which you could lose")
+            }
+            (_, 0) => {
+                "the bought balance was sold at a loss; check fee rates and inbound discounts"
+                    .to_owned()
+            }
+            (_, sat) => {
+                format!("wait for forwards to use the {} sat that were bought", thousands(sat))
+            }
+        };
+        match self.new_trial_in_s.map(|seconds| seconds.div_ceil(DAY_S)) {
+            None => first,
+            Some(1) => format!("{first}. A new trial starts within a day"),
+            Some(days) => format!("{first}. A new trial starts in {days} days"),
+        }
+    }
+}
+
+impl fmt::Display for Account {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let owner = if self.level == Level::Peer { "this peer's" } else { "the node's" };
+        write!(f, "{owner} payback limit is {}", fee_text(self.limit_msat))?;
+        if self.unrecovered_msat > 0 {
+            let unrecovered = fee_text(self.unrecovered_msat);
+            write!(f, ", and forwards have not recovered {unrecovered} of rebalancing costs")?;
+        }
+        if self.reserved_msat > 0 {
+            write!(f, "; {} is reserved", fee_text(self.reserved_msat))?;
+        }
+        Ok(())
+    }
+}

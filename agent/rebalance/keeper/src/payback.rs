@@ -1,0 +1,231 @@
+//! Connects the payback limit to a pass: the sales that it credits, the bids and consents that it
+//! bounds, and what the operator is told.
+
+use crate::judge::{Survey, plain};
+use crate::keeper::News;
+use debal_cycles::{Attempt, Member, NodeKey, Offer, PaybackRoom, Tier};
+use debal_fees::NodeState;
+use debal_fees::state::Forward;
+use debal_liquidity::payback::{Account, Bought, CyclePurchase, INCOME_DAYS, Level, Sale, Scope};
+use debal_liquidity::{Book, Need, Origin, Policy, fee_text, thousands};
+use debal_rebalance::map::Key;
+use debal_rebalance::names::hex;
+use debal_rebalance::node::Channel;
+use serde::Serialize;
+use std::collections::BTreeMap;
+
+const DAY_S: u64 = 86_400;
+
+fn fee_msat(forward: &Forward) -> u64 {
+    let difference_sat = forward.amt_in_sat.saturating_sub(forward.amt_out_sat);
+    u64::try_from(forward.fee_msat.unwrap_or(difference_sat.saturating_mul(1_000))).unwrap_or(0)
+}
+
+fn settled_s(forward: &Forward) -> u64 {
+    u64::try_from(forward.timestamp).unwrap_or(0)
+}
+
+/// Credits the customers' forwards in `state`. Without `income_msat`, they are the node's income.
+pub(crate) fn credit_sales(
+    book: &mut Book,
+    channels: &[Channel],
+    state: &NodeState,
+    income_msat: Option<u64>,
+    now_s: u64,
+) {
+    let forwards = &state.node.forwards;
+    let income_msat = income_msat.unwrap_or_else(|| {
+        let since_s = now_s.saturating_sub(INCOME_DAYS * DAY_S);
+        let recent = forwards.iter().filter(|forward| settled_s(forward) > since_s);
+        recent.map(fee_msat).fold(0, u64::saturating_add)
+    });
+    let peers: BTreeMap<u64, &Key> =
+        channels.iter().map(|channel| (channel.id, &channel.peer)).collect();
+    let sales = forwards.iter().filter_map(|forward| {
+        let peer = peers.get(&forward.chan_id_out)?;
+        let amount_sat = u64::try_from(forward.amt_out_sat).ok()?;
+        Some(Sale::new(peer, settled_s(forward), amount_sat, fee_msat(forward)))
+    });
+    book.credit_sales(sales, income_msat, now_s);
+}
+
+/// Books the member's newly committed cycles, and reserves the cost of those in flight.
+pub fn mirror_cycles(book: &mut Book, member: &Member, policy: &Policy, now_s: u64) {
+    let purchase = |attempt: &Attempt, committed_ms: Option<u64>| {
+        let cost_msat = u64::try_from(attempt.cost_msat()).ok().filter(|msat| *msat > 0)?;
+        let [channel, _] = attempt.channels;
+        let [peer, _] = attempt.peers;
+        let [amount_msat, _] = attempt.amounts_msat;
+        let peer = Key::from(peer);
+        let bought = Bought::new(amount_msat / 1_000, cost_msat);
+        let origin = policy.origin(channel.0, &peer);
+        let mut cycle = CyclePurchase::new(attempt.id.to_string(), peer, origin, bought);
+        cycle.committed_s = committed_ms.map(|ms| ms / 1_000);
+        Some(cycle)
+    };
+    let committed = member.commits().filter_map(|(at_ms, attempt)| purchase(attempt, Some(at_ms)));
+    let in_flight = member.in_flight().filter_map(|attempt| purchase(attempt, None));
+    book.mirror_cycles(committed.chain(in_flight).collect(), now_s);
+}
+
+/// The most that further cycles may cost under the payback limit, for the peers that `offers` bid
+/// for. Bids stand for an epoch, and the node's own payments can use up the limit meanwhile.
+pub fn cycle_room<'a>(
+    book: &Book,
+    policy: &Policy,
+    offers: impl Iterator<Item = (&'a NodeKey, &'a Offer)>,
+    now_s: u64,
+) -> PaybackRoom {
+    let mut room = PaybackRoom::default();
+    for (peer, offer) in offers.filter(|(_, offer)| offer.has_bid()) {
+        let key = Key::from(*peer);
+        let mut origins = offer.channels.iter().map(|channel| policy.origin(channel.0, &key));
+        if origins.all(|origin| policy.payback.scope.covers(origin)) {
+            let account = book.peer_payback(&hex(&key), &policy.payback, now_s);
+            room.by_peer_msat.insert(*peer, account.remaining_msat());
+        }
+    }
+    if !room.by_peer_msat.is_empty() {
+        room.total_msat = book.node_payback(&policy.payback, now_s).remaining_msat();
+    }
+    room
+}
+
+/// Cuts bids to a total price of `room_msat`. The cheaper one keeps its amount first, because it
+/// buys more.
+pub(crate) fn affordable(mut bids: [Tier; 2], mut room_msat: u64) -> [Tier; 2] {
+    let mut cheapest_first = bids.each_mut();
+    cheapest_first.sort_by_key(|bid| bid.price_ppm);
+    for bid in cheapest_first {
+        let price_ppm = u64::from(bid.price_ppm);
+        if let Some(most_sat) = room_msat.saturating_mul(1_000).checked_div(price_ppm) {
+            bid.amount_sat = bid.amount_sat.min(most_sat);
+        }
+        let price_msat = bid.amount_sat.saturating_mul(price_ppm).div_ceil(1_000);
+        room_msat = room_msat.saturating_sub(price_msat);
+    }
+    bids
+}
+
+impl Survey<'_> {
+    /// The account that limits a need, if the payback limit applies to it.
+    pub(crate) fn payback(&self, need: &Need) -> Option<Account> {
+        self.book.payback(need, &self.policy.payback, self.look.now_s)
+    }
+}
+
+/// An account as `status` and `why` report it.
+#[derive(Debug, Serialize)]
+pub(crate) struct AccountReport {
+    /// The value of `rebalancing.payback`.
+    scope: &'static str,
+    /// Whether the limit holds rebalances back.
+    in_force: bool,
+    unrecovered_msat: u64,
+    reserved_msat: u64,
+    limit_msat: u64,
+    unsold_msat: u64,
+    new_trial_in_s: Option<u64>,
+}
+
+impl AccountReport {
+    fn new(account: &Account, scope: Scope, origin: Origin) -> Self {
+        Self {
+            scope: scope.name(),
+            in_force: scope.covers(origin),
+            unrecovered_msat: account.unrecovered_msat,
+            reserved_msat: account.reserved_msat,
+            limit_msat: account.limit_msat,
+            unsold_msat: account.unsold_sat.saturating_mul(1_000),
+            new_trial_in_s: account.new_trial_in_s,
+        }
+    }
+
+    pub(crate) fn of_node(book: &Book, policy: &Policy, now_s: u64) -> Self {
+        Self::new(&book.node_payback(&policy.payback, now_s), policy.payback.scope, Origin::Demand)
+    }
+
+    pub(crate) fn of_channel(book: &Book, policy: &Policy, channel: &Channel, now_s: u64) -> Self {
+        let account = book.peer_payback(&hex(&channel.peer), &policy.payback, now_s);
+        Self::new(&account, policy.payback.scope, policy.origin(channel.id, &channel.peer))
+    }
+}
+
+/// A channel, and the account that has held its rebalance back in this pass.
+pub(crate) struct ChannelPayback<'a> {
+    pub(crate) channel: &'a Channel,
+    pub(crate) blocked_by: Option<Account>,
+}
+
+/// The events that are due after a pass. The book remembers them, so each is returned once.
+pub(crate) fn take_events(
+    book: &mut Book,
+    policy: &Policy,
+    channels: &[ChannelPayback<'_>],
+    now_s: u64,
+) -> Vec<News> {
+    let mut events = Vec::new();
+    let mut is_node_blocking = false;
+    for ChannelPayback { channel, blocked_by } in channels {
+        let peer = hex(&channel.peer);
+        let event = match blocked_by {
+            Some(account) if account.level == Level::Node => {
+                is_node_blocking = true;
+                None
+            }
+            Some(account) => Some(on_hold(&format!(" to {}", plain(&channel.name)), account)),
+            None => unlimited_loss(book, policy, channel, now_s),
+        };
+        events.extend(event.filter(|_| book.take_peer_payback_notice(&peer, now_s)));
+    }
+    let node = book.node_payback(&policy.payback, now_s);
+    if book.take_node_payback_notice(&node, is_node_blocking) {
+        events.push(on_hold("", &node));
+    }
+    events
+}
+
+fn on_hold(target: &str, account: &Account) -> News {
+    let text = format!("Rebalancing{target} is on hold: {account}. Next: {}", account.remedy());
+    News { kind: "payback_limit", text }
+}
+
+/// The warning for a channel that has passed a limit from which it is exempt.
+fn unlimited_loss(book: &Book, policy: &Policy, channel: &Channel, now_s: u64) -> Option<News> {
+    let setting = policy.target_setting(channel.id, &channel.peer);
+    if policy.payback.scope.covers(policy.origin(channel.id, &channel.peer)) {
+        return None;
+    }
+    let account = book.peer_payback(&hex(&channel.peer), &policy.payback, now_s);
+    if account.unrecovered_msat <= account.limit_msat {
+        return None;
+    }
+    let unsold = match account.unsold_sat {
+        0 => "all that it bought is sold".to_owned(),
+        sat => format!("{} sat of what it bought is unsold", thousands(sat)),
+    };
+    let cause = setting.map_or_else(String::new, |setting| format!(" because of {setting}"));
+    let text = format!(
+        "Rebalancing to {} has lost {} so far, and {unsold}. It continues{cause}; \
+         rebalancing.payback = \"all\" would stop it",
+        plain(&channel.name),
+        fee_text(account.unrecovered_msat),
+    );
+    Some(News { kind: "rebalancing_loss", text })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_cheaper_bid_keeps_its_amount_first() {
+        let bids = [Tier::new(1_000_000, 800, true), Tier::new(1_000_000, 100, true)];
+        let amounts = |room_msat| affordable(bids, room_msat).map(|bid| bid.amount_sat);
+        assert_eq!(amounts(900_000), [1_000_000, 1_000_000]);
+        assert_eq!(amounts(500_000), [500_000, 1_000_000]);
+        assert_eq!(amounts(50_000), [0, 500_000]);
+        let free = [Tier::new(7, 0, true); 2];
+        assert_eq!(affordable(free, 0), free);
+    }
+}

@@ -1,6 +1,6 @@
 //! Runs every `sh` block of docs/tutorial.md, in order, beside a real lnd.
 
-use crate::harness::{Harness, ring};
+use crate::harness::{Harness, channel};
 use debal_test_support::needs;
 use serde_json::Value;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -110,10 +110,33 @@ fn lowest(status: &Value) -> &Value {
     channels.min_by_key(|channel| channel["local_msat"].as_u64()).unwrap()
 }
 
+/// A ring in which customers have emptied the reader's channel to the next node, at 1,000 ppm.
+fn used_ring() -> Harness {
+    let mut channels =
+        [channel(0, 1, 900_000, 10), channel(1, 2, 300_000, 10), channel(2, 0, 900_000, 10)];
+    channels[0].policies[0].ppm = 1_000;
+    let harness = Harness::new(3, &channels);
+    let listed = harness.lncli(2, &["listchannels", "--peer", harness.key(0)]);
+    let via = format!("--outgoing_chan_id={}", listed["channels"][0]["scid"].as_str().unwrap());
+    let to = format!("--dest={}", harness.key(1));
+    let pay = ["sendpayment", "--keysend", "--force", "--json", "--amt=80000", "--fee_limit=100"];
+    for _ in 0..10 {
+        assert_eq!(harness.lncli(2, &[&pay[..], &[&to, &via]].concat())["status"], "SUCCEEDED");
+    }
+    harness.until("all forwards in lnd's history", || {
+        harness.lncli(0, &["fwdinghistory"])["forwarding_events"][9].is_object()
+    });
+    harness
+}
+
+fn first_rebalance(approvals: &Value) -> Option<&Value> {
+    approvals["approvals"].as_array()?.iter().find(|proposal| proposal["kind"] != "fee")
+}
+
 #[needs(lnd)]
 #[test]
 fn the_tutorial_leads_from_observe_to_a_group() {
-    let mut harness = Harness::new(3, &ring(3, 120));
+    let mut harness = used_ring();
     let mut reader = Reader::new(&harness);
     let holds =
         |sat: u64| move |status: &Value| lowest(status)["local_msat"].as_u64() > Some(sat * 1_000);
@@ -125,7 +148,6 @@ fn the_tutorial_leads_from_observe_to_a_group() {
     reader.look("debal doctor", "observe");
     reader.look("debal why 800000x4x0", "reason");
     reader.look("debal web-link", "/#key=");
-    reader.step("");
     reader.until(&harness, "approvals", |answer| answer["would"][0].is_object());
     reader.look("debal approvals", "nothing is executed");
 
@@ -135,14 +157,16 @@ fn the_tutorial_leads_from_observe_to_a_group() {
     });
 
     reader.step("");
-    reader.until(&harness, "approvals", |answer| answer["approvals"][0]["id"] == "r1");
+    let approvals = reader.until(&harness, "approvals", |answer| first_rebalance(answer).is_some());
+    let proposal = first_rebalance(&approvals).unwrap();
+    assert_eq!((&proposal["id"], &proposal["loss_msat"]), (&"r1".into(), &0.into()), "{proposal}");
     assert_eq!(harness.lncli(0, &["listpayments"])["payments"], Value::Array(Vec::new()));
     reader.step("approved:");
-    reader.until(&harness, "status", holds(290_000));
+    reader.until(&harness, "status", holds(140_000));
     reader.look("debal profit", "In sat, over 30 days");
 
     reader.step("");
-    let status = reader.until(&harness, "status", holds(390_000));
+    let status = reader.until(&harness, "status", |status| status["mode"] == "act");
     assert!(status["fees_day_msat"].as_u64() <= Some(1_000_000), "{status}");
     reader.until(&harness, "events --kind fee_changed", |events| events[0].is_object());
 

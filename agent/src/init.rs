@@ -93,7 +93,8 @@ fn write_if_missing(path: &Path, text: &str) -> Result<(), InitError> {
 mod tests {
     use super::*;
     use crate::config::raw::{Value, from_text};
-    use crate::config::{LiquidityConfig, Sources};
+    use crate::config::{AgentConfig, LiquidityConfig, Sources};
+    use debal_keeper::{GroupTerms, Mode, Terms};
 
     #[test]
     fn the_starter_file_fits_one_screen_and_names_only_real_keys() {
@@ -114,6 +115,25 @@ mod tests {
         std::fs::write(&path, "edited").unwrap();
         write_learned_fees(directory.path()).unwrap();
         assert_eq!(std::fs::read_to_string(&path).unwrap(), "edited");
+    }
+
+    #[test]
+    fn simulations_use_the_defaults_of_a_new_configuration() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join(CONFIG_NAME);
+        let text = new_config(false).replace("# lnddir", "lnddir");
+        std::fs::write(&path, text.replace("# mode = \"suggest\"", "mode = \"act\"")).unwrap();
+        let sources = Sources { file: Some(path), ..Sources::default() };
+        let liquidity = LiquidityConfig::load(&sources).unwrap();
+        let config = AgentConfig::load(sources).unwrap();
+        let keeping = config.keeping.unwrap();
+        assert_eq!(keeping.terms, Terms::DEFAULT);
+        assert_eq!(liquidity.policy(&keeping, Mode::Act), Terms::default_policy());
+        let group = liquidity.group(&config);
+        let simulated = GroupTerms::with_default_limits();
+        assert_eq!(group.lend_band_ppm, simulated.lend_band_ppm);
+        assert_eq!(group.price_ppm, simulated.price_ppm);
+        assert_eq!(group.exposure_sat, simulated.exposure_sat);
     }
 
     #[test]

@@ -13,10 +13,12 @@ use debal_fees::{Needs, NodeState, Options, Rules};
 use debal_fees_cli::read_rule_file;
 use debal_fees_history::{FeeHistory, ForwardRow, HistoryError};
 use debal_fees_manager::{
-    AutoRollback, ChannelRun, FeeNode, Listener, Manager, ManagerError, Pace, Plan, Reading,
-    RecentForwards,
+    AutoRollback, ChannelRun, FeeNode, Listener, Manager, ManagerError, Outcome, Pace, Plan,
+    Reading, RecentForwards,
 };
 use debal_keeper::keeper::SALES_DAYS;
+use debal_keeper::pass::FeePolicies;
+use debal_liquidity::payback::INCOME_DAYS;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -86,12 +88,36 @@ pub(super) struct FeeReading<'a> {
     rollback: AutoRollback,
     manager: Manager<'a>,
     node: NodeReading,
+    /// `None` until the pass has decided, and if no rules run in it.
+    plan: Result<Option<Plan>, ManagerError>,
+}
+
+impl FeeReading<'_> {
+    /// The rules and the node's state, for the pass. The forwards move there.
+    pub(super) fn take_state(&mut self) -> (Arc<Rules>, NodeState) {
+        let kept = self.node.state_mut();
+        let forwards = std::mem::take(&mut kept.node.forwards);
+        let failed_forwards = std::mem::take(&mut kept.node.failed_forwards);
+        let mut state = kept.clone();
+        state.node.forwards = forwards;
+        state.node.failed_forwards = failed_forwards;
+        (Arc::clone(&self.rules), state)
+    }
 }
 
 enum NodeReading {
     ForRules(Reading),
     /// There are no rules, or they cannot run now. Rebalances are still judged.
     StateOnly(NodeState),
+}
+
+impl NodeReading {
+    const fn state_mut(&mut self) -> &mut NodeState {
+        match self {
+            Self::ForRules(reading) => &mut reading.state,
+            Self::StateOnly(state) => state,
+        }
+    }
 }
 
 /// The fee rules of one node.
@@ -115,6 +141,8 @@ pub struct FeeRules<'a> {
     /// Becomes `forwards_read_s` once `forwards` are taken, which a failed pass does not do.
     forwards_pending_s: i64,
     sales_sat: BTreeMap<u64, u64>,
+    /// See [`debal_keeper::StateSource::income_msat`].
+    pub(super) income_msat: Option<u64>,
     recent: RecentForwards,
 }
 
@@ -136,6 +164,7 @@ impl<'a> FeeRules<'a> {
             forwards_read_s: 0,
             forwards_pending_s: 0,
             sales_sat: BTreeMap::new(),
+            income_msat: None,
             recent: RecentForwards::default(),
         }
     }
@@ -215,23 +244,28 @@ impl<'a> FeeRules<'a> {
             manager.only_approved(approved);
         }
         let rollback = if options.auto_rollback { AutoRollback::On } else { AutoRollback::Off };
-        Ok(FeeReading { rules, digest, now_s, rollback, manager, node })
+        Ok(FeeReading { rules, digest, now_s, rollback, manager, node, plan: Ok(None) })
     }
 
-    /// The fee changes that are due; `None` if no rules run in this pass.
-    pub(super) fn decide(reading: &FeeReading<'_>) -> Result<Option<Plan>, ManagerError> {
-        let NodeReading::ForRules(node) = &reading.node else { return Ok(None) };
-        reading.manager.decide(&reading.rules, node, reading.rollback).map(Some)
+    /// Decides the fee changes that are due, and returns those that will be sent.
+    pub(super) fn decide(&self, reading: &mut FeeReading<'_>, state: &NodeState) -> FeePolicies {
+        if let NodeReading::ForRules(node) = &reading.node {
+            let plan = reading.manager.decide(&reading.rules, state, node, reading.rollback);
+            reading.plan = plan.map(Some);
+        }
+        let runs = match &reading.plan {
+            Ok(Some(plan)) => plan.channels.as_slice(),
+            _ => &[],
+        };
+        // The pass's channels are shown before its fees are sent.
+        self.fee_rates.update(state, runs);
+        let changes = runs.iter().filter(|run| run.outcome == Outcome::WouldChange);
+        changes.map(|run| (run.chan_id, run.new)).collect()
     }
 
-    /// Sends the changes, queues those that need approval, and reports errors. Returns the rules,
-    /// and the node with the fees that are now in force.
-    pub(super) async fn apply(
-        &mut self,
-        mut reading: FeeReading<'_>,
-        plan: Result<Option<Plan>, ManagerError>,
-    ) -> (Arc<Rules>, NodeState) {
-        let runs = match plan {
+    /// Sends the changes, queues those that need approval, and reports errors.
+    pub(super) async fn apply(&mut self, mut reading: FeeReading<'_>) {
+        let runs = match std::mem::replace(&mut reading.plan, Ok(None)) {
             Ok(Some(plan)) => self.execute(&mut reading, plan).await,
             Ok(None) => Ok(Vec::new()),
             Err(error) => Err(error),
@@ -242,12 +276,7 @@ impl<'a> FeeRules<'a> {
             self.report.faults(std::mem::take(&mut self.faults));
             self.report.metrics.heard(&self.listener);
         }
-        let state = match reading.node {
-            NodeReading::ForRules(reading) => reading.state,
-            NodeReading::StateOnly(state) => state,
-        };
-        self.fee_rates.update(&state, &runs);
-        (reading.rules, state)
+        self.fee_rates.update(reading.node.state_mut(), &runs);
     }
 
     async fn execute(
@@ -307,6 +336,9 @@ impl<'a> FeeRules<'a> {
         self.sales_sat = (history.earnings(today - i64::from(SALES_DAYS), today + 1)?.into_iter())
             .map(|earning| (earning.channel, earning.out_msat.unsigned_abs() / 1_000))
             .collect();
+        let recent = history.earnings(today + 1 - INCOME_DAYS.cast_signed(), today + 1)?;
+        let fees = recent.iter().map(|earning| earning.fee_msat);
+        self.income_msat = u64::try_from(fees.fold(0, i64::saturating_add)).ok();
         // The clock may have been set back since.
         let oldest_s = now_s.saturating_sub(self.demand_s().max(FORECAST_S));
         let since_s = self.forwards_read_s.min(now_s).max(oldest_s);

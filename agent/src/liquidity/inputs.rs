@@ -1,13 +1,13 @@
 //! The inputs of a pass other than balances: forwards, fee rules and the methods' quotes.
 
 use super::Shared;
-use super::fee_rules::{FeeRules, ReadError, no_rules};
+use super::fee_rules::{FeeReading, FeeRules, no_rules};
 use super::method::Methods;
 use async_trait::async_trait;
 use debal_fees::{NodeState, Rules};
-use debal_fees_history::{FeeHistory, ForwardRow};
+use debal_fees_history::ForwardRow;
+use debal_keeper::pass::FeePolicies;
 use debal_keeper::{GroupOffers, GroupTerms, StateSource};
-use debal_liquidity::payback::INCOME_DAYS;
 use debal_liquidity::{Need, Quote, Reason};
 use debal_rebalance::node::{Channel, Graph};
 use serde_json::json;
@@ -15,15 +15,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-const DAY_S: u64 = 86_400;
-
 pub(super) struct Inputs<'a> {
     /// `None` for a node whose fees cannot be read.
     pub(super) fees: Option<FeeRules<'a>>,
     pub(super) fees_optional: bool,
     pub(super) fees_failed: bool,
-    /// The result of this pass's [`Inputs::run_fee_pass`].
-    pub(super) fee_state: Option<Result<(Arc<Rules>, NodeState), ReadError>>,
+    /// The fees of this pass, from their reading until [`Inputs::apply_fees`].
+    pub(super) fee_reading: Option<FeeReading<'a>>,
     pub(super) methods: &'a Methods,
     pub(super) shared: &'a Shared,
     /// The forwards that this pass has read.
@@ -42,31 +40,29 @@ fn without_fees(now_s: u64) -> Result<(Arc<Rules>, NodeState), String> {
 }
 
 impl Inputs<'_> {
-    /// Reads fees and forwards, and applies the fee rules.
-    pub(super) async fn run_fee_pass(&mut self, now_s: u64) {
-        // The methods must know their own forwards, to hide them.
-        for method in self.methods.iter() {
-            method.refresh().await;
+    /// Executes the fee changes that the pass has decided.
+    pub(super) async fn apply_fees(&mut self) {
+        if let Some((fees, reading)) = self.fees.as_mut().zip(self.fee_reading.take()) {
+            fees.apply(reading).await;
         }
-        let Some(fees) = &mut self.fees else { return };
-        self.fee_state = Some(match fees.read(now_s).await {
-            Ok(reading) => {
-                let plan = FeeRules::decide(&reading);
-                Ok(fees.apply(reading, plan).await)
-            }
-            Err(error) => Err(error),
-        });
     }
 }
 
 #[async_trait(?Send)]
 impl StateSource for Inputs<'_> {
     async fn state(&mut self, now_s: u64) -> Result<(Arc<Rules>, NodeState), String> {
-        let Some(read) = self.fee_state.take() else { return without_fees(now_s) };
-        let read = read.map_err(|error| {
-            self.shared.fee_metrics.pass_failed(error.is_from_node);
-            error.text
-        });
+        // The methods must know their own forwards, to hide them.
+        for method in self.methods.iter() {
+            method.refresh().await;
+        }
+        let Some(fees) = &mut self.fees else { return without_fees(now_s) };
+        let read = match fees.read(now_s).await {
+            Ok(reading) => Ok(self.fee_reading.insert(reading).take_state()),
+            Err(error) => {
+                self.shared.fee_metrics.pass_failed(error.is_from_node);
+                Err(error.text)
+            }
+        };
         let warned = std::mem::replace(&mut self.fees_failed, read.is_err());
         match read {
             Ok((rules, state)) => {
@@ -99,13 +95,13 @@ impl StateSource for Inputs<'_> {
         self.fees.as_mut().map(FeeRules::sales_sat).unwrap_or_default()
     }
 
-    fn income_msat(&mut self, now_s: u64) -> Option<u64> {
-        self.fees.as_ref()?;
-        let history = FeeHistory::open(&self.shared.context.store.directory.fee_history()).ok()?;
-        let tomorrow = i64::try_from(now_s / DAY_S + 1).ok()?;
-        let earnings = history.earnings(tomorrow - INCOME_DAYS.cast_signed(), tomorrow).ok()?;
-        let fees = earnings.iter().map(|earning| earning.fee_msat);
-        u64::try_from(fees.fold(0, i64::saturating_add)).ok()
+    fn income_msat(&mut self, _now_s: u64) -> Option<u64> {
+        self.fees.as_ref()?.income_msat
+    }
+
+    fn decide_fees(&mut self, _rules: &Rules, state: &NodeState) -> FeePolicies {
+        let pass = self.fees.as_ref().zip(self.fee_reading.as_mut());
+        pass.map(|(fees, reading)| fees.decide(reading, state)).unwrap_or_default()
     }
 
     async fn quotes(&mut self, need: &Need) -> Vec<Result<Quote, Reason>> {

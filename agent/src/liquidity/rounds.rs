@@ -7,7 +7,9 @@ use super::spender::Spender;
 use super::warnings::Topic;
 use super::{MethodError, MethodKind, RoundEnd, Shared, now_s, outage};
 use crate::node::Probe;
+use async_trait::async_trait;
 use debal_keeper::keeper::News;
+use debal_keeper::pass::{Round, run_round};
 use debal_keeper::{Keeper, KeeperError};
 use debal_liquidity::{Mode, Proposal, Reason};
 use debal_types::ChannelId;
@@ -16,8 +18,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 
-/// Circular payments between two pauses.
-const PAYMENTS_PER_ROUND: usize = 5;
 /// The budget is reported again once it has held nothing up for this long.
 const SHORTAGE_GAP_S: u64 = 3_600;
 /// lnd reports a payment as settled a moment before it credits the incoming channel.
@@ -158,25 +158,7 @@ impl<'a> Rounds<'a> {
         for proposal in &approved {
             self.execute(proposal).await?;
         }
-        for _ in 0..PAYMENTS_PER_ROUND {
-            let chosen = self.plan().await?;
-            let policy = self.keeper.desk.policy();
-            let of = |method| {
-                let acts = policy.mode_of(method) == Mode::Act;
-                chosen.iter().filter(move |it| acts && it.quote.method == method)
-            };
-            for method in methods.iter().filter(|method| method.needs_start()) {
-                for proposal in of(method.kind()) {
-                    self.execute(proposal).await?;
-                }
-            }
-            // A payment changes balances and what is known of routes, so the rest is planned anew.
-            let Some(best) = of(MethodKind::Circular).next() else { break };
-            if !self.execute(best).await? {
-                break;
-            }
-        }
-        Ok(())
+        run_round(self).await
     }
 
     /// Settles or cancels what a crash or an outage of the node has cut off.
@@ -191,8 +173,10 @@ impl<'a> Rounds<'a> {
 
     async fn plan(&mut self) -> Result<Vec<Proposal>, KeeperError> {
         self.inputs.started_ms = crate::clock::unix_ms();
-        self.inputs.run_fee_pass(now_s()).await;
-        let chosen = self.keeper.plan(&mut self.inputs, now_s()).await?;
+        let chosen = self.keeper.plan(&mut self.inputs, now_s()).await;
+        // Fees are decided first, and a failed route search must not hold them up.
+        self.inputs.apply_fees().await;
+        let chosen = chosen?;
         let forwards = std::mem::take(&mut self.inputs.forwards);
         let channels = self.keeper.desk.picture(|it| it.channels.clone()).unwrap_or_default();
         self.shared.methods.iter().for_each(|method| method.observe_forwards(&forwards));
@@ -203,26 +187,6 @@ impl<'a> Rounds<'a> {
         self.warn_of_budget();
         self.warn_of_unknown_channels();
         Ok(chosen)
-    }
-
-    /// Starts a proposal; `false` if it has to wait.
-    async fn execute(&mut self, proposal: &Proposal) -> Result<bool, KeeperError> {
-        let (desk, channel) = (&self.keeper.desk, proposal.need.channel);
-        let served = desk.book(|book| book.read().serving(channel, now_s()).is_some());
-        // The mode may have been lowered since the proposal was approved.
-        let observes = desk.policy().mode_of(proposal.quote.method) == Mode::Observe;
-        if served || observes || desk.is_paused() || self.is_stopping() {
-            return Ok(false);
-        }
-        if !self.spender.claim(self.shared).await? {
-            return Ok(false);
-        }
-        let methods = &self.shared.methods;
-        let held = methods.hold(Some(channel)).await;
-        let started =
-            if held.is_ok() { self.start(proposal).await.map(|()| true) } else { Ok(false) };
-        methods.release(Some(channel)).await;
-        started
     }
 
     async fn start(&mut self, proposal: &Proposal) -> Result<(), KeeperError> {
@@ -298,5 +262,43 @@ impl<'a> Rounds<'a> {
             )
         };
         self.shared.warnings.set(Topic::UnknownChannels, unknown.into_iter().map(warning));
+    }
+}
+
+#[async_trait(?Send)]
+impl Round for Rounds<'_> {
+    type Error = KeeperError;
+
+    async fn pass(&mut self) -> Result<Vec<Proposal>, KeeperError> {
+        let mut proposals = self.plan().await?;
+        let policy = self.keeper.desk.policy();
+        proposals.retain(|proposal| {
+            let kind = proposal.quote.method;
+            let method = self.shared.methods.get(kind);
+            policy.mode_of(kind) == Mode::Act
+                && (kind == MethodKind::Circular
+                    || method.is_some_and(|method| method.needs_start()))
+        });
+        Ok(proposals)
+    }
+
+    async fn execute(&mut self, proposal: &Proposal) -> Result<bool, KeeperError> {
+        let approvals = &self.keeper.desk;
+        let channel = proposal.need.channel;
+        let served = approvals.book(|book| book.read().serving(channel, now_s()).is_some());
+        // The mode may have been lowered since the proposal was approved.
+        let observes = approvals.policy().mode_of(proposal.quote.method) == Mode::Observe;
+        if served || observes || approvals.is_paused() || self.is_stopping() {
+            return Ok(false);
+        }
+        if !self.spender.claim(self.shared).await? {
+            return Ok(false);
+        }
+        let methods = &self.shared.methods;
+        let held = methods.hold(Some(channel)).await;
+        let started =
+            if held.is_ok() { self.start(proposal).await.map(|()| true) } else { Ok(false) };
+        methods.release(Some(channel)).await;
+        started
     }
 }

@@ -46,7 +46,7 @@ async fn manage(
         fees: fees.as_deref().map(|node| FeeRules::new(node, Listener::new(failures_rx), shared)),
         fees_optional: config.fee_access != FeeAccess::Required,
         fees_failed: false,
-        fee_state: None,
+        fee_reading: None,
         methods: &shared.methods,
         shared,
         forwards: Vec::new(),

@@ -247,7 +247,7 @@ async fn pass(
 ) -> Result<String, ManagerError> {
     let now_s = now_s();
     let mut reading = manager.read(&file.rules, &file.digest, file.rules.needs(), now_s).await?;
-    let plan = manager.decide(&file.rules, &reading, AutoRollback::On)?;
+    let plan = manager.decide(&file.rules, &reading.state, &reading, AutoRollback::On)?;
     let pass = manager.execute(&file.rules, &mut reading, plan).await?;
     let reverted = pass.reverted().count();
     metrics.applied(&pass.applied, manager.budget_left(&pass.applied, now_s)?);

@@ -79,7 +79,7 @@ impl Manager<'_> {
         now_s: i64,
     ) -> Result<Applied, ManagerError> {
         let mut reading = self.read_for_run(rules, digest, rules.needs(), dry_run, now_s).await?;
-        let plan = self.decide(rules, &reading, AutoRollback::Off)?;
+        let plan = self.decide(rules, &reading.state, &reading, AutoRollback::Off)?;
         Ok(self.execute(rules, &mut reading, plan).await?.applied)
     }
 
@@ -126,7 +126,8 @@ impl Manager<'_> {
     }
 
     /// Decides every change of a pass from the reading and the history. It writes nothing, and
-    /// uses neither the node nor a clock.
+    /// uses neither the node nor a clock. `state` is that of `reading`; the agent has moved its
+    /// forwards to the valuation, because a large node has too many to copy.
     ///
     /// # Errors
     /// [`ManagerError::History`].
@@ -134,10 +135,11 @@ impl Manager<'_> {
     pub fn decide(
         &self,
         rules: &Rules,
+        state: &NodeState,
         reading: &Reading,
         rollback: AutoRollback,
     ) -> Result<Plan, ManagerError> {
-        let Reading { state, digest, now_s, .. } = reading;
+        let Reading { digest, now_s, .. } = reading;
         let pasts = Pasts::new(&self.history, *now_s);
         let mut evaluation = evaluate_advised(rules, state, Some(&pasts));
         pasts.end()?;

@@ -107,6 +107,13 @@ fn is_too_small(bids: &[Tier; 2], need: &Need, policy: &Policy) -> bool {
 }
 
 impl GroupTerms {
+    /// The configuration's defaults, for simulations. A test of the agent compares them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_default_limits() -> Self {
+        Self { lend_band_ppm: 200_000, exposure_sat: 20_000_000, ..Self::default() }
+    }
+
     /// Either node may forward over any channel between the two, so all of those must be shared.
     pub(crate) fn offers(&self, survey: &Survey<'_>, channel: &Channel) -> bool {
         let mut parallel = survey.look.channels.iter().filter(|other| other.peer == channel.peer);

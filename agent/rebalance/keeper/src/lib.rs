@@ -12,7 +12,7 @@
 //! | [`look`] | a snapshot of the node, and a node that cannot pay |
 //! | [`judge`] | the value of each channel's need |
 //! | [`quote`] | quotes for circular payments |
-//! | [`keeper`] | one pass, and one circular payment |
+//! | [`keeper`] | the reading of the node for a pass, and one circular payment |
 //! | [`desk`] | the state that the operator reads and approves |
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
@@ -29,6 +29,8 @@ pub mod judge;
 pub mod keeper;
 pub mod look;
 mod need;
+#[doc(hidden)]
+pub mod pass;
 #[doc(hidden)]
 pub mod payback;
 pub mod quote;

@@ -1,10 +1,12 @@
 //! Connects the payback limit to a pass: the sales that it credits, the bids and consents that it
 //! bounds, and what the operator is told.
 
-use crate::judge::{Survey, plain};
+use crate::desk::Picture;
+use crate::identity::ChannelIds;
+use crate::judge::{Grounds, Survey, plain};
 use crate::keeper::News;
+use crate::pass::Inputs;
 use debal_cycles::{Attempt, Member, NodeKey, Offer, PaybackRoom, Tier};
-use debal_fees::NodeState;
 use debal_fees::state::Forward;
 use debal_liquidity::payback::{Account, Bought, CyclePurchase, INCOME_DAYS, Level, Sale, Scope};
 use debal_liquidity::{Book, Need, Origin, Policy, fee_text, thousands};
@@ -25,24 +27,24 @@ fn settled_s(forward: &Forward) -> u64 {
     u64::try_from(forward.timestamp).unwrap_or(0)
 }
 
-/// Credits the customers' forwards in `state`. Without `income_msat`, they are the node's income.
-pub(crate) fn credit_sales(
-    book: &mut Book,
-    channels: &[Channel],
-    state: &NodeState,
-    income_msat: Option<u64>,
-    now_s: u64,
-) {
-    let forwards = &state.node.forwards;
-    let income_msat = income_msat.unwrap_or_else(|| {
+/// Credits the customers' forwards that a pass has read.
+pub(crate) fn credit_sales(book: &mut Book, inputs: &Inputs<'_>, ids: &ChannelIds) {
+    let now_s = inputs.node.now_s;
+    let forwards = &inputs.state.node.forwards;
+    let income_msat = inputs.income_msat.unwrap_or_else(|| {
         let since_s = now_s.saturating_sub(INCOME_DAYS * DAY_S);
         let recent = forwards.iter().filter(|forward| settled_s(forward) > since_s);
         recent.map(fee_msat).fold(0, u64::saturating_add)
     });
-    let peers: BTreeMap<u64, &Key> =
-        channels.iter().map(|channel| (channel.id, &channel.peer)).collect();
+    let mut peers: BTreeMap<u64, &Key> =
+        inputs.node.channels.iter().map(|channel| (channel.id, &channel.peer)).collect();
+    for channel in &inputs.state.channels {
+        if let Some(peer) = channel.switches.confirmed_id.and_then(|id| peers.get(&id).copied()) {
+            peers.entry(channel.chan_id).or_insert(peer);
+        }
+    }
     let sales = forwards.iter().filter_map(|forward| {
-        let peer = peers.get(&forward.chan_id_out)?;
+        let peer = peers.get(&ids.current(forward.chan_id_out))?;
         let amount_sat = u64::try_from(forward.amt_out_sat).ok()?;
         Some(Sale::new(peer, settled_s(forward), amount_sat, fee_msat(forward)))
     });
@@ -151,22 +153,18 @@ impl AccountReport {
     }
 }
 
-/// A channel, and the account that has held its rebalance back in this pass.
-pub(crate) struct ChannelPayback<'a> {
-    pub(crate) channel: &'a Channel,
-    pub(crate) blocked_by: Option<Account>,
-}
-
 /// The events that are due after a pass. The book remembers them, so each is returned once.
 pub(crate) fn take_events(
     book: &mut Book,
     policy: &Policy,
-    channels: &[ChannelPayback<'_>],
-    now_s: u64,
+    snapshot: &Picture,
+    grounds: &BTreeMap<u64, Grounds>,
 ) -> Vec<News> {
+    let now_s = snapshot.at_s;
     let mut events = Vec::new();
     let mut is_node_blocking = false;
-    for ChannelPayback { channel, blocked_by } in channels {
+    for (channel, _) in &snapshot.channels {
+        let blocked_by = grounds.get(&channel.id).and_then(|grounds| grounds.payback.as_ref());
         let peer = hex(&channel.peer);
         let event = match blocked_by {
             Some(account) if account.level == Level::Node => {

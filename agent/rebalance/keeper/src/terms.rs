@@ -1,6 +1,8 @@
 //! What the keeper may do, and up to where.
 
-use debal_liquidity::Policy;
+use debal_liquidity::payback::{PaybackLimits, Scope};
+use debal_liquidity::{Policy, Thresholds};
+use std::time::Duration;
 
 pub use debal_liquidity::Mode;
 
@@ -31,6 +33,36 @@ pub struct Terms {
     pub horizon_h: u32,
     /// What a refill must earn beyond its cost, as a share of what it earns, millionths.
     pub margin_ppm: u32,
+}
+
+impl Terms {
+    /// The configuration's defaults in `act` mode, for simulations. A test of the agent compares
+    /// them.
+    #[doc(hidden)]
+    pub const DEFAULT: Self = Self {
+        mode: Mode::Act,
+        target_ppm: 500_000,
+        band_ppm: 50_000,
+        floor_ppm: 500_000,
+        fee_max_ppm: 1_000,
+        hour_msat: 1_000_000,
+        day_msat: 5_000_000,
+        peer_msat: 2_000_000,
+        cooldown_s: 86_400,
+        demand_days: 7,
+        horizon_h: 168,
+        margin_ppm: 200_000,
+    };
+
+    /// The policy of the file that `debal init` writes, in `act` mode.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn default_policy() -> Policy {
+        let mut policy = Policy::from(&Self::DEFAULT);
+        policy.thresholds = Thresholds::new(100_000, 200_000, Duration::from_secs(7_200));
+        policy.payback = PaybackLimits::new(Scope::All, 500_000, 1_500_000);
+        policy
+    }
 }
 
 impl From<&Terms> for Policy {

@@ -1,0 +1,134 @@
+//! The quotes for each need of a pass, and the choice among them.
+
+use super::{Advisers, Assessed, Memory};
+use crate::group::GroupTerms;
+use crate::judge::{Assessment, Survey};
+use crate::keeper::KeeperError;
+use crate::quote::RouteSearch;
+use debal_liquidity::{Method, Need, Proposal, Quote, Reason};
+use debal_rebalance::node::Channel;
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+use std::path::Path;
+
+/// Route searches in one pass; other channels come in the next ones.
+const SEARCHES_MAX: usize = 8;
+
+/// Each method's quotes, or its reason for having none.
+type Answers = Vec<Result<Quote, Reason>>;
+
+pub(super) struct Chooser<'a, 's, 'q> {
+    pub(super) survey: &'a Survey<'s>,
+    pub(super) group: Option<&'a GroupTerms>,
+    pub(super) free_cycles: &'a BTreeSet<u64>,
+    pub(super) advisers: &'a mut (dyn Advisers + 'q),
+    pub(super) routes: RouteSearch,
+    pub(super) routing_history: Option<&'a Path>,
+    pub(super) memory: &'a mut Memory,
+    pub(super) searches: usize,
+    pub(super) cycles_expected: BTreeSet<u64>,
+}
+
+impl Chooser<'_, '_, '_> {
+    pub(super) async fn choose_all(
+        &mut self,
+        assessed: &mut [Assessed<'_>],
+    ) -> Result<Vec<Proposal>, KeeperError> {
+        let needy = assessed.iter_mut().filter_map(|entry| Some((entry.need.take()?, entry)));
+        let mut needy: Vec<(Need, &mut Assessed<'_>)> = needy.collect();
+        let Memory { misses, bidding } = &mut *self.memory;
+        // Needs that the group has left unserved, and that have a route, go first.
+        let falls_back = |id: &u64| self.group.is_some_and(|group| group.planned.contains(id));
+        misses.retain(|id, _| !(falls_back(id) && bidding.has_route(*id)));
+        misses.retain(|id, _| needy.iter().any(|(need, _)| need.channel == *id));
+        // Channels whose last search failed go last, so that they cannot starve the others.
+        needy.sort_by_key(|(need, _)| {
+            (misses.get(&need.channel).copied(), Reverse(need.value_msat))
+        });
+        let mut proposals = Vec::new();
+        for (need, Assessed { channel, assessment, .. }) in needy {
+            if let Some(answers) = self.lone_answers(&need, assessment).await? {
+                proposals.extend(self.choose(channel, &need, answers, assessment));
+            }
+        }
+        Ok(proposals)
+    }
+
+    /// Frees the index of the graph, and returns the channels that cycles are expected to serve.
+    pub(super) fn finish(self) -> BTreeSet<u64> {
+        self.cycles_expected
+    }
+
+    /// The answers of all methods but the group's plans; `None` if the need has to wait.
+    async fn lone_answers(
+        &mut self,
+        need: &Need,
+        assessment: &mut Assessment,
+    ) -> Result<Option<Answers>, KeeperError> {
+        let node = self.survey.look;
+        let serving = self.survey.book.serving(need.channel, node.now_s).map(|held| held.method);
+        if let Some(method) = serving.filter(|method| *method != Method::Cycle) {
+            assessment.reject(&[Reason::InProgress(method)]);
+            return Ok(None);
+        }
+        let mut answers = self.advisers.quotes(need).await;
+        let free = Ok(Quote::new(Method::Cycle, need.amount_sat, 0, 0));
+        if self.free_cycles.contains(&need.channel) {
+            answers.push(free.clone());
+        }
+        let has_cycle = answers.iter().flatten().any(|quote| quote.method == Method::Cycle);
+        if serving.is_some() && has_cycle {
+            self.cycles_expected.insert(need.channel);
+            assessment.left_to_cycles();
+            return Ok(None);
+        }
+        // No route beats a free cycle for the whole amount, and without a graph there is none.
+        if !answers.contains(&free) && !node.graph.edges.is_empty() {
+            if self.searches == SEARCHES_MAX {
+                self.cycles_expected.extend(self.group.map(|_| need.channel));
+                assessment.reject(&[Reason::Deferred]);
+                return Ok(None);
+            }
+            self.searches += 1;
+            let routes = self.survey.circular_quotes(need, &mut self.routes, self.routing_history);
+            answers.splice(0..0, routes.await.map_err(KeeperError::Node)?);
+        }
+        if answers.is_empty() {
+            let text = "the node has no public graph".to_owned();
+            answers.push(Err(Reason::NoRoute { code: "no_way", text }));
+        }
+        Ok(Some(answers))
+    }
+
+    /// Offers a need to the group if it is the group's turn, and otherwise chooses among `answers`.
+    fn choose(
+        &mut self,
+        channel: &Channel,
+        need: &Need,
+        mut answers: Answers,
+        assessment: &mut Assessment,
+    ) -> Vec<Proposal> {
+        let survey = self.survey;
+        let now_s = survey.look.now_s;
+        let Memory { misses, bidding } = &mut *self.memory;
+        if let Some(group) = self.group.filter(|group| group.takes_need(survey, channel)) {
+            bidding.searched(need.channel, &answers, now_s);
+            let Some(turn) = bidding.answers((survey, group), (channel, need), answers) else {
+                self.cycles_expected.insert(need.channel);
+                misses.insert(need.channel, now_s);
+                assessment.left_to_cycles();
+                return Vec::new();
+            };
+            answers = turn;
+        }
+        let chosen = survey.decide(channel, need, answers, assessment);
+        let is_offered = self.group.is_some()
+            && chosen.iter().all(|proposal| proposal.quote.method == Method::Cycle);
+        if chosen.is_empty() || is_offered {
+            misses.insert(need.channel, now_s);
+        } else {
+            misses.remove(&need.channel);
+        }
+        chosen
+    }
+}

@@ -1,0 +1,285 @@
+//! One pass: from one reading of the node to fees, needs, proposals and offers.
+//!
+//! [`ApprovalQueue::run_pass`] books the reading, calls [`decide`] and stores the result. The caller
+//! then executes it. The daemon and the benchmarks differ only in how they read and execute.
+
+mod choice;
+mod round;
+
+pub use round::{Round, run_round};
+
+use crate::advice::Advisor;
+use crate::book::Pending;
+use crate::desk::{ApprovalQueue, Picture};
+use crate::group::{Bidding, GroupOffers, GroupTerms};
+use crate::identity::ChannelIds;
+use crate::judge::{Assessment, Grounds, Survey, Verdict, rename};
+use crate::keeper::{KeeperError, News};
+use crate::look::Look;
+use crate::payback;
+use crate::quote::RouteSearch;
+use crate::requests::{AnsweredRequest, Decisions};
+use crate::terms::Terms;
+use async_trait::async_trait;
+use choice::Chooser;
+use debal_fees::{NodeState, Rules};
+use debal_liquidity::{
+    Book, Method, Need, Outcome, PROPOSAL_TTL_S, Policy, Proposal, Quote, Reason, Spent,
+};
+use debal_rebalance::node::{Channel, HopResult};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Everything that is read for a pass.
+#[non_exhaustive]
+pub struct Inputs<'a> {
+    /// The balances, the public graph and the time. Without a graph, no route is searched for.
+    pub node: &'a Look,
+    /// The fee rules.
+    pub rules: &'a Rules,
+    /// The policies, and the recent settled and failed forwards.
+    pub state: NodeState,
+    /// See [`crate::StateSource::times_to_depletion`].
+    pub times_to_depletion: BTreeMap<u64, Duration>,
+    /// See [`crate::StateSource::sales_sat`].
+    pub sales_sat: BTreeMap<u64, u64>,
+    /// See [`crate::StateSource::income_msat`].
+    pub income_msat: Option<u64>,
+    /// The recent cost of group cycles.
+    pub cycle_fees: Spent,
+    /// The terms of the node's group.
+    pub group: Option<GroupTerms>,
+    /// See [`crate::StateSource::provided`].
+    pub free_cycles: BTreeSet<u64>,
+    /// The HTLCs that are stuck.
+    pub stuck_htlcs: Vec<Pending>,
+    /// The liquidity that the node's other payments have found.
+    pub hop_results: Vec<HopResult>,
+    /// The directory with the results of the agent's own payments.
+    pub routing_history: Option<&'a Path>,
+}
+
+impl<'a> Inputs<'a> {
+    /// The inputs of a lone node.
+    #[must_use]
+    pub fn new(node: &'a Look, rules: &'a Rules, state: NodeState) -> Self {
+        Self {
+            node,
+            rules,
+            state,
+            times_to_depletion: BTreeMap::new(),
+            sales_sat: BTreeMap::new(),
+            income_msat: None,
+            cycle_fees: Spent::default(),
+            group: None,
+            free_cycles: BTreeSet::new(),
+            stuck_htlcs: Vec::new(),
+            hop_results: Vec::new(),
+            routing_history: None,
+        }
+    }
+}
+
+/// New fee policies, by channel.
+pub type FeePolicies = BTreeMap<u64, debal_fees::state::Policy>;
+
+/// The parts of a decision that have state of their own. They change nothing on the node.
+#[async_trait(?Send)]
+pub trait Advisers {
+    /// The policies that will be set after this pass: those of the rules and the fee learner, as far
+    /// as gossip limits and approvals allow.
+    fn fees(&mut self, _rules: &Rules, _state: &NodeState) -> FeePolicies {
+        FeePolicies::new()
+    }
+
+    /// The quotes for a need beside those of the route search, or the reasons for not quoting.
+    async fn quotes(&mut self, need: &Need) -> Vec<Result<Quote, Reason>>;
+}
+
+/// The state that one pass leaves to the next.
+#[derive(Debug, Default)]
+pub struct Memory {
+    /// When a channel was last priced and no rebalance was found.
+    misses: BTreeMap<u64, u64>,
+    bidding: Bidding,
+}
+
+/// The result of a pass. Nothing of it has been executed.
+#[non_exhaustive]
+pub struct Decision {
+    /// The policies to set, under the channel ids of [`Inputs::state`].
+    pub fees: FeePolicies,
+    /// The chosen rebalances, the most profitable first.
+    pub proposals: Vec<Proposal>,
+    /// The offers to the group, if there is one.
+    pub offers: Option<GroupOffers>,
+    /// The events to report.
+    pub events: Vec<News>,
+}
+
+/// The operator's settings and the book, as they were when a pass began.
+struct Context<'a> {
+    terms: &'a Terms,
+    policy: Arc<Policy>,
+    advisor: Arc<Advisor>,
+    book: Book,
+    channel_ids: ChannelIds,
+}
+
+/// The part of a pass's result that explains it.
+struct Explanation {
+    verdicts: Vec<(Channel, Verdict)>,
+    grounds: BTreeMap<u64, Grounds>,
+    requests: Vec<AnsweredRequest>,
+    /// The channels whose approved prices for cycles are still needed.
+    cycles_expected: BTreeSet<u64>,
+}
+
+/// A channel during a pass.
+struct Assessed<'a> {
+    channel: &'a Channel,
+    assessment: Assessment,
+    need: Option<Need>,
+}
+
+impl ApprovalQueue {
+    /// Books what was read, decides, and stores the result for the operator.
+    ///
+    /// # Errors
+    /// The book cannot be written, or the route search fails. The previous result then stays.
+    pub async fn run_pass(
+        &self,
+        inputs: Inputs<'_>,
+        memory: &mut Memory,
+        advisers: &mut dyn Advisers,
+    ) -> Result<Decision, KeeperError> {
+        let Look { info, now_s, .. } = inputs.node;
+        let now_s = *now_s;
+        let hanging = inputs.stuck_htlcs.clone();
+        let channel_ids = self.book(|book| book.channel_ids().clone());
+        let book = self.update(|book| {
+            book.limit_times(now_s);
+            book.mirror_cycle_fees(inputs.cycle_fees);
+            payback::credit_sales(book, &inputs, &channel_ids);
+            book.clone()
+        })?;
+        let policy = self.policy();
+        let context = Context {
+            terms: self.terms(),
+            policy: Arc::clone(&policy),
+            advisor: self.advisor(),
+            book,
+            channel_ids,
+        };
+
+        let (mut decision, explanation) = decide(inputs, context, memory, advisers).await?;
+
+        let Explanation { verdicts, grounds, requests, cycles_expected } = explanation;
+        self.update(|book| release_cycles(book, &cycles_expected, now_s))?;
+        let picture = Picture { info: info.clone(), channels: verdicts, hanging, at_s: now_s };
+        decision.events =
+            self.update(|book| payback::take_events(book, &policy, &picture, &grounds))?;
+        self.publish(picture, decision.proposals.clone(), grounds, requests)?;
+        Ok(decision)
+    }
+}
+
+/// Decides fees, demand, valuations, needs, proposals and offers.
+///
+/// It changes nothing but `memory`, and reads no clock. It has no access to the node: beyond its
+/// arguments, it reads only the stored results of earlier payments, for the route search.
+async fn decide(
+    mut inputs: Inputs<'_>,
+    context: Context<'_>,
+    memory: &mut Memory,
+    advisers: &mut dyn Advisers,
+) -> Result<(Decision, Explanation), KeeperError> {
+    let Context { terms, policy, advisor, book, channel_ids } = context;
+    let Inputs { node, rules, .. } = inputs;
+    let fees = advisers.fees(rules, &inputs.state);
+    // Liquidity is sold after this pass, and so at the new policies.
+    for channel in &mut inputs.state.channels {
+        if let Some(policy) = fees.get(&channel.chan_id) {
+            channel.local_policy = *policy;
+        }
+    }
+
+    use_current_ids(&mut inputs, &channel_ids);
+    let stuck = inputs.stuck_htlcs.iter().map(|htlc| htlc.channel).collect();
+    let mut survey = Survey::new(terms, policy, node, (rules, &inputs.state), book, stuck);
+    survey.advisor = advisor;
+    survey.sales_sat = inputs.sales_sat;
+    survey.find_requests(&inputs.times_to_depletion);
+    let assess = |channel| {
+        let (assessment, need) = survey.assess(channel);
+        Assessed { channel, assessment, need }
+    };
+    let mut assessed: Vec<Assessed<'_>> = node.channels.iter().map(assess).collect();
+    let offered = assessed.iter().filter(|entry| !survey.only_takes_surplus(entry.channel));
+    let needs: BTreeMap<u64, Need> =
+        offered.filter_map(|entry| Some((entry.channel.id, entry.need.clone()?))).collect();
+
+    let group = inputs.group.as_ref();
+    if let Some(group) = group {
+        memory.bidding.begin(group, &needs.keys().copied().collect(), node.now_s);
+    }
+    let mut chooser = Chooser {
+        survey: &survey,
+        group,
+        free_cycles: &inputs.free_cycles,
+        advisers,
+        routes: RouteSearch::new(inputs.hop_results),
+        routing_history: inputs.routing_history,
+        memory,
+        searches: 0,
+        cycles_expected: BTreeSet::new(),
+    };
+    let mut proposals = chooser.choose_all(&mut assessed).await?;
+    proposals.sort_by_key(|proposal| Reverse(proposal.net_msat()));
+    let cycles_expected = chooser.finish();
+    let offers = group.map(|group| memory.bidding.offers(&survey, group, &needs));
+
+    let mut verdicts = Vec::new();
+    let mut grounds = BTreeMap::new();
+    for Assessed { channel, assessment, .. } in assessed {
+        verdicts.push((channel.clone(), assessment.verdict));
+        grounds.insert(channel.id, assessment.grounds);
+    }
+    let asks_ppm = offers.as_ref().map(GroupOffers::asks_ppm).unwrap_or_default();
+    let requests =
+        survey.answer_requests(&Decisions { channels: &verdicts, proposals: &proposals, asks_ppm });
+    let decision = Decision { fees, proposals, offers, events: Vec::new() };
+    Ok((decision, Explanation { verdicts, grounds, requests, cycles_expected }))
+}
+
+/// Counts forwards under an alias or an earlier id for the channel's current id. The fee rules keep
+/// the node's own ids, under which their history is stored.
+fn use_current_ids(inputs: &mut Inputs<'_>, ids: &ChannelIds) {
+    let state = &mut inputs.state;
+    rename(state, &inputs.node.channels.iter().map(|channel| channel.id).collect());
+    for forward in &mut state.node.forwards {
+        forward.chan_id_in = ids.current(forward.chan_id_in);
+        forward.chan_id_out = ids.current(forward.chan_id_out);
+    }
+    for failed in &mut state.node.failed_forwards {
+        failed.chan_id_out = ids.current(failed.chan_id_out);
+    }
+    for (id, sat) in std::mem::take(&mut inputs.sales_sat) {
+        let sum = inputs.sales_sat.entry(ids.current(id)).or_default();
+        *sum = sum.saturating_add(sat);
+    }
+}
+
+/// Withdraws approved prices for cycles that have expired or are no longer expected.
+fn release_cycles(book: &mut Book, expected: &BTreeSet<u64>, now_s: u64) {
+    let cycles: Vec<_> = book.reservations().filter(|held| held.method == Method::Cycle).collect();
+    for held in cycles {
+        let expired = held.at_s.saturating_add(PROPOSAL_TTL_S) <= now_s;
+        if expired || !expected.contains(&held.channel) {
+            book.finish(held.id, Outcome::Released, now_s);
+        }
+    }
+}

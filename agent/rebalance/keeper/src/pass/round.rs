@@ -1,0 +1,41 @@
+//! A round: passes, and the rebalances between them.
+
+use async_trait::async_trait;
+use debal_liquidity::{Method, Proposal};
+
+/// Circular payments in one round.
+const PAYMENTS_MAX: usize = 5;
+
+/// The reading and the execution around the passes of a round.
+#[async_trait(?Send)]
+pub trait Round {
+    /// The error that ends a round.
+    type Error;
+
+    /// Runs a pass, and returns the proposals that the manager is to start now, the best first.
+    async fn pass(&mut self) -> Result<Vec<Proposal>, Self::Error>;
+
+    /// Starts a proposal; `false` if it has to wait.
+    async fn execute(&mut self, proposal: &Proposal) -> Result<bool, Self::Error>;
+}
+
+/// Alternates passes and rebalances, until no circular payment is worth its price or five are made.
+///
+/// # Errors
+/// The first error of `round`.
+pub async fn run_round<R: Round>(round: &mut R) -> Result<(), R::Error> {
+    for _ in 0..PAYMENTS_MAX {
+        let proposals = round.pass().await?;
+        let (circular, others): (Vec<_>, Vec<_>) =
+            proposals.iter().partition(|proposal| proposal.quote.method == Method::Circular);
+        for proposal in others {
+            round.execute(proposal).await?;
+        }
+        // A payment changes balances and what is known of routes, so the rest is planned anew.
+        let Some(best) = circular.first() else { break };
+        if !round.execute(best).await? {
+            break;
+        }
+    }
+    Ok(())
+}

@@ -62,5 +62,7 @@ pub use compat::{alone, keeping, ring};
 pub use daemon::Daemon;
 #[doc(hidden)]
 pub use group::cycles::intercept_messages;
+#[doc(hidden)]
+pub use liquidity::Forecasts;
 pub use v1::ledger::payments;
 pub use v1::{agent, driver, legs, lightning, manager, steering};

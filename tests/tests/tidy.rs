@@ -207,7 +207,7 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "sim-cluster/lab",
-        "sim-cluster bench train learn planner protocol simulator topology fees-cli \
+        "debal sim-cluster bench train learn planner protocol simulator topology fees-cli \
          fees-history fees-learn lnd-fake rebalance keeper liquidity fees",
     ),
     (

@@ -50,7 +50,18 @@ impl DepletionForecast {
     }
 }
 
+/// The local balance and the capacity without the reserve, in msat.
+fn balance(channel: &Channel) -> [u64; 2] {
+    // The reserve cannot be sent. More than 2 % is held back only by HTLC limits, which apply to
+    // one payment at a time.
+    let held_sat = channel.local_sat.saturating_sub(channel.can_send_sat);
+    let reserve_sat = held_sat.min(channel.capacity_sat / 50);
+    [channel.local_sat, channel.capacity_sat]
+        .map(|sat| sat.saturating_sub(reserve_sat).saturating_mul(1_000))
+}
+
 /// The flow through each channel.
+#[doc(hidden)]
 #[derive(Default)]
 pub struct Forecasts {
     flows: BTreeMap<u64, (Drift, u64)>,
@@ -84,15 +95,8 @@ impl Forecasts {
             self.flows.clear();
             self.newest_ns = 0;
         }
-        let forecast = |channel: &Channel| {
-            // The reserve cannot be sent. More than 2 % is held back only by HTLC limits, which
-            // apply to one payment at a time.
-            let held_sat = channel.local_sat.saturating_sub(channel.can_send_sat);
-            let reserve_sat = held_sat.min(channel.capacity_sat / 50);
-            let balance = [channel.local_sat, channel.capacity_sat]
-                .map(|sat| sat.saturating_sub(reserve_sat).saturating_mul(1_000));
-            Some((channel.id, self.of(channel.id, balance, now_ms)?))
-        };
+        let forecast =
+            |channel: &Channel| Some((channel.id, self.of(channel.id, balance(channel), now_ms)?));
         self.current = channels.filter_map(forecast).collect();
     }
 
@@ -107,17 +111,26 @@ impl Forecasts {
         self.current.get(&channel).copied()
     }
 
-    fn of(
+    /// The probability that a channel is depleted within some time. The benchmarks score it.
+    pub fn depletion_probability(&self, channel: &Channel, within_s: u64, now_ms: u64) -> f64 {
+        let forecast = self.forecast(channel.id, balance(channel), now_ms);
+        forecast.map_or(0.0, |forecast| forecast.depletion.probability_within(within_s as f64))
+    }
+
+    fn forecast(
         &self,
         channel: u64,
         [local_msat, capacity_msat]: [u64; 2],
         now_ms: u64,
-    ) -> Option<DepletionForecast> {
+    ) -> Option<Forecast> {
         let (mut drift, sum_msat) = self.flows.get(&channel)?.clone();
         // The silence since the last forward counts too.
         drift.observe(now_ms, sum_msat);
-        let forecast = Forecast::new(local_msat, capacity_msat, drift.estimate(), None);
-        let report = forecast.report(AHEAD_S, HORIZON_S);
+        Some(Forecast::new(local_msat, capacity_msat, drift.estimate(), None))
+    }
+
+    fn of(&self, channel: u64, balance: [u64; 2], now_ms: u64) -> Option<DepletionForecast> {
+        let report = self.forecast(channel, balance, now_ms)?.report(AHEAD_S, HORIZON_S);
         Some(DepletionForecast {
             depletion_s: report.depletion_s,
             saturation_s: report.saturation_s,

@@ -21,7 +21,7 @@ mod spender;
 mod warnings;
 mod worker;
 
-pub use forecasts::DepletionForecast;
+pub use forecasts::{DepletionForecast, Forecasts};
 pub(crate) use method::{Method, MethodError, MethodKind, reserve_for_cycles};
 
 use crate::config::{AgentConfig, ConfigError, FeeOptions, KeepingConfig, LiquidityConfig};
@@ -36,7 +36,6 @@ use debal_fees_manager::FeeMetrics;
 use debal_keeper::{ApprovalQueue, Mode};
 use debal_rebalance::node::Node;
 use debal_types::ChannelId;
-use forecasts::Forecasts;
 use manual::Manual;
 use method::Methods;
 use outage::Outage;

@@ -3,8 +3,10 @@
 //! Results go to standard output and the files asked for; what is being done goes to standard
 //! error.
 
-use crate::alone::{month, public, small};
+use crate::alone::{forecasts, month, public, small, sparse};
 use crate::payers;
+use clap::parser::ValueSource;
+use clap::{ArgMatches, FromArgMatches as _, ValueEnum as _};
 use debal_bench::experiment::Watch;
 use debal_bench::graphs::{Generator, GraphSource};
 use debal_bench::report::{Column, Report, csv, json, jsons, page, plots, table};
@@ -12,7 +14,10 @@ use debal_bench::{BenchError, b1, b2, b3, b4, b5};
 use debal_learn::needs::{self, NeedModel};
 use debal_train::{b10, b11};
 use indicatif::{ProgressBar, ProgressStyle};
-use sim_cluster::cli::{AloneCommand, BenchCommand, BenchOptions, Family, OutputOptions};
+use sim_cluster::cli::{
+    AddedToB9, AloneCommand, B9Node, BenchCommand, BenchOptions, Family, OutputOptions,
+    SparseVariant,
+};
 use sim_cluster::error::ClusterError;
 use sim_cluster::topology;
 use std::io::Write as _;
@@ -23,6 +28,8 @@ use std::path::Path;
 pub struct Extras<'a> {
     pub needs_model: Option<&'a Path>,
     pub realistic: bool,
+    /// The parsed options of `b9`, some of which its released type cannot hold.
+    pub b9: Option<&'a ArgMatches>,
 }
 
 /// Runs one experiment and writes what was asked for.
@@ -117,11 +124,75 @@ fn alone(command: &AloneCommand, extras: Extras<'_>) -> Result<(), ClusterError>
             write(output, &[(report, &public::COLUMNS, &public::PLOTS)])
         }
         AloneCommand::B9 { seeds, days, every, drawn, output } => {
-            let span = month::Span { days: *days, every_h: *every, drawn: *drawn };
-            let model = need_model(extras.needs_model)?;
-            let report = watched(|watch| month::run(1..=*seeds, span, &model, watch))?;
-            write(output, &[(report, &month::COLUMNS, &month::PLOTS)])
+            let usage = |text: String| ClusterError::Usage(text);
+            let given = extras.b9.ok_or_else(|| usage("b9 has no options".to_owned()))?;
+            let added =
+                AddedToB9::from_arg_matches(given).map_err(|error| usage(error.to_string()))?;
+            let is_sparse = added.node == Some(B9Node::Sparse);
+            let or_sparse = |id: &str, value: u64, sparse_default: u64| {
+                let is_given = given.value_source(id) == Some(ValueSource::CommandLine);
+                if is_sparse && !is_given { sparse_default } else { value }
+            };
+            let options = month::Options {
+                seeds: u64::from(added.first_seed)..=u64::from(added.first_seed) + seeds - 1,
+                days: or_sparse("days", *days, sparse::DAYS),
+                every_h: or_sparse("every", *every, sparse::EVERY_H),
+                model: &need_model(extras.needs_model)?,
+            };
+            if is_sparse && *drawn {
+                return Err(usage(
+                    "--node sparse always draws its network; omit --drawn".to_owned(),
+                ));
+            }
+            if !is_sparse && !added.variants.is_empty() {
+                return Err(usage("--variants needs --node sparse".to_owned()));
+            }
+            let only = match added.node {
+                Some(B9Node::Sparse) => return sparse_node(&added.variants, &options, output),
+                Some(B9Node::OneWay) => Some("one way"),
+                Some(B9Node::Router) => Some("router"),
+                Some(B9Node::Quiet) => Some("quiet"),
+                None => None,
+            };
+            let report = watched(|watch| month::run(only, *drawn, &options, watch))?;
+            write(output, &[(report.clone(), &month::COLUMNS, &month::PLOTS)])?;
+            if !output.json {
+                say_forecasts(report);
+            }
+            Ok(())
         }
+    }
+}
+
+fn sparse_node(
+    variants: &[SparseVariant],
+    options: &month::Options<'_>,
+    output: &OutputOptions,
+) -> Result<(), ClusterError> {
+    let variants = if variants.is_empty() { SparseVariant::value_variants() } else { variants };
+    let report = watched(|watch| sparse::run(variants, options, watch))?;
+    write(output, &[(report.clone(), &sparse::COLUMNS, &sparse::PLOTS)])?;
+    if output.json {
+        return Ok(());
+    }
+    say("Net earnings are relative to off, which keeps its fees and does not rebalance.");
+    let statistics = sparse::beside_real_node(&report);
+    say_forecasts(report);
+    if let Some(statistics) = statistics {
+        let table = table(&statistics, &sparse::STATISTICS_COLUMNS);
+        say(&format!("\nThe base variant beside a real node:\n{table}"));
+    }
+    Ok(())
+}
+
+fn say_forecasts(mut report: Report) {
+    report.rows.retain(|row| row.figure("demand_error").is_some());
+    if !report.rows.is_empty() {
+        say(&format!(
+            "\nForecasts for a week: the error of demand over that of zero; depletions that came\n\
+             true by their median time; Brier scores of the forecast and of the balance alone\n{}",
+            table(&report, &forecasts::COLUMNS)
+        ));
     }
 }
 

@@ -9,8 +9,8 @@ mod fees;
 mod payers;
 mod tools;
 
-use clap::{Parser, Subcommand};
-use sim_cluster::cli::BenchCommand;
+use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use sim_cluster::cli::{AddedToB9, BenchCommand};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -75,14 +75,17 @@ impl Experiment {
 }
 
 fn main() -> ExitCode {
-    match Line::parse().command {
+    let matches = Line::command().mut_subcommand("bench", AddedToB9::augment_bench).get_matches();
+    let line = Line::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    match line.command {
         Command::Tool(tool) => tool.run(),
         Command::Fees(command) => fees::run(&command),
         Command::Learn { words } => {
             debal_train::cli::run(&words, &mut std::io::stdout(), &mut std::io::stderr()).into()
         }
         Command::Bench { command, needs_model, realistic } => {
-            let extras = bench::Extras { needs_model: needs_model.as_deref(), realistic };
+            let b9 = matches.subcommand().and_then(|(_, bench)| bench.subcommand_matches("b9"));
+            let extras = bench::Extras { needs_model: needs_model.as_deref(), realistic, b9 };
             match command.run(extras) {
                 Ok(()) => ExitCode::SUCCESS,
                 Err(error) => {

@@ -81,7 +81,8 @@ pub(super) fn parse(
         .mut_subcommand("run", AddedToRun::augment_args)
         .mut_subcommand("chaos", AddedToChaos::augment_args)
         .mut_subcommand("bench", |bench| {
-            bench.subcommands(LABORATORY.map(|(name, about)| clap::Command::new(name).about(about)))
+            super::AddedToB9::augment_bench(bench)
+                .subcommands(LABORATORY.map(|(name, about)| clap::Command::new(name).about(about)))
         });
     let mut parser = v1::cli::set_aside_in_help(parser);
     let matches = parser.try_get_matches_from_mut(words)?;

@@ -2,7 +2,7 @@
 
 use super::OutputOptions;
 use crate::balances::StartingBalances;
-use clap::{Subcommand, value_parser};
+use clap::{Args, Subcommand, ValueEnum, value_parser};
 use std::path::PathBuf;
 
 /// Experiments on one node.
@@ -37,13 +37,13 @@ pub enum AloneCommand {
     },
     /// Does a node earn more in a month of unattended rebalancing than with none?
     B9 {
-        /// Number of paired seeds per kind of node, starting at 1
+        /// Number of paired seeds per kind of node
         #[arg(long, value_name = "N", default_value_t = 30, value_parser = value_parser!(u64).range(1..=1_000))]
         seeds: u64,
-        /// Days measured, after a week of history
+        /// Days measured, after the history; 90 by default with --node sparse
         #[arg(long, value_name = "N", default_value_t = 30, value_parser = value_parser!(u64).range(1..=365))]
         days: u64,
-        /// Polling interval in hours
+        /// Polling interval in hours; 24 by default with --node sparse
         #[arg(long, value_name = "HOURS", default_value_t = 6, value_parser = value_parser!(u64).range(1..=24))]
         every: u64,
         /// Generate a new network for each seed, in addition to new payments and balances
@@ -53,4 +53,56 @@ pub enum AloneCommand {
         #[command(flatten)]
         output: OutputOptions,
     },
+}
+
+// Options of `b9` that the released variant cannot hold. A doc comment would replace its help.
+#[doc(hidden)]
+#[derive(Clone, Debug, Args)]
+#[non_exhaustive]
+pub struct AddedToB9 {
+    /// The first seed
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    pub first_seed: u32,
+    /// Only this kind of node [default: one-way, router and quiet]
+    #[arg(long, value_enum)]
+    pub node: Option<B9Node>,
+    /// Only these variants of --node sparse (separated by commas)
+    #[arg(long, value_enum, value_delimiter = ',')]
+    pub variants: Vec<SparseVariant>,
+}
+
+impl AddedToB9 {
+    /// Adds the options to the parser of `bench`.
+    #[must_use]
+    pub fn augment_bench(bench: clap::Command) -> clap::Command {
+        bench.mut_subcommand("b9", Self::augment_args)
+    }
+}
+
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum B9Node {
+    /// 24 payments a day, half of them from sources to sinks
+    OneWay,
+    /// 40 payments a day, and fees that follow the balance
+    Router,
+    /// 4 payments a day, whose direction changes
+    Quiet,
+    /// 75 channels that open and close, with rare bursts, as on a real small node
+    Sparse,
+}
+
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum SparseVariant {
+    /// Demand as on the real node
+    Base,
+    /// Demand has an elasticity of 0.3
+    Inelastic,
+    /// Demand has an elasticity of 1.0
+    Elastic,
+    /// Each channel sells nothing above a sharp price limit
+    PriceLimit,
+    /// Each channel starts at three times its rate, or at a third
+    WrongRates,
 }

@@ -12,6 +12,8 @@ mod report;
 pub(crate) mod run;
 
 pub use alone::AloneCommand;
+#[doc(hidden)]
+pub use alone::{AddedToB9, B9Node, SparseVariant};
 pub use chaos::plan as chaos_plan;
 pub use options::{
     BenchCommand, BenchOptions, ChaosOptions, Command, ElectionOptions, FairnessOptions, Family,

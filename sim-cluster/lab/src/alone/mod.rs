@@ -3,11 +3,16 @@
 //!
 //! DEBAL's rows must always come from the product's own code, which sees no balance but its own.
 
+pub mod forecasts;
 mod job;
+mod listed;
 pub mod month;
 mod networks;
+mod node;
 pub mod public;
+mod run;
 pub mod small;
+pub mod sparse;
 #[cfg(test)]
 mod tests;
 mod tools;
@@ -16,6 +21,9 @@ mod traffic;
 use debal_bench::BenchError;
 use debal_bench::figures::Figure;
 use debal_bench::report::{Column, Row};
+
+const HOUR_S: u64 = 3_600;
+const DAY_S: u64 = 24 * HOUR_S;
 
 const fn column(metric: &'static str, heading: &'static str, digits: usize) -> Column {
     Column { metric, heading, digits, interval: false }

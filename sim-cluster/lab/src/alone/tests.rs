@@ -2,10 +2,11 @@
 
 #![allow(clippy::unwrap_used)]
 
-use super::{month, public, small};
+use super::{forecasts, month, public, small, sparse};
 use debal_bench::report::{Report, table};
 use debal_learn::needs::{self, NeedModel};
 use sim_cluster::balances::StartingBalances;
+use sim_cluster::cli::SparseVariant;
 
 fn figure(report: &Report, method: &str, metric: &str) -> f64 {
     report.rows.iter().find(|row| row.method == method).unwrap().figure(metric).unwrap().mean
@@ -42,11 +43,30 @@ fn wishes_on_a_graph_are_repeatable_and_a_graph_without_any_is_refused() {
 
 #[test]
 fn a_node_whose_payments_flow_one_way_earns_more_with_the_keeper() {
-    let span = month::Span { days: 14, every_h: 24, drawn: false };
     let model = NeedModel::read(needs::MODEL).unwrap();
-    let report = month::run(1..=2, span, &model, &mut |_| {}).unwrap();
+    let options = month::Options { seeds: 1..=2, days: 14, every_h: 24, model: &model };
+    let report = month::run(None, false, &options, &mut |_| {}).unwrap();
     for arm in ["one way", "one way, learned", "one way, swaps"] {
         assert!(figure(&report, arm, "gain_percent") > 0.0, "{arm}: {report:?}");
     }
     narrow(&table(&report, &month::COLUMNS));
+    assert!(figure(&report, "router", "depletion_brier") > 0.0, "{report:?}");
+}
+
+#[test]
+fn the_sparse_node_has_three_paired_arms_and_scored_forecasts() {
+    let model = NeedModel::read(needs::MODEL).unwrap();
+    let options = month::Options { seeds: 2..=2, days: 7, every_h: 24, model: &model };
+    let report = sparse::run(&[SparseVariant::Base], &options, &mut |_| {}).unwrap();
+    let base = |metric: &str| figure(&report, "base", metric);
+    for arm in ["rebalancing", "fees"] {
+        let ratio = base(&format!("{arm}_sat")) / base("off_sat");
+        assert!((base(&format!("{arm}_over_off")) - ratio).abs() < 1e-9, "{report:?}");
+        assert!(base(&format!("{arm}_spent_sat")) > 0.0, "{report:?}");
+    }
+    assert_ne!(base("fees_sat"), base("rebalancing_sat"));
+    assert!(base("demand_error") > 0.0, "{report:?}");
+    narrow(&table(&report, &sparse::COLUMNS));
+    narrow(&table(&report, &forecasts::COLUMNS));
+    narrow(&table(&sparse::beside_real_node(&report).unwrap(), &sparse::STATISTICS_COLUMNS));
 }

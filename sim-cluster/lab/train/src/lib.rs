@@ -12,6 +12,8 @@ pub mod b3;
 pub mod cli;
 pub mod draw;
 pub mod es;
+#[doc(hidden)]
+pub mod fees;
 pub mod keeper;
 mod needs;
 pub mod nets;

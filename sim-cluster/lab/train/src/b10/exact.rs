@@ -35,7 +35,7 @@ pub(super) fn gains_sat(start: &World<'_>) -> Result<[f64; 2], Error> {
 
 /// The flows of the best circulation for `group`, by arc.
 fn circulation(world: &World<'_>, group: &[usize]) -> Result<Vec<(usize, u64)>, Error> {
-    let network = world.network;
+    let network = &*world.network;
     let mut inside = vec![false; network.leaving.len()];
     group.iter().for_each(|node| inside[*node] = true);
     let pieces = |number: usize| {

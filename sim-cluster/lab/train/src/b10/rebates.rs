@@ -52,7 +52,7 @@ impl Router {
         [payer, payee]: [usize; 2],
         (msat, max_fee_msat): (u64, u64),
     ) -> Option<Vec<usize>> {
-        let network = world.network;
+        let network = &*world.network;
         let toll = |number: usize| {
             let arc = &network.arcs[number];
             if arc.from == payer {

@@ -11,6 +11,7 @@ use debal_topology::random::{beta, normal, stream};
 use debal_types::ChannelId;
 use rand::Rng;
 use rand::seq::IndexedRandom;
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 /// A member's gain for each sat that brings a channel up towards half, and its loss for each that
@@ -137,7 +138,8 @@ impl Network {
 
 #[derive(Clone)]
 pub(crate) struct World<'a> {
-    pub(crate) network: &'a Network,
+    /// Copied when a fee first changes.
+    pub(crate) network: Cow<'a, Network>,
     pub(crate) members: Vec<usize>,
     /// The sender's balance on each arc.
     pub(crate) local_msat: Vec<u64>,
@@ -188,7 +190,17 @@ impl<'a> World<'a> {
             free.retain(|node| *node != next);
             members.push(next);
         }
-        Self { network, members, local_msat }
+        Self { network: Cow::Borrowed(network), members, local_msat }
+    }
+
+    pub(crate) fn set_fee(&mut self, arc: usize, ppm: u64) {
+        let network = self.network.to_mut();
+        network.arcs[arc].policy.ppm = ppm;
+        network.graph.edges[arc / 2].policies[arc % 2] = Some(network.arcs[arc].policy);
+    }
+
+    pub(crate) fn local_share(&self, arc: usize) -> f64 {
+        self.local_sat(arc) as f64 / self.network.arcs[arc].capacity_sat as f64
     }
 
     pub(crate) fn local_sat(&self, arc: usize) -> u64 {

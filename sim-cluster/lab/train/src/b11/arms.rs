@@ -3,16 +3,18 @@
 //! Members rebalance every 12 hours. A member that the hourly budget holds up continues in the next
 //! steps, so that it can use its daily budget as a running agent does.
 
-use super::fees::LearnedFees;
 use super::manager::{LiquidityManager, Quotes};
-use super::traffic::{Totals, Traffic};
+use super::rivals::Rival;
+use super::traffic::{Totals, Traffic, credit_fees};
 use super::triggers::NodeWatch;
-use super::world::{STEP_S, Scenario};
+use super::world::{STEP_S, Scenario, is_due};
 use super::{Arm, DAY_S, Job};
 use crate::Error;
 use crate::b10::arm::{EPOCH_S, START_S, Tally, blank};
 use crate::b10::group::Run;
 use crate::b10::world::{World, key};
+use crate::fees::LEARNED_FEES;
+use crate::keeper::FIXED_FEES;
 use debal_cycles::limits::KEPT_TURNS;
 use debal_cycles::{Cycle, Outcome};
 use debal_joint::{Planner, Prior};
@@ -20,6 +22,7 @@ use debal_keeper::Advisor;
 use debal_learn::needs::NeedModel;
 use debal_topology::random::stream;
 use rand::seq::SliceRandom;
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 const ROUND_S: u64 = 12 * 3_600;
@@ -29,7 +32,7 @@ const ROUND_S: u64 = 12 * 3_600;
 pub(super) struct Earnings {
     /// The change of its balances.
     pub(super) net_msat: i64,
-    /// The fees from customers.
+    /// The fees from customers, and from the circular payments of nodes that are no members.
     pub(super) income_msat: u64,
     /// The fees from other members' circular payments.
     pub(super) from_members_msat: u64,
@@ -95,12 +98,12 @@ pub(super) fn run(scenario: &Scenario<'_>, job: Job, model: &NeedModel) -> Resul
     Ok(simulate(scenario, job, model)?.0)
 }
 
-/// A month, and the balances after it.
-pub(super) fn simulate(
-    scenario: &Scenario<'_>,
+/// A month, and the world after it.
+pub(super) fn simulate<'a>(
+    scenario: &Scenario<'a>,
     job: Job,
     model: &NeedModel,
-) -> Result<(Month, Vec<u64>), Error> {
+) -> Result<(Month, World<'a>), Error> {
     let mut world = scenario.world.clone();
     world.members.truncate(job.members);
     let is_by_rule = matches!(job.arm, Arm::Rule | Arm::RuleTogether);
@@ -120,14 +123,16 @@ pub(super) fn simulate(
         Arm::Off => {
             steps(simulation.span_s()).for_each(|now_s| simulation.step(&mut world, now_s));
         }
-        Arm::Together | Arm::RuleTogether | Arm::RequestsTogether => {
+        Arm::Lndg => simulation.rival(&mut world, &Rival::Lndg { targets: BTreeSet::new() }),
+        Arm::Proportional => simulation.rival(&mut world, &Rival::Proportional),
+        Arm::Together | Arm::RuleTogether | Arm::RequestsTogether | Arm::FeesTogether => {
             cycles = simulation.together(&mut world)?
         }
         Arm::Rule | Arm::Alone | Arm::Reordered | Arm::Fees | Arm::Requests => {
             simulation.alone(&mut world)?
         }
     }
-    Ok((simulation.finish(&world, &cycles), world.local_msat))
+    Ok((simulation.finish(&world, &cycles), world))
 }
 
 impl Simulation<'_> {
@@ -140,16 +145,31 @@ impl Simulation<'_> {
     }
 
     fn managers(&self, world: &World<'_>) -> Result<Vec<LiquidityManager>, Error> {
-        let manager = |node: &usize| LiquidityManager::new(world, *node, self.advisor.clone());
+        let rules = if self.job.arm.learns_fees() { LEARNED_FEES } else { FIXED_FEES };
+        let manager =
+            |node: &usize| LiquidityManager::new(world, *node, self.advisor.clone(), rules);
         world.members.iter().map(manager).collect()
+    }
+
+    /// The learner keeps a rate for a day, so further passes of the rules would change nothing.
+    fn set_fees(&self, world: &mut World<'_>, manager: &LiquidityManager, now_s: u64) {
+        if self.job.arm.learns_fees() && is_due(now_s, DAY_S) {
+            manager.set_fees(world, &self.traffic.histories, now_s);
+        }
+    }
+
+    /// The places of all members, in the order in which they act in this step.
+    fn order(&self, now_s: u64) -> Vec<usize> {
+        let mut places: Vec<usize> = (0..self.job.members).collect();
+        let purpose = if self.job.arm == Arm::Reordered { "b11 other order" } else { "b11 order" };
+        places.shuffle(&mut stream(self.scenario.seed, purpose, now_s));
+        places
     }
 
     /// The places of the members that rebalance in this step, in their order.
     fn due(&mut self, world: &World<'_>, now_s: u64) -> Vec<usize> {
-        let is_round = (now_s - START_S).is_multiple_of(ROUND_S);
-        let mut places: Vec<usize> = (0..self.job.members).collect();
-        let purpose = if self.job.arm == Arm::Reordered { "b11 other order" } else { "b11 order" };
-        places.shuffle(&mut stream(self.scenario.seed, purpose, now_s));
+        let is_round = is_due(now_s, ROUND_S);
+        let mut places = self.order(now_s);
         places.retain(|place| {
             let is_scheduled = is_round || self.is_waiting[*place];
             let Some(watch) = self.watches.get_mut(*place) else { return is_scheduled };
@@ -166,49 +186,57 @@ impl Simulation<'_> {
         let amounts = cycle.hops.iter().map(|hop| hop.amount_msat);
         let hops: Vec<(usize, u64)> = world.arcs(cycle, node).into_iter().zip(amounts).collect();
         if let Outcome::RolledBack { hop, .. } = outcome {
-            self.traffic.histories.record(world.network, &hops, Some(hop.into()), now_s);
+            self.traffic.histories.record(&world.network, &hops, Some(hop.into()), now_s);
             return outcome;
         }
-        self.traffic.histories.record(world.network, &hops, None, now_s);
-        for ((_, in_msat), (out, out_msat)) in hops.iter().zip(&hops[1..]) {
-            self.forwarded_msat[world.network.arcs[*out].from] += in_msat - out_msat;
-        }
+        self.traffic.histories.record(&world.network, &hops, None, now_s);
+        credit_fees(&world.network, &hops, &mut self.forwarded_msat);
         outcome
     }
 
-    /// Each member in turn, with its own knowledge only.
-    fn alone(&mut self, start: &mut World<'_>) -> Result<(), Error> {
-        let mut managers = self.managers(start)?;
-        let blank = blank(start, Prior::Model);
-        let mut planners: Vec<Planner> =
-            start.members.iter().map(|node| blank.fork(key(*node))).collect();
-        let mut network = start.network.clone();
-        let mut fees = LearnedFees::default();
+    /// Each member runs `tool` instead of DEBAL.
+    fn rival(&mut self, world: &mut World<'_>, tool: &Rival) {
+        let members = world.members.clone();
+        let mut tools = vec![tool.clone(); members.len()];
         for now_s in steps(self.span_s()) {
-            if self.job.arm == Arm::Fees && (now_s - START_S).is_multiple_of(DAY_S) {
-                fees.update(&mut network, &start.members, &self.traffic.histories, now_s);
-                self.traffic.update_fees(&network);
+            for (node, tool) in members.iter().zip(&mut tools) {
+                tool.set_fees(world, *node, &self.traffic.histories.nodes[*node], now_s);
             }
-            let mut world = World {
-                network: &network,
-                members: start.members.clone(),
-                local_msat: std::mem::take(&mut start.local_msat),
-            };
-            for place in self.due(&world, now_s) {
+            for place in self.order(now_s) {
+                for hops in tools[place].rebalance(world, members[place], now_s) {
+                    self.circular.moved_sat += hops[hops.len() - 1].1 as f64 / 1e3;
+                    self.traffic.histories.record(&world.network, &hops, None, now_s);
+                    credit_fees(&world.network, &hops, &mut self.forwarded_msat);
+                }
+            }
+            self.step(world, now_s);
+        }
+    }
+
+    /// Each member in turn, with its own knowledge only.
+    fn alone(&mut self, world: &mut World<'_>) -> Result<(), Error> {
+        let mut managers = self.managers(world)?;
+        let blank = blank(world, Prior::Model);
+        let mut planners: Vec<Planner> =
+            world.members.iter().map(|node| blank.fork(key(*node))).collect();
+        for now_s in steps(self.span_s()) {
+            for manager in &managers {
+                self.set_fees(world, manager, now_s);
+            }
+            for place in self.due(world, now_s) {
                 let manager = &mut managers[place];
                 let planner = &mut planners[place];
                 let history = &self.traffic.histories.nodes[manager.node];
-                manager.pass(&world, history, None, Quotes::new(), now_s)?;
+                manager.pass(world, history, None, Quotes::new(), now_s)?;
                 if manager.has_needs() {
                     manager.share_balances(planner, now_s);
-                    planner.set_graph(&network.graph, now_s);
-                    let send = |cycle: &Cycle| self.send(&mut world, manager.node, cycle, now_s);
+                    planner.set_graph(&world.network.graph, now_s);
+                    let send = |cycle: &Cycle| self.send(world, manager.node, cycle, now_s);
                     manager.rebalance(planner, send, now_s)?;
                 }
                 self.is_waiting[place] = manager.awaits_budget(now_s);
             }
-            self.step(&mut world, now_s);
-            start.local_msat = world.local_msat;
+            self.step(world, now_s);
         }
         Ok(())
     }
@@ -217,6 +245,9 @@ impl Simulation<'_> {
     fn together(&mut self, world: &mut World<'_>) -> Result<Tally, Error> {
         let mut run = Run::new(world.clone(), Prior::Model, self.managers(world)?);
         for now_s in steps(self.span_s()) {
+            for agent in &run.agents {
+                self.set_fees(&mut run.world, &agent.lone, now_s);
+            }
             let due = self.due(&run.world, now_s);
             if !due.is_empty() {
                 self.round(&mut run, &due, now_s)?;
@@ -227,7 +258,7 @@ impl Simulation<'_> {
         run.settle_debts();
         let balances = run.agents.iter().flat_map(|agent| agent.member.balances(run.now_s * 1_000));
         run.tally.unpaid_sat = balances.map(|debt| (-debt.net_msat).max(0) as f64 / 1e3).sum();
-        world.local_msat = run.world.local_msat;
+        *world = run.world;
         Ok(run.tally)
     }
 
@@ -289,7 +320,7 @@ impl Simulation<'_> {
 
     fn finish(&self, world: &World<'_>, cycles: &Tally) -> Month {
         let depleted = |arc: &usize| {
-            let samples = &self.traffic.histories.samples[*arc];
+            let samples = &self.traffic.histories.channels[*arc].samples;
             let first = samples.partition_point(|sample| sample.at_s <= START_S.cast_signed());
             let tenth_msat = world.network.arcs[*arc].capacity_sat * 100;
             let low = samples[first..].iter().filter(|sample| sample.outbound_msat < tenth_msat);

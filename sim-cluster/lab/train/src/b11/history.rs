@@ -4,8 +4,8 @@
 //! the group's cycles, so they are not recorded.
 
 use crate::b10::world::{Network, World, channel};
+use crate::fees::ChannelRecord;
 use debal_fees::state::{FailedForward, Forward};
-use debal_fees_learn::span::Sample;
 use std::collections::BTreeMap;
 
 /// One node's forwards, oldest first.
@@ -17,12 +17,35 @@ pub(super) struct History {
     pub(super) sales_sat: BTreeMap<u64, u64>,
 }
 
+impl History {
+    pub(super) fn forwards_since(&self, since_s: u64) -> &[Forward] {
+        let since_s = since_s.cast_signed();
+        &self.forwards[self.forwards.partition_point(|forward| forward.timestamp < since_s)..]
+    }
+
+    pub(super) fn failed_since(&self, since_s: u64) -> &[FailedForward] {
+        let since_s = since_s.cast_signed();
+        &self.failed[self.failed.partition_point(|failed| failed.timestamp < since_s)..]
+    }
+}
+
+/// The forwards out of one arc, as a competitor counts them. The weekly sums decay exponentially.
+#[derive(Clone, Default)]
+pub(super) struct Volume {
+    pub(super) day_sold_sat: f64,
+    pub(super) week_sold_sat: f64,
+    pub(super) week_failed_sat: f64,
+    pub(super) last_sale_s: u64,
+}
+
 #[derive(Clone)]
 pub(super) struct Histories {
     /// By node.
     pub(super) nodes: Vec<History>,
     /// By arc.
-    pub(super) samples: Vec<Vec<Sample>>,
+    pub(super) channels: Vec<ChannelRecord>,
+    /// By arc.
+    pub(super) volumes: Vec<Volume>,
     /// By node.
     is_recording: Vec<bool>,
 }
@@ -31,7 +54,8 @@ impl Histories {
     pub(super) fn new(network: &Network) -> Self {
         Self {
             nodes: vec![History::default(); network.leaving.len()],
-            samples: vec![Vec::new(); network.arcs.len()],
+            channels: vec![ChannelRecord::default(); network.arcs.len()],
+            volumes: vec![Volume::default(); network.arcs.len()],
             is_recording: vec![false; network.leaving.len()],
         }
     }
@@ -47,9 +71,14 @@ impl Histories {
     pub(super) fn sample(&mut self, world: &World<'_>, now_s: u64) {
         let recording = world.members.iter().filter(|node| self.is_recording[**node]);
         for arc in recording.flat_map(|node| &world.network.leaving[*node]) {
-            let outbound_msat = world.local_msat[*arc];
-            let at_s = now_s.cast_signed();
-            self.samples[*arc].push(Sample { at_s, outbound_msat, active: true });
+            self.channels[*arc].note_balance(world.local_msat[*arc], now_s);
+        }
+    }
+
+    pub(super) fn note_rates(&mut self, world: &World<'_>, now_s: u64) {
+        let recording = world.members.iter().filter(|node| self.is_recording[**node]);
+        for arc in recording.flat_map(|node| &world.network.leaving[*node]) {
+            self.channels[*arc].note_rate(world.network.arcs[*arc].policy.ppm, now_s);
         }
     }
 
@@ -67,8 +96,15 @@ impl Histories {
             let (out, out_msat) = hops[hop];
             let node = network.arcs[out].from;
             let chan_id_out = channel(out).0;
+            let volume = &mut self.volumes[out];
+            let sat = out_msat / 1_000;
             if failed.is_none() {
-                *self.nodes[node].sales_sat.entry(chan_id_out).or_default() += out_msat / 1_000;
+                *self.nodes[node].sales_sat.entry(chan_id_out).or_default() += sat;
+                volume.day_sold_sat += sat as f64;
+                volume.week_sold_sat += sat as f64;
+                volume.last_sale_s = now_s;
+            } else if failed == Some(hop) {
+                volume.week_failed_sat += sat as f64;
             }
             if !self.is_recording[node] {
                 continue;

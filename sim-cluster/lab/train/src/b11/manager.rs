@@ -3,13 +3,14 @@
 //! The keeper gets no graph, so it searches for no route. The planner, as a group of one, supplies
 //! the lone quotes and routes instead, within the keeper's bids and asks.
 
-use super::history::History;
+use super::history::{Histories, History};
 use super::{DAY_S, failure};
 use crate::Error;
 use crate::b10::arm::{EPOCH_S, PLANS, START_S};
 use crate::b10::group::Manager;
 use crate::b10::world::{World, channel, key};
-use crate::keeper::{FIXED_FEES, TERMS, node_state};
+use crate::fees::{self, FeeHistory};
+use crate::keeper::{TERMS, node_state};
 use async_trait::async_trait;
 use debal_cycles::{
     Attempt, ChannelSummary, Credit, Cycle, Member, Offers, Outcome, Summary, Tiers,
@@ -120,11 +121,14 @@ pub(super) struct LiquidityManager {
 }
 
 impl LiquidityManager {
-    pub(super) fn new(world: &World<'_>, node: usize, advisor: Advisor) -> Result<Self, Error> {
+    pub(super) fn new(
+        world: &World<'_>,
+        node: usize,
+        advisor: Advisor,
+        rules: &str,
+    ) -> Result<Self, Error> {
         let desk = Arc::new(ApprovalQueue::new(TERMS, Book::default()));
         desk.set_advisor(advisor);
-        let mut no_files = |name: &str| Err(format!("no file {name}"));
-        let rules = Rules::compile(FIXED_FEES, "", &mut no_files, debal_fees::Options::default());
         let channels = world.network.leaving[node].iter().map(|number| {
             let arc = &world.network.arcs[*number];
             (channel(*number).0, arc.capacity_sat, arc.policy)
@@ -135,7 +139,7 @@ impl LiquidityManager {
             node,
             desk,
             last: Last::default(),
-            rules: Arc::new(rules.map_err(failure)?),
+            rules: Arc::new(fees::compile(rules).map_err(failure)?),
             state,
             needs: BTreeMap::new(),
             offers: GroupOffers::default(),
@@ -167,12 +171,25 @@ impl LiquidityManager {
             channel.local_policy.fee_ppm = world.network.arcs[*arc].policy.ppm.cast_signed();
         }
         state.node.now = now_s.cast_signed();
-        let since_s = (now_s - u64::from(TERMS.demand_days) * DAY_S).cast_signed();
-        let first = history.forwards.partition_point(|forward| forward.timestamp < since_s);
-        state.node.forwards = history.forwards[first..].to_vec();
-        let first = history.failed.partition_point(|failed| failed.timestamp < since_s);
-        state.node.failed_forwards = history.failed[first..].to_vec();
+        let since_s = now_s - u64::from(TERMS.demand_days) * DAY_S;
+        state.node.forwards = history.forwards_since(since_s).to_vec();
+        state.node.failed_forwards = history.failed_since(since_s).to_vec();
         state
+    }
+
+    /// Applies the fee rules.
+    pub(super) fn set_fees(&self, world: &mut World<'_>, histories: &Histories, now_s: u64) {
+        let history = &histories.nodes[self.node];
+        let arcs = world.network.leaving[self.node].clone();
+        let channels =
+            arcs.iter().map(|arc| (channel(*arc).0, &histories.channels[*arc])).collect();
+        let rates = FeeHistory { forwards: &history.forwards, channels, now_s }
+            .new_rates(&self.rules, &self.node_state(world, history, now_s));
+        for arc in arcs {
+            if let Some(ppm) = rates.get(&channel(arc).0) {
+                world.set_fee(arc, *ppm);
+            }
+        }
     }
 
     /// Runs a pass of the keeper, which renews the needs and the offers.

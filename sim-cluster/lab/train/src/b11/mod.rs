@@ -4,11 +4,14 @@
 //! The world is fixed: all arms of a seed start from the same state and get the same payments.
 
 mod arms;
+mod cheapest;
+mod competitors;
 mod demand;
-mod fees;
+mod gossip;
 mod history;
 mod manager;
 mod report;
+mod rivals;
 mod router;
 mod scorer;
 #[cfg(test)]
@@ -30,8 +33,19 @@ use std::path::PathBuf;
 use world::{Scale, Scenario};
 
 const DAY_S: u64 = 86_400;
+const WEEK_S: u64 = 7 * DAY_S;
 
-/// The members' strategy. Except in the rule's arms, they have the settings of `debal init`.
+/// The behaviour of the customers and of the other nodes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum WorldKind {
+    /// Steady demand, and other nodes never react
+    Basic,
+    /// Other nodes adapt their fees and rebalance, customers are thrifty, demand shifts, and gossip
+    /// is late
+    Hard,
+}
+
+/// The members' strategy. Except in the rule's and the rivals' arms, they have the settings of `debal init`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 enum Arm {
     /// No rebalancing
@@ -52,6 +66,18 @@ enum Arm {
     Requests,
     /// The same in the group
     RequestsTogether,
+    /// The group, with learned fees
+    FeesTogether,
+    /// A model of LNDg with its defaults, instead of DEBAL
+    Lndg,
+    /// Rates from 100 to 2,000 ppm by balance and a fee-ratio rebalancer, instead of DEBAL
+    Proportional,
+}
+
+impl Arm {
+    const fn learns_fees(self) -> bool {
+        matches!(self, Self::Fees | Self::FeesTogether)
+    }
 }
 
 /// Options of `bench b11`.
@@ -61,6 +87,9 @@ pub struct Options {
     /// generated nodes]
     #[arg(long, value_name = "FILE")]
     graph: Option<PathBuf>,
+    /// Behaviour of the customers and of the other nodes
+    #[arg(long, value_enum, default_value = "basic")]
+    world: WorldKind,
     /// Sizes of the group, from 2 to 50 (separated by commas)
     #[arg(long, value_name = "N", value_delimiter = ',', default_value = "5,20,50")]
     #[arg(value_parser = value_parser!(u8).range(2..=50))]
@@ -105,16 +134,24 @@ impl Options {
         self.members.iter().copied().map(usize::from).collect()
     }
 
-    /// One month without rebalancing serves every group size.
+    /// Where no node adapts its fees, `off` is the same month for every group size.
+    fn is_shared(&self, arm: Arm) -> bool {
+        arm == Arm::Off && self.world == WorldKind::Basic
+    }
+
     fn jobs(&self, scale: Scale) -> Vec<Job> {
         let mut arms: BTreeSet<Arm> = self.arms.iter().copied().collect();
         arms.remove(&Arm::Off);
         if !arms.is_empty() {
             arms.insert(Arm::Alone);
         }
+        arms.insert(Arm::Off);
+        let (shared, arms): (Vec<Arm>, Vec<Arm>) =
+            arms.into_iter().partition(|arm| self.is_shared(*arm));
         let months =
             |members, arm| (0..self.months.into()).map(move |month| Job { members, arm, month });
-        let mut jobs: Vec<Job> = months(scale.candidates, Arm::Off).collect();
+        let mut jobs: Vec<Job> =
+            shared.iter().flat_map(|arm| months(scale.candidates, *arm)).collect();
         for members in self.sizes() {
             jobs.extend(arms.iter().flat_map(|arm| months(members, *arm)));
         }
@@ -148,7 +185,7 @@ fn measure(
     let mut done = 0;
     for seed in (u64::from(options.first_seed)..).take(options.seeds as usize) {
         watch(&Progress { stage: "runs", done, total, note: format!("seed {seed}, history") });
-        let scenario = Scenario::new(network, scale, seed);
+        let scenario = Scenario::new(network, options.world, scale, seed);
         for batch in jobs.chunks(threads) {
             let Job { members, arm, .. } = batch[0];
             let note = format!("seed {seed}, {members} members, {}", word(&arm));
@@ -156,7 +193,7 @@ fn measure(
             let run = |index: usize| arms::run(&scenario, batch[index], model);
             for (job, month) in batch.iter().zip(pool::map(batch.len(), threads, run)) {
                 let month = month?;
-                let is_served = |size: &usize| job.arm == Arm::Off || *size == job.members;
+                let is_served = |size: &usize| options.is_shared(job.arm) || *size == job.members;
                 for size in options.sizes().into_iter().filter(is_served) {
                     let months = results.entry(size).or_default().entry(job.arm).or_default();
                     months.push(month.of_first(size));

@@ -11,6 +11,10 @@ use std::fmt;
 
 /// The 95 % quantile of Student's t, for 2 to 8 months.
 const ONE_SIDED: [f64; 7] = [6.314, 2.920, 2.353, 2.132, 2.015, 1.943, 1.895];
+/// A small node earns less than this in a month of the arm `off`.
+const SMALL_SAT: f64 = 100_000.0;
+/// Added to both sides of a single node's ratio, so that one with next to no income cannot dominate.
+const PADDING_SAT: f64 = 1_000.0;
 
 /// The results of B11. Ratios are of sums over paired seeds, and a figure whose arm did not run is
 /// `null`.
@@ -18,6 +22,7 @@ const ONE_SIDED: [f64; 7] = [6.314, 2.920, 2.353, 2.132, 2.015, 1.943, 1.895];
 pub struct Report {
     experiment: &'static str,
     graph: String,
+    world: String,
     seeds: u32,
     first_seed: u32,
     months: u8,
@@ -32,6 +37,19 @@ struct Row {
     alone_over_off_ci95: Option<f64>,
     together_over_alone: Option<f64>,
     together_over_alone_ci95: Option<f64>,
+    fees_over_off: Option<f64>,
+    fees_over_off_ci95: Option<f64>,
+    fees_over_lndg: Option<f64>,
+    fees_over_lndg_ci95: Option<f64>,
+    fees_over_proportional: Option<f64>,
+    fees_over_proportional_ci95: Option<f64>,
+    fees_together_over_fees: Option<f64>,
+    fees_together_over_fees_ci95: Option<f64>,
+    /// The `small_over_off` of the arm `fees`.
+    small_fees_over_off: Option<f64>,
+    small_fees_over_off_ci95: Option<f64>,
+    /// The small members of all seeds.
+    small_members: usize,
     arms: Vec<Figures>,
 }
 
@@ -52,6 +70,12 @@ struct Figures {
     net_sat_by_seed: Vec<f64>,
     net_over_off: f64,
     net_over_off_ci95: f64,
+    /// The geometric mean of the small members' own ratios.
+    small_over_off: f64,
+    small_over_off_ci95: f64,
+    /// The shares of all members and of the small ones that earn less than in `off`.
+    below_off: f64,
+    small_below_off: f64,
     /// The share of the members that earn a tenth less than alone.
     tenth_less: f64,
     /// The same, if a paired t-test over the months of a seed confirms a loss.
@@ -96,6 +120,39 @@ fn paired_ratio(over: &[f64], under: &[f64]) -> (f64, f64) {
     (ratio, ratio.abs() * interval(&deviations).1)
 }
 
+/// One member's mean net earnings in the months of a seed.
+#[derive(Clone, Copy)]
+struct Paired {
+    own_sat: f64,
+    off_sat: f64,
+}
+
+impl Paired {
+    fn is_small(&self) -> bool {
+        self.off_sat < SMALL_SAT
+    }
+
+    fn log_ratio(&self) -> f64 {
+        ((self.own_sat.max(0.0) + PADDING_SAT) / (self.off_sat + PADDING_SAT)).ln()
+    }
+}
+
+fn share_below_off(seeds: &[Vec<Paired>]) -> f64 {
+    mean(seeds.concat().iter().map(|member| f64::from(member.own_sat < member.off_sat)))
+}
+
+/// The geometric mean of the members' ratios, and half of its 95 % interval. The members of a seed
+/// are not independent, so the interval is over seeds.
+fn geometric_ratio(seeds: &[Vec<Paired>]) -> (f64, f64) {
+    let log_mean = mean(seeds.concat().iter().map(Paired::log_ratio));
+    let per_seed = mean(seeds.iter().map(|members| members.len() as f64));
+    let deviation = |members: &Vec<Paired>| {
+        members.iter().map(|member| member.log_ratio() - log_mean).sum::<f64>() / per_seed
+    };
+    let deviations: Vec<f64> = seeds.iter().map(deviation).collect();
+    (log_mean.exp(), log_mean.exp() * interval(&deviations).1)
+}
+
 /// One arm beside the others of its row.
 struct Comparison<'a> {
     own: &'a [Month],
@@ -136,7 +193,24 @@ impl Comparison<'_> {
         mean(verdicts.into_iter())
     }
 
+    /// By seed: the members that are `included`.
+    fn members(&self, included: fn(&Paired) -> bool) -> Vec<Vec<Paired>> {
+        let of_seed = |(own, off): (&[Month], &[Month])| {
+            let paired = |place: usize| {
+                let net_sat = |month: &Month| month.members[place].net_msat as f64 / 1e3;
+                Paired {
+                    own_sat: mean(own.iter().map(net_sat)),
+                    off_sat: mean(off.iter().map(net_sat)),
+                }
+            };
+            (0..own[0].members.len()).map(paired).filter(included).collect()
+        };
+        self.own.chunks(self.months).zip(self.off.chunks(self.months)).map(of_seed).collect()
+    }
+
     fn figures(&self, arm: Arm) -> Figures {
+        let small = self.members(Paired::is_small);
+        let (small_over_off, small_over_off_ci95) = geometric_ratio(&small);
         let net_sat_by_seed = self.by_seed(self.own, net_sat);
         let (net_over_off, net_over_off_ci95) =
             paired_ratio(&net_sat_by_seed, &self.by_seed(self.off, net_sat));
@@ -153,6 +227,10 @@ impl Comparison<'_> {
             net_sat_by_seed,
             net_over_off,
             net_over_off_ci95,
+            small_over_off,
+            small_over_off_ci95,
+            below_off: share_below_off(&self.members(|_| true)),
+            small_below_off: share_below_off(&small),
             tenth_less: self.share_losing(0.0),
             clearly_less: min_t.map_or(f64::NAN, |min_t| self.share_losing(*min_t)),
             income_sat: self.figure(|month| each(month, |member| member.income_msat as f64 / 1e3)),
@@ -182,19 +260,44 @@ impl Comparison<'_> {
 impl Row {
     fn new(members: usize, results: &BTreeMap<Arm, Vec<Month>>, months: usize) -> Self {
         let of = |arm: Arm| results.get(&arm).map_or(&[][..], Vec::as_slice);
-        let figures = |arm: &Arm| {
-            Comparison { own: of(*arm), off: of(Arm::Off), alone: of(Arm::Alone), months }
-                .figures(*arm)
+        let comparison = |arm: Arm| Comparison {
+            own: of(arm),
+            off: of(Arm::Off),
+            alone: of(Arm::Alone),
+            months,
         };
-        let arms: Vec<Figures> = results.keys().map(figures).collect();
-        let alone = arms.iter().find(|figures| figures.arm == word(&Arm::Alone));
-        let together = arms.iter().find(|figures| figures.arm == word(&Arm::Together));
+        let arms: Vec<Figures> = results.keys().map(|arm| comparison(*arm).figures(*arm)).collect();
+        let figures = |arm: Arm| arms.iter().find(|figures| figures.arm == word(&arm));
+        let compare = |over: Arm, under: Arm| {
+            let both = figures(over).zip(figures(under));
+            both.map(|(over, under)| paired_ratio(&over.net_sat_by_seed, &under.net_sat_by_seed))
+                .unzip()
+        };
+        let (alone_over_off, alone_over_off_ci95) = compare(Arm::Alone, Arm::Off);
+        let (together_over_alone, together_over_alone_ci95) = compare(Arm::Together, Arm::Alone);
+        let (fees_over_off, fees_over_off_ci95) = compare(Arm::Fees, Arm::Off);
+        let (fees_over_lndg, fees_over_lndg_ci95) = compare(Arm::Fees, Arm::Lndg);
+        let (fees_over_proportional, fees_over_proportional_ci95) =
+            compare(Arm::Fees, Arm::Proportional);
+        let (fees_together_over_fees, fees_together_over_fees_ci95) =
+            compare(Arm::FeesTogether, Arm::Fees);
         Self {
             members,
-            alone_over_off: alone.map(|alone| alone.net_over_off),
-            alone_over_off_ci95: alone.map(|alone| alone.net_over_off_ci95),
-            together_over_alone: together.map(|together| together.net_sat.over_alone),
-            together_over_alone_ci95: together.map(|together| together.net_sat.over_alone_ci95),
+            alone_over_off,
+            alone_over_off_ci95,
+            together_over_alone,
+            together_over_alone_ci95,
+            fees_over_off,
+            fees_over_off_ci95,
+            fees_over_lndg,
+            fees_over_lndg_ci95,
+            fees_over_proportional,
+            fees_over_proportional_ci95,
+            fees_together_over_fees,
+            fees_together_over_fees_ci95,
+            small_fees_over_off: figures(Arm::Fees).map(|fees| fees.small_over_off),
+            small_fees_over_off_ci95: figures(Arm::Fees).map(|fees| fees.small_over_off_ci95),
+            small_members: comparison(Arm::Off).members(Paired::is_small).concat().len(),
             arms,
         }
     }
@@ -216,6 +319,7 @@ impl Report {
         Self {
             experiment: "b11",
             graph: network.name.clone(),
+            world: word(&options.world),
             seeds: options.seeds,
             first_seed: options.first_seed,
             months: options.months,
@@ -233,12 +337,42 @@ impl Report {
         }
         lines
     }
+
+    fn write_small_members(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let lines = self.lines(|arm| {
+            [
+                share(arm.below_off),
+                share(arm.small_below_off),
+                with_interval(arm.small_over_off, arm.small_over_off_ci95),
+            ]
+        });
+        let title = "Members that earn less than off (small: below 100,000 sat in off):";
+        table(f, title, &["members, arm", "of all", "of small", "small / off"], lines)
+    }
+
+    fn write_learned_fees(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let cell = |ratio: Option<f64>, ci95: Option<f64>| {
+            with_interval(ratio.unwrap_or(f64::NAN), ci95.unwrap_or(f64::NAN))
+        };
+        let line = |row: &Row| {
+            vec![
+                row.members.to_string(),
+                cell(row.fees_over_off, row.fees_over_off_ci95),
+                cell(row.fees_over_lndg, row.fees_over_lndg_ci95),
+                cell(row.fees_over_proportional, row.fees_over_proportional_ci95),
+                cell(row.fees_together_over_fees, row.fees_together_over_fees_ci95),
+            ]
+        };
+        let lines = self.rows.iter().filter(|row| row.fees_over_off.is_some()).map(line);
+        let head = ["members", "/ off", "/ lndg", "/ proportional", "together / alone"];
+        table(f, "Net earnings with learned fees:", &head, lines.collect())
+    }
 }
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { graph, seeds, first_seed, months, .. } = self;
-        writeln!(f, "b11: {graph}")?;
+        let Self { graph, world, seeds, first_seed, months, .. } = self;
+        writeln!(f, "b11: {graph}; {world} world")?;
         writeln!(f, "seeds: {seeds} from {first_seed}; months per seed: {months}")?;
         writeln!(f, "± half of the 95 % interval")?;
         let earnings = self.lines(|arm| {
@@ -253,6 +387,8 @@ impl fmt::Display for Report {
         let title = "Net earnings per member, and members that earn a tenth less than alone:";
         let head = ["members, arm", "sat", "/ off", "/ alone", "less", "clearly less"];
         table(f, title, &head, earnings)?;
+        self.write_small_members(f)?;
+        self.write_learned_fees(f)?;
         let rebalancing = self.lines(|arm| {
             [
                 number(arm.spent_sat.mean, 0),

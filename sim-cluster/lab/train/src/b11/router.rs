@@ -1,5 +1,6 @@
 //! The customers' route search: A* on each sender's own costs, without sight of any balance.
 
+use super::gossip;
 use super::scorer::{Score, Scorer};
 use crate::b10::world::Network;
 use std::cmp::Reverse;
@@ -14,7 +15,6 @@ pub(super) struct Link {
     pub(super) arc: u32,
     to: u32,
     base_sat: f32,
-    rate: f32,
     pub(super) capacity_sat: f32,
 }
 
@@ -22,10 +22,6 @@ impl Link {
     /// The end of its channel that sends.
     pub(super) const fn end(&self) -> usize {
         self.arc as usize % 2
-    }
-
-    fn fee_sat(&self, sat: f32) -> f32 {
-        self.base_sat + self.rate * sat
     }
 }
 
@@ -58,6 +54,10 @@ pub(super) struct Query<'a> {
     pub(super) sat: f32,
     pub(super) max_fee_sat: f32,
     pub(super) scorer: &'a Scorer,
+    /// The weight of the scorer's penalties against fees.
+    pub(super) caution: f32,
+    /// By arc, as far as the sender knows them.
+    pub(super) rates: &'a [f32],
     /// By arc: the smallest amount that it is known not to carry.
     pub(super) limits_sat: &'a [f32],
     pub(super) now_s: u64,
@@ -68,6 +68,10 @@ impl Query<'_> {
         self.sat < self.limits_sat[arc as usize]
     }
 
+    fn fee_sat(&self, link: &Link) -> f32 {
+        link.base_sat + self.rates[link.arc as usize] * self.sat
+    }
+
     /// A route with one more hop. The sender's own hop is free and certain.
     fn extend(&self, route: &Label, link: &Link, is_first: bool) -> Option<Label> {
         if !self.fits(link.arc) {
@@ -75,12 +79,12 @@ impl Query<'_> {
         }
         let mut longer = Label { arc: link.arc, ..*route };
         if !is_first {
-            longer.fee_sat += link.fee_sat(self.sat);
+            longer.fee_sat += self.fee_sat(link);
             let score = self.scorer.score(link, self.sat, self.now_s);
-            longer.penalty_sat += score.penalty_sat;
+            longer.penalty_sat += self.caution * score.penalty_sat;
             longer.probability *= score.probability;
         }
-        let attempts_sat = self.scorer.attempt_sat(self.sat) / longer.probability;
+        let attempts_sat = self.caution * self.scorer.attempt_sat(self.sat) / longer.probability;
         longer.cost_sat = longer.fee_sat + longer.penalty_sat + attempts_sat;
         let is_allowed =
             longer.fee_sat <= self.max_fee_sat && longer.probability >= MIN_PROBABILITY;
@@ -91,7 +95,7 @@ impl Query<'_> {
     fn least_hop_sat(&self, route: &Label) -> f32 {
         let Score { penalty_sat, probability } = self.scorer.best_score(self.sat);
         let attempts_sat = route.cost_sat - route.fee_sat - route.penalty_sat;
-        penalty_sat + attempts_sat.max(0.0) * (1.0 / probability - 1.0)
+        self.caution * penalty_sat + attempts_sat.max(0.0) * (1.0 / probability - 1.0)
     }
 }
 
@@ -103,6 +107,8 @@ pub(super) struct Router {
     leaving: Vec<Vec<Link>>,
     /// By destination, then by origin.
     distances: Vec<Vec<Distance>>,
+    /// By arc: the rates behind the distances.
+    least_rates: Vec<f32>,
     labels: Vec<Label>,
     /// By node: the cost of its label, or less than zero once it is final.
     costs_sat: Vec<f32>,
@@ -137,25 +143,60 @@ impl Router {
             arc: number,
             to: arc.to as u32,
             base_sat: arc.policy.base_msat as f32 / 1e3,
-            rate: arc.policy.ppm as f32 / 1e6,
             capacity_sat: arc.capacity_sat as f32,
         });
         let links: Vec<Link> = links.collect();
         let leaving = |arcs: &Vec<usize>| arcs.iter().map(|arc| links[*arc]).collect();
         let towards = |destination: usize| {
-            let rates = distances(network, destination, |arc| network.arcs[arc].policy.ppm);
             let hops = distances(network, destination, |_| 1);
-            let distance = |(ppm, hops)| Distance { rate: ppm as f32 / 1e6, hops: hops as f32 };
-            rates.into_iter().zip(hops).map(distance).collect()
+            hops.into_iter().map(|hops| Distance { rate: 0.0, hops: hops as f32 }).collect()
         };
         let nodes = network.leaving.len();
         Self {
             leaving: network.leaving.iter().map(leaving).collect(),
             distances: (0..nodes).map(towards).collect(),
+            least_rates: vec![0.0; links.len()],
             labels: vec![Label::EMPTY; nodes],
             costs_sat: vec![0.0; nodes],
             open: BinaryHeap::new(),
             links,
+        }
+    }
+
+    /// Computes the tightest bounds for searches in which no arc is cheaper than in `least_rates`.
+    pub(super) fn renew_bounds(&mut self, network: &Network, least_rates: Vec<f32>) {
+        if least_rates == self.least_rates {
+            return;
+        }
+        let least_ppm: Vec<u64> = least_rates.iter().copied().map(gossip::ppm).collect();
+        for (destination, bounds) in self.distances.iter_mut().enumerate() {
+            let totals_ppm = distances(network, destination, |arc| least_ppm[arc]);
+            for (bound, ppm) in bounds.iter_mut().zip(totals_ppm) {
+                bound.rate = gossip::rate(ppm);
+            }
+        }
+        self.least_rates = least_rates;
+    }
+
+    /// Keeps the bounds valid where rates have fallen, which is much quicker than renewing them.
+    pub(super) fn lower_bounds(&mut self, network: &Network, least_rates: &[f32]) {
+        for (number, (arc, rate)) in network.arcs.iter().zip(least_rates).enumerate() {
+            if *rate >= self.least_rates[number] {
+                continue;
+            }
+            self.least_rates[number] = *rate;
+            if *rate >= self.distances[arc.to][arc.from].rate {
+                continue;
+            }
+            let to_arc = self.distances[arc.from].clone();
+            for bounds in &mut self.distances {
+                let from_arc = rate + bounds[arc.to].rate;
+                if from_arc < bounds[arc.from].rate {
+                    for (bound, before) in bounds.iter_mut().zip(&to_arc) {
+                        bound.rate = bound.rate.min(before.rate + from_arc);
+                    }
+                }
+            }
         }
     }
 
@@ -169,7 +210,12 @@ impl Router {
             query.extend(&label, &self.links[*arc], hop == 0)
         };
         let known = route.iter().enumerate().try_fold(Label::EMPTY, extend);
-        let known = known.filter(|_| !route.is_empty());
+        // A relation that has been replaced leaves a route between other nodes.
+        let end = |arc: usize| self.links[arc].to as usize;
+        let known = known.filter(|_| {
+            route.first().is_some_and(|arc| end(arc ^ 1) == query.sender)
+                && route.last().is_some_and(|arc| end(*arc) == query.recipient)
+        });
         if !self.search(query, known.map_or(f32::INFINITY, |label| label.cost_sat)) {
             return known.is_some();
         }
@@ -207,7 +253,7 @@ impl Router {
                 let Distance { rate, hops } = distances[to];
                 // Most arcs are ruled out before the scorer is asked.
                 let least_sat =
-                    if is_first { 0.0 } else { route.cost_sat + link.fee_sat(query.sat) + hop_sat };
+                    if is_first { 0.0 } else { route.cost_sat + query.fee_sat(link) + hop_sat };
                 let rest_sat = rate * query.sat + hops * hop_sat;
                 if (least_sat >= self.costs_sat[to]) | (least_sat + rest_sat >= bound_sat) {
                     continue;

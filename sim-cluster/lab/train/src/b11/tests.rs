@@ -22,14 +22,14 @@ fn model() -> NeedModel {
 #[test]
 fn every_arm_repeats_and_conserves_funds() {
     let network = small_network();
-    let scenario = Scenario::new(&network, SMALL, 1);
-    let again = Scenario::new(&network, SMALL, 1);
+    let scenario = Scenario::new(&network, WorldKind::Basic, SMALL, 1);
+    let again = Scenario::new(&network, WorldKind::Basic, SMALL, 1);
     let mut payments = BTreeSet::new();
     for arm in [Arm::Off, Arm::Alone, Arm::Fees, Arm::Together] {
         let job = Job { members: 12, arm, month: 0 };
-        let (month, local_msat) = arms::simulate(&scenario, job, &model()).unwrap();
+        let (month, world) = arms::simulate(&scenario, job, &model()).unwrap();
         assert_eq!(arms::run(&again, job, &model()).unwrap(), month, "{arm:?}");
-        for (arc, balances) in network.arcs.iter().step_by(2).zip(local_msat.chunks(2)) {
+        for (arc, balances) in network.arcs.iter().step_by(2).zip(world.local_msat.chunks(2)) {
             assert_eq!(balances[0] + balances[1], arc.capacity_sat * 1_000, "{arm:?}");
         }
         payments.insert(month.customers.payments);
@@ -49,9 +49,81 @@ fn every_arm_repeats_and_conserves_funds() {
 }
 
 #[test]
+fn in_the_hard_world_other_nodes_react_and_each_arm_sets_only_its_members_fees() {
+    let network = small_network();
+    let scenario = Scenario::new(&network, WorldKind::Hard, SMALL, 1);
+    let rates = |network: &Network| network.arcs.iter().map(|arc| arc.policy.ppm).collect();
+    let fitted: Vec<u64> = rates(&scenario.world.network);
+    let mut payments = BTreeSet::new();
+    for arm in [Arm::Off, Arm::Lndg, Arm::Proportional, Arm::FeesTogether] {
+        let job = Job { members: 4, arm, month: 0 };
+        let (month, world) = arms::simulate(&scenario, job, &model()).unwrap();
+        payments.insert(month.customers.payments);
+        for (arc, balances) in network.arcs.iter().step_by(2).zip(world.local_msat.chunks(2)) {
+            assert_eq!(balances[0] + balances[1], arc.capacity_sat * 1_000, "{arm:?}");
+        }
+        let last = rates(&world.network);
+        let has_changed =
+            |node: &usize| network.leaving[*node].iter().any(|arc| last[*arc] != fitted[*arc]);
+        assert_eq!(world.members.iter().any(has_changed), arm != Arm::Off, "{arm:?}");
+        assert!(scenario.world.members[4..].iter().any(has_changed), "{arm:?}");
+
+        let spent_msat: Vec<i64> = month.members.iter().map(arms::Earnings::spent_msat).collect();
+        match arm {
+            Arm::Off => assert_eq!(spent_msat, [0; 4]),
+            Arm::Proportional => assert!(spent_msat.iter().sum::<i64>() > 0, "{month:?}"),
+            _ => {}
+        }
+    }
+    assert_eq!(payments.len(), 1, "all arms get the same payments");
+}
+
+#[test]
+fn a_late_sender_knows_an_old_rate_until_an_error_or_gossip_updates_it() {
+    let mut network = small_network();
+    network.arcs[0].policy.ppm = 100;
+    let mut gossip = gossip::Gossip::new(&network, vec![0, 2, 2]);
+    let known_ppm = |gossip: &gossip::Gossip| {
+        [0, 1, 2].map(|sender| {
+            let mut rates = Vec::new();
+            gossip.read(sender, &mut rates);
+            gossip::ppm(rates[0])
+        })
+    };
+    network.arcs[0].policy.ppm = 4_999;
+    gossip.publish(&network, 0);
+    assert_eq!(known_ppm(&gossip), [4_999, 100, 100]);
+    gossip.update(1, 0, 60);
+    gossip.publish(&network, world::STEP_S);
+    assert_eq!(known_ppm(&gossip), [4_999, 4_999, 100]);
+    gossip.publish(&network, 2 * world::STEP_S);
+    assert_eq!(known_ppm(&gossip), [4_999; 3]);
+}
+
+#[test]
+fn learned_fees_are_compared_with_the_rivals_and_for_small_members() {
+    let words = "b11 --world hard --members 3 --seeds 2 --first-seed 1 --arms fees,lndg";
+    let options = Line::parse_from(words.split(' ')).options;
+    let scale = Scale { days: 1, history_days: 2, ..SMALL };
+    let report = measure(&small_network(), scale, &options, &model(), &mut |_| true).unwrap();
+    assert!(report.to_string().lines().all(|line| line.chars().count() <= 80), "{report}");
+
+    let row = &serde_json::to_value(&report).unwrap()["rows"][0];
+    let [off, _, fees, lndg] = [0, 1, 2, 3].map(|arm| &row["arms"][arm]);
+    let net = |arm: &serde_json::Value| arm["net_sat"]["mean"].as_f64().unwrap();
+    assert!((row["fees_over_off"].as_f64().unwrap() - net(fees) / net(off)).abs() < 1e-9, "{row}");
+    assert!((row["fees_over_lndg"].as_f64().unwrap() - net(fees) / net(lndg)).abs() < 1e-9);
+    assert!(row["fees_over_proportional"].is_null());
+    assert_eq!(row["small_members"], 6);
+    assert_eq!(row["small_fees_over_off"], fees["small_over_off"]);
+    assert_eq!(off["small_over_off"], 1.0);
+    assert_eq!(off["below_off"], 0.0);
+}
+
+#[test]
 fn a_new_request_or_a_failed_forward_starts_one_pass() {
     let network = small_network();
-    let mut world = Scenario::new(&network, SMALL, 1).world;
+    let mut world = Scenario::new(&network, WorldKind::Basic, SMALL, 1).world;
     let node = world.members[0];
     let arc = network.leaving[node][0];
     let capacity_msat = network.arcs[arc].capacity_sat * 1_000;

@@ -1,17 +1,20 @@
 //! Customers that pay each other: they split payments, learn from their HTLCs and give up.
 
 use super::demand::Payment;
+use super::gossip::{self, Gossip};
 use super::history::Histories;
 use super::router::{Query, Router};
 use super::scorer::{HopResult, Scorer};
+use super::world::is_due;
+use super::{DAY_S, WorldKind};
 use crate::b10::world::{Network, World};
-use debal_topology::random::stream;
+use debal_topology::random::{Weighted, stream};
 use rand::Rng;
 
 const MAX_FAILED_HTLCS: u64 = 10;
-/// A customer pays at most this rate and this amount.
-const MAX_FEE_PPM: u64 = 5_000;
-const MAX_FEE_BASE_MSAT: u64 = 50_000;
+/// In the hard world: the ages of the senders' graphs in steps, and the share of each.
+const DELAYS: [usize; 4] = [0, 1, 3, 12];
+const DELAY_SHARES: [f64; 4] = [0.4, 0.3, 0.15, 0.15];
 /// No part is smaller than this, or than a ninth of its payment.
 const MIN_PART_SAT: u64 = 10_000;
 
@@ -26,17 +29,29 @@ pub(super) struct Totals {
 }
 
 /// The arcs of an HTLC, each with its amount in msat.
-type Hops = Vec<(usize, u64)>;
+pub(super) type Hops = Vec<(usize, u64)>;
+
+#[derive(Clone, Copy)]
+struct Failure {
+    hop: usize,
+    /// Otherwise the channel lacks the balance.
+    is_underpaid: bool,
+}
 
 #[derive(Clone)]
 pub(super) struct Traffic {
     pub(super) histories: Histories,
     pub(super) totals: Totals,
-    /// By node: the fees that customers have paid it.
+    /// By node: the fees that customers and competitors have paid it.
     pub(super) income_msat: Vec<u64>,
     router: Router,
     /// By node.
     scorers: Vec<Scorer>,
+    /// By node: the weight of its scorer's penalties against fees.
+    cautions: Vec<f32>,
+    gossip: Gossip,
+    /// By arc: the rates that the current payment's sender knows.
+    known_rates: Vec<f32>,
     /// By relation: its latest route.
     routes: Vec<Vec<usize>>,
     /// By arc. Between payments, these are the capacities.
@@ -45,29 +60,53 @@ pub(super) struct Traffic {
     limited: Vec<usize>,
 }
 
-fn price(network: &Network, route: &[usize], sat: u64) -> Hops {
+/// The HTLC that delivers `sat` at the rates that `ppm` gives for each arc.
+pub(super) fn price(
+    network: &Network,
+    route: &[usize],
+    sat: u64,
+    ppm: impl Fn(usize) -> u64,
+) -> Hops {
     let mut hops = vec![(0, 0); route.len()];
     let mut msat = sat * 1_000;
     for (hop, arc) in hops.iter_mut().zip(route).rev() {
         *hop = (*arc, msat);
-        let policy = &network.arcs[*arc].policy;
-        msat += policy.base_msat + msat * policy.ppm / 1_000_000;
+        msat += network.arcs[*arc].policy.base_msat + msat * ppm(*arc) / 1_000_000;
     }
     hops
 }
 
+/// Adds the fees of a settled HTLC to the totals of the nodes that have forwarded it.
+pub(super) fn credit_fees(network: &Network, hops: &[(usize, u64)], totals_msat: &mut [u64]) {
+    for ((_, in_msat), (out, out_msat)) in hops.iter().zip(&hops[1..]) {
+        totals_msat[network.arcs[*out].from] += in_msat - out_msat;
+    }
+}
+
 impl Traffic {
     /// Half of the nodes run lnd, and half LDK.
-    pub(super) fn new(network: &Network, relations: usize, seed: u64) -> Self {
+    pub(super) fn new(network: &Network, kind: WorldKind, relations: usize, seed: u64) -> Self {
         let rng = &mut stream(seed, "b11 senders", 0);
         let scorer =
             |_| if rng.random() { Scorer::Lnd(Vec::new()) } else { Scorer::Ldk(Vec::new()) };
+        let nodes = network.leaving.len();
+        let mut cautions = vec![1.0; nodes];
+        let mut delays = vec![0; nodes];
+        if kind == WorldKind::Hard {
+            let rng = &mut stream(seed, "b11 hard senders", 0);
+            cautions.fill_with(|| 0.1_f32.powf(rng.random()));
+            let by_share = Weighted::new(DELAY_SHARES);
+            delays.fill_with(|| by_share.draw(rng).map_or(0, |index| DELAYS[index]));
+        }
         let router = Router::new(network);
         Self {
             histories: Histories::new(network),
             totals: Totals::default(),
-            income_msat: vec![0; network.leaving.len()],
-            scorers: (0..network.leaving.len()).map(scorer).collect(),
+            income_msat: vec![0; nodes],
+            scorers: (0..nodes).map(scorer).collect(),
+            cautions,
+            gossip: Gossip::new(network, delays),
+            known_rates: Vec::new(),
             routes: vec![Vec::new(); relations],
             limits_sat: router.links.iter().map(|link| link.capacity_sat).collect(),
             limited: Vec::new(),
@@ -80,9 +119,21 @@ impl Traffic {
         self.income_msat.fill(0);
     }
 
-    /// All customers learn of new fees at once.
-    pub(super) fn update_fees(&mut self, network: &Network) {
-        self.router = Router::new(network);
+    /// Begins a step, after all fees have been set.
+    pub(super) fn publish_fees(&mut self, network: &Network, now_s: u64) {
+        self.gossip.publish(network, now_s);
+        let least_rates = self.gossip.least_rates();
+        if is_due(now_s, DAY_S) {
+            self.router.renew_bounds(network, least_rates);
+        } else {
+            self.router.lower_bounds(network, &least_rates);
+        }
+    }
+
+    /// Records an HTLC that has settled, and whose sender is no member.
+    pub(super) fn settle(&mut self, network: &Network, hops: &Hops, now_s: u64) {
+        self.histories.record(network, hops, None, now_s);
+        credit_fees(network, hops, &mut self.income_msat);
     }
 
     pub(super) fn pay(&mut self, world: &mut World<'_>, payment: &Payment) {
@@ -92,8 +143,10 @@ impl Traffic {
         if spendable_msat < payment.amount_sat * 1_000 {
             return;
         }
+        self.gossip.read(payment.sender, &mut self.known_rates);
         let mut parts = Vec::new();
         let is_complete = self.send_parts(world, payment, &mut parts);
+        let own = &world.network.leaving[payment.sender];
         for arc in self.limited.drain(..).chain(own.iter().copied()) {
             self.limits_sat[arc] = self.router.links[arc].capacity_sat;
         }
@@ -111,11 +164,8 @@ impl Traffic {
         self.totals.delivered_sat += payment.amount_sat;
         for hops in &parts {
             self.learn(payment, hops, HopResult::Settled);
-            self.histories.record(world.network, hops, None, payment.at_s);
-            for ((_, in_msat), (out, out_msat)) in hops.iter().zip(&hops[1..]) {
-                self.income_msat[world.network.arcs[*out].from] += in_msat - out_msat;
-                self.totals.fees_msat += in_msat - out_msat;
-            }
+            self.settle(&world.network, hops, payment.at_s);
+            self.totals.fees_msat += hops[0].1 - hops[hops.len() - 1].1;
         }
     }
 
@@ -127,7 +177,7 @@ impl Traffic {
         parts: &mut Vec<Hops>,
     ) -> bool {
         let last_failure = self.totals.failed_htlcs + MAX_FAILED_HTLCS;
-        let mut fee_left_msat = MAX_FEE_BASE_MSAT + payment.amount_sat * MAX_FEE_PPM / 1_000;
+        let mut fee_left_msat = payment.max_fee_msat;
         let mut left_sat = payment.amount_sat;
         let mut part_sat = left_sat;
         while left_sat > 0 && self.totals.failed_htlcs < last_failure {
@@ -139,27 +189,52 @@ impl Traffic {
                 part_sat = part_sat.div_ceil(2);
                 continue;
             };
-            let Some(failed) = world.send(&hops) else {
-                fee_left_msat = fee_left_msat.saturating_sub(hops[0].1 - part_sat * 1_000);
-                left_sat -= part_sat;
-                parts.push(hops);
+            if let Some(failure) = self.first_failure(world, &hops) {
+                self.fail(&world.network, payment, &hops, failure);
                 continue;
-            };
-            let arc = hops[failed].0;
-            let scorer = &mut self.scorers[payment.sender];
-            self.limits_sat[arc] = scorer.limit_after_failure_sat(part_sat as f32);
-            self.limited.push(arc);
-            // The sender's own channel may have the amount but not the fees. No HTLC leaves then.
-            if failed > 0 {
-                for (hop, (arc, _)) in hops.iter().enumerate().take(failed + 1).skip(1) {
-                    let result = if hop == failed { HopResult::Failed } else { HopResult::Passed };
-                    scorer.learn(&self.router.links[*arc], part_sat as f32, result, payment.at_s);
-                }
-                self.histories.record(world.network, &hops, Some(failed), payment.at_s);
-                self.totals.failed_htlcs += 1;
             }
+            world.send(&hops);
+            fee_left_msat = fee_left_msat.saturating_sub(hops[0].1 - part_sat * 1_000);
+            left_sat -= part_sat;
+            parts.push(hops);
         }
         left_sat == 0
+    }
+
+    /// A node keeps a fee that is too high, and fails an HTLC whose fee is too low.
+    fn first_failure(&self, world: &World<'_>, hops: &Hops) -> Option<Failure> {
+        hops.iter().enumerate().find_map(|(hop, (arc, msat))| {
+            let rate = gossip::rate(world.network.arcs[*arc].policy.ppm);
+            let is_underpaid = hop > 0 && self.known_rates[*arc] < rate;
+            (is_underpaid || world.spendable_msat(*arc) < *msat)
+                .then_some(Failure { hop, is_underpaid })
+        })
+    }
+
+    fn fail(&mut self, network: &Network, payment: &Payment, hops: &Hops, failure: Failure) {
+        let arc = hops[failure.hop].0;
+        let sat = (hops[hops.len() - 1].1 / 1_000) as f32;
+        let scorer = &mut self.scorers[payment.sender];
+        for (passed, _) in hops.iter().take(failure.hop).skip(1) {
+            scorer.learn(&self.router.links[*passed], sat, HopResult::Passed, payment.at_s);
+        }
+        // The sender's own channel may have the amount but not the fees. No HTLC leaves then.
+        let has_left = failure.hop > 0;
+        self.totals.failed_htlcs += u64::from(has_left);
+        // lnd applies the channel update in the error, and tries again. LDK ignores it.
+        if failure.is_underpaid && matches!(scorer, Scorer::Lnd(_)) {
+            self.gossip.update(payment.sender, arc, payment.at_s);
+            self.known_rates[arc] = gossip::rate(network.arcs[arc].policy.ppm);
+            return;
+        }
+        self.limits_sat[arc] = scorer.limit_after_failure_sat(sat);
+        self.limited.push(arc);
+        if has_left {
+            scorer.learn(&self.router.links[arc], sat, HopResult::Failed, payment.at_s);
+        }
+        if has_left && !failure.is_underpaid {
+            self.histories.record(network, hops, Some(failure.hop), payment.at_s);
+        }
     }
 
     fn route(
@@ -179,11 +254,14 @@ impl Traffic {
             sat: sat as f32,
             max_fee_sat: max_fee_msat as f32 / 1e3,
             scorer: &self.scorers[payment.sender],
+            caution: self.cautions[payment.sender],
+            rates: &self.known_rates,
             limits_sat: &self.limits_sat,
             now_s: payment.at_s,
         };
         let route = &mut self.routes[payment.relation];
-        self.router.find(&query, route).then(|| price(world.network, route, sat))
+        let known_ppm = |arc: usize| gossip::ppm(self.known_rates[arc]);
+        self.router.find(&query, route).then(|| price(&world.network, route, sat, known_ppm))
     }
 
     /// Records a part that has arrived.

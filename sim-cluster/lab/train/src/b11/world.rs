@@ -1,8 +1,9 @@
 //! The world of a seed: the network, the members, and the state that a month of payments has left.
 
-use super::DAY_S;
+use super::competitors::Competitors;
 use super::demand::Demand;
 use super::traffic::Traffic;
+use super::{DAY_S, WEEK_S, WorldKind};
 use crate::Error;
 use crate::b10::arm::START_S;
 use crate::b10::world::{Network, World};
@@ -19,14 +20,22 @@ pub(super) const STEP_S: u64 = 2 * 3_600;
 const MAX_NODES: usize = 1_000;
 /// The daily share of the channels without a candidate that get a new balance.
 const DAILY_CHURN: f64 = 0.02;
+/// The daily chance that such a channel is replaced, if it leads to a sink and is depleted.
+const DAILY_REOPENED: f64 = 0.3;
 /// The candidates record the end of the history.
-const RECORDED_S: u64 = 7 * DAY_S;
+const RECORDED_S: u64 = WEEK_S;
+
+/// Whether a task with this period runs in the step at `now_s`. All run when the month begins.
+pub(super) const fn is_due(now_s: u64, period_s: u64) -> bool {
+    now_s % period_s == START_S % period_s
+}
 
 /// The size of the experiment.
 #[derive(Clone, Copy)]
 pub(super) struct Scale {
     /// The nodes that are no customers. A group consists of the first of them.
     pub(super) candidates: usize,
+    /// The hard world has twice as many, in which its nodes fit their fees.
     pub(super) history_days: u64,
     pub(super) days: u64,
 }
@@ -76,10 +85,11 @@ pub(super) fn network(graph: &Graph, scale: Scale) -> Result<Network, Error> {
     Ok(network)
 }
 
-/// The events of a seed that no arm can influence.
+/// The customers and the other nodes of a seed.
 pub(super) struct Events {
     seed: u64,
     demand: Demand,
+    competitors: Competitors,
     /// The first arc of each channel without a candidate.
     churning: Vec<usize>,
 }
@@ -93,6 +103,10 @@ impl Events {
         month: u64,
         now_s: u64,
     ) {
+        let members = if now_s < START_S { Vec::new() } else { world.members.clone() };
+        self.competitors.act(world, traffic, &members, now_s);
+        traffic.histories.note_rates(world, now_s);
+        traffic.publish_fees(&world.network, now_s);
         for payment in self.demand.payments(month, now_s..now_s + STEP_S) {
             traffic.pay(world, &payment);
         }
@@ -105,7 +119,25 @@ impl Events {
                 world.local_msat[arc ^ 1] = (capacity_sat - local_sat) * 1_000;
             }
         }
+        if is_due(now_s + STEP_S, DAY_S) {
+            self.reopen_channels_to_sinks(world, now_s);
+        }
         traffic.histories.sample(world, now_s + STEP_S);
+    }
+
+    fn reopen_channels_to_sinks(&self, world: &mut World<'_>, now_s: u64) {
+        let rng = &mut stream(self.seed, "b11 sinks", now_s);
+        for arc in self.churning.iter().flat_map(|arc| [*arc, arc ^ 1]) {
+            // The draw precedes the test of the balance, so that all arms get the same draws.
+            if self.demand.sinks.contains(&world.network.arcs[arc].to)
+                && rng.random_bool(DAILY_REOPENED)
+                && world.local_share(arc) < 0.1
+            {
+                let msat = world.local_msat[arc ^ 1] / 10 * 9;
+                world.local_msat[arc] += msat;
+                world.local_msat[arc ^ 1] -= msat;
+            }
+        }
     }
 }
 
@@ -120,7 +152,7 @@ pub(super) struct Scenario<'a> {
 }
 
 impl<'a> Scenario<'a> {
-    pub(super) fn new(network: &'a Network, scale: Scale, seed: u64) -> Self {
+    pub(super) fn new(network: &'a Network, kind: WorldKind, scale: Scale, seed: u64) -> Self {
         let mut world =
             World::new(network, Balances::Bimodal, Group::Invited, scale.candidates, seed);
         let is_foreign = |number: &usize| {
@@ -128,10 +160,17 @@ impl<'a> Scenario<'a> {
             !world.members.contains(&arc.from) && !world.members.contains(&arc.to)
         };
         let churning = (0..network.arcs.len()).step_by(2).filter(is_foreign).collect();
-        let demand = Demand::new(network, &world.members, seed);
-        let mut traffic = Traffic::new(network, demand.relations(), seed);
-        let events = Events { seed, demand, churning };
-        let first_s = START_S - scale.history_days * DAY_S;
+        let (history_days, competitors) = match kind {
+            WorldKind::Basic => (scale.history_days, Competitors::default()),
+            WorldKind::Hard => {
+                (2 * scale.history_days, Competitors::new(network, &world.members, seed))
+            }
+        };
+        let first_s = START_S - history_days * DAY_S;
+        let span_s = first_s..START_S + scale.days * DAY_S;
+        let demand = Demand::new(network, kind, &world.members, span_s, seed);
+        let mut traffic = Traffic::new(network, kind, demand.relations(), seed);
+        let events = Events { seed, demand, competitors, churning };
         for now_s in (first_s..START_S).step_by(STEP_S as usize) {
             if now_s == first_s.max(START_S - RECORDED_S) {
                 traffic.histories.begin(&world, now_s);

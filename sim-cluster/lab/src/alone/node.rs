@@ -1,0 +1,271 @@
+//! The routing node of B9: its channels, its forwards, and the history that its agent reads.
+
+use super::job::NOW_S;
+use super::listed::Listed;
+use super::{DAY_S, broken, networks};
+use async_trait::async_trait;
+use debal_bench::BenchError;
+use debal_fees::state::{FailedForward, Forward};
+use debal_fees::{NodeState, Rules};
+use debal_keeper::StateSource;
+use debal_keeper::keeper::SALES_DAYS;
+use debal_liquidity::{Method, Need, Quote, Reason};
+use debal_rebalance::map::Policy;
+use debal_rebalance::model::{Line, Network};
+use debal_train::fees::{self, ChannelRecord, FeeHistory};
+use debal_train::keeper::{TERMS, node_state};
+use rand::Rng;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// A swap's two transactions at 1 sat/vB.
+const SWAP_COST_MSAT: u64 = 326_000;
+/// The defaults of `swaps.max_sat` and `swaps.below`.
+const SWAP_MAX_SAT: u64 = 500_000;
+const SWAP_BELOW_PERCENT: i64 = 20;
+/// A channel that can send less is depleted.
+const DEPLETED_MSAT: u64 = 20_000_000;
+
+/// One of the node's channels, open or not.
+pub struct OwnChannel {
+    /// The direction that leaves the node.
+    arc: usize,
+    pub state: debal_fees::state::Channel,
+    pub is_open: bool,
+    pub closed_s: Option<u64>,
+    record: ChannelRecord,
+    /// The times of the forwards that left it depleted.
+    pub depleted_s: Vec<u64>,
+}
+
+/// A customer's HTLC. Channels are given by their place among the node's.
+pub struct Htlc {
+    pub at_s: u64,
+    pub incoming: usize,
+    pub outgoing: usize,
+    pub sat: u64,
+    /// At a higher rate, the sender takes another route.
+    pub max_ppm: u64,
+    /// How often it is sent if the node lacks the balance.
+    pub attempts: usize,
+    /// Otherwise it fails further on, as a probe does.
+    pub can_settle: bool,
+}
+
+pub struct RoutingNode {
+    pub network: Listed,
+    /// In the order of the network's lines.
+    pub channels: Vec<OwnChannel>,
+    /// Oldest first.
+    pub forwards: Vec<Forward>,
+    pub failed: Vec<FailedForward>,
+    /// Whether every peer sells swaps.
+    pub swaps: bool,
+    rules: Arc<Rules>,
+    /// Without channels or forwards.
+    blank: NodeState,
+}
+
+impl RoutingNode {
+    /// All channels are open. `rules` is the text of a rule file.
+    pub fn new(lines: &[Line], rules: &str) -> Result<Self, BenchError> {
+        let network = Network::new(lines).without_waiting();
+        let map = network.map();
+        let own = || map.arcs().iter().enumerate().filter(|(_, arc)| arc.from == map.me());
+        let policies =
+            own().map(|(_, arc)| (arc.id, arc.capacity_sat, Policy { base_msat: 0, ..arc.policy }));
+        let mut blank = node_state(policies, NOW_S).map_err(broken)?;
+        let channels = own().zip(blank.channels.drain(..)).map(|((arc, _), state)| OwnChannel {
+            arc,
+            state,
+            is_open: true,
+            closed_s: None,
+            record: ChannelRecord::default(),
+            depleted_s: Vec::new(),
+        });
+        Ok(Self {
+            channels: channels.collect(),
+            network: Listed::new(network),
+            forwards: Vec::new(),
+            failed: Vec::new(),
+            swaps: false,
+            rules: Arc::new(fees::compile(rules).map_err(broken)?),
+            blank,
+        })
+    }
+
+    pub fn set_open(&mut self, place: usize, is_open: bool) {
+        let channel = &mut self.channels[place];
+        channel.is_open = is_open;
+        self.network.set_listed(channel.arc, is_open);
+    }
+
+    pub fn close(&mut self, place: usize, now_s: u64) {
+        self.set_open(place, false);
+        self.channels[place].closed_s = Some(now_s);
+    }
+
+    pub fn spendable_msat(&self, channel: &OwnChannel) -> u64 {
+        self.network.all.balances(|all| all[channel.arc])
+    }
+
+    pub fn receivable_msat(&self, channel: &OwnChannel) -> u64 {
+        self.network.all.balances(|all| all[channel.arc ^ 1])
+    }
+
+    /// With the reserve of 1 %.
+    pub fn local_sat(&self, channel: &OwnChannel) -> u64 {
+        self.spendable_msat(channel) / 1_000 + channel.state.funds.capacity.unsigned_abs() / 100
+    }
+
+    /// What the node can send over all its channels.
+    pub fn funds_msat(&self) -> u64 {
+        self.channels.iter().map(|channel| self.spendable_msat(channel)).sum()
+    }
+
+    pub fn forwards_since(&self, since_s: u64) -> &[Forward] {
+        let since_s = since_s.cast_signed();
+        &self.forwards[self.forwards.partition_point(|forward| forward.timestamp < since_s)..]
+    }
+
+    fn channel(&self, id: u64) -> Option<&OwnChannel> {
+        self.channels.iter().find(|channel| channel.state.chan_id == id)
+    }
+
+    /// The peer pays `sat` over a channel, for on-chain funds.
+    pub fn swap_in(&self, id: u64, sat: u64) -> Result<(), BenchError> {
+        let paid = self.channel(id).and_then(|channel| {
+            self.network.all.balances(|all| {
+                all[channel.arc ^ 1] = all[channel.arc ^ 1].checked_sub(sat * 1_000)?;
+                all[channel.arc] += sat * 1_000;
+                Some(())
+            })
+        });
+        paid.ok_or_else(|| broken("a swap exceeds the peer's balance"))
+    }
+
+    /// The open channels, and the forwards of the period from which demand is estimated.
+    fn snapshot(&self, now_s: u64) -> NodeState {
+        let mut state = self.blank.clone();
+        for channel in self.channels.iter().filter(|channel| channel.is_open) {
+            let mut listed = channel.state.clone();
+            listed.funds.local_balance = self.local_sat(channel).cast_signed();
+            listed.funds.remote_balance = listed.funds.capacity - listed.funds.local_balance;
+            state.channels.push(listed);
+        }
+        let since_s = now_s - u64::from(TERMS.demand_days) * DAY_S;
+        state.node.now = now_s.cast_signed();
+        state.node.forwards = self.forwards_since(since_s).to_vec();
+        let first = self.failed.partition_point(|failed| failed.timestamp < since_s.cast_signed());
+        state.node.failed_forwards = self.failed[first..].to_vec();
+        state
+    }
+
+    /// Records the rates and balances, as an agent does in each pass.
+    pub fn observe(&mut self, now_s: u64) {
+        for place in 0..self.channels.len() {
+            let local_msat = self.local_sat(&self.channels[place]) * 1_000;
+            let OwnChannel { state, record, is_open: true, .. } = &mut self.channels[place] else {
+                continue;
+            };
+            record.note_rate(state.local_policy.fee_ppm.unsigned_abs(), now_s);
+            record.note_balance(local_msat, now_s);
+        }
+    }
+
+    /// Applies the fee rules.
+    pub fn set_fees(&mut self, now_s: u64) {
+        let records = self.channels.iter().map(|channel| (channel.state.chan_id, &channel.record));
+        let history = FeeHistory { forwards: &self.forwards, channels: records.collect(), now_s };
+        let rates = history.new_rates(&self.rules, &self.snapshot(now_s));
+        for channel in &mut self.channels {
+            if let Some(ppm) = rates.get(&channel.state.chan_id) {
+                channel.state.local_policy.fee_ppm = ppm.cast_signed();
+                channel.record.note_rate(*ppm, now_s);
+            }
+        }
+    }
+
+    /// One hour in which each channel of other nodes gets a new balance about once a day.
+    pub fn stir(&self, rng: &mut impl Rng) {
+        let map = self.network.all.map();
+        self.network.all.balances(|all| {
+            for (both, arc) in all.chunks_mut(2).zip(map.arcs().iter().step_by(2)) {
+                let [there, back] = both else { continue };
+                if arc.from != map.me() && arc.to != map.me() && rng.random_bool(1.0 / 24.0) {
+                    let sum = *there + *back;
+                    *there = (sum as f64 * networks::share(rng)) as u64;
+                    *back = sum - *there;
+                }
+            }
+        });
+    }
+
+    /// Returns whether the HTLC has reached the node.
+    pub fn forward(&mut self, htlc: &Htlc) -> bool {
+        let incoming = &self.channels[htlc.incoming];
+        let outgoing = &self.channels[htlc.outgoing];
+        let ppm = outgoing.state.local_policy.fee_ppm.unsigned_abs();
+        let msat = htlc.sat * 1_000;
+        let fee_msat = htlc.sat * ppm / 1_000;
+        if ppm > htlc.max_ppm || self.receivable_msat(incoming) < msat + fee_msat {
+            return false;
+        }
+        let timestamp = htlc.at_s.cast_signed();
+        let chan_id_out = outgoing.state.chan_id;
+        let Some(left_msat) = self.spendable_msat(outgoing).checked_sub(msat) else {
+            let failed = FailedForward { timestamp, chan_id_out, amt_msat: msat.cast_signed() };
+            self.failed.extend(vec![failed; htlc.attempts]);
+            return true;
+        };
+        if !htlc.can_settle {
+            return true;
+        }
+        self.network.all.balances(|all| {
+            all[incoming.arc ^ 1] -= msat + fee_msat;
+            all[incoming.arc] += msat + fee_msat;
+            all[outgoing.arc] -= msat;
+            all[outgoing.arc ^ 1] += msat;
+        });
+        self.forwards.push(Forward {
+            timestamp,
+            chan_id_in: incoming.state.chan_id,
+            chan_id_out,
+            amt_in_sat: (htlc.sat + fee_msat / 1_000).cast_signed(),
+            amt_out_sat: htlc.sat.cast_signed(),
+            fee_msat: Some(fee_msat.cast_signed()),
+        });
+        if left_msat < DEPLETED_MSAT {
+            self.channels[htlc.outgoing].depleted_s.push(htlc.at_s);
+        }
+        true
+    }
+}
+
+#[async_trait(?Send)]
+impl StateSource for RoutingNode {
+    async fn state(&mut self, now_s: u64) -> Result<(Arc<Rules>, NodeState), String> {
+        self.blank.node.now = now_s.cast_signed();
+        Ok((Arc::clone(&self.rules), self.snapshot(now_s)))
+    }
+
+    fn sales_sat(&mut self) -> BTreeMap<u64, u64> {
+        let since_s = self.blank.node.now.unsigned_abs() - u64::from(SALES_DAYS) * DAY_S;
+        let mut sales_sat = BTreeMap::new();
+        for forward in self.forwards_since(since_s) {
+            *sales_sat.entry(forward.chan_id_out).or_default() +=
+                forward.amt_out_sat.unsigned_abs();
+        }
+        sales_sat
+    }
+
+    async fn quotes(&mut self, need: &Need) -> Vec<Result<Quote, Reason>> {
+        let is_depleted = self.channel(need.channel).is_some_and(|channel| {
+            self.local_sat(channel).cast_signed() * 100
+                < channel.state.funds.capacity * SWAP_BELOW_PERCENT
+        });
+        let sat = need.amount_sat.min(SWAP_MAX_SAT);
+        let quote = Quote::new(Method::Swap, sat, SWAP_COST_MSAT, 2 * SWAP_COST_MSAT);
+        (self.swaps && is_depleted).then_some(Ok(quote)).into_iter().collect()
+    }
+}

@@ -1,0 +1,256 @@
+//! One arm of B9: a node, its customers, and perhaps an agent in `act` mode.
+//!
+//! The liquidity manager is the agent's. What it spends is read from the network's balances, never
+//! from its own book. Liquidity that is unsold at the end counts for nothing.
+
+use super::forecasts::ForecastLog;
+use super::job::NOW_S;
+use super::listed::Listed;
+use super::node::RoutingNode;
+use super::{DAY_S, HOUR_S, broken};
+use debal_bench::BenchError;
+use debal_keeper::keeper::Last;
+use debal_keeper::{Advisor, ApprovalQueue, Book, Keeper, Terms};
+use debal_learn::needs::NeedModel;
+use debal_liquidity::{Method, Outcome, Policy, Proposal};
+use debal_train::keeper::TERMS;
+use rand::Rng;
+use rand_chacha::ChaCha8Rng;
+use sim_cluster::random::stream;
+use std::path::Path;
+use std::sync::Arc;
+
+/// The defaults of `swaps.max_fee_ppm` and `swaps.fees_day_sat`.
+const SWAP_FEE_MAX_PPM: u32 = 2_500;
+const SWAP_DAY_MSAT: u64 = 5_000_000;
+/// Refills between two pauses, as in the agent.
+const AT_ONCE: usize = 5;
+/// The agent observes the end of the history.
+const OBSERVED_H: u64 = 7 * 24;
+/// The share of rebalances in which a kill is due, and within how many turns of the scheduler.
+const KILL_SHARE: f64 = 0.1;
+const KILL_TURNS: u32 = 80;
+
+/// The demand for a node. It must never depend on what the node does: all arms of a seed get the
+/// same.
+pub trait Customers {
+    /// Runs the hour that ends at `now_s`.
+    fn hour(&mut self, node: &mut RoutingNode, now_s: u64);
+}
+
+#[derive(Clone, Copy)]
+pub struct Schedule {
+    /// At least a week.
+    pub history_days: u64,
+    pub days: u64,
+    /// The intervals of the liquidity manager, and of the fee rules if they change anything.
+    pub every_h: u64,
+    pub fees_every_h: Option<u64>,
+    pub has_fees_in_history: bool,
+}
+
+#[derive(Clone, Copy)]
+pub struct Agent<'a> {
+    /// The learned policy; otherwise the rule decides.
+    pub model: Option<&'a NeedModel>,
+    pub swaps: bool,
+    /// With a seed, the agent keeps its book on disk, and is killed in some of its rebalances.
+    pub kill_seed: Option<u64>,
+}
+
+/// The cost of a rebalance.
+pub struct Cost {
+    at_s: u64,
+    peer: String,
+    msat: u64,
+}
+
+/// The result of an arm.
+pub struct Run {
+    pub node: RoutingNode,
+    start_s: u64,
+    pub circular: Vec<Cost>,
+    pub swaps: Vec<Cost>,
+    pub kills: u32,
+    /// Empty if an agent has rebalanced.
+    pub forecasts: ForecastLog,
+}
+
+/// Fails if the last of the `costs` has exceeded a budget.
+fn check_budget<'a>(
+    costs: impl Iterator<Item = &'a Cost>,
+    span_s: u64,
+    budget_msat: u64,
+    now_s: u64,
+) -> Result<(), BenchError> {
+    let spent: u64 = costs.filter(|cost| cost.at_s + span_s > now_s).map(|cost| cost.msat).sum();
+    if spent > budget_msat {
+        return Err(broken(format!("{spent} msat in {span_s} s, the budget is {budget_msat}")));
+    }
+    Ok(())
+}
+
+impl Run {
+    pub fn spent_sat(&self) -> f64 {
+        self.circular.iter().chain(&self.swaps).map(|cost| cost.msat).sum::<u64>() as f64 / 1e3
+    }
+
+    pub fn net_sat(&self) -> f64 {
+        let forwards = self.node.forwards_since(self.start_s).iter();
+        forwards.filter_map(|forward| forward.fee_msat).sum::<i64>() as f64 / 1e3 - self.spent_sat()
+    }
+
+    fn note_circular(&mut self, peer: &str, msat: u64, now_s: u64) -> Result<(), BenchError> {
+        self.circular.push(Cost { at_s: now_s, peer: peer.to_owned(), msat });
+        let Terms { hour_msat, day_msat, peer_msat, .. } = TERMS;
+        check_budget(self.circular.iter(), HOUR_S, hour_msat, now_s)?;
+        check_budget(self.circular.iter(), DAY_S, day_msat, now_s)?;
+        check_budget(self.circular.iter().filter(|cost| cost.peer == peer), DAY_S, peer_msat, now_s)
+    }
+
+    /// A swap that completes at once, from a wallet without limit.
+    fn swap(
+        &mut self,
+        queue: &ApprovalQueue,
+        proposal: &Proposal,
+        now_s: u64,
+    ) -> Result<(), BenchError> {
+        let policy = queue.policy();
+        let cost_msat = proposal.quote.cost_msat;
+        let held = queue.update(|book| book.reserve(proposal, &policy, now_s)).map_err(broken)?;
+        let held = held.map_err(broken)?;
+        self.node.swap_in(held.channel, proposal.quote.amount_sat)?;
+        let moved = Outcome::Moved { cost_msat };
+        queue.update(|book| book.finish(held.id, moved, now_s)).map_err(broken)?;
+        self.swaps.push(Cost { at_s: now_s, peer: proposal.need.peer.clone(), msat: cost_msat });
+        check_budget(self.swaps.iter(), DAY_S, SWAP_DAY_MSAT, now_s)
+    }
+}
+
+async fn turns(count: u32) {
+    for _ in 0..count {
+        tokio::task::yield_now().await;
+    }
+}
+
+/// A running agent.
+struct Manager<'a> {
+    agent: Agent<'a>,
+    network: &'a Listed,
+    directory: &'a Path,
+    keeper: Keeper<'a>,
+    kills: Option<ChaCha8Rng>,
+}
+
+/// A keeper that knows nothing but its files.
+async fn start<'a>(
+    agent: Agent<'_>,
+    node: &'a Listed,
+    directory: &Path,
+) -> Result<Keeper<'a>, BenchError> {
+    let book = match agent.kill_seed {
+        Some(_) => Book::open(directory).map_err(broken)?,
+        None => Book::default(),
+    };
+    let desk = Arc::new(ApprovalQueue::new(TERMS, book));
+    if let Some(model) = agent.model {
+        desk.set_advisor(Advisor::deciding(model.clone()));
+    }
+    if agent.swaps {
+        let mut policy = Policy::from(&TERMS);
+        policy.swap_fee_max_ppm = SWAP_FEE_MAX_PPM;
+        policy.limits.swap_day_msat = SWAP_DAY_MSAT;
+        policy.limits.total_day_msat += SWAP_DAY_MSAT;
+        desk.set_policy(policy);
+    }
+    let state = Some(directory.to_owned());
+    let mut keeper =
+        Keeper { desk, node, state, tell: Box::new(drop), graph_s: 0, last: Last::default() };
+    keeper.end_open().await.map_err(broken)?;
+    // The HTLCs that it has cancelled are still on their way back.
+    turns(200).await;
+    Ok(keeper)
+}
+
+impl Manager<'_> {
+    async fn round(&mut self, run: &mut Run, now_s: u64) -> Result<(), BenchError> {
+        for _ in 0..AT_ONCE {
+            let proposals = self.keeper.plan(&mut run.node, now_s).await.map_err(broken)?;
+            let Some(best) = proposals.first() else { break };
+            if best.quote.method == Method::Swap {
+                run.swap(&self.keeper.desk, best, now_s)?;
+                continue;
+            }
+            let kill_after = self.kills.as_mut().and_then(|rng| {
+                let is_due = rng.random_bool(KILL_SHARE);
+                Some(rng.random_range(0..KILL_TURNS)).filter(|_| is_due)
+            });
+            let before_msat = run.node.funds_msat();
+            let is_killed = tokio::select! {
+                biased;
+                done = self.keeper.pay_circular(best, now_s) => done.map(|_| false).map_err(broken)?,
+                () = turns(kill_after.unwrap_or(0)), if kill_after.is_some() => true,
+            };
+            if is_killed {
+                run.kills += 1;
+                self.keeper = start(self.agent, self.network, self.directory).await?;
+            }
+            let cost_msat = before_msat.saturating_sub(run.node.funds_msat());
+            run.note_circular(&best.need.peer, cost_msat, now_s)?;
+        }
+        Ok(())
+    }
+}
+
+/// Without an `agent`, nothing is rebalanced and the forecasts are scored. A budget that is
+/// exceeded is an error.
+pub async fn simulate(
+    mut node: RoutingNode,
+    mut customers: impl Customers,
+    schedule: Schedule,
+    agent: Option<Agent<'_>>,
+) -> Result<Run, BenchError> {
+    node.swaps = agent.is_some_and(|agent| agent.swaps);
+    let network = &node.network.clone();
+    let directory = tempfile::tempdir().map_err(|error| BenchError::Write(error.to_string()))?;
+    let directory = directory.path();
+    let mut manager = None;
+    if let Some(agent) = agent {
+        let keeper = start(agent, network, directory).await?;
+        let kills = agent.kill_seed.map(|seed| stream(seed, "kills", 0));
+        manager = Some(Manager { agent, network, directory, keeper, kills });
+    }
+    let first_h = schedule.history_days * 24;
+    let end_h = first_h + schedule.days * 24;
+    let mut run = Run {
+        node,
+        start_s: NOW_S + first_h * HOUR_S,
+        circular: Vec::new(),
+        swaps: Vec::new(),
+        kills: 0,
+        forecasts: ForecastLog::default(),
+    };
+    for hour in 0..end_h {
+        let now_s = NOW_S + hour * HOUR_S;
+        let is_measured = hour >= first_h;
+        let is_pass = hour.is_multiple_of(schedule.every_h);
+        if is_pass && hour + OBSERVED_H >= first_h {
+            run.node.observe(now_s);
+        }
+        match &mut manager {
+            Some(manager) if is_measured && is_pass => manager.round(&mut run, now_s).await?,
+            None if is_measured && hour.is_multiple_of(24) => {
+                run.forecasts.note(&mut run.node, (hour - first_h) / 24, now_s).await?;
+            }
+            _ => {}
+        }
+        if schedule.fees_every_h.is_some_and(|every_h| hour.is_multiple_of(every_h))
+            && (is_measured || schedule.has_fees_in_history)
+        {
+            run.node.set_fees(now_s);
+        }
+        customers.hour(&mut run.node, now_s + HOUR_S);
+    }
+    run.forecasts.close(&run.node, NOW_S + end_h * HOUR_S);
+    Ok(run)
+}

@@ -1,0 +1,181 @@
+//! B9 on a quiet node: do rebalancing and learned fees pay where most channels sell nothing in most
+//! weeks?
+
+mod statistics;
+mod world;
+
+use super::forecasts::{self, ForecastLog};
+use super::month::Options;
+use super::run::{Agent, Run, Schedule, simulate};
+use super::{column, drive, exactly, mean, ratio, row, with_interval};
+use clap::ValueEnum as _;
+use debal_bench::BenchError;
+use debal_bench::experiment::Watch;
+use debal_bench::figures::Figure;
+use debal_bench::report::{Column, Report, Row};
+use debal_train::fees::LEARNED_FEES;
+use debal_train::keeper::FIXED_FEES;
+use sim_cluster::cli::SparseVariant as Variant;
+use statistics::{Books, STATISTICS};
+use world::{HISTORY_DAYS, World};
+
+/// The defaults of `--days` and `--every`.
+pub const DAYS: u64 = 90;
+pub const EVERY_H: u64 = 24;
+
+pub const COLUMNS: [Column; 6] = [
+    column("off_sat", "off, sat", 0),
+    with_interval(column("rebalancing_over_off", "rebalancing", 2)),
+    column("rebalancing_spent_sat", "spent", 0),
+    with_interval(column("fees_over_off", "with fees", 2)),
+    column("fees_spent_sat", "spent", 0),
+    column("fees_seeds_below", "below", 0),
+];
+
+pub const PLOTS: [(&str, &str); 2] = [
+    ("rebalancing_over_off", "Net earnings with rebalancing, over unchanged fees"),
+    ("fees_over_off", "Net earnings with rebalancing and learned fees, over unchanged fees"),
+];
+
+/// The columns of [`beside_real_node`].
+pub const STATISTICS_COLUMNS: [Column; 2] =
+    [column("real", "real", 2), with_interval(column("simulated", "simulated", 2))];
+
+/// The arms of one seed.
+struct Seed {
+    books: Books,
+    off: Run,
+    rebalancing: Run,
+    fees: Run,
+}
+
+async fn run_seed(variant: Variant, seed: u64, options: &Options<'_>) -> Result<Seed, BenchError> {
+    let world = World::new(variant, seed, options.days);
+    let arm = async |rules: &str, agent: Option<Agent<'_>>| {
+        let schedule = Schedule {
+            history_days: HISTORY_DAYS,
+            days: options.days,
+            every_h: options.every_h,
+            // The learner keeps a rate for a day, so further passes would change nothing.
+            fees_every_h: (rules == LEARNED_FEES).then_some(24),
+            has_fees_in_history: false,
+        };
+        simulate(world.node(rules)?, &world, schedule, agent).await
+    };
+    let agent = Agent { model: Some(options.model), swaps: false, kill_seed: None };
+    let off = arm(FIXED_FEES, None).await?;
+    Ok(Seed {
+        books: Books::new(&world, &off, options.days),
+        off,
+        rebalancing: arm(FIXED_FEES, Some(agent)).await?,
+        fees: arm(LEARNED_FEES, Some(agent)).await?,
+    })
+}
+
+fn statistics<'a>(seeds: impl Iterator<Item = &'a Books> + Clone) -> Vec<(String, Figure)> {
+    let figures = STATISTICS.iter().map(|statistic| {
+        let values: Vec<f64> = seeds.clone().map(statistic.of).collect();
+        (statistic.metric.to_owned(), Figure::of(&values))
+    });
+    figures.filter(|(_, figure)| figure.mean.is_finite()).collect()
+}
+
+fn summed(name: &str, seeds: &[Seed]) -> Row {
+    let off_sat = |seed: &Seed| seed.off.net_sat();
+    let below = |arm: fn(&Seed) -> &Run| {
+        exactly(seeds.iter().filter(|seed| arm(seed).net_sat() < off_sat(seed)).count() as f64)
+    };
+    let metrics = [
+        ("off_sat", mean(seeds, off_sat)),
+        ("rebalancing_sat", mean(seeds, |seed| seed.rebalancing.net_sat())),
+        ("rebalancing_spent_sat", mean(seeds, |seed| seed.rebalancing.spent_sat())),
+        ("rebalancing_over_off", ratio(seeds, |seed| seed.rebalancing.net_sat(), off_sat)),
+        ("rebalancing_seeds_below", below(|seed| &seed.rebalancing)),
+        ("fees_sat", mean(seeds, |seed| seed.fees.net_sat())),
+        ("fees_spent_sat", mean(seeds, |seed| seed.fees.spent_sat())),
+        ("fees_over_off", ratio(seeds, |seed| seed.fees.net_sat(), off_sat)),
+        ("fees_seeds_below", below(|seed| &seed.fees)),
+    ];
+    let mut row = row(name, metrics);
+    let logs: Vec<&ForecastLog> = seeds.iter().map(|seed| &seed.off.forecasts).collect();
+    row.metrics.extend(forecasts::scores(&logs));
+    row.metrics.extend(statistics(seeds.iter().map(|seed| &seed.books)));
+    row
+}
+
+fn name(variant: Variant) -> String {
+    variant.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
+}
+
+/// Runs the three arms of each seed. A row is a variant.
+pub fn run(
+    variants: &[Variant],
+    options: &Options<'_>,
+    watch: &mut Watch<'_>,
+) -> Result<Report, BenchError> {
+    let mut rows = Vec::new();
+    drive(async {
+        for variant in variants.iter().copied() {
+            let mut seeds = Vec::new();
+            for seed in options.seeds.clone() {
+                watch(&format!("{}, seed {seed}", name(variant)));
+                seeds.push(run_seed(variant, seed, options).await?);
+            }
+            rows.push(summed(&name(variant), &seeds));
+        }
+        Ok(())
+    })?;
+    Ok(options.report("sparse", rows))
+}
+
+/// The statistics of the base variant as rows, if it has run.
+pub fn beside_real_node(report: &Report) -> Option<Report> {
+    let base = report.rows.iter().find(|row| row.method == name(Variant::Base))?;
+    let rows = STATISTICS.iter().filter_map(|statistic| {
+        let simulated = base.figure(statistic.metric)?;
+        Some(row(statistic.title, [("real", exactly(statistic.real)), ("simulated", simulated)]))
+    });
+    Some(Report { rows: rows.collect(), ..report.clone() })
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use super::*;
+
+    fn unmanaged(variant: Variant, seed: u64, days: u64) -> (World, Run) {
+        let world = World::new(variant, seed, days);
+        let schedule = Schedule {
+            history_days: HISTORY_DAYS,
+            days,
+            every_h: 24,
+            fees_every_h: None,
+            has_fees_in_history: false,
+        };
+        let run = drive(simulate(world.node(FIXED_FEES).unwrap(), &world, schedule, None)).unwrap();
+        (world, run)
+    }
+
+    #[test]
+    fn the_base_variant_is_within_a_factor_of_1_5_or_10_points_of_the_real_node() {
+        let books = |seed| {
+            let (world, run) = unmanaged(Variant::Base, seed, DAYS);
+            let open_on = |day| world.lifetimes().filter(|days| days.contains(&day)).count();
+            assert!((0..HISTORY_DAYS + DAYS).all(|day| open_on(day) == 75));
+            Books::new(&world, &run, DAYS)
+        };
+        let seeds: Vec<Books> = (1..=6).map(books).collect();
+        let figures = statistics(seeds.iter());
+        println!("{figures:.2?}");
+        assert_eq!(figures.len(), STATISTICS.len());
+        for (statistic, (metric, figure)) in STATISTICS.iter().zip(figures) {
+            let is_near = if metric.ends_with("_percent") {
+                (figure.mean - statistic.real).abs() <= 10.0
+            } else {
+                (1.0 / 1.5..=1.5).contains(&(figure.mean / statistic.real))
+            };
+            assert!(is_near, "{metric}: {figure:?}, really {}", statistic.real);
+        }
+    }
+}

@@ -1,0 +1,344 @@
+//! A quiet node with 75 channels: bursts of payments, and channels that open and close.
+//!
+//! The constants were fitted to aggregates of one real node's books. They are fixed: a change makes
+//! all earlier results incomparable. Nothing that is drawn depends on what the node does.
+
+use crate::alone::job::NOW_S;
+use crate::alone::node::{Htlc, RoutingNode};
+use crate::alone::run::Customers;
+use crate::alone::{DAY_S, HOUR_S, networks};
+use debal_bench::BenchError;
+use debal_rebalance::map::Policy;
+use debal_rebalance::model::Line;
+use debal_topology::random::{Weighted, beta, exponential, normal, open_unit, stream};
+use rand::Rng;
+use sim_cluster::cli::SparseVariant as Variant;
+use std::ops::Range;
+
+const CHANNELS: usize = 75;
+/// The days before the measured ones. They wear the balances.
+pub const HISTORY_DAYS: u64 = 180;
+/// Failed forwards are known from this day on, when the agent is installed.
+const FIRST_PROBE_DAY: u64 = HISTORY_DAYS - 7;
+
+const CAPACITY_SAT: LogNormal = LogNormal { median: 3e6, sigma: 0.65 };
+/// The shares of new channels that lead to a sink, and of the others that the node funds.
+const SINK_SHARE: f64 = 0.3;
+const FUNDED_SHARE: f64 = 0.3;
+const TWO_WAY: Profile = Profile {
+    life_days: 400.0,
+    outflow: 1.0,
+    inflow: 1.0,
+    fee_ppm: LogNormal { median: 300.0, sigma: 0.7 },
+    half_ppm: 500.0,
+    peer_ppm: LogNormal { median: 27.0, sigma: 1.5 },
+};
+const SINK: Profile = Profile {
+    life_days: 150.0,
+    outflow: 2.5,
+    inflow: 0.02,
+    fee_ppm: LogNormal { median: 800.0, sigma: 0.7 },
+    half_ppm: 2_000.0,
+    peer_ppm: LogNormal { median: 490.0, sigma: 1.5 },
+};
+
+/// Per channel and day, before prices and balances reduce them.
+const BURSTS: f64 = 0.17;
+/// Lasting differences between channels, and the correlation of a channel's two directions.
+const WEIGHT_SIGMA: f64 = 1.1;
+const DIRECTIONS_CORRELATION: f64 = 0.85;
+/// The variation of a channel's demand, and its correlation from week to week.
+const TREND_SIGMA: f64 = 0.9;
+const WEEKS_CORRELATION: f64 = 0.6;
+/// A new channel has this many times its usual traffic in addition, which then decays.
+const NOVELTY: f64 = 3.0;
+const NOVELTY_DAYS: f64 = 20.0;
+/// The chance that a burst has a further payment.
+const CONTINUES: f64 = 0.6;
+const GAP_S: LogNormal = LogNormal { median: 40.0, sigma: 3.0 };
+/// The quantiles of a burst's typical amount in sat, and a payment's amount relative to that.
+const QUANTILES: [f64; 8] = [0.0, 0.1, 0.25, 0.5, 0.75, 0.9, 0.99, 1.0];
+const AMOUNTS_SAT: [f64; 8] = [1.0, 400.0, 8e3, 36e3, 95e3, 22e4, 1e6, 4e6];
+const AMOUNT_FACTOR: LogNormal = LogNormal { median: 1.65, sigma: 0.5 };
+/// HTLCs per burst that could never settle.
+const PROBES: usize = 12;
+/// Demand at a rate is `1 / (1 + (rate / half_ppm) ^ STEEPNESS)`.
+const STEEPNESS: f64 = 1.1;
+/// With a constant elasticity, no rate sells more than this many times as much as the operator's.
+const MAX_GROWTH: f64 = 4.0;
+
+/// Each peer has channels with two of these nodes.
+const HUBS: usize = 6;
+const HUB_CHANNEL_SAT: u64 = 10_000_000;
+/// A hub's rate towards a peer, relative to that peer's `half_ppm`.
+const HUB_RATE: LogNormal = LogNormal { median: 0.22, sigma: 1.0 };
+
+#[derive(Clone, Copy)]
+struct LogNormal {
+    median: f64,
+    sigma: f64,
+}
+
+impl LogNormal {
+    fn draw(self, rng: &mut impl Rng) -> f64 {
+        self.median * (self.sigma * normal(rng)).exp()
+    }
+}
+
+/// A kind of channel.
+struct Profile {
+    life_days: f64,
+    outflow: f64,
+    inflow: f64,
+    /// The operator's rate.
+    fee_ppm: LogNormal,
+    /// The rate that halves demand.
+    half_ppm: f64,
+    /// The peer's rate towards the node.
+    peer_ppm: LogNormal,
+}
+
+struct Channel {
+    profile: &'static Profile,
+    /// The days on which it is open. Those that begin with 0 are older.
+    days: Range<u64>,
+    capacity_sat: u64,
+    local_share: f64,
+    outflow: f64,
+    inflow: f64,
+    fee_ppm: f64,
+    /// For [`Variant::PriceLimit`] and [`Variant::WrongRates`].
+    limit_ppm: f64,
+    wrong_ppm: f64,
+}
+
+/// A standard normal value with the given correlation to another.
+fn correlated(other: f64, correlation: f64, rng: &mut impl Rng) -> f64 {
+    correlation * other + (1.0 - correlation * correlation).sqrt() * normal(rng)
+}
+
+fn amount_sat(rng: &mut impl Rng) -> f64 {
+    let quantile = open_unit(rng);
+    let high = QUANTILES.partition_point(|point| *point < quantile);
+    let share = (quantile - QUANTILES[high - 1]) / (QUANTILES[high] - QUANTILES[high - 1]);
+    AMOUNTS_SAT[high - 1] * (AMOUNTS_SAT[high] / AMOUNTS_SAT[high - 1]).powf(share)
+}
+
+impl Channel {
+    fn draw(first_day: u64, rng: &mut impl Rng) -> Self {
+        let is_old = first_day == 0;
+        // Sinks close sooner, so they are rarer among open channels than among new ones.
+        let sink_days = SINK_SHARE * SINK.life_days;
+        let open_share = sink_days / (sink_days + (1.0 - SINK_SHARE) * TWO_WAY.life_days);
+        let is_sink = rng.random_bool(if is_old { open_share } else { SINK_SHARE });
+        let profile = if is_sink { &SINK } else { &TWO_WAY };
+        let size = normal(rng);
+        let fee_ppm = profile.fee_ppm.draw(rng).round();
+        Self {
+            profile,
+            days: first_day..first_day + 1 + (profile.life_days * exponential(rng)) as u64,
+            capacity_sat: CAPACITY_SAT.draw(rng) as u64,
+            local_share: if is_old {
+                beta(rng, 0.7)
+            } else {
+                f64::from(is_sink || rng.random_bool(FUNDED_SHARE))
+            },
+            outflow: profile.outflow * (WEIGHT_SIGMA * (size - WEIGHT_SIGMA / 2.0)).exp(),
+            inflow: profile.inflow
+                * (WEIGHT_SIGMA * correlated(size, DIRECTIONS_CORRELATION, rng)).exp(),
+            fee_ppm,
+            limit_ppm: fee_ppm * rng.random_range(1.1..2.0),
+            wrong_ppm: if rng.random() { fee_ppm * 3.0 } else { fee_ppm / 3.0 },
+        }
+    }
+
+    fn novelty(&self, day: u64) -> f64 {
+        if self.days.start == 0 {
+            return 1.0;
+        }
+        1.0 + NOVELTY * (-((day - self.days.start) as f64) / NOVELTY_DAYS).exp()
+    }
+
+    /// The bursts that would come at a rate of zero, relative to the base variant. At the
+    /// operator's rate, all variants have the same demand.
+    fn market(&self, variant: Variant) -> f64 {
+        let at_own_rate = 1.0 / (1.0 + (self.fee_ppm / self.profile.half_ppm).powf(STEEPNESS));
+        match variant {
+            Variant::Base | Variant::WrongRates => 1.0,
+            Variant::Inelastic | Variant::Elastic => MAX_GROWTH * at_own_rate,
+            Variant::PriceLimit => at_own_rate,
+        }
+    }
+
+    /// The highest rate that one of those bursts pays.
+    fn max_ppm(&self, variant: Variant, rng: &mut impl Rng) -> u64 {
+        let rank = open_unit(rng);
+        let with_elasticity =
+            |elasticity: f64| self.fee_ppm * (MAX_GROWTH * rank).powf(-1.0 / elasticity);
+        let ppm = match variant {
+            Variant::Base | Variant::WrongRates => {
+                self.profile.half_ppm * (1.0 / rank - 1.0).powf(1.0 / STEEPNESS)
+            }
+            Variant::Inelastic => with_elasticity(0.3),
+            Variant::Elastic => with_elasticity(1.0),
+            Variant::PriceLimit => self.limit_ppm,
+        };
+        ppm as u64
+    }
+}
+
+/// An HTLC, and the channels by which its sender tries to reach the node.
+struct Payment {
+    at_s: u64,
+    incoming: [usize; 3],
+    outgoing: usize,
+    sat: u64,
+    max_ppm: u64,
+    can_settle: bool,
+}
+
+/// Everything that happens to the node in one run.
+pub struct World {
+    seed: u64,
+    variant: Variant,
+    /// In the order of their opening.
+    channels: Vec<Channel>,
+    /// In the order of time.
+    payments: Vec<Payment>,
+}
+
+fn line(ends: [String; 2], capacity_sat: u64, local_share: f64, rates_ppm: [f64; 2]) -> Line {
+    let policy = |ppm: f64| Policy {
+        ppm: ppm.round() as u64,
+        delta: 40,
+        min_msat: 1_000,
+        max_msat: capacity_sat * 990,
+        ..Policy::default()
+    };
+    let local_sat = (capacity_sat as f64 * local_share) as u64;
+    Line { ends, capacity_sat, local_sat, policies: rates_ppm.map(policy) }
+}
+
+impl World {
+    /// The variants of a seed have the same channels. A longer run begins as a shorter one does.
+    pub fn new(variant: Variant, seed: u64, measured_days: u64) -> Self {
+        let rng = &mut stream(seed, "sparse channels", 0);
+        let channels: Vec<Channel> = (0..CHANNELS).map(|_| Channel::draw(0, rng)).collect();
+        let mut trends: Vec<f64> = (0..CHANNELS).map(|_| normal(rng)).collect();
+        let mut open: Vec<usize> = (0..CHANNELS).collect();
+        let mut world = Self { seed, variant, channels, payments: Vec::new() };
+        for day in 0..HISTORY_DAYS + measured_days {
+            for (place, trend) in open.iter_mut().zip(&mut trends) {
+                *trend = correlated(*trend, WEEKS_CORRELATION.powf(1.0 / 7.0), rng);
+                if world.channels[*place].days.end == day {
+                    *place = world.channels.len();
+                    *trend = normal(rng);
+                    world.channels.push(Channel::draw(day, rng));
+                }
+            }
+            world.add_payments(day, &open, &trends);
+        }
+        world.payments.sort_by_key(|payment| payment.at_s);
+        world
+    }
+
+    fn add_payments(&mut self, day: u64, open: &[usize], trends: &[f64]) {
+        let rng = &mut stream(self.seed, "sparse payments", day);
+        let inflow =
+            |place: &usize| self.channels[*place].inflow * self.channels[*place].novelty(day);
+        let by_inflow = Weighted::new(open.iter().map(inflow));
+        let day_s = NOW_S + day * DAY_S..NOW_S + (day + 1) * DAY_S;
+        for (outgoing, trend) in open.iter().copied().zip(trends) {
+            let channel = &self.channels[outgoing];
+            let bursts = BURSTS
+                * channel.outflow
+                * channel.novelty(day)
+                * channel.market(self.variant)
+                * (TREND_SIGMA * (trend - TREND_SIGMA / 2.0)).exp();
+            let mut elapsed_days = exponential(rng) / bursts;
+            while elapsed_days < 1.0 {
+                let incoming = [(); 3].map(|()| open[by_inflow.draw(rng).unwrap_or(0)]);
+                let max_ppm = channel.max_ppm(self.variant, rng);
+                let mut add = |at_s: u64, sat: f64, can_settle: bool| {
+                    let sat = sat.ceil() as u64;
+                    self.payments.push(Payment {
+                        at_s,
+                        incoming,
+                        outgoing,
+                        sat,
+                        max_ppm,
+                        can_settle,
+                    });
+                };
+                let typical_sat = amount_sat(rng);
+                let mut at_s = day_s.start + (elapsed_days * DAY_S as f64) as u64;
+                while at_s < day_s.end {
+                    add(at_s, typical_sat * AMOUNT_FACTOR.draw(rng), true);
+                    at_s +=
+                        if rng.random_bool(CONTINUES) { GAP_S.draw(rng) as u64 + 1 } else { DAY_S };
+                }
+                for _ in 0..if day < FIRST_PROBE_DAY { 0 } else { PROBES } {
+                    add(rng.random_range(day_s.clone()), amount_sat(rng), false);
+                }
+                elapsed_days += exponential(rng) / bursts;
+            }
+        }
+    }
+
+    /// The days on which each channel is open, in the order of the node's channels.
+    pub fn lifetimes(&self) -> impl Iterator<Item = Range<u64>> {
+        self.channels.iter().map(|channel| channel.days.clone())
+    }
+
+    /// The node before its history, with `rules` as its rule file.
+    pub fn node(&self, rules: &str) -> Result<RoutingNode, BenchError> {
+        let rng = &mut stream(self.seed, "sparse graph", 0);
+        let mut own = Vec::new();
+        let mut others = Vec::new();
+        for (place, channel) in self.channels.iter().enumerate() {
+            let Channel { profile, capacity_sat, local_share, .. } = channel;
+            let peer = format!("peer {place}");
+            let is_wrong = self.variant == Variant::WrongRates;
+            let own_ppm = if is_wrong { channel.wrong_ppm } else { channel.fee_ppm };
+            let rates_ppm = [own_ppm, profile.peer_ppm.draw(rng)];
+            own.push(line(["me".to_owned(), peer.clone()], *capacity_sat, *local_share, rates_ppm));
+            let first = rng.random_range(0..HUBS);
+            for hub in [first, (first + rng.random_range(1..HUBS)) % HUBS] {
+                let ends = [peer.clone(), format!("hub {hub}")];
+                let rates_ppm = [TWO_WAY.peer_ppm.draw(rng), profile.half_ppm * HUB_RATE.draw(rng)];
+                others.push(line(ends, HUB_CHANNEL_SAT, networks::share(rng), rates_ppm));
+            }
+        }
+        let mut node = RoutingNode::new(&[own, others].concat(), rules)?;
+        (CHANNELS..self.channels.len()).for_each(|place| node.set_open(place, false));
+        Ok(node)
+    }
+}
+
+impl Customers for &World {
+    fn hour(&mut self, node: &mut RoutingNode, now_s: u64) {
+        let until = |end_s: u64| self.payments.partition_point(|payment| payment.at_s < end_s);
+        for payment in &self.payments[until(now_s - HOUR_S)..until(now_s)] {
+            let Payment { at_s, outgoing, sat, max_ppm, can_settle, .. } = *payment;
+            for incoming in payment.incoming.into_iter().filter(|place| *place != outgoing) {
+                let htlc = Htlc { at_s, incoming, outgoing, sat, max_ppm, attempts: 1, can_settle };
+                if node.forward(&htlc) {
+                    break;
+                }
+            }
+        }
+        let day = (now_s - NOW_S) / DAY_S;
+        if day >= HISTORY_DAYS {
+            node.stir(&mut stream(self.seed, "sparse balances", now_s));
+        }
+        if (now_s - NOW_S).is_multiple_of(DAY_S) {
+            for (place, days) in self.lifetimes().enumerate() {
+                if days.start == day {
+                    node.set_open(place, true);
+                } else if days.end == day {
+                    node.close(place, now_s);
+                }
+            }
+        }
+    }
+}

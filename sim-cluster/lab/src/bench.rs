@@ -138,6 +138,7 @@ fn alone(command: &AloneCommand, extras: Extras<'_>) -> Result<(), ClusterError>
                 days: or_sparse("days", *days, sparse::DAYS),
                 every_h: or_sparse("every", *every, sparse::EVERY_H),
                 model: &need_model(extras.needs_model)?,
+                has_payback_limit: !added.no_payback,
             };
             if is_sparse && *drawn {
                 return Err(usage(

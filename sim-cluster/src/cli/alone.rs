@@ -69,6 +69,9 @@ pub struct AddedToB9 {
     /// Only these variants of --node sparse (separated by commas)
     #[arg(long, value_enum, value_delimiter = ',')]
     pub variants: Vec<SparseVariant>,
+    /// Run the agent without the payback limit
+    #[arg(long)]
+    pub no_payback: bool,
 }
 
 impl AddedToB9 {

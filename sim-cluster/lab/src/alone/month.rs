@@ -2,7 +2,7 @@
 //! none? It does so by the rule, by the learned policy, and by the rule with swaps enabled.
 
 use super::forecasts::{self, ForecastLog};
-use super::run::{Agent, Run, Schedule, simulate};
+use super::run::{Agent, Fees, Run, Schedule, simulate};
 use super::traffic::{KINDS, Kind, Steady};
 use super::{column, drive, exactly, mean, ratio, row, with_interval};
 use debal_bench::BenchError;
@@ -36,14 +36,18 @@ pub struct Options<'a> {
     pub every_h: u64,
     /// The learned policy.
     pub model: &'a NeedModel,
+    pub has_payback_limit: bool,
 }
 
 impl Options<'_> {
     pub fn report(&self, state: &str, rows: Vec<Row>) -> Report {
-        let graph = match self.seeds.start() {
+        let mut graph = match self.seeds.start() {
             1 => format!("{} days", self.days),
             first => format!("{} days from seed {first}", self.days),
         };
+        if !self.has_payback_limit {
+            graph.push_str(", no payback limit");
+        }
         let seeds = self.seeds.clone().count() as u64;
         Report { experiment: "b9".to_owned(), graph, seeds, state: state.to_owned(), rows }
     }
@@ -61,14 +65,14 @@ async fn months(
         history_days: HISTORY_DAYS,
         days: options.days,
         every_h: options.every_h,
-        fees_every_h: (kind.rules != FIXED_FEES).then_some(options.every_h),
-        has_fees_in_history: true,
+        fees: if kind.rules == FIXED_FEES { Fees::Never } else { Fees::Always },
     };
     let month = async |agent: Option<Agent<'_>>| {
         let (node, customers) = Steady::new(kind, seed, drawn)?;
         simulate(node, customers, schedule, agent).await
     };
-    let rule = Agent { model: None, swaps: false, kill_seed: Some(seed) };
+    let has_payback_limit = options.has_payback_limit;
+    let rule = Agent { model: None, swaps: false, has_payback_limit, kill_seed: Some(seed) };
     let arms = [
         month(Some(rule)).await?,
         month(Some(Agent { model: Some(options.model), ..rule })).await?,

@@ -9,6 +9,8 @@ use debal_fees::state::{FailedForward, Forward};
 use debal_fees::{NodeState, Rules};
 use debal_keeper::StateSource;
 use debal_keeper::keeper::SALES_DAYS;
+use debal_keeper::pass::FeePolicies;
+use debal_liquidity::payback::INCOME_DAYS;
 use debal_liquidity::{Method, Need, Quote, Reason};
 use debal_rebalance::map::Policy;
 use debal_rebalance::model::{Line, Network};
@@ -61,6 +63,9 @@ pub struct RoutingNode {
     pub failed: Vec<FailedForward>,
     /// Whether every peer sells swaps.
     pub swaps: bool,
+    /// Whether the next pass decides fees.
+    pub are_fees_due: bool,
+    decided_fees: FeePolicies,
     rules: Arc<Rules>,
     /// Without channels or forwards.
     blank: NodeState,
@@ -89,6 +94,8 @@ impl RoutingNode {
             forwards: Vec::new(),
             failed: Vec::new(),
             swaps: false,
+            are_fees_due: false,
+            decided_fees: FeePolicies::new(),
             rules: Arc::new(fees::compile(rules).map_err(broken)?),
             blank,
         })
@@ -126,6 +133,11 @@ impl RoutingNode {
     pub fn forwards_since(&self, since_s: u64) -> &[Forward] {
         let since_s = since_s.cast_signed();
         &self.forwards[self.forwards.partition_point(|forward| forward.timestamp < since_s)..]
+    }
+
+    pub fn fees_since_msat(&self, since_s: u64) -> u64 {
+        let forwards = self.forwards_since(since_s).iter();
+        forwards.filter_map(|forward| forward.fee_msat).sum::<i64>().unsigned_abs()
     }
 
     fn channel(&self, id: u64) -> Option<&OwnChannel> {
@@ -173,15 +185,24 @@ impl RoutingNode {
         }
     }
 
-    /// Applies the fee rules.
-    pub fn set_fees(&mut self, now_s: u64) {
+    fn new_policies(&self, state: &NodeState) -> FeePolicies {
         let records = self.channels.iter().map(|channel| (channel.state.chan_id, &channel.record));
-        let history = FeeHistory { forwards: &self.forwards, channels: records.collect(), now_s };
-        let rates = history.new_rates(&self.rules, &self.snapshot(now_s));
+        let now_s = state.node.now.unsigned_abs();
+        FeeHistory { forwards: &self.forwards, channels: records.collect(), now_s }
+            .new_policies(&self.rules, state)
+    }
+
+    /// Applies the fee rules outside a pass, as `debal fees daemon` does.
+    pub fn apply_rules(&mut self, now_s: u64) {
+        self.decided_fees = self.new_policies(&self.snapshot(now_s));
+        self.set_decided_fees(now_s);
+    }
+
+    pub fn set_decided_fees(&mut self, now_s: u64) {
         for channel in &mut self.channels {
-            if let Some(ppm) = rates.get(&channel.state.chan_id) {
-                channel.state.local_policy.fee_ppm = ppm.cast_signed();
-                channel.record.note_rate(*ppm, now_s);
+            if let Some(policy) = self.decided_fees.remove(&channel.state.chan_id) {
+                channel.state.local_policy = policy;
+                channel.record.note_rate(policy.fee_ppm.unsigned_abs(), now_s);
             }
         }
     }
@@ -257,6 +278,17 @@ impl StateSource for RoutingNode {
                 forward.amt_out_sat.unsigned_abs();
         }
         sales_sat
+    }
+
+    fn income_msat(&mut self, now_s: u64) -> Option<u64> {
+        Some(self.fees_since_msat(now_s - INCOME_DAYS * DAY_S))
+    }
+
+    fn decide_fees(&mut self, _: &Rules, state: &NodeState) -> FeePolicies {
+        if self.are_fees_due {
+            self.decided_fees = self.new_policies(state);
+        }
+        self.decided_fees.clone()
     }
 
     async fn quotes(&mut self, need: &Need) -> Vec<Result<Quote, Reason>> {

@@ -8,12 +8,14 @@ use super::job::NOW_S;
 use super::listed::Listed;
 use super::node::RoutingNode;
 use super::{DAY_S, HOUR_S, broken};
+use async_trait::async_trait;
 use debal_bench::BenchError;
 use debal_keeper::keeper::Last;
+use debal_keeper::pass::{Round, run_round};
 use debal_keeper::{Advisor, ApprovalQueue, Book, Keeper, Terms};
 use debal_learn::needs::NeedModel;
-use debal_liquidity::{Method, Outcome, Policy, Proposal};
-use debal_train::keeper::TERMS;
+use debal_liquidity::{Method, Outcome, Proposal};
+use debal_train::keeper::{TERMS, policy};
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 use sim_cluster::random::stream;
@@ -23,8 +25,6 @@ use std::sync::Arc;
 /// The defaults of `swaps.max_fee_ppm` and `swaps.fees_day_sat`.
 const SWAP_FEE_MAX_PPM: u32 = 2_500;
 const SWAP_DAY_MSAT: u64 = 5_000_000;
-/// Refills between two pauses, as in the agent.
-const AT_ONCE: usize = 5;
 /// The agent observes the end of the history.
 const OBSERVED_H: u64 = 7 * 24;
 /// The share of rebalances in which a kill is due, and within how many turns of the scheduler.
@@ -43,10 +43,19 @@ pub struct Schedule {
     /// At least a week.
     pub history_days: u64,
     pub days: u64,
-    /// The intervals of the liquidity manager, and of the fee rules if they change anything.
+    /// The interval between the agent's rounds.
     pub every_h: u64,
-    pub fees_every_h: Option<u64>,
-    pub has_fees_in_history: bool,
+    pub fees: Fees,
+}
+
+/// When the node's rule file is applied.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Fees {
+    Never,
+    /// In every pass, and also without an agent.
+    Always,
+    /// In one pass a day. The learner keeps a rate for that long, so more would change nothing.
+    Daily,
 }
 
 #[derive(Clone, Copy)]
@@ -54,6 +63,7 @@ pub struct Agent<'a> {
     /// The learned policy; otherwise the rule decides.
     pub model: Option<&'a NeedModel>,
     pub swaps: bool,
+    pub has_payback_limit: bool,
     /// With a seed, the agent keeps its book on disk, and is killed in some of its rebalances.
     pub kill_seed: Option<u64>,
 }
@@ -96,8 +106,7 @@ impl Run {
     }
 
     pub fn net_sat(&self) -> f64 {
-        let forwards = self.node.forwards_since(self.start_s).iter();
-        forwards.filter_map(|forward| forward.fee_msat).sum::<i64>() as f64 / 1e3 - self.spent_sat()
+        self.node.fees_since_msat(self.start_s) as f64 / 1e3 - self.spent_sat()
     }
 
     fn note_circular(&mut self, peer: &str, msat: u64, now_s: u64) -> Result<(), BenchError> {
@@ -108,22 +117,23 @@ impl Run {
         check_budget(self.circular.iter().filter(|cost| cost.peer == peer), DAY_S, peer_msat, now_s)
     }
 
-    /// A swap that completes at once, from a wallet without limit.
+    /// A swap that completes at once, from a wallet without limit. Returns whether the limits still
+    /// allowed it, after the earlier swaps of its pass.
     fn swap(
         &mut self,
         queue: &ApprovalQueue,
         proposal: &Proposal,
         now_s: u64,
-    ) -> Result<(), BenchError> {
+    ) -> Result<bool, BenchError> {
         let policy = queue.policy();
         let cost_msat = proposal.quote.cost_msat;
         let held = queue.update(|book| book.reserve(proposal, &policy, now_s)).map_err(broken)?;
-        let held = held.map_err(broken)?;
+        let Ok(held) = held else { return Ok(false) };
         self.node.swap_in(held.channel, proposal.quote.amount_sat)?;
         let moved = Outcome::Moved { cost_msat };
         queue.update(|book| book.finish(held.id, moved, now_s)).map_err(broken)?;
         self.swaps.push(Cost { at_s: now_s, peer: proposal.need.peer.clone(), msat: cost_msat });
-        check_budget(self.swaps.iter(), DAY_S, SWAP_DAY_MSAT, now_s)
+        check_budget(self.swaps.iter(), DAY_S, SWAP_DAY_MSAT, now_s).map(|()| true)
     }
 }
 
@@ -140,6 +150,8 @@ struct Manager<'a> {
     directory: &'a Path,
     keeper: Keeper<'a>,
     kills: Option<ChaCha8Rng>,
+    fees: Fees,
+    fees_decided_s: u64,
 }
 
 /// A keeper that knows nothing but its files.
@@ -156,13 +168,13 @@ async fn start<'a>(
     if let Some(model) = agent.model {
         desk.set_advisor(Advisor::deciding(model.clone()));
     }
+    let mut policy = policy(agent.has_payback_limit);
     if agent.swaps {
-        let mut policy = Policy::from(&TERMS);
         policy.swap_fee_max_ppm = SWAP_FEE_MAX_PPM;
         policy.limits.swap_day_msat = SWAP_DAY_MSAT;
         policy.limits.total_day_msat += SWAP_DAY_MSAT;
-        desk.set_policy(policy);
     }
+    desk.set_policy(policy);
     let state = Some(directory.to_owned());
     let mut keeper =
         Keeper { desk, node, state, tell: Box::new(drop), graph_s: 0, last: Last::default() };
@@ -172,33 +184,56 @@ async fn start<'a>(
     Ok(keeper)
 }
 
-impl Manager<'_> {
-    async fn round(&mut self, run: &mut Run, now_s: u64) -> Result<(), BenchError> {
-        for _ in 0..AT_ONCE {
-            let proposals = self.keeper.plan(&mut run.node, now_s).await.map_err(broken)?;
-            let Some(best) = proposals.first() else { break };
-            if best.quote.method == Method::Swap {
-                run.swap(&self.keeper.desk, best, now_s)?;
-                continue;
-            }
-            let kill_after = self.kills.as_mut().and_then(|rng| {
-                let is_due = rng.random_bool(KILL_SHARE);
-                Some(rng.random_range(0..KILL_TURNS)).filter(|_| is_due)
-            });
-            let before_msat = run.node.funds_msat();
-            let is_killed = tokio::select! {
-                biased;
-                done = self.keeper.pay_circular(best, now_s) => done.map(|_| false).map_err(broken)?,
-                () = turns(kill_after.unwrap_or(0)), if kill_after.is_some() => true,
-            };
-            if is_killed {
-                run.kills += 1;
-                self.keeper = start(self.agent, self.network, self.directory).await?;
-            }
-            let cost_msat = before_msat.saturating_sub(run.node.funds_msat());
-            run.note_circular(&best.need.peer, cost_msat, now_s)?;
+/// One round of an agent.
+struct AgentRound<'a, 'b> {
+    manager: &'b mut Manager<'a>,
+    run: &'b mut Run,
+    now_s: u64,
+}
+
+#[async_trait(?Send)]
+impl Round for AgentRound<'_, '_> {
+    type Error = BenchError;
+
+    async fn pass(&mut self) -> Result<Vec<Proposal>, BenchError> {
+        let Self { manager, run, now_s } = self;
+        run.node.are_fees_due = match manager.fees {
+            Fees::Never => false,
+            Fees::Always => true,
+            Fees::Daily => *now_s >= manager.fees_decided_s + DAY_S,
+        };
+        if run.node.are_fees_due {
+            manager.fees_decided_s = *now_s;
         }
-        Ok(())
+        let proposals = manager.keeper.plan(&mut run.node, *now_s).await.map_err(broken)?;
+        run.node.set_decided_fees(*now_s);
+        Ok(proposals)
+    }
+
+    async fn execute(&mut self, proposal: &Proposal) -> Result<bool, BenchError> {
+        let Self { manager, run, now_s } = self;
+        if proposal.quote.method == Method::Swap {
+            return run.swap(&manager.keeper.desk, proposal, *now_s);
+        }
+        let kill_after = manager.kills.as_mut().and_then(|rng| {
+            let is_due = rng.random_bool(KILL_SHARE);
+            Some(rng.random_range(0..KILL_TURNS)).filter(|_| is_due)
+        });
+        let before_msat = run.node.funds_msat();
+        let is_killed = tokio::select! {
+            biased;
+            done = manager.keeper.pay_circular(proposal, *now_s) => {
+                done.map(|_| false).map_err(broken)?
+            }
+            () = turns(kill_after.unwrap_or(0)), if kill_after.is_some() => true,
+        };
+        if is_killed {
+            run.kills += 1;
+            manager.keeper = start(manager.agent, manager.network, manager.directory).await?;
+        }
+        let cost_msat = before_msat.saturating_sub(run.node.funds_msat());
+        run.note_circular(&proposal.need.peer, cost_msat, *now_s)?;
+        Ok(true)
     }
 }
 
@@ -218,7 +253,9 @@ pub async fn simulate(
     if let Some(agent) = agent {
         let keeper = start(agent, network, directory).await?;
         let kills = agent.kill_seed.map(|seed| stream(seed, "kills", 0));
-        manager = Some(Manager { agent, network, directory, keeper, kills });
+        let fees = schedule.fees;
+        manager =
+            Some(Manager { agent, network, directory, keeper, kills, fees, fees_decided_s: 0 });
     }
     let first_h = schedule.history_days * 24;
     let end_h = first_h + schedule.days * 24;
@@ -238,16 +275,14 @@ pub async fn simulate(
             run.node.observe(now_s);
         }
         match &mut manager {
-            Some(manager) if is_measured && is_pass => manager.round(&mut run, now_s).await?,
-            None if is_measured && hour.is_multiple_of(24) => {
-                run.forecasts.note(&mut run.node, (hour - first_h) / 24, now_s).await?;
+            Some(manager) if is_measured && is_pass => {
+                run_round(&mut AgentRound { manager, run: &mut run, now_s }).await?;
             }
+            _ if is_pass && schedule.fees == Fees::Always => run.node.apply_rules(now_s),
             _ => {}
         }
-        if schedule.fees_every_h.is_some_and(|every_h| hour.is_multiple_of(every_h))
-            && (is_measured || schedule.has_fees_in_history)
-        {
-            run.node.set_fees(now_s);
+        if agent.is_none() && is_measured && hour.is_multiple_of(24) {
+            run.forecasts.note(&mut run.node, (hour - first_h) / 24, now_s).await?;
         }
         customers.hour(&mut run.node, now_s + HOUR_S);
     }

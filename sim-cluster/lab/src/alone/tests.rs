@@ -44,7 +44,13 @@ fn wishes_on_a_graph_are_repeatable_and_a_graph_without_any_is_refused() {
 #[test]
 fn a_node_whose_payments_flow_one_way_earns_more_with_the_keeper() {
     let model = NeedModel::read(needs::MODEL).unwrap();
-    let options = month::Options { seeds: 1..=2, days: 14, every_h: 24, model: &model };
+    let options = month::Options {
+        seeds: 1..=2,
+        days: 14,
+        every_h: 24,
+        model: &model,
+        has_payback_limit: true,
+    };
     let report = month::run(None, false, &options, &mut |_| {}).unwrap();
     for arm in ["one way", "one way, learned", "one way, swaps"] {
         assert!(figure(&report, arm, "gain_percent") > 0.0, "{arm}: {report:?}");
@@ -56,7 +62,13 @@ fn a_node_whose_payments_flow_one_way_earns_more_with_the_keeper() {
 #[test]
 fn the_sparse_node_has_three_paired_arms_and_scored_forecasts() {
     let model = NeedModel::read(needs::MODEL).unwrap();
-    let options = month::Options { seeds: 2..=2, days: 7, every_h: 24, model: &model };
+    let options = month::Options {
+        seeds: 2..=2,
+        days: 7,
+        every_h: 24,
+        model: &model,
+        has_payback_limit: true,
+    };
     let report = sparse::run(&[SparseVariant::Base], &options, &mut |_| {}).unwrap();
     let base = |metric: &str| figure(&report, "base", metric);
     for arm in ["rebalancing", "fees"] {

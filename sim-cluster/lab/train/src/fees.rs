@@ -1,12 +1,13 @@
 //! The fee rules of a simulated node, shared by B9 and B11. The fee history is kept in memory.
 
-use debal_fees::state::Forward;
+use debal_fees::state::{Forward, Policy};
 use debal_fees::{Advice, Adviser, Ask, Fault, NodeState, Options, Rules, evaluate_advised};
 use debal_fees_learn::choose::Bounds;
 use debal_fees_learn::demand::Reign;
 use debal_fees_learn::learner::{Learner, Past, Verdict};
 use debal_fees_learn::span::{self, Sample, Span};
 use debal_fees_learn::supply::Inbound;
+use debal_keeper::pass::FeePolicies;
 use std::collections::BTreeMap;
 
 /// The file that `debal init` writes as `learned-fees.conf`.
@@ -98,14 +99,15 @@ impl FeeHistory<'_> {
         learner.judge(&past, ask.chan_id)
     }
 
-    /// By channel: the rates that `rules` change.
-    pub fn new_rates(&self, rules: &Rules, state: &NodeState) -> BTreeMap<u64, u64> {
-        let decisions = evaluate_advised(rules, state, Some(self)).decisions.into_iter();
-        decisions
-            .filter_map(|decision| {
-                Some((decision.chan_id, u64::try_from(decision.update?.fee_ppm).ok()?))
-            })
-            .collect()
+    /// The policies that `rules` change. The simulated customers react to the rate only.
+    pub fn new_policies(&self, rules: &Rules, state: &NodeState) -> FeePolicies {
+        let decisions = evaluate_advised(rules, state, Some(self)).decisions;
+        let changed =
+            decisions.into_iter().zip(&state.channels).filter_map(|(decision, channel)| {
+                let fee_ppm = i64::try_from(decision.update?.fee_ppm).ok()?;
+                Some((channel.chan_id, Policy { fee_ppm, ..channel.local_policy }))
+            });
+        changed.collect()
     }
 }
 

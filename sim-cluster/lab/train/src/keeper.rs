@@ -2,25 +2,24 @@
 
 use debal_fees::NodeState;
 use debal_fees::state::StateError;
-use debal_keeper::{Mode, Terms};
+use debal_keeper::Terms;
+use debal_liquidity::payback::Scope;
 use debal_rebalance::map::Policy;
 use serde_json::{Value, json};
 
 /// The agent's defaults, but for the mode.
-pub const TERMS: Terms = Terms {
-    mode: Mode::Act,
-    target_ppm: 500_000,
-    band_ppm: 50_000,
-    floor_ppm: 500_000,
-    fee_max_ppm: 1_000,
-    hour_msat: 1_000_000,
-    day_msat: 5_000_000,
-    peer_msat: 2_000_000,
-    cooldown_s: 86_400,
-    demand_days: 7,
-    horizon_h: 168,
-    margin_ppm: 200_000,
-};
+pub const TERMS: Terms = Terms::DEFAULT;
+
+/// The policy of the configuration that `debal init` writes, in `act` mode.
+#[doc(hidden)]
+#[must_use]
+pub fn policy(has_payback_limit: bool) -> debal_liquidity::Policy {
+    let mut policy = Terms::default_policy();
+    if !has_payback_limit {
+        policy.payback.scope = Scope::Off;
+    }
+    policy
+}
 
 /// The fee rules of an agent without a rule file.
 pub const FIXED_FEES: &str = "[default]\nstrategy = ignore\n";

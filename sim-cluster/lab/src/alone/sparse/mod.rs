@@ -6,7 +6,7 @@ mod world;
 
 use super::forecasts::{self, ForecastLog};
 use super::month::Options;
-use super::run::{Agent, Run, Schedule, simulate};
+use super::run::{Agent, Fees, Run, Schedule, simulate};
 use super::{column, drive, exactly, mean, ratio, row, with_interval};
 use clap::ValueEnum as _;
 use debal_bench::BenchError;
@@ -56,13 +56,16 @@ async fn run_seed(variant: Variant, seed: u64, options: &Options<'_>) -> Result<
             history_days: HISTORY_DAYS,
             days: options.days,
             every_h: options.every_h,
-            // The learner keeps a rate for a day, so further passes would change nothing.
-            fees_every_h: (rules == LEARNED_FEES).then_some(24),
-            has_fees_in_history: false,
+            fees: if rules == LEARNED_FEES { Fees::Daily } else { Fees::Never },
         };
         simulate(world.node(rules)?, &world, schedule, agent).await
     };
-    let agent = Agent { model: Some(options.model), swaps: false, kill_seed: None };
+    let agent = Agent {
+        model: Some(options.model),
+        swaps: false,
+        has_payback_limit: options.has_payback_limit,
+        kill_seed: None,
+    };
     let off = arm(FIXED_FEES, None).await?;
     Ok(Seed {
         books: Books::new(&world, &off, options.days),
@@ -146,13 +149,8 @@ mod tests {
 
     fn unmanaged(variant: Variant, seed: u64, days: u64) -> (World, Run) {
         let world = World::new(variant, seed, days);
-        let schedule = Schedule {
-            history_days: HISTORY_DAYS,
-            days,
-            every_h: 24,
-            fees_every_h: None,
-            has_fees_in_history: false,
-        };
+        let schedule =
+            Schedule { history_days: HISTORY_DAYS, days, every_h: 24, fees: Fees::Never };
         let run = drive(simulate(world.node(FIXED_FEES).unwrap(), &world, schedule, None)).unwrap();
         (world, run)
     }

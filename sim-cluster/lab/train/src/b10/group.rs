@@ -12,8 +12,8 @@ use debal_cycles::limits::{INVOICE_EXPIRY_S, OBSERVATIONS};
 use debal_cycles::{
     AmountTag, ChannelState, Conditions, CreditLimits, Cycle, CycleId, Effect, Epoch, EpochEffect,
     EpochInput, EpochView, Forward, Input, InvoiceTerms, LoneQuote, Member, Message, NodeKey,
-    NodeState, Observation, Offers, Outcome, OwnCycle, PaymentHash, Plan, PlanRequest, Summary,
-    Task,
+    NodeState, Observation, Offers, Outcome, OwnCycle, PaybackRoom, PaymentHash, Plan, PlanRequest,
+    Summary, Task,
 };
 use debal_joint::{Planner, Prior};
 use debal_types::Bounded;
@@ -28,6 +28,11 @@ pub(crate) trait Manager {
     fn offers(&self, world: &World<'_>, now_s: u64) -> Offers;
     /// The remaining budget, after the cycles of `member`.
     fn cycle_budget_msat(&self, member: &Member, now_s: u64) -> u64;
+
+    /// The remainder of the payback limit. It follows [`Self::cycle_budget_msat`].
+    fn payback_room(&self, _member: &Member, _now_s: u64) -> PaybackRoom {
+        PaybackRoom::default()
+    }
 }
 
 impl Manager for Lone {
@@ -215,6 +220,7 @@ impl<'a, M: Manager> Run<'a, M> {
         let (world, agent) = (&self.world, &mut self.agents[place]);
         let mut conditions = Conditions::default();
         conditions.budget_msat = agent.budget_msat(self.now_s);
+        conditions.payback = agent.lone.payback_room(&agent.member, self.now_s);
         conditions.online = self.places.keys().copied().collect();
         agent.member.set_conditions(conditions);
         let channels = world.network.leaving[agent.node].iter().map(|number| {

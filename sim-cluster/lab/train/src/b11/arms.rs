@@ -14,7 +14,7 @@ use crate::b10::arm::{EPOCH_S, START_S, Tally, blank};
 use crate::b10::group::Run;
 use crate::b10::world::{World, key};
 use crate::fees::LEARNED_FEES;
-use crate::keeper::FIXED_FEES;
+use crate::keeper::{FIXED_FEES, policy};
 use debal_cycles::limits::KEPT_TURNS;
 use debal_cycles::{Cycle, Outcome};
 use debal_joint::{Planner, Prior};
@@ -146,16 +146,21 @@ impl Simulation<'_> {
 
     fn managers(&self, world: &World<'_>) -> Result<Vec<LiquidityManager>, Error> {
         let rules = if self.job.arm.learns_fees() { LEARNED_FEES } else { FIXED_FEES };
-        let manager =
-            |node: &usize| LiquidityManager::new(world, *node, self.advisor.clone(), rules);
+        let manager = |node: &usize| {
+            LiquidityManager::new(
+                world,
+                *node,
+                policy(self.job.has_payback_limit),
+                self.advisor.clone(),
+                rules,
+            )
+        };
         world.members.iter().map(manager).collect()
     }
 
     /// The learner keeps a rate for a day, so further passes of the rules would change nothing.
-    fn set_fees(&self, world: &mut World<'_>, manager: &LiquidityManager, now_s: u64) {
-        if self.job.arm.learns_fees() && is_due(now_s, DAY_S) {
-            manager.set_fees(world, &self.traffic.histories, now_s);
-        }
+    const fn sets_fees(&self, now_s: u64) -> bool {
+        self.job.arm.learns_fees() && is_due(now_s, DAY_S)
     }
 
     /// The places of all members, in the order in which they act in this step.
@@ -220,8 +225,8 @@ impl Simulation<'_> {
         let mut planners: Vec<Planner> =
             world.members.iter().map(|node| blank.fork(key(*node))).collect();
         for now_s in steps(self.span_s()) {
-            for manager in &managers {
-                self.set_fees(world, manager, now_s);
+            for manager in managers.iter_mut().filter(|_| self.sets_fees(now_s)) {
+                manager.set_fees(world, &self.traffic.histories, None, now_s)?;
             }
             for place in self.due(world, now_s) {
                 let manager = &mut managers[place];
@@ -245,8 +250,9 @@ impl Simulation<'_> {
     fn together(&mut self, world: &mut World<'_>) -> Result<Tally, Error> {
         let mut run = Run::new(world.clone(), Prior::Model, self.managers(world)?);
         for now_s in steps(self.span_s()) {
-            for agent in &run.agents {
-                self.set_fees(&mut run.world, &agent.lone, now_s);
+            for agent in run.agents.iter_mut().filter(|_| self.sets_fees(now_s)) {
+                let histories = &self.traffic.histories;
+                agent.lone.set_fees(&mut run.world, histories, Some(&agent.member), now_s)?;
             }
             let due = self.due(&run.world, now_s);
             if !due.is_empty() {

@@ -3,9 +3,11 @@
 //! As on a real node, another member's circular payment looks like a customer's. The agent hides
 //! the group's cycles, so they are not recorded.
 
+use super::DAY_S;
 use crate::b10::world::{Network, World, channel};
 use crate::fees::ChannelRecord;
 use debal_fees::state::{FailedForward, Forward};
+use debal_liquidity::payback::INCOME_DAYS;
 use std::collections::BTreeMap;
 
 /// One node's forwards, oldest first.
@@ -15,9 +17,16 @@ pub(super) struct History {
     pub(super) failed: Vec<FailedForward>,
     /// By channel, also from before the recording: an agent reads its node's last 90 days.
     pub(super) sales_sat: BTreeMap<u64, u64>,
+    /// By day, likewise.
+    fees_msat: BTreeMap<u64, u64>,
 }
 
 impl History {
+    /// The fees by which the payback limit of a large node grows.
+    pub(super) fn income_msat(&self, now_s: u64) -> u64 {
+        self.fees_msat.range(now_s / DAY_S + 1 - INCOME_DAYS..).map(|(_, msat)| msat).sum()
+    }
+
     pub(super) fn forwards_since(&self, since_s: u64) -> &[Forward] {
         let since_s = since_s.cast_signed();
         &self.forwards[self.forwards.partition_point(|forward| forward.timestamp < since_s)..]
@@ -100,6 +109,7 @@ impl Histories {
             let sat = out_msat / 1_000;
             if failed.is_none() {
                 *self.nodes[node].sales_sat.entry(chan_id_out).or_default() += sat;
+                *self.nodes[node].fees_msat.entry(now_s / DAY_S).or_default() += in_msat - out_msat;
                 volume.day_sold_sat += sat as f64;
                 volume.week_sold_sat += sat as f64;
                 volume.last_sale_s = now_s;

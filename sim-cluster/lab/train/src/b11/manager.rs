@@ -1,7 +1,7 @@
-//! A member's liquidity manager: the keeper's passes, and its book.
+//! A member's liquidity manager: the agent's passes, and its book.
 //!
-//! The keeper gets no graph, so it searches for no route. The planner, as a group of one, supplies
-//! the lone quotes and routes instead, within the keeper's bids and asks.
+//! A pass gets no graph, so it searches for no route. The planner, as a group of one, supplies
+//! the lone quotes and routes instead, within the pass's bids and asks.
 
 use super::history::{Histories, History};
 use super::{DAY_S, failure};
@@ -13,67 +13,47 @@ use crate::fees::{self, FeeHistory};
 use crate::keeper::{TERMS, node_state};
 use async_trait::async_trait;
 use debal_cycles::{
-    Attempt, ChannelSummary, Credit, Cycle, Member, Offers, Outcome, Summary, Tiers,
+    Attempt, ChannelSummary, Credit, Cycle, Member, Offers, Outcome, PaybackRoom, Summary, Tiers,
 };
 use debal_fees::{NodeState, Rules};
 use debal_joint::Planner;
-use debal_keeper::keeper::Last;
-use debal_keeper::look::{Look, Still};
-use debal_keeper::{Advisor, ApprovalQueue, Book, GroupOffers, GroupTerms, Keeper, StateSource};
+use debal_keeper::look::Look;
+use debal_keeper::pass::{Advisers, FeePolicies, Inputs, Memory};
+use debal_keeper::{Advisor, ApprovalQueue, Book, BookError, GroupOffers, GroupTerms, payback};
 use debal_liquidity::{
-    Limit, Method, Need, Quote, Reason, Remaining, Reservation, Source, Spent, choose,
+    Limit, Method, Need, Policy, Quote, Reason, Remaining, Reservation, Source, Spent, choose,
 };
 use debal_rebalance::node::{Channel, Graph, Info};
 use debal_types::{Bounded, ChannelId};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-/// The defaults of `policy.lend_band`, `caps.exposure_sat` and `caps.cycles_per_plan`.
-const LEND_BAND_PPM: u32 = 200_000;
-const EXPOSURE_SAT: u64 = 20_000_000;
+/// The default of `caps.cycles_per_plan`.
 const CYCLES_PER_PLAN: usize = 32;
 const HEIGHT: u32 = 900_000;
 
 /// Lone quotes, by target channel.
 pub(super) type Quotes = BTreeMap<u64, Vec<Quote>>;
 
-/// The inputs and the results of one pass.
-struct Pass {
-    state: Option<(Arc<Rules>, NodeState)>,
-    sales_sat: BTreeMap<u64, u64>,
-    terms: GroupTerms,
-    cycle_costs: Spent,
+/// The fee learner and the route search of one pass.
+struct PassAdvisers<'a> {
+    /// Absent in a pass that sets no fees.
+    fee_history: Option<FeeHistory<'a>>,
     quotes: Quotes,
+    /// The needs for which quotes were requested.
     needs: BTreeMap<u64, Need>,
-    offers: GroupOffers,
 }
 
 #[async_trait(?Send)]
-impl StateSource for Pass {
-    async fn state(&mut self, _: u64) -> Result<(Arc<Rules>, NodeState), String> {
-        self.state.take().ok_or_else(|| "a pass has read the node twice".to_owned())
-    }
-
-    fn sales_sat(&mut self) -> BTreeMap<u64, u64> {
-        std::mem::take(&mut self.sales_sat)
+impl Advisers for PassAdvisers<'_> {
+    fn fees(&mut self, rules: &Rules, state: &NodeState) -> FeePolicies {
+        let history = self.fee_history.as_ref();
+        history.map(|history| history.new_policies(rules, state)).unwrap_or_default()
     }
 
     async fn quotes(&mut self, need: &Need) -> Vec<Result<Quote, Reason>> {
         self.needs.insert(need.channel, need.clone());
         self.quotes.remove(&need.channel).unwrap_or_default().into_iter().map(Ok).collect()
-    }
-
-    async fn elsewhere(&mut self) -> [u64; 2] {
-        [self.cycle_costs.hour_msat, self.cycle_costs.day_msat]
-    }
-
-    async fn group(&mut self) -> Option<GroupTerms> {
-        Some(self.terms.clone())
-    }
-
-    fn offer(&mut self, offers: GroupOffers, _: Option<&Graph>) {
-        self.offers = offers;
     }
 }
 
@@ -109,9 +89,9 @@ impl LoneOffers {
 
 pub(super) struct LiquidityManager {
     pub(super) node: usize,
-    desk: Arc<ApprovalQueue>,
-    last: Last,
-    rules: Arc<Rules>,
+    queue: ApprovalQueue,
+    memory: Memory,
+    rules: Rules,
     /// Without forwards.
     state: NodeState,
     /// The results of the last pass, and its time.
@@ -124,11 +104,13 @@ impl LiquidityManager {
     pub(super) fn new(
         world: &World<'_>,
         node: usize,
+        policy: Policy,
         advisor: Advisor,
         rules: &str,
     ) -> Result<Self, Error> {
-        let desk = Arc::new(ApprovalQueue::new(TERMS, Book::default()));
-        desk.set_advisor(advisor);
+        let queue = ApprovalQueue::new(TERMS, Book::default());
+        queue.set_policy(policy);
+        queue.set_advisor(advisor);
         let channels = world.network.leaving[node].iter().map(|number| {
             let arc = &world.network.arcs[*number];
             (channel(*number).0, arc.capacity_sat, arc.policy)
@@ -137,9 +119,9 @@ impl LiquidityManager {
         state.node.block_height = HEIGHT.into();
         Ok(Self {
             node,
-            desk,
-            last: Last::default(),
-            rules: Arc::new(fees::compile(rules).map_err(failure)?),
+            queue,
+            memory: Memory::default(),
+            rules: fees::compile(rules).map_err(failure)?,
             state,
             needs: BTreeMap::new(),
             offers: GroupOffers::default(),
@@ -177,22 +159,30 @@ impl LiquidityManager {
         state
     }
 
-    /// Applies the fee rules.
-    pub(super) fn set_fees(&self, world: &mut World<'_>, histories: &Histories, now_s: u64) {
+    /// Runs a pass that also decides fees, and sets them.
+    pub(super) fn set_fees(
+        &mut self,
+        world: &mut World<'_>,
+        histories: &Histories,
+        member: Option<&Member>,
+        now_s: u64,
+    ) -> Result<(), Error> {
         let history = &histories.nodes[self.node];
         let arcs = world.network.leaving[self.node].clone();
         let channels =
             arcs.iter().map(|arc| (channel(*arc).0, &histories.channels[*arc])).collect();
-        let rates = FeeHistory { forwards: &history.forwards, channels, now_s }
-            .new_rates(&self.rules, &self.node_state(world, history, now_s));
+        let fee_history = Some(FeeHistory { forwards: &history.forwards, channels, now_s });
+        let advisers = PassAdvisers { fee_history, quotes: Quotes::new(), needs: BTreeMap::new() };
+        let policies = self.decide(world, history, member, advisers, now_s)?;
         for arc in arcs {
-            if let Some(ppm) = rates.get(&channel(arc).0) {
-                world.set_fee(arc, *ppm);
+            if let Some(policy) = policies.get(&channel(arc).0) {
+                world.set_fee(arc, policy.fee_ppm.unsigned_abs());
             }
         }
+        Ok(())
     }
 
-    /// Runs a pass of the keeper, which renews the needs and the offers.
+    /// Runs a pass, which renews the needs and the offers.
     pub(super) fn pass(
         &mut self,
         world: &World<'_>,
@@ -201,48 +191,56 @@ impl LiquidityManager {
         quotes: Quotes,
         now_s: u64,
     ) -> Result<(), Error> {
+        let advisers = PassAdvisers { fee_history: None, quotes, needs: BTreeMap::new() };
+        self.decide(world, history, member, advisers, now_s).map(drop)
+    }
+
+    fn decide(
+        &mut self,
+        world: &World<'_>,
+        history: &History,
+        member: Option<&Member>,
+        mut advisers: PassAdvisers<'_>,
+        now_s: u64,
+    ) -> Result<FeePolicies, Error> {
         let look = self.look(world, now_s);
-        let mut terms = GroupTerms::default();
+        let mut inputs = Inputs::new(&look, &self.rules, self.node_state(world, history, now_s));
+        inputs.sales_sat = history.sales_sat.clone();
+        inputs.income_msat = Some(history.income_msat(now_s));
+        let mut terms = GroupTerms::with_default_limits();
         terms.public = look.channels.iter().map(|channel| channel.id).collect();
         terms.has_partners = member.is_some();
-        terms.lend_band_ppm = LEND_BAND_PPM;
-        terms.exposure_sat = EXPOSURE_SAT;
         if let Some(member) = member {
             let cost = |cycle: &Attempt| {
                 (cycle.peers[0], cycle.started_ms / 1_000, cycle.cost_msat().max(0).unsigned_abs())
             };
             terms.costs = member.committed_since(0).map(cost).collect();
-            let noted = self.desk.update(|book| debal_keeper::note_cycle_purchases(book, member));
-            noted.map_err(failure)?;
+            inputs.cycle_fees = cycle_costs(member, now_s);
+            let noted = self.queue.update(|book| debal_keeper::note_cycle_purchases(book, member));
+            noted.and_then(|()| self.mirror_cycles(member, now_s)).map_err(failure)?;
         }
-        let mut pass = Pass {
-            state: Some((Arc::clone(&self.rules), self.node_state(world, history, now_s))),
-            sales_sat: history.sales_sat.clone(),
-            terms,
-            cycle_costs: member.map(|member| cycle_costs(member, now_s)).unwrap_or_default(),
-            quotes,
-            needs: BTreeMap::new(),
-            offers: GroupOffers::default(),
-        };
-        let mut keeper = Keeper {
-            desk: Arc::clone(&self.desk),
-            node: &Still { look: &look, most: BTreeMap::new() },
-            state: None,
-            tell: Box::new(drop),
-            graph_s: 0,
-            last: std::mem::take(&mut self.last),
-        };
-        // Neither the node nor the inputs ever wait, so the pass needs no runtime.
+        inputs.group = Some(terms);
+        // Without a graph nothing waits, so the pass needs no runtime.
         let context = &mut Context::from_waker(Waker::noop());
-        match std::pin::pin!(keeper.plan(&mut pass, now_s)).poll(context) {
-            Poll::Ready(proposals) => proposals.map_err(failure)?,
-            Poll::Pending => return Err(failure("a pass of the liquidity manager has blocked")),
+        let polled = std::pin::pin!(self.queue.run_pass(inputs, &mut self.memory, &mut advisers))
+            .poll(context);
+        let Poll::Ready(decision) = polled else {
+            return Err(failure("a pass of the liquidity manager has blocked"));
         };
-        self.last = keeper.last;
-        self.needs = pass.needs;
-        self.offers = pass.offers;
+        let decision = decision.map_err(failure)?;
+        self.needs = advisers.needs;
+        self.offers = decision.offers.unwrap_or_default();
         self.passed_s = now_s;
-        Ok(())
+        Ok(decision.fees)
+    }
+
+    /// Charges the member's cycles to the budget and to the payback limit.
+    fn mirror_cycles(&self, member: &Member, now_s: u64) -> Result<(), BookError> {
+        let policy = self.queue.policy();
+        self.queue.update(|book| {
+            book.mirror_cycle_fees(cycle_costs(member, now_s));
+            payback::mirror_cycles(book, member, &policy, now_s);
+        })
     }
 
     pub(super) fn has_needs(&self) -> bool {
@@ -250,8 +248,8 @@ impl LiquidityManager {
     }
 
     fn remaining(&self, now_s: u64) -> Remaining {
-        let limits = self.desk.policy().limits;
-        self.desk.book(|book| book.read().remaining(&limits, Method::Cycle, "", now_s))
+        let limits = self.queue.policy().limits;
+        self.queue.book(|book| book.read().remaining(&limits, Method::Cycle, "", now_s))
     }
 
     /// Whether the hourly budget holds it up.
@@ -263,7 +261,7 @@ impl LiquidityManager {
     /// The paid bids of the last pass, and the costs of its sources.
     fn lone_offers(&self) -> LoneOffers {
         let mut channels = BTreeMap::new();
-        self.desk.picture(|picture| {
+        self.queue.picture(|picture| {
             for (channel, _) in &picture.channels {
                 let id = ChannelId(channel.id);
                 let mut summary = ChannelSummary::new(id, channel.local_sat, channel.capacity_sat);
@@ -350,7 +348,7 @@ impl LiquidityManager {
                     booked = debal_liquidity::Outcome::Moved { cost_msat: cycle.fee_msat() };
                     has_moved = true;
                 }
-                let finished = self.desk.update(|book| {
+                let finished = self.queue.update(|book| {
                     if outcome == Outcome::Committed {
                         let amount_sat = cycle.amount_msat() / 1_000;
                         book.note_purchase(
@@ -377,16 +375,16 @@ impl LiquidityManager {
         now_s: u64,
     ) -> Result<Option<Reservation>, Error> {
         let Some((target, quote)) = offers.quote(cycle) else { return Ok(None) };
-        let policy = self.desk.policy();
+        let policy = self.queue.policy();
         let chosen = match self.needs.get(&target) {
             Some(need) => self
-                .desk
+                .queue
                 .book(|book| choose(need, vec![quote.clone()], &policy, book.read(), now_s)),
             None => Err(Vec::new()),
         };
         match chosen.as_deref().map_err(Vec::as_slice) {
             Ok([proposal]) if proposal.quote.amount_sat == quote.amount_sat => {
-                let reserved = self.desk.update(|book| book.reserve(proposal, &policy, now_s));
+                let reserved = self.queue.update(|book| book.reserve(proposal, &policy, now_s));
                 return reserved.map_err(failure)?.map(Some).map_err(failure);
             }
             Ok([smaller]) => offers.change(target, |target| {
@@ -412,7 +410,12 @@ impl Manager for LiquidityManager {
     }
 
     fn cycle_budget_msat(&self, member: &Member, now_s: u64) -> u64 {
-        let mirrored = self.desk.update(|book| book.mirror_cycle_fees(cycle_costs(member, now_s)));
-        mirrored.map_or(0, |()| self.remaining(now_s).msat)
+        self.mirror_cycles(member, now_s).map_or(0, |()| self.remaining(now_s).msat)
+    }
+
+    fn payback_room(&self, member: &Member, now_s: u64) -> PaybackRoom {
+        let policy = self.queue.policy();
+        let offers = member.offers().peers.iter().chain(&self.offers.peers);
+        self.queue.book(|book| payback::cycle_room(book.read(), &policy, offers, now_s))
     }
 }

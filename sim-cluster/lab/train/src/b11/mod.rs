@@ -109,6 +109,9 @@ pub struct Options {
     #[arg(long, value_name = "N", default_value_t = 1)]
     #[arg(value_parser = value_parser!(u8).range(1..=8))]
     months: u8,
+    /// Run the agents without the payback limit
+    #[arg(long)]
+    no_payback: bool,
     /// Threads [default: two, if the machine has them]
     #[arg(long, value_name = "N", value_parser = value_parser!(u8).range(1..))]
     threads: Option<u8>,
@@ -124,6 +127,7 @@ struct Job {
     arm: Arm,
     /// Selects the payments.
     month: u64,
+    has_payback_limit: bool,
 }
 
 /// By group size and arm: the months of the first seed, then those of the next.
@@ -148,8 +152,10 @@ impl Options {
         arms.insert(Arm::Off);
         let (shared, arms): (Vec<Arm>, Vec<Arm>) =
             arms.into_iter().partition(|arm| self.is_shared(*arm));
-        let months =
-            |members, arm| (0..self.months.into()).map(move |month| Job { members, arm, month });
+        let has_payback_limit = !self.no_payback;
+        let months = |members, arm| {
+            (0..self.months.into()).map(move |month| Job { members, arm, month, has_payback_limit })
+        };
         let mut jobs: Vec<Job> =
             shared.iter().flat_map(|arm| months(scale.candidates, *arm)).collect();
         for members in self.sizes() {
@@ -195,6 +201,7 @@ fn measure(
                 let month = month?;
                 let is_served = |size: &usize| options.is_shared(job.arm) || *size == job.members;
                 for size in options.sizes().into_iter().filter(is_served) {
+                    let has_payback_limit = !self.no_payback;
                     let months = results.entry(size).or_default().entry(job.arm).or_default();
                     months.push(month.of_first(size));
                 }

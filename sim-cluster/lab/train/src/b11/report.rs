@@ -26,6 +26,7 @@ pub struct Report {
     seeds: u32,
     first_seed: u32,
     months: u8,
+    payback_limit: bool,
     rows: Vec<Row>,
 }
 
@@ -323,6 +324,7 @@ impl Report {
             seeds: options.seeds,
             first_seed: options.first_seed,
             months: options.months,
+            payback_limit: !options.no_payback,
             rows: results.iter().map(row).collect(),
         }
     }
@@ -374,6 +376,9 @@ impl fmt::Display for Report {
         let Self { graph, world, seeds, first_seed, months, .. } = self;
         writeln!(f, "b11: {graph}; {world} world")?;
         writeln!(f, "seeds: {seeds} from {first_seed}; months per seed: {months}")?;
+        if !self.payback_limit {
+            writeln!(f, "without the payback limit")?;
+        }
         writeln!(f, "± half of the 95 % interval")?;
         let earnings = self.lines(|arm| {
             [

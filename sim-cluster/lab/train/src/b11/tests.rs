@@ -26,7 +26,7 @@ fn every_arm_repeats_and_conserves_funds() {
     let again = Scenario::new(&network, WorldKind::Basic, SMALL, 1);
     let mut payments = BTreeSet::new();
     for arm in [Arm::Off, Arm::Alone, Arm::Fees, Arm::Together] {
-        let job = Job { members: 12, arm, month: 0 };
+        let job = Job { members: 12, arm, month: 0, has_payback_limit: true };
         let (month, world) = arms::simulate(&scenario, job, &model()).unwrap();
         assert_eq!(arms::run(&again, job, &model()).unwrap(), month, "{arm:?}");
         for (arc, balances) in network.arcs.iter().step_by(2).zip(world.local_msat.chunks(2)) {
@@ -56,7 +56,7 @@ fn in_the_hard_world_other_nodes_react_and_each_arm_sets_only_its_members_fees()
     let fitted: Vec<u64> = rates(&scenario.world.network);
     let mut payments = BTreeSet::new();
     for arm in [Arm::Off, Arm::Lndg, Arm::Proportional, Arm::FeesTogether] {
-        let job = Job { members: 4, arm, month: 0 };
+        let job = Job { members: 4, arm, month: 0, has_payback_limit: true };
         let (month, world) = arms::simulate(&scenario, job, &model()).unwrap();
         payments.insert(month.customers.payments);
         for (arc, balances) in network.arcs.iter().step_by(2).zip(world.local_msat.chunks(2)) {

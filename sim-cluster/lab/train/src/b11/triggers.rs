@@ -2,13 +2,9 @@
 
 use super::history::History;
 use crate::b10::world::{World, channel, key};
-use debal_liquidity::{ChannelState, PassTrigger, Request, Thresholds};
+use debal_keeper::Terms;
+use debal_liquidity::{ChannelState, PassTrigger, Request};
 use debal_types::ChannelId;
-use std::time::Duration;
-
-/// The defaults of `policy.kappa` and `policy.theta`. Tau is no longer than one step, so a
-/// forecast could start no pass earlier.
-const THRESHOLDS: Thresholds = Thresholds::new(100_000, 200_000, Duration::ZERO);
 
 /// One member's watch over its node.
 #[derive(Clone, Default)]
@@ -25,7 +21,8 @@ fn requests(world: &World<'_>, node: usize) -> Vec<Request> {
         ChannelState::new(channel(*number).0, key(arc.to).into(), arc.capacity_sat, local_sat)
     };
     let channels: Vec<ChannelState> = world.network.leaving[node].iter().map(state).collect();
-    THRESHOLDS.requests(&channels, |_| None)
+    // Tau is no longer than one step, so a forecast could start no pass earlier.
+    Terms::default_policy().thresholds.requests(&channels, |_| None)
 }
 
 impl NodeWatch {

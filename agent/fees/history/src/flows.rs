@@ -19,7 +19,8 @@ const DEFAULT_CACHE_KIB: i64 = 2_000;
 /// pages are written out and read back for almost every row.
 const INSERT_CACHE_KIB: i64 = 32 * 1_024;
 
-const FORWARD_COLUMNS: &str = "timestamp_ns, channel_in, channel_out, in_msat, out_msat, fee_msat";
+pub(crate) const FORWARD_COLUMNS: &str =
+    "timestamp_ns, channel_in, channel_out, in_msat, out_msat, fee_msat";
 
 /// Steps from channel to channel by the primary key: a year of samples is not read.
 pub(crate) const NEWEST_SAMPLES: &str = "WITH RECURSIVE known (channel) AS ( \
@@ -294,7 +295,7 @@ fn forward(row: &Row<'_>, first: usize) -> rusqlite::Result<Forward> {
     })
 }
 
-fn forward_row(row: &Row<'_>) -> rusqlite::Result<ForwardRow> {
+pub(crate) fn forward_row(row: &Row<'_>) -> rusqlite::Result<ForwardRow> {
     Ok(ForwardRow {
         timestamp_ns: row.get(0)?,
         channel_in: row.get::<_, i64>(1)?.cast_unsigned(),

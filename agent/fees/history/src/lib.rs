@@ -8,6 +8,8 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
+#[doc(hidden)]
+pub mod books;
 mod borrowed;
 mod changes;
 mod error;
@@ -31,7 +33,7 @@ pub use rows::{
     RunId, SampleRow,
 };
 
-use rusqlite::{Connection, OpenFlags};
+use rusqlite::{Connection, OpenFlags, TransactionBehavior};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -63,7 +65,9 @@ impl FeeHistory {
             .mode(FILE_MODE)
             .open(path);
         made.map_err(|source| HistoryError::Create { path: path.to_owned(), source })?;
-        let history = Self::connect(path, OpenFlags::SQLITE_OPEN_READ_WRITE)?;
+        let mut history = Self::connect(path, OpenFlags::SQLITE_OPEN_READ_WRITE)?;
+        // A transaction that reads first would fail without waiting if the books write meanwhile.
+        history.connection.set_transaction_behavior(TransactionBehavior::Immediate);
         let pragma = |name, value| history.connection.pragma_update(None, name, value);
         history.wrap(pragma("journal_mode", "WAL"))?;
         history.wrap(pragma("synchronous", "FULL"))?;

@@ -40,6 +40,8 @@ mod method;
 mod number;
 pub mod payments;
 pub mod peers;
+#[doc(hidden)]
+pub mod records;
 mod socket;
 mod version;
 

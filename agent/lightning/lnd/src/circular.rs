@@ -4,19 +4,18 @@ use crate::client::Lnd;
 use crate::config::Config;
 use crate::error::{Error, Result};
 use crate::payments::method::LOOKUP_INVOICE;
-use crate::permission::Permission::{InvoicesRead, OffchainRead};
+use crate::permission::Permission::InvoicesRead;
 use crate::permission::Route::Get;
-use crate::permission::{AllowList, MIB, Method, large, read};
-use crate::proto::lnrpc::{self, htlc_attempt::HtlcStatus};
+use crate::permission::{AllowList, Method, read};
+use crate::proto::lnrpc;
+use crate::records::{LIST_PAYMENTS, PAYMENTS, PaymentQuery};
 use crate::types::NodeKey;
 
-const LIST_PAYMENTS: &str = "/lnrpc.Lightning/ListPayments";
-const PAGE: u64 = 250;
 /// A million payments.
 const PAGES_MAX: u64 = 4_000;
 
 static METHODS: [Method; 2] = [
-    large(read(LIST_PAYMENTS, Get("/v1/payments"), OffchainRead, "list payments"), 64 * MIB, 4),
+    PAYMENTS,
     read(LOOKUP_INVOICE, Get("/v1/invoice/{r_hash_str}"), InvoicesRead, "tell who made a payment"),
 ];
 
@@ -57,49 +56,31 @@ impl CircularPayments {
     /// # Errors
     /// Those of any read; [`Error::TooLarge`] after a million payments.
     pub async fn since(&self, own_key: &NodeKey, since_s: u64) -> Result<Vec<CircularPayment>> {
-        let own_key = own_key.to_string();
         let mut found = Vec::new();
-        let mut request = lnrpc::ListPaymentsRequest {
-            index_offset: 0,
-            max_payments: PAGE,
-            creation_date_start: since_s,
-        };
+        let mut query = PaymentQuery { since_s, ..PaymentQuery::default() };
         for _ in 0..PAGES_MAX {
-            let page: lnrpc::ListPaymentsResponse = self.lnd.call(LIST_PAYMENTS, &request).await?;
-            for payment in &page.payments {
-                found.extend(self.circular_parts(payment, &own_key).await?);
+            let page = self.lnd.payments(query).await?;
+            for payment in &page.items {
+                for htlc in payment.htlcs.iter().filter(|htlc| htlc.payee == Some(*own_key)) {
+                    found.push(CircularPayment {
+                        channel_in: htlc.last_channel,
+                        fee_msat: htlc.fee_msat,
+                        memo: self.memo(&payment.hash).await?,
+                    });
+                }
             }
-            if page.last_index_offset <= request.index_offset {
-                return Ok(found);
-            }
-            request.index_offset = page.last_index_offset;
+            let Some(next) = page.next else { return Ok(found) };
+            query.after = next;
         }
-        Err(Error::TooLarge { method: LIST_PAYMENTS, limit: PAGE * PAGES_MAX })
+        Err(Error::TooLarge { method: LIST_PAYMENTS, limit: 1_000_000 })
     }
 
-    async fn circular_parts(
-        &self,
-        payment: &lnrpc::Payment,
-        own_key: &str,
-    ) -> Result<Vec<CircularPayment>> {
-        let settled = payment.htlcs.iter().filter(|htlc| htlc.status() == HtlcStatus::Succeeded);
-        let part = |route: &lnrpc::Route| {
-            let last = route.hops.last().filter(|hop| hop.pub_key == own_key)?;
-            let fee_msat = u64::try_from(route.total_fees_msat).ok()?;
-            Some(CircularPayment { channel_in: last.chan_id, fee_msat, memo: String::new() })
-        };
-        let mut parts: Vec<_> = settled.filter_map(|htlc| part(htlc.route.as_ref()?)).collect();
-        if parts.is_empty() {
-            return Ok(parts);
+    async fn memo(&self, hash: &str) -> Result<String> {
+        let hash = lnrpc::PaymentHash { r_hash_str: hash.to_owned(), r_hash: Vec::new() };
+        match self.lnd.call::<lnrpc::InvoiceRecord>(LOOKUP_INVOICE, &hash).await {
+            Ok(invoice) => Ok(crate::convert::text(&invoice.memo, 200)),
+            Err(Error::NotFound { .. }) => Ok(String::new()),
+            Err(error) => Err(error),
         }
-        let hash =
-            lnrpc::PaymentHash { r_hash_str: payment.payment_hash.clone(), r_hash: Vec::new() };
-        let memo = match self.lnd.call::<lnrpc::InvoiceRecord>(LOOKUP_INVOICE, &hash).await {
-            Ok(invoice) => crate::convert::text(&invoice.memo, 200),
-            Err(Error::NotFound { .. }) => String::new(),
-            Err(error) => return Err(error),
-        };
-        parts.iter_mut().for_each(|part| part.memo.clone_from(&memo));
-        Ok(parts)
     }
 }

@@ -5,7 +5,7 @@
 mod direct;
 
 use crate::error::{Error, Result};
-use crate::permission::Route;
+use crate::permission::{Method, Route};
 use prost::Message as _;
 use prost_reflect::{
     DescriptorPool, DeserializeOptions, DynamicMessage, Kind, MessageDescriptor,
@@ -63,6 +63,14 @@ impl Shapes {
         let service = pool.get_service_by_name(service).ok_or_else(unknown)?;
         let method = service.methods().find(|m| m.name() == method).ok_or_else(unknown)?;
         Ok(Self { request: method.input(), answer: method.output() })
+    }
+
+    /// The shapes in which a client reads a method of its allow-list.
+    pub(crate) fn of_method(method: &Method) -> Result<Self> {
+        if method.is_recorded {
+            return Self::of(&method.name.replacen("lnrpc", "records", 1));
+        }
+        Self::of(method.name)
     }
 
     /// The HTTP form of an encoded request.

@@ -61,6 +61,8 @@ pub mod peers;
 mod permission;
 mod place;
 mod reads;
+#[doc(hidden)]
+pub mod records;
 mod rest;
 #[cfg(test)]
 mod samples;
@@ -76,6 +78,9 @@ mod proto {
     #[allow(dead_code)]
     pub(crate) mod lnrpc {
         include!("../generated/lnrpc.rs");
+    }
+    pub(crate) mod records {
+        include!("../generated/records.rs");
     }
     pub(crate) mod routerrpc {
         include!("../generated/routerrpc.rs");

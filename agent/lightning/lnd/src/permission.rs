@@ -100,6 +100,8 @@ pub(crate) struct Method {
     pub(crate) baked: bool,
     /// What DEBAL uses it for.
     pub(crate) purpose: &'static str,
+    /// Its messages are those of `records.proto`.
+    pub(crate) is_recorded: bool,
 }
 
 pub(crate) const MIB: usize = 1 << 20;
@@ -111,7 +113,22 @@ pub(crate) const fn read(
     purpose: &'static str,
 ) -> Method {
     let (kind, limit_bytes) = (Kind::Read, MIB);
-    Method { name, route, kind, permission, limit_bytes, patience: 1, baked: true, purpose }
+    let is_recorded = false;
+    Method {
+        name,
+        route,
+        kind,
+        permission,
+        limit_bytes,
+        patience: 1,
+        baked: true,
+        purpose,
+        is_recorded,
+    }
+}
+
+pub(crate) const fn recorded(method: Method) -> Method {
+    Method { is_recorded: true, ..method }
 }
 
 pub(crate) const fn large(method: Method, limit_bytes: usize, patience: u32) -> Method {
@@ -156,16 +173,16 @@ pub(crate) static METHODS: [Method; 16] = [
         64 * MIB,
         4,
     ),
-    large(
+    recorded(large(
         read(GET_TRANSACTIONS, Get("/v1/transactions"), OnchainRead, "channel opening costs"),
         64 * MIB,
         4,
-    ),
-    large(
+    )),
+    recorded(large(
         read(CLOSED_CHANNELS, Get("/v1/channels/closed"), OffchainRead, "list closed channels"),
         64 * MIB,
         4,
-    ),
+    )),
     write(UPDATE_CHANNEL_POLICY, "/v1/chanpolicy", "set fees and limits of a channel"),
     write(UPDATE_CHAN_STATUS, "/v2/router/updatechanstatus", "disable and enable a channel"),
     read(SUBSCRIBE_HTLC_EVENTS, Get("/v2/router/htlcevents"), OffchainRead, "failed forwards"),
@@ -254,7 +271,7 @@ pub struct Audit {
 #[must_use]
 pub fn covers(grants: &[Grant], name: &str) -> bool {
     use crate::payments::{method::PAYMENTS, rebates::REBATES};
-    let lists = [FEES, PAYMENTS, REBATES, crate::peers::PEERS];
+    let lists = [FEES, PAYMENTS, REBATES, crate::peers::PEERS, crate::records::RECORDS];
     let listed = lists.into_iter().find_map(|list| list.find(name).ok());
     // The rest are the wallet's; a macaroon that may spend on-chain has the others too.
     let (entity, action) = match listed {

@@ -49,7 +49,7 @@ impl Rest {
         request: &[u8],
     ) -> Result<Reply, Failure> {
         let method = self.list.find(name)?;
-        let shapes = Shapes::of(name)?;
+        let shapes = Shapes::of_method(method)?;
         let deadline = self.deadline * method.patience;
         let exchange = async {
             let request = self.request(&shapes, method, macaroon, request)?;

@@ -74,6 +74,12 @@ pub fn date_time(unix_ms: u64) -> String {
     format!("{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02}")
 }
 
+/// The UTC day of Unix milliseconds, as `2026-12-18`.
+pub(crate) fn date(unix_ms: u64) -> String {
+    let (year, month, day) = debal_web::date(unix_ms / 86_400_000);
+    format!("{year:04}-{month:02}-{day:02}")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

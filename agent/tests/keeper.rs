@@ -7,6 +7,8 @@
 
 #[path = "keeper/accidents.rs"]
 mod accidents;
+#[path = "keeper/books.rs"]
+mod books;
 mod common;
 #[path = "keeper/fee_pass.rs"]
 mod fee_pass;

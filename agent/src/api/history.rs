@@ -1,21 +1,20 @@
 //! Requests that read the history: earnings, costs and fee changes.
 
+use crate::books::totals::Totals;
+use crate::books::{Books, DAY_MS, Part};
 use crate::error::ApiError;
 use crate::store::reader::{HistoryReader, ReadError};
 use crate::store::{DataDir, manual};
 use crate::{clock, task};
 use debal_fees_history::FeeHistory;
 use debal_rebalance::run::usual_state;
-use debal_store::history::{MoveKind, MoveRow};
 use debal_types::ChannelId;
-use debal_web::Moved;
 use serde_json::{Value, json};
 use std::path::Path;
 
-const DAY_MS: u64 = 86_400_000;
 /// Changes of fees in one answer.
 const CHANGES_SHOWN: u32 = 200;
-/// `debal_web::money` shows no more.
+/// The longest period that is listed day by day.
 const MONEY_DAYS_MAX: u32 = 366;
 
 pub(super) type Result<T = Value> = std::result::Result<T, ApiError>;
@@ -29,16 +28,43 @@ pub(super) fn records(directory: &Path) -> Result<HistoryReader> {
     Ok(records.with_manual(manual::payments(Some(directory), &usual_state())))
 }
 
-/// What the last days earned and cost, by channel and by day.
+/// The earnings and costs of the last days, as `debal profit --days` has them: in all, by channel
+/// and by UTC day.
 pub(super) async fn money(directory: &Path, days: u32) -> Result {
     let directory = directory.to_owned();
+    let days = u64::from(days.clamp(1, MONEY_DAYS_MAX));
     blocking(move || {
-        let (now_ms, mut moves) = (clock::unix_ms(), Vec::new());
-        let first_day = (now_ms / DAY_MS).saturating_sub(days.min(MONEY_DAYS_MAX).into());
-        records(&directory)?.daily_totals(first_day, &mut |row| moves.push(moved(row)))?;
-        Ok(debal_web::money(moves, days, now_ms))
+        let now_ms = clock::unix_ms();
+        let books = Books::new(records(&directory)?)?;
+        let (period, _) = books.covered(now_ms.saturating_sub(days * DAY_MS)..u64::MAX);
+        let statement = books.statement(&period)?;
+        let today = now_ms / DAY_MS;
+        let day = |day: u64| {
+            let totals = statement.days.get(&day).copied().unwrap_or_default();
+            amounts(&totals, json!({ "day": clock::date(day * DAY_MS) }))
+        };
+        let channel = |(id, totals)| amounts(totals, json!({ "channel": id }));
+        let missing = Part::COSTS.into_iter().filter(|part| books.read_ms(*part).is_none());
+        let missing = missing.filter(|_| books.reader().fee_history().is_some());
+        let answer = json!({
+            "span_days": days,
+            "days": (today.saturating_sub(days - 1)..=today).map(day).collect::<Value>(),
+            "channels": statement.channels.iter().map(channel).collect::<Value>(),
+            "not_counted": missing.map(Part::name).collect::<Value>(),
+        });
+        Ok(amounts(&statement.node, answer))
     })
     .await
+}
+
+/// `earned_msat` and `spent_msat` are released, and have only forwards and DEBAL's own rebalances.
+fn amounts(totals: &Totals, mut object: Value) -> Value {
+    object["earned_msat"] = json!(totals.earned);
+    object["spent_msat"] = json!(totals.spent);
+    object["income_msat"] = json!(totals.income());
+    object["costs_msat"] = json!(totals.costs());
+    object["net_after_costs_msat"] = json!(totals.net());
+    object
 }
 
 /// Changes of fees, the newest first; refused as unsupported where no fee rules run.
@@ -70,16 +96,5 @@ pub(super) async fn blocking(work: impl FnOnce() -> Result + Send + 'static) -> 
 impl From<ReadError> for ApiError {
     fn from(error: ReadError) -> Self {
         Self::new("failed", error.to_string())
-    }
-}
-
-fn moved(row: MoveRow) -> Moved {
-    Moved {
-        at_ms: row.done_ms,
-        forward: row.kind == MoveKind::Forward,
-        channel_in: row.channel_in,
-        in_msat: row.in_msat,
-        channel_out: row.channel_out,
-        out_msat: row.out_msat,
     }
 }

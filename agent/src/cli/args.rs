@@ -201,6 +201,8 @@ pub enum Command {
         #[command(flatten)]
         target: Target,
     },
+    /// Suggest channels to close and peers to open to.
+    Advise(super::advise::Args),
     /// Stop new activity and wait for pending HTLCs and swaps.
     Drain {
         /// Resume normal operation.
@@ -261,6 +263,8 @@ mod tests {
             "debal leave",
             "debal cycles --csv --days 7",
             "debal profit --json",
+            "debal profit --lnddir d --since 2026-01-01 --by month",
+            "debal advise --cln-rpc s --exclude 1x2x3 --csv",
             "debal approvals",
             "debal approve r7 --data-dir d",
             "debal decline r7",

@@ -67,7 +67,7 @@ pub fn run(what: Books) -> Result<Shown, Failure> {
         Books::Cycles { id: Some(id), moves, .. } => super::plan::cycle(&id, &moves.rows),
         Books::Cycles { id: None, kind, all, moves } => cycles(&moves, kind.as_deref(), all),
         Books::Events { kind, channel, rows } => events(&rows, kind.as_deref(), channel.as_deref()),
-        Books::Profit(since) => super::profit::run(&since),
+        Books::Profit(args) => super::profit::run(&args),
     }
 }
 

@@ -65,8 +65,8 @@ pub enum Books {
         #[command(flatten)]
         rows: Rows,
     },
-    /// Show each channel's earnings and rebalancing costs.
-    Profit(Since),
+    /// Show earnings, costs and yield, by channel or by month.
+    Profit(super::profit::Args),
 }
 
 /// Which part of the history.
@@ -88,15 +88,22 @@ pub struct Since {
     pub target: Target,
 }
 
-/// Which rows of a list.
+/// A period in calendar days.
 #[derive(Debug, Args)]
-pub struct Rows {
+pub struct Days {
     /// First day to include, in UTC: 2026-01-01.
     #[arg(long = "since", value_name = "DAY", value_parser = day_ms, conflicts_with = "days")]
     pub first_day_ms: Option<u64>,
     /// Last day to include, in UTC.
     #[arg(long = "until", value_name = "DAY", value_parser = day_ms)]
     pub last_day_ms: Option<u64>,
+}
+
+/// Which rows of a list.
+#[derive(Debug, Args)]
+pub struct Rows {
+    #[command(flatten)]
+    pub period: Days,
     /// Only the N most recent rows.
     #[arg(long, value_name = "N")]
     pub last: Option<usize>,
@@ -135,18 +142,20 @@ impl Since {
     fn before(&self, end_ms: u64) -> u64 {
         end_ms.min(clock::unix_ms()).saturating_sub(u64::from(self.days).saturating_mul(DAY_MS))
     }
+}
 
-    /// The last days, Unix milliseconds.
-    pub fn span(&self) -> Range<u64> {
-        self.before(u64::MAX)..u64::MAX
+impl Days {
+    /// The period in Unix milliseconds, which without a first day is as long as `since` says.
+    pub fn span(&self, since: &Since) -> Range<u64> {
+        let end_ms = self.last_day_ms.map_or(u64::MAX, |ms| ms.saturating_add(DAY_MS));
+        self.first_day_ms.unwrap_or_else(|| since.before(end_ms))..end_ms
     }
 }
 
 impl Rows {
     /// The time asked for, Unix milliseconds.
     pub fn span(&self) -> Range<u64> {
-        let end_ms = self.last_day_ms.map_or(u64::MAX, |ms| ms.saturating_add(DAY_MS));
-        self.first_day_ms.unwrap_or_else(|| self.since.before(end_ms))..end_ms
+        self.period.span(&self.since)
     }
 
     /// The most rows that the output format allows.

@@ -4,7 +4,7 @@ use super::Cli;
 use clap::{Command, CommandFactory};
 use std::fmt::Write as _;
 
-const GROUPS: [(&str, &[&str]); 7] = [
+const GROUPS: [(&str, &[&str]); 8] = [
     ("Set up", &["init", "doctor", "permissions", "import", "completions", "manual"]),
     ("Rebalance and set fees", &["rebalance", "ring", "fees", "charge-lnd"]),
     (
@@ -24,7 +24,8 @@ const GROUPS: [(&str, &[&str]); 7] = [
             "stop",
         ],
     ),
-    ("History", &["profit", "forwards", "cycles", "payments", "events"]),
+    ("Earnings", &["profit", "advise"]),
+    ("History", &["forwards", "cycles", "payments", "events"]),
     ("Groups", &["group", "rebates", "privacy", "certificate", "verify"]),
     ("Research", &["plan", "learn"]),
     ("Older networks", &["v1"]),

@@ -4,6 +4,7 @@
 //! 1 failed, 2 wrong usage, 3 invalid input. `run` is a library function so that the cluster
 //! launcher can be the agent too.
 
+mod advise;
 pub(crate) mod agent;
 pub(crate) mod args;
 mod books;
@@ -21,11 +22,13 @@ mod kept;
 pub mod lab;
 mod leaving;
 mod manual;
+mod node_books;
 mod paid;
 mod permissions;
 mod plan;
 mod profit;
 mod rebalance;
+mod report;
 mod routes;
 pub(crate) mod show;
 mod why;
@@ -285,6 +288,7 @@ fn look(command: Command) -> Result<Shown, Failure> {
         }
         Command::History(what) => books::run(what),
         Command::Pause { off, target } => leaving::pause(&target, off),
+        Command::Advise(args) => advise::run(&args),
         Command::Drain { off, target } => leaving::drain(&target, off),
         Command::Stop { target } => leaving::stop(&target),
         Command::Completions { shell } => Ok(manual::completions(shell)),

@@ -33,27 +33,30 @@ fn beside_node(directory: &Path) -> bool {
     loaded.is_ok_and(|config| config.lightning.is_some())
 }
 
-fn typed(since: &Since) -> Vec<MoveRow> {
-    let directory = client::directory_of(&since.target).ok();
+fn typed(target: &Target, state_dir: Option<&Path>) -> Vec<MoveRow> {
+    let directory = client::directory_of(target).ok();
     let has_node =
         |directory: &Path| beside_node(directory) || !manual::own_nodes(directory).is_empty();
-    if since.state_dir.is_none() && !directory.as_deref().is_none_or(has_node) {
+    if state_dir.is_none() && !directory.as_deref().is_none_or(has_node) {
         return Vec::new();
     }
-    manual::payments(directory.as_deref(), &since.state_dir.clone().unwrap_or_else(usual_state))
+    manual::payments(directory.as_deref(), &state_dir.map_or_else(usual_state, Path::to_owned))
 }
 
 /// The books that a command line names.
 pub fn records(since: &Since) -> Result<HistoryReader, Failure> {
-    let typed = typed(since);
-    let opened = client::directory_of(&since.target).and_then(|it| Ok(HistoryReader::open(&it)?));
+    open(&since.target, since.state_dir.as_deref())
+}
+
+/// The agent's books, with the manual payments in a state directory.
+pub(super) fn open(target: &Target, state_dir: Option<&Path>) -> Result<HistoryReader, Failure> {
+    let typed = typed(target, state_dir);
+    let opened = client::directory_of(target).and_then(|it| Ok(HistoryReader::open(&it)?));
     let has_history = |it: PathBuf| DataDir::new(it).history().exists();
     match opened {
         Ok(records) => Ok(records.with_manual(typed)),
         // Without an agent these are the whole books.
-        Err(_)
-            if !typed.is_empty() && !client::directory_of(&since.target).is_ok_and(has_history) =>
-        {
+        Err(_) if !typed.is_empty() && !client::directory_of(target).is_ok_and(has_history) => {
             Ok(HistoryReader::default().with_manual(typed))
         }
         Err(failure) => Err(failure),

@@ -3,6 +3,7 @@
 use super::{Failure, Shown, agent};
 use crate::config::{AgentConfig, LiquidityConfig};
 use crate::node::Requirements;
+use debal_lnd::records::LIST_INVOICES;
 use debal_settle::permission::{
     GROUP_TASKS, NoTask, Task, bake_macaroon, create_rune, with_group, with_swaps,
 };
@@ -22,7 +23,7 @@ pub struct Args {
     /// Also allow swaps, which gives access to the on-chain wallet.
     #[arg(long)]
     swaps: bool,
-    /// Also allow `debal profit` to read the node's payments, for other tools' rebalances.
+    /// Also allow `debal profit` and `debal advise` to read the node's payments and invoices.
     #[arg(long)]
     profit: bool,
     /// The configuration file [default: debal.toml here or in debal-data].
@@ -50,6 +51,9 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
         return Ok(commands(&tasks, group, args.swaps, args.profit));
     }
     let sources = agent::sources(args.config, Vec::new());
+    if sources.file.is_none() && args.profit && !args.group {
+        return Ok(commands(&[Task::Observe], false, args.swaps, true));
+    }
     if sources.file.is_none() {
         return Err(Failure::usage(
             "there is no debal.toml here; pass --config FILE, or name the tasks to allow",
@@ -71,7 +75,7 @@ fn commands(tasks: &[Task], group: bool, swaps: bool, profit: bool) -> Shown {
         (false, true) => with_swaps(tasks),
         (false, false) => (bake_macaroon(tasks), create_rune(tasks)),
     };
-    for method in debal_lnd::circular::allow_list().filter(|_| profit) {
+    for method in debal_lnd::circular::allow_list().chain([LIST_INVOICES]).filter(|_| profit) {
         let grant = format!(" uri:{method}");
         if !lnd.contains(&grant) {
             lnd += &grant;

@@ -26,7 +26,7 @@ use crate::metrics::{self, Metrics};
 use crate::node::NodeClient;
 use crate::shutdown::{self, PATIENCE, Signals};
 use crate::store::{DataDir, Store};
-use crate::{discovery, task, web};
+use crate::{books, discovery, task, web};
 use debal_crypto::SeedFile;
 use debal_liquidity::Spent;
 use debal_store::DirLock;
@@ -133,6 +133,7 @@ impl Daemon {
             stop: watch::Sender::new(false),
         });
         services.tasks.push(task::spawn(Arc::clone(&api).serve(listener)));
+        services.tasks.push(books::update::keep_updated(context.node, context.store.directory));
         services.tasks.extend([group.resume(), group.serve_direct_link()]);
         services.tasks.extend(discovery::start(&config, None, &api.feed));
         if let Some(listener) = metrics_listener {

@@ -2,17 +2,17 @@
 //!
 //! Each task has a client of its own, which can call only the methods that the task needs.
 
-mod costs;
 mod failures;
 mod ldk;
 mod marker;
 mod permissions;
 mod probe;
+mod records;
 
-pub(crate) use costs::{ChannelCost, CostError};
 pub(crate) use marker::{Marker, MarkerError};
 pub(crate) use permissions::{MissingPermissions, Requirements, missing_lnd_methods};
 pub(crate) use probe::{Cause, Fault, Probe};
+pub(crate) use records::{Identity, RecordError, Records};
 
 use crate::config::{ConfigError, NodeAccess};
 use debal_access::Access;

@@ -25,6 +25,16 @@ pub(crate) fn payments(directory: Option<&Path>, state: &Path) -> Vec<MoveRow> {
     all.into_iter().enumerate().map(row).collect()
 }
 
+/// The name of the state directories of the node with this key.
+pub(super) fn node_name(key: &str) -> String {
+    key.chars().take(16).collect()
+}
+
+/// The manual payments of a node that has no agent, oldest first.
+pub(crate) fn of_node(state: &Path, key: &str) -> Vec<MoveRow> {
+    moves::read(state, &[node_name(key)]).into_iter().enumerate().map(row).collect()
+}
+
 /// The empty path is the working directory.
 fn is_same(one: &Path, other: &Path) -> bool {
     let resolve = |path: &Path| Path::new(".").join(path).canonicalize().ok();

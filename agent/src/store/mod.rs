@@ -10,6 +10,7 @@ pub(crate) use group_state::StateFile;
 pub(crate) use writer::HistoryWriter;
 
 use debal_crypto::SeedFile;
+use debal_fees_history::FeeHistory;
 use debal_keeper::{Book, BookError};
 use debal_store::{DirLock, LockError};
 use std::io;
@@ -52,6 +53,17 @@ impl DataDir {
 
     pub(crate) fn fee_history(&self) -> PathBuf {
         self.0.join(FEE_HISTORY_NAME)
+    }
+
+    /// The key of the node that the fee history belongs to, once a first pass has created it.
+    pub(crate) fn fee_history_owner(&self) -> Option<String> {
+        let history = FeeHistory::open_read_only(&self.fee_history()).ok()?;
+        Some(history.owner().ok()??.pubkey)
+    }
+
+    /// The directory in which commands keep the books of a node that has no agent.
+    pub(crate) fn of_node(state: &Path, key: &str) -> Self {
+        Self(state.join("books").join(manual::node_name(key)))
     }
 
     /// The queue of fee changes that releases before 4d07068 kept outside the budget.

@@ -4,12 +4,13 @@
 //! else in the agent's history. Commands and the dashboard both read them here, so that they agree.
 
 use super::DataDir;
+use debal_fees_history::books::{Forwards, Tables};
 use debal_fees_history::{FeeHistory, ForwardRow};
 use debal_keeper::ChannelIds;
 use debal_store::history::{ChannelPeerRow, MoveKind, MoveRow};
 use debal_store::{History, HistoryError};
 use debal_types::ChannelId;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{ControlFlow, Range};
 use std::path::{Path, PathBuf};
 
@@ -94,10 +95,12 @@ pub(crate) struct HistoryReader {
     history: Option<History>,
     /// A Lightning node's forwards, and the time that they cover.
     forwards: Option<(FeeHistory, Range<u64>)>,
-    /// Oldest first.
+    /// Manual payments, oldest first, and then the forwards that are in no store.
     manual: Vec<MoveRow>,
     /// Every row is shown under the current ids of its channels.
     ids: ChannelIds,
+    /// The node's own aliases of its channels, also of those that no agent has seen.
+    aliases: BTreeMap<u64, u64>,
 }
 
 impl HistoryReader {
@@ -111,7 +114,40 @@ impl HistoryReader {
         // The books do not depend on the budget's file, which may be damaged.
         let budget = DataDir::new(directory).open_budget();
         let ids = budget.map(|budget| budget.channel_ids().clone()).unwrap_or_default();
-        Ok(Self { history, forwards: node_forwards(directory)?, manual: Vec::new(), ids })
+        Ok(Self { history, ids, ..Self::without_agent(directory)? })
+    }
+
+    /// Opens only the node's own records in a directory.
+    pub(crate) fn without_agent(directory: &Path) -> Result<Self> {
+        let mut reader = Self { forwards: node_forwards(directory)?, ..Self::default() };
+        reader.aliases = reader.tables()?.map(Tables::aliases).transpose()?.unwrap_or_default();
+        Ok(reader)
+    }
+
+    /// Adds forwards that are newer than the stored ones to the totals, except those of cycles.
+    pub(crate) fn with_unstored(mut self, forwards: &[ForwardRow]) -> Result<Self> {
+        let mut cycles = BTreeSet::new();
+        if let Some(history) = self.history.as_ref().filter(|_| !forwards.is_empty()) {
+            history.visit_rebalances(0..u64::MAX, &mut |row| {
+                cycles.extend((row.kind == MoveKind::Cycle).then_some(row.in_msat));
+                ControlFlow::Continue(())
+            })?;
+        }
+        // Its tag makes a cycle's amount rare.
+        let rows = forwards.iter().map(row).filter(|row| !cycles.contains(&row.in_msat));
+        let rows: Vec<MoveRow> = rows.map(|row| self.with_current_ids(row)).collect();
+        self.manual.extend(rows);
+        Ok(self)
+    }
+
+    /// The fee history of a Lightning node.
+    pub(crate) fn fee_history(&self) -> Option<&FeeHistory> {
+        self.forwards.as_ref().map(|(history, _)| history)
+    }
+
+    /// Its tables of channels, payments and on-chain fees, once they have been read.
+    pub(crate) fn tables(&self) -> Result<Option<Tables<'_>>> {
+        Ok(self.fee_history().map(Tables::existing).transpose()?.flatten())
     }
 
     /// Adds the payments of `debal rebalance` and `debal ring`, oldest first.
@@ -121,7 +157,7 @@ impl HistoryReader {
     }
 
     pub(crate) fn current_id(&self, channel: ChannelId) -> ChannelId {
-        ChannelId(self.ids.current(channel.0))
+        ChannelId(self.ids.current(*self.aliases.get(&channel.0).unwrap_or(&channel.0)))
     }
 
     fn with_current_ids(&self, mut row: MoveRow) -> MoveRow {
@@ -139,11 +175,16 @@ impl HistoryReader {
         self.history.as_ref()
     }
 
-    /// The peer of every channel that the agent has seen, by channel.
+    /// The peer of every channel that the agent has seen or the node has listed, by channel.
     pub(crate) fn peers(&self) -> BTreeMap<String, ChannelPeerRow> {
         // Names only decorate a report, and an older history has none.
         let rows = self.history.as_ref().and_then(|it| it.last::<ChannelPeerRow>(usize::MAX).ok());
-        rows.into_iter().flatten().map(|row| (row.channel.clone(), row)).collect()
+        let listed = self.tables().ok().flatten().and_then(|tables| tables.channels().ok());
+        let listed = listed.into_iter().flatten().filter(|(_, row)| !row.alias.is_empty());
+        let listed = listed.map(|(id, row)| {
+            ChannelPeerRow::new(ChannelId(id).to_string(), row.peer, row.alias, 0)
+        });
+        listed.chain(rows.into_iter().flatten()).map(|row| (row.channel.clone(), row)).collect()
     }
 
     /// Cycles, circular payments and swaps, oldest first.
@@ -182,36 +223,40 @@ impl HistoryReader {
         Ok(selection.merge([stored, of_node]))
     }
 
-    /// Passes on all moves of a time, with a node's forwards summed by outgoing channel.
+    /// Passes on all moves of a time, with a node's forwards summed by outgoing channel and day.
+    /// Whole days come from the daily sums of the fee history, which outlast pruning.
     pub(crate) fn totals(&self, time_ms: &Range<u64>, add: &mut dyn FnMut(MoveRow)) -> Result<()> {
-        let mut sums: BTreeMap<u64, [u64; 2]> = BTreeMap::new();
-        self.node_forwards(time_ms, &mut |forward| {
-            let [out_msat, fee_msat] = sums.entry(forward.channel_out).or_default();
-            *out_msat = out_msat.saturating_add(unsigned(forward.out_msat));
-            *fee_msat = fee_msat.saturating_add(unsigned(forward.fee_msat));
-            ControlFlow::Continue(())
-        })?;
-        sums.into_iter().for_each(|(channel, msat)| add(sum(channel, msat, time_ms.start)));
+        let Some(history) = self.fee_history() else { return self.other_moves(time_ms, add) };
+        let first_day = time_ms.start.div_ceil(DAY_MS);
+        let end_day = (time_ms.end / DAY_MS).max(first_day);
+        let stored = Forwards(history).days()?;
+        for day in first_day.max(stored.start)..end_day.min(stored.end) {
+            let earnings = history.earnings(signed(day), signed(day + 1))?;
+            for earning in earnings.into_iter().filter(|earning| earning.out_count > 0) {
+                let msat = [earning.out_msat, earning.fee_msat].map(unsigned);
+                add(sum(self.current_id(ChannelId(earning.channel)).0, msat, day * DAY_MS));
+            }
+        }
+        let before = time_ms.start..first_day.saturating_mul(DAY_MS).min(time_ms.end);
+        for part in [before, end_day.saturating_mul(DAY_MS)..time_ms.end] {
+            let mut sums: BTreeMap<u64, [u64; 2]> = BTreeMap::new();
+            self.node_forwards(&part, &mut |forward| {
+                let [out_msat, fee_msat] = sums.entry(forward.channel_out).or_default();
+                *out_msat = out_msat.saturating_add(unsigned(forward.out_msat));
+                *fee_msat = fee_msat.saturating_add(unsigned(forward.fee_msat));
+                ControlFlow::Continue(())
+            })?;
+            sums.into_iter().for_each(|(channel, msat)| add(sum(channel, msat, part.start)));
+        }
         self.other_moves(time_ms, add)
     }
 
-    /// The same from a day (since 1970) on, with one sum per channel and day. It reads the daily
-    /// sums of the fee history, so its cost does not depend on the number of forwards.
-    pub(crate) fn daily_totals(&self, first_day: u64, add: &mut dyn FnMut(MoveRow)) -> Result<()> {
-        if let Some((forwards, covered_ms)) = &self.forwards {
-            for day in first_day..=covered_ms.end / DAY_MS {
-                let earnings = forwards.earnings(signed(day), signed(day + 1))?;
-                for earning in earnings.into_iter().filter(|earning| earning.out_count > 0) {
-                    let msat = [earning.out_msat, earning.fee_msat].map(unsigned);
-                    add(sum(self.ids.current(earning.channel), msat, day * DAY_MS));
-                }
-            }
-        }
-        self.other_moves(&(first_day.saturating_mul(DAY_MS)..u64::MAX), add)
-    }
-
     /// All moves that are not in the fee history.
-    fn other_moves(&self, time_ms: &Range<u64>, add: &mut dyn FnMut(MoveRow)) -> Result<()> {
+    pub(crate) fn other_moves(
+        &self,
+        time_ms: &Range<u64>,
+        add: &mut dyn FnMut(MoveRow),
+    ) -> Result<()> {
         let mut visit = |row| {
             add(self.with_current_ids(row));
             ControlFlow::Continue(())
@@ -232,8 +277,8 @@ impl HistoryReader {
         let Some((forwards, _)) = &self.forwards else { return Ok(()) };
         let ns = |ms: u64| signed(ms.saturating_mul(MS_NS));
         let mut visit = |mut forward: ForwardRow| {
-            forward.channel_in = self.ids.current(forward.channel_in);
-            forward.channel_out = self.ids.current(forward.channel_out);
+            forward.channel_in = self.current_id(ChannelId(forward.channel_in)).0;
+            forward.channel_out = self.current_id(ChannelId(forward.channel_out)).0;
             visit(forward)
         };
         Ok(forwards.visit_forwards(ns(time_ms.start)..ns(time_ms.end), &mut visit)?)
@@ -259,7 +304,7 @@ impl HistoryReader {
     }
 }
 
-/// The fee history, if it has forwards of a Lightning node.
+/// The fee history, if it belongs to a Lightning node.
 fn node_forwards(directory: &Path) -> Result<Option<(FeeHistory, Range<u64>)>> {
     let path = DataDir::new(directory).fee_history();
     let history = match path.exists().then(|| FeeHistory::open_read_only(&path)) {
@@ -267,12 +312,14 @@ fn node_forwards(directory: &Path) -> Result<Option<(FeeHistory, Range<u64>)>> {
         None | Some(Err(debal_fees_history::HistoryError::Older { .. })) => return Ok(None),
         Some(opened) => opened?,
     };
-    let Some(covered_ns) = history.oldest_forward_ns()?.zip(history.newest_forward_ns()?) else {
-        return Ok(None);
+    let covered_ms = match history.oldest_forward_ns()?.zip(history.newest_forward_ns()?) {
+        Some((oldest_ns, newest_ns)) => {
+            unsigned(oldest_ns) / MS_NS..unsigned(newest_ns) / MS_NS + 1
+        }
+        None => 0..0,
     };
     // A file from before owners were recorded belongs to a version that copied its forwards.
     let owner = history.owner().ok().flatten();
-    let covered_ms = unsigned(covered_ns.0) / MS_NS..unsigned(covered_ns.1) / MS_NS + 1;
     Ok(owner.filter(|it| it.pubkey.len() == NODE_KEY_DIGITS).map(|_| (history, covered_ms)))
 }
 
@@ -354,10 +401,14 @@ mod tests {
         assert_eq!(days(&records, &[], 99), [1, 2, 3, 4, 5, 6]);
         assert_eq!(days(&records, &[], 2), [5, 6]);
         assert_eq!(days(&records, &[3], 99), [1, 3, 5]);
-        let (mut total, mut daily) = (0, 0);
-        records.totals(&(2 * DAY_MS..u64::MAX), &mut |row| total += net_msat(&row)).unwrap();
-        records.daily_totals(2, &mut |row| daily += net_msat(&row)).unwrap();
-        assert_eq!((total, daily), (500, 500));
+        let total = |time_ms: Range<u64>| {
+            let mut total = 0;
+            records.totals(&time_ms, &mut |row| total += net_msat(&row)).unwrap();
+            total
+        };
+        let periods =
+            [2 * DAY_MS..u64::MAX, 3 * DAY_MS + 1..5 * DAY_MS + 1, 4 * DAY_MS..4 * DAY_MS + 1];
+        assert_eq!(periods.map(total), [500, 200, 100]);
     }
 
     #[test]

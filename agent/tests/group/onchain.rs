@@ -1,5 +1,6 @@
 //! The on-chain fees in `debal profit`, beside real closes.
 
+use crate::common::Agent;
 use crate::cycles::number;
 use crate::harness::{Harness, channel};
 use debal_test_support::needs;
@@ -10,8 +11,6 @@ const OPENER: usize = 1;
 const PEER: usize = 0;
 /// A force close locks its opener's balance for this long.
 const CSV_BLOCKS: u32 = 144;
-/// The opener funds both anchor outputs of a commitment.
-const ANCHORS_SAT: i64 = 660;
 
 fn list(harness: &Harness, node: usize, command: &str, field: &str) -> Vec<Value> {
     harness.lncli(node, &[command])[field].as_array().unwrap().clone()
@@ -64,7 +63,15 @@ fn profit_has_every_fee_that_the_wallet_paid() {
     let deposited_sat: i64 = deposits.map(|deposit| number(&deposit["amount"])).sum();
     let balance_sat = number(&harness.lncli(OPENER, &["walletbalance"])["total_balance"]);
     let lost_sat = deposited_sat - PUSHED_SAT - balance_sat;
-    // lnd sweeps its own anchor only if that pays.
-    let unexplained_sat = lost_sat - fees_sat.iter().sum::<i64>();
-    assert!([ANCHORS_SAT / 2, ANCHORS_SAT].contains(&unexplained_sat), "{unexplained_sat} {text}");
+    assert_eq!(lost_sat, fees_sat.iter().sum::<i64>(), "{text}");
+
+    // Without an agent, a configuration or a baked macaroon, the books are the same.
+    let (lnd, ports) =
+        harness.network.ground(|ground| (ground.node_directory(OPENER), ground.node_ports(OPENER)));
+    let node =
+        format!("--lnddir {} --network regtest --grpc 127.0.0.1:{}", lnd.display(), ports[0]);
+    let alone = Agent::new().json(&*format!("profit --by node {node}"));
+    assert_eq!(alone[0]["net_after_costs_msat"], -lost_sat * 1_000);
+    assert_eq!(alone[0]["missing"], serde_json::json!([]));
+    assert!(Agent::new().text(&*format!("advise {node}")).starts_with("Close none of 0 channels."));
 }

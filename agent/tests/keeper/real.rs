@@ -81,6 +81,9 @@ fn profit_counts_another_tools_rebalance(lab: &lab::Lab, agent: &Agent) {
     };
     assert!(fee_msat > 0 && total("opening_fee_msat") > 0, "{paid} {profit}");
     assert_eq!(total("other_rebalances_msat"), fee_msat);
+    lab.try_cli(0, &["deletepayments", "--all", "--include_non_failed"]);
+    assert_eq!(lab.try_cli(0, &["listpayments"]).unwrap()["payments"][0], Value::Null);
+    assert_eq!(agent.json("profit --by node")[0]["other_rebalances_msat"], fee_msat);
 }
 
 #[needs(lnd)]

@@ -1,6 +1,7 @@
 // Channels as bars. Rows are built once and changed in place, so that thousands stay quick; what
 // the agent would do is asked only for rows that are on the screen.
 
+import { costs, income } from "./earnings.js";
 import { askAll } from "./agent.js";
 import { byId, el, number, percent, put, sat, short, span, spaced } from "./words.js";
 
@@ -87,7 +88,7 @@ function show(row, channel) {
   put(dry, text);
   dry.classList.toggle("soon", seconds < SOON_S && !channel.left_alone);
   const earned = money.get(channel.channel);
-  put(net, earned ? `Earned ${number(earned.earned_msat / 1000)}, spent ${number(earned.spent_msat / 1000)}` : "");
+  put(net, earned ? `Earned ${number(income(earned) / 1000)}, spent ${number(costs(earned) / 1000)}` : "");
   put(would, plan(whys.get(channel.channel)?.value));
 }
 
@@ -115,7 +116,7 @@ const orders = {
   fee: ({ channel }) => -(channel.fee_ppm ?? -1),
   net: ({ channel }) => {
     const earned = money.get(channel.channel);
-    return earned ? earned.spent_msat - earned.earned_msat : 0;
+    return earned ? costs(earned) - income(earned) : 0;
   },
 };
 

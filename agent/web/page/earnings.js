@@ -12,7 +12,12 @@ function step(range) {
   return power * [1, 2, 5, 10].find(factor => factor * power >= range / 4);
 }
 
-function chart(days) {
+/** An agent of an earlier release reports only forwards and its own rebalances. */
+export const income = sums => sums.income_msat ?? sums.earned_msat;
+export const costs = sums => sums.costs_msat ?? sums.spent_msat;
+
+function chart(reported) {
+  const days = reported.map(sums => ({ day: sums.day, earned_msat: income(sums), spent_msat: Math.max(0, costs(sums)) }));
   const most = field => Math.max(...days.map(day => day[field]));
   const unit = step(Math.max(most("earned_msat") + most("spent_msat"), 4_000));
   const [up, down] = [Math.max(1, Math.ceil(most("earned_msat") / unit)), Math.ceil(most("spent_msat") / unit)];
@@ -35,7 +40,7 @@ function chart(days) {
   });
   const label = `Fees earned and spent per day from ${days[0].day} to ${days.at(-1).day}`;
   return [
-    el("p", { class: "soft" }, el("span", { class: "key earned" }), "earned ", el("span", { class: "key held" }), "spent on rebalancing, in sat (UTC days)"),
+    el("p", { class: "soft" }, el("span", { class: "key earned" }), "earned ", el("span", { class: "key held" }), "spent on rebalancing and on chain, in sat (UTC days)"),
     draw("svg", { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, role: "img", "aria-label": label }, ...parts),
   ];
 }
@@ -50,12 +55,13 @@ function meters(status) {
 /** `money` is null where the agent keeps no books. */
 export function show(money, status) {
   const period = `${money?.span_days ?? 30} days`;
-  const figures = money ? [[`Earned, ${period}`, money.earned_msat], ["Spent", money.spent_msat], ["Net", money.earned_msat - money.spent_msat]] : [];
+  const figures = money ? [[`Earned, ${period}`, income(money)], ["Spent", costs(money)], ["Net", income(money) - costs(money)]] : [];
   if (status.cycles?.committed > (status.cycles?.without_quote ?? 0)) figures.push(["Saved by the group", status.cycles.saved_msat]);
   byId("now").querySelector(".figures").replaceChildren(...figures.map(([name, msat]) =>
     el("div", { class: msat < 0 ? "minus" : "" }, el("dt", {}, name), el("dd", {}, sat(msat)))));
   const [section, days, budgets] = [byId("money"), money?.days ?? [], meters(status)];
-  keep(section.querySelector(".days"), days.length ? chart(days) : [], JSON.stringify(days));
+  const missing = money?.not_counted?.length ? [el("p", { class: "soft" }, `Not counted: ${money.not_counted.join(", ")}. Run debal profit for the reason.`)] : [];
+  keep(section.querySelector(".days"), days.length ? [...chart(days), ...missing] : [], JSON.stringify([days, money?.not_counted]));
   section.querySelector(".budgets").replaceChildren(...budgets);
   section.hidden = days.length + budgets.length === 0;
 }

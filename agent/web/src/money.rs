@@ -75,6 +75,34 @@ pub fn money(moves: impl IntoIterator<Item = Moved>, days: u32, now_ms: u64) -> 
     })
 }
 
+/// The earnings and all costs of the node, a channel or a day in an answer to
+/// [`crate::Ask::Money`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Sums {
+    pub(crate) income_msat: i64,
+    pub(crate) costs_msat: i64,
+}
+
+impl Sums {
+    /// An agent of an earlier release reports only forwards and its own rebalances.
+    pub(crate) fn of(answer: &Value) -> Option<Self> {
+        let read = |name: &str, earlier: &str| answer[name].as_i64().or(answer[earlier].as_i64());
+        Some(Self {
+            income_msat: read("income_msat", "earned_msat")?,
+            costs_msat: read("costs_msat", "spent_msat")?,
+        })
+    }
+
+    pub(crate) const fn net_msat(self) -> i64 {
+        self.income_msat.saturating_sub(self.costs_msat)
+    }
+
+    pub(crate) fn net_text(self) -> String {
+        let sign = if self.net_msat() < 0 { "-" } else { "" };
+        format!("{sign}{}", crate::words::sat(self.net_msat().unsigned_abs()))
+    }
+}
+
 /// Year, month and day of a day since 1970, up to the year 9999.
 pub const fn date(day: u64) -> (u64, u64, u64) {
     const EPOCH: i32 = time::UtcDateTime::UNIX_EPOCH.to_julian_day();

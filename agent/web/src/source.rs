@@ -75,7 +75,9 @@ pub enum Ask {
     Network,
     /// What was earned and spent: `{"span_days","earned_msat","spent_msat",
     /// "channels":[{"channel","earned_msat","spent_msat"}],
-    /// "days":[{"day","earned_msat","spent_msat"}]}`, days in order. [`crate::money`] makes it.
+    /// "days":[{"day","earned_msat","spent_msat"}]}`, days in order. The whole, each channel and
+    /// each day also have `income_msat` and `costs_msat`, which add leases, on-chain fees and other
+    /// tools' rebalances; `not_counted` names those that could not be read.
     Money {
         /// Over so many days up to now.
         days: u32,

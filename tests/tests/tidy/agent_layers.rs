@@ -3,7 +3,7 @@
 use super::{assert_none, files};
 
 /// The top-level modules, lowest first. Each may import only those before it, and `compat`.
-const LAYERS: [&str; 19] = [
+const LAYERS: [&str; 20] = [
     "task",
     "clock",
     "shutdown",
@@ -14,6 +14,7 @@ const LAYERS: [&str; 19] = [
     "init",
     "metrics",
     "node",
+    "books",
     "fees",
     "web",
     "discovery",

@@ -62,9 +62,10 @@ fn outcome(verdict: &Verdict) -> String {
         // The proposal in the queue may be older than this pass, and for another amount.
         ("approval", _) => "a proposal awaits your approval".to_owned(),
         ("observe", _) => format!("outside observe mode the agent would {}", action()),
-        ("no_source", _) => {
-            no_rebalance_helps(&verdict.text, "a swap in, a new channel or a higher fee")
-        }
+        ("no_source", _) => no_rebalance_helps(
+            &verdict.text,
+            "a swap in, a new channel (see `debal advise`) or a higher fee",
+        ),
         ("balanced", _) => no_rebalance_helps(
             "it is near its target",
             "a higher target, a larger channel or a higher fee",
@@ -145,7 +146,7 @@ impl Survey<'_> {
             statement: format!("The node is low on outbound liquidity ({share} %)"),
             answer: no_rebalance_helps(
                 "it only moves balance between channels",
-                "a swap in or a new channel",
+                "a swap in or a new channel (see `debal advise`)",
             ),
         }
     }

@@ -173,6 +173,7 @@ impl Notifier {
         // What happened before is no news.
         let mut since_ms = now_s().saturating_mul(1_000);
         let (mut cursor, mut looked_s) = (0, 0);
+        let mut week = watch::week(now_s());
         let queue = |service| (service, Arc::new(Semaphore::new(QUEUED)));
         let queues: Vec<_> = self.services().into_iter().map(queue).collect();
         loop {
@@ -196,6 +197,13 @@ impl Notifier {
                 let changes = source.ask(Ask::FeeChanges).await;
                 let rollbacks = changes.map(|all| watch.rollbacks(&all)).unwrap_or_default();
                 for said in watch.look(&status, &waiting).into_iter().chain(rollbacks) {
+                    outbox.hear(said, now_s());
+                }
+            }
+            if week < watch::week(now_s()) {
+                week = watch::week(now_s());
+                let money = source.ask(Ask::Money { days: 30 }).await.unwrap_or_default();
+                if let Some(said) = watch::earnings(&money) {
                     outbox.hear(said, now_s());
                 }
             }

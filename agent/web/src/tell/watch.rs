@@ -4,6 +4,7 @@
 //!
 //! Each is told once, also across restarts.
 
+use crate::money::Sums;
 use crate::source::Refusal;
 use crate::words::{Said, Weight, line, plain, sat, span};
 use serde_json::Value;
@@ -128,6 +129,26 @@ impl Watch {
             found.push((key, Said { weight: Weight::Warning, text }));
         }
     }
+}
+
+/// The number of the UTC week of a Unix second. Weeks begin on Monday, and 1970 on a Thursday.
+pub(super) const fn week(at_s: u64) -> u64 {
+    (at_s / 86_400 + 3) / 7
+}
+
+/// The weekly report, from an answer to [`crate::Ask::Money`].
+pub(super) fn earnings(money: &Value) -> Option<Said> {
+    let sums = Sums::of(money)?;
+    let mut text = format!(
+        "Last {} days: earned {}, spent {}, net {}",
+        money["span_days"].as_u64()?,
+        sat(sums.income_msat.max(0).unsigned_abs()),
+        sat(sums.costs_msat.max(0).unsigned_abs()),
+        sums.net_text()
+    );
+    let missing = money["not_counted"].as_array().into_iter().flatten().filter_map(Value::as_str);
+    text.extend(missing.map(|part| format!("; without {}", line(part))));
+    Some(Said { weight: Weight::Notice, text })
 }
 
 fn budgets(status: &Value, found: &mut Vec<(String, Said)>) {
@@ -272,5 +293,16 @@ mod tests {
         assert_eq!(watch.look(&gone, &waiting), []);
         assert_eq!(watch.look(&Ok(json!({})), &Value::Null), []);
         assert_eq!(watch.look(&gone, &Value::Null).len(), 1, "gone a second time");
+    }
+
+    #[test]
+    fn the_weekly_report_has_all_costs_and_names_the_missing_ones() {
+        let money = json!({ "span_days": 30, "earned_msat": 200_000, "spent_msat": 31_000,
+            "income_msat": 200_000, "costs_msat": 2_846_000, "not_counted": ["on-chain fees"] });
+        let text = "Last 30 days: earned 200 sat, spent 2,846 sat, net -2,646 sat; \
+                    without on-chain fees";
+        assert_eq!(earnings(&money).unwrap().text, text);
+        let monday_s = 1_798_416_000;
+        assert_eq!(week(monday_s), week(monday_s - 1) + 1);
     }
 }

@@ -1,6 +1,7 @@
 //! The screen: a header, one view, and the keys. It must fit into 80 columns.
 
 use super::model::{COLUMNS, MENU, Model, Row as ChannelRow, View};
+use crate::money::Sums;
 use crate::words::{Weight, group_summary, line, plain, sat, span, thousands};
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
@@ -100,9 +101,13 @@ fn header(model: &Model) -> Vec<Line<'static>> {
     if waiting > 0 {
         third.push(format!("{waiting} to approve (m)"));
     }
-    let money = &model.news.money;
-    third.push(match (money["earned_msat"].as_u64(), money["spent_msat"].as_u64()) {
-        (Some(earned), Some(spent)) => format!("30 days: +{} -{}", sat(earned), sat(spent)),
+    third.push(match Sums::of(&model.news.money) {
+        Some(sums) => format!(
+            "30 days: +{} -{}, net {}",
+            sat(sums.income_msat.max(0).unsigned_abs()),
+            sat(sums.costs_msat.max(0).unsigned_abs()),
+            sums.net_text()
+        ),
         _ => format!("spent {} in 24 h", sat(number("fees_day_msat"))),
     });
     let saved_msat = status["cycles"]["saved_msat"].as_u64().filter(|msat| *msat > 0);

@@ -1,5 +1,6 @@
 //! What is on the screen, and what keys do to it. It draws nothing and asks nobody.
 
+use crate::money::Sums;
 use crate::source::{Ask, Refusal};
 use crate::words::{self, Names, Said, plain, sat};
 use serde_json::Value;
@@ -152,10 +153,8 @@ impl Model {
         let channels = status["channels"].as_array().cloned().unwrap_or_default();
         self.whys.retain(|id, _| *id == self.open);
         let money = self.news.money["channels"].as_array().into_iter().flatten();
-        let nets = money.filter_map(|it| {
-            let net_msat = it["earned_msat"].as_i64()? - it["spent_msat"].as_i64()?;
-            Some((it["channel"].as_str()?, net_msat))
-        });
+        let nets =
+            money.filter_map(|sums| Some((sums["channel"].as_str()?, Sums::of(sums)?.net_msat())));
         let nets = nets.collect();
         self.rows = channels.iter().map(|channel| self.row(channel, &nets)).collect();
         self.arrange();

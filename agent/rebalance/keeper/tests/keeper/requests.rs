@@ -29,7 +29,7 @@ async fn a_request_without_demand_is_answered_and_not_paid_for() {
     assert!(text.starts_with("The channel with cyd is nearly empty: "), "{text}");
     assert!(text.contains("no outgoing forwards"), "{text}");
     let text = answer(&keeper, Request::NodeOutbound).unwrap();
-    assert!(text.ends_with("a swap in or a new channel would"), "{text}");
+    assert!(text.ends_with("a swap in or a new channel (see `debal advise`) would"), "{text}");
     keeper.desk.pause(true);
     assert!(answer(&keeper, empty).unwrap().ends_with(": rebalancing is paused"));
 }

@@ -1,0 +1,231 @@
+//! Which channels to close or to review.
+//!
+//! A close is expensive and cannot be undone, so every doubt makes it a review.
+
+use super::returns::ChannelReturn;
+use super::update::{OpenChannel, Updated};
+use super::{Books, DAY_MS, Part, Result};
+use debal_fees_history::books::{ChannelRow, Forwards};
+use debal_types::ChannelId;
+use std::collections::BTreeMap;
+
+/// The period of a channel's yield.
+pub(crate) const YIELD_DAYS: u64 = 60;
+/// A channel is closed only after this long without any use.
+pub(crate) const IDLE_DAYS: u64 = 90;
+const BALANCE_MIN_MSAT: u64 = 1_000_000_000;
+/// Less capital than this is not worth moving.
+const MOVED_MIN_MSAT: u64 = 2_000_000_000;
+const CLOSES_MAX: usize = 3;
+const CHANNELS_KEPT: usize = 3;
+/// A cooperative close, and its output as an input of the next funding transaction.
+const CLOSE_VBYTES: u64 = 228;
+/// The rest of a funding transaction.
+const OPEN_VBYTES: u64 = 96;
+
+/// The advice on one channel. The order is that of the report.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Verdict {
+    Close,
+    /// Its yield is low, but something speaks against a close.
+    Review(Doubt),
+    Keep(Protection),
+}
+
+/// The reason for which a channel with a low yield is not to be closed yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Doubt {
+    Forwarded,
+    Rebalanced,
+    /// The records do not reach back far enough.
+    ShortHistory,
+    /// The operator's own payments could not be read.
+    UnknownPayments,
+    Offline,
+    PendingHtlcs,
+    /// Other closes already take as many channels, or as much capital, as one advice may.
+    Limit,
+    TooLittle,
+}
+
+/// The reason for which a channel is not even listed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Protection {
+    Excluded,
+    Private,
+    Leased,
+    Young,
+    OwnPayments,
+    /// The node's records are too short for any verdict.
+    NoHistory,
+    Small,
+    Earning,
+}
+
+/// A verdict with its evidence.
+#[derive(Clone, Debug)]
+pub(crate) struct ChannelAdvice {
+    pub(crate) channel: OpenChannel,
+    pub(crate) row: ChannelRow,
+    /// Over the last [`YIELD_DAYS`].
+    pub(crate) recent: ChannelReturn,
+    /// The UTC day of its last forward in either direction, in days since 1970.
+    pub(crate) last_forward_day: Option<u64>,
+    pub(crate) verdict: Verdict,
+}
+
+/// The advice on all open channels.
+#[derive(Debug)]
+pub(crate) struct Advice {
+    /// Closes first, then reviews; the lowest yield first.
+    pub(crate) channels: Vec<ChannelAdvice>,
+    /// The yield of all open channels, with both channels of a forward credited.
+    pub(crate) mean_yield_ppm: Option<i64>,
+    /// The days for which forwards are on record.
+    pub(crate) history_days: u64,
+}
+
+impl Advice {
+    pub(crate) fn closes(&self) -> impl Iterator<Item = &ChannelAdvice> {
+        self.channels.iter().filter(|advice| advice.verdict == Verdict::Close)
+    }
+
+    /// The balance that the closes free.
+    pub(crate) fn freed_msat(&self) -> u64 {
+        self.closes().map(|advice| advice.row.local_msat).fold(0, u64::saturating_add)
+    }
+
+    /// The size of the closes and of one opening. A new channel also has to be closed some day, so
+    /// there is at least one close.
+    pub(crate) fn vbytes(&self) -> u64 {
+        self.closes().count().max(1) as u64 * CLOSE_VBYTES + OPEN_VBYTES
+    }
+
+    /// Turns the closes beyond the limits of one advice into reviews.
+    fn limit_closes(&mut self) {
+        let balances = self.channels.iter().map(|advice| advice.row.local_msat);
+        let mut left_msat = balances.fold(0, u64::saturating_add) / 3;
+        let mut closes_left = CLOSES_MAX.min(self.channels.len().saturating_sub(CHANNELS_KEPT));
+        for advice in self.channels.iter_mut().filter(|advice| advice.verdict == Verdict::Close) {
+            if closes_left > 0 && advice.row.local_msat <= left_msat {
+                closes_left -= 1;
+                left_msat -= advice.row.local_msat;
+            } else {
+                advice.verdict = Verdict::Review(Doubt::Limit);
+            }
+        }
+        if self.freed_msat() < MOVED_MIN_MSAT {
+            for advice in self.channels.iter_mut().filter(|advice| advice.verdict == Verdict::Close)
+            {
+                advice.verdict = Verdict::Review(Doubt::TooLittle);
+            }
+        }
+    }
+
+    fn sort(&mut self) {
+        self.channels.sort_by_key(|advice| {
+            let rank = match advice.verdict {
+                Verdict::Close => 0,
+                Verdict::Review(_) => 1,
+                Verdict::Keep(_) => 2,
+            };
+            (rank, advice.recent.yield_ppm(), std::cmp::Reverse(advice.row.local_msat))
+        });
+    }
+}
+
+/// The facts about the node against which each channel is judged.
+struct Judge<'a> {
+    now_ms: u64,
+    history_days: u64,
+    knows_payments: bool,
+    mean_yield_ppm: Option<i64>,
+    is_excluded: &'a dyn Fn(&OpenChannel) -> bool,
+}
+
+impl Judge<'_> {
+    /// `used` covers the last [`IDLE_DAYS`].
+    fn verdict(&self, advice: &ChannelAdvice, used: &ChannelReturn) -> Verdict {
+        let ChannelAdvice { channel, row, recent, .. } = advice;
+        let idle_from_ms = self.now_ms.saturating_sub(IDLE_DAYS * DAY_MS);
+        let is_young = row.opened_s.is_none_or(|opened_s| opened_s > idle_from_ms / 1_000);
+        let yields = recent.yield_ppm().zip(self.mean_yield_ppm);
+        let is_low = recent.forwards == 0 || yields.is_some_and(|(own, mean)| own < mean / 2);
+        let protections = [
+            ((self.is_excluded)(channel), Protection::Excluded),
+            (channel.is_private, Protection::Private),
+            (channel.is_leased, Protection::Leased),
+            (is_young, Protection::Young),
+            (used.payments > 0, Protection::OwnPayments),
+            (self.history_days < YIELD_DAYS, Protection::NoHistory),
+            (!is_low, Protection::Earning),
+            (row.local_msat < BALANCE_MIN_MSAT, Protection::Small),
+        ];
+        let doubts = [
+            (used.forwards > 0, Doubt::Forwarded),
+            (used.rebalances > 0, Doubt::Rebalanced),
+            (self.history_days < IDLE_DAYS, Doubt::ShortHistory),
+            (!self.knows_payments, Doubt::UnknownPayments),
+            // A close that has to wait for the peer or an HTLC invites a force close.
+            (!channel.is_active, Doubt::Offline),
+            (channel.has_htlcs, Doubt::PendingHtlcs),
+        ];
+        let protection = protections.into_iter().find(|(applies, _)| *applies);
+        let doubt = doubts.into_iter().find(|(applies, _)| *applies);
+        let keep = protection.map(|(_, protection)| Verdict::Keep(protection));
+        keep.or(doubt.map(|(_, doubt)| Verdict::Review(doubt))).unwrap_or(Verdict::Close)
+    }
+}
+
+impl Books {
+    /// Judges the open channels of an update that has just ended.
+    pub(crate) fn advice(
+        &self,
+        updated: &Updated,
+        is_excluded: &dyn Fn(&OpenChannel) -> bool,
+        now_ms: u64,
+    ) -> Result<Advice> {
+        let last = |days: u64| now_ms.saturating_sub(days * DAY_MS)..u64::MAX;
+        let recent = self.returns(&last(YIELD_DAYS), now_ms)?;
+        let used = self.returns(&last(IDLE_DAYS), now_ms)?;
+        let first_ms = self.first_forward_day()?.map_or(now_ms, |day| day * DAY_MS);
+        let first_ms = first_ms.max(self.forwards_kept_from_ms(now_ms)?);
+        let mut last_days = BTreeMap::<u64, u64>::new();
+        if let Some(forwards) = self.reader.fee_history().map(Forwards) {
+            for (channel, day) in forwards.last_days()? {
+                let last =
+                    last_days.entry(self.reader.current_id(ChannelId(channel)).0).or_default();
+                *last = day.max(*last);
+            }
+        }
+        let recent_of = |id: u64| recent.channels.get(&id).copied().unwrap_or_default();
+        let open: Vec<ChannelReturn> = updated.open.iter().map(|open| recent_of(open.id)).collect();
+        let judge = Judge {
+            now_ms,
+            history_days: now_ms.saturating_sub(self.covered(first_ms..u64::MAX).0.start) / DAY_MS,
+            knows_payments: [Part::Payments, Part::Invoices]
+                .iter()
+                .all(|part| !updated.failures.contains_key(part)),
+            mean_yield_ppm: ChannelReturn::mean_yield_ppm(&open),
+            is_excluded,
+        };
+        let judged = updated.open.iter().zip(open).map(|(channel, recent)| {
+            let mut advice = ChannelAdvice {
+                channel: channel.clone(),
+                row: self.channels.get(&channel.id).cloned().unwrap_or_default(),
+                recent,
+                last_forward_day: last_days.get(&channel.id).copied(),
+                verdict: Verdict::Close,
+            };
+            let used = used.channels.get(&channel.id).copied().unwrap_or_default();
+            advice.verdict = judge.verdict(&advice, &used);
+            advice
+        });
+        let Judge { mean_yield_ppm, history_days, .. } = judge;
+        let mut advice = Advice { channels: judged.collect(), mean_yield_ppm, history_days };
+        advice.sort();
+        advice.limit_closes();
+        advice.sort();
+        Ok(advice)
+    }
+}

@@ -1,0 +1,158 @@
+//! The books: the node's earnings and costs, and the return on its capital.
+//!
+//! [`update`] copies the node's records into the fee history. [`Books`] reads them from there,
+//! together with the agent's own rebalances. Every figure of `debal profit`, `debal advise`, the
+//! dashboard, `top` and notifications comes from it.
+
+pub(crate) mod advice;
+pub(crate) mod payback;
+pub(crate) mod peers;
+mod rebalances;
+pub(crate) mod returns;
+pub(crate) mod totals;
+pub(crate) mod update;
+
+#[cfg(test)]
+mod tests;
+
+use crate::store::reader::{HistoryReader, ReadError};
+use debal_fees_history::books::{ChannelRow, Entry, Forwards};
+use debal_types::ChannelId;
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+pub(crate) const DAY_MS: u64 = 86_400_000;
+const DAY_S: u64 = 86_400;
+
+/// The mark of the second at which Core Lightning's bookkeeper began, if the node is older.
+const COSTS_FROM: &str = "books_costs_from_s";
+/// The mark of the node's first forward, if it has deleted earlier ones.
+const FORWARDS_FROM: &str = "books_forwards_from_s";
+
+type Result<T> = std::result::Result<T, ReadError>;
+
+/// A part of the node's records that is read, or fails to be read, as a whole.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Part {
+    Forwards,
+    /// Payments that the node has sent, to itself or to others.
+    Payments,
+    /// Payments that it has received. They are no earnings, but show which channels are in use.
+    Invoices,
+    /// On-chain fees, leases and closed channels.
+    Chain,
+}
+
+impl Part {
+    pub(crate) const ALL: [Self; 4] = [Self::Forwards, Self::Payments, Self::Invoices, Self::Chain];
+    /// The parts with costs that only the node knows.
+    pub(crate) const COSTS: [Self; 2] = [Self::Payments, Self::Chain];
+
+    /// The mark of the second at which it was last read.
+    const fn mark(self) -> &'static str {
+        match self {
+            Self::Forwards => "books_forwards_read_s",
+            Self::Payments => "books_payments_read_s",
+            Self::Invoices => "books_invoices_read_s",
+            Self::Chain => "books_chain_read_s",
+        }
+    }
+
+    /// The figures that a report lacks without it.
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Forwards => "forwards",
+            Self::Payments => "rebalances by other tools",
+            Self::Invoices => "received payments",
+            Self::Chain => "on-chain fees",
+        }
+    }
+}
+
+/// The reason for which the books begin later than the node did.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
+pub(crate) enum LateStart {
+    #[error("the bookkeeper has no earlier costs")]
+    Costs,
+    #[error("the node no longer lists earlier forwards")]
+    Forwards,
+}
+
+/// The books of one node, open for reading.
+pub(crate) struct Books {
+    reader: HistoryReader,
+    channels: BTreeMap<u64, ChannelRow>,
+    read_ms: BTreeMap<Part, u64>,
+    starts_ms: BTreeMap<LateStart, u64>,
+}
+
+impl Books {
+    pub(crate) fn new(reader: HistoryReader) -> Result<Self> {
+        let mut channels = BTreeMap::new();
+        let mut read_ms = BTreeMap::new();
+        let mut starts_ms = BTreeMap::new();
+        if let Some((history, tables)) = reader.fee_history().zip(reader.tables()?) {
+            channels = tables.channels()?;
+            let mark_ms = |name: &str| -> Result<Option<u64>> {
+                Ok(history.mark(name)?.map(|at_s| at_s.unsigned_abs().saturating_mul(1_000)))
+            };
+            for part in Part::ALL {
+                read_ms.extend(mark_ms(part.mark())?.map(|at_ms| (part, at_ms)));
+            }
+            starts_ms.extend(mark_ms(COSTS_FROM)?.map(|at_ms| (LateStart::Costs, at_ms)));
+            starts_ms.extend(mark_ms(FORWARDS_FROM)?.map(|at_ms| (LateStart::Forwards, at_ms)));
+        }
+        Ok(Self { reader, channels, read_ms, starts_ms })
+    }
+
+    pub(crate) const fn reader(&self) -> &HistoryReader {
+        &self.reader
+    }
+
+    /// Every channel that the node has or had.
+    pub(crate) const fn channels(&self) -> &BTreeMap<u64, ChannelRow> {
+        &self.channels
+    }
+
+    /// When a part was last read from the node; `None` if it never was.
+    pub(crate) fn read_ms(&self, part: Part) -> Option<u64> {
+        self.read_ms.get(&part).copied()
+    }
+
+    /// The day since 1970 of the first forward on record.
+    pub(crate) fn first_forward_day(&self) -> Result<Option<u64>> {
+        let days = self.reader.fee_history().map(|history| Forwards(history).days()).transpose()?;
+        Ok(days.and_then(|mut days| days.next()))
+    }
+
+    /// The part of a period for which both earnings and costs are known, and why it is shorter.
+    pub(crate) fn covered(&self, period: Range<u64>) -> (Range<u64>, Option<LateStart>) {
+        let latest = self.starts_ms.iter().max_by_key(|(_, start_ms)| **start_ms);
+        match latest.filter(|(_, start_ms)| **start_ms > period.start) {
+            Some((cause, start_ms)) => ((*start_ms).min(period.end)..period.end, Some(*cause)),
+            None => (period, None),
+        }
+    }
+
+    /// The node's payments and fees in a period, under the current ids of their channels.
+    fn entries(&self, period: &Range<u64>) -> Result<Vec<Entry>> {
+        let time_s = period.start.div_ceil(1_000)..period.end.div_ceil(1_000);
+        let tables = self.reader.tables()?;
+        let mut entries =
+            tables.map(|tables| tables.entries(time_s)).transpose()?.unwrap_or_default();
+        for entry in &mut entries {
+            entry.channel = self.reader.current_id(ChannelId(entry.channel)).0;
+            entry.source = self.reader.current_id(ChannelId(entry.source)).0;
+        }
+        Ok(entries)
+    }
+}
+
+/// The id in a row of the history; `None` for the rows of swaps and rebates.
+fn channel_id(text: &str) -> Option<u64> {
+    text.parse::<ChannelId>().ok().map(|id| id.0)
+}
+
+const fn at_ms(entry: &Entry) -> u64 {
+    entry.at_s.saturating_mul(1_000)
+}

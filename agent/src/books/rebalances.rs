@@ -1,0 +1,96 @@
+//! Separates other tools' circular payments from those that DEBAL's own records have.
+//!
+//! Those records carry no payment hash, and one of them may stand for several payments. A payment
+//! of the node is therefore recognised by its channels, amount and time.
+
+use super::{Books, DAY_MS, Result, at_ms, channel_id};
+use debal_fees_history::books::{Entry, EntryKind};
+use debal_store::history::{MoveKind, MoveRow};
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+/// The longest time for which an HTLC can be stuck, between a record and its payment.
+const STUCK_MAX_MS: u64 = 14 * DAY_MS;
+/// The payments of one rebalance are taken to lie this close to its record.
+const PARTS_MAX_MS: u64 = 3_600_000;
+
+impl Books {
+    /// The node's payments and fees in a period, without DEBAL's own circular payments.
+    pub(super) fn other_entries(&self, period: &Range<u64>) -> Result<Vec<Entry>> {
+        // A record and its payment can lie on different sides of the period's edge.
+        let around =
+            period.start.saturating_sub(STUCK_MAX_MS)..period.end.saturating_add(STUCK_MAX_MS);
+        let mut own = Vec::new();
+        self.reader.other_moves(&around, &mut |row| {
+            own.extend((row.kind != MoveKind::Forward).then_some(row));
+        })?;
+        let mut entries = self.entries(&around)?;
+        remove_own(&mut entries, &own);
+        entries.retain(|entry| period.contains(&at_ms(entry)));
+        Ok(entries)
+    }
+}
+
+/// Whether a payment has the channels of a record. A peer may return it on a parallel channel.
+fn has_channels(entry: &Entry, row: &MoveRow) -> bool {
+    let same = [(entry.source, &row.channel_out), (entry.channel, &row.channel_in)]
+        .map(|(id, text)| channel_id(text) == Some(id));
+    // A cycle's record has no fee to compare, as it is net of rebates.
+    if row.kind == MoveKind::Cycle { same == [true; 2] } else { same.contains(&true) }
+}
+
+const fn fee_msat(row: &MoveRow) -> u64 {
+    row.out_msat.saturating_sub(row.in_msat)
+}
+
+/// `entries` are sorted by time.
+fn remove_own(entries: &mut Vec<Entry>, own: &[MoveRow]) {
+    let mut is_own = vec![false; entries.len()];
+    let mut by_amount = BTreeMap::<u64, Vec<usize>>::new();
+    for (index, entry) in entries.iter().enumerate() {
+        if entry.kind == EntryKind::Rebalance {
+            by_amount.entry(entry.amount_msat).or_default().push(index);
+        }
+    }
+    let mut in_parts = Vec::new();
+    for row in own {
+        let distance_ms = |index: &usize| at_ms(&entries[*index]).abs_diff(row.done_ms);
+        let is_whole = |index: &usize| {
+            let entry = &entries[*index];
+            !is_own[*index]
+                && distance_ms(index) <= STUCK_MAX_MS
+                && (row.kind == MoveKind::Cycle || entry.fee_msat.unsigned_abs() == fee_msat(row))
+                && has_channels(entry, row)
+        };
+        let candidates = by_amount.get(&row.in_msat).into_iter().flatten().copied();
+        match candidates.filter(is_whole).min_by_key(distance_ms) {
+            Some(index) => is_own[index] = true,
+            None if row.kind == MoveKind::Rebalance => in_parts.push(row),
+            None => {}
+        }
+    }
+    for row in in_parts {
+        let mut left_msat = row.in_msat;
+        let mut fee_left_msat = fee_msat(row);
+        // A record is written after its last payment; the clocks may differ by a little.
+        let end =
+            entries.partition_point(|entry| at_ms(entry) <= row.done_ms.saturating_add(60_000));
+        for (entry, is_own) in entries[..end].iter().zip(&mut is_own[..end]).rev() {
+            if at_ms(entry).saturating_add(PARTS_MAX_MS) < row.done_ms {
+                break;
+            }
+            if entry.kind == EntryKind::Rebalance
+                && !*is_own
+                && has_channels(entry, row)
+                && let Some(amount_msat) = left_msat.checked_sub(entry.amount_msat)
+                && let Some(fee_msat) = fee_left_msat.checked_sub(entry.fee_msat.unsigned_abs())
+            {
+                *is_own = true;
+                left_msat = amount_msat;
+                fee_left_msat = fee_msat;
+            }
+        }
+    }
+    let mut flags = is_own.into_iter();
+    entries.retain(|_| flags.next() == Some(false));
+}

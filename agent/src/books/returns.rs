@@ -1,0 +1,286 @@
+//! The capital of each channel, its yield, and the payback of its rebalances.
+//!
+//! Capital is the local balance. Nodes keep no history of it, so it is worked out backwards from
+//! the last known balance, through every forward and payment since.
+
+use super::payback::{Buyer, Inventory, Paybacks, Purchase};
+use super::{Books, DAY_MS, Result, at_ms, channel_id};
+use debal_fees_history::books::{ChannelRow, Entry, EntryKind, Forwards};
+use debal_store::history::{MoveKind, MoveRow};
+use debal_types::ChannelId;
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+const YEAR_MS: u64 = 365 * DAY_MS;
+const MS_NS: u64 = 1_000_000;
+
+/// A balance over a time.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Capital {
+    msat_ms: u128,
+    length_ms: u64,
+}
+
+impl Capital {
+    pub(crate) fn mean_msat(&self) -> Option<u64> {
+        self.msat_ms.checked_div(self.length_ms.into())?.try_into().ok()
+    }
+
+    /// The return a year, in ppm. Less than a day, or no balance, gives none.
+    pub(crate) fn yield_ppm(&self, earned_msat: i64) -> Option<i64> {
+        let scaled = i128::from(earned_msat).checked_mul(i128::from(YEAR_MS) * 1_000_000)?;
+        let ppm = scaled.checked_div(self.msat_ms.try_into().ok()?)?;
+        ppm.try_into().ok().filter(|_| self.length_ms >= DAY_MS)
+    }
+}
+
+/// The use of one channel in a period.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct ChannelReturn {
+    pub(crate) capital: Capital,
+    /// The fees of the forwards out of it.
+    pub(crate) outgoing_fees_msat: i64,
+    /// The fees of the forwards into it, which their outgoing channels have charged.
+    pub(crate) incoming_fees_msat: i64,
+    /// In both directions, as are the next two.
+    pub(crate) forwards: u64,
+    pub(crate) rebalances: u64,
+    /// HTLCs of the operator's own payments.
+    pub(crate) payments: u64,
+    pub(crate) paybacks: Paybacks,
+}
+
+impl ChannelReturn {
+    /// A forward needs both its channels, so each is credited with its fee.
+    pub(crate) const fn credited_msat(&self) -> i64 {
+        self.outgoing_fees_msat.saturating_add(self.incoming_fees_msat)
+    }
+
+    pub(crate) fn yield_ppm(&self) -> Option<i64> {
+        self.capital.yield_ppm(self.credited_msat())
+    }
+
+    /// The yield of several channels together, on the same scale.
+    pub(super) fn mean_yield_ppm(channels: &[Self]) -> Option<i64> {
+        let capital = Capital {
+            msat_ms: channels.iter().map(|channel| channel.capital.msat_ms).sum(),
+            length_ms: channels.iter().map(|channel| channel.capital.length_ms).max()?,
+        };
+        capital.yield_ppm(channels.iter().map(Self::credited_msat).fold(0, i64::saturating_add))
+    }
+}
+
+/// The returns of a period.
+#[derive(Debug, Default)]
+pub(crate) struct Returns {
+    /// The start of the period. It is later than requested if `history.keep_days` has deleted the
+    /// earlier forwards.
+    pub(crate) start_ms: u64,
+    pub(crate) channels: BTreeMap<u64, ChannelReturn>,
+    /// Of all channels.
+    pub(crate) capital: Capital,
+    /// Each fee once.
+    pub(crate) fees_msat: i64,
+    pub(crate) paybacks: Paybacks,
+}
+
+/// One channel while the records are read.
+#[derive(Default)]
+struct Tally {
+    /// The part of the period in which it was open.
+    life_ms: Range<u64>,
+    /// The sum of each inflow times the part of `life_ms` before it.
+    inflow_msat_ms: i128,
+    /// The inflow since the end of the period.
+    later_inflow_msat: i128,
+    inventory: Inventory,
+    result: ChannelReturn,
+}
+
+impl Tally {
+    fn new(row: &ChannelRow, period: &Range<u64>, now_ms: u64) -> Self {
+        let ms = |at_s: u64| at_s.saturating_mul(1_000);
+        let start = row.opened_s.map_or(0, ms).max(period.start);
+        let end = row.closed_s.map_or(now_ms, ms).min(period.end).min(now_ms);
+        Self { life_ms: start..end.max(start), ..Self::default() }
+    }
+
+    fn finish(mut self, row: Option<&ChannelRow>, period: &Range<u64>) -> ChannelReturn {
+        let mut balance_msat = u64::MAX;
+        if let Some(row) = row {
+            let length_ms = self.life_ms.end - self.life_ms.start;
+            let over_life = |msat: u64| i128::from(msat) * i128::from(length_ms);
+            // Payments that the node has deleted could put it outside the channel.
+            let msat_ms = over_life(row.local_msat).saturating_sub(self.inflow_msat_ms);
+            let msat_ms = msat_ms.clamp(0, over_life(row.capacity_msat)).unsigned_abs();
+            self.result.capital = Capital { msat_ms, length_ms };
+            let is_closed = row.closed_s.is_some_and(|at_s| at_s < period.end / 1_000);
+            let at_end_msat = i128::from(row.local_msat) - self.later_inflow_msat;
+            balance_msat = if is_closed { 0 } else { at_end_msat.try_into().unwrap_or(0) };
+        }
+        ChannelReturn { paybacks: self.inventory.finish(balance_msat), ..self.result }
+    }
+}
+
+/// A transfer between two channels of the node.
+struct Transfer {
+    at_ms: u64,
+    channel_in: Option<u64>,
+    in_msat: u64,
+    channel_out: Option<u64>,
+    out_msat: u64,
+}
+
+impl Transfer {
+    fn of_move(row: &MoveRow) -> Self {
+        Self {
+            at_ms: row.done_ms,
+            channel_in: channel_id(&row.channel_in),
+            in_msat: row.in_msat,
+            channel_out: channel_id(&row.channel_out),
+            out_msat: row.out_msat,
+        }
+    }
+
+    /// `None` for an entry that moves no balance.
+    fn of_entry(entry: &Entry) -> Option<Self> {
+        let (channel_in, channel_out) = match entry.kind {
+            EntryKind::Rebalance => (Some(entry.channel), Some(entry.source)),
+            EntryKind::Sent => (None, Some(entry.channel)),
+            EntryKind::Received => (Some(entry.channel), None),
+            _ => return None,
+        };
+        let in_msat = entry.amount_msat;
+        let out_msat = in_msat.saturating_add_signed(entry.fee_msat);
+        Some(Self { at_ms: at_ms(entry), channel_in, in_msat, channel_out, out_msat })
+    }
+}
+
+struct Tallies {
+    period: Range<u64>,
+    channels: BTreeMap<u64, Tally>,
+}
+
+impl Tallies {
+    /// Moves the balances, and counts the transfer at both channels if it is in the period.
+    fn transfer(&mut self, transfer: &Transfer, counter: fn(&mut ChannelReturn) -> &mut u64) {
+        let sides = [
+            (transfer.channel_in, i128::from(transfer.in_msat)),
+            (transfer.channel_out, -i128::from(transfer.out_msat)),
+        ];
+        for (channel, inflow_msat) in sides {
+            let Some(channel) = channel else { continue };
+            let tally = self.channels.entry(channel).or_default();
+            let Range { start, end } = tally.life_ms;
+            let before_ms = i128::from(transfer.at_ms.clamp(start, end) - start);
+            tally.inflow_msat_ms = tally.inflow_msat_ms.saturating_add(inflow_msat * before_ms);
+            if transfer.at_ms < self.period.end {
+                *counter(&mut tally.result) += 1;
+            } else {
+                tally.later_inflow_msat += inflow_msat;
+            }
+        }
+    }
+
+    /// The tally of one side of a transfer that is in the period.
+    fn side(&mut self, transfer: &Transfer, channel: Option<u64>) -> Option<&mut Tally> {
+        self.channels.get_mut(&channel?).filter(|_| transfer.at_ms < self.period.end)
+    }
+
+    fn rebalance(&mut self, transfer: &Transfer, buyer: Buyer) {
+        self.transfer(transfer, |result| &mut result.rebalances);
+        if let Some(target) = self.side(transfer, transfer.channel_in) {
+            target.inventory.buy(Purchase {
+                buyer,
+                at_ms: transfer.at_ms,
+                amount_msat: transfer.in_msat,
+                cost_msat: transfer.out_msat.saturating_sub(transfer.in_msat),
+            });
+        }
+    }
+
+    fn forward(&mut self, transfer: &Transfer) {
+        self.transfer(transfer, |result| &mut result.forwards);
+        let fee_msat = transfer.in_msat.saturating_sub(transfer.out_msat);
+        if let Some(incoming) = self.side(transfer, transfer.channel_in) {
+            let sum = &mut incoming.result.incoming_fees_msat;
+            *sum = sum.saturating_add_unsigned(fee_msat);
+        }
+        if let Some(outgoing) = self.side(transfer, transfer.channel_out) {
+            let sum = &mut outgoing.result.outgoing_fees_msat;
+            *sum = sum.saturating_add_unsigned(fee_msat);
+            outgoing.inventory.sell(transfer.at_ms, transfer.out_msat, fee_msat);
+        }
+    }
+}
+
+impl Books {
+    /// Reads every forward since the start of the period.
+    pub(crate) fn returns(&self, period: &Range<u64>, now_ms: u64) -> Result<Returns> {
+        let period = period.start.max(self.forwards_kept_from_ms(now_ms)?)..period.end;
+        let known = self.channels.iter().map(|(id, row)| (*id, Tally::new(row, &period, now_ms)));
+        let mut tallies = Tallies { channels: known.collect(), period: period.clone() };
+        self.tally(&mut tallies)?;
+
+        let mut returns = Returns { start_ms: period.start, ..Returns::default() };
+        let lives = tallies.channels.values().map(|tally| &tally.life_ms);
+        let first_ms = lives.filter(|life| !life.is_empty()).map(|life| life.start).min();
+        returns.capital.length_ms =
+            period.end.min(now_ms).saturating_sub(first_ms.unwrap_or(now_ms));
+        for (id, tally) in tallies.channels {
+            let result = tally.finish(self.channels.get(&id), &period);
+            returns.capital.msat_ms += result.capital.msat_ms;
+            returns.fees_msat = returns.fees_msat.saturating_add(result.outgoing_fees_msat);
+            returns.paybacks.add(&result.paybacks);
+            if result != ChannelReturn::default() {
+                returns.channels.insert(id, result);
+            }
+        }
+        Ok(returns)
+    }
+
+    fn tally(&self, tallies: &mut Tallies) -> Result<()> {
+        let since = tallies.period.start..u64::MAX;
+        let mut rebalances = Vec::new();
+        let mut other_forwards = Vec::new();
+        self.reader.other_moves(&since, &mut |row| match row.kind {
+            MoveKind::Forward => other_forwards.push(Transfer::of_move(&row)),
+            _ => rebalances.push((Transfer::of_move(&row), Buyer::Debal)),
+        })?;
+        for entry in self.other_entries(&since)? {
+            let Some(transfer) = Transfer::of_entry(&entry) else { continue };
+            match entry.kind {
+                EntryKind::Rebalance => rebalances.push((transfer, Buyer::OtherTool)),
+                _ => tallies.transfer(&transfer, |result| &mut result.payments),
+            }
+        }
+        rebalances.sort_by_key(|(transfer, _)| transfer.at_ms);
+        rebalances.iter().for_each(|(transfer, buyer)| tallies.rebalance(transfer, *buyer));
+        if let Some(history) = self.reader.fee_history() {
+            let current = |channel: u64| Some(self.reader.current_id(ChannelId(channel)).0);
+            let since_ns = i64::try_from(since.start.saturating_mul(MS_NS)).unwrap_or(i64::MAX);
+            Forwards(history).visit_since(since_ns, &mut |forward| {
+                tallies.forward(&Transfer {
+                    at_ms: forward.timestamp_ns.unsigned_abs() / MS_NS,
+                    channel_in: current(forward.channel_in),
+                    in_msat: forward.in_msat.unsigned_abs(),
+                    channel_out: current(forward.channel_out),
+                    out_msat: forward.out_msat.unsigned_abs(),
+                });
+            })?;
+        }
+        other_forwards.sort_by_key(|transfer| transfer.at_ms);
+        other_forwards.iter().for_each(|transfer| tallies.forward(transfer));
+        Ok(())
+    }
+
+    /// The time before which only daily sums are left of the forwards.
+    pub(super) fn forwards_kept_from_ms(&self, now_ms: u64) -> Result<u64> {
+        match self.reader.fee_history() {
+            Some(history) if Forwards(history).are_pruned()? => {
+                Ok(history.oldest_forward_ns()?.map_or(now_ms, |ns| ns.unsigned_abs() / MS_NS))
+            }
+            _ => Ok(0),
+        }
+    }
+}

@@ -1,0 +1,147 @@
+//! Sums of earnings and costs. A forward earns for its outgoing channel, and a rebalance costs its
+//! target channel.
+
+use super::{Books, Result, at_ms};
+use crate::store::reader::{ON_CHAIN, net_msat, signed};
+use debal_fees_history::books::{Entry, EntryKind};
+use debal_store::history::{MoveKind, MoveRow};
+use debal_types::ChannelId;
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+/// Earnings and costs, in msat.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Totals {
+    /// The amount of the forwards.
+    pub(crate) forwarded: i64,
+    /// Their fees, and the gains of cycles.
+    pub(crate) earned: i64,
+    /// The amount of DEBAL's rebalances.
+    pub(crate) rebalanced: i64,
+    /// Their cost, net of rebates.
+    pub(crate) spent: i64,
+    /// The fees of all other circular payments.
+    pub(crate) other_rebalances: i64,
+    pub(crate) leases_earned: i64,
+    pub(crate) leases_paid: i64,
+    pub(crate) opening: i64,
+    pub(crate) closing: i64,
+    /// The fees of the wallet's other transactions.
+    pub(crate) wallet: i64,
+    /// Whether `closing` lacks a fee that may be ours.
+    pub(crate) is_closing_incomplete: bool,
+}
+
+fn sum<const N: usize>(amounts: [i64; N]) -> i64 {
+    amounts.into_iter().fold(0, i64::saturating_add)
+}
+
+impl Totals {
+    pub(crate) fn income(&self) -> i64 {
+        sum([self.earned, self.leases_earned])
+    }
+
+    pub(crate) fn rebalancing(&self) -> i64 {
+        sum([self.spent, self.other_rebalances])
+    }
+
+    pub(crate) fn onchain(&self) -> i64 {
+        sum([self.opening, self.closing, self.wallet])
+    }
+
+    pub(crate) fn costs(&self) -> i64 {
+        sum([self.rebalancing(), self.onchain(), self.leases_paid])
+    }
+
+    /// The one net that every view shows.
+    pub(crate) fn net(&self) -> i64 {
+        self.income().saturating_sub(self.costs())
+    }
+
+    pub(crate) fn add(&mut self, other: &Self) {
+        *self = Self {
+            forwarded: sum([self.forwarded, other.forwarded]),
+            earned: sum([self.earned, other.earned]),
+            rebalanced: sum([self.rebalanced, other.rebalanced]),
+            spent: sum([self.spent, other.spent]),
+            other_rebalances: sum([self.other_rebalances, other.other_rebalances]),
+            leases_earned: sum([self.leases_earned, other.leases_earned]),
+            leases_paid: sum([self.leases_paid, other.leases_paid]),
+            opening: sum([self.opening, other.opening]),
+            closing: sum([self.closing, other.closing]),
+            wallet: sum([self.wallet, other.wallet]),
+            is_closing_incomplete: self.is_closing_incomplete || other.is_closing_incomplete,
+        };
+    }
+
+    fn of_move(row: &MoveRow) -> Self {
+        let net = net_msat(row);
+        let mut totals = Self { earned: net.max(0), spent: (-net).max(0), ..Self::default() };
+        if row.kind == MoveKind::Forward {
+            totals.forwarded = signed(row.out_msat);
+        } else {
+            totals.rebalanced = signed(row.in_msat);
+        }
+        totals
+    }
+
+    fn of_entry(entry: &Entry) -> Self {
+        let mut totals = Self::default();
+        match entry.kind {
+            EntryKind::Rebalance => totals.other_rebalances = entry.fee_msat,
+            EntryKind::Opening => totals.opening = entry.fee_msat,
+            EntryKind::Closing => totals.closing = entry.fee_msat,
+            EntryKind::UnknownClosing => totals.is_closing_incomplete = true,
+            EntryKind::Wallet => totals.wallet = entry.fee_msat,
+            EntryKind::Lease if entry.fee_msat < 0 => {
+                totals.leases_earned = entry.fee_msat.saturating_neg();
+            }
+            EntryKind::Lease => totals.leases_paid = entry.fee_msat,
+            // The operator's purchases and sales are no part of routing.
+            EntryKind::Sent | EntryKind::Received => {}
+        }
+        totals
+    }
+}
+
+/// The totals of a period.
+#[derive(Debug, Default)]
+pub(crate) struct Statement {
+    pub(crate) node: Totals,
+    /// By channel id as it is printed, or [`ON_CHAIN`] or `REBATES`.
+    pub(crate) channels: BTreeMap<String, Totals>,
+    /// By UTC day since 1970.
+    pub(crate) days: BTreeMap<u64, Totals>,
+}
+
+impl Statement {
+    fn book(&mut self, channel: String, at_ms: u64, totals: &Totals) {
+        self.node.add(totals);
+        self.channels.entry(channel).or_default().add(totals);
+        self.days.entry(at_ms / super::DAY_MS).or_default().add(totals);
+    }
+}
+
+impl Books {
+    /// Its cost does not depend on the number of forwards, except for those of partial days.
+    pub(crate) fn statement(&self, period: &Range<u64>) -> Result<Statement> {
+        let mut statement = Statement::default();
+        self.reader.totals(period, &mut |row| {
+            let totals = Totals::of_move(&row);
+            let is_forward = row.kind == MoveKind::Forward;
+            let channel = if is_forward { row.channel_out } else { row.channel_in };
+            statement.book(channel, row.done_ms, &totals);
+        })?;
+        for entry in self.other_entries(period)? {
+            let totals = Totals::of_entry(&entry);
+            if totals != Totals::default() {
+                let channel = match entry.channel {
+                    0 => ON_CHAIN.to_owned(),
+                    id => ChannelId(id).to_string(),
+                };
+                statement.book(channel, at_ms(&entry), &totals);
+            }
+        }
+        Ok(statement)
+    }
+}

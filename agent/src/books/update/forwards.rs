@@ -1,0 +1,116 @@
+//! Reads the forwards that the fee history lacks: those before its first, and the new ones.
+
+use super::{Result, Update};
+use crate::books::DAY_S;
+use crate::store::reader::signed;
+use debal_fees_history::ForwardRow;
+use debal_fees_history::books::Forwards;
+use debal_fees_manager::{FeeNode, NodeError, Place};
+
+const SECOND_NS: i64 = 1_000_000_000;
+/// The agent's first pass reads this far back.
+const FIRST_PASS_S: u64 = 90 * DAY_S;
+/// The agent's mark of the second from which it has read forwards.
+const AGENT_FROM: &str = "forwards_from_s";
+/// The marks of the old forwards that remain to be read.
+const OLD_FROM: &str = "books_old_forwards_from_s";
+const OLD_UNTIL: &str = "books_old_forwards_until_s";
+
+/// The treatment of the forwards since the newest stored one. Only the agent of a group's member
+/// can tell them from cycles, so no other may store them for it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum NewForwards {
+    Store,
+    /// The member's agent is running.
+    Skip,
+    /// The member's agent is stopped.
+    Return,
+}
+
+/// The forwards of a time, page by page.
+struct Pages<'a> {
+    node: &'a dyn FeeNode,
+    next: Option<Place>,
+    until_s: i64,
+}
+
+impl<'a> Pages<'a> {
+    fn new(node: &'a dyn FeeNode, from_s: u64, until_s: u64) -> Self {
+        let next = (from_s < until_s).then_some(Place { from_s: signed(from_s), after: None });
+        Self { node, next, until_s: signed(until_s) }
+    }
+
+    async fn next(&mut self) -> Result<Option<Vec<ForwardRow>>> {
+        let Some(place) = self.next else { return Ok(None) };
+        let mut page = self.node.forwards_page(place, self.until_s).await?;
+        let listed = page.forwards.len();
+        page.forwards.retain(|forward| forward.timestamp_ns / SECOND_NS < self.until_s);
+        // Core Lightning's pages know no end.
+        let is_past_end = listed > 0 && page.forwards.is_empty();
+        self.next = Some(page.next).filter(|next| page.more && *next != place && !is_past_end);
+        Ok(Some(page.forwards))
+    }
+}
+
+impl Update<'_> {
+    pub(super) async fn forwards(
+        &mut self,
+        new: NewForwards,
+        unstored: &mut Vec<ForwardRow>,
+    ) -> Result {
+        let node = self.node.fees().await.map_err(NodeError::Refused)?;
+        let until_s = self.old_forwards_until_s()?;
+        let mut count = 0;
+        let mut pages = Pages::new(node.as_ref(), self.mark(OLD_FROM)?.unwrap_or(0), until_s);
+        while let Some(forwards) = pages.next().await? {
+            count += self.history.add_forwards(&forwards)? as u64;
+            if let Some(last) = forwards.last() {
+                self.set_mark(OLD_FROM, (last.timestamp_ns / SECOND_NS).unsigned_abs())?;
+            }
+            (self.progress)("forwards", count);
+        }
+        self.set_mark(OLD_FROM, until_s)?;
+        if new == NewForwards::Skip {
+            return Ok(());
+        }
+
+        // A forward from a clock that was ahead would hide all others until its date.
+        let newest_ns = self.history.newest_forward_until_ns(signed(self.now_s))?;
+        let from_s = match newest_ns {
+            Some(newest_ns) => (newest_ns / SECOND_NS).unsigned_abs(),
+            None if Forwards(&self.history).are_pruned()? => {
+                Forwards(&self.history).days()?.end * DAY_S
+            }
+            None => until_s,
+        };
+        let mut pages = Pages::new(node.as_ref(), from_s, self.now_s + DAY_S);
+        while let Some(forwards) = pages.next().await? {
+            if new == NewForwards::Store {
+                count += self.history.add_forwards(&forwards)? as u64;
+            } else {
+                // Pages overlap by a second.
+                let last_ns = unstored.last().map(|last| last.timestamp_ns).or(newest_ns);
+                unstored.extend(forwards.iter().filter(|row| Some(row.timestamp_ns) > last_ns));
+            }
+            (self.progress)("forwards", count + unstored.len() as u64);
+        }
+        Ok(())
+    }
+
+    /// The second from which the history had its forwards before the first update.
+    fn old_forwards_until_s(&self) -> Result<u64> {
+        if let Some(until_s) = self.mark(OLD_UNTIL)? {
+            return Ok(until_s);
+        }
+        let stored = Forwards(&self.history);
+        let oldest_s = self.history.oldest_forward_ns()?.map(|ns| (ns / SECOND_NS).unsigned_abs());
+        let until_s = if stored.are_pruned()? {
+            stored.days()?.start * DAY_S
+        } else {
+            let first_pass_s = self.now_s.saturating_sub(FIRST_PASS_S);
+            self.mark(AGENT_FROM)?.or(oldest_s.map(|at_s| at_s + 1)).unwrap_or(first_pass_s)
+        };
+        self.set_mark(OLD_UNTIL, until_s)?;
+        Ok(until_s)
+    }
+}

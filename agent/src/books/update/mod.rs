@@ -1,0 +1,246 @@
+//! Copies the node's records into the fee history, so that they outlast the node's own pruning.
+//!
+//! Each part is read from where the last update ended, and a part that fails does not stop the
+//! others. Reading a record twice changes nothing, so an agent and a command may update at once.
+
+mod cln;
+mod closes;
+mod forwards;
+mod lnd;
+
+pub(crate) use forwards::NewForwards;
+
+use super::Part;
+use crate::node::{Identity, NodeClient, RecordError, Records};
+use crate::store::DataDir;
+use crate::store::reader::signed;
+use crate::{clock, task};
+use debal_fees_history::books::{ChannelRow, Tables};
+use debal_fees_history::{FeeHistory, ForwardRow, HistoryError, Owner};
+use debal_fees_manager::NodeError;
+use debal_rebalance::map::Key;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
+
+const BLOCK_S: u64 = 600;
+/// The pause between the agent's updates.
+const INTERVAL: Duration = Duration::from_secs(600);
+/// The same before the first one has succeeded.
+const FIRST_INTERVAL: Duration = Duration::from_secs(5);
+
+/// A failure to update the books.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum UpdateError {
+    #[error(transparent)]
+    Records(#[from] RecordError),
+    #[error(transparent)]
+    Forwards(#[from] NodeError),
+    #[error(transparent)]
+    Store(#[from] HistoryError),
+}
+
+impl From<debal_lnd::Error> for UpdateError {
+    fn from(error: debal_lnd::Error) -> Self {
+        Self::Records(error.into())
+    }
+}
+
+impl From<debal_cln::Error> for UpdateError {
+    fn from(error: debal_cln::Error) -> Self {
+        Self::Records(error.into())
+    }
+}
+
+type Result<T = ()> = std::result::Result<T, UpdateError>;
+
+/// A channel in normal operation, as the node has just listed it.
+#[derive(Clone, Debug)]
+pub(crate) struct OpenChannel {
+    pub(crate) id: u64,
+    pub(crate) peer: Key,
+    /// The argument by which the node's command closes this channel and no other.
+    pub(crate) close_id: String,
+    pub(crate) is_active: bool,
+    pub(crate) is_private: bool,
+    pub(crate) is_leased: bool,
+    pub(crate) has_htlcs: bool,
+}
+
+/// The result of an update.
+#[derive(Debug, Default)]
+pub(crate) struct Updated {
+    pub(crate) open: Vec<OpenChannel>,
+    /// The parts that could not be read, each with its message.
+    pub(crate) failures: BTreeMap<Part, String>,
+    /// See [`NewForwards::Return`].
+    pub(crate) unstored: Vec<ForwardRow>,
+}
+
+/// One update of one node's books.
+pub(crate) struct Update<'a> {
+    pub(crate) node: &'a NodeClient,
+    pub(crate) records: &'a Records,
+    pub(crate) identity: &'a Identity,
+    pub(crate) history: FeeHistory,
+    pub(crate) now_s: u64,
+    /// Receives the name of a list, and the number of its records that have been read.
+    pub(crate) progress: &'a dyn Fn(&str, u64),
+}
+
+/// The stored channels while they are brought up to date.
+struct Channels {
+    rows: BTreeMap<u64, ChannelRow>,
+    aliases: BTreeMap<u64, u64>,
+}
+
+impl Channels {
+    /// The row of a channel, which takes the place of any under its other ids.
+    fn row(&mut self, id: u64, aliases: &[u64]) -> &mut ChannelRow {
+        self.aliases.remove(&id);
+        for alias in aliases.iter().filter(|alias| ![0, id].contains(alias)) {
+            self.aliases.insert(*alias, id);
+            if let Some(row) = self.rows.remove(alias) {
+                self.rows.entry(id).or_insert(row);
+            }
+        }
+        self.rows.entry(id).or_default()
+    }
+
+    /// Ends the life of the channels that are no longer open. The node gives the time later.
+    fn close_all_but(&mut self, open: &[OpenChannel], now_s: u64) {
+        let open: std::collections::BTreeSet<u64> = open.iter().map(|channel| channel.id).collect();
+        for (id, row) in &mut self.rows {
+            row.closed_s = if open.contains(id) { None } else { row.closed_s.or(Some(now_s)) };
+        }
+    }
+
+    /// The alias that another channel has for the same peer.
+    fn alias_of(&self, peer: &str) -> Option<String> {
+        let named = self.rows.values().find(|row| row.peer == peer && !row.alias.is_empty());
+        named.map(|row| row.alias.clone())
+    }
+}
+
+impl Update<'_> {
+    /// Reads everything. `forwards` is `None` in the agent, whose passes read them.
+    pub(crate) async fn run(mut self, forwards: Option<NewForwards>) -> Result<Updated> {
+        let Identity { key, alias, .. } = self.identity.clone();
+        self.history.belongs_to(&Owner { pubkey: key, alias })?;
+        Tables::create(&self.history)?;
+        let mut updated = Updated::default();
+        if let Some(new) = forwards {
+            let result = self.forwards(new, &mut updated.unstored).await;
+            self.finish(Part::Forwards, &result, &mut updated)?;
+        }
+        match self.records {
+            Records::Lnd(lnd) => self.lnd(lnd, &mut updated).await?,
+            Records::Cln(cln) => self.cln(cln, &mut updated).await?,
+        }
+        Ok(updated)
+    }
+
+    fn tables(&self) -> Result<Tables<'_>> {
+        Ok(Tables::create(&self.history)?)
+    }
+
+    fn stored_channels(&self) -> Result<Channels> {
+        let tables = self.tables()?;
+        Ok(Channels { rows: tables.channels()?, aliases: tables.aliases()? })
+    }
+
+    fn store_channels(&self, channels: &Channels) -> Result {
+        Ok(self.tables()?.set_channels(&channels.rows, &channels.aliases)?)
+    }
+
+    fn mark(&self, name: &str) -> Result<Option<u64>> {
+        Ok(self.history.mark(name)?.map(i64::unsigned_abs))
+    }
+
+    fn set_mark(&self, name: &str, value: u64) -> Result {
+        Ok(self.history.set_mark(name, signed(value))?)
+    }
+
+    fn finish(&self, part: Part, result: &Result, updated: &mut Updated) -> Result {
+        match result {
+            Ok(()) => self.set_mark(part.mark(), self.now_s)?,
+            Err(error) => drop(updated.failures.insert(part, error.to_string())),
+        }
+        Ok(())
+    }
+
+    /// The time of a block, between the nearest ones whose times are known.
+    fn block_time_s(&self, height: u32, known_s: &BTreeMap<u32, u64>) -> u64 {
+        let tip = (&self.identity.height, &self.now_s);
+        let (later, later_s) = known_s.range(height..).next().unwrap_or(tip);
+        let blocks = u64::from(later.saturating_sub(height));
+        let block_ms = match known_s.range(..height).next_back() {
+            Some((earlier, earlier_s)) if earlier < later => {
+                later_s.saturating_sub(*earlier_s).saturating_mul(1_000)
+                    / u64::from(later - earlier)
+            }
+            _ => BLOCK_S * 1_000,
+        };
+        later_s.saturating_sub(blocks.saturating_mul(block_ms) / 1_000).min(self.now_s)
+    }
+}
+
+/// The block of a channel's funding transaction. That of an alias lies in the future.
+const fn funding_height(channel: u64) -> u32 {
+    (channel >> 40) as u32
+}
+
+/// Keeps the books of an agent up to date, until the returned task is aborted.
+pub(crate) fn keep_updated(node: NodeClient, directory: DataDir) -> JoinHandle<()> {
+    let (running, stopped) = oneshot::channel::<()>();
+    // The database is written synchronously, so this has a thread of its own.
+    let work = async move || {
+        tokio::select! {
+            () = update_for_ever(&node, &directory) => {}
+            _ = stopped => {}
+        }
+    };
+    if let Err(error) = task::spawn_thread("debal-books", work) {
+        tracing::warn!(%error, "the books are not updated");
+    }
+    task::spawn(async move {
+        let _running = running;
+        std::future::pending::<()>().await;
+    })
+}
+
+async fn update_for_ever(node: &NodeClient, directory: &DataDir) {
+    // The first pass creates the fee history, and must not be raced.
+    while directory.fee_history_owner().is_none() {
+        tokio::time::sleep(Duration::from_millis(500)).await;
+    }
+    let mut pause = FIRST_INTERVAL;
+    loop {
+        pause = match update_once(node, directory).await {
+            Err(UpdateError::Records(RecordError::Unsupported)) => return,
+            Err(error) => {
+                tracing::debug!(%error, "failed to update the books");
+                (2 * pause).min(INTERVAL)
+            }
+            Ok(updated) => {
+                tracing::debug!(failures = ?updated.failures, "updated the books");
+                INTERVAL
+            }
+        };
+        tokio::time::sleep(pause).await;
+    }
+}
+
+async fn update_once(node: &NodeClient, directory: &DataDir) -> Result<Updated> {
+    let records = node.records()?;
+    let update = Update {
+        node,
+        records: &records,
+        identity: &records.identity().await?,
+        history: FeeHistory::open(&directory.fee_history())?,
+        now_s: clock::unix_ms() / 1_000,
+        progress: &|_, _| {},
+    };
+    update.run(None).await
+}

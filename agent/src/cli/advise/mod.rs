@@ -1,0 +1,218 @@
+//! `debal advise`: which channels to close, and which peers to open to. It changes nothing.
+
+mod commands;
+mod records;
+mod text;
+
+use super::args::Target;
+use super::node_books::{Connection, Location, NodeBooks, block_on, no_node, progress};
+use super::{Failure, Shown};
+use crate::books::Part;
+use crate::books::advice::Advice;
+use crate::books::peers::{self, Candidate};
+use crate::books::update::OpenChannel;
+use crate::clock;
+use crate::config::LiquidityConfig;
+use crate::node::RecordError;
+use commands::Commands;
+use debal_access::Access;
+use debal_htlc::LightningKey;
+use debal_rebalance::map::Key;
+use debal_rebalance::names::{Named, Names};
+use debal_types::ChannelId;
+use serde_json::Value;
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+
+/// The fee rate of the figures if the node has no estimate, in sat/vB.
+const ASSUMED_FEE_RATE: u64 = 5;
+/// The size of a new channel for a node that has none.
+const FIRST_CHANNEL_SAT: u64 = 2_000_000;
+
+#[derive(Debug, clap::Args)]
+#[group(id = "advise")]
+pub struct Args {
+    /// Never advise closing this channel, or those of this peer (alias or key). Can be repeated.
+    #[arg(long, value_name = "CHANNEL")]
+    exclude: Vec<String>,
+    /// Size of the new channel [default: the freed balance, or your median channel].
+    #[arg(long, value_name = "SAT", value_parser = debal_text::amount::sat)]
+    amount: Option<u64>,
+    /// On-chain fee rate of the figures [default: the node's estimate].
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=10_000))]
+    sat_per_vbyte: Option<u64>,
+    /// Number of peers to list.
+    #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u8).range(1..=100))]
+    peers: u8,
+    /// Print CSV: a row for each channel and each peer.
+    #[arg(long)]
+    csv: bool,
+    #[arg(from_global)]
+    json: bool,
+    /// Directory for the node's records if there is no agent [default: ~/.local/state/debal].
+    #[arg(long, value_name = "DIR", value_parser = super::args::home_path())]
+    state_dir: Option<PathBuf>,
+    #[command(flatten)]
+    target: Target,
+    #[command(flatten, next_help_heading = "Without an agent")]
+    access: Access,
+}
+
+/// A ranked peer.
+struct Peer {
+    candidate: Candidate,
+    alias: String,
+    commands: Vec<String>,
+}
+
+/// The whole advice.
+struct Report {
+    advice: Advice,
+    peers: Vec<Peer>,
+    commands: Commands,
+    amount_sat: u64,
+    sat_per_vbyte: u64,
+    now_ms: u64,
+    /// The evidence that is missing, each as a sentence.
+    gaps: Vec<String>,
+}
+
+impl Report {
+    fn cost_sat(&self) -> u64 {
+        self.advice.vbytes().saturating_mul(self.sat_per_vbyte)
+    }
+
+    /// The volume whose fees at a peer's price equal the on-chain cost.
+    fn break_even_sat(&self, peer: &Peer) -> u64 {
+        self.cost_sat().saturating_mul(1_000_000).div_ceil(peer.candidate.price_ppm)
+    }
+}
+
+pub(super) fn run(args: &Args) -> Result<Shown, Failure> {
+    let report = block_on(report(args))?;
+    Ok(if args.json {
+        Shown::new(report.json(), String::new())
+    } else if args.csv {
+        report.gaps.iter().for_each(|gap| eprintln!("debal: {gap}"));
+        report.csv()
+    } else {
+        Shown::new(Value::Null, report.text())
+    })
+}
+
+async fn report(args: &Args) -> Result<Report, Failure> {
+    let Args { target, access, state_dir, .. } = args;
+    let location = Location { target, access, state_dir: state_dir.as_deref() };
+    // A file that cannot be read may exclude channels.
+    let mut settings = LiquidityConfig::load(&location.config_sources())?.settings;
+    let connection = location.connect().await.map_err(|error| match error {
+        RecordError::Unsupported => no_node(),
+        error => Failure::failed(error.to_string()),
+    })?;
+    let found = location.update(&connection).await?;
+    let NodeBooks { books, updated } = &found;
+    if let Some(error) = updated.failures.get(&Part::Forwards) {
+        return Err(Failure::failed(format!("cannot read the forwards: {error}")));
+    }
+    let mut gaps = Vec::new();
+    let unread = [Part::Payments, Part::Invoices].map(|part| updated.failures.get(&part));
+    if let Some(error) = unread.into_iter().flatten().next() {
+        gaps.push(format!("No close is advised, because your own payments are unknown: {error}"));
+    }
+
+    settings.follow_channels(|id| books.reader().current_id(ChannelId(id)).0);
+    let excluded = excluded(&args.exclude, &found)?;
+    let is_excluded = |channel: &OpenChannel| {
+        let own = settings.channel(channel.id, &channel.peer);
+        excluded.contains(&channel.id)
+            || own.managed == Some(false)
+            || own.never_source == Some(true)
+    };
+    let now_ms = clock::unix_ms();
+    let advice = books.advice(updated, &is_excluded, now_ms)?;
+    let estimate = match args.sat_per_vbyte {
+        None => connection.node.onchain_fee_rate().await,
+        given => given,
+    };
+    if estimate.is_none() {
+        gaps.push("The node has no fee estimate; set the rate with --sat-per-vbyte".to_owned());
+    }
+    let mut report = Report {
+        amount_sat: 0,
+        sat_per_vbyte: estimate.unwrap_or(ASSUMED_FEE_RATE),
+        commands: Commands::of(&connection),
+        peers: Vec::new(),
+        advice,
+        now_ms,
+        gaps,
+    };
+    report.amount_sat = args.amount.unwrap_or_else(|| default_amount_sat(&report));
+    progress("Reading the graph");
+    let ranked = rank_peers(&connection, &report, args.peers.into()).await;
+    progress("");
+    match ranked {
+        Ok(peers) => report.peers = peers,
+        Err(failure) => report.gaps.push(format!("No peers are ranked: {}", failure.message)),
+    }
+    Ok(report)
+}
+
+fn default_amount_sat(report: &Report) -> u64 {
+    let freed_sat = (report.advice.freed_msat() / 1_000).saturating_sub(report.cost_sat());
+    let channels = report.advice.channels.iter();
+    let mut sizes_sat: Vec<u64> = channels.map(|advice| advice.row.capacity_msat / 1_000).collect();
+    sizes_sat.sort_unstable();
+    let median_sat = sizes_sat.get(sizes_sat.len() / 2).copied().unwrap_or(FIRST_CHANNEL_SAT);
+    let sat = if freed_sat > 0 { freed_sat } else { median_sat };
+    // Rounding down leaves room for higher fees than estimated.
+    sat - sat % 10_000
+}
+
+/// The channels that the words of `--exclude` name.
+fn excluded(words: &[String], found: &NodeBooks) -> Result<BTreeSet<u64>, Failure> {
+    let open = &found.updated.open;
+    let alias = |channel: &OpenChannel| {
+        Some((channel.peer, found.books.channels().get(&channel.id)?.alias.clone()))
+    };
+    let names = Names::new(&open.iter().filter_map(alias).collect::<Vec<_>>(), &[]);
+    let peers = open.iter().map(|channel| channel.peer).collect();
+    let ids: Vec<u64> = open.iter().map(|channel| channel.id).collect();
+    let mut excluded = BTreeSet::new();
+    for word in words {
+        let named = match open.iter().find(|channel| channel.close_id == *word) {
+            Some(channel) => Ok(Named::Channel(channel.id)),
+            None => names.find(word, &peers, &ids),
+        };
+        let named =
+            named.map_err(|error| Failure::usage(format!("--exclude: {}", error.message)))?;
+        let is_named = |channel: &&OpenChannel| match named {
+            Named::Channel(id) => channel.id == id,
+            Named::Node(key) => channel.peer == key,
+        };
+        excluded.extend(open.iter().filter(is_named).map(|channel| channel.id));
+    }
+    Ok(excluded)
+}
+
+async fn rank_peers(
+    connection: &Connection,
+    report: &Report,
+    count: usize,
+) -> Result<Vec<Peer>, Failure> {
+    let graph = connection.node.payer()?.graph().await;
+    let graph = graph.map_err(|error| Failure::failed(error.to_string()))?;
+    let own = connection.identity.key.parse().ok().map(|LightningKey(key)| key);
+    let current = report.advice.channels.iter().map(|advice| advice.channel.peer);
+    let known: BTreeSet<Key> = current.chain(own).collect();
+    let mut peers = Vec::new();
+    for candidate in peers::rank(&graph.edges, &known).into_iter().take(count) {
+        let named = graph.names.iter().find(|(key, _)| *key == candidate.key);
+        let addresses = connection.records.addresses(&candidate.key).await;
+        peers.push(Peer {
+            alias: named.map(|(_, alias)| alias.clone()).unwrap_or_default(),
+            commands: report.commands.open(&candidate, &addresses, report.amount_sat),
+            candidate,
+        });
+    }
+    Ok(peers)
+}

@@ -1,0 +1,98 @@
+//! The rows of `--json` and `--csv`. Their fields and the order of the columns are released.
+
+use super::{ChannelLine, Report};
+use crate::books::Part;
+use crate::books::payback::Paybacks;
+use crate::books::totals::Totals;
+use crate::cli::report::Record;
+use crate::clock;
+use serde_json::{Value, json};
+
+fn payback(paybacks: &Paybacks) -> Record {
+    let Paybacks { debal, other_tools } = paybacks;
+    vec![
+        ("debal bought msat", json!(debal.bought)),
+        ("debal cost msat", json!(debal.cost)),
+        ("debal sold msat", json!(debal.sold)),
+        ("debal sold for msat", json!(debal.sold_for)),
+        ("debal stock msat", json!(debal.stock)),
+        ("debal stock cost msat", json!(debal.stock_cost)),
+        ("other bought msat", json!(other_tools.bought)),
+        ("other cost msat", json!(other_tools.cost)),
+        ("other sold msat", json!(other_tools.sold)),
+        ("other sold for msat", json!(other_tools.sold_for)),
+        ("other stock msat", json!(other_tools.stock)),
+        ("other stock cost msat", json!(other_tools.stock_cost)),
+    ]
+}
+
+impl Report {
+    /// A value that is `null` if its part of the node's records has never been read.
+    fn known(&self, part: Part, value: impl Into<Value>) -> Value {
+        if self.knows(part) { value.into() } else { Value::Null }
+    }
+
+    fn totals_record(&self, totals: &Totals) -> Record {
+        // Total cost divided by daily earnings.
+        let payback_days = totals.spent.saturating_mul(self.days().cast_signed());
+        let payback_days = payback_days.checked_div(totals.earned).filter(|_| totals.spent > 0);
+        vec![
+            ("sold sat", json!(totals.forwarded / 1_000)),
+            ("earned msat", json!(totals.earned)),
+            ("refilled sat", json!(totals.rebalanced / 1_000)),
+            ("spent msat", json!(totals.spent)),
+            ("net msat", json!(totals.earned.saturating_sub(totals.spent))),
+            ("paid back in days", json!(payback_days)),
+            ("other rebalances msat", self.known(Part::Payments, totals.other_rebalances)),
+            ("opening fee msat", self.known(Part::Chain, totals.opening)),
+            ("closing fee msat", self.known(Part::Chain, totals.closing)),
+            ("closing fee incomplete", self.known(Part::Chain, totals.is_closing_incomplete)),
+            ("other onchain fees msat", self.known(Part::Chain, totals.wallet)),
+            ("lease earned msat", self.known(Part::Chain, totals.leases_earned)),
+            ("lease paid msat", self.known(Part::Chain, totals.leases_paid)),
+            ("net after costs msat", json!(totals.net())),
+        ]
+    }
+
+    fn paybacks_record(&self, paybacks: &Paybacks) -> Record {
+        let mut record = payback(paybacks);
+        for (_, value) in record.iter_mut().filter(|(name, _)| name.starts_with("other")) {
+            *value = self.known(Part::Payments, value.take());
+        }
+        record
+    }
+
+    pub(super) fn channel_record(&self, line: &ChannelLine) -> Record {
+        let returns = vec![
+            ("alias", json!(line.alias)),
+            ("closed", json!(line.is_closed)),
+            ("capital msat", json!(line.returns.capital.mean_msat())),
+            ("incoming fees msat", json!(line.returns.incoming_fees_msat)),
+            ("yield ppm", json!(line.returns.yield_ppm())),
+        ];
+        let channel = vec![("channel", json!(line.channel))];
+        let paybacks = self.paybacks_record(&line.returns.paybacks);
+        [channel, self.totals_record(&line.totals), returns, paybacks].concat()
+    }
+
+    pub(super) fn month_record(&self, month: &str, totals: &Totals) -> Record {
+        let mut record = [vec![("month", json!(month))], self.totals_record(totals)].concat();
+        record.retain(|(name, _)| *name != "paid back in days");
+        record
+    }
+
+    pub(super) fn node_record(&self) -> Record {
+        let period = vec![
+            ("since", json!(clock::date_time(self.period.start))),
+            ("until", json!(clock::date_time(self.last_ms()))),
+        ];
+        let returns = vec![
+            ("capital msat", json!(self.returns.capital.mean_msat())),
+            ("yield ppm", json!(self.returns.capital.yield_ppm(self.returns.fees_msat))),
+            ("net yield ppm", json!(self.net_yield_ppm())),
+        ];
+        let totals = self.totals_record(&self.statement.node);
+        let paybacks = self.paybacks_record(&self.returns.paybacks);
+        [period, totals, returns, paybacks, vec![("missing", json!(self.gaps()))]].concat()
+    }
+}

@@ -1,0 +1,149 @@
+//! The clients that read the node's own records, for the books.
+
+use super::{NodeClient, lnd_config, lnd_reader};
+use crate::config::{ConfigError, NodeAccess};
+use debal_cln::{Cln, Limits};
+
+/// The confirmation target of the nodes' own commands for opening and closing, in blocks.
+const TARGET_BLOCKS: u32 = 6;
+
+/// Reads channels, payments and on-chain fees.
+pub(crate) enum Records {
+    Lnd(debal_lnd::records::Records),
+    Cln(debal_cln::records::Records),
+}
+
+/// The node that [`Records`] reads.
+#[derive(Clone, Debug)]
+pub(crate) struct Identity {
+    /// In hex.
+    pub(crate) key: String,
+    pub(crate) alias: String,
+    /// The node's own name for it.
+    pub(crate) network: String,
+    pub(crate) height: u32,
+}
+
+/// A failure to read the node's records.
+#[derive(Clone, Debug, thiserror::Error)]
+pub(crate) enum RecordError {
+    #[error("they are read only from an lnd or Core Lightning outside a version 1 network")]
+    Unsupported,
+    #[error("the macaroon does not allow {0}; `debal permissions --profit` adds it")]
+    Permission(&'static str),
+    #[error("the bookkeeper plugin is disabled")]
+    NoBookkeeper,
+    #[error("{0}")]
+    Config(String),
+    #[error(transparent)]
+    Lnd(debal_lnd::Error),
+    #[error(transparent)]
+    Cln(debal_cln::Error),
+}
+
+impl RecordError {
+    fn denied(method: &'static str) -> Self {
+        Self::Permission(method.rsplit('/').next().unwrap_or(method))
+    }
+}
+
+impl From<ConfigError> for RecordError {
+    fn from(error: ConfigError) -> Self {
+        Self::Config(error.to_string())
+    }
+}
+
+impl From<debal_lnd::Error> for RecordError {
+    fn from(error: debal_lnd::Error) -> Self {
+        match error {
+            debal_lnd::Error::Denied { method, reason, .. }
+                if reason.contains("permission denied") =>
+            {
+                Self::denied(method)
+            }
+            other => Self::Lnd(other),
+        }
+    }
+}
+
+impl From<debal_cln::Error> for RecordError {
+    fn from(error: debal_cln::Error) -> Self {
+        match error {
+            debal_cln::Error::Unimplemented { method } if method.starts_with("bkpr") => {
+                Self::NoBookkeeper
+            }
+            other => Self::Cln(other),
+        }
+    }
+}
+
+impl Records {
+    pub(crate) async fn identity(&self) -> Result<Identity, RecordError> {
+        Ok(match self {
+            Self::Lnd(lnd) => {
+                let info = lnd.get_info().await?;
+                let key = info.node.to_string();
+                Identity {
+                    key,
+                    alias: info.alias,
+                    network: info.network,
+                    height: info.block_height,
+                }
+            }
+            Self::Cln(cln) => {
+                let info = cln.get_info().await?;
+                let key = info.node;
+                Identity {
+                    key,
+                    alias: info.alias,
+                    network: info.network,
+                    height: info.block_height,
+                }
+            }
+        })
+    }
+
+    /// The addresses that a command needs to reach a node. Core Lightning looks them up itself.
+    pub(crate) async fn addresses(&self, node: &[u8; 33]) -> Vec<String> {
+        let Self::Lnd(lnd) = self else { return Vec::new() };
+        lnd.announcement(&debal_lnd::NodeKey(*node)).await.unwrap_or_default().addresses
+    }
+}
+
+impl NodeClient {
+    pub(crate) fn records(&self) -> Result<Records, RecordError> {
+        match &self.access {
+            NodeAccess::Lnd(place) => {
+                Ok(Records::Lnd(debal_lnd::records::Records::new(lnd_config(place)?)?))
+            }
+            NodeAccess::Cln { socket } => {
+                Ok(Records::Cln(debal_cln::records::Records::new(socket.clone())))
+            }
+            NodeAccess::Ldk { .. } => Err(RecordError::Unsupported),
+        }
+    }
+
+    /// Refuses a method that lnd's macaroon lacks, so that lnd does not log each attempt.
+    pub(crate) fn check_permission(&self, method: &'static str) -> Result<(), RecordError> {
+        match self.grants() {
+            Some(grants) if !debal_lnd::covers(&grants, method) => Err(RecordError::denied(method)),
+            _ => Ok(()),
+        }
+    }
+
+    /// The node's estimate of the on-chain fee rate, in sat/vB; `None` if it has none.
+    pub(crate) async fn onchain_fee_rate(&self) -> Option<u64> {
+        let sat_per_kw = match &self.access {
+            NodeAccess::Lnd(place) => {
+                let lnd = lnd_reader(lnd_config(place).ok()?).ok()?;
+                lnd.estimate_fee(TARGET_BLOCKS).await.ok()?.sat_per_kw
+            }
+            NodeAccess::Cln { socket } => {
+                let rates = Cln::new(socket.clone(), Limits::default()).fee_rates().await.ok()?;
+                u64::from(*rates.range(..=TARGET_BLOCKS).next_back()?.1)
+            }
+            NodeAccess::Ldk { .. } => return None,
+        };
+        Some((sat_per_kw.saturating_add(125) / 250).max(1))
+    }
+}

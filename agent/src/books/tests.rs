@@ -1,3 +1,5 @@
+//! Totals, yield, payback and advice on small stored histories.
+
 use super::advice::{Doubt, Protection, Verdict};
 use super::update::{OpenChannel, Updated};
 use super::*;

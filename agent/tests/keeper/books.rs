@@ -75,7 +75,7 @@ impl History {
         for day in (0..DAYS).rev() {
             history.live(day);
         }
-        history.serve();
+        history.serve(false);
         history
     }
 
@@ -138,7 +138,7 @@ impl History {
     }
 
     /// Adds the methods and fields that the scripted node lacks.
-    fn serve(&self) {
+    fn serve(&self, shows_lease: bool) {
         let events = Arc::clone(&self.events);
         let listed = self.fake.with(|node| node.channels.clone());
         self.fake.intercept(move |method, params| match method {
@@ -153,7 +153,7 @@ impl History {
                 "channel_id": "closed", "short_channel_id": "600000x1x0",
                 "peer_id": listed[IDLE].peer, "total_msat": 1_000_000_000, "final_to_us_msat": 0,
             }] })),
-            "listpeerchannels" => {
+            "listpeerchannels" if shows_lease => {
                 let channel = |(index, channel): (usize, &OpenChannel)| {
                     let funding = (index == LEASED).then(|| json!({ "fee_rcvd_msat": 3_647_000 }));
                     json!({
@@ -285,6 +285,7 @@ async fn a_new_agent_shows_a_whole_year_and_its_dashboard_has_the_same_net() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_an_idle_channel_without_any_protection_gets_a_closing_command() {
     let history = History::new();
+    history.serve(true);
     let user = Agent::new();
     let line = history.line(&format!("advise --exclude {}", scid(EXCLUDED)));
     let advice = user.json(&*line);

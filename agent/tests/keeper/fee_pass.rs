@@ -24,7 +24,7 @@ impl Operator {
         let changed_s = now_s() - 4 * DAY_S;
         let mut node = lopsided(now_s());
         let sale = |hours_before: u64| {
-            let mut forward = node.forwards[0].clone();
+            let mut forward = node.forwards[0];
             forward.timestamp = changed_s - hours_before * 3_600;
             forward.timestamp_ns = forward.timestamp * 1_000_000_000;
             forward.chan_id_in = chan_id(2);

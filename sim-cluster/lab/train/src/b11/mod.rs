@@ -201,7 +201,6 @@ fn measure(
                 let month = month?;
                 let is_served = |size: &usize| options.is_shared(job.arm) || *size == job.members;
                 for size in options.sizes().into_iter().filter(is_served) {
-                    let has_payback_limit = !self.no_payback;
                     let months = results.entry(size).or_default().entry(job.arm).or_default();
                     months.push(month.of_first(size));
                 }

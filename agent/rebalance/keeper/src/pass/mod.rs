@@ -150,6 +150,7 @@ impl ApprovalQueue {
     ///
     /// # Errors
     /// The book cannot be written, or the route search fails. The previous result then stays.
+    #[doc(hidden)]
     pub async fn run_pass(
         &self,
         inputs: Inputs<'_>,

@@ -16,6 +16,7 @@ use debal_fees_manager::{
     AutoRollback, ChannelRun, FeeNode, Listener, Manager, ManagerError, Outcome, Pace, Plan,
     Reading, RecentForwards,
 };
+use debal_keeper::Mode;
 use debal_keeper::keeper::SALES_DAYS;
 use debal_keeper::pass::FeePolicies;
 use debal_liquidity::payback::INCOME_DAYS;
@@ -85,6 +86,8 @@ pub(super) struct FeeReading<'a> {
     rules: Arc<Rules>,
     digest: String,
     now_s: i64,
+    /// The mode under which the changes are decided.
+    mode: Mode,
     rollback: AutoRollback,
     manager: Manager<'a>,
     node: NodeReading,
@@ -240,11 +243,12 @@ impl<'a> FeeRules<'a> {
         };
         self.recent = std::mem::take(manager.recent_forwards());
         self.read_sales(manager.history(), now_s)?;
+        let mode = self.shared.approvals.policy().mode;
         if let Some(approved) = self.approvals.approved(&digest, now_s.unsigned_abs()) {
             manager.only_approved(approved);
         }
         let rollback = if options.auto_rollback { AutoRollback::On } else { AutoRollback::Off };
-        Ok(FeeReading { rules, digest, now_s, rollback, manager, node, plan: Ok(None) })
+        Ok(FeeReading { rules, digest, now_s, mode, rollback, manager, node, plan: Ok(None) })
     }
 
     /// Decides the fee changes that are due, and returns those that will be sent.
@@ -266,6 +270,8 @@ impl<'a> FeeRules<'a> {
     /// Sends the changes, queues those that need approval, and reports errors.
     pub(super) async fn apply(&mut self, mut reading: FeeReading<'_>) {
         let runs = match std::mem::replace(&mut reading.plan, Ok(None)) {
+            // The operator changed it during the route search, and that starts another pass.
+            Ok(Some(_)) if self.shared.approvals.policy().mode != reading.mode => return,
             Ok(Some(plan)) => self.execute(&mut reading, plan).await,
             Ok(None) => Ok(Vec::new()),
             Err(error) => Err(error),

@@ -3,6 +3,8 @@
 
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
+#[path = "keeper/fees.rs"]
+mod fees;
 #[path = "keeper/graph.rs"]
 mod graph;
 #[path = "keeper/group.rs"]

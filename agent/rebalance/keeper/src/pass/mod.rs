@@ -206,6 +206,8 @@ async fn decide(
         if let Some(policy) = fees.get(&channel.chan_id) {
             channel.local_policy = *policy;
         }
+        // With these, `revenue_max` would value a channel at an earlier rate instead of its own.
+        channel.fee_trials.clear();
     }
 
     use_current_ids(&mut inputs, &channel_ids);

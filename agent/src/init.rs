@@ -19,7 +19,7 @@ const LEARNED_FEES_NAME: &str = "learned-fees.conf";
 const LEARNED_FEES: &str = include_str!("../fees/examples/learned.conf");
 
 /// The configuration that `debal init` writes. The learned policy and a payback limit on targets
-/// would change what an existing agent does, so they are set in new files instead of being defaults.
+/// would change what an existing agent does, so they are set in new files, and are not defaults.
 pub(crate) fn new_config(full: bool) -> String {
     if full {
         crate::config::table::example_file()

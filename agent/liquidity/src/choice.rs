@@ -82,7 +82,7 @@ fn appraise(
     Ok(Proposal::new(need.clone(), quote, gain_msat, now_s))
 }
 
-/// Shrinks a proposal to what the budget and the payback limit allow now. The rest is proposed later.
+/// Shrinks a proposal to what the budget and the payback limit allow now. The rest waits.
 fn fit_budget(
     mut proposal: Proposal,
     policy: &Policy,

@@ -22,8 +22,8 @@ pub(crate) fn search_options(policy: &Policy) -> Options {
 }
 
 impl Keeper<'_> {
-    /// The budget counts an interrupted payment as made now, at its maximum price. The payback limit
-    /// counts the fees in the payment journal of `node`.
+    /// The budget counts an interrupted payment as made now, at its maximum price. The payback
+    /// limit counts the fees in the payment journal of `node`.
     pub(crate) fn close_interrupted(&self, node: &Key, now_s: u64) -> Result<(), BookError> {
         self.desk.update(|book| {
             let open: Vec<_> =
@@ -84,7 +84,7 @@ impl Keeper<'_> {
                 moved.quote.cost_msat = done.fee_msat;
                 moved.gain_msat = proposal.gain_msat.saturating_mul(moved.quote.amount_sat)
                     / proposal.quote.amount_sat.max(1);
-                // A route that was dearer than its quote stays below the value of a need from demand.
+                // Even the dearest route for a need from demand stays below its value.
                 let loss = moved.loss().filter(|_| proposal.need.origin == Origin::Target);
                 let loss = loss.map_or_else(String::new, |loss| format!("; {loss}"));
                 self.report("refill", format!("{what} for {fee} ({ppm} ppm){loss}"));

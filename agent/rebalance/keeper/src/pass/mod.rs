@@ -1,7 +1,7 @@
 //! One pass: from one reading of the node to fees, needs, proposals and offers.
 //!
-//! [`ApprovalQueue::run_pass`] books the reading, calls [`decide`] and stores the result. The caller
-//! then executes it. The daemon and the benchmarks differ only in how they read and execute.
+//! [`ApprovalQueue::run_pass`] books the reading, calls [`decide`] and stores the result. The
+//! caller then executes it. The daemon and the benchmarks differ only in how they read and execute.
 
 mod choice;
 mod round;
@@ -89,8 +89,8 @@ pub type FeePolicies = BTreeMap<u64, debal_fees::state::Policy>;
 /// The parts of a decision that have state of their own. They change nothing on the node.
 #[async_trait(?Send)]
 pub trait Advisers {
-    /// The policies that will be set after this pass: those of the rules and the fee learner, as far
-    /// as gossip limits and approvals allow.
+    /// The policies that will be set after this pass: those of the rules and the fee learner, as
+    /// far as gossip limits and approvals allow.
     fn fees(&mut self, _rules: &Rules, _state: &NodeState) -> FeePolicies {
         FeePolicies::new()
     }

@@ -45,7 +45,8 @@ enum WorldKind {
     Hard,
 }
 
-/// The members' strategy. Except in the rule's and the rivals' arms, they have the settings of `debal init`.
+/// The members' strategy. Except in the rule's and the rivals' arms, they have the settings of
+/// `debal init`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
 enum Arm {
     /// No rebalancing

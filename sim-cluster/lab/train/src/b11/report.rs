@@ -13,7 +13,7 @@ use std::fmt;
 const ONE_SIDED: [f64; 7] = [6.314, 2.920, 2.353, 2.132, 2.015, 1.943, 1.895];
 /// A small node earns less than this in a month of the arm `off`.
 const SMALL_SAT: f64 = 100_000.0;
-/// Added to both sides of a single node's ratio, so that one with next to no income cannot dominate.
+/// Added to both sides of a single node's ratio, so that one with almost no income cannot dominate.
 const PADDING_SAT: f64 = 1_000.0;
 
 /// The results of B11. Ratios are of sums over paired seeds, and a figure whose arm did not run is

@@ -30,7 +30,7 @@ pub fn decide(desk: &ApprovalQueue, op: &Op) -> Result<Value, ApiError> {
         NotOpen::Book(_) => ApiError::new("failed", error.to_string()),
     })?;
     Ok(
-        json!({ "id": proposal.id, "what": proposal.what(), "price": proposal.price(), "approved": yes }),
+        json!({ "id": proposal.id, "what": proposal.what(), "price": proposal.price_with_loss(), "approved": yes }),
     )
 }
 

@@ -159,7 +159,7 @@ async fn failures_name_the_next_step_and_have_their_exit_codes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn killed_in_the_middle_of_an_update_the_next_run_finishes_and_nothing_stays_open() {
-    for fault in [Fault::Hang, Fault::Endless] {
+    for (fault, took) in [(Fault::Hang, 0), (Fault::Endless, 1)] {
         for nth in [1, 2, 3] {
             let operator = Operator::new();
             operator.fake.fail("setchannel", nth, fault.clone());
@@ -171,10 +171,7 @@ async fn killed_in_the_middle_of_an_update_the_next_run_finishes_and_nothing_sta
             running.kill().unwrap();
             running.wait().unwrap();
             let done = operator.rates().iter().filter(|rate| **rate == 777).count();
-            // The client gives up on an endless answer at its size limit, and can go on to the
-            // other channels before the kill arrives.
-            let most = if matches!(fault, Fault::Hang) { nth as usize - 1 } else { 3 };
-            assert!((nth as usize - 1..=most).contains(&done), "{done}");
+            assert!((nth as usize - 1..=nth as usize - 1 + took).contains(&done), "{done}");
             let (code, next) = operator.json(&["apply", "-c", "rules.conf", "--json"]).await;
             assert_eq!((code, operator.rates()), (0, vec![777; 3]), "{fault:?} {nth}: {next}");
             let (_, status) = operator.json(&["status", "--json"]).await;

@@ -138,7 +138,7 @@ struct Index<'a> {
     values_sat: BTreeMap<String, i64>,
     /// The channel of each output that lnd has resolved after a force close.
     resolved: BTreeMap<String, u64>,
-    /// Anchor outputs. They are a cost of the opener, and a gain of whoever sweeps them.
+    /// Anchor outputs. They are a cost of the opener, and a gain of the side that sweeps them.
     anchors: BTreeSet<String>,
     block_times_s: BTreeMap<u32, u64>,
 }

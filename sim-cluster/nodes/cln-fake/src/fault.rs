@@ -38,18 +38,25 @@ pub enum Fault {
     Refuse(i64, &'static str),
 }
 
+/// A [`Fault`], or one that the released enum cannot gain as a variant.
+pub(crate) enum Injected {
+    Fault(Fault),
+    /// The call takes effect and is never answered.
+    HangAfter,
+}
+
 /// The faults that wait for their call.
 #[derive(Default)]
-pub(crate) struct Faults(Vec<(&'static str, u32, Fault)>);
+pub(crate) struct Faults(Vec<(&'static str, u32, Injected)>);
 
 impl Faults {
-    pub(crate) fn add(&mut self, method: &'static str, nth: u32, fault: Fault) {
+    pub(crate) fn add(&mut self, method: &'static str, nth: u32, fault: Injected) {
         assert!(nth > 0, "calls are counted from 1");
         self.0.push((method, nth, fault));
     }
 
     /// Counts a call; the fault set for it, if any.
-    pub(crate) fn take(&mut self, method: &str) -> Option<Fault> {
+    pub(crate) fn take(&mut self, method: &str) -> Option<Injected> {
         let mut due = None;
         for (index, (name, left, _)) in self.0.iter_mut().enumerate() {
             if name.is_empty() || *name == method {

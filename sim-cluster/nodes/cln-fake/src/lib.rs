@@ -23,7 +23,7 @@ pub use fault::{Door, Fault};
 pub use model::{Node, OWN_KEY, OpenChannel, PEERS, chan_id, sample};
 pub use pay::{Network, Plugin, pair};
 
-use fault::Faults;
+use fault::{Faults, Injected};
 use serde_json::Value;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
@@ -93,7 +93,13 @@ impl Fake {
 
     /// Breaks the `nth` call (1 is the next one) of `method`, or of any method if it is empty.
     pub fn fail(&self, method: &'static str, nth: u32, fault: Fault) {
-        self.inner.faults.lock().unwrap().add(method, nth, fault);
+        self.inner.faults.lock().unwrap().add(method, nth, Injected::Fault(fault));
+    }
+
+    /// Applies the `nth` call of `method`, counted as in [`Self::fail`], and never answers it.
+    #[doc(hidden)]
+    pub fn hang_after(&self, method: &'static str, nth: u32) {
+        self.inner.faults.lock().unwrap().add(method, nth, Injected::HangAfter);
     }
 
     /// Shows each call to `interceptor`, which may block. The node answers if that returns `None`.

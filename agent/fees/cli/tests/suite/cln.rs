@@ -159,21 +159,26 @@ async fn failures_name_the_next_step_and_have_their_exit_codes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn killed_in_the_middle_of_an_update_the_next_run_finishes_and_nothing_stays_open() {
-    for (fault, took) in [(Fault::Hang, 0), (Fault::Endless, 1)] {
+    for takes_effect in [false, true] {
         for nth in [1, 2, 3] {
             let operator = Operator::new();
-            operator.fake.fail("setchannel", nth, fault.clone());
+            if takes_effect {
+                operator.fake.hang_after("setchannel", nth);
+            } else {
+                operator.fake.fail("setchannel", nth, Fault::Hang);
+            }
+            let expected = nth as usize - 1 + usize::from(takes_effect);
+            let updated = || operator.rates().iter().filter(|rate| **rate == 777).count();
             let mut running = operator.command(&["apply", "-c", "rules.conf"]).spawn().unwrap();
             wait_for_async("the update", LIMIT, async || {
-                operator.fake.count("setchannel") >= nth as usize
+                operator.fake.count("setchannel") >= nth as usize && updated() >= expected
             })
             .await;
             running.kill().unwrap();
             running.wait().unwrap();
-            let done = operator.rates().iter().filter(|rate| **rate == 777).count();
-            assert!((nth as usize - 1..=nth as usize - 1 + took).contains(&done), "{done}");
+            assert_eq!(updated(), expected, "{takes_effect} {nth}");
             let (code, next) = operator.json(&["apply", "-c", "rules.conf", "--json"]).await;
-            assert_eq!((code, operator.rates()), (0, vec![777; 3]), "{fault:?} {nth}: {next}");
+            assert_eq!((code, operator.rates()), (0, vec![777; 3]), "{takes_effect} {nth}: {next}");
             let (_, status) = operator.json(&["status", "--json"]).await;
             assert_eq!(status["open_changes"], serde_json::json!([]));
         }

@@ -24,15 +24,18 @@ const PRICE_OF_ALL: f64 = 0.005;
 const PATIENCE: f64 = 30.0;
 /// Ways looked at together; the cheapest are kept.
 const POOL: usize = 400;
+/// If no payment passes at the full [`Weights::spoiled`], this share of it is tried next.
+const RELAXED: f64 = 0.25;
 
-/// What counts how much. The usual figures did best on a hundred drawn networks.
+/// What counts how much. The usual figures were tuned on 200 random networks.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Weights {
     /// Networks drawn.
     pub drawn: usize,
     /// A sat moved is worth so many times the highest fee: amounts first, then fees.
     pub worth: f64,
-    /// What a way spoils for the others counts so many times.
+    /// The weight of the amount and the fee savings that a payment takes from other routes. It is
+    /// high because a postponed payment is not lost, whereas an overpaid fee is.
     pub spoiled: f64,
     /// An HTLC has to bring this part of what one has brought on average.
     pub price: f64,
@@ -48,8 +51,8 @@ impl Default for Weights {
     fn default() -> Self {
         Self {
             drawn: 96,
-            worth: 8.0,
-            spoiled: 12.0,
+            worth: 3.0,
+            spoiled: 48.0,
             price: 0.01,
             price_most: 0.05,
             price_least: 1_000.0,
@@ -260,8 +263,12 @@ impl<'a> Board<'a> {
             let better = |a: Choice, b: Choice| if b.yields_sat > a.yields_sat { b } else { a };
             exact.reduce(better).filter(|choice| choice.yields_sat > 0.0)
         };
-        // Where no other way is worth an HTLC, nothing is left to be spoiled.
-        pick(self.weights.spoiled).or_else(|| if self.busy.is_empty() { pick(0.0) } else { None })
+        // Competing routes can all fail the strict test. Relaxing it in steps keeps the cheap ones
+        // ahead, because the last step ranks by amount alone.
+        pick(self.weights.spoiled)
+            .or_else(|| pick(self.weights.spoiled * RELAXED))
+            // Where no other way is worth an HTLC, nothing is left to be spoiled.
+            .or_else(|| if self.busy.is_empty() { pick(0.0) } else { None })
     }
 
     /// The ways that promise most, each with its first amount; spoils count `care` times.

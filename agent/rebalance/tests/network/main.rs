@@ -4,13 +4,14 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic)]
 
 mod limits;
+mod prices;
 mod quotes;
 mod reasons;
 mod reports;
 
 use async_trait::async_trait;
 use debal_rebalance::ask::{Aim, Ask};
-use debal_rebalance::model::{Line, Network, best, read};
+use debal_rebalance::model::{Best, Line, Network, best, read};
 use debal_rebalance::node::{
     Arrival, Channel, End, Graph, Info, Node, OpenHtlc, Payment, Result, Standing,
 };
@@ -64,21 +65,26 @@ async fn balances(network: &Network) -> Vec<u64> {
     network.channels().await.unwrap().iter().map(|channel| channel.local_sat).collect()
 }
 
+/// The optimum of [`half`].
+async fn optimum(network: &Network, max_ppm: u64) -> Best {
+    let channels = network.channels().await.unwrap();
+    let map = network.map();
+    let ends = |pays: bool| -> Vec<(u32, u64)> {
+        let of = channels.iter().filter(|one| pays == (one.local_sat * 2 > one.capacity_sat));
+        let end = |one: &Channel| {
+            let out = map.leaving(one.id, map.me()).unwrap();
+            (if pays { out } else { out ^ 1 }, (one.capacity_sat / 2).abs_diff(one.local_sat))
+        };
+        of.map(end).collect()
+    };
+    best(network, &ends(true), &ends(false), max_ppm)
+}
+
 #[tokio::test(start_paused = true)]
 async fn one_command_comes_near_the_optimum_that_knows_every_balance() {
     let (mut reached, mut possible, mut htlcs) = (0.0, 0.0, 0);
     for (name, network) in networks() {
-        let channels = network.channels().await.unwrap();
-        let map = network.map();
-        let ends = |pays: bool| -> Vec<(u32, u64)> {
-            let of = channels.iter().filter(|one| pays == (one.local_sat * 2 > one.capacity_sat));
-            let end = |one: &Channel| {
-                let out = map.leaving(one.id, map.me()).unwrap();
-                (if pays { out } else { out ^ 1 }, (one.capacity_sat / 2).abs_diff(one.local_sat))
-            };
-            of.map(end).collect()
-        };
-        let most = best(&network, &ends(true), &ends(false), 1_000);
+        let most = optimum(&network, 1_000).await;
         let done = run(&network, &half(1_000), &Terms::default()).await;
         assert!(done.ppm <= 1_000 && done.took_ms < 15_000, "{name}: {done:?}");
         for one in done.payments.iter().filter(|one| one.outcome == "paid" && one.sat < 50_000) {

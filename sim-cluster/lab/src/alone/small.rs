@@ -40,7 +40,7 @@ pub const MANY: [Column; 6] = [
     with_interval(column("of_optimum", "% of optimum", 1)),
     column("at_95", ">= 95 %", 2),
     column("at_85", ">= 85 %", 2),
-    column("fee_within", "fee <= 1.2x", 2),
+    with_interval(column("fee_within", "fee <= 1.2x", 2)),
     column("htlcs", "HTLCs", 1),
     column("htlcs_per_million", "per M sat", 1),
 ];

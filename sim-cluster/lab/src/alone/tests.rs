@@ -21,6 +21,9 @@ fn debal_comes_near_the_optimum_and_the_other_tools_near_their_real_htlcs() {
     let cases = small::measured().unwrap();
     let at = |share| cases.iter().filter(|it| figure(it, "debal", "of_optimum") >= share).count();
     assert!(at(95.0) >= 5 && at(85.0) == 6, "{cases:?}");
+    for case in &cases {
+        assert!(figure(case, "debal", "ppm") <= 1.2 * figure(case, "optimum", "ppm"), "{case:?}");
+    }
     for tool in super::tools::Tool::ALL {
         let sum = |metric| cases.iter().map(|it| figure(it, tool.name(), metric)).sum::<f64>();
         assert!((sum("htlcs") / sum("real_htlcs") - 1.0).abs() <= 0.25, "{tool:?}");

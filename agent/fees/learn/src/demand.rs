@@ -10,12 +10,17 @@ use crate::DAY_S;
 use crate::span::{Forward, Sample, Span, usable_s, within};
 use serde::{Deserialize, Serialize};
 
+mod posterior;
+
+pub(crate) use posterior::{Posterior, half_index};
+
 /// Half-demand fees of the grid: this many, spaced evenly in their logarithm over the range.
-const HALVES: u32 = 32;
+pub(crate) const HALVES: usize = 32;
 /// The cheapest and the dearest fee that may halve demand, ppm.
 const HALF_RANGE_PPM: (f64, f64) = (5.0, 20_000.0);
 /// How sharply demand may fall.
 const STEEPNESS: [f64; 6] = [0.7, 1.0, 1.5, 2.5, 4.0, 8.0];
+pub(crate) const CURVES: usize = HALVES * STEEPNESS.len();
 /// The prior's weight, in forwards and in usable days: almost nothing is assumed.
 const PRIOR_FORWARDS: f64 = 0.5;
 const PRIOR_DAYS: f64 = 0.05;
@@ -107,6 +112,12 @@ impl Curve {
     }
 }
 
+/// The half-demand fee at a place of the grid.
+fn half_ppm(index: usize) -> f64 {
+    let (low, high) = HALF_RANGE_PPM;
+    low * (high / low).powf(1.0 / (HALVES - 1) as f64).powf(index as f64)
+}
+
 /// What is left of demand at a fee.
 fn share(fee_ppm: f64, half_ppm: f64, steepness: f64) -> f64 {
     1.0 / (1.0 + (fee_ppm / half_ppm).powf(steepness))
@@ -123,9 +134,7 @@ impl Demand {
     #[must_use]
     pub fn after(trials: &[Trial], grain_msat: f64) -> Self {
         let grain = grain_msat.max(1.0);
-        let (low, high) = HALF_RANGE_PPM;
-        let ratio = (high / low).powf(1.0 / f64::from(HALVES - 1));
-        let halves = (0..HALVES).map(|step| low * ratio.powf(f64::from(step)));
+        let halves = (0..HALVES).map(half_ppm);
         let grid = halves.flat_map(|half| STEEPNESS.map(|steepness| (half, steepness)));
         let weighed: Vec<(Curve, f64)> =
             grid.map(|(half, steepness)| weigh(trials, grain, half, steepness)).collect();

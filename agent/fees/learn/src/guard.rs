@@ -5,8 +5,12 @@
 //! never call a drop that the channel's balance, the market or chance explains a loss.
 
 use crate::span::{Forward, Sample, Span, usable_s, within};
+use crate::traffic::is_same_burst;
 use crate::{DAY_S, WEEK_S};
 use serde::{Deserialize, Serialize};
+
+/// A silence in which fewer bursts were expected is no evidence: quiet channels have such weeks.
+const LEAST_EXPECTED_BURSTS: f64 = 10.0;
 
 /// How a change is watched.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
@@ -122,7 +126,16 @@ pub fn judge(watch: &Watch, known: &Known<'_>, changed_s: i64, now_s: i64) -> Ve
         baseline.iter().map(|span| usable_s(known.samples, *span, watch.least_msat)).sum();
     let days = (days(usable_before_s), days(usable_after_s));
     let figures = figures(known, &baseline, after, before, days);
-    let lost = figures.drop >= watch.threshold && figures.deviations >= watch.deviations;
+    let expected_bursts = before.bursts as f64 / days.0 * days.1 * figures.trend;
+    let has_been_as_low = baseline.iter().any(|span| {
+        let usable_s = usable_s(known.samples, *span, watch.least_msat);
+        let fees_msat = figures.trend * Total::of(known.own, &[*span]).fees_msat;
+        usable_s >= watch.least_usable_s
+            && fees_msat <= figures.after_msat_per_day * self::days(usable_s)
+    });
+    let is_evident = expected_bursts >= LEAST_EXPECTED_BURSTS && !has_been_as_low;
+    let lost =
+        is_evident && figures.drop >= watch.threshold && figures.deviations >= watch.deviations;
     match (lost, over) {
         (true, _) => Verdict::RollBack(figures),
         (false, true) => Verdict::Keep(figures),
@@ -141,22 +154,32 @@ fn baseline(watch: &Watch, old_since_s: i64, after: Span) -> Vec<Span> {
 #[derive(Debug, Clone, Copy, Default)]
 struct Total {
     forwards: usize,
+    bursts: usize,
     fees_msat: f64,
-    /// Sum of the squared fees: the variance of a compound Poisson sum.
+    /// Sum of the bursts' squared fees: the variance of a compound Poisson sum.
     squares: f64,
 }
 
 impl Total {
     fn of(forwards: &[Forward], spans: &[Span]) -> Self {
-        let all = spans.iter().flat_map(|span| within(forwards, *span));
-        all.fold(Self::default(), |total, forward| {
-            let fee = forward.fee_msat as f64;
-            Self {
-                forwards: total.forwards + 1,
-                fees_msat: total.fees_msat + fee,
-                squares: total.squares + fee * fee,
+        let mut total = Self::default();
+        for span in spans {
+            let mut burst_began_s = None;
+            let mut burst_msat = 0.0;
+            for forward in within(forwards, *span) {
+                if !burst_began_s.is_some_and(|began_s| is_same_burst(began_s, forward.at_s)) {
+                    burst_began_s = Some(forward.at_s);
+                    burst_msat = 0.0;
+                    total.bursts += 1;
+                }
+                let fee_msat = forward.fee_msat as f64;
+                total.forwards += 1;
+                total.fees_msat += fee_msat;
+                total.squares += fee_msat * (2.0 * burst_msat + fee_msat);
+                burst_msat += fee_msat;
             }
-        })
+        }
+        total
     }
 }
 
@@ -165,6 +188,7 @@ impl Total {
     fn without(self, part: Self) -> Self {
         Self {
             forwards: self.forwards.saturating_sub(part.forwards),
+            bursts: self.bursts.saturating_sub(part.bursts),
             fees_msat: self.fees_msat - part.fees_msat,
             squares: self.squares - part.squares,
         }

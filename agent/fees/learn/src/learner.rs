@@ -1,15 +1,14 @@
-//! From a channel's recorded past to its next fee.
+//! The next fee of a single channel, from its recorded past.
 //!
-//! Time is cut into holds: whole multiples of the hold time since the fee in force began. A choice
-//! sees what was recorded before its hold began and nothing later, and its draw is seeded by the
-//! channel and the number of holds so far: within a hold the same database gives the same fee, in
-//! whichever process and however often it is asked. It must never choose oftener than once a hold,
-//! and never from fewer forwards or hours than asked for.
+//! It applies [`crate::pricing`] to a channel without the rest of its node, once in each hold. A
+//! choice sees only what was recorded before its hold began, so it is the same throughout.
 
-use crate::choose::{Bounds, Choice, next_fee};
+use crate::choose::{Bounds, Choice, Motive};
 use crate::demand::{Demand, Reading, Reign, grain_msat, trials};
+use crate::pricing::{Anchor, AnchoredChannel, Peer, rate_curves};
 use crate::span::{Forward, Sample, Span, usable_s, within};
 use crate::supply::{Inbound, supply_msat_per_day};
+use crate::traffic::{ChannelState, DemandModel, RecordedHistory, Records, Transfer, WINDOW_DAYS};
 use crate::{DAY_S, WEEK_S};
 use serde::{Deserialize, Serialize};
 
@@ -146,22 +145,62 @@ impl Learner {
         self.reading.least_msat.max(grain)
     }
 
+    /// The rate on the curve through the first known rate and balance.
+    fn next_ppm(&self, past: &Past<'_>, seen: Span, channel: u64) -> Option<u32> {
+        let capacity_sat = past.inbound.capacity_msat / 1_000;
+        let local_sat = |sample: Option<&Sample>| {
+            sample.map_or(capacity_sat / 2, |sample| sample.outbound_msat / 1_000)
+        };
+        let mut state = ChannelState::new(channel, capacity_sat, local_sat(past.samples.last()));
+        state.opened_s = Some(seen.from_s);
+        let incoming = past.inbound.incoming.iter().filter(|(at_s, _)| seen.holds(*at_s));
+        let records = Records {
+            outgoing: past.forwards.to_vec(),
+            incoming: incoming.map(|&(at_s, amount_msat)| Transfer { at_s, amount_msat }).collect(),
+            samples: past.samples.to_vec(),
+            rates: past.reigns.to_vec(),
+            ..Records::default()
+        };
+        let history =
+            RecordedHistory { channels: [(channel, records)].into(), failures_from_s: i64::MAX };
+        let Ok(node) = DemandModel::new(WINDOW_DAYS).estimate(&[state], &history, past.now_s);
+        let first_ppm = past.reigns.first()?.fee_ppm;
+        let anchor = Anchor::new(first_ppm, local_sat(past.samples.first()), capacity_sat);
+        let peer = Peer {
+            channels: vec![AnchoredChannel { demand: node.channel(channel)?, anchor }],
+            min_ppm: self.bounds.min_ppm,
+            replacement_ppm: None,
+        };
+        let present_ppm = past.reigns.last()?.fee_ppm;
+        let Bounds { min_ppm, max_ppm, step, .. } = self.bounds;
+        let stepped = |factor: f64| {
+            let ppm = (f64::from(present_ppm.max(1)) * factor).round() as u32;
+            ppm.min(max_ppm).max(min_ppm)
+        };
+        let limits = stepped(1.0 / step)..=stepped(step);
+        Some(rate_curves(&[peer], &node).first()?.next_ppm(present_ppm, &limits))
+    }
+
     fn choose(&self, past: &Past<'_>, seen: Span, channel: u64) -> Choice {
+        let present_ppm = past.reigns.last().map_or(0, |reign| reign.fee_ppm);
+        let fee_ppm = self.next_ppm(past, seen, channel).unwrap_or(present_ppm);
+
         let pieces = pieces(past.reigns, self.hold_s.max(1), past.now_s);
-        let number = pieces.len() as u64;
         let recent = pieces.partition_point(|piece| piece.span.to_s <= seen.from_s);
         let recent = pieces.get(recent..).unwrap_or_default();
-        let least_msat = self.least_msat(past.forwards);
-        let reading = Reading { least_msat, ..self.reading };
-        let grain = grain_msat(past.forwards);
+        let reading = Reading { least_msat: self.least_msat(past.forwards), ..self.reading };
         let read = trials(&reading, recent, past.forwards, past.samples, past.now_s);
-        let demand = Demand::after(&read, grain);
+        let demand = Demand::after(&read, grain_msat(past.forwards));
         let from_s = past.now_s.saturating_sub(self.supply_s).max(seen.from_s);
         let span = Span { from_s, to_s: past.now_s };
         let supply = supply_msat_per_day(&past.inbound, past.samples, span, self.stock_days);
-        let seed = channel ^ number.wrapping_mul(0x9E37_79B9_7F4A_7C15);
-        let present = past.reigns.last().map_or(0, |reign| reign.fee_ppm);
-        next_fee(&demand, &self.bounds, present, supply, seed)
+        Choice {
+            fee_ppm,
+            motive: if fee_ppm == present_ppm { Motive::Hold } else { Motive::Exploit },
+            revenue_msat_per_day: demand.revenue_msat_per_day(fee_ppm.into(), supply),
+            present_msat_per_day: demand.revenue_msat_per_day(present_ppm.into(), supply),
+            elasticity: demand.elasticity(present_ppm.into()),
+        }
     }
 }
 
@@ -224,15 +263,14 @@ mod tests {
     }
 
     #[test]
-    fn a_long_silence_is_an_answer_and_lowers_the_fee() {
+    fn a_long_silence_ends_the_wait_but_alone_moves_no_fee() {
         let learner = Learner { least_forwards: 3, ..Learner::default() };
         assert!(matches!(judged(&learner, &[], 6 * DAY_S), Verdict::Young { forwards: 0, .. }));
         for days in 7..20 {
             let Verdict::Chosen { choice, .. } = judged(&learner, &[], days * DAY_S) else {
                 panic!("silent for {days} days")
             };
-            println!("{days} {choice:?}");
-            assert!(choice.fee_ppm < 200, "{choice:?}");
+            assert_eq!((choice.fee_ppm, choice.motive), (200, Motive::Hold));
         }
     }
 

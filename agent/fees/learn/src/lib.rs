@@ -11,8 +11,8 @@
 //! | [`guard`] | did a change cost revenue, and is it to be taken back? |
 //! | [`demand`] | how much would be sent at which fee? |
 //! | [`supply`] | how much can it send in the long run? |
-//! | [`choose`] | which fee next, with bounded regret? |
-//! | [`learner`] | the three together, from a channel's recorded past |
+//! | [`choose`] | which fee would Thompson sampling try, with bounded regret? |
+//! | [`learner`] | which fee next for one channel, from its recorded past? |
 //! | [`replay`] | what would other fees have earned on a recorded past? |
 //! | [`market`], [`contest`] | does it beat fixed and proportional fees on unseen demand? |
 
@@ -24,9 +24,13 @@ pub mod demand;
 pub mod guard;
 pub mod learner;
 pub mod market;
+#[doc(hidden)]
+pub mod pricing;
 pub mod replay;
 pub mod span;
 pub mod supply;
+#[doc(hidden)]
+pub mod traffic;
 
 /// Seconds of a day.
 pub const DAY_S: i64 = 86_400;

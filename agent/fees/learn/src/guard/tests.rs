@@ -95,3 +95,15 @@ fn too_little_time_and_too_little_past_are_said() {
     let judged = judge(&Watch::default(), &known, 33 * DAY_S, 35 * DAY_S);
     assert_eq!(judged, Verdict::NoBaseline { forwards: 0 });
 }
+
+#[test]
+fn a_quiet_week_after_a_few_bursts_is_no_evidence() {
+    let burst = |week: i64| {
+        let at_s = week * WEEK_S + DAY_S;
+        (0..30).map(move |second| Forward { at_s: at_s + second, amount_msat: 1, fee_msat: 9_000 })
+    };
+    let own: Vec<Forward> = (0..8).flat_map(burst).collect();
+    let known = Known { own: &own, all: &own, samples: &[], old_since_s: 0 };
+    let verdict = judge(&Watch::default(), &known, 8 * WEEK_S, 9 * WEEK_S - 1);
+    assert!(matches!(verdict, Verdict::Watching(figures) if figures.drop == 1.0), "{verdict:?}");
+}

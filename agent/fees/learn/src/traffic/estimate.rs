@@ -1,0 +1,312 @@
+//! From the tallies of all channels to the expected demand of each.
+
+use super::ChannelState;
+use super::flow::{Burst, Flow};
+use super::tally::{RateTrial, Tally};
+use std::collections::BTreeMap;
+
+/// Bursts a day on a channel of a node without data, and the weight of that guess in days.
+const USUAL_BURSTS: f64 = 0.1;
+const USUAL_DAYS: f64 = 20.0;
+/// The amount of a burst on such a node.
+const USUAL_BURST_SAT: f64 = 150_000.0;
+/// The standard deviation of the logarithms of a node's burst rates.
+const CHANNEL_SPREAD: f64 = 1.2;
+/// The node's mean burst counts as this many bursts of each channel.
+const BORROWED_BURSTS: f64 = 6.0;
+/// Before any data, this many failed bursts stand for one that would have settled. Most failures
+/// are probes, or would have failed further on.
+const FAILURES_PER_SALE: f64 = 2.0;
+/// One channel's failures stand for at most one burst, plus this multiple of what its own sales
+/// suggest that it has lost.
+const MISSED_PER_LOST: f64 = 2.0;
+/// Burst rates on a geometric grid approximate the posterior.
+const LOWEST_RATE: f64 = 0.002;
+const RATE_FACTOR: f64 = 1.35;
+const RATES: usize = 40;
+/// Forecasts borrow sizes from at most this many of the node's bursts.
+const POOLED_BURSTS: usize = 512;
+
+/// The expected payments in one direction of a channel that always has the balance for them.
+#[derive(Clone, Debug, Default, PartialEq)]
+#[non_exhaustive]
+pub struct Expectation {
+    /// The mean number of bursts a day.
+    pub bursts_per_day: f64,
+    /// The standard deviation of that mean, relative to it.
+    pub uncertainty: f64,
+    /// The mean amount of a burst.
+    pub burst_sat: f64,
+    /// The mean of its square.
+    pub burst_squares: f64,
+    /// The mean amount a day, as far as the channel's own payments bear it out. One burst is no
+    /// rate: it counts once a week at most, and each further burst allows as much again.
+    pub proven_sat_per_day: f64,
+    /// The amount of the payment that a random sat was part of.
+    pub payment_sat: f64,
+    /// The share of the sizes that is the channel's own, and not the node's.
+    pub(super) own_share: f64,
+    pub(super) latest: Vec<Burst>,
+}
+
+impl Expectation {
+    /// The mean amount.
+    #[must_use]
+    pub fn sat_per_day(&self) -> f64 {
+        self.bursts_per_day * self.burst_sat
+    }
+
+    /// The variance of the amount of some days.
+    #[must_use]
+    pub fn variance(&self, days: f64) -> f64 {
+        let of_mean = (self.uncertainty * self.sat_per_day() * days).powi(2);
+        self.bursts_per_day * days * self.burst_squares + of_mean
+    }
+}
+
+/// The demand of one channel, and the evidence for it.
+#[derive(Clone, Debug, Default, PartialEq)]
+#[non_exhaustive]
+pub struct ChannelDemand {
+    /// The channel, when the estimate was made.
+    pub state: ChannelState,
+    /// Payments that leave through it.
+    pub outgoing: Expectation,
+    /// Payments that arrive through it.
+    pub incoming: Expectation,
+    /// The number of settled outgoing forwards in the window.
+    pub forwards: u32,
+    /// Their amount.
+    pub sold_sat: u64,
+    /// The amount that has failed for lack of balance, without retries.
+    pub failed_sat: u64,
+    /// The number of equal payments that would say as much as the settled and failed ones.
+    pub effective_payments: f64,
+    /// The days in stock in the window.
+    pub stocked_days: f64,
+    /// The mean rate that its latest customers have paid, after inbound discounts.
+    pub paid_ppm: Option<u64>,
+    /// The faded amounts of its last days in stock.
+    pub(crate) recent_out_sat: f64,
+    pub(crate) recent_in_sat: f64,
+    pub(crate) payments_per_burst: f64,
+    pub(crate) trials: BTreeMap<usize, RateTrial>,
+}
+
+impl ChannelDemand {
+    /// Whether any customer has used the channel or tried to.
+    #[must_use]
+    pub fn has_traffic(&self) -> bool {
+        self.effective_payments > 0.0 || !self.incoming.latest.is_empty()
+    }
+}
+
+/// The demand of all channels of a node.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct NodeDemand {
+    channels: BTreeMap<u64, ChannelDemand>,
+    by_alias: BTreeMap<u64, u64>,
+    window_days: u32,
+    /// The outgoing bursts a day of a typical channel.
+    pub(crate) typical_bursts: f64,
+    pub(super) pooled: Vec<Burst>,
+}
+
+/// Bursts that were counted in some days.
+#[derive(Clone, Copy)]
+struct Count {
+    bursts: f64,
+    days: f64,
+}
+
+/// A channel's own payments in one direction, settled or failed.
+#[derive(Clone, Copy)]
+struct Seen {
+    sat: f64,
+    squares: f64,
+    /// The least time over which one burst is spread.
+    spread_days: f64,
+}
+
+/// The mean and the relative standard deviation of a rate.
+struct Posterior {
+    mean: f64,
+    uncertainty: f64,
+}
+
+/// What the node's channels say about any one of them, in one direction.
+struct Prior {
+    median_bursts: f64,
+    burst_sat: f64,
+    burst_squares: f64,
+}
+
+/// A geometric mean of the bursts a day, so that one busy channel does not speak for the others.
+fn median_bursts(counts: impl Iterator<Item = Count> + Clone) -> f64 {
+    let bursts: f64 = counts.clone().map(|count| count.bursts).sum();
+    let days: f64 = counts.clone().map(|count| count.days).sum();
+    let pooled = (bursts + USUAL_BURSTS * USUAL_DAYS) / (days + USUAL_DAYS);
+    let mut logs = USUAL_BURSTS.ln();
+    let mut weights = 1.0;
+    for Count { bursts, days } in counts {
+        let expected = bursts.max(pooled * days);
+        let weight = expected / (expected + 1.0);
+        logs += weight * ((bursts + 0.5) / (days + 0.5 / pooled)).ln();
+        weights += weight;
+    }
+    (logs / weights).exp()
+}
+
+impl Prior {
+    fn new<'a>(flows: impl Iterator<Item = &'a Flow> + Clone) -> Self {
+        let sum = |of: fn(&Flow) -> f64| flows.clone().map(of).sum::<f64>();
+        let bursts = sum(|flow| flow.bursts);
+        let guess = 1.0 / (1.0 + bursts);
+        let sizes = bursts + guess;
+        Self {
+            median_bursts: median_bursts(flows.clone().map(settled)),
+            burst_sat: (sum(|flow| flow.sat) + guess * USUAL_BURST_SAT) / sizes,
+            burst_squares: (sum(|flow| flow.squares) + guess * USUAL_BURST_SAT.powi(2)) / sizes,
+        }
+    }
+
+    /// The prior is log-normal. Its long tail lets a day of heavy traffic overrule a quiet node.
+    fn posterior(&self, Count { bursts, days }: Count) -> Posterior {
+        let log_median = self.median_bursts.ln();
+        let log_rate = |index: usize| LOWEST_RATE.ln() + index as f64 * RATE_FACTOR.ln();
+        let mut rates = [LOWEST_RATE; RATES];
+        let mut rate = LOWEST_RATE;
+        let logs: [f64; RATES] = std::array::from_fn(|index| {
+            let deviation = (log_rate(index) - log_median) / CHANNEL_SPREAD;
+            let log = bursts * log_rate(index) - rate * days - deviation * deviation / 2.0;
+            rates[index] = rate;
+            rate *= RATE_FACTOR;
+            log
+        });
+        let highest = logs.into_iter().fold(f64::MIN, f64::max);
+        let weights = logs.map(|log| (log - highest).exp());
+        let moment = |power: i32| {
+            rates.iter().zip(weights).map(|(rate, weight)| weight * rate.powi(power)).sum::<f64>()
+        };
+        let total = moment(0);
+        let mean = moment(1) / total;
+        Posterior { mean, uncertainty: (moment(2) / total / (mean * mean) - 1.0).max(0.0).sqrt() }
+    }
+
+    fn expect(&self, flow: &Flow, count: Count, seen: Seen, capacity_sat: u64) -> Expectation {
+        let Posterior { mean, uncertainty } = self.posterior(count);
+        let sizes = flow.bursts + BORROWED_BURSTS;
+        // A small channel cannot have the bursts of a large one.
+        let scale = (capacity_sat as f64 / 2.0 / self.burst_sat).min(1.0);
+        let burst_sat = (flow.sat + BORROWED_BURSTS * scale * self.burst_sat) / sizes;
+        let proven_sat_per_day = seen.sat * flow.total_bursts.max(1.0) / seen.spread_days;
+        Expectation {
+            bursts_per_day: mean,
+            uncertainty,
+            burst_sat,
+            proven_sat_per_day: proven_sat_per_day.min(mean * burst_sat),
+            payment_sat: seen.squares / seen.sat.max(1.0),
+            burst_squares: (flow.squares + BORROWED_BURSTS * scale * scale * self.burst_squares)
+                / sizes,
+            own_share: flow.bursts / sizes,
+            latest: flow.latest.iter().copied().collect(),
+        }
+    }
+}
+
+const fn settled(flow: &Flow) -> Count {
+    Count { bursts: flow.bursts, days: flow.days }
+}
+
+/// The failed bursts that stand for one lost sale.
+///
+/// Nobody can tell a probe from a payment. But the sales in stock say how much the node loses out
+/// of stock, and its failures can stand for no more than that. They only show *where* it is lost,
+/// so causing failures, which is free, cannot create demand.
+fn failures_per_sale(tallies: &[(ChannelState, Tally)], prior: &Prior) -> f64 {
+    let mut failures = FAILURES_PER_SALE;
+    let mut lost = 1.0;
+    for (_, tally) in tallies.iter().filter(|(_, tally)| tally.shortage.days > 0.0) {
+        failures += tally.shortage.bursts;
+        lost += tally.shortage.days * prior.posterior(settled(&tally.outgoing)).mean;
+    }
+    failures / lost
+}
+
+impl NodeDemand {
+    pub(super) fn new(tallies: &[(ChannelState, Tally)], window_days: u32) -> Self {
+        let outgoing = Prior::new(tallies.iter().map(|(_, tally)| &tally.outgoing));
+        let incoming = Prior::new(tallies.iter().map(|(_, tally)| &tally.incoming));
+        let failures_per_sale = failures_per_sale(tallies, &outgoing);
+        let spread_days = f64::from(window_days.clamp(1, 7));
+        let demand = |(state, tally): &(ChannelState, Tally)| {
+            let Tally { outgoing: sales, incoming: arrivals, shortage, totals, .. } = tally;
+            // Senders avoid a channel that has failed them, so few failures say little.
+            let mut missed = shortage.bursts / failures_per_sale.max(1.0);
+            if missed > 1.0 {
+                let lost = shortage.days * outgoing.posterior(settled(sales)).mean;
+                missed = missed.min(1.0 + MISSED_PER_LOST * lost);
+            }
+            let count = Count {
+                bursts: sales.bursts + missed,
+                days: sales.days + shortage.days * failures_per_sale.min(1.0),
+            };
+            let asked = Seen {
+                sat: sales.total_sat + totals.failed_sat,
+                squares: sales.total_squares + totals.failed_squares,
+                spread_days,
+            };
+            let received =
+                Seen { sat: arrivals.total_sat, squares: arrivals.total_squares, spread_days };
+            let paid_ppm = 1e6 * tally.paid_fees_sat / tally.paid_sat;
+            let demand = ChannelDemand {
+                state: *state,
+                outgoing: outgoing.expect(sales, count, asked, state.capacity_sat),
+                incoming: incoming.expect(
+                    arrivals,
+                    settled(arrivals),
+                    received,
+                    state.capacity_sat,
+                ),
+                forwards: totals.forwards,
+                sold_sat: sales.total_sat as u64,
+                failed_sat: totals.failed_sat as u64,
+                effective_payments: asked.sat * asked.sat / asked.squares.max(1.0),
+                stocked_days: totals.stocked_days,
+                paid_ppm: (tally.paid_sat > 0.0).then_some(paid_ppm.round() as u64),
+                recent_out_sat: tally.recent_out_sat,
+                recent_in_sat: tally.recent_in_sat,
+                payments_per_burst: (sales.payments + 2.0) / (sales.bursts + 1.0),
+                trials: tally.trials(),
+            };
+            (state.id, demand)
+        };
+        let kept = (POOLED_BURSTS / tallies.len().max(1)).max(1);
+        let latest = tallies.iter().map(|(_, tally)| tally.outgoing.latest.iter().rev().take(kept));
+        Self {
+            channels: tallies.iter().map(demand).collect(),
+            by_alias: tallies
+                .iter()
+                .filter_map(|(state, _)| Some((state.alias?, state.id)))
+                .collect(),
+            window_days,
+            typical_bursts: median_bursts(tallies.iter().map(|(_, tally)| Count {
+                bursts: tally.outgoing.telling_bursts,
+                days: tally.outgoing.days,
+            })),
+            pooled: latest.flatten().copied().collect(),
+        }
+    }
+
+    /// The period that the estimate rests on.
+    #[must_use]
+    pub const fn window_days(&self) -> u32 {
+        self.window_days
+    }
+
+    /// The demand of an open channel.
+    #[must_use]
+    pub fn channel(&self, id: u64) -> Option<&ChannelDemand> {
+        self.channels.get(&id).or_else(|| self.channels.get(self.by_alias.get(&id)?))
+    }
+}

@@ -1,0 +1,112 @@
+//! The payments in one direction of a channel, as sums that fade with time.
+
+use std::collections::VecDeque;
+
+/// Payments within this time of a burst's first one belong to it.
+const BURST_S: f64 = 1_800.0;
+/// The past of a quiet channel counts half after this many days.
+const HALF_LIFE_DAYS: f64 = 30.0;
+/// A busy channel forgets faster: it remembers about this many bursts.
+const MEMORY_BURSTS: f64 = 30.0;
+/// Forecasts draw the sizes of future bursts from this many of the latest.
+const KEPT_BURSTS: usize = 24;
+/// A balance of this share of the mean payment serves half of all payments.
+const MEDIAN_SHARE: f64 = 0.6;
+/// Assumed for one payment before the first. Published books have a mean of 87,000 sat.
+const USUAL_PAYMENT_SAT: f64 = 60_000.0;
+/// A smaller balance is no stock, unless the channel's payments are as small.
+const LEAST_STOCK_SAT: f64 = 10_000.0;
+
+/// A smaller amount is evidence only by its share of this. Dust costs its sender next to nothing.
+pub(super) const TELLING_SAT: f64 = 20_000.0;
+const TELLING_SHARE: f64 = 0.15;
+
+/// Payments that followed each other closely.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct Burst {
+    pub(super) sat: f64,
+    pub(super) payments: u32,
+}
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct Flow {
+    /// The time in which the balance allowed a payment.
+    pub(super) days: f64,
+    pub(super) bursts: f64,
+    /// The same, with small ones counted by their share of [`TELLING_SAT`].
+    pub(super) telling_bursts: f64,
+    pub(super) payments: f64,
+    pub(super) sat: f64,
+    /// The sum of the squares of the bursts' amounts.
+    pub(super) squares: f64,
+    /// The amount and the number of the bursts in the whole window, which do not fade.
+    pub(super) total_sat: f64,
+    pub(super) total_bursts: f64,
+    /// The sum of the squares of all payments' amounts.
+    pub(super) total_squares: f64,
+    /// Oldest first.
+    pub(super) latest: VecDeque<Burst>,
+    burst_began_s: i64,
+}
+
+/// Whether a payment at `at_s` belongs to the burst that began at `began_s`.
+pub(crate) fn is_same_burst(began_s: i64, at_s: i64) -> bool {
+    (at_s.saturating_sub(began_s) as f64) < BURST_S
+}
+
+impl Flow {
+    /// The share of payments that a balance can serve.
+    pub(super) fn served_share(&self, spendable_sat: f64) -> f64 {
+        let mean_sat = (self.sat + USUAL_PAYMENT_SAT) / (self.payments + 1.0);
+        if spendable_sat < LEAST_STOCK_SAT.min(mean_sat) {
+            return 0.0;
+        }
+        let ratio = spendable_sat / (MEDIAN_SHARE * mean_sat);
+        let odds = ratio * ratio.sqrt();
+        odds / (1.0 + odds)
+    }
+
+    /// Lets at most a day pass, in which the balance served a share of the payments.
+    pub(super) fn wait(&mut self, days: f64, served_share: f64) {
+        let expected = served_share * self.bursts / (self.days + 1.0);
+        let fading = std::f64::consts::LN_2 / HALF_LIFE_DAYS + expected / MEMORY_BURSTS;
+        let kept = (-fading * days).exp();
+        self.days = self.days * kept + served_share * (1.0 - kept) / fading;
+        self.bursts *= kept;
+        self.telling_bursts *= kept;
+        self.payments *= kept;
+        self.sat *= kept;
+        self.squares *= kept;
+    }
+
+    /// The weight of a sale as evidence for its rate: less if it is small beside the others.
+    pub(super) fn evidence(&self, sat: f64) -> f64 {
+        let usual_sat = self.total_squares / self.total_sat.max(1.0);
+        (sat / TELLING_SAT.max(TELLING_SHARE * usual_sat)).min(1.0)
+    }
+
+    pub(super) fn add(&mut self, at_s: i64, sat: f64) {
+        self.payments += 1.0;
+        self.sat += sat;
+        self.total_sat += sat;
+        self.total_squares += sat * sat;
+        if let Some(burst) = self.latest.back_mut()
+            && is_same_burst(self.burst_began_s, at_s)
+        {
+            self.squares += sat * (2.0 * burst.sat + sat);
+            self.telling_bursts += sat.min((TELLING_SAT - burst.sat).max(0.0)) / TELLING_SAT;
+            burst.sat += sat;
+            burst.payments = burst.payments.saturating_add(1);
+            return;
+        }
+        self.bursts += 1.0;
+        self.telling_bursts += (sat / TELLING_SAT).min(1.0);
+        self.total_bursts += 1.0;
+        self.squares += sat * sat;
+        self.burst_began_s = at_s;
+        if self.latest.len() == KEPT_BURSTS {
+            self.latest.pop_front();
+        }
+        self.latest.push_back(Burst { sat, payments: 1 });
+    }
+}

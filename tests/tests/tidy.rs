@@ -156,7 +156,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("agent/text", ""),
     ("agent/import", "types text liquidity"),
     ("agent/topology", "types text"),
-    ("agent/fees", "text"),
+    ("agent/fees", "text fees-learn"),
     ("agent/fees/learn", ""),
     ("agent/fees/history", "fees fees-learn"),
     ("agent/fees/manager", "fees fees-history fees-learn lnd cln breaker"),
@@ -172,7 +172,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("agent/liquidity", "types"),
     ("agent/rebalance", "access fees learn liquidity types lnd cln text"),
     ("agent/rebalance/joint", "cycles learn planner types rebalance"),
-    ("agent/rebalance/keeper", "cycles fees learn liquidity types rebalance text"),
+    ("agent/rebalance/keeper", "cycles fees fees-learn learn liquidity types rebalance text"),
     ("agent/lightning", "protocol crypto"),
     ("agent/lightning/htlc", "protocol crypto"),
     ("sim-cluster/nodes/ldk", "crypto htlc ldk-client ldk-parts protocol"),
@@ -198,7 +198,7 @@ const LAYERS: &[(&str, &str)] = &[
         "agent",
         "crypto protocol planner plan fees fees-cli fees-history fees-manager learn metrics \
          net store backends htlc text import rebalance keeper web settle lnd cln ldk-client swap \
-         liquidity cycles group joint access types breaker",
+         liquidity cycles group joint access types breaker fees-learn",
     ),
     ("sim-cluster/simulator", "crypto types protocol cycles group planner store htlc swap"),
     (

@@ -23,6 +23,19 @@ pub struct Ask {
     pub capacity_sat: u64,
 }
 
+/// The settings of a learning section that an [`Ask`] does not carry.
+#[doc(hidden)]
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct SectionTerms {
+    /// The rate that the strategy would set, if it has one of its own.
+    pub(crate) rule_ppm: Option<u32>,
+    /// `fee_ppm`.
+    pub(crate) configured_ppm: Option<u32>,
+    /// `trial_min_hours` and `trial_min_forwards`; zero unless they are set.
+    pub(crate) trial_hours: f64,
+    pub(crate) trial_forwards: u32,
+}
+
 /// What an adviser answers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Advice {
@@ -44,4 +57,10 @@ pub enum Advice {
 pub trait Adviser {
     /// The rate of a channel.
     fn advise(&self, ask: &Ask) -> Advice;
+
+    /// The same, with further settings of the channel's section.
+    #[doc(hidden)]
+    fn advise_section(&self, ask: &Ask, _terms: &SectionTerms) -> Advice {
+        self.advise(ask)
+    }
 }

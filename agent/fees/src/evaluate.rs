@@ -151,7 +151,10 @@ fn settle(
     let configured = work.collected.get(Property::MinFeeDelta).and_then(|s| s.integer);
     let fee_delta = proposal.fee_delta.or(configured).unwrap_or(0);
     let inbound = work.collected.get(Property::MinInboundFeeDelta).and_then(|s| s.integer);
-    let thresholds = Thresholds { fee_delta, inbound_fee_delta: inbound.unwrap_or(fee_delta) };
+    let thresholds = Thresholds {
+        fee_delta: if proposal.is_fee_due { 0 } else { fee_delta },
+        inbound_fee_delta: inbound.unwrap_or(fee_delta),
+    };
     decision.safety = work.safety()?;
     decision.breaker = proposal.breaker;
     decision.notes = proposal.notes;

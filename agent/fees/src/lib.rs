@@ -11,6 +11,8 @@ mod breaker;
 mod change;
 mod criteria;
 mod decision;
+#[doc(hidden)]
+pub mod demand;
 mod evaluate;
 mod explain;
 mod facts;
@@ -18,6 +20,8 @@ mod fault;
 mod flags;
 mod ini;
 mod interpolate;
+#[doc(hidden)]
+pub mod learned;
 pub mod limits;
 mod lint;
 mod names;
@@ -30,6 +34,8 @@ pub mod state;
 mod strategy;
 pub mod worth;
 
+#[doc(hidden)]
+pub use advice::SectionTerms;
 pub use advice::{Advice, Adviser, Ask};
 pub use answer::{Answer, ChannelAnswer, Run, RunError, answer};
 pub use breaker::BreakerChange;

@@ -31,6 +31,17 @@ pub(crate) struct Proposal {
     pub fee_delta: Option<i128>,
     /// How the result came about.
     pub notes: Vec<String>,
+    /// The rate before `max_fee_ppm_step`, where that key applies.
+    pub final_fee_ppm: Option<i128>,
+    /// Whether the rate is sent even if it changes by less than `fee_delta`.
+    pub is_fee_due: bool,
+}
+
+impl Proposal {
+    /// The rate that the strategy heads for, in however many steps.
+    fn unlimited_fee_ppm(&self) -> Option<i128> {
+        self.final_fee_ppm.or(self.target.fee_ppm)
+    }
 }
 
 /// A strategy at work on a channel.

@@ -5,9 +5,11 @@
 //! never judge a move at the fee of the moment: that is how nodes pay for refills which their own
 //! rules then sell below cost.
 
-use crate::decision::PolicyUpdate;
+use crate::advice::{Advice, Adviser, Ask};
+use crate::decision::{Decision, PolicyUpdate};
 use crate::evaluate::decide;
 use crate::facts::Facts;
+use crate::learned::Curves;
 use crate::rules::Rules;
 use crate::state::{Channel, NodeState};
 use std::cell::RefCell;
@@ -143,7 +145,7 @@ pub struct Activity {
 
 /// Values many moves on one node, whose channels and forwards are indexed only once.
 pub struct Valuation<'a> {
-    rules: &'a Rules,
+    pricing: Pricing<'a>,
     /// A valuation shifts balances, and shifts them back before it returns.
     facts: RefCell<Facts<'a>>,
 }
@@ -152,7 +154,27 @@ impl<'a> Valuation<'a> {
     /// Indexes a node.
     #[must_use]
     pub fn new(rules: &'a Rules, state: &'a NodeState) -> Self {
-        Self { rules, facts: RefCell::new(Facts::new(state)) }
+        Self { pricing: Pricing { rules, curves: None }, facts: RefCell::new(Facts::new(state)) }
+    }
+
+    /// Values the channels whose fees are learned at the rates of their curves.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_curves(mut self, curves: &'a Curves) -> Self {
+        self.pricing.curves = Some(curves);
+        self
+    }
+
+    /// Whether an open channel is disabled, and stays so when its local balance is `local_sat`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn stays_disabled(&self, chan_id: u64, local_sat: u64) -> bool {
+        let mut facts = self.facts.borrow_mut();
+        let Some(channel) = facts.channel(chan_id) else { return false };
+        let target = self.pricing.decide_at(&mut facts, channel, local_sat.into()).target;
+        // A node also disables a channel by itself, while the peer is offline.
+        let is_disabled = channel.local_policy.disabled && channel.active;
+        target.and_then(|target| target.disabled).unwrap_or(is_disabled)
     }
 
     /// The forwards through an open channel in the last `days`.
@@ -178,7 +200,7 @@ impl<'a> Valuation<'a> {
         let mut facts = self.facts.borrow_mut();
         let channel = facts.channel(chan_id).ok_or(WorthError::NoChannel(chan_id))?;
         let local_sat = i128::from(local_sat).min(channel.funds.capacity.max(0).into());
-        Ok(narrow(fee_ppm(self.rules, &mut facts, channel, local_sat)?).unsigned_abs())
+        Ok(narrow(self.pricing.fee_ppm(&mut facts, channel, local_sat)?).unsigned_abs())
     }
 
     /// Judges a move.
@@ -191,7 +213,7 @@ impl<'a> Valuation<'a> {
         if !(1..=8_760).contains(&asked.horizon_h) {
             return Err(WorthError::Horizon(asked.horizon_h));
         }
-        let ahead = Ahead::new(self.rules, channel, asked)?;
+        let ahead = Ahead::new(self.pricing, channel, asked)?;
         let before = ahead.look(&mut facts, 0)?;
         let after = ahead.look(&mut facts, i128::from(asked.amount_msat))?;
         let gain = after.earned - before.earned;
@@ -214,7 +236,7 @@ fn seconds(days: u32) -> i128 {
 
 /// A channel and the time ahead of it.
 struct Ahead<'a> {
-    rules: &'a Rules,
+    pricing: Pricing<'a>,
     channel: &'a Channel,
     demand: Demand,
     horizon_h: i128,
@@ -231,7 +253,7 @@ struct Course {
 }
 
 impl<'a> Ahead<'a> {
-    fn new(rules: &'a Rules, channel: &'a Channel, asked: &Move) -> Result<Self, WorthError> {
+    fn new(pricing: Pricing<'a>, channel: &'a Channel, asked: &Move) -> Result<Self, WorthError> {
         let local_msat = channel.funds.local_balance.max(0).saturating_mul(1_000);
         let capacity_msat = channel.funds.capacity.max(0).saturating_mul(1_000);
         let left = i128::from(local_msat) + i128::from(asked.amount_msat);
@@ -246,7 +268,7 @@ impl<'a> Ahead<'a> {
             in_msat_per_day: asked.demand.in_msat_per_day.min(most),
         };
         Ok(Self {
-            rules,
+            pricing,
             channel,
             demand,
             horizon_h: i128::from(asked.horizon_h),
@@ -263,7 +285,7 @@ impl<'a> Ahead<'a> {
         let (out, into) = (daily(self.demand.out_msat_per_day), daily(self.demand.in_msat_per_day));
         let mut course = Course { first_fee_ppm: 0, served: 0, earned: 0, empty_h: None };
         for step in 0..STEPS {
-            let fee_ppm = fee_ppm(self.rules, facts, self.channel, local / 1_000)?;
+            let fee_ppm = self.pricing.fee_ppm(facts, self.channel, local / 1_000)?;
             if step == 0 {
                 course.first_fee_ppm = narrow(fee_ppm);
             }
@@ -287,27 +309,53 @@ impl<'a> Ahead<'a> {
     }
 }
 
-/// The fee rate that the rules keep or set at a balance.
-fn fee_ppm(
-    rules: &Rules,
-    facts: &mut Facts<'_>,
-    current: &Channel,
-    local_sat: i128,
-) -> Result<i128, WorthError> {
-    let funds = &current.funds;
-    let delta_sat = local_sat - i128::from(funds.local_balance);
-    let mut channel = current.clone();
-    channel.funds.local_balance = narrow(i128::from(funds.local_balance) + delta_sat);
-    channel.funds.remote_balance = narrow(i128::from(funds.remote_balance) - delta_sat);
-    facts.shift(current, delta_sat);
-    let decision = decide(rules, facts, &channel, None);
-    facts.shift(current, -delta_sat);
-    if let Some(error) = decision.error {
-        let why = error.fault.to_string();
-        return Err(WorthError::Rules { chan_id: channel.chan_id, why });
+/// What sets a channel's rate.
+#[derive(Clone, Copy)]
+struct Pricing<'a> {
+    rules: &'a Rules,
+    curves: Option<&'a Curves>,
+}
+
+/// The rate of a learned curve at one balance.
+struct LearnedRate(u32);
+
+impl Adviser for LearnedRate {
+    fn advise(&self, _: &Ask) -> Advice {
+        Advice::Fee { fee_ppm: self.0, why: String::new() }
     }
-    let kept = i128::from(channel.local_policy.fee_ppm);
-    Ok(decision.update.map_or(kept, |update: PolicyUpdate| update.fee_ppm).max(0))
+}
+
+impl Pricing<'_> {
+    fn decide_at(self, facts: &mut Facts<'_>, current: &Channel, local_sat: i128) -> Decision {
+        let funds = &current.funds;
+        let delta_sat = local_sat - i128::from(funds.local_balance);
+        let mut channel = current.clone();
+        channel.funds.local_balance = narrow(i128::from(funds.local_balance) + delta_sat);
+        channel.funds.remote_balance = narrow(i128::from(funds.remote_balance) - delta_sat);
+        let curve = self.curves.and_then(|curves| curves.get(&current.chan_id));
+        let learned = curve.map(|curve| LearnedRate(curve.ppm_at(local_sat as f64)));
+        let adviser = learned.as_ref().map(|rate| rate as &dyn Adviser);
+        facts.shift(current, delta_sat);
+        let decision = decide(self.rules, facts, &channel, adviser);
+        facts.shift(current, -delta_sat);
+        decision
+    }
+
+    /// The fee rate that the rules keep or set at a balance.
+    fn fee_ppm(
+        self,
+        facts: &mut Facts<'_>,
+        channel: &Channel,
+        local_sat: i128,
+    ) -> Result<i128, WorthError> {
+        let decision = self.decide_at(facts, channel, local_sat);
+        if let Some(error) = decision.error {
+            let why = error.fault.to_string();
+            return Err(WorthError::Rules { chan_id: channel.chan_id, why });
+        }
+        let kept = i128::from(channel.local_policy.fee_ppm);
+        Ok(decision.update.map_or(kept, |update: PolicyUpdate| update.fee_ppm).max(0))
+    }
 }
 
 fn narrow(value: i128) -> i64 {

@@ -17,6 +17,8 @@ pub const OUTPUTS: usize = 2;
 /// The length of [`Observation::recent`].
 pub const RECENT_DAYS: u32 = 2;
 
+/// One payment is no demand, and one that fails costs its sender nothing.
+const LEAST_PAYMENTS: f64 = 2.0 - 1e-9;
 /// A request is for at most this many weeks of outgoing payments.
 const WEEKS_MAX: f32 = 4.0;
 /// A lower share of the fee rate buys too little to be worth a route search.
@@ -92,7 +94,40 @@ pub struct Observation {
     pub recent: Flow,
 }
 
+/// A channel's expected payments while it has the balance for them.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub struct ExpectedFlow {
+    /// All the payments that the expectation rests on.
+    pub seen: Flow,
+    /// The expected outgoing amount.
+    pub out_sat_per_day: f64,
+    /// The expected incoming amount.
+    pub in_sat_per_day: f64,
+}
+
 impl Observation {
+    /// Sets `flow` to the expected payments of a week, or of the longer time in which they would be
+    /// as many as those that were seen. So a proven channel that has sold out keeps its demand.
+    #[doc(hidden)]
+    pub fn expect(&mut self, expected: &ExpectedFlow) {
+        let ExpectedFlow { seen, out_sat_per_day, in_sat_per_day } = *expected;
+        if seen.effective_count() < LEAST_PAYMENTS || out_sat_per_day < 1.0 {
+            return;
+        }
+        let days = (seen.out_sat / out_sat_per_day - 1e-6).ceil().max(7.0);
+        let out_scale = (days * out_sat_per_day / seen.out_sat).max(1.0);
+        let in_scale = days * in_sat_per_day / seen.in_sat.max(1.0);
+        self.days = days as u32;
+        self.flow = Flow {
+            out_sat: out_scale * seen.out_sat,
+            failed_sat: out_scale * seen.failed_sat,
+            in_sat: in_scale * seen.in_sat,
+            out_squares: out_scale * seen.out_squares,
+            in_squares: in_scale * seen.in_squares,
+        };
+    }
+
     fn weekly(&self, sum: f64) -> f32 {
         (sum * 7.0 / f64::from(self.days.max(1))) as f32
     }
@@ -163,8 +198,7 @@ impl NeedModel {
 
     /// The channel's current request, if any.
     pub fn decide(&self, channel: &Observation) -> Option<Request> {
-        // One payment is no demand, and one that fails costs its sender nothing.
-        if channel.flow.effective_count() < 2.0 {
+        if channel.flow.effective_count() < LEAST_PAYMENTS {
             return None;
         }
         let [amount, value] = self.net.answer::<OUTPUTS>(&channel.features()).map(softsign);

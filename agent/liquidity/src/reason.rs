@@ -43,6 +43,10 @@ pub enum Reason {
         /// The period observed.
         days: u32,
     },
+    /// It can sell nothing.
+    #[doc(hidden)]
+    #[error("the channel is disabled, so it has no demand")]
+    Disabled,
     /// The forwards may have been chance.
     #[error("local balance is {local_percent} %, but there are too few forwards to predict demand")]
     IrregularDemand {
@@ -171,6 +175,7 @@ impl Reason {
             Self::BadRules(_) => "rules",
             Self::Balanced { .. } => "balanced",
             Self::NoForwards { .. }
+            | Self::Disabled
             | Self::IrregularDemand { .. }
             | Self::Sufficient { .. }
             | Self::NotRequested { .. } => "no_demand",

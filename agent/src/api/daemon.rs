@@ -161,7 +161,8 @@ impl Answers for DaemonApi {
             }
             (Op::Privacy, _) => {
                 let privacy = self.cycles.as_ref().and_then(|cycles| cycles.privacy());
-                let text = "this agent is not in a group, and publishes nothing";
+                let text = "this agent is not in a group, and publishes nothing but fee rates; a \
+                            learned rate shows roughly when its channel drains or fills";
                 privacy.ok_or_else(|| ApiError::new("unsupported", text))
             }
             (Op::Stop, _) => {

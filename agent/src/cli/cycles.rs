@@ -133,3 +133,11 @@ pub(super) fn privacy(privacy: &Value) -> String {
     }
     out
 }
+
+/// The part of `debal privacy` that holds with and without a group.
+pub(super) fn learned_rates() -> String {
+    let text = "If you use learned fees, each rate follows its channel's balance and recent sales. \
+                Anyone who watches your channel updates can tell roughly when a channel drains or \
+                fills. Failed forwards and other members' data never enter a rate.";
+    format!("\n{}", debal_text::wrapped(text, 0))
+}

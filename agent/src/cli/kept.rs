@@ -82,14 +82,29 @@ pub fn status(status: &Value) -> String {
     }
 }
 
-/// Each request with its answer.
+/// Each request with its answer, the most valuable first. Those that need no action are counted.
 fn request_lines(status: &Value) -> String {
     const SHOWN: usize = 8;
     let requests = status["requests"].as_array().map_or(&[][..], Vec::as_slice);
-    let sentence = |request| indented(12, "request", &line(text(request, "text")));
-    let mut out: String = requests.iter().take(SHOWN).map(sentence).collect();
-    if requests.len() > SHOWN {
-        let more = format!("{} more; see `debal why CHANNEL` or --json", requests.len() - SHOWN);
+    let needs_action = |request: &&Value| request["needs_action"] != false;
+    let urgent = requests.iter().filter(needs_action).count();
+    let sentence = |request: &Value| {
+        let mut sentence = line(text(request, "text"));
+        if let Some(msat) = request["stake_msat"].as_u64().filter(|msat| *msat >= 1_000) {
+            sentence += &format!(" ({} sat a week at stake)", sat(msat));
+        }
+        indented(12, "request", &sentence)
+    };
+    let mut out: String = requests.iter().filter(needs_action).take(SHOWN).map(sentence).collect();
+    let mut folded = Vec::new();
+    if urgent > SHOWN {
+        folded.push(format!("{} more", urgent - SHOWN));
+    }
+    if requests.len() > urgent {
+        folded.push(format!("{} without demand, which need no action", requests.len() - urgent));
+    }
+    if !folded.is_empty() {
+        let more = format!("{}; see `debal why CHANNEL` or --json", folded.join(", and "));
         out += &indented(12, "requests", &more);
     }
     out

@@ -267,7 +267,7 @@ fn look(command: Command) -> Result<Shown, Failure> {
             let privacy = client::ask(&target, &Op::Privacy)?;
             let of_group = privacy.get("group").is_some();
             let text = if of_group { cycles::privacy(&privacy) } else { show::privacy(&privacy) };
-            Ok(Shown::new(privacy, text))
+            Ok(Shown::new(privacy, text + &cycles::learned_rates()))
         }
         Command::Certificate { epoch, target } => {
             let answer = client::ask(&target, &Op::Certificate { epoch })?;

@@ -46,6 +46,8 @@ pub struct Model {
 pub(crate) struct FeeOptions {
     pub(crate) auto_rollback: bool,
     pub(crate) breaker: Option<Breaker>,
+    /// The period from which demand is estimated.
+    pub(crate) window_days: u32,
 }
 
 impl FeeOptions {
@@ -56,6 +58,10 @@ impl FeeOptions {
         Ok(Self {
             auto_rollback: read.switch("fees.auto_rollback"),
             breaker: breaker.map_err(|_| read.wrong(key, "host:port"))?,
+            window_days: match read.is_set("fees.demand_days") {
+                true => read.whole32("fees.demand_days"),
+                false => debal_fees_learn::traffic::WINDOW_DAYS,
+            },
         })
     }
 }

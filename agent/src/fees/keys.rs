@@ -69,7 +69,7 @@ mod tests {
     fn each_key_is_named_with_its_cause_until_it_is_in_force() {
         let text = "[a]\nstrategy = static\nfee_ppm = 1\nenable_auto_rollback = true\n\
                     rollback_threshold = 0.2\ncb_max_pending = 4\ninbound_fee_ppm = -1\n";
-        let mut options = FeeOptions { auto_rollback: false, breaker: None };
+        let mut options = FeeOptions { auto_rollback: false, breaker: None, window_days: 90 };
         let inbound =
             "Fee rules: r:7:19: not in force: inbound_fee_ppm; Core Lightning has no inbound fees";
         let all = warnings(text, &options, Mode::Act);
@@ -88,7 +88,11 @@ mod tests {
     #[test]
     fn an_included_file_counts_and_a_flag_that_is_false_does_not() {
         let text = "[a]\nstrategy = use_config\nconfig_file = inner\nenable_auto_rollback = no\n";
-        let all = warnings(text, &FeeOptions { auto_rollback: false, breaker: None }, Mode::Act);
+        let all = warnings(
+            text,
+            &FeeOptions { auto_rollback: false, breaker: None, window_days: 90 },
+            Mode::Act,
+        );
         assert!(all.len() == 1 && all[0].contains("inner:3:11: not in force: cb_mode;"), "{all:?}");
     }
 }

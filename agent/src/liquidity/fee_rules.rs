@@ -9,16 +9,18 @@ use super::fee_rates::FeeRates;
 use super::warnings::Topic;
 use crate::config::FeeOptions;
 use crate::fees::{Approvals, Report, keys_not_in_force};
+use debal_fees::learned::RefillCosts;
 use debal_fees::{Needs, NodeState, Options, Rules};
 use debal_fees_cli::read_rule_file;
 use debal_fees_history::{FeeHistory, ForwardRow, HistoryError};
+use debal_fees_learn::traffic::NodeDemand;
 use debal_fees_manager::{
     AutoRollback, ChannelRun, FeeNode, Listener, Manager, ManagerError, Outcome, Pace, Plan,
     Reading, RecentForwards,
 };
 use debal_keeper::Mode;
 use debal_keeper::keeper::SALES_DAYS;
-use debal_keeper::pass::FeePolicies;
+use debal_keeper::pass::Fees;
 use debal_liquidity::payback::INCOME_DAYS;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -27,8 +29,8 @@ use std::sync::Arc;
 /// Rules that keep every fee as it is.
 const NO_CHANGE_RULES: &str = "[default]\nstrategy = ignore\n";
 const DAY_S: i64 = 86_400;
-/// Older forwards have next to no weight in a forecast.
-const FORECAST_S: i64 = 3 * DAY_S;
+/// The methods get at least the forwards of this time.
+const LEAST_FORWARDS_S: i64 = 3 * DAY_S;
 
 /// Rules as they were last read.
 struct LoadedRules {
@@ -91,6 +93,7 @@ pub(super) struct FeeReading<'a> {
     rollback: AutoRollback,
     manager: Manager<'a>,
     node: NodeReading,
+    pub(super) demand: Arc<NodeDemand>,
     /// `None` until the pass has decided, and if no rules run in it.
     plan: Result<Option<Plan>, ManagerError>,
 }
@@ -219,6 +222,10 @@ impl<'a> FeeRules<'a> {
         self.warn_of_keys(&rules, &options);
         let mut manager = Manager::new(self.node, FeeHistory::open(&self.history)?, Pace::DAEMON);
         *manager.recent_forwards() = std::mem::take(&mut self.recent);
+        manager.recent_forwards().demand_model().set_window(options.window_days);
+        manager.set_aliases(
+            self.shared.approvals.book(|book| book.channel_ids().by_former_id().clone()),
+        );
         let messages = self.listener.take(&mut manager, now_s, true);
         let messages = messages
             .unwrap_or_else(|error| vec![format!("failed forwards were not recorded: {error}")]);
@@ -235,10 +242,17 @@ impl<'a> FeeRules<'a> {
                 // An outage of the circuit breaker must not stop rebalancing.
                 manager = manager.with_breaker(None);
                 let state = manager.snapshot(now_s, &needs).await?;
+                manager.remember(&state, now_s)?;
                 if let Err(error) = failed {
                     self.pass_failed(&error);
                 }
                 NodeReading::StateOnly(state)
+            }
+        };
+        let demand = match &node {
+            NodeReading::ForRules(Reading { demand: Some(demand), .. }) => Arc::clone(demand),
+            NodeReading::ForRules(Reading { state, .. }) | NodeReading::StateOnly(state) => {
+                Arc::new(manager.estimate_demand(state, needs.failed_s)?)
             }
         };
         self.recent = std::mem::take(manager.recent_forwards());
@@ -248,23 +262,41 @@ impl<'a> FeeRules<'a> {
             manager.only_approved(approved);
         }
         let rollback = if options.auto_rollback { AutoRollback::On } else { AutoRollback::Off };
-        Ok(FeeReading { rules, digest, now_s, mode, rollback, manager, node, plan: Ok(None) })
+        Ok(FeeReading {
+            rules,
+            digest,
+            now_s,
+            mode,
+            rollback,
+            manager,
+            node,
+            demand,
+            plan: Ok(None),
+        })
     }
 
     /// Decides the fee changes that are due, and returns those that will be sent.
-    pub(super) fn decide(&self, reading: &mut FeeReading<'_>, state: &NodeState) -> FeePolicies {
+    pub(super) fn decide(
+        &self,
+        reading: &mut FeeReading<'_>,
+        state: &NodeState,
+        costs: &RefillCosts,
+    ) -> Fees {
         if let NodeReading::ForRules(node) = &reading.node {
-            let plan = reading.manager.decide(&reading.rules, state, node, reading.rollback);
+            let plan = reading.manager.decide(&reading.rules, state, node, costs, reading.rollback);
             reading.plan = plan.map(Some);
         }
-        let runs = match &reading.plan {
-            Ok(Some(plan)) => plan.channels.as_slice(),
-            _ => &[],
-        };
+        let plan = reading.plan.as_ref().ok().and_then(Option::as_ref);
+        let runs = plan.map(|plan| plan.channels.as_slice()).unwrap_or_default();
         // The pass's channels are shown before its fees are sent.
         self.fee_rates.update(state, runs);
         let changes = runs.iter().filter(|run| run.outcome == Outcome::WouldChange);
-        changes.map(|run| (run.chan_id, run.new)).collect()
+        // A learned rate that needs approval may never come, so liquidity is not sold at it.
+        let plan = plan.filter(|_| reading.mode == Mode::Act);
+        Fees {
+            policies: changes.map(|run| (run.chan_id, run.new)).collect(),
+            curves: plan.map(|plan| plan.curves().clone()).unwrap_or_default(),
+        }
     }
 
     /// Sends the changes, queues those that need approval, and reports errors.
@@ -346,7 +378,7 @@ impl<'a> FeeRules<'a> {
         let fees = recent.iter().map(|earning| earning.fee_msat);
         self.income_msat = u64::try_from(fees.fold(0, i64::saturating_add)).ok();
         // The clock may have been set back since.
-        let oldest_s = now_s.saturating_sub(self.demand_s().max(FORECAST_S));
+        let oldest_s = now_s.saturating_sub(self.demand_s().max(LEAST_FORWARDS_S));
         let since_s = self.forwards_read_s.min(now_s).max(oldest_s);
         self.forwards = history.forwards_since(since_s).unwrap_or_default();
         self.forwards.retain(|forward| forward.timestamp_ns / 1_000_000_000 <= now_s);

@@ -1,24 +1,18 @@
-//! When the channels of a Lightning node run dry, by the forwards that went through them.
-//!
-//! Forwards, not balances: the node remembers them, so there is a forecast from the first minute,
-//! and a refill is never taken for traffic.
+//! When each channel will be depleted or full, by the demand model.
 
-use debal_fees_history::ForwardRow;
-use debal_learn::forecast::{Drift, Forecast, Settings};
+use debal_fees_learn::traffic::{NodeDemand, Outlook, Passage};
 use debal_rebalance::node::Channel;
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
-/// Only differences count, so a channel's running sum starts where it can fall as well as rise.
-const START_MSAT: u64 = 1 << 50;
 /// Odds are given for these times: an epoch, an hour, three hours.
 const AHEAD_S: [u64; 3] = [600, 3_600, 10_800];
-/// The node's clock may be this far ahead of ours.
-const FUTURE_MS: u64 = 3_600_000;
-/// Beyond a week the past hours say nothing.
-const HORIZON_S: u64 = 7 * 86_400;
+const QUANTILES: [f64; 3] = [0.1, 0.5, 0.9];
+/// The forecast of a channel on which nothing has happened is renewed after this time.
+const KEPT_S: u64 = 3_600;
 
 /// A forecast for people.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -50,147 +44,157 @@ impl DepletionForecast {
     }
 }
 
-/// The local balance and the capacity without the reserve, in msat.
-fn balance(channel: &Channel) -> [u64; 2] {
-    // The reserve cannot be sent. More than 2 % is held back only by HTLC limits, which apply to
-    // one payment at a time.
-    let held_sat = channel.local_sat.saturating_sub(channel.can_send_sat);
-    let reserve_sat = held_sat.min(channel.capacity_sat / 50);
-    [channel.local_sat, channel.capacity_sat]
-        .map(|sat| sat.saturating_sub(reserve_sat).saturating_mul(1_000))
+/// The amounts that a channel can send and receive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Balances {
+    send_sat: u64,
+    receive_sat: u64,
 }
 
-/// The flow through each channel.
+impl Balances {
+    fn new(channel: &Channel) -> Self {
+        // A reserve cannot be sent. More than 2 % is held back only by HTLC limits, which apply to
+        // one payment at a time.
+        let usable_sat = |sat: u64, at_once_sat: u64| {
+            sat.saturating_sub(channel.capacity_sat / 50).max(at_once_sat.min(sat))
+        };
+        let remote_sat = channel.capacity_sat.saturating_sub(channel.local_sat);
+        Self {
+            send_sat: usable_sat(channel.local_sat, channel.can_send_sat),
+            receive_sat: usable_sat(remote_sat, channel.can_receive_sat),
+        }
+    }
+}
+
+/// A channel's forecast, and what it was made from.
+#[derive(Debug)]
+struct ChannelForecast {
+    outlook: Outlook,
+    balances: Balances,
+    /// The settled and failed amount, as a sign of new traffic.
+    asked_sat: u64,
+    made_s: u64,
+}
+
+/// The forecasts of the last pass. Every view shows these, so that none contradicts another.
 #[doc(hidden)]
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Forecasts {
-    flows: BTreeMap<u64, (Drift, u64)>,
-    newest_ns: i64,
-    /// As of the last pass. Every view shows these, so that none contradicts another.
-    current: BTreeMap<u64, DepletionForecast>,
+    channels: BTreeMap<u64, Arc<ChannelForecast>>,
 }
 
 impl Forecasts {
-    /// Takes forwards, oldest first; those that it has seen before are left out.
-    pub fn observe(&mut self, forwards: &[ForwardRow]) {
-        let known_ns = self.newest_ns;
-        for forward in forwards.iter().filter(|forward| forward.timestamp_ns > known_ns) {
-            self.newest_ns = self.newest_ns.max(forward.timestamp_ns);
-            let at_ms = forward.timestamp_ns.unsigned_abs() / 1_000_000;
-            let out = (forward.channel_out, forward.out_msat.saturating_neg());
-            for (channel, change_msat) in [(forward.channel_in, forward.in_msat), out] {
-                let fresh = || (Drift::new(Settings::default()), START_MSAT);
-                let (drift, sum_msat) = self.flows.entry(channel).or_insert_with(fresh);
-                drift.observe(at_ms, *sum_msat);
-                *sum_msat = sum_msat.saturating_add_signed(change_msat);
-                drift.observe(at_ms, *sum_msat);
-            }
-        }
+    /// Forecasts the channels that have had any traffic.
+    pub fn update(&mut self, demand: &NodeDemand, channels: &[Channel], now_s: u64) {
+        let forecast = |channel: &Channel| {
+            let own = demand.channel(channel.id).filter(|own| own.has_traffic())?;
+            let balances = Balances::new(channel);
+            let asked_sat = own.sold_sat.saturating_add(own.failed_sat);
+            let kept = self.channels.get(&channel.id).filter(|kept| {
+                let is_recent = now_s.checked_sub(kept.made_s).is_some_and(|age_s| age_s < KEPT_S);
+                is_recent && kept.balances == balances && kept.asked_sat == asked_sat
+            });
+            let renewed = || {
+                let outlook = demand.outlook(own, balances.send_sat, balances.receive_sat);
+                Arc::new(ChannelForecast { outlook, balances, asked_sat, made_s: now_s })
+            };
+            Some((channel.id, kept.map_or_else(renewed, Arc::clone)))
+        };
+        self.channels = channels.iter().filter_map(forecast).collect();
     }
 
-    /// Forecasts all channels anew.
-    pub fn update<'a>(&mut self, channels: impl Iterator<Item = &'a Channel>, now_ms: u64) {
-        // The clock was ahead and has been corrected. Its forwards would hide all newer ones.
-        if self.newest_ns.unsigned_abs() / 1_000_000 > now_ms.saturating_add(FUTURE_MS) {
-            self.flows.clear();
-            self.newest_ns = 0;
-        }
-        let forecast =
-            |channel: &Channel| Some((channel.id, self.of(channel.id, balance(channel), now_ms)?));
-        self.current = channels.filter_map(forecast).collect();
-    }
-
-    /// The median of each channel that is forecast to be depleted within a week.
+    /// The median of each channel that is more likely than not to be depleted within a week.
     pub fn times_to_depletion(&self) -> BTreeMap<u64, Duration> {
-        let forecasts = self.current.iter();
-        forecasts.filter_map(|(id, forecast)| Some((*id, forecast.time_to_depletion()?))).collect()
+        let median = |id: &u64| Some((*id, self.current(*id)?.time_to_depletion()?));
+        self.channels.keys().filter_map(median).collect()
     }
 
-    /// Nothing for a channel that has never forwarded.
+    /// Nothing for a channel that has had no traffic.
     pub fn current(&self, channel: u64) -> Option<DepletionForecast> {
-        self.current.get(&channel).copied()
-    }
-
-    /// The probability that a channel is depleted within some time. The benchmarks score it.
-    pub fn depletion_probability(&self, channel: &Channel, within_s: u64, now_ms: u64) -> f64 {
-        let forecast = self.forecast(channel.id, balance(channel), now_ms);
-        forecast.map_or(0.0, |forecast| forecast.depletion.probability_within(within_s as f64))
-    }
-
-    fn forecast(
-        &self,
-        channel: u64,
-        [local_msat, capacity_msat]: [u64; 2],
-        now_ms: u64,
-    ) -> Option<Forecast> {
-        let (mut drift, sum_msat) = self.flows.get(&channel)?.clone();
-        // The silence since the last forward counts too.
-        drift.observe(now_ms, sum_msat);
-        Some(Forecast::new(local_msat, capacity_msat, drift.estimate(), None))
-    }
-
-    fn of(&self, channel: u64, balance: [u64; 2], now_ms: u64) -> Option<DepletionForecast> {
-        let report = self.forecast(channel, balance, now_ms)?.report(AHEAD_S, HORIZON_S);
+        let Outlook { depletion, saturation, .. } = &self.channels.get(&channel)?.outlook;
+        let times_s = |passage: &Passage| QUANTILES.map(|quantile| passage.quantile_s(quantile));
+        let odds_ppm =
+            |passage: &Passage| AHEAD_S.map(|ahead_s| (1e6 * passage.probability(ahead_s)) as u32);
         Some(DepletionForecast {
-            depletion_s: report.depletion_s,
-            saturation_s: report.saturation_s,
-            depleted_ppm: report.depleted_ppm,
-            saturated_ppm: report.saturated_ppm,
+            depletion_s: times_s(depletion),
+            saturation_s: times_s(saturation),
+            depleted_ppm: odds_ppm(depletion),
+            saturated_ppm: odds_ppm(saturation),
             by: "rule",
         })
+    }
+
+    /// The probability that a channel is depleted within some time of at most a week.
+    pub fn depletion_probability(&self, channel: u64, within_s: u64) -> f64 {
+        let forecast = self.channels.get(&channel);
+        forecast.map_or(0.0, |forecast| forecast.outlook.depletion.probability(within_s))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use debal_fees_learn::traffic::{ChannelState, DemandModel, RecordedHistory};
+
+    const NOW_S: i64 = 2 * 86_400;
+
+    fn channel(id: u64, local_sat: u64) -> Channel {
+        Channel {
+            id,
+            peer: [2; 33],
+            name: String::new(),
+            capacity_sat: 6_000_000,
+            local_sat,
+            can_send_sat: local_sat - 60_000,
+            can_receive_sat: 5_940_000 - local_sat,
+            usable: true,
+            open: Vec::new(),
+        }
+    }
+
+    /// For two days, 100,000 sat an hour have come in through channel 1 and left through 2.
+    fn forecasts(channels: &[Channel]) -> Forecasts {
+        let mut history = RecordedHistory::default();
+        for hour in 0..48 {
+            let forward = debal_fees::state::Forward {
+                timestamp: hour * 3_600,
+                chan_id_in: 1,
+                chan_id_out: 2,
+                amt_in_sat: 100_000,
+                amt_out_sat: 100_000,
+                fee_msat: None,
+            };
+            debal_fees::demand::record_forward(&mut history, &forward);
+        }
+        let state = |channel: &Channel| {
+            let mut state = ChannelState::new(channel.id, channel.capacity_sat, channel.local_sat);
+            state.opened_s = Some(0);
+            state
+        };
+        let states: Vec<ChannelState> = channels.iter().map(state).collect();
+        let Ok(demand) = DemandModel::default().estimate(&states, &history, NOW_S);
+        let mut forecasts = Forecasts::default();
+        forecasts.update(&demand, channels, NOW_S.unsigned_abs());
+        forecasts
+    }
 
     #[test]
     fn a_steady_flow_empties_one_channel_and_fills_the_other() {
-        // 60,000 sat an hour for two days, against 300,000 sat: five hours, and some more for the
-        // forecast's caution.
-        let forward = |step: i64| ForwardRow {
-            timestamp_ns: step * 600_000_000_000,
-            channel_in: 1,
-            channel_out: 2,
-            in_msat: 10_000_000,
-            out_msat: 10_000_000,
-            fee_msat: 0,
-        };
-        let forwards: Vec<_> = (1..=288).map(forward).collect();
-        let (half, now_ms) = ([300_000_000, 600_000_000], 288 * 600_000);
-        let mut forecasts = Forecasts::default();
-        forecasts.observe(&forwards);
-        let drained = forecasts.of(2, half, now_ms).unwrap();
-        let [early, middle, late] = drained.depletion_s.map(Option::unwrap);
-        assert!(
-            early < middle && middle < late && (18_000..25_000).contains(&middle),
-            "{drained:?}"
-        );
-        assert_eq!(forecasts.of(1, half, now_ms).unwrap().saturation_s, drained.depletion_s);
-        forecasts.observe(&forwards);
-        assert_eq!(forecasts.of(2, half, now_ms), Some(drained), "no forward counts twice");
-        assert_eq!(forecasts.of(2, half, 3 * now_ms).unwrap().depletion_s, [None; 3]);
-        assert_eq!(forecasts.of(3, half, now_ms), None);
+        let forecasts =
+            forecasts(&[channel(1, 4_940_000), channel(2, 1_060_000), channel(3, 1_060_000)]);
+        let drained = forecasts.current(2).unwrap();
+        let filled = forecasts.current(1).unwrap();
+        for times_s in [drained.depletion_s, filled.saturation_s] {
+            let [early, median, late] = times_s.map(|time_s| time_s.unwrap() / 3_600);
+            assert!(early < median && median < late && (8..=16).contains(&median), "{times_s:?}");
+        }
+        assert_eq!(drained.saturation_s, [None; 3]);
+        assert_eq!(forecasts.current(3), None);
+    }
 
-        let at_reserve = Channel {
-            id: 2,
-            peer: [2; 33],
-            name: String::new(),
-            capacity_sat: 600_000,
-            local_sat: 6_000,
-            can_send_sat: 0,
-            can_receive_sat: 588_000,
-            usable: true,
-            open: Vec::new(),
-        };
-        forecasts.update([&at_reserve].into_iter(), now_ms);
-        assert_eq!(forecasts.current(2).unwrap().depletion_s[1], Some(0));
-
-        let corrected_ms = now_ms / 2;
-        forecasts.update([&at_reserve].into_iter(), corrected_ms);
-        assert_eq!(forecasts.current(2), None);
-        forecasts.observe(&forwards[..144]);
-        assert!(forecasts.of(2, half, corrected_ms).unwrap().depletion_s[1].is_some());
+    #[test]
+    fn a_channel_at_its_reserve_is_depleted_now() {
+        let forecasts = forecasts(&[channel(2, 60_000)]);
+        assert_eq!(forecasts.times_to_depletion(), [(2, Duration::ZERO)].into());
     }
 }

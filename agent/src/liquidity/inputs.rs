@@ -4,9 +4,11 @@ use super::Shared;
 use super::fee_rules::{FeeReading, FeeRules, no_rules};
 use super::method::Methods;
 use async_trait::async_trait;
+use debal_fees::learned::RefillCosts;
 use debal_fees::{NodeState, Rules};
 use debal_fees_history::ForwardRow;
-use debal_keeper::pass::FeePolicies;
+use debal_fees_learn::traffic::NodeDemand;
+use debal_keeper::pass::Fees;
 use debal_keeper::{GroupOffers, GroupTerms, StateSource};
 use debal_liquidity::{Need, Quote, Reason};
 use debal_rebalance::node::{Channel, Graph};
@@ -82,13 +84,19 @@ impl StateSource for Inputs<'_> {
         }
     }
 
+    fn demand(&mut self) -> Option<Arc<NodeDemand>> {
+        self.fee_reading.as_ref().map(|reading| Arc::clone(&reading.demand))
+    }
+
     fn times_to_depletion(&mut self, channels: &[Channel]) -> BTreeMap<u64, Duration> {
         self.forwards = self.fees.as_mut().map(FeeRules::forwards).unwrap_or_default();
         self.shared.htlcs.update(channels);
-        let mut forecasts = self.shared.forecasts();
-        forecasts.observe(&self.forwards);
-        forecasts.update(channels.iter(), crate::clock::unix_ms());
-        forecasts.times_to_depletion()
+        // The views need not wait for the simulation.
+        let mut forecasts = self.shared.forecasts().clone();
+        forecasts.update(&self.demand().unwrap_or_default(), channels, super::now_s());
+        let times = forecasts.times_to_depletion();
+        *self.shared.forecasts() = forecasts;
+        times
     }
 
     fn sales_sat(&mut self) -> BTreeMap<u64, u64> {
@@ -99,9 +107,9 @@ impl StateSource for Inputs<'_> {
         self.fees.as_ref()?.income_msat
     }
 
-    fn decide_fees(&mut self, _rules: &Rules, state: &NodeState) -> FeePolicies {
+    fn decide_fees(&mut self, _rules: &Rules, state: &NodeState, costs: &RefillCosts) -> Fees {
         let pass = self.fees.as_ref().zip(self.fee_reading.as_mut());
-        pass.map(|(fees, reading)| fees.decide(reading, state)).unwrap_or_default()
+        pass.map(|(fees, reading)| fees.decide(reading, state, costs)).unwrap_or_default()
     }
 
     async fn quotes(&mut self, need: &Need) -> Vec<Result<Quote, Reason>> {

@@ -300,7 +300,7 @@ impl LiquidityManager {
         let drains = forecast.is_some_and(|forecast| forecast.depletion_s[1] > Some(0));
         if drains && why["reason"] == "no_demand" {
             why["explanation"] = json!(format!(
-                "{}. The last hours' traffic would deplete it, but is not yet steady enough to \
+                "{}. Its traffic will probably deplete it, but is not steady enough to \
                  pay for a rebalance",
                 why["explanation"].as_str().unwrap_or_default()
             ));

@@ -59,8 +59,16 @@ impl<'a> RequestWatcher<'a> {
         loop {
             let asked = Instant::now();
             // The next pass reports a node that does not respond.
-            for channel in failures.poll().await.unwrap_or_default() {
-                self.trigger.borrow_mut().forward_failed(channel);
+            for (id, sat) in failures.poll().await.unwrap_or_default() {
+                // The node uses the same code for its HTLC limits, and for an offline peer.
+                let lacks_balance = self.shared.approvals.picture(|last| {
+                    let mut channels = last.channels.iter().map(|(channel, _)| channel);
+                    let channel = channels.find(|channel| channel.id == id.0);
+                    channel.is_none_or(|channel| channel.usable && sat > channel.can_send_sat)
+                });
+                if lacks_balance != Some(false) {
+                    self.trigger.borrow_mut().forward_failed(id);
+                }
             }
             tokio::time::sleep(READ_EVERY.max(asked.elapsed().saturating_mul(PAUSE_PER_READ)))
                 .await;
@@ -130,6 +138,8 @@ fn to_json(answered: &AnsweredRequest) -> Value {
         "cause": answered.request.name(),
         "channel": answered.request.channel().map(|id| id.to_string()),
         "text": answered.text(),
+        "stake_msat": answered.stake_msat,
+        "needs_action": answered.needs_action,
     })
 }
 

@@ -4,7 +4,7 @@ use super::NodeClient;
 use crate::config::NodeAccess;
 use debal_cln::{Cln, Limits};
 use debal_types::ChannelId;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 /// BOLT 4's `temporary_channel_failure`.
 const NO_BALANCE: u32 = 0x1007;
@@ -28,18 +28,21 @@ impl NodeClient {
 }
 
 impl FailedForwards {
-    /// The outgoing channels of the failures since the last call.
-    pub(crate) async fn poll(&mut self) -> debal_cln::Result<BTreeSet<ChannelId>> {
+    /// By outgoing channel: the largest failure since the last call, in sat.
+    pub(crate) async fn poll(&mut self) -> debal_cln::Result<BTreeMap<ChannelId, u64>> {
         let mut last = match self.last {
             Some(last) => last,
             None => self.cln.refused_before(self.since_s).await?,
         };
-        let mut channels = BTreeSet::new();
+        let mut channels = BTreeMap::new();
         for _ in 0..PAGES_PER_POLL {
             let page = self.cln.refused_after(last).await?;
             let missed =
                 page.forwards.iter().filter(|forward| forward.fail_code == Some(NO_BALANCE));
-            channels.extend(missed.map(|forward| ChannelId(forward.channel_out)));
+            for forward in missed {
+                let largest_sat = channels.entry(ChannelId(forward.channel_out)).or_default();
+                *largest_sat = forward.amount_out_msat.div_ceil(1_000).max(*largest_sat);
+            }
             last = page.last;
             if !page.more {
                 break;

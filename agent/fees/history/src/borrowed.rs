@@ -10,7 +10,7 @@ use std::path::Path;
 
 /// Tables that are copied whole, a table before those that point at it. Decisions and daily sums
 /// are not among them: no question needs them.
-const WHOLE: [&str; 9] = [
+const WHOLE: [&str; 11] = [
     "runs",
     "changes",
     "limit_changes",
@@ -20,6 +20,8 @@ const WHOLE: [&str; 9] = [
     "openings",
     "bounds",
     "marks",
+    "learning_starts",
+    "channel_fundings",
 ];
 
 impl FeeHistory {

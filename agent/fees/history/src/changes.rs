@@ -329,6 +329,7 @@ impl FeeHistory {
     /// # Errors
     /// [`HistoryError`] names file and reason.
     pub fn limit_change_times(&self, now_s: i64) -> Result<(), HistoryError> {
+        self.limit_start_times(now_s)?;
         let sql = "UPDATE changes SET decided_s = min(decided_s, ?1), ended_s = min(ended_s, ?1) \
                    WHERE coalesce(ended_s, decided_s) > ?1 + 600";
         self.wrap(self.connection.execute(sql, [now_s])).map(drop)

@@ -16,6 +16,7 @@ mod error;
 mod failed;
 mod flows;
 mod kept;
+mod learning;
 mod limits;
 mod reports;
 mod rows;
@@ -26,6 +27,8 @@ pub use changes::{DecidedLast, Intent, Part};
 pub use error::HistoryError;
 pub use failed::FAILED_PER_DAY;
 pub use kept::{Bounds, OpeningRow, Owner};
+#[doc(hidden)]
+pub use learning::Funding;
 pub use limits::{LimitChange, PeerLimit};
 pub use reports::Earning;
 pub use rows::{

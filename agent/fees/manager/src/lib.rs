@@ -10,14 +10,16 @@ mod apply;
 mod approval;
 mod behind;
 mod cln;
+mod demand;
 mod error;
 mod failures;
-mod learn;
 mod limits;
+mod lineage;
 mod lnd;
 mod mend;
 mod metrics;
 mod node;
+mod outage;
 mod pace;
 mod pass;
 mod policy;
@@ -25,6 +27,7 @@ mod recent;
 mod recover;
 mod rollback;
 mod snapshot;
+mod trials;
 mod undo;
 
 pub use apply::{Applied, ChannelRun, Outcome};
@@ -64,7 +67,12 @@ pub struct Manager<'a> {
     /// The least time lock that the node takes, blocks, and the largest HTLC that each channel can
     /// carry, msat, by the last look.
     limits: (i64, BTreeMap<u64, i64>),
+    /// Each channel's reserve in msat, by the last snapshot.
+    reserves_msat: BTreeMap<u64, u64>,
     recent: RecentForwards,
+    /// See [`Self::set_aliases`].
+    aliases: BTreeMap<u64, u64>,
+    lineage: lineage::Lineage,
 }
 
 impl std::fmt::Debug for Manager<'_> {
@@ -87,7 +95,10 @@ impl<'a> Manager<'a> {
             remarks: Vec::new(),
             unpriced: BTreeMap::new(),
             limits: (0, BTreeMap::new()),
+            reserves_msat: BTreeMap::new(),
             recent: RecentForwards::EMPTY,
+            aliases: BTreeMap::new(),
+            lineage: lineage::Lineage::EMPTY,
         }
     }
 

@@ -8,6 +8,7 @@ use debal_fees::state::{Channel, NodeState, Policy};
 use debal_fees::{Needs, PolicyUpdate, Status};
 use debal_fees_history::{FailedForward, ForwardRow};
 use futures::stream::BoxStream;
+use std::collections::BTreeMap;
 
 /// A channel as writes name it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -87,6 +88,13 @@ pub trait FeeNode: Send + Sync {
     /// The name of a peer, if the node told it with the channels.
     fn name_of(&self, _peer: &str) -> Option<String> {
         None
+    }
+
+    /// By channel of the last [`state`](FeeNode::state): the id that a splice keeps. A node that
+    /// cannot splice has none.
+    #[doc(hidden)]
+    fn permanent_ids(&self) -> BTreeMap<u64, String> {
+        BTreeMap::new()
     }
 
     /// Whether [`update`](FeeNode::update) puts a channel back that the node's graph has lost.

@@ -27,6 +27,14 @@ impl Pace {
     pub const MANUAL: Self = Self { cool_down_s: 0, per_day: u32::MAX, hold_off_s: 14 * DAY_S };
     /// As a daemon runs.
     pub const DAEMON: Self = Self { cool_down_s: 4 * 3_600, per_day: 2, hold_off_s: 14 * DAY_S };
+
+    fn or_slower(self, other: Self) -> Self {
+        Self {
+            cool_down_s: self.cool_down_s.max(other.cool_down_s),
+            per_day: self.per_day.min(other.per_day),
+            ..self
+        }
+    }
 }
 
 /// Whether a change would make again what this one took back.
@@ -58,13 +66,18 @@ impl Manager<'_> {
             // LND forgets at a restart what was switched off: this is the same change again.
             return Ok(None);
         }
-        if since_s < self.pace.cool_down_s {
-            let minutes = (self.pace.cool_down_s - since_s).div_euclid(60) + 1;
+        // A learned rate follows the balance, and `apply` may run every few minutes.
+        let is_learning = wanted.learned && last.origin == Origin::Learning;
+        let is_same_file = last.rules_digest == digest;
+        let pace =
+            if is_learning && is_same_file { self.pace.or_slower(Pace::DAEMON) } else { self.pace };
+        if since_s < pace.cool_down_s {
+            let minutes = (pace.cool_down_s - since_s).div_euclid(60) + 1;
             return Ok(Some(format!("it changed recently; next change in {minutes} min")));
         }
         let day = now_s.saturating_sub(DAY_S);
         let today = self.history.moved_since(wanted.chan_id, part, day)?;
-        if today >= self.pace.per_day {
+        if today >= pace.per_day {
             return Ok(Some(format!(
                 "it changed {today} times in the last day, which is the gossip limit"
             )));

@@ -3,11 +3,13 @@
 //! Only [`Manager::execute`] changes anything on the node or the circuit breaker.
 
 use crate::error::ManagerError;
-use crate::learn::Pasts;
 use crate::rollback::Rollback;
 use crate::{Applied, ChannelRun, LimitRun, Manager, Outcome};
+use debal_fees::learned::{self, Curves, LearnedFees, Memory, RefillCosts};
 use debal_fees::{Evaluation, Needs, NodeState, Rules, Strategy, evaluate_advised};
 use debal_fees_history::RunEnd;
+use debal_fees_learn::traffic::NodeDemand;
+use std::sync::Arc;
 
 /// The node at the start of a pass.
 #[derive(Debug)]
@@ -15,6 +17,9 @@ use debal_fees_history::RunEnd;
 pub struct Reading {
     /// The input of the rules. [`Manager::execute`] updates the policies that it changes.
     pub state: NodeState,
+    /// Absent unless the rules learn.
+    pub demand: Option<Arc<NodeDemand>>,
+    memory: Memory,
     /// Identifies the rule file's content.
     digest: String,
     dry_run: bool,
@@ -42,8 +47,17 @@ pub struct Plan {
     /// Every channel, in the node's order. [`Outcome::WouldChange`] marks the changes to send.
     pub channels: Vec<ChannelRun>,
     evaluation: Evaluation,
+    learned: LearnedFees,
     limits: Vec<LimitRun>,
     rollbacks: Vec<Rollback>,
+}
+
+impl Plan {
+    /// The learned rates at each balance.
+    #[must_use]
+    pub const fn curves(&self) -> &Curves {
+        &self.learned.curves
+    }
 }
 
 /// The results of a pass.
@@ -79,7 +93,8 @@ impl Manager<'_> {
         now_s: i64,
     ) -> Result<Applied, ManagerError> {
         let mut reading = self.read_for_run(rules, digest, rules.needs(), dry_run, now_s).await?;
-        let plan = self.decide(rules, &reading.state, &reading, AutoRollback::Off)?;
+        let costs = RefillCosts::new();
+        let plan = self.decide(rules, &reading.state, &reading, &costs, AutoRollback::Off)?;
         Ok(self.execute(rules, &mut reading, plan).await?.applied)
     }
 
@@ -122,7 +137,25 @@ impl Manager<'_> {
         }
         self.remember(&state, now_s)?;
         let foreign = if dry_run { Vec::new() } else { self.note_foreign(&state, digest, now_s)? };
-        Ok(Reading { state, digest: digest.to_owned(), dry_run, now_s, resolved, foreign })
+        let mut demand = None;
+        let mut memory = Memory::default();
+        if rules.learns() {
+            demand = Some(Arc::new(self.estimate_demand(&state, needs.failed_s)?));
+            memory = self.learner_memory(&state)?;
+            if !needs.alternatives && learned::needs_competitors(rules, &state, &memory) {
+                self.add_competitors(&mut state, now_s).await;
+            }
+        }
+        let digest = digest.to_owned();
+        Ok(Reading { state, demand, memory, digest, dry_run, now_s, resolved, foreign })
+    }
+
+    /// Reading them is slow, and only a new channel needs them. It can also do without.
+    async fn add_competitors(&self, state: &mut NodeState, now_s: i64) {
+        let needs = Needs { alternatives: true, ..Needs::default() };
+        if let Ok(read) = self.node.state(now_s, &needs).await {
+            state.node.peers = read.node.peers;
+        }
     }
 
     /// Decides every change of a pass from the reading and the history. It writes nothing, and
@@ -137,12 +170,13 @@ impl Manager<'_> {
         rules: &Rules,
         state: &NodeState,
         reading: &Reading,
+        costs: &RefillCosts,
         rollback: AutoRollback,
     ) -> Result<Plan, ManagerError> {
-        let Reading { digest, now_s, .. } = reading;
-        let pasts = Pasts::new(&self.history, *now_s);
-        let mut evaluation = evaluate_advised(rules, state, Some(&pasts));
-        pasts.end()?;
+        let Reading { demand, memory, digest, now_s, .. } = reading;
+        let learn = |demand| LearnedFees::new(rules, state, demand, memory, costs);
+        let learned = demand.as_deref().map(learn).unwrap_or_default();
+        let mut evaluation = evaluate_advised(rules, state, Some(&learned));
         let mut channels = Vec::with_capacity(state.channels.len());
         for (decision, channel) in evaluation.decisions.iter_mut().zip(&state.channels) {
             let wanted = self.looked_at(&state.node, (decision, channel), digest, *now_s)?;
@@ -153,7 +187,7 @@ impl Manager<'_> {
             AutoRollback::On => self.due_rollbacks(&channels, *now_s)?,
             AutoRollback::Off => Vec::new(),
         };
-        Ok(Plan { channels, evaluation, limits, rollbacks })
+        Ok(Plan { channels, evaluation, learned, limits, rollbacks })
     }
 
     /// Sends the changes of a plan: fees, then peer limits, then rollbacks. Each is written to the
@@ -168,7 +202,10 @@ impl Manager<'_> {
         reading: &mut Reading,
         plan: Plan,
     ) -> Result<Pass, ManagerError> {
-        let Plan { channels, evaluation, limits, rollbacks } = plan;
+        let Plan { channels, evaluation, learned, limits, rollbacks } = plan;
+        if !reading.dry_run {
+            self.history.keep_learning_starts(&learned.new_starts)?;
+        }
         let now_s = reading.now_s;
         let run = self.history.begin_run(now_s, &reading.digest, reading.dry_run)?;
         let decided = evaluation.decisions.iter().zip(&reading.state.channels).zip(&channels);

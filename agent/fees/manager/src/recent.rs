@@ -5,6 +5,7 @@
 
 use debal_fees::state::Forward;
 use debal_fees_history::{FeeHistory, ForwardRow, HistoryError};
+use debal_fees_learn::traffic::{DemandModel, WINDOW_DAYS};
 
 /// A cache for [`crate::Manager::snapshot`]. It belongs to one history.
 #[derive(Debug, Default)]
@@ -15,10 +16,22 @@ pub struct RecentForwards {
     from_s: Option<i64>,
     /// The longest span that was requested.
     span_s: i64,
+    demand_model: DemandModel,
 }
 
 impl RecentForwards {
-    pub(crate) const EMPTY: Self = Self { forwards: Vec::new(), from_s: None, span_s: 0 };
+    pub(crate) const EMPTY: Self = Self {
+        forwards: Vec::new(),
+        from_s: None,
+        span_s: 0,
+        demand_model: DemandModel::new(WINDOW_DAYS),
+    };
+
+    /// The model, with its sums of the older forwards.
+    #[doc(hidden)]
+    pub const fn demand_model(&mut self) -> &mut DemandModel {
+        &mut self.demand_model
+    }
 
     /// Drops the forwards from a second on, because the history may gain some there.
     pub(crate) fn invalidate_from(&mut self, from_s: i64) {

@@ -5,9 +5,9 @@
 
 use crate::Manager;
 use crate::error::{ManagerError, NodeError};
-use crate::learn::tried;
 use crate::node::Place;
 use crate::policy::{changed, opening};
+use crate::trials::tried;
 use debal_fees::Needs;
 use debal_fees::state::{Channel, NodeState, Transaction};
 use debal_fees_history::{FailedForward, OpeningRow, Owner, Policy, SampleRow};
@@ -47,6 +47,12 @@ impl Manager<'_> {
         let caps = state.channels.iter();
         let caps = caps.map(|it| (it.chan_id, it.local_constraints.max_pending_amt_msat));
         self.limits = (state.node.time_lock_delta_range.0, caps.collect());
+        let reserve_msat = |channel: &Channel| {
+            let reserve_sat = channel.local_constraints.chan_reserve_sat.unsigned_abs();
+            (channel.chan_id, reserve_sat.saturating_mul(1_000))
+        };
+        self.reserves_msat = state.channels.iter().map(reserve_msat).collect();
+        self.trace_lineage(&state)?;
         if needs.transactions {
             state.node.transactions = self.openings(&state.channels, now_s).await?;
         }
@@ -61,6 +67,7 @@ impl Manager<'_> {
             let short = failed.iter().filter(|failed| failed.reason != "HTLC_EXCEEDS_MAX");
             state.node.failed_forwards = short.map(failure_seen_by_rules).collect();
         }
+        self.lineage.rename_forwards(&mut state);
         Ok(state)
     }
 
@@ -110,6 +117,7 @@ impl Manager<'_> {
         }
         if newest_s.is_none() || !known {
             self.history.set_mark(READ_FROM, begin_s)?;
+            self.recent.demand_model().forget();
         }
         Ok(())
     }
@@ -123,13 +131,21 @@ impl Manager<'_> {
         let mut known = self.history.openings()?;
         self.unpriced.clear();
         let mut away = None;
-        for channel in channels.iter().filter(|channel| channel.initiator) {
+        // A splice has a transaction of its own, which did not open the channel.
+        let as_opened = |channel: &Channel| Channel {
+            channel_point: self.lineage.opening_point(channel).to_owned(),
+            ..channel.clone()
+        };
+        let opened: Vec<Channel> = channels.iter().map(as_opened).collect();
+        for (channel, current) in
+            opened.iter().zip(channels).filter(|(channel, _)| channel.initiator)
+        {
             let txid = opening(channel).to_owned();
             // What the wallet did not know may be another answer tomorrow.
             let fresh = |row: &OpeningRow| {
                 row.fee_sat.is_some() || now_s.saturating_sub(row.asked_s) < DAY_S
             };
-            if known.get(&txid).is_some_and(fresh) || self.unpriced.contains_key(&txid) {
+            if known.get(&txid).is_some_and(fresh) || self.unpriced.contains_key(opening(current)) {
                 continue;
             }
             let answer = match &away {
@@ -144,20 +160,20 @@ impl Manager<'_> {
                 }
                 // Without it a rule by cost leaves the channel alone; the others go on.
                 Err(error) => {
-                    self.unpriced.insert(txid, error.to_string());
+                    self.unpriced.insert(opening(current).to_owned(), error.to_string());
                     away = away.or(Some(error).filter(NodeError::ends_run));
                 }
             }
         }
-        let of = |channel: &Channel| {
-            let row = known.get(opening(channel))?;
+        let of = |(opened, channel): (&Channel, &Channel)| {
+            let row = known.get(opening(opened))?;
             Some(Transaction {
-                tx_hash: row.txid.clone(),
+                tx_hash: opening(channel).to_owned(),
                 block_height: channel.opening_block(),
                 total_fees_sat: row.fee_sat?,
             })
         };
-        Ok(channels.iter().filter_map(of).collect())
+        Ok(opened.iter().zip(channels).filter_map(of).collect())
     }
 
     /// Finds channels that are not where our last change left them.
@@ -185,18 +201,25 @@ impl Manager<'_> {
 
     /// Writes down what was seen: balances that moved, channels never seen before, and now and
     /// then the whole node.
-    pub(crate) fn remember(&mut self, state: &NodeState, now_s: i64) -> Result<(), ManagerError> {
+    ///
+    /// # Errors
+    /// [`ManagerError::History`].
+    #[doc(hidden)]
+    pub fn remember(&mut self, state: &NodeState, now_s: i64) -> Result<(), ManagerError> {
+        self.note_outage(state, now_s)?;
         let of = |channel: &Channel| SampleRow {
             channel: channel.chan_id,
             at_s: now_s,
             capacity_msat: channel.funds.capacity.saturating_mul(1_000),
             outbound_msat: channel.funds.local_balance.saturating_mul(1_000),
             inbound_msat: channel.funds.remote_balance.saturating_mul(1_000),
-            active: channel.active,
+            active: channel.active && !channel.local_policy.disabled,
         };
         let newest = self.history.newest_samples()?;
+        // One from a clock that was ahead does not say what holds now.
+        let newest = newest.into_iter().filter(|sample| sample.at_s <= now_s);
         let newest: BTreeMap<u64, SampleRow> =
-            newest.into_iter().map(|sample| (sample.channel, sample)).collect();
+            newest.map(|sample| (sample.channel, sample)).collect();
         // A sample holds until the next one: what did not move is not written again.
         let moved = |sample: &SampleRow| {
             newest.get(&sample.channel)
@@ -215,7 +238,7 @@ impl Manager<'_> {
             .collect();
         self.history.first_seen(now_s, &policies)?;
         let kept_s = self.history.state_kept_s()?;
-        if kept_s.is_none_or(|kept_s| now_s.saturating_sub(kept_s) >= STATE_EVERY_S) {
+        if kept_s.is_none_or(|kept_s| !(0..STATE_EVERY_S).contains(&now_s.saturating_sub(kept_s))) {
             let mut bare = state.clone();
             (bare.node.forwards, bare.node.failed_forwards) = (Vec::new(), Vec::new());
             let text = serde_json::to_string(&bare).unwrap_or_default();

@@ -117,7 +117,10 @@ impl Manager<'_> {
         let old_since_s = old_since_s.or(first_s).unwrap_or_else(|| changed_s(change));
         let own = past.own.get(&change.channel).map(Vec::as_slice).unwrap_or_default();
         let known = Known { own, all: &past.all, samples: &samples, old_since_s };
-        Ok(judge(watch, &known, changed_s(change), now_s))
+        // The samples include the reserve.
+        let reserve_msat = self.reserves_msat.get(&change.channel).copied().unwrap_or(0);
+        let watch = Watch { least_msat: watch.least_msat.saturating_add(reserve_msat), ..*watch };
+        Ok(judge(&watch, &known, changed_s(change), now_s))
     }
 
     /// The policy before a change, within the limits that the node has now.

@@ -4,7 +4,7 @@
 //! says, and a strategy that leaves fees alone is not asked about.
 
 use super::{Proposal, Work};
-use crate::advice::{Advice, Adviser, Ask};
+use crate::advice::{Advice, Adviser, Ask, SectionTerms};
 use crate::fault::Fault;
 use crate::names::{Property, Strategy};
 
@@ -46,20 +46,40 @@ impl Work<'_> {
             least_forwards: rate(self.trial_forwards()?),
             capacity_sat: channel.funds.capacity.unsigned_abs(),
         };
-        match adviser.advise(&ask) {
+        let configured_ppm = self.integer(Property::Fee)?.map(rate);
+        // `revenue_max` proposes the best earlier trial, which is no choice of the operator's.
+        let uses_trials = strategy == Strategy::RevenueMax;
+        let terms = SectionTerms {
+            rule_ppm: if uses_trials {
+                configured_ppm
+            } else {
+                proposal.unlimited_fee_ppm().map(rate)
+            },
+            configured_ppm,
+            trial_hours: self.float_or(Property::TrialMinHours, 0.0)?,
+            trial_forwards: self.integer(Property::TrialMinForwards)?.map_or(0, rate),
+        };
+        match adviser.advise_section(&ask, &terms) {
             Advice::Fallback { why } => {
                 proposal.notes.push(why);
                 Ok(false)
             }
             Advice::Fee { fee_ppm, why } => {
+                let mut inbound = proposal.target.inbound_fee_ppm;
+                if uses_trials {
+                    proposal.notes.clear();
+                    let configured = self.integer(Property::InboundFee)?;
+                    let outbound = configured_ppm.map(i128::from);
+                    inbound = self.inbound_within(configured, outbound, &mut proposal.notes)?;
+                }
                 proposal.notes.push(why);
                 let fee = self.limited(fee_ppm.into(), (least, most), &mut proposal.notes)?;
                 proposal.target.fee_ppm = Some(fee);
-                let inbound = proposal.target.inbound_fee_ppm;
                 let inbound = self.inbound_within(inbound, Some(fee), &mut proposal.notes)?;
                 proposal.target.inbound_fee_ppm = inbound;
                 let delta = self.integer(Property::MinFeeDelta)?.filter(|delta| *delta >= 0);
                 proposal.fee_delta = Some(delta.unwrap_or(DELTA_PPM));
+                self.head_for(fee_ppm.into(), (least, most), proposal);
                 Ok(true)
             }
         }

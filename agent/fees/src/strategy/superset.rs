@@ -162,7 +162,7 @@ impl Work<'_> {
         Ok((least, most))
     }
 
-    /// A rate within its limits, and no further from the current one than `max_fee_ppm_step`.
+    /// A rate no further from the current one than `max_fee_ppm_step`, unless its limits require.
     pub(super) fn limited(
         &self,
         asked: i128,
@@ -173,6 +173,7 @@ impl Work<'_> {
         let mut fee = asked.clamp(least, most);
         if let Some(step) = self.integer(Property::MaxFeeStep)?.filter(|step| *step >= 0) {
             fee = fee.clamp(current.saturating_sub(step), current.saturating_add(step));
+            fee = fee.clamp(least, most);
         }
         if fee != asked {
             notes.push(format!("rate {asked} ppm limited to {fee} ppm"));
@@ -180,18 +181,37 @@ impl Work<'_> {
         Ok(fee)
     }
 
+    /// Notes the rate that a proposal heads for. `min_fee_ppm_delta` applies to the whole way, so
+    /// that a smaller step still moves. A rate outside its limits always does.
+    pub(super) fn head_for(
+        &self,
+        asked: i128,
+        (least, most): (i128, i128),
+        proposal: &mut Proposal,
+    ) {
+        let current = i128::from(self.subject.channel.local_policy.fee_ppm);
+        let final_ppm = asked.clamp(least, most);
+        let distance = final_ppm.saturating_sub(current).saturating_abs();
+        proposal.final_fee_ppm = Some(final_ppm);
+        proposal.is_fee_due = !(least..=most).contains(&current)
+            || proposal.fee_delta.is_some_and(|delta| distance >= delta);
+    }
+
     /// Keeps the rates within their limits.
     fn finish(
         &self,
-        fee: Option<i128>,
+        asked: Option<i128>,
         inbound: Option<i128>,
         mut notes: Vec<String>,
     ) -> Result<Proposal, Fault> {
         let limits = self.fee_limits()?;
-        let fee = fee.map(|asked| self.limited(asked, limits, &mut notes)).transpose()?;
+        let fee = asked.map(|asked| self.limited(asked, limits, &mut notes)).transpose()?;
         let inbound = self.inbound_within(inbound, fee, &mut notes)?;
         let mut proposal = self.like_static(fee, inbound)?;
         proposal.fee_delta = self.delta()?;
+        if let Some(asked) = asked {
+            self.head_for(asked, limits, &mut proposal);
+        }
         proposal.notes = notes;
         Ok(proposal)
     }

@@ -9,6 +9,7 @@ use crate::method::{LIST_PEER_CHANNELS, SET_CHANNEL};
 use crate::number::{Msat, channel_number, channel_text, is_key, text};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
 use time::{Date, Month};
 
 /// What one end of a channel asks for forwarding over it.
@@ -82,6 +83,7 @@ struct Raw {
     peer_connected: bool,
     reestablished: Option<bool>,
     state: String,
+    channel_id: Option<String>,
     short_channel_id: Option<String>,
     #[serde(default)]
     alias: Aliases,
@@ -259,8 +261,28 @@ impl Cln {
     /// # Errors
     /// Those of any read.
     pub async fn list_channels(&self) -> Result<Vec<Channel>> {
+        Ok(self.list_channels_with_permanent_ids().await?.0)
+    }
+
+    /// The same, and by short id the `channel_id` that a splice keeps.
+    ///
+    /// # Errors
+    /// Those of any read.
+    #[doc(hidden)]
+    pub async fn list_channels_with_permanent_ids(
+        &self,
+    ) -> Result<(Vec<Channel>, BTreeMap<u64, String>)> {
         let listed: Listed = self.call(LIST_PEER_CHANNELS, json!({})).await?;
-        Ok(listed.channels.iter().filter_map(Raw::channel).collect())
+        let mut channels = Vec::new();
+        let mut permanent_ids = BTreeMap::new();
+        for raw in &listed.channels {
+            let Some(channel) = raw.channel() else { continue };
+            if let Some(permanent_id) = &raw.channel_id {
+                permanent_ids.insert(channel.channel_id, text(permanent_id, 64));
+            }
+            channels.push(channel);
+        }
+        Ok((channels, permanent_ids))
     }
 
     /// Sets a channel's policy, all its members together.

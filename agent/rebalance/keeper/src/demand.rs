@@ -1,73 +1,158 @@
-//! The demand that a refill may count on: its fee is certain, what it sells is not.
-//!
-//! It must never take one payer's repeated attempts, or one large payment, for a steady flow.
+//! The demand model's estimates, as a pass uses them: the fee of a rebalance is certain, and what
+//! it sells is not.
 
-use debal_fees::worth::{Activity, Demand, Valuation};
-use debal_learn::needs::Flow;
+use crate::judge::Survey;
+use debal_fees::NodeState;
+use debal_fees::worth::{Activity, Demand};
+use debal_fees_learn::traffic::{ChannelDemand, Expectation};
+use debal_learn::needs::{ExpectedFlow, Flow, Observation, RECENT_DAYS};
+use debal_liquidity::ChannelState;
+use std::collections::BTreeMap;
 
 /// Failures within the same span of this length count as one payment, tried again.
 const RETRY_S: i64 = 60;
+/// Fewer equal payments than this show no demand. One that fails costs its sender nothing.
+const LEAST_PAYMENTS: f64 = 2.0;
+const WEEK_DAYS: f64 = 7.0;
 
-fn without_retries(failed: &[(i64, u64)]) -> impl Iterator<Item = u64> {
-    let payments = failed.chunk_by(|a, b| a.0 / RETRY_S == b.0 / RETRY_S);
-    payments.filter_map(|tries| tries.iter().map(|(_, msat)| *msat).max())
+fn msat(sat: f64) -> u64 {
+    (1e3 * sat).round() as u64
 }
 
-/// A channel's payments in the last days, as the learned policy reads them.
-pub(crate) fn flow(valuation: &Valuation<'_>, id: u64, days: u32) -> Flow {
-    let Activity { sent_msat, received_msat, failed, .. } = valuation.activity(id, days);
-    let (mut flow, sat) = (Flow::default(), |msat: u64| msat as f64 / 1e3);
-    sent_msat.into_iter().for_each(|msat| flow.add_outgoing(sat(msat), false));
-    without_retries(&failed).for_each(|msat| flow.add_outgoing(sat(msat), true));
-    received_msat.into_iter().for_each(|msat| flow.add_incoming(sat(msat)));
-    flow
+fn is_established(demand: &ChannelDemand) -> bool {
+    // Sums of squares are not exact.
+    demand.effective_payments + 1e-9 >= LEAST_PAYMENTS
 }
 
-/// What was asked of a channel in the last days, less what may have been chance.
-pub(crate) fn dependable(valuation: &Valuation<'_>, id: u64, days: u32) -> Demand {
-    let Activity { sent_msat: mut out, received_msat: into, failed, .. } =
-        valuation.activity(id, days);
-    out.extend(without_retries(&failed));
-    // Payments that come at random: the variance of their sum is the sum of their squares.
-    let squares = out.iter().chain(&into).map(|msat| u128::from(*msat).pow(2));
-    let variance = squares.fold(0, u128::saturating_add);
-    let [out, into] = [out, into].map(|all| all.into_iter().fold(0, u64::saturating_add));
-    let drain = out.saturating_sub(into);
-    // Of several equal payments half of one is put down to chance; a drain that is less certain
-    // than two of them counts for nothing.
-    let chance = variance.checked_div(u128::from(drain)).and_then(|it| u64::try_from(it).ok());
-    let chance = chance.filter(|chance| *chance <= drain / 2).map_or(drain, |chance| chance / 2);
-    let daily = |msat: u64| msat.checked_div(u64::from(days)).unwrap_or(0);
-    Demand { out_msat_per_day: daily(out.saturating_sub(chance)), in_msat_per_day: daily(into) }
+/// The standard deviation of a mean, in sat a day.
+fn doubt_sat(payments: &Expectation) -> f64 {
+    payments.uncertainty * payments.sat_per_day()
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use debal_fees::{NodeState, Options, Rules};
-    use serde_json::json;
+/// The mean inbound discount that each channel's customers get, at the policies in force.
+#[derive(Debug, Default)]
+pub(crate) struct Discounts {
+    by_outgoing_channel: BTreeMap<u64, u64>,
+    /// It stands in where no recent forward shows how customers arrive.
+    largest_ppm: u64,
+}
 
-    /// What a day's failures, as time and msat, count for.
-    fn counted(failed: &[(i64, u64)]) -> u64 {
-        let one = |(at, msat): &(i64, u64)| json!({ "timestamp": at, "chan_id_out": "7", "amt_msat": msat });
-        let node = json!({ "pubkey": "02", "version": "0.20.1", "block_height": 800, "now": 86_400,
-            "failed_forwards": failed.iter().map(one).collect::<Vec<_>>() });
-        let limits =
-            json!({ "chan_reserve_sat": 0, "min_htlc_msat": 1, "max_pending_amt_msat": 1 });
-        let channel = json!({ "chan_id": "7", "remote_pubkey": "03", "active": true, "capacity": 1,
-            "local_balance": 0, "remote_balance": 1, "local_constraints": limits,
-            "remote_constraints": limits, "local_policy": debal_fees::state::Policy::default() });
-        let state =
-            NodeState::from_json(&json!({ "node": node, "channels": [channel] }).to_string());
-        let rules =
-            Rules::compile("[default]", "", &mut |_| Err(String::new()), Options::default());
-        dependable(&Valuation::new(&rules.unwrap(), &state.unwrap()), 7, 1).out_msat_per_day
+impl Discounts {
+    pub(crate) fn new(state: &NodeState) -> Self {
+        #[derive(Default)]
+        struct Sums {
+            amount_sat: u128,
+            weighted_ppm: u128,
+        }
+        let discounted =
+            state.channels.iter().filter(|channel| channel.local_policy.inbound_fee_ppm < 0);
+        let granted: BTreeMap<u64, u64> = discounted
+            .map(|channel| (channel.chan_id, channel.local_policy.inbound_fee_ppm.unsigned_abs()))
+            .collect();
+        let Some(largest_ppm) = granted.values().copied().max() else { return Self::default() };
+        let mut sums: BTreeMap<u64, Sums> = BTreeMap::new();
+        for forward in &state.node.forwards {
+            let amount_sat = u128::from(forward.amt_out_sat.unsigned_abs());
+            let ppm = u128::from(granted.get(&forward.chan_id_in).copied().unwrap_or(0));
+            let sum = sums.entry(forward.chan_id_out).or_default();
+            sum.amount_sat = sum.amount_sat.saturating_add(amount_sat);
+            sum.weighted_ppm = sum.weighted_ppm.saturating_add(amount_sat * ppm);
+        }
+        let mean = |sum: &Sums| u64::try_from(sum.weighted_ppm / sum.amount_sat.max(1));
+        let means = sums.iter().map(|(id, sum)| (*id, mean(sum).unwrap_or(largest_ppm)));
+        Self { by_outgoing_channel: means.collect(), largest_ppm }
     }
 
-    #[test]
-    fn a_steady_flow_counts_but_neither_retries_nor_one_large_payment() {
-        assert_eq!(counted(&[(0, 500), (900, 500), (1_800, 500), (2_700, 500)]), 1_750);
-        assert_eq!(counted(&[(0, 500), (1, 500), (2, 500), (3, 500)]), 0);
-        assert_eq!(counted(&[(0, 9_000), (900, 500), (1_800, 500)]), 0);
+    pub(crate) fn ppm(&self, outgoing_channel: u64) -> u64 {
+        self.by_outgoing_channel.get(&outgoing_channel).copied().unwrap_or(self.largest_ppm)
+    }
+}
+
+impl Survey<'_> {
+    /// Nothing for a channel that stays disabled.
+    fn channel_demand(&self, id: u64) -> Option<&ChannelDemand> {
+        self.demand().channel(id).filter(|_| !self.stays_disabled(id))
+    }
+
+    /// The mean demand while the channel has the balance for it.
+    pub(crate) fn expected_demand(&self, id: u64) -> Demand {
+        self.channel_demand(id).map_or_else(Demand::default, |demand| Demand {
+            out_msat_per_day: msat(demand.outgoing.proven_sat_per_day),
+            in_msat_per_day: msat(demand.incoming.proven_sat_per_day),
+        })
+    }
+
+    /// The same, less what may be chance.
+    pub(crate) fn dependable_demand(&self, id: u64) -> Demand {
+        let Some(demand) = self.channel_demand(id).filter(|demand| is_established(demand)) else {
+            return Demand::default();
+        };
+        let ChannelDemand { outgoing, incoming, .. } = demand;
+        let mut doubt = doubt_sat(outgoing);
+        if incoming.proven_sat_per_day > 0.0 {
+            doubt = doubt.hypot(doubt_sat(incoming));
+        }
+        let cautious_sat = outgoing.sat_per_day() - doubt.min(outgoing.sat_per_day()) / 2.0;
+        // Of several equal payments, half of one is put down to chance.
+        let proven_sat = outgoing.proven_sat_per_day * (1.0 - 0.5 / demand.effective_payments);
+        Demand {
+            out_msat_per_day: msat(cautious_sat.min(proven_sat)),
+            in_msat_per_day: msat(incoming.proven_sat_per_day),
+        }
+    }
+
+    /// The most that a sat which is bought for a channel can be expected to earn: what its
+    /// customers have paid, and no more than the rate in force after inbound discounts. `None` if
+    /// nothing has sold.
+    pub(crate) fn proven_rate_ppm(&self, id: u64) -> Option<u64> {
+        let paid_ppm = self.channel_demand(id)?.paid_ppm?;
+        Some(paid_ppm.min(self.net_rate_ppm(id, self.fee_rate_ppm(id)?.unsigned_abs())))
+    }
+
+    pub(crate) fn net_rate_ppm(&self, id: u64, fee_ppm: u64) -> u64 {
+        fee_ppm.saturating_sub(self.discounts.ppm(id))
+    }
+
+    /// The amount of the forwards that are known to have left through a channel.
+    pub(crate) fn settled_sat(&self, id: u64) -> u64 {
+        let sold_sat = self.demand().channel(id).map_or(0, |demand| demand.sold_sat);
+        sold_sat.max(self.sales_sat.get(&id).copied().unwrap_or(0))
+    }
+
+    /// The learned policy's inputs that do not depend on the balance.
+    pub(crate) fn traffic(&self, channel: &ChannelState) -> Observation {
+        let mut seen = Observation::default();
+        seen.capacity_sat = channel.capacity_sat;
+        seen.min_payment_sat = self.policy.min_payment_sat();
+        let Some(demand) = self.channel_demand(channel.id) else { return seen };
+        let ChannelDemand { outgoing, incoming, sold_sat, failed_sat, .. } = demand;
+        let mut flow = Flow::default();
+        flow.out_sat = sold_sat.saturating_add(*failed_sat) as f64;
+        flow.failed_sat = *failed_sat as f64;
+        flow.out_squares = flow.out_sat * outgoing.payment_sat;
+        flow.in_sat = WEEK_DAYS * incoming.proven_sat_per_day;
+        flow.in_squares = flow.in_sat * incoming.payment_sat;
+        seen.expect(&ExpectedFlow {
+            seen: flow,
+            out_sat_per_day: outgoing.proven_sat_per_day,
+            in_sat_per_day: incoming.proven_sat_per_day,
+        });
+        seen.recent = self.recent_flow(channel.id);
+        seen
+    }
+
+    /// The payments of the last days, as they came.
+    fn recent_flow(&self, id: u64) -> Flow {
+        let Activity { sent_msat, received_msat, failed, .. } =
+            self.valuation.activity(id, RECENT_DAYS);
+        let sat = |msat: u64| msat as f64 / 1e3;
+        let mut flow = Flow::default();
+        sent_msat.into_iter().for_each(|msat| flow.add_outgoing(sat(msat), false));
+        for attempts in failed.chunk_by(|a, b| a.0 / RETRY_S == b.0 / RETRY_S) {
+            let largest_msat = attempts.iter().map(|(_, msat)| *msat).max().unwrap_or(0);
+            flow.add_outgoing(sat(largest_msat), true);
+        }
+        received_msat.into_iter().for_each(|msat| flow.add_incoming(sat(msat)));
+        flow
     }
 }

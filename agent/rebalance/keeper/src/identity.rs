@@ -22,6 +22,13 @@ impl ChannelIds {
         self.by_former_id.get(&id).copied().unwrap_or(id)
     }
 
+    /// The current id of each alias and earlier id.
+    #[doc(hidden)]
+    #[must_use]
+    pub const fn by_former_id(&self) -> &BTreeMap<u64, u64> {
+        &self.by_former_id
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.by_former_id.is_empty() && self.by_permanent_id.is_empty()
     }

@@ -1,13 +1,15 @@
 //! The inputs of a pass, and the verdict that explains its decision for each channel.
 
 use crate::advice::{Advice, Advisor};
-use crate::demand::dependable;
+use crate::demand::Discounts;
 use crate::look::Look;
 use crate::terms::{Mode, Terms, part};
 use crate::value::{ChannelValue, InboundRates, Prices};
+use debal_fees::learned::Curves;
 use debal_fees::state::{Channel as FeeChannel, NodeState};
 use debal_fees::worth::{Demand, Move, Valuation, Worth};
 use debal_fees::{Rules, state};
+use debal_fees_learn::traffic::NodeDemand;
 use debal_liquidity::payback::Account;
 use debal_liquidity::{
     Book, ChannelState, Method, Need, Origin, Policy, Proposal, Quote, Reason, Remaining, Request,
@@ -96,6 +98,7 @@ impl Assessment {
             first,
             Reason::Balanced { .. }
                 | Reason::NoForwards { .. }
+                | Reason::Disabled
                 | Reason::IrregularDemand { .. }
                 | Reason::Sufficient { .. }
                 | Reason::NotRequested { .. }
@@ -186,7 +189,13 @@ pub(crate) struct Survey<'a> {
     pub(crate) policy: Arc<Policy>,
     pub(crate) look: &'a Look,
     pub(crate) valuation: Valuation<'a>,
+    state: &'a NodeState,
     fee_channels: BTreeMap<u64, &'a FeeChannel>,
+    /// Without a history, it is estimated from the state on first use.
+    demand: OnceCell<Arc<NodeDemand>>,
+    pub(crate) discounts: Discounts,
+    /// Whether each channel stays disabled, computed on first use.
+    disabled: BTreeMap<u64, OnceCell<bool>>,
     pub(crate) book: Book,
     stuck: BTreeSet<u64>,
     pub(crate) advisor: Arc<Advisor>,
@@ -218,7 +227,11 @@ impl<'a> Survey<'a> {
             policy,
             look,
             valuation,
+            state,
             fee_channels,
+            demand: OnceCell::new(),
+            discounts: Discounts::new(state),
+            disabled: look.channels.iter().map(|channel| (channel.id, OnceCell::new())).collect(),
             book,
             stuck,
             advisor,
@@ -229,6 +242,30 @@ impl<'a> Survey<'a> {
         }
     }
 
+    /// Uses the demand from the node's history, and the learned rates.
+    pub(crate) fn with_history(self, demand: Option<Arc<NodeDemand>>, curves: &'a Curves) -> Self {
+        Self {
+            valuation: self.valuation.with_curves(curves),
+            demand: demand.map(OnceCell::from).unwrap_or_default(),
+            ..self
+        }
+    }
+
+    pub(crate) fn demand(&self) -> &NodeDemand {
+        let from_state = || debal_fees::demand::estimate(self.state, self.terms.demand_days);
+        self.demand.get_or_init(|| Arc::new(from_state()))
+    }
+
+    /// Whether a channel would be disabled even at its target balance.
+    pub(crate) fn stays_disabled(&self, id: u64) -> bool {
+        let is_disabled = || {
+            self.look.channel(id).is_some_and(|channel| {
+                self.valuation.stays_disabled(id, self.target_sat(&self.state_of(channel)))
+            })
+        };
+        self.disabled.get(&id).is_some_and(|cell| *cell.get_or_init(is_disabled))
+    }
+
     /// The valuation of a channel, or why the fee rules cannot price it.
     pub(crate) fn value(&self, channel: &ChannelState) -> Result<&ChannelValue, String> {
         let cell = self.values.get(&channel.id).ok_or("the node has no such channel")?;
@@ -237,10 +274,6 @@ impl<'a> Survey<'a> {
 
     pub(crate) fn fee_ppm_at(&self, id: u64, local_sat: u64) -> Result<u64, String> {
         self.valuation.fee_ppm_at(id, local_sat).map_err(|error| error.to_string())
-    }
-
-    pub(crate) fn observed_demand(&self, id: u64) -> Demand {
-        self.valuation.observed_demand(id, self.terms.demand_days)
     }
 
     pub(crate) fn target_sat(&self, channel: &ChannelState) -> u64 {
@@ -268,14 +301,21 @@ impl<'a> Survey<'a> {
     /// What a move is worth to a channel; below zero sats leave it.
     pub(crate) fn worth(&self, chan_id: u64, sat: i64) -> Result<Worth, String> {
         // Doubt counts against a move on both sides: the source is judged by all that was asked.
-        let demand = if sat > 0 {
-            dependable(&self.valuation, chan_id, self.terms.demand_days)
-        } else {
-            self.observed_demand(chan_id)
-        };
+        let demand =
+            if sat > 0 { self.dependable_demand(chan_id) } else { self.expected_demand(chan_id) };
         let horizon_h = self.terms.horizon_h;
         let asked = Move { chan_id, amount_msat: sat.saturating_mul(1_000), demand, horizon_h };
-        self.valuation.worth(&asked).map_err(|error| error.to_string())
+        let mut worth = self.valuation.worth(&asked).map_err(|error| error.to_string())?;
+        if let Some(ppm) = self.proven_rate_ppm(chan_id).filter(|_| sat > 0) {
+            let sold_msat = worth.served_after_msat.saturating_sub(worth.served_before_msat);
+            let proven_msat = signed(part(
+                sold_msat.max(0).unsigned_abs(),
+                u32::try_from(ppm).unwrap_or(u32::MAX),
+            ));
+            worth.gain_msat = worth.gain_msat.min(proven_msat);
+            worth.gain_ppm = worth.gain_ppm.min(proven_msat.saturating_mul(1_000) / sat);
+        }
+        Ok(worth)
     }
 
     /// A channel's need, or a verdict that says why it has none.
@@ -283,7 +323,7 @@ impl<'a> Survey<'a> {
         let state = self.state_of(channel);
         let mut verdict = Verdict {
             spare_sat: self.policy.spare_sat(&state),
-            demand: self.observed_demand(channel.id),
+            demand: self.expected_demand(channel.id),
             fee_ppm: [self.fee_rate_ppm(channel.id).unwrap_or(0); 2],
             ..Verdict::default()
         };

@@ -5,9 +5,11 @@ use crate::desk::ApprovalQueue;
 use crate::group::{GroupOffers, GroupTerms};
 use crate::judge::plain;
 use crate::look::{GraphCache, LONG_S, Look};
-use crate::pass::{Advisers, Decision, FeePolicies, Inputs, Memory};
+use crate::pass::{Advisers, Decision, Fees, Inputs, Memory};
 use async_trait::async_trait;
+use debal_fees::learned::RefillCosts;
 use debal_fees::{NodeState, Rules};
+use debal_fees_learn::traffic::NodeDemand;
 use debal_liquidity::{Need, Proposal, Quote, Reason, Spent, thousands};
 use debal_rebalance::node::{Channel, Graph, Node};
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,6 +44,13 @@ pub trait StateSource {
     /// A human-readable message.
     async fn state(&mut self, now_s: u64) -> Result<(Arc<Rules>, NodeState), String>;
 
+    /// The demand from the node's history. Without it, the state's forwards are all that is known.
+    /// It follows [`Self::state`].
+    #[doc(hidden)]
+    fn demand(&mut self) -> Option<Arc<NodeDemand>> {
+        None
+    }
+
     /// The forecast time until each channel is depleted, where there is one. It follows
     /// [`Self::state`].
     fn times_to_depletion(&mut self, _channels: &[Channel]) -> BTreeMap<u64, Duration> {
@@ -63,8 +72,8 @@ pub trait StateSource {
 
     /// See [`Advisers::fees`]. The source keeps its decisions, and its owner executes them.
     #[doc(hidden)]
-    fn decide_fees(&mut self, _rules: &Rules, _state: &NodeState) -> FeePolicies {
-        FeePolicies::new()
+    fn decide_fees(&mut self, _rules: &Rules, _state: &NodeState, _costs: &RefillCosts) -> Fees {
+        Fees::default()
     }
 
     /// The quotes of methods other than circular payments, or their reasons for not quoting.
@@ -148,8 +157,8 @@ struct SourceAdvisers<'a>(&'a mut dyn StateSource);
 
 #[async_trait(?Send)]
 impl Advisers for SourceAdvisers<'_> {
-    fn fees(&mut self, rules: &Rules, state: &NodeState) -> FeePolicies {
-        self.0.decide_fees(rules, state)
+    fn fees(&mut self, rules: &Rules, state: &NodeState, costs: &RefillCosts) -> Fees {
+        self.0.decide_fees(rules, state, costs)
     }
 
     async fn quotes(&mut self, need: &Need) -> Vec<Result<Quote, Reason>> {
@@ -182,6 +191,7 @@ impl Keeper<'_> {
             node: &node,
             rules: &rules,
             state,
+            demand: source.demand(),
             times_to_depletion: source.times_to_depletion(&node.channels),
             sales_sat: source.sales_sat(),
             income_msat: source.income_msat(now_s),

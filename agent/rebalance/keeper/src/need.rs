@@ -4,10 +4,9 @@
 //! it drains. The learned policy can take the rule's place. Neither exceeds the valuation.
 
 use crate::advice::Advice;
-use crate::demand::flow;
 use crate::judge::{Survey, Verdict, Wish, signed};
 use debal_fees::worth::{Demand, Worth};
-use debal_learn::needs::{NeedModel, Observation, RECENT_DAYS};
+use debal_learn::needs::{NeedModel, Observation};
 use debal_liquidity::{ChannelState, Need, Origin, Reason};
 
 /// A request of the learned policy.
@@ -110,17 +109,6 @@ impl Survey<'_> {
         (gain_msat > 0).then_some((Wish { sat, gain_msat }, worth))
     }
 
-    /// The learned policy's inputs that do not depend on the balance.
-    pub(crate) fn traffic(&self, channel: &ChannelState) -> Observation {
-        let mut seen = Observation::default();
-        seen.capacity_sat = channel.capacity_sat;
-        seen.min_payment_sat = self.policy.min_payment_sat();
-        seen.days = self.terms.demand_days;
-        seen.flow = flow(&self.valuation, channel.id, seen.days);
-        seen.recent = flow(&self.valuation, channel.id, RECENT_DAYS);
-        seen
-    }
-
     /// What the learned policy requests at a balance.
     pub(crate) fn learned_request(
         &self,
@@ -143,8 +131,10 @@ impl Survey<'_> {
     fn no_demand(&self, channel: &ChannelState, demand: Demand) -> Reason {
         let (local_percent, horizon_h) = (channel.local_percent(), self.terms.horizon_h);
         let daily_sat = demand.out_msat_per_day.saturating_sub(demand.in_msat_per_day) / 1_000;
-        if demand.out_msat_per_day == 0 {
-            Reason::NoForwards { local_percent, days: self.terms.demand_days }
+        if self.stays_disabled(channel.id) {
+            Reason::Disabled
+        } else if demand.out_msat_per_day == 0 {
+            Reason::NoForwards { local_percent, days: self.demand().window_days() }
         } else if daily_sat.saturating_mul(horizon_h.into()) / 24 > channel.local_sat {
             Reason::IrregularDemand { local_percent }
         } else {

@@ -2,9 +2,11 @@
 //! answer to each.
 
 use crate::judge::{Survey, Verdict, percent};
+use debal_fees::worth::Demand;
 use debal_liquidity::{ChannelState, Proposal, Reason, Request};
 use debal_rebalance::node::Channel;
 use debal_types::ChannelId;
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -14,6 +16,13 @@ use std::time::Duration;
 pub struct AnsweredRequest {
     /// The request.
     pub request: Request,
+    /// The fees that a week in this state is expected to cost.
+    #[doc(hidden)]
+    pub stake_msat: u64,
+    /// Whether a rebalance is needed, or anything else that the operator could do. Otherwise no
+    /// demand suffers from the channel's state.
+    #[doc(hidden)]
+    pub needs_action: bool,
     statement: String,
     answer: String,
 }
@@ -42,6 +51,13 @@ pub(crate) struct Decisions<'a> {
 }
 
 impl Decisions<'_> {
+    /// A proposal whose source is this channel.
+    fn drains(&self, id: u64) -> Option<&Proposal> {
+        self.proposals.iter().find(|proposal| {
+            proposal.quote.source.as_ref().is_some_and(|source| source.channel == id)
+        })
+    }
+
     fn verdict(&self, id: u64) -> Option<&Verdict> {
         self.channels.iter().find(|(channel, _)| channel.id == id).map(|(_, verdict)| verdict)
     }
@@ -133,7 +149,30 @@ impl Survey<'_> {
             Some(id) => self.answer_channel(*request, self.look.channel(id.0)?, decisions),
             None => Some(self.answer_node()),
         };
-        self.requests.iter().filter_map(answer).collect()
+        let mut answered: Vec<AnsweredRequest> = self.requests.iter().filter_map(answer).collect();
+        answered.sort_by_key(|request| Reverse((request.needs_action, request.stake_msat)));
+        answered
+    }
+
+    /// The fees of the next week's demand that a channel's balance cannot serve.
+    fn stake_msat(&self, request: Request, channel: &Channel) -> u64 {
+        let demand = self.expected_demand(channel.id);
+        let unserved_sat = |asked_msat: u64, returned_msat: u64, balance_sat: u64| {
+            let week_sat = asked_msat.saturating_sub(returned_msat).saturating_mul(7) / 1_000;
+            week_sat.saturating_sub(balance_sat)
+        };
+        let Demand { out_msat_per_day: outflow, in_msat_per_day: inflow } = demand;
+        let (sat, ppm) = match request {
+            Request::Inbound(_) => (
+                unserved_sat(inflow, outflow, channel.can_receive_sat),
+                self.inbound.earned_ppm(channel.id),
+            ),
+            _ => (
+                unserved_sat(outflow, inflow, channel.can_send_sat),
+                self.proven_rate_ppm(channel.id).unwrap_or(0),
+            ),
+        };
+        sat.saturating_mul(ppm) / 1_000
     }
 
     fn answer_node(&self) -> AnsweredRequest {
@@ -143,6 +182,10 @@ impl Survey<'_> {
         let share = percent(sum(|channel| channel.local_sat), sum(|channel| channel.capacity_sat));
         AnsweredRequest {
             request: Request::NodeOutbound,
+            stake_msat: (self.look.channels.iter())
+                .map(|channel| self.stake_msat(Request::NodeOutbound, channel))
+                .fold(0, u64::saturating_add),
+            needs_action: true,
             statement: format!("The node is low on outbound liquidity ({share} %)"),
             answer: no_rebalance_helps(
                 "it only moves balance between channels",
@@ -165,16 +208,19 @@ impl Survey<'_> {
             _ => ("is nearly empty", outcome(verdict)),
         };
         let statement = format!("The channel with {} {condition}", state.alias);
-        Some(AnsweredRequest { request, statement, answer })
+        let stake_msat = self.stake_msat(request, channel);
+        let needs_action = stake_msat > 0
+            || match request {
+                Request::Inbound(_) => decisions.drains(channel.id).is_some(),
+                _ => verdict.code != "no_demand",
+            };
+        Some(AnsweredRequest { request, stake_msat, needs_action, statement, answer })
     }
 
     /// A full channel gains inbound capacity by being the source of another channel's rebalance.
     fn answer_full(&self, channel: &ChannelState, decisions: &Decisions<'_>) -> String {
         const REMEDIES: &str = "a swap out, a new inbound channel or a lower fee";
-        let drains = |proposal: &&Proposal| {
-            proposal.quote.source.as_ref().is_some_and(|source| source.channel == channel.id)
-        };
-        if let Some(proposal) = decisions.proposals.iter().find(drains) {
+        if let Some(proposal) = decisions.drains(channel.id) {
             return format!("it is the source of a rebalance to {}", proposal.need.alias);
         }
         let settings = self.policy.settings.channel(channel.id, &channel.peer);

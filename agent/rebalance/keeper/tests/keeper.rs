@@ -11,6 +11,8 @@ mod graph;
 mod group;
 #[path = "keeper/learned.rs"]
 mod learned;
+#[path = "keeper/neighbour.rs"]
+mod neighbour;
 #[path = "keeper/payback.rs"]
 mod payback;
 #[path = "keeper/recovery.rs"]
@@ -20,6 +22,7 @@ mod requests;
 
 use async_trait::async_trait;
 use debal_fees::{NodeState, Options, Rules};
+use debal_fees_learn::traffic::NodeDemand;
 use debal_keeper::{
     ApprovalQueue, Book, Keeper, Mode, Refill, StateSource, Terms,
     keeper::{Last, News},
@@ -70,6 +73,7 @@ struct World {
     /// A channel that the graph lacks.
     unlisted: AtomicU64,
     graph_reads: AtomicU64,
+    last_state: std::sync::Mutex<Option<NodeState>>,
 }
 
 impl World {
@@ -77,8 +81,17 @@ impl World {
         let text = include_str!("../../tests/networks.txt");
         let network = Network::new(&read(text).swap_remove(0).1);
         let daily = daily.iter().copied().collect();
-        let (unlisted, graph_reads) = Default::default();
-        Self { network, daily, fee_ppm: 1_500, hangs: None, dies: false, unlisted, graph_reads }
+        let (unlisted, graph_reads, last_state) = Default::default();
+        Self {
+            network,
+            daily,
+            fee_ppm: 1_500,
+            hangs: None,
+            dies: false,
+            unlisted,
+            graph_reads,
+            last_state,
+        }
     }
 
     async fn locals(&self) -> BTreeMap<u64, u64> {
@@ -166,8 +179,20 @@ impl StateSource for Past<'_> {
             }));
         }
         let state = json!({ "channels": channels, "node": { "pubkey": "02", "version": "0.20.1",
-            "block_height": 800, "now": now_s, "forwards": forwards } });
-        Ok((Arc::new(rules), NodeState::from_json(&state.to_string()).unwrap()))
+            "block_height": 1_000_000, "now": now_s, "forwards": forwards } });
+        let state = NodeState::from_json(&state.to_string()).unwrap();
+        *self.world.last_state.lock().unwrap() = Some(state.clone());
+        Ok((Arc::new(rules), state))
+    }
+
+    /// By the history, customers pay the announced rate. The forwards of the state pay no fee, so
+    /// they never recover a cost.
+    fn demand(&mut self) -> Option<Arc<NodeDemand>> {
+        let mut state = self.world.last_state.lock().unwrap().take()?;
+        for forward in &mut state.node.forwards {
+            forward.fee_msat = Some(forward.amt_out_sat * self.world.fee_ppm as i64 / 1_000);
+        }
+        Some(Arc::new(debal_fees::demand::estimate(&state, 7)))
     }
 
     async fn provided(&mut self) -> BTreeSet<u64> {

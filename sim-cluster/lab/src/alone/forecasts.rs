@@ -8,9 +8,8 @@ use debal::Forecasts;
 use debal_bench::BenchError;
 use debal_bench::figures::Figure;
 use debal_bench::report::Column;
-use debal_fees_history::ForwardRow;
 use debal_keeper::keeper::Last;
-use debal_keeper::{ApprovalQueue, Book, Keeper};
+use debal_keeper::{ApprovalQueue, Book, Keeper, StateSource as _};
 use debal_rebalance::node::Node as _;
 use debal_train::keeper::TERMS;
 use std::collections::BTreeMap;
@@ -57,8 +56,6 @@ struct Depletion {
 #[derive(Default)]
 pub struct ForecastLog {
     forecasts: Forecasts,
-    /// The number of the node's forwards that they have been given.
-    known_forwards: usize,
     demands: Vec<Demand>,
     depletions: Vec<Depletion>,
     channel_days: usize,
@@ -101,20 +98,9 @@ impl ForecastLog {
         day: u64,
         now_s: u64,
     ) -> Result<(), BenchError> {
-        let rows = node.forwards.iter().enumerate().skip(self.known_forwards);
-        let rows = rows.map(|(number, forward)| ForwardRow {
-            // Forwards are told apart by their time.
-            timestamp_ns: forward.timestamp * 1_000_000_000 + number as i64,
-            channel_in: forward.chan_id_in,
-            channel_out: forward.chan_id_out,
-            in_msat: forward.amt_in_sat * 1_000,
-            out_msat: forward.amt_out_sat * 1_000,
-            fee_msat: forward.fee_msat.unwrap_or(0),
-        });
-        self.forecasts.observe(&rows.collect::<Vec<_>>());
-        self.known_forwards = node.forwards.len();
+        node.state(now_s).await.map_err(broken)?;
         let channels = node.network.channels().await.map_err(broken)?;
-        self.forecasts.update(channels.iter(), now_s * 1_000);
+        self.forecasts.update(&node.demand().unwrap_or_default(), &channels, now_s);
         let medians = self.forecasts.times_to_depletion();
         let mut demands = BTreeMap::new();
         if day.is_multiple_of(7) {
@@ -130,11 +116,7 @@ impl ForecastLog {
                     place,
                     at_s: now_s,
                     spendable_sat: channel.can_send_sat,
-                    probability: self.forecasts.depletion_probability(
-                        channel,
-                        WEEK_S,
-                        now_s * 1_000,
-                    ),
+                    probability: self.forecasts.depletion_probability(id, WEEK_S),
                     median_s: medians.get(&id).map(|median| median.as_secs()),
                     depleted_after_s: None,
                 });

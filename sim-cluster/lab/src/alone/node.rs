@@ -5,19 +5,19 @@ use super::listed::Listed;
 use super::{DAY_S, broken, networks};
 use async_trait::async_trait;
 use debal_bench::BenchError;
+use debal_fees::learned::RefillCosts;
 use debal_fees::state::{FailedForward, Forward};
 use debal_fees::{NodeState, Rules};
+use debal_fees_learn::traffic::NodeDemand;
 use debal_keeper::StateSource;
-use debal_keeper::keeper::SALES_DAYS;
-use debal_keeper::pass::FeePolicies;
+use debal_keeper::pass::{FeePolicies, Fees};
 use debal_liquidity::payback::INCOME_DAYS;
 use debal_liquidity::{Method, Need, Quote, Reason};
 use debal_rebalance::map::Policy;
 use debal_rebalance::model::{Line, Network};
-use debal_train::fees::{self, ChannelRecord, FeeHistory};
+use debal_train::fees::{self, FeeHistory, FeeManager};
 use debal_train::keeper::{TERMS, node_state};
 use rand::Rng;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A swap's two transactions at 1 sat/vB.
@@ -35,7 +35,6 @@ pub struct OwnChannel {
     pub state: debal_fees::state::Channel,
     pub is_open: bool,
     pub closed_s: Option<u64>,
-    record: ChannelRecord,
     /// The times of the forwards that left it depleted.
     pub depleted_s: Vec<u64>,
 }
@@ -66,6 +65,10 @@ pub struct RoutingNode {
     /// Whether the next pass decides fees.
     pub are_fees_due: bool,
     decided_fees: FeePolicies,
+    history: FeeHistory,
+    fee_manager: FeeManager,
+    /// That of the last state.
+    demand: Arc<NodeDemand>,
     rules: Arc<Rules>,
     /// Without channels or forwards.
     blank: NodeState,
@@ -85,7 +88,6 @@ impl RoutingNode {
             state,
             is_open: true,
             closed_s: None,
-            record: ChannelRecord::default(),
             depleted_s: Vec::new(),
         });
         Ok(Self {
@@ -96,6 +98,9 @@ impl RoutingNode {
             swaps: false,
             are_fees_due: false,
             decided_fees: FeePolicies::new(),
+            history: FeeHistory::default(),
+            fee_manager: FeeManager::default(),
+            demand: Arc::default(),
             rules: Arc::new(fees::compile(rules).map_err(broken)?),
             blank,
         })
@@ -105,6 +110,11 @@ impl RoutingNode {
         let channel = &mut self.channels[place];
         channel.is_open = is_open;
         self.network.set_listed(channel.arc, is_open);
+    }
+
+    pub fn open(&mut self, place: usize, now_s: u64) {
+        self.set_open(place, true);
+        self.history.note_opening(self.channels[place].state.chan_id, now_s);
     }
 
     pub fn close(&mut self, place: usize, now_s: u64) {
@@ -177,24 +187,18 @@ impl RoutingNode {
     pub fn observe(&mut self, now_s: u64) {
         for place in 0..self.channels.len() {
             let local_msat = self.local_sat(&self.channels[place]) * 1_000;
-            let OwnChannel { state, record, is_open: true, .. } = &mut self.channels[place] else {
-                continue;
-            };
-            record.note_rate(state.local_policy.fee_ppm.unsigned_abs(), now_s);
-            record.note_balance(local_msat, now_s);
+            let OwnChannel { state, is_open: true, .. } = &self.channels[place] else { continue };
+            self.history.note_rate(state.chan_id, state.local_policy.fee_ppm.unsigned_abs(), now_s);
+            self.history.note_balance(state.chan_id, local_msat, now_s);
         }
-    }
-
-    fn new_policies(&self, state: &NodeState) -> FeePolicies {
-        let records = self.channels.iter().map(|channel| (channel.state.chan_id, &channel.record));
-        let now_s = state.node.now.unsigned_abs();
-        FeeHistory { forwards: &self.forwards, channels: records.collect(), now_s }
-            .new_policies(&self.rules, state)
     }
 
     /// Applies the fee rules outside a pass, as `debal fees daemon` does.
     pub fn apply_rules(&mut self, now_s: u64) {
-        self.decided_fees = self.new_policies(&self.snapshot(now_s));
+        let state = self.snapshot(now_s);
+        self.fee_manager.read(&self.history, &state);
+        self.decided_fees =
+            self.fee_manager.decide(&self.rules, &state, &RefillCosts::new()).policies;
         self.set_decided_fees(now_s);
     }
 
@@ -202,7 +206,7 @@ impl RoutingNode {
         for channel in &mut self.channels {
             if let Some(policy) = self.decided_fees.remove(&channel.state.chan_id) {
                 channel.state.local_policy = policy;
-                channel.record.note_rate(policy.fee_ppm.unsigned_abs(), now_s);
+                self.history.note_rate(channel.state.chan_id, policy.fee_ppm.unsigned_abs(), now_s);
             }
         }
     }
@@ -248,14 +252,16 @@ impl RoutingNode {
             all[outgoing.arc] -= msat;
             all[outgoing.arc ^ 1] += msat;
         });
-        self.forwards.push(Forward {
+        let forward = Forward {
             timestamp,
             chan_id_in: incoming.state.chan_id,
             chan_id_out,
             amt_in_sat: (htlc.sat + fee_msat / 1_000).cast_signed(),
             amt_out_sat: htlc.sat.cast_signed(),
             fee_msat: Some(fee_msat.cast_signed()),
-        });
+        };
+        self.history.note_forward(&forward);
+        self.forwards.push(forward);
         if left_msat < DEPLETED_MSAT {
             self.channels[htlc.outgoing].depleted_s.push(htlc.at_s);
         }
@@ -267,28 +273,26 @@ impl RoutingNode {
 impl StateSource for RoutingNode {
     async fn state(&mut self, now_s: u64) -> Result<(Arc<Rules>, NodeState), String> {
         self.blank.node.now = now_s.cast_signed();
-        Ok((Arc::clone(&self.rules), self.snapshot(now_s)))
+        let state = self.snapshot(now_s);
+        self.demand = self.fee_manager.read(&self.history, &state);
+        Ok((Arc::clone(&self.rules), state))
     }
 
-    fn sales_sat(&mut self) -> BTreeMap<u64, u64> {
-        let since_s = self.blank.node.now.unsigned_abs() - u64::from(SALES_DAYS) * DAY_S;
-        let mut sales_sat = BTreeMap::new();
-        for forward in self.forwards_since(since_s) {
-            *sales_sat.entry(forward.chan_id_out).or_default() +=
-                forward.amt_out_sat.unsigned_abs();
-        }
-        sales_sat
+    fn demand(&mut self) -> Option<Arc<NodeDemand>> {
+        Some(Arc::clone(&self.demand))
     }
 
     fn income_msat(&mut self, now_s: u64) -> Option<u64> {
         Some(self.fees_since_msat(now_s - INCOME_DAYS * DAY_S))
     }
 
-    fn decide_fees(&mut self, _: &Rules, state: &NodeState) -> FeePolicies {
-        if self.are_fees_due {
-            self.decided_fees = self.new_policies(state);
+    fn decide_fees(&mut self, rules: &Rules, state: &NodeState, costs: &RefillCosts) -> Fees {
+        if !self.are_fees_due {
+            return self.fee_manager.unchanged();
         }
-        self.decided_fees.clone()
+        let fees = self.fee_manager.decide(rules, state, costs);
+        self.decided_fees.clone_from(&fees.policies);
+        fees
     }
 
     async fn quotes(&mut self, need: &Need) -> Vec<Result<Quote, Reason>> {

@@ -54,8 +54,8 @@ pub enum Fees {
     Never,
     /// In every pass, and also without an agent.
     Always,
-    /// In one pass a day. The learner keeps a rate for that long, so more would change nothing.
-    Daily,
+    /// In two passes a day, which is the agent's gossip limit.
+    TwiceDaily,
 }
 
 #[derive(Clone, Copy)]
@@ -200,7 +200,7 @@ impl Round for AgentRound<'_, '_> {
         run.node.are_fees_due = match manager.fees {
             Fees::Never => false,
             Fees::Always => true,
-            Fees::Daily => *now_s >= manager.fees_decided_s + DAY_S,
+            Fees::TwiceDaily => *now_s >= manager.fees_decided_s + DAY_S / 2,
         };
         if run.node.are_fees_due {
             manager.fees_decided_s = *now_s;

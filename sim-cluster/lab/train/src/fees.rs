@@ -1,14 +1,18 @@
 //! The fee rules of a simulated node, shared by B9 and B11. The fee history is kept in memory.
 
-use debal_fees::state::{Forward, Policy};
-use debal_fees::{Advice, Adviser, Ask, Fault, NodeState, Options, Rules, evaluate_advised};
-use debal_fees_learn::choose::Bounds;
+use crate::keeper::TERMS;
+use debal_fees::demand::{channel_state, failures, record_forward};
+use debal_fees::learned::{Curves, LearnedFees, Memory, RefillCosts};
+use debal_fees::state::{Channel, Forward, Policy};
+use debal_fees::{Fault, NodeState, Options, Rules, evaluate_advised};
+use debal_fees_learn::DAY_S;
 use debal_fees_learn::demand::Reign;
-use debal_fees_learn::learner::{Learner, Past, Verdict};
-use debal_fees_learn::span::{self, Sample, Span};
-use debal_fees_learn::supply::Inbound;
-use debal_keeper::pass::FeePolicies;
+use debal_fees_learn::span::{Sample, Span};
+use debal_fees_learn::traffic::{DemandModel, History, NodeDemand, RecordedHistory, Records};
+use debal_keeper::pass::Fees;
 use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::Arc;
 
 /// The file that `debal init` writes as `learned-fees.conf`.
 pub const LEARNED_FEES: &str = include_str!("../../../../agent/fees/examples/learned.conf");
@@ -22,102 +26,121 @@ pub fn compile(text: &str) -> Result<Rules, Fault> {
     Rules::compile(text, "the benchmark's rules", &mut no_files, Options::default())
 }
 
-/// The rates and balances that an agent has observed on one channel.
+/// What a node and its agent have recorded, apart from failed forwards.
 #[derive(Clone, Debug, Default)]
-pub struct ChannelRecord {
-    rates: Vec<Reign>,
-    /// Oldest first.
-    pub samples: Vec<Sample>,
+pub struct FeeHistory {
+    records: RecordedHistory,
+    /// By channel. The others are as old as the node's first forward.
+    opened_s: BTreeMap<u64, i64>,
+    first_forward_s: Option<i64>,
+    /// When the agent was installed.
+    first_sample_s: Option<i64>,
 }
 
-impl ChannelRecord {
+impl FeeHistory {
+    /// Records that a channel opens.
+    pub fn note_opening(&mut self, channel: u64, now_s: u64) {
+        self.opened_s.insert(channel, now_s.cast_signed());
+    }
+
+    /// Records a settled forward.
+    pub fn note_forward(&mut self, forward: &Forward) {
+        self.first_forward_s.get_or_insert(forward.timestamp);
+        record_forward(&mut self.records, forward);
+    }
+
     /// Records the rate that is in force from now on.
-    pub fn note_rate(&mut self, fee_ppm: u64, now_s: u64) {
+    pub fn note_rate(&mut self, channel: u64, fee_ppm: u64, now_s: u64) {
         let fee_ppm = u32::try_from(fee_ppm).unwrap_or(u32::MAX);
-        let now_s = now_s.cast_signed();
-        if let Some(last) = self.rates.last_mut() {
-            if last.fee_ppm == fee_ppm {
-                return;
-            }
-            last.span.to_s = now_s;
+        let rates = &mut self.records.channels.entry(channel).or_default().rates;
+        if rates.last().is_none_or(|last| last.fee_ppm != fee_ppm) {
+            let span = Span { from_s: now_s.cast_signed(), to_s: i64::MAX };
+            rates.push(Reign { span, fee_ppm });
         }
-        self.rates.push(Reign { span: Span { from_s: now_s, to_s: i64::MAX }, fee_ppm });
     }
 
     /// Records the local balance.
-    pub fn note_balance(&mut self, outbound_msat: u64, now_s: u64) {
-        self.samples.push(Sample { at_s: now_s.cast_signed(), outbound_msat, active: true });
+    pub fn note_balance(&mut self, channel: u64, outbound_msat: u64, now_s: u64) {
+        let at_s = now_s.cast_signed();
+        self.first_sample_s.get_or_insert(at_s);
+        let records = self.records.channels.entry(channel).or_default();
+        records.samples.push(Sample { at_s, outbound_msat, active: true });
     }
-}
 
-/// A node's fee history.
-pub struct FeeHistory<'a> {
     /// Oldest first.
-    pub forwards: &'a [Forward],
-    /// By channel.
-    pub channels: BTreeMap<u64, &'a ChannelRecord>,
-    /// Unix seconds.
-    pub now_s: u64,
+    #[must_use]
+    pub fn samples(&self, channel: u64) -> &[Sample] {
+        self.records.channels.get(&channel).map_or(&[], |records| &records.samples)
+    }
 }
 
-impl FeeHistory<'_> {
-    fn judge(&self, ask: &Ask) -> Option<Verdict> {
-        let learner = Learner {
-            bounds: Bounds {
-                min_ppm: ask.min_fee_ppm,
-                max_ppm: ask.max_fee_ppm,
-                ..Bounds::default()
-            },
-            least_forwards: ask.least_forwards as usize,
-            least_usable_s: (ask.least_hours * 3_600.0).ceil() as i64,
-            ..Learner::default()
-        };
-        let mut outgoing = Vec::new();
-        let mut incoming = Vec::new();
-        for forward in self.forwards {
-            if forward.chan_id_out == ask.chan_id {
-                outgoing.push(span::Forward {
-                    at_s: forward.timestamp,
-                    amount_msat: forward.amt_out_sat.unsigned_abs() * 1_000,
-                    fee_msat: forward.fee_msat.unwrap_or(0).unsigned_abs(),
-                });
-            } else if forward.chan_id_in == ask.chan_id {
-                incoming.push((forward.timestamp, forward.amt_in_sat.unsigned_abs() * 1_000));
-            }
-        }
-        let record = self.channels.get(&ask.chan_id)?;
-        let now_s = self.now_s.cast_signed();
-        let mut rates = record.rates.clone();
-        rates.last_mut()?.span.to_s = now_s;
-        let past = Past {
-            reigns: &rates,
-            forwards: &outgoing,
-            inbound: Inbound { capacity_msat: ask.capacity_sat * 1_000, incoming: &incoming },
-            samples: &record.samples,
-            now_s,
-        };
-        learner.judge(&past, ask.chan_id)
+/// A history, and the failed forwards of a state.
+struct WithFailures<'a> {
+    records: &'a RecordedHistory,
+    failures: RecordedHistory,
+}
+
+impl History for WithFailures<'_> {
+    type Error = Infallible;
+
+    fn records(&self, channel: u64, period: Span) -> Result<Records, Infallible> {
+        let mut records = self.records.records(channel, period)?;
+        records.failed = self.failures.records(channel, period)?.failed;
+        Ok(records)
     }
 
-    /// The policies that `rules` change. The simulated customers react to the rate only.
-    pub fn new_policies(&self, rules: &Rules, state: &NodeState) -> FeePolicies {
-        let decisions = evaluate_advised(rules, state, Some(self)).decisions;
+    fn failures_from_s(&self) -> i64 {
+        self.failures.failures_from_s
+    }
+}
+
+/// What an agent's fee manager keeps from pass to pass.
+#[derive(Clone, Debug, Default)]
+pub struct FeeManager {
+    model: DemandModel,
+    demand: Arc<NodeDemand>,
+    memory: Memory,
+    curves: Curves,
+}
+
+impl FeeManager {
+    /// Estimates the demand at the start of a pass.
+    pub fn read(&mut self, history: &FeeHistory, state: &NodeState) -> Arc<NodeDemand> {
+        let node = &state.node;
+        let week_ago_s = node.now - i64::from(TERMS.demand_days) * DAY_S;
+        let installed_s = history.first_sample_s.unwrap_or(node.now);
+        let running_s = history.first_forward_s.unwrap_or(node.now).min(installed_s);
+        let model_state = |channel: &Channel| {
+            let mut state = channel_state(node, channel, 0, running_s);
+            state.opened_s = Some(*history.opened_s.get(&channel.chan_id).unwrap_or(&running_s));
+            state
+        };
+        let channels: Vec<_> = state.channels.iter().map(model_state).collect();
+        let failures = failures(node, week_ago_s.max(installed_s));
+        let history = WithFailures { records: &history.records, failures };
+        let Ok(demand) = self.model.estimate(&channels, &history, node.now);
+        self.demand = Arc::new(demand);
+        Arc::clone(&self.demand)
+    }
+
+    /// The fees of a pass that changes none.
+    #[must_use]
+    pub fn unchanged(&self) -> Fees {
+        Fees { curves: self.curves.clone(), ..Fees::default() }
+    }
+
+    /// Runs the rules on the state that was last read. The simulated customers react to the rate
+    /// only.
+    pub fn decide(&mut self, rules: &Rules, state: &NodeState, costs: &RefillCosts) -> Fees {
+        let learned = LearnedFees::new(rules, state, &self.demand, &self.memory, costs);
+        let decisions = evaluate_advised(rules, state, Some(&learned)).decisions;
         let changed =
             decisions.into_iter().zip(&state.channels).filter_map(|(decision, channel)| {
                 let fee_ppm = i64::try_from(decision.update?.fee_ppm).ok()?;
                 Some((channel.chan_id, Policy { fee_ppm, ..channel.local_policy }))
             });
-        changed.collect()
-    }
-}
-
-impl Adviser for FeeHistory<'_> {
-    fn advise(&self, ask: &Ask) -> Advice {
-        let why = String::new();
-        match self.judge(ask) {
-            None | Some(Verdict::Young { .. }) => Advice::Fallback { why },
-            Some(Verdict::Held { .. }) => Advice::Fee { fee_ppm: ask.present_ppm, why },
-            Some(Verdict::Chosen { choice, .. }) => Advice::Fee { fee_ppm: choice.fee_ppm, why },
-        }
+        self.memory.starts.extend(learned.new_starts);
+        self.curves = learned.curves;
+        Fees { policies: changed.collect(), curves: self.curves.clone() }
     }
 }

@@ -4,11 +4,12 @@
 //! forwards: a pass must never make it list a whole week again.
 
 use super::signed;
-use debal_cln::Cln;
+use debal_cln::{Channel, Cln};
 use debal_fees::state::FailedForward;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
-/// BOLT 4's temporary_channel_failure: what the node says for want of balance or of HTLC slots.
+/// BOLT 4's temporary_channel_failure: what the node says for want of balance, but also for an
+/// HTLC outside the channel's limits and for an offline peer.
 /// What failed further on, or for its fee or its expiry, lacked nothing here.
 const NO_BALANCE: u32 = 0x1007;
 /// Failures cost their sender nothing; beyond so many (24 MB) the oldest go.
@@ -16,8 +17,43 @@ const KEPT_MAX: usize = 1_000_000;
 /// Ten million forwards. The next pass goes on from there.
 const PAGES_MAX: usize = 5_000;
 
+/// A channel at one reading.
+#[derive(Clone, Copy, Debug)]
+struct Observed {
+    is_connected: bool,
+    spendable_msat: u64,
+    min_htlc_msat: u64,
+    max_htlc_msat: u64,
+}
+
+impl Observed {
+    fn new(channel: &Channel) -> Self {
+        let outgoing = channel.pending.iter().filter(|htlc| !htlc.incoming);
+        let held_msat = outgoing.map(|htlc| htlc.amount_msat).fold(0, u64::saturating_add);
+        // The opener also keeps the fee of the next commitment, at a higher fee rate.
+        let margin_msat = if channel.initiator { channel.capacity_msat / 100 } else { 0 };
+        let kept_msat =
+            held_msat.saturating_add(channel.reserves_msat.0).saturating_add(margin_msat);
+        Self {
+            is_connected: channel.active,
+            spendable_msat: channel.ours_msat.saturating_sub(kept_msat),
+            min_htlc_msat: channel.our_policy.min_htlc_msat,
+            max_htlc_msat: channel.our_policy.max_htlc_msat,
+        }
+    }
+
+    /// Whether nothing but the balance stood in the way of an HTLC.
+    fn lacks_balance(&self, amount_msat: u64) -> bool {
+        self.is_connected
+            && (self.min_htlc_msat..=self.max_htlc_msat).contains(&amount_msat)
+            && amount_msat > self.spendable_msat
+    }
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Missed {
+    /// The channels at the last reading.
+    observed: BTreeMap<u64, Observed>,
     /// The longest window that was asked for.
     window_s: i64,
     /// The node's number of the last forward that was read.
@@ -30,17 +66,28 @@ impl Missed {
     pub(super) async fn within(
         &mut self,
         cln: &Cln,
+        channels: &[Channel],
         window_s: i64,
         now_s: i64,
     ) -> debal_cln::Result<Vec<FailedForward>> {
         let from_s = now_s.saturating_sub(window_s).max(0);
         if window_s > self.window_s {
             let last = cln.refused_before(from_s.unsigned_abs()).await?;
-            *self = Self { window_s, last, kept: VecDeque::new() };
+            *self = Self { window_s, last, ..Self::default() };
         }
+        let observed: BTreeMap<u64, Observed> =
+            channels.iter().map(|channel| (channel.channel_id, Observed::new(channel))).collect();
+        // The failure happened between the two readings. An id that neither has is a former one.
+        let lacked_balance = |forward: &&debal_cln::Forward| {
+            let readings = [&self.observed, &observed].map(|all| all.get(&forward.channel_out));
+            let mut known = readings.into_iter().flatten().peekable();
+            forward.fail_code == Some(NO_BALANCE)
+                && (known.peek().is_none()
+                    || known.any(|channel| channel.lacks_balance(forward.amount_out_msat)))
+        };
         for _ in 0..PAGES_MAX {
             let page = cln.refused_after(self.last).await?;
-            let missed = page.forwards.iter().filter(|it| it.fail_code == Some(NO_BALANCE));
+            let missed = page.forwards.iter().filter(lacked_balance);
             self.kept.extend(missed.map(|forward| FailedForward {
                 timestamp: signed(forward.at_ns / 1_000_000_000),
                 chan_id_out: forward.channel_out,
@@ -52,6 +99,7 @@ impl Missed {
                 break;
             }
         }
+        self.observed = observed;
         let oldest_s = now_s.saturating_sub(self.window_s);
         self.kept.retain(|it| it.timestamp >= oldest_s);
         Ok(self

@@ -33,6 +33,7 @@ pub struct ClnNode {
     own: String,
     /// When each channel came into use, by the last look.
     in_use_s: Mutex<BTreeMap<u64, u64>>,
+    permanent_ids: Mutex<BTreeMap<u64, String>>,
     remarks: Mutex<Vec<String>>,
     missed: tokio::sync::Mutex<missed::Missed>,
 }
@@ -48,6 +49,7 @@ impl ClnNode {
             cln,
             own,
             in_use_s: Mutex::default(),
+            permanent_ids: Mutex::default(),
             remarks: Mutex::default(),
             missed: Default::default(),
         })
@@ -105,7 +107,7 @@ impl ClnNode {
             transactions: Vec::new(),
             peers: self.peers(channels, needs).await?,
             forwards: Vec::new(),
-            failed_forwards: self.failed(needs, now_s).await?,
+            failed_forwards: self.failed(channels, needs, now_s).await?,
             lacks: [Lack::InboundFees, Lack::TimeLockDelta, Lack::Switch].into(),
         })
     }
@@ -153,11 +155,16 @@ impl ClnNode {
         Ok(Some(others.map(of).collect()))
     }
 
-    async fn failed(&self, needs: &Needs, now_s: i64) -> Result<Vec<FailedForward>, NodeError> {
+    async fn failed(
+        &self,
+        channels: &[debal_cln::Channel],
+        needs: &Needs,
+        now_s: i64,
+    ) -> Result<Vec<FailedForward>, NodeError> {
         if needs.failed_s == 0 {
             return Ok(Vec::new());
         }
-        Ok(self.missed.lock().await.within(&self.cln, needs.failed_s, now_s).await?)
+        Ok(self.missed.lock().await.within(&self.cln, channels, needs.failed_s, now_s).await?)
     }
 
     async fn channel(
@@ -275,7 +282,8 @@ impl FeeNode for ClnNode {
 
     async fn state(&self, now_s: i64, needs: &Needs) -> Result<NodeState, NodeError> {
         let identity = self.cln.get_info().await?;
-        let listed = self.cln.list_channels().await?;
+        let (listed, permanent_ids) = self.cln.list_channels_with_permanent_ids().await?;
+        *self.permanent_ids.lock().unwrap_or_else(PoisonError::into_inner) = permanent_ids;
         let version = identity.version;
         let node = self.node(identity, &listed, needs, now_s).await?;
         let mut channels = Vec::with_capacity(listed.len());
@@ -334,6 +342,10 @@ impl FeeNode for ClnNode {
             }
         }
         Ok(None)
+    }
+
+    fn permanent_ids(&self) -> BTreeMap<u64, String> {
+        self.permanent_ids.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     fn key(&self) -> Option<String> {

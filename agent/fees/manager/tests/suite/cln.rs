@@ -69,7 +69,7 @@ async fn a_state_from_msat_holds_what_rules_count_in_sat() {
         // Too little here, refused for its fee, failed further on: only the first lacked balance.
         let failed = [("local_failed", 4_103), ("local_failed", 4_108), ("failed", 0)];
         for (number, (status, code)) in (3..).zip(failed) {
-            node.settle(number, 1_719_999_003, 50_000_000, 51_000);
+            node.settle(number, 1_719_999_003, 500_000_000, 51_000);
             let forward = node.forwards.get_mut(&number).unwrap();
             (forward["status"], forward["failcode"]) = (status.into(), code.into());
         }
@@ -344,7 +344,7 @@ async fn failed_forwards_are_read_once_and_leave_with_their_window() {
     let refuse = |numbers: std::ops::Range<u64>, ago_s: u64| {
         world.fake.with(|node| {
             for number in numbers {
-                node.settle(number, NOW_S.unsigned_abs() - ago_s, 50_000_000, 0);
+                node.settle(number, NOW_S.unsigned_abs() - ago_s, 500_000_000, 0);
                 let forward = node.forwards.get_mut(&number).unwrap();
                 (forward["status"], forward["failcode"]) = ("local_failed".into(), 4_103.into());
             }
@@ -364,6 +364,45 @@ async fn failed_forwards_are_read_once_and_leave_with_their_window() {
     assert_eq!(world.fake.count("listforwards"), 1);
     assert_eq!(failed(3_600, NOW_S + 1_000).await, 2);
     assert_eq!(failed(7_200, NOW_S + 1_000).await, 2_512, "a longer window reads further back");
+}
+
+#[tokio::test]
+async fn only_a_failure_for_lack_of_balance_counts() {
+    let world = World::new().await;
+    // Below the smallest HTLC, within the balance, above it, and above the largest HTLC.
+    let amounts_msat = [1, 50_000_000, 500_000_000, 995_000_000];
+    world.fake.with(|node| {
+        for (number, amount_msat) in (10..).zip(amounts_msat) {
+            node.settle(number, NOW_S.unsigned_abs() - 10, amount_msat, 0);
+            let forward = node.forwards.get_mut(&number).unwrap();
+            forward["status"] = "local_failed".into();
+            forward["failcode"] = 4_103.into();
+        }
+    });
+    let needs = Needs { failed_s: 3_600, ..Needs::default() };
+    let state = world.manager().snapshot(NOW_S, &needs).await.unwrap();
+    let failed = state.node.failed_forwards.iter().map(|failure| failure.amt_msat);
+    assert_eq!(failed.collect::<Vec<_>>(), [500_000_000]);
+}
+
+#[tokio::test]
+async fn forwards_and_the_start_of_learning_follow_a_splice() {
+    let world = World::new().await;
+    world.fake.with(|node| node.settle(1, NOW_S.unsigned_abs() - 10, 50_000_000, 5_000));
+    let rules = "[default]\nstrategy = revenue_max\nlearning_enabled = true\n";
+    let needs = Needs { forwards_s: 86_400, ..Needs::default() };
+    let sold_by = async |now_s| {
+        let state = world.manager().snapshot(now_s, &needs).await.unwrap();
+        let id = state.node.forwards[0].chan_id_out;
+        state.channels.iter().position(|channel| channel.chan_id == id).unwrap()
+    };
+    let place = sold_by(NOW_S).await;
+    let before = world.apply(rules, NOW_S).await.channels.remove(place);
+    world.fake.with(|node| node.splice(place, "900x1x0"));
+    assert_eq!(sold_by(NOW_S + 60).await, place);
+    let after = world.apply(rules, NOW_S + 60).await.channels.remove(place);
+    assert_ne!(before.chan_id, after.chan_id);
+    assert_eq!(before.notes, after.notes);
 }
 
 #[tokio::test]

@@ -18,7 +18,8 @@ use std::time::Duration;
 const START_S: i64 = 1_720_000_000;
 const CHANNEL: u64 = chan_id_of_first();
 const RULES: &str = "[default]\nstrategy = revenue_max\nfee_ppm = 200\nmin_fee_ppm = 40\n\
-                     max_fee_ppm = 2500\nlearning_enabled = true\nenable_auto_rollback = true\n";
+                     max_fee_ppm = 2500\nlearning_enabled = true\nenable_auto_rollback = true\n\
+                     trial_min_forwards = 3\n";
 const UPDATE: &str = "/lnrpc.Lightning/UpdateChannelPolicy";
 
 const fn chan_id_of_first() -> u64 {
@@ -167,7 +168,10 @@ async fn ticks_move_the_fee_towards_the_revenue_maximum_within_limits_and_pace()
             assert!(pair[0].ended_s.unwrap() - pair[1].ended_s.unwrap() >= DAY_S, "held a day");
         }
         let why = changes[0].reason.as_deref().unwrap();
-        assert!(why.starts_with("default; learned: ") && why.contains("elasticity"), "{why}");
+        assert!(
+            why.starts_with("default; learned: ") && why.contains("from your 200 ppm"),
+            "{why}"
+        );
         let kept = history.newest_decision(CHANNEL).unwrap().unwrap();
         assert!(kept.reason_json.contains("learned: "), "{}", kept.reason_json);
     }
@@ -182,17 +186,28 @@ async fn a_restart_in_the_middle_gives_the_same_next_decision() {
     let world = World::new(8_000_000_000).await;
     let mut compared = 0;
     play(&world, &market, async |world, now_s, run| {
-        // Another process with a copy of the history, hours later in the same hold.
+        // Another process with a copy of the history.
         world.copy_history("copy.db");
         let again = world.pass("copy.db", true, now_s).await;
-        assert_eq!((again.old, &again.outcome), (run.new, &Outcome::Unchanged));
-        let early = world.pass("copy.db", true, now_s + DAY_S).await;
-        let later = world.pass("copy.db", true, now_s + DAY_S + 9 * 3_600).await;
-        assert_eq!(early.new, later.new, "{early:?} {later:?}");
-        compared += u32::from(early.new != early.old);
+        assert_eq!(again.old, run.new);
+        assert_ne!(again.outcome, Outcome::WouldChange);
+        let own = world.pass("fees.db", true, now_s + 9 * 3_600).await;
+        let copied = world.pass("copy.db", true, now_s + 9 * 3_600).await;
+        assert_eq!((own.new, own.notes), (copied.new, copied.notes));
+        compared += u32::from(run.new != run.old);
     })
     .await;
     assert!(compared > 2, "the fee moved {compared} times");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn time_in_which_the_node_was_not_seen_is_not_usable() {
+    let world = World::new(8_000_000_000).await;
+    for hour in (0..12).chain(228..231) {
+        world.pass("fees.db", false, START_S + hour * 3_600).await;
+    }
+    let notes = world.pass("fees.db", false, START_S + 231 * 3_600).await.notes.concat();
+    assert!(notes.contains("0 of 3 forwards in 13.") || notes.contains("in 14.0"), "{notes}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

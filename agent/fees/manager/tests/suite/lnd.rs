@@ -265,10 +265,10 @@ async fn a_pass_in_which_nothing_happened_leaves_next_to_nothing_behind() {
     world.apply(RULES, false, NOW_S + 4_000).await;
     assert_eq!(kept(), (2, 0), "a balance that moved");
     world.apply(RULES, false, NOW_S + 86_400).await;
-    assert_eq!(kept(), (2, 86_400), "once a day");
+    assert_eq!(kept(), (4, 86_400), "once a day; two samples mark the day without a pass");
     let other = RULES.replace("static", "ignore");
     world.apply(&other, false, NOW_S + 86_401).await;
-    assert_eq!(kept(), (2, 86_401), "another strategy");
+    assert_eq!(kept(), (4, 86_401), "another strategy");
     let state = world.history().newest_state().unwrap().unwrap();
     let state = debal_fees::NodeState::from_json(&state).unwrap();
     assert_eq!((state.channels.len(), state.node.forwards.len()), (3, 0));

@@ -20,9 +20,12 @@ use crate::payback;
 use crate::quote::RouteSearch;
 use crate::requests::{AnsweredRequest, Decisions};
 use crate::terms::Terms;
+use crate::value::purchases_since_s;
 use async_trait::async_trait;
 use choice::Chooser;
+use debal_fees::learned::{Curves, RefillCosts};
 use debal_fees::{NodeState, Rules};
+use debal_fees_learn::traffic::NodeDemand;
 use debal_liquidity::{
     Book, Method, Need, Outcome, PROPOSAL_TTL_S, Policy, Proposal, Quote, Reason, Spent,
 };
@@ -42,6 +45,8 @@ pub struct Inputs<'a> {
     pub rules: &'a Rules,
     /// The policies, and the recent settled and failed forwards.
     pub state: NodeState,
+    /// See [`crate::StateSource::demand`].
+    pub demand: Option<Arc<NodeDemand>>,
     /// See [`crate::StateSource::times_to_depletion`].
     pub times_to_depletion: BTreeMap<u64, Duration>,
     /// See [`crate::StateSource::sales_sat`].
@@ -70,6 +75,7 @@ impl<'a> Inputs<'a> {
             node,
             rules,
             state,
+            demand: None,
             times_to_depletion: BTreeMap::new(),
             sales_sat: BTreeMap::new(),
             income_msat: None,
@@ -86,13 +92,22 @@ impl<'a> Inputs<'a> {
 /// New fee policies, by channel.
 pub type FeePolicies = BTreeMap<u64, debal_fees::state::Policy>;
 
+/// The fees after a pass.
+#[derive(Clone, Debug, Default)]
+pub struct Fees {
+    /// The policies that change.
+    pub policies: FeePolicies,
+    /// The learned rates at other balances.
+    pub curves: Curves,
+}
+
 /// The parts of a decision that have state of their own. They change nothing on the node.
 #[async_trait(?Send)]
 pub trait Advisers {
     /// The policies that will be set after this pass: those of the rules and the fee learner, as
     /// far as gossip limits and approvals allow.
-    fn fees(&mut self, _rules: &Rules, _state: &NodeState) -> FeePolicies {
-        FeePolicies::new()
+    fn fees(&mut self, _rules: &Rules, _state: &NodeState, _costs: &RefillCosts) -> Fees {
+        Fees::default()
     }
 
     /// The quotes for a need beside those of the route search, or the reasons for not quoting.
@@ -200,7 +215,9 @@ async fn decide(
 ) -> Result<(Decision, Explanation), KeeperError> {
     let Context { terms, policy, advisor, book, channel_ids } = context;
     let Inputs { node, rules, .. } = inputs;
-    let fees = advisers.fees(rules, &inputs.state);
+    let since_s = purchases_since_s(terms, &policy, node.now_s);
+    let costs = refill_costs(&inputs.state, &book, &channel_ids, since_s);
+    let Fees { policies: fees, mut curves } = advisers.fees(rules, &inputs.state, &costs);
     // Liquidity is sold after this pass, and so at the new policies.
     for channel in &mut inputs.state.channels {
         if let Some(policy) = fees.get(&channel.chan_id) {
@@ -210,9 +227,10 @@ async fn decide(
         channel.fee_trials.clear();
     }
 
-    use_current_ids(&mut inputs, &channel_ids);
+    use_current_ids(&mut inputs, &mut curves, &channel_ids);
     let stuck = inputs.stuck_htlcs.iter().map(|htlc| htlc.channel).collect();
-    let mut survey = Survey::new(terms, policy, node, (rules, &inputs.state), book, stuck);
+    let mut survey = Survey::new(terms, policy, node, (rules, &inputs.state), book, stuck)
+        .with_history(inputs.demand, &curves);
     survey.advisor = advisor;
     survey.sales_sat = inputs.sales_sat;
     survey.find_requests(&inputs.times_to_depletion);
@@ -258,10 +276,26 @@ async fn decide(
     Ok((decision, Explanation { verdicts, grounds, requests, cycles_expected }))
 }
 
+/// The fee learner's view of the book, under the node's own ids.
+fn refill_costs(state: &NodeState, book: &Book, ids: &ChannelIds, since_s: u64) -> RefillCosts {
+    let cost = |channel: &debal_fees::state::Channel| {
+        let ppm = book.highest_paid_ppm(ids.current(channel.chan_id), since_s);
+        (channel.chan_id, u32::try_from(ppm).unwrap_or(u32::MAX))
+    };
+    state.channels.iter().map(cost).collect()
+}
+
 /// Counts forwards under an alias or an earlier id for the channel's current id. The fee rules keep
 /// the node's own ids, under which their history is stored.
-fn use_current_ids(inputs: &mut Inputs<'_>, ids: &ChannelIds) {
+fn use_current_ids(inputs: &mut Inputs<'_>, curves: &mut Curves, ids: &ChannelIds) {
     let state = &mut inputs.state;
+    for channel in &state.channels {
+        if let Some(confirmed_id) = channel.switches.confirmed_id
+            && let Some(curve) = curves.get(&channel.chan_id)
+        {
+            curves.insert(confirmed_id, *curve);
+        }
+    }
     rename(state, &inputs.node.channels.iter().map(|channel| channel.id).collect());
     for forward in &mut state.node.forwards {
         forward.chan_id_in = ids.current(forward.chan_id_in);

@@ -8,10 +8,10 @@ mod curve;
 mod tests;
 
 use crate::judge::{Survey, signed};
-use crate::terms::part;
+use crate::terms::{Terms, part};
 use curve::{Claim, Claims, Curve};
 use debal_fees::NodeState;
-use debal_liquidity::{ChannelState, Origin};
+use debal_liquidity::{ChannelState, Origin, Policy};
 use std::collections::BTreeMap;
 
 /// The share of a channel's fee rate that its local balance is worth without any demand.
@@ -24,11 +24,16 @@ const LEVELS: u64 = 20;
 const HOUR_S: u64 = 3_600;
 const DAY_S: i64 = 86_400;
 
+/// The price of a purchase counts from this time on.
+pub(crate) fn purchases_since_s(terms: &Terms, policy: &Policy, now_s: u64) -> u64 {
+    now_s.saturating_sub((u64::from(terms.horizon_h) * HOUR_S).max(policy.cooldown_s))
+}
+
 /// The valuation of one channel.
 #[derive(Clone, Debug)]
 pub(crate) struct ChannelValue {
     curve: Curve,
-    /// The same, but a recent price does not count beyond the credible demand. It is never higher.
+    /// The same without what customers have not shown that they pay. It is never higher.
     bid_curve: Curve,
     /// The least that other members are charged, even where we would gain inbound capacity.
     least_ask_ppm: u64,
@@ -78,7 +83,7 @@ impl ChannelValue {
     pub(crate) fn prices(&self, local_sat: u64) -> Prices {
         let last_ppm = u64::try_from(self.curve.ppm_at(local_sat.saturating_sub(1))).unwrap_or(0);
         Prices {
-            value_ppm: self.curve.ppm_at(local_sat),
+            value_ppm: self.bid_curve.ppm_at(local_sat),
             ask_ppm: last_ppm.max(self.least_ask_ppm),
         }
     }
@@ -128,6 +133,10 @@ impl InboundRates {
         Self { by_channel, net_inflow_msat, typical_ppm }
     }
 
+    pub(crate) fn earned_ppm(&self, id: u64) -> u64 {
+        self.by_channel.get(&id).copied().unwrap_or(0)
+    }
+
     fn daily_inflow_msat(&self, id: u64) -> u64 {
         self.net_inflow_msat.get(&id).map_or(0, |msat| u64::try_from(*msat).unwrap_or(0))
     }
@@ -137,7 +146,7 @@ impl Survey<'_> {
     pub(crate) fn appraise(&self, channel: &ChannelState) -> Result<ChannelValue, String> {
         let ChannelState { id, capacity_sat, .. } = *channel;
         let target_sat = self.target_sat(channel);
-        let demand = self.observed_demand(id);
+        let demand = self.expected_demand(id);
         let horizon_h = u64::from(self.terms.horizon_h);
         let within_horizon_sat =
             |msat_per_day: u64| msat_per_day.saturating_mul(horizon_h).div_ceil(24_000);
@@ -157,8 +166,7 @@ impl Survey<'_> {
         for claim in &mut claims.outbound {
             claim.up_to_sat = claim.up_to_sat.min(credible_sat);
         }
-        let earned_ppm = self.inbound.by_channel.get(&id).copied().unwrap_or(0);
-        claims.inbound.push(Claim { up_to_sat: inflow_sat, ppm: earned_ppm });
+        claims.inbound.push(Claim { up_to_sat: inflow_sat, ppm: self.inbound.earned_ppm(id) });
 
         // A week without forwards does not show that a side is worthless. The operator can
         // declare a surplus worthless, by setting a target.
@@ -184,16 +192,18 @@ impl Survey<'_> {
         let claimed_below_sat =
             if paid_ppm > 0 { capacity_sat } else { earning_sat.max(target_sat) };
         let least_ask_ppm = if surplus_is_free { 0 } else { least_ppm };
-        let curve_with_paid_price = |up_to_sat: u64| {
-            let mut claims = claims.clone();
-            if paid_ppm > 0 {
-                claims.paid.push(Claim { up_to_sat, ppm: paid_ppm });
-            }
-            Curve::new(capacity_sat, &claims)
-        };
+        let mut bids = claims.clone();
+        for claim in &mut bids.outbound {
+            claim.ppm = claim.ppm.min(self.highest_bid_ppm(id, claim.up_to_sat, least_ppm)?);
+        }
+        if paid_ppm > 0 {
+            claims.paid.push(Claim { up_to_sat: capacity_sat, ppm: paid_ppm });
+            let ppm = paid_ppm.min(self.proven_rate_ppm(id).unwrap_or(0));
+            bids.paid.push(Claim { up_to_sat: credible_sat, ppm });
+        }
         Ok(ChannelValue {
-            curve: curve_with_paid_price(capacity_sat),
-            bid_curve: curve_with_paid_price(credible_sat),
+            curve: Curve::new(capacity_sat, &claims),
+            bid_curve: Curve::new(capacity_sat, &bids),
             least_ask_ppm,
             bought_below_sat,
             claimed_below_sat,
@@ -201,20 +211,25 @@ impl Survey<'_> {
         })
     }
 
+    /// The most that a bid may count on for the balance up to `up_to_sat`.
+    fn highest_bid_ppm(&self, id: u64, up_to_sat: u64, least_ppm: u64) -> Result<u64, String> {
+        Ok(match self.proven_rate_ppm(id) {
+            None if self.stays_disabled(id) => 0,
+            None => least_ppm,
+            Some(proven_ppm) if self.discounts.ppm(id) == 0 => proven_ppm,
+            Some(proven_ppm) => {
+                let fee_ppm = self.fee_ppm_at(id, up_to_sat.saturating_sub(1))?;
+                proven_ppm.min(self.net_rate_ppm(id, fee_ppm))
+            }
+        })
+    }
+
     /// The highest rate that a refill has cost within the horizon or the cooldown.
     fn recently_paid_ppm(&self, channel: &ChannelState) -> u64 {
-        let memory_s = (u64::from(self.terms.horizon_h) * HOUR_S).max(self.policy.cooldown_s);
-        let since_s = self.look.now_s.saturating_sub(memory_s);
+        let since_s = purchases_since_s(self.terms, &self.policy, self.look.now_s);
         // The peer chooses which of its channels a refill arrives on.
         let parallel = self.look.channels.iter().filter(|other| other.peer == channel.peer);
         parallel.map(|other| self.book.highest_paid_ppm(other.id, since_s)).max().unwrap_or(0)
-    }
-
-    /// The amount of the forwards that are known to have left through a channel.
-    fn settled_sat(&self, id: u64) -> u64 {
-        let sent_msat = self.valuation.activity(id, self.terms.demand_days).sent_msat;
-        let recent_sat = sent_msat.into_iter().fold(0, u64::saturating_add) / 1_000;
-        recent_sat.max(self.sales_sat.get(&id).copied().unwrap_or(0))
     }
 
     /// The requests that the learned policy would make at each balance, if it decides.

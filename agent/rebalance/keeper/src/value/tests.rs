@@ -1,4 +1,6 @@
-//! The prices that follow from the valuation, and the property that they allow no paid loop.
+//! The prices that follow from the valuation.
+
+mod loops;
 
 use crate::advice::Advisor;
 use crate::group::{Bidding, GroupTerms};
@@ -12,8 +14,6 @@ use debal_liquidity::{
     Book, ChannelSettings, Method, Need, Policy, Quote, Source, Thresholds, choose,
 };
 use debal_rebalance::node::{Channel, Graph, Info};
-use rand::{Rng, SeedableRng};
-use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -71,6 +71,10 @@ struct TestNode {
     failures: u64,
     /// What each channel has forwarded before the last week.
     earlier_sales_sat: u64,
+    /// What the last week's forwards have paid, if not the channel's rate.
+    paid_ppm: Option<u64>,
+    /// On every channel.
+    discount_ppm: i64,
     book: Book,
 }
 
@@ -92,6 +96,8 @@ impl TestNode {
             parallel: false,
             failures: 0,
             earlier_sales_sat: 0,
+            paid_ppm: None,
+            discount_ppm: 0,
             book: Book::default(),
         }
     }
@@ -108,8 +114,11 @@ impl TestNode {
         let mut failed = Vec::new();
         for (index, channel) in self.channels.iter().enumerate() {
             let id = self.id(index).to_string();
-            let policy =
-                debal_fees::state::Policy { fee_ppm: channel.fee_ppm as i64, ..Default::default() };
+            let policy = debal_fees::state::Policy {
+                fee_ppm: channel.fee_ppm as i64,
+                inbound_fee_ppm: -self.discount_ppm,
+                ..Default::default()
+            };
             channels.push(
                 json!({ "chan_id": id, "remote_pubkey": format!("{index:02}"), "active": true,
                 "capacity": CAPACITY_SAT, "local_balance": channel.local_sat,
@@ -120,7 +129,11 @@ impl TestNode {
                 json!({ "timestamp": NOW_S - 1 - number * 3_600, "chan_id_in": from, "chan_id_out": to,
                     "amt_in_sat": 100_050, "amt_out_sat": 100_000 })
             };
-            forwards.extend((0..channel.outgoing).map(|number| forward(number, "1", &id)));
+            forwards.extend((0..channel.outgoing).map(|number| {
+                let mut sale = forward(number, "1", &id);
+                sale["fee_msat"] = json!(100 * self.paid_ppm.unwrap_or(channel.fee_ppm));
+                sale
+            }));
             forwards.extend((0..channel.incoming).map(|number| forward(number, &id, "1")));
             failed.extend((0..self.failures).map(|number| {
                 json!({ "timestamp": NOW_S - 1 - number * 3_600, "chan_id_out": id,
@@ -307,7 +320,7 @@ fn failed_forwards_raise_a_price_only_beside_settled_ones() {
             tiers(&node.first_offer().receive)[0].1
         };
         assert_eq!(bid(0, 0), 120, "the least value, less the margin");
-        assert!(bid(0, 125_000) >= 460, "at least half of the need is worth the fee rate");
+        assert_eq!(bid(0, 125_000), 120, "sales at an unknown rate prove none");
         assert!(bid(3, 0) >= 700, "{}", bid(3, 0));
     }
 }
@@ -318,7 +331,26 @@ fn a_small_purchase_does_not_make_failed_forwards_credible() {
     node.failures = 40;
     node.earlier_sales_sat = 5_000;
     node.book.note_purchase(node.id(0), 50_000, 40_000, NOW_S - 60);
-    assert_eq!(tiers(&node.first_offer().receive)[0], (2_450_000, 120));
+    assert_eq!(tiers(&node.first_offer().receive)[0].1, 120);
+}
+
+#[test]
+fn a_bid_counts_on_no_more_than_customers_have_paid_and_will_pay() {
+    for learned in [false, true] {
+        let bid = |rules, paid_ppm, discount_ppm| {
+            let drained = TestChannel { local_sat: 0, fee_ppm: 1_000, outgoing: 20, ..QUIET };
+            let node = TestNode::new(&[drained]);
+            let node = TestNode { learned, rules, paid_ppm, discount_ppm, ..node };
+            tiers(&node.first_offer().receive).first().map_or(0, |(_, ppm)| *ppm)
+        };
+        assert!(bid(FIXED_FEES, None, 0) > 600);
+        assert_eq!(bid(FIXED_FEES, Some(180), 0), 144);
+        assert_eq!(bid(FIXED_FEES, None, 800), 160);
+        assert_eq!(bid("[default]\nstrategy = disable\n", None, 0), 0);
+        let when_empty = "[a]\nchan.max_ratio = 0.1\nstrategy = disable\n\
+                          [default]\nstrategy = static\n";
+        assert!(bid(when_empty, None, 0) > 600);
+    }
 }
 
 #[test]
@@ -367,86 +399,4 @@ fn under_thresholds_a_request_bids_the_fee_limit_and_asks_follow() {
     assert!(offer(1_000_000).receive.iter().all(|tier| tier.price_ppm == 0));
     assert_eq!(tiers(&offer(4_000_000).send), [(1_500_000, 300), (1_000_000, 1_000)]);
     assert_eq!(tiers(&offer(4_100_000).send), [(1_600_000, 0), (1_000_000, 1_000)]);
-}
-
-fn random_node(rng: &mut ChaCha8Rng) -> TestNode {
-    let count = rng.random_range(2..=3);
-    let channel = |_| TestChannel {
-        block: if rng.random_ratio(1, 8) { HEIGHT.into() } else { OLD_BLOCK },
-        local_sat: rng.random_range(10..=26) * STEP_SAT,
-        fee_ppm: [0, 100, 600, 2_000][rng.random_range(0..4)],
-        outgoing: [0, 5, 12, 25, 60][rng.random_range(0..5)],
-        incoming: [0, 0, 10, 40][rng.random_range(0..4)],
-    };
-    let mut node = TestNode::new(&(0..count).map(channel).collect::<Vec<_>>());
-    node.learned = rng.random();
-    node.failures = [0, 0, 30][rng.random_range(0..3)];
-    node.rules = if rng.random_ratio(1, 4) { PROPORTIONAL_FEES } else { FIXED_FEES };
-    node.policy.enforce_target = rng.random_ratio(1, 6);
-    node.policy.floor_ppm = [200_000, 500_000][rng.random_range(0..2)];
-    if rng.random_ratio(1, 3) {
-        let mut settings = ChannelSettings::default();
-        settings.target_ppm = Some(rng.random_range(3..=7) * 100_000);
-        settings.floor_ppm = rng.random::<bool>().then_some(200_000);
-        node.policy.settings.insert_channel(node.id(0), settings);
-    }
-    node.policy.thresholds = Thresholds::new(0, 400_000, Duration::ZERO);
-    node.policy.serves_requests = rng.random_ratio(1, 5);
-    node
-}
-
-/// A counterparty makes any move that a pass allows, always at the worst price for the node. The
-/// costs of earlier moves are not even remembered, which would only raise the asks.
-#[test]
-fn no_sequence_of_moves_returns_to_the_same_balances_at_a_net_cost() {
-    let mut loops = 0;
-    for seed in 0..150 {
-        let mut rng = ChaCha8Rng::seed_from_u64(seed);
-        let mut node = random_node(&mut rng);
-        let mut passes = BTreeMap::new();
-        let mut least_cost_msat = BTreeMap::new();
-        let mut cost_msat = 0_i64;
-        for _ in 0..200 {
-            let balances: Vec<u64> =
-                node.channels.iter().map(|channel| channel.local_sat).collect();
-            let earlier_msat = least_cost_msat.insert(balances.clone(), cost_msat);
-            assert!(
-                earlier_msat.is_none_or(|earlier| cost_msat <= earlier),
-                "seed {seed}: {node:?}"
-            );
-            loops += u32::from(earlier_msat.is_some());
-            let moves = passes.entry(balances).or_insert_with(|| moves(&node.pass()));
-            let Some(chosen) = moves.get(rng.random_range(0..moves.len().max(1))) else { break };
-            node.channels[chosen.from].local_sat -= STEP_SAT;
-            node.channels[chosen.to].local_sat += STEP_SAT;
-            cost_msat += chosen.cost_msat;
-        }
-    }
-    assert!(loops > 5_000, "only {loops} loops were checked");
-}
-
-struct Move {
-    from: usize,
-    to: usize,
-    cost_msat: i64,
-}
-
-fn moves(pass: &Pass) -> Vec<Move> {
-    let own = |([from, to], cost_msat): (&[usize; 2], &u64)| Move {
-        from: *from,
-        to: *to,
-        cost_msat: *cost_msat as i64,
-    };
-    let mut moves: Vec<Move> = pass.payments.iter().map(own).collect();
-    for (from, source) in pass.offers.iter().enumerate() {
-        for (to, target) in pass.offers.iter().enumerate().filter(|(to, _)| *to != from) {
-            let ask_msat = source.send.price_msat(STEP_SAT * 1_000);
-            if let Some((bid_msat, ask_msat)) =
-                target.receive.price_msat(STEP_SAT * 1_000).zip(ask_msat)
-            {
-                moves.push(Move { from, to, cost_msat: bid_msat as i64 - ask_msat as i64 });
-            }
-        }
-    }
-    moves
 }

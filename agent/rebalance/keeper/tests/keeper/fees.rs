@@ -2,9 +2,11 @@
 
 use super::{Mode, NOW, Past, StateSource, World, keeper, terms, why};
 use async_trait::async_trait;
+use debal_fees::learned::RefillCosts;
 use debal_fees::state::{FeeTrial, Policy};
 use debal_fees::{NodeState, Options, Rules};
-use debal_keeper::pass::FeePolicies;
+use debal_fees_learn::traffic::NodeDemand;
+use debal_keeper::pass::Fees;
 use std::sync::Arc;
 
 /// A learner that once tried 40 ppm on every channel, and may now choose another rate.
@@ -31,11 +33,15 @@ impl StateSource for Learner<'_> {
         Ok((Arc::new(rules.unwrap()), state))
     }
 
-    fn decide_fees(&mut self, _: &Rules, state: &NodeState) -> FeePolicies {
+    fn demand(&mut self) -> Option<Arc<NodeDemand>> {
+        self.past.demand()
+    }
+
+    fn decide_fees(&mut self, _: &Rules, state: &NodeState, _: &RefillCosts) -> Fees {
         let policies = state.channels.iter().filter_map(|channel| {
             Some((channel.chan_id, Policy { fee_ppm: self.new_ppm?, ..channel.local_policy }))
         });
-        policies.collect()
+        Fees { policies: policies.collect(), ..Fees::default() }
     }
 }
 

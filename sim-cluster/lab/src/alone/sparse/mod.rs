@@ -56,7 +56,7 @@ async fn run_seed(variant: Variant, seed: u64, options: &Options<'_>) -> Result<
             history_days: HISTORY_DAYS,
             days: options.days,
             every_h: options.every_h,
-            fees: if rules == LEARNED_FEES { Fees::Daily } else { Fees::Never },
+            fees: if rules == LEARNED_FEES { Fees::TwiceDaily } else { Fees::Never },
         };
         simulate(world.node(rules)?, &world, schedule, agent).await
     };

@@ -334,7 +334,7 @@ impl Customers for &World {
         if (now_s - NOW_S).is_multiple_of(DAY_S) {
             for (place, days) in self.lifetimes().enumerate() {
                 if days.start == day {
-                    node.set_open(place, true);
+                    node.open(place, now_s);
                 } else if days.end == day {
                     node.close(place, now_s);
                 }

@@ -12,7 +12,7 @@ use super::{Arm, DAY_S, Job};
 use crate::Error;
 use crate::b10::arm::{EPOCH_S, START_S, Tally, blank};
 use crate::b10::group::Run;
-use crate::b10::world::{World, key};
+use crate::b10::world::{World, channel, key};
 use crate::fees::LEARNED_FEES;
 use crate::keeper::{FIXED_FEES, policy};
 use debal_cycles::limits::KEPT_TURNS;
@@ -158,9 +158,9 @@ impl Simulation<'_> {
         world.members.iter().map(manager).collect()
     }
 
-    /// The learner keeps a rate for a day, so further passes of the rules would change nothing.
+    /// Fees change twice a day at most, which is the agent's gossip limit.
     const fn sets_fees(&self, now_s: u64) -> bool {
-        self.job.arm.learns_fees() && is_due(now_s, DAY_S)
+        self.job.arm.learns_fees() && is_due(now_s, ROUND_S)
     }
 
     /// The places of all members, in the order in which they act in this step.
@@ -326,7 +326,8 @@ impl Simulation<'_> {
 
     fn finish(&self, world: &World<'_>, cycles: &Tally) -> Month {
         let depleted = |arc: &usize| {
-            let samples = &self.traffic.histories.channels[*arc].samples;
+            let history = &self.traffic.histories.nodes[world.network.arcs[*arc].from];
+            let samples = history.fees.samples(channel(*arc).0);
             let first = samples.partition_point(|sample| sample.at_s <= START_S.cast_signed());
             let tenth_msat = world.network.arcs[*arc].capacity_sat * 100;
             let low = samples[first..].iter().filter(|sample| sample.outbound_msat < tenth_msat);

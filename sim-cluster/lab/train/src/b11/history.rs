@@ -5,7 +5,7 @@
 
 use super::DAY_S;
 use crate::b10::world::{Network, World, channel};
-use crate::fees::ChannelRecord;
+use crate::fees::FeeHistory;
 use debal_fees::state::{FailedForward, Forward};
 use debal_liquidity::payback::INCOME_DAYS;
 use std::collections::BTreeMap;
@@ -15,8 +15,8 @@ use std::collections::BTreeMap;
 pub(super) struct History {
     pub(super) forwards: Vec<Forward>,
     pub(super) failed: Vec<FailedForward>,
-    /// By channel, also from before the recording: an agent reads its node's last 90 days.
-    pub(super) sales_sat: BTreeMap<u64, u64>,
+    /// Its forwards are also from before the recording: an agent reads its node's last 90 days.
+    pub(super) fees: FeeHistory,
     /// By day, likewise.
     fees_msat: BTreeMap<u64, u64>,
 }
@@ -52,8 +52,6 @@ pub(super) struct Histories {
     /// By node.
     pub(super) nodes: Vec<History>,
     /// By arc.
-    pub(super) channels: Vec<ChannelRecord>,
-    /// By arc.
     pub(super) volumes: Vec<Volume>,
     /// By node.
     is_recording: Vec<bool>,
@@ -63,7 +61,6 @@ impl Histories {
     pub(super) fn new(network: &Network) -> Self {
         Self {
             nodes: vec![History::default(); network.leaving.len()],
-            channels: vec![ChannelRecord::default(); network.arcs.len()],
             volumes: vec![Volume::default(); network.arcs.len()],
             is_recording: vec![false; network.leaving.len()],
         }
@@ -80,14 +77,16 @@ impl Histories {
     pub(super) fn sample(&mut self, world: &World<'_>, now_s: u64) {
         let recording = world.members.iter().filter(|node| self.is_recording[**node]);
         for arc in recording.flat_map(|node| &world.network.leaving[*node]) {
-            self.channels[*arc].note_balance(world.local_msat[*arc], now_s);
+            let history = &mut self.nodes[world.network.arcs[*arc].from].fees;
+            history.note_balance(channel(*arc).0, world.local_msat[*arc], now_s);
         }
     }
 
     pub(super) fn note_rates(&mut self, world: &World<'_>, now_s: u64) {
         let recording = world.members.iter().filter(|node| self.is_recording[**node]);
         for arc in recording.flat_map(|node| &world.network.leaving[*node]) {
-            self.channels[*arc].note_rate(world.network.arcs[*arc].policy.ppm, now_s);
+            let own = &world.network.arcs[*arc];
+            self.nodes[own.from].fees.note_rate(channel(*arc).0, own.policy.ppm, now_s);
         }
     }
 
@@ -107,8 +106,16 @@ impl Histories {
             let chan_id_out = channel(out).0;
             let volume = &mut self.volumes[out];
             let sat = out_msat / 1_000;
+            let forward = Forward {
+                timestamp,
+                chan_id_in: channel(into).0,
+                chan_id_out,
+                amt_in_sat: (in_msat / 1_000).cast_signed(),
+                amt_out_sat: sat.cast_signed(),
+                fee_msat: Some((in_msat - out_msat).cast_signed()),
+            };
             if failed.is_none() {
-                *self.nodes[node].sales_sat.entry(chan_id_out).or_default() += sat;
+                self.nodes[node].fees.note_forward(&forward);
                 *self.nodes[node].fees_msat.entry(now_s / DAY_S).or_default() += in_msat - out_msat;
                 volume.day_sold_sat += sat as f64;
                 volume.week_sold_sat += sat as f64;
@@ -123,14 +130,7 @@ impl Histories {
                 let amt_msat = out_msat.cast_signed();
                 self.nodes[node].failed.push(FailedForward { timestamp, chan_id_out, amt_msat });
             } else if failed.is_none() {
-                self.nodes[node].forwards.push(Forward {
-                    timestamp,
-                    chan_id_in: channel(into).0,
-                    chan_id_out,
-                    amt_in_sat: (in_msat / 1_000).cast_signed(),
-                    amt_out_sat: (out_msat / 1_000).cast_signed(),
-                    fee_msat: Some((in_msat - out_msat).cast_signed()),
-                });
+                self.nodes[node].forwards.push(forward);
             }
         }
     }

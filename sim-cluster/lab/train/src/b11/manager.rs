@@ -9,16 +9,18 @@ use crate::Error;
 use crate::b10::arm::{EPOCH_S, PLANS, START_S};
 use crate::b10::group::Manager;
 use crate::b10::world::{World, channel, key};
-use crate::fees::{self, FeeHistory};
+use crate::fees::{self, FeeManager};
 use crate::keeper::{TERMS, node_state};
 use async_trait::async_trait;
 use debal_cycles::{
     Attempt, ChannelSummary, Credit, Cycle, Member, Offers, Outcome, PaybackRoom, Summary, Tiers,
 };
+use debal_fees::learned::RefillCosts;
+use debal_fees::state::{Alternative, Peer};
 use debal_fees::{NodeState, Rules};
 use debal_joint::Planner;
 use debal_keeper::look::Look;
-use debal_keeper::pass::{Advisers, FeePolicies, Inputs, Memory};
+use debal_keeper::pass::{Advisers, FeePolicies, Fees, Inputs, Memory};
 use debal_keeper::{Advisor, ApprovalQueue, Book, BookError, GroupOffers, GroupTerms, payback};
 use debal_liquidity::{
     Limit, Method, Need, Policy, Quote, Reason, Remaining, Reservation, Source, Spent, choose,
@@ -35,10 +37,15 @@ const HEIGHT: u32 = 900_000;
 /// Lone quotes, by target channel.
 pub(super) type Quotes = BTreeMap<u64, Vec<Quote>>;
 
+enum Purpose {
+    Fees,
+    Rebalancing(Quotes),
+}
+
 /// The fee learner and the route search of one pass.
 struct PassAdvisers<'a> {
-    /// Absent in a pass that sets no fees.
-    fee_history: Option<FeeHistory<'a>>,
+    fee_manager: &'a mut FeeManager,
+    sets_fees: bool,
     quotes: Quotes,
     /// The needs for which quotes were requested.
     needs: BTreeMap<u64, Need>,
@@ -46,15 +53,31 @@ struct PassAdvisers<'a> {
 
 #[async_trait(?Send)]
 impl Advisers for PassAdvisers<'_> {
-    fn fees(&mut self, rules: &Rules, state: &NodeState) -> FeePolicies {
-        let history = self.fee_history.as_ref();
-        history.map(|history| history.new_policies(rules, state)).unwrap_or_default()
+    fn fees(&mut self, rules: &Rules, state: &NodeState, costs: &RefillCosts) -> Fees {
+        if self.sets_fees {
+            self.fee_manager.decide(rules, state, costs)
+        } else {
+            self.fee_manager.unchanged()
+        }
     }
 
     async fn quotes(&mut self, need: &Need) -> Vec<Result<Quote, Reason>> {
         self.needs.insert(need.channel, need.clone());
         self.quotes.remove(&need.channel).unwrap_or_default().into_iter().map(Ok).collect()
     }
+}
+
+/// The peer of an arc, with the other nodes' first rates towards it.
+fn peer(world: &World<'_>, arc: usize) -> Peer {
+    let network = &world.network;
+    let towards = network.leaving[network.arcs[arc].to].iter().map(|away| away ^ 1);
+    let alternatives = towards.filter(|other| *other != arc).map(|other| Alternative {
+        capacity: network.arcs[other].capacity_sat.cast_signed(),
+        fee_ppm: network.arcs[other].policy.ppm.cast_signed(),
+        disabled: false,
+    });
+    let alternatives = Some(alternatives.collect());
+    Peer { alias: String::new(), num_channels: 0, total_capacity: 0, alternatives }
 }
 
 fn cycle_costs(member: &Member, now_s: u64) -> Spent {
@@ -92,6 +115,7 @@ pub(super) struct LiquidityManager {
     queue: ApprovalQueue,
     memory: Memory,
     rules: Rules,
+    fee_manager: FeeManager,
     /// Without forwards.
     state: NodeState,
     /// The results of the last pass, and its time.
@@ -117,11 +141,15 @@ impl LiquidityManager {
         });
         let mut state = node_state(channels, START_S).map_err(failure)?;
         state.node.block_height = HEIGHT.into();
+        for (channel, arc) in state.channels.iter().zip(&world.network.leaving[node]) {
+            state.node.peers.insert(channel.remote_pubkey.clone(), peer(world, *arc));
+        }
         Ok(Self {
             node,
             queue,
             memory: Memory::default(),
             rules: fees::compile(rules).map_err(failure)?,
+            fee_manager: FeeManager::default(),
             state,
             needs: BTreeMap::new(),
             offers: GroupOffers::default(),
@@ -169,11 +197,7 @@ impl LiquidityManager {
     ) -> Result<(), Error> {
         let history = &histories.nodes[self.node];
         let arcs = world.network.leaving[self.node].clone();
-        let channels =
-            arcs.iter().map(|arc| (channel(*arc).0, &histories.channels[*arc])).collect();
-        let fee_history = Some(FeeHistory { forwards: &history.forwards, channels, now_s });
-        let advisers = PassAdvisers { fee_history, quotes: Quotes::new(), needs: BTreeMap::new() };
-        let policies = self.decide(world, history, member, advisers, now_s)?;
+        let policies = self.decide(world, history, member, Purpose::Fees, now_s)?;
         for arc in arcs {
             if let Some(policy) = policies.get(&channel(arc).0) {
                 world.set_fee(arc, policy.fee_ppm.unsigned_abs());
@@ -191,8 +215,7 @@ impl LiquidityManager {
         quotes: Quotes,
         now_s: u64,
     ) -> Result<(), Error> {
-        let advisers = PassAdvisers { fee_history: None, quotes, needs: BTreeMap::new() };
-        self.decide(world, history, member, advisers, now_s).map(drop)
+        self.decide(world, history, member, Purpose::Rebalancing(quotes), now_s).map(drop)
     }
 
     fn decide(
@@ -200,12 +223,12 @@ impl LiquidityManager {
         world: &World<'_>,
         history: &History,
         member: Option<&Member>,
-        mut advisers: PassAdvisers<'_>,
+        purpose: Purpose,
         now_s: u64,
     ) -> Result<FeePolicies, Error> {
         let look = self.look(world, now_s);
         let mut inputs = Inputs::new(&look, &self.rules, self.node_state(world, history, now_s));
-        inputs.sales_sat = history.sales_sat.clone();
+        inputs.demand = Some(self.fee_manager.read(&history.fees, &inputs.state));
         inputs.income_msat = Some(history.income_msat(now_s));
         let mut terms = GroupTerms::with_default_limits();
         terms.public = look.channels.iter().map(|channel| channel.id).collect();
@@ -220,6 +243,12 @@ impl LiquidityManager {
             noted.and_then(|()| self.mirror_cycles(member, now_s)).map_err(failure)?;
         }
         inputs.group = Some(terms);
+        let mut advisers = PassAdvisers {
+            fee_manager: &mut self.fee_manager,
+            sets_fees: matches!(purpose, Purpose::Fees),
+            quotes: if let Purpose::Rebalancing(quotes) = purpose { quotes } else { Quotes::new() },
+            needs: BTreeMap::new(),
+        };
         // Without a graph nothing waits, so the pass needs no runtime.
         let context = &mut Context::from_waker(Waker::noop());
         let polled = std::pin::pin!(self.queue.run_pass(inputs, &mut self.memory, &mut advisers))

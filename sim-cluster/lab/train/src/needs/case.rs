@@ -1,4 +1,4 @@
-//! A generated routing node with five weeks of payments and routes.
+//! A generated routing node with eight weeks of payments and routes.
 //!
 //! The laws are those of B9, over wider ranges of size, traffic and polling interval, and with
 //! routes that can be as scarce as on the public graph. No network or seed of B9 or B11 is used, so
@@ -7,16 +7,34 @@
 use crate::draw::Draw;
 
 /// Days of history before the month.
-pub(super) const HISTORY_DAYS: usize = 7;
+pub(super) const HISTORY_DAYS: usize = 26;
 const DAYS: usize = HISTORY_DAYS + 30;
 /// Routes into each channel.
 const ROUTES: usize = 8;
 
+/// On a quiet node: the chance that a burst has a further payment, and the standard deviation of
+/// the logarithms of the bursts' amounts.
+const BURST_CONTINUES: f64 = 0.6;
+const BURST_SIGMA: f64 = 1.4;
+
+/// What sets a channel's rate.
+#[derive(Clone, Copy)]
+pub(super) enum Fees {
+    Fixed {
+        ppm: f64,
+    },
+    Proportional,
+    /// The learner's curve through this rate and balance. Evidence does not move it.
+    Learned {
+        anchor_ppm: f64,
+        anchor_sat: f64,
+    },
+}
+
 pub(super) struct Channel {
     pub capacity_sat: f64,
     pub local_sat: f64,
-    /// Its fee rate when it is empty and when it is full.
-    pub fee_ppm: [f64; 2],
+    pub fees: Fees,
 }
 
 pub(super) struct Payment {
@@ -46,6 +64,8 @@ pub(super) struct Case {
     pub channels: Vec<Channel>,
     /// The same number for each channel in turn, cheapest first.
     pub routes: Vec<Route>,
+    /// The mean amount of a payment.
+    pub payment_sat: f64,
     pub steps_per_day: usize,
     pub steps: Vec<Step>,
 }
@@ -67,7 +87,7 @@ fn share(draw: &mut Draw) -> f64 {
     }
 }
 
-fn channel(draw: &mut Draw, scale: f64, sink: bool, proportional: bool) -> Channel {
+fn channel(draw: &mut Draw, scale: f64, sink: bool, fees: usize) -> Channel {
     let capacity_sat = scale * draw.between(5e5, 5e6);
     let (local, fixed_ppm) = if sink {
         (draw.between(0.01, 0.05), draw.between(400.0, 1_500.0))
@@ -75,8 +95,13 @@ fn channel(draw: &mut Draw, scale: f64, sink: bool, proportional: bool) -> Chann
         (draw.between(0.92, 0.98), draw.between(1.0, 100.0))
     };
     let local = if draw.uniform() < 0.15 { draw.uniform() } else { local };
-    let fee_ppm = if proportional { [1_000.0, 50.0] } else { [fixed_ppm; 2] };
-    Channel { capacity_sat, local_sat: capacity_sat * local, fee_ppm }
+    let local_sat = capacity_sat * local;
+    let fees = match fees {
+        0 => Fees::Proportional,
+        1 | 2 => Fees::Fixed { ppm: fixed_ppm },
+        _ => Fees::Learned { anchor_ppm: fixed_ppm.max(50.0), anchor_sat: local_sat },
+    };
+    Channel { capacity_sat, local_sat, fees }
 }
 
 /// The routes into `target`, each with its number of hops.
@@ -99,6 +124,7 @@ struct Demand {
     /// The share that goes from a source to a sink.
     one_way: f64,
     probes: f64,
+    is_bursty: bool,
 }
 
 impl Demand {
@@ -112,12 +138,17 @@ impl Demand {
                 fit().nth(draw.below(fit().count().max(1)))
             });
             let probe = draw.uniform() < self.probes;
-            let size = (1.2 * draw.normal()).exp().min(66.0) * if probe { 4.0 } else { 1.0 };
+            let sigma = if self.is_bursty { BURST_SIGMA } else { 1.2 };
+            let size = (sigma * draw.normal()).exp().min(66.0) * if probe { 4.0 } else { 1.0 };
             let (sat, max_ppm) = ((self.median_sat * size).round(), draw.exponential(2_000.0));
             if let [Some(from), Some(to)] = ends
                 && from != to
             {
                 payments.push(Payment { from, to, sat, max_ppm, probe });
+                while self.is_bursty && draw.uniform() < BURST_CONTINUES {
+                    let sat = (sat * (0.5 * draw.normal()).exp()).round();
+                    payments.push(Payment { from, to, sat, max_ppm, probe });
+                }
             }
         }
         payments
@@ -128,18 +159,22 @@ impl Case {
     pub fn new(seed: u64, index: u64) -> Self {
         let draw = &mut Draw::new(seed, index);
         let (count, scale) = (5 + draw.below(4), log_uniform(draw, 0.5, 15.0));
-        let proportional = draw.uniform() < 0.35;
+        let fees = draw.below(5);
+        let is_quiet = draw.uniform() < 0.4;
+        let daily =
+            if is_quiet { log_uniform(draw, 0.3, 4.0) } else { log_uniform(draw, 3.0, 120.0) };
         let mut sinks: Vec<bool> = (0..count).map(|at| at % 2 == 1).collect();
-        let channels = sinks.iter().map(|it| channel(draw, scale, *it, proportional)).collect();
+        let channels = sinks.iter().map(|sink| channel(draw, scale, *sink, fees)).collect();
         let (routes, hops): (Vec<_>, Vec<_>) =
             (0..count).flat_map(|target| routes_into(draw, target, count)).unzip();
         let steps_per_day = [2, 4, 4, 8][draw.below(4)];
         let per_step = |daily: f64| daily / steps_per_day as f64;
         let demand = Demand {
-            per_step: per_step(log_uniform(draw, 3.0, 120.0)),
+            per_step: per_step(daily),
             median_sat: scale * log_uniform(draw, 10_000.0, 60_000.0),
             one_way: draw.between(0.1, 0.6),
             probes: if draw.uniform() < 0.25 { draw.between(0.0, 0.15) } else { 0.0 },
+            is_bursty: is_quiet,
         };
         let reversals = per_step([0.0, 0.01, 0.03, 0.1][draw.below(4)]);
         let route_availability = [1.0, 1.0, 0.3, 0.1][draw.below(4)];
@@ -157,7 +192,7 @@ impl Case {
             Step { liquidity, payments: demand.payments(draw, &sinks) }
         };
         let steps = (0..DAYS * steps_per_day).map(step).collect();
-        Self { channels, routes, steps_per_day, steps }
+        Self { channels, routes, payment_sat: 2.0 * demand.median_sat, steps_per_day, steps }
     }
 
     /// The indices of the routes into a channel.

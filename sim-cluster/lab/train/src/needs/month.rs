@@ -1,10 +1,12 @@
 //! One episode: a month of forwards and rebalances, within the agent's default limits.
 //!
-//! It replaces the route search by a list of routes and the fee rules by a straight line, which
-//! makes it thousands of times faster than B9. The policy is the product's own code.
+//! It replaces the route search by a list of routes, the fee rules by formulas, and the demand model
+//! by fading means per day in stock. That makes it hundreds of times faster than B9. The policy is
+//! the product's own code.
 
-use super::case::{Case, HISTORY_DAYS, Payment};
-use debal_learn::needs::{Flow, NeedModel, Observation, RECENT_DAYS};
+use super::case::{Case, Fees, HISTORY_DAYS, Payment};
+use debal_fees_learn::pricing::RateCurve;
+use debal_learn::needs::{ExpectedFlow, Flow, NeedModel, Observation, RECENT_DAYS};
 
 /// The target balance, and the floor of a source.
 const TARGET: f64 = 0.5;
@@ -18,6 +20,49 @@ const DEMAND_PER_SETTLED: f64 = 10.0;
 const LEAST_SHARE: f64 = 0.15;
 /// Requests of one channel in a pass.
 const REQUESTS_MAX: usize = 3;
+
+/// A mean fades by this share a day, and by that for each payment.
+const DAILY_FADING: f64 = 0.023;
+const PAYMENT_FADING: f64 = 0.02;
+/// The days without payments that a mean begins with.
+const PRIOR_DAYS: f64 = 1.5;
+
+/// The amount of one direction's payments per day in stock.
+#[derive(Clone, Copy, Default)]
+struct DailyMean {
+    sat: f64,
+    days: f64,
+}
+
+impl DailyMean {
+    fn fade(&mut self, share: f64) {
+        self.sat *= 1.0 - share;
+        self.days *= 1.0 - share;
+    }
+
+    fn add(&mut self, sat: f64) {
+        self.fade(PAYMENT_FADING);
+        self.sat += sat;
+    }
+
+    fn wait(&mut self, days: f64, stock_sat: f64, payment_sat: f64) {
+        self.fade(DAILY_FADING * days);
+        self.days += days * stock_sat.max(0.0) / (stock_sat.max(0.0) + 0.6 * payment_sat);
+    }
+
+    fn sat_per_day(self) -> f64 {
+        self.sat / (self.days + PRIOR_DAYS)
+    }
+}
+
+#[derive(Clone, Copy, Default)]
+struct Estimate {
+    outgoing: DailyMean,
+    incoming: DailyMean,
+    /// The amount and the fees of the latest sales.
+    paid_sat: f64,
+    paid_fees_sat: f64,
+}
 
 /// The result of a month.
 #[derive(Clone, Copy, Debug, Default)]
@@ -41,6 +86,7 @@ struct Node<'a> {
     flows: Vec<Flow>,
     /// `flows` before each step.
     history: Vec<Flow>,
+    estimates: Vec<Estimate>,
     budget_sat: f64,
     income: Income,
 }
@@ -48,8 +94,13 @@ struct Node<'a> {
 impl Node<'_> {
     fn fee_at(&self, channel: usize, local_sat: f64) -> f64 {
         let channel = &self.case.channels[channel];
-        let [empty, full] = channel.fee_ppm;
-        empty + (full - empty) * local_sat / channel.capacity_sat
+        match channel.fees {
+            Fees::Fixed { ppm } => ppm,
+            Fees::Proportional => 1_000.0 - 950.0 * local_sat / channel.capacity_sat,
+            Fees::Learned { anchor_ppm, anchor_sat } => {
+                RateCurve::new(anchor_ppm, anchor_sat, channel.capacity_sat).ppm_at(local_sat)
+            }
+        }
     }
 
     fn flow(&self, channel: usize, days: usize) -> Flow {
@@ -58,7 +109,8 @@ impl Node<'_> {
     }
 
     fn forward(&mut self, &Payment { from, to, sat, max_ppm, probe }: &Payment) {
-        let capacity = |channel: usize| self.case.channels[channel].capacity_sat;
+        let case = self.case;
+        let capacity = |channel: usize| case.channels[channel].capacity_sat;
         if self.fee_ppm[to] > max_ppm || self.local_sat[from] + sat > 0.99 * capacity(from) {
             return;
         }
@@ -69,7 +121,14 @@ impl Node<'_> {
             self.flows[from].add_incoming(sat);
             self.local_sat[to] -= sat;
             self.local_sat[from] += sat;
-            self.income.earned_sat += sat * self.fee_ppm[to] / 1e6;
+            let fee_sat = sat * self.fee_ppm[to] / 1e6;
+            self.income.earned_sat += fee_sat;
+            self.estimates[from].incoming.add(sat);
+            let estimate = &mut self.estimates[to];
+            estimate.outgoing.add(sat);
+            let kept = 1.0 / (1.0 + 2.0 * sat / capacity(to));
+            estimate.paid_sat = kept * estimate.paid_sat + sat;
+            estimate.paid_fees_sat = kept * estimate.paid_fees_sat + fee_sat;
         }
     }
 
@@ -84,16 +143,23 @@ impl Node<'_> {
         (seen.deficit_sat, seen.min_payment_sat) =
             ((target - local) as u64, MIN_PAYMENT_SAT as u64);
         seen.fee_ppm = [local, target].map(|sat| self.fee_at(channel, sat) as u64);
-        (seen.days, seen.flow) = (HISTORY_DAYS as u32, self.flow(channel, HISTORY_DAYS));
+        let Estimate { outgoing, incoming, .. } = self.estimates[channel];
+        seen.expect(&ExpectedFlow {
+            seen: self.flows[channel],
+            out_sat_per_day: outgoing.sat_per_day(),
+            in_sat_per_day: incoming.sat_per_day(),
+        });
         seen.recent = self.flow(channel, RECENT_DAYS as usize);
         Some(seen)
     }
 
     /// A source's lost revenue within a week from giving up `sat`, as a rate.
     fn loss_ppm(&self, source: usize, sat: f64) -> f64 {
-        let (flow, local) = (self.flow(source, HISTORY_DAYS), self.local_sat[source]);
-        let unsold = (flow.out_sat - flow.in_sat - (local - sat)).clamp(0.0, sat);
-        self.fee_at(source, local) * unsold / sat
+        let local_sat = self.local_sat[source];
+        let Estimate { outgoing, incoming, .. } = self.estimates[source];
+        let outflow_sat = 7.0 * (outgoing.sat_per_day() - incoming.sat_per_day());
+        let unsold_sat = (outflow_sat - (local_sat - sat)).clamp(0.0, sat);
+        self.fee_at(source, local_sat) * (unsold_sat / sat).max(LEAST_SHARE)
     }
 
     /// The mean value of `sat` more, where only the least value counts beyond the credible demand.
@@ -103,7 +169,20 @@ impl Node<'_> {
         let credible_sat = DEMAND_PER_SETTLED * (flow.out_sat - flow.failed_sat) - local_sat;
         let credible = (credible_sat / sat).clamp(0.0, 1.0);
         let least_ppm = asked_ppm.min(LEAST_SHARE * self.fee_at(channel, local_sat));
-        credible * asked_ppm + (1.0 - credible) * least_ppm
+        let Estimate { paid_sat, paid_fees_sat, .. } = self.estimates[channel];
+        let proven_ppm = asked_ppm.min(1e6 * paid_fees_sat / paid_sat.max(1.0));
+        credible * proven_ppm + (1.0 - credible) * least_ppm
+    }
+
+    /// Sets a channel's rate, and lets the time of a step pass for its estimate.
+    fn begin_step(&mut self, channel: usize) {
+        let local_sat = self.local_sat[channel];
+        self.fee_ppm[channel] = self.fee_at(channel, local_sat);
+        let capacity_sat = self.case.channels[channel].capacity_sat;
+        let days = 1.0 / self.case.steps_per_day as f64;
+        let Estimate { outgoing, incoming, .. } = &mut self.estimates[channel];
+        outgoing.wait(days, local_sat - 0.01 * capacity_sat, self.case.payment_sat);
+        incoming.wait(days, 0.99 * capacity_sat - local_sat, self.case.payment_sat);
     }
 
     /// Buys up to `wanted` over the cheapest routes; whether anything moved.
@@ -164,6 +243,7 @@ pub(super) fn run(case: &Case, model: Option<&NeedModel>) -> Income {
         liquidity_sat: vec![0.0; case.routes.len()],
         flows: vec![Flow::default(); count],
         history: Vec::with_capacity(count * case.steps.len()),
+        estimates: vec![Estimate::default(); count],
         budget_sat: 0.0,
         income: Income::default(),
     };
@@ -179,9 +259,7 @@ pub(super) fn run(case: &Case, model: Option<&NeedModel>) -> Income {
         if let Some(model) = model.filter(|_| index >= first) {
             node.pass(model);
         }
-        for channel in 0..count {
-            node.fee_ppm[channel] = node.fee_at(channel, node.local_sat[channel]);
-        }
+        (0..count).for_each(|channel| node.begin_step(channel));
         node.history.extend_from_slice(&node.flows);
         step.payments.iter().for_each(|payment| node.forward(payment));
     }

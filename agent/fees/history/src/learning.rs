@@ -1,0 +1,159 @@
+//! What the fee learner remembers of each channel, and the ids that a channel has had.
+//!
+//! Earlier releases ignore these tables, so they need no version of the schema.
+
+use crate::rows::id;
+use crate::{FeeHistory, HistoryError};
+use debal_fees::learned::{OperatorRate, RateOrigin, Start};
+use debal_fees_learn::pricing::Anchor;
+use rusqlite::{OptionalExtension, Row, params};
+use std::collections::BTreeMap;
+
+pub(crate) const TABLES: &str = "
+CREATE TABLE IF NOT EXISTS learning_starts (
+    channel         INTEGER PRIMARY KEY,
+    fee_ppm         INTEGER NOT NULL,
+    local_share_ppm INTEGER NOT NULL,
+    is_estimated    INTEGER NOT NULL,
+    configured_ppm  INTEGER,
+    at_s            INTEGER NOT NULL
+);
+CREATE TABLE IF NOT EXISTS channel_fundings (
+    channel      INTEGER PRIMARY KEY,
+    permanent_id TEXT NOT NULL,
+    point        TEXT NOT NULL,
+    seen_s       INTEGER NOT NULL
+);
+";
+
+/// One funding output of a channel. Each splice makes a new one, with a new short id.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Funding {
+    /// The short id.
+    pub channel: u64,
+    /// The id that a splice keeps.
+    pub permanent_id: String,
+    /// `txid:index`.
+    pub point: String,
+}
+
+impl FeeHistory {
+    /// Where each channel's learning began.
+    ///
+    /// # Errors
+    /// [`HistoryError`] names file and reason.
+    #[doc(hidden)]
+    pub fn learning_starts(&self) -> Result<BTreeMap<u64, Start>, HistoryError> {
+        let sql = "SELECT channel, fee_ppm, local_share_ppm, is_estimated, configured_ppm, at_s \
+                   FROM learning_starts";
+        let read = |row: &Row<'_>| {
+            let start = Start {
+                anchor: Anchor { fee_ppm: row.get(1)?, local_share_ppm: row.get(2)? },
+                is_estimated: row.get(3)?,
+                configured_ppm: row.get(4)?,
+                at_s: row.get(5)?,
+            };
+            Ok((row.get::<_, i64>(0)?.cast_unsigned(), start))
+        };
+        let all = || self.connection.prepare_cached(sql)?.query_map([], read)?.collect();
+        self.wrap(all())
+    }
+
+    /// Replaces the starts of some channels.
+    ///
+    /// # Errors
+    /// [`HistoryError`] names file and reason.
+    #[doc(hidden)]
+    pub fn keep_learning_starts(
+        &mut self,
+        starts: &BTreeMap<u64, Start>,
+    ) -> Result<(), HistoryError> {
+        if starts.is_empty() {
+            return Ok(());
+        }
+        let sql = "INSERT OR REPLACE INTO learning_starts VALUES (?1, ?2, ?3, ?4, ?5, ?6)";
+        let kept = (|| {
+            let transaction = self.connection.transaction()?;
+            for (channel, start) in starts {
+                transaction.prepare_cached(sql)?.execute(params![
+                    id(*channel),
+                    start.anchor.fee_ppm,
+                    start.anchor.local_share_ppm,
+                    start.is_estimated,
+                    start.configured_ppm,
+                    start.at_s,
+                ])?;
+            }
+            transaction.commit()
+        })();
+        self.wrap(kept)
+    }
+
+    /// A channel's last rate that was neither learned nor rolled back.
+    ///
+    /// # Errors
+    /// [`HistoryError`] names file and reason.
+    #[doc(hidden)]
+    pub fn operator_rate(&self, channel: u64) -> Result<Option<OperatorRate>, HistoryError> {
+        let sql = "SELECT new_fee_ppm, ended_s, origin = 'foreign' FROM changes WHERE channel = ?1 \
+                   AND state = 'confirmed' AND origin IN ('rules', 'foreign') \
+                   AND new_fee_ppm != old_fee_ppm AND NOT EXISTS (SELECT 1 FROM changes AS undo \
+                   WHERE undo.undoes = changes.change_id AND undo.state = 'confirmed') \
+                   ORDER BY change_id DESC LIMIT 1";
+        let rate = |ppm: i64| u32::try_from(ppm.max(0)).unwrap_or(u32::MAX);
+        let read = |row: &Row<'_>| {
+            let origin = if row.get(2)? { RateOrigin::Foreign } else { RateOrigin::Rule };
+            Ok(OperatorRate { fee_ppm: rate(row.get(0)?), origin, at_s: row.get(1)? })
+        };
+        let last =
+            || self.connection.prepare_cached(sql)?.query_row([id(channel)], read).optional();
+        if let Some(rate) = self.wrap(last())? {
+            return Ok(Some(rate));
+        }
+        Ok(self.seen_first(channel)?.map(|(at_s, policy)| OperatorRate {
+            fee_ppm: rate(policy.fee_ppm),
+            origin: RateOrigin::Initial,
+            at_s,
+        }))
+    }
+
+    /// A start from a clock that was ahead would outrank every later rate of the operator's.
+    pub(crate) fn limit_start_times(&self, now_s: i64) -> Result<(), HistoryError> {
+        let sql = "UPDATE learning_starts SET at_s = ?1 WHERE at_s > ?1";
+        self.wrap(self.connection.execute(sql, [now_s])).map(drop)
+    }
+
+    /// The fundings that have been seen, oldest first.
+    ///
+    /// # Errors
+    /// [`HistoryError`] names file and reason.
+    #[doc(hidden)]
+    pub fn fundings(&self) -> Result<Vec<Funding>, HistoryError> {
+        let sql = "SELECT channel, permanent_id, point FROM channel_fundings \
+                   ORDER BY seen_s, channel";
+        let read = |row: &Row<'_>| {
+            let channel = row.get::<_, i64>(0)?.cast_unsigned();
+            Ok(Funding { channel, permanent_id: row.get(1)?, point: row.get(2)? })
+        };
+        let all = || self.connection.prepare_cached(sql)?.query_map([], read)?.collect();
+        self.wrap(all())
+    }
+
+    /// Adds the fundings that are new.
+    ///
+    /// # Errors
+    /// [`HistoryError`] names file and reason.
+    #[doc(hidden)]
+    pub fn add_fundings(&mut self, fundings: &[Funding], now_s: i64) -> Result<(), HistoryError> {
+        let sql = "INSERT OR IGNORE INTO channel_fundings VALUES (?1, ?2, ?3, ?4)";
+        let added = (|| {
+            let transaction = self.connection.transaction()?;
+            for Funding { channel, permanent_id, point } in fundings {
+                let values = params![id(*channel), permanent_id, point, now_s];
+                transaction.prepare_cached(sql)?.execute(values)?;
+            }
+            transaction.commit()
+        })();
+        self.wrap(added)
+    }
+}

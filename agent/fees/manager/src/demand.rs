@@ -1,0 +1,106 @@
+//! Feeds the demand model and the fee learner from the history.
+
+use crate::Manager;
+use crate::error::ManagerError;
+use crate::lineage::Lineage;
+use debal_fees::NodeState;
+use debal_fees::learned::{Memory, RateOrigin};
+use debal_fees_history::{FeeHistory, HistoryError};
+use debal_fees_learn::DAY_S;
+use debal_fees_learn::span::Span;
+use debal_fees_learn::traffic::{History, NodeDemand, RecordedHistory, Records, Transfer};
+
+const SECOND_NS: i64 = 1_000_000_000;
+
+struct StoredHistory<'a> {
+    history: &'a FeeHistory,
+    lineage: &'a Lineage,
+    /// They come with the state, because some nodes keep them themselves.
+    failures: RecordedHistory,
+}
+
+impl History for StoredHistory<'_> {
+    type Error = HistoryError;
+
+    fn records(&self, channel: u64, period: Span) -> Result<Records, HistoryError> {
+        let Ok(mut records) = self.failures.records(channel, period);
+        for id in self.lineage.ids(channel) {
+            records.outgoing.extend(self.history.out_of(id, period)?);
+            let incoming = self.history.came_into(id, period)?.into_iter();
+            records
+                .incoming
+                .extend(incoming.map(|(at_s, amount_msat)| Transfer { at_s, amount_msat }));
+            records.samples.extend(self.history.samples(id, period)?);
+            records.rates.extend(self.history.reigns(id, period.to_s)?);
+        }
+        records.outgoing.sort_by_key(|forward| forward.at_s);
+        records.incoming.sort_by_key(|forward| forward.at_s);
+        records.samples.sort_by_key(|sample| sample.at_s);
+        records.rates.sort_by_key(|rate| rate.span.from_s);
+        Ok(records)
+    }
+
+    fn failures_from_s(&self) -> i64 {
+        self.failures.failures_from_s
+    }
+}
+
+impl Manager<'_> {
+    /// The demand of the channels of the last [`Self::snapshot`], whose state has the failed
+    /// forwards of `failed_s` seconds.
+    ///
+    /// # Errors
+    /// [`ManagerError::History`].
+    #[doc(hidden)]
+    pub fn estimate_demand(
+        &mut self,
+        state: &NodeState,
+        failed_s: i64,
+    ) -> Result<NodeDemand, ManagerError> {
+        let node = &state.node;
+        let mut failures_from_s = node.now.saturating_sub(failed_s);
+        if !self.node.keeps_failures() {
+            let watched = self.history.watched_since(failures_from_s)?;
+            failures_from_s = watched.first().map_or(node.now, |span| span.from_s);
+        }
+        // Nothing shows that the node was running long before its first forward.
+        let first_forward_s = self.history.oldest_forward_ns()?.map(|ns| ns / SECOND_NS);
+        let running_s = first_forward_s.map_or(node.now, |at_s| at_s.saturating_sub(DAY_S));
+        let mut channels = Vec::with_capacity(state.channels.len());
+        for channel in &state.channels {
+            let mut known_from_s = running_s;
+            for id in self.lineage.ids(channel.chan_id) {
+                let seen_s = self.history.seen_first(id)?.map(|(at_s, _)| at_s);
+                known_from_s = known_from_s.min(seen_s.unwrap_or(node.now));
+            }
+            let block = self.lineage.opening_block(channel);
+            channels.push(debal_fees::demand::channel_state(node, channel, block, known_from_s));
+        }
+        let history = StoredHistory {
+            history: &self.history,
+            lineage: &self.lineage,
+            failures: debal_fees::demand::failures(node, failures_from_s),
+        };
+        Ok(self.recent.demand_model().estimate(&channels, &history, node.now)?)
+    }
+
+    /// What the learner remembers of the channels of the last [`Self::snapshot`].
+    pub(crate) fn learner_memory(&self, state: &NodeState) -> Result<Memory, HistoryError> {
+        let starts = self.history.learning_starts()?;
+        let mut memory = Memory::default();
+        for channel in state.channels.iter().map(|channel| channel.chan_id) {
+            let start = self.lineage.ids(channel).rev().find_map(|id| starts.get(&id));
+            memory.starts.extend(start.map(|start| (channel, *start)));
+            for id in self.lineage.ids(channel) {
+                let Some(rate) = self.history.operator_rate(id)? else { continue };
+                // The rate that a channel has after a splice may be a learned one.
+                if rate.origin != RateOrigin::Initial
+                    || !memory.operator_rates.contains_key(&channel)
+                {
+                    memory.operator_rates.insert(channel, rate);
+                }
+            }
+        }
+        Ok(memory)
+    }
+}

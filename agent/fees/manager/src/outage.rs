@@ -1,0 +1,73 @@
+//! Time in which the node was not seen running. It says nothing about demand.
+
+use crate::Manager;
+use debal_fees::NodeState;
+use debal_fees_history::{HistoryError, SampleRow};
+use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+
+const HOUR_S: i64 = 3_600;
+const SECOND_NS: i64 = 1_000_000_000;
+/// The history's name for the time between the last two recorded states.
+const PASS_GAP: &str = "pass_gap_s";
+/// A silence is an outage if it is this many times as long as the last gap between passes, within
+/// limits. So a daily cron job has none, and a daemon notices a few hours.
+const OUTAGE_GAPS: i64 = 3;
+const SHORTEST_OUTAGE_S: i64 = 7 * HOUR_S;
+const LONGEST_GAP_S: i64 = 36 * HOUR_S;
+
+impl Manager<'_> {
+    /// Marks the channels as unusable from the start of an outage since the last pass. A balance
+    /// holds until the next sample, so the outage would otherwise count as time without customers.
+    pub(crate) fn note_outage(
+        &mut self,
+        state: &NodeState,
+        now_s: i64,
+    ) -> Result<(), HistoryError> {
+        let Some(seen_s) = self.history.state_kept_s()? else { return Ok(()) };
+        let gap_s = now_s.saturating_sub(seen_s);
+        if gap_s < HOUR_S {
+            return Ok(());
+        }
+        let usual_s = self.history.mark(PASS_GAP)?.unwrap_or(LONGEST_GAP_S);
+        self.history.set_mark(PASS_GAP, gap_s)?;
+        let outage_s = usual_s.saturating_mul(OUTAGE_GAPS).clamp(SHORTEST_OUTAGE_S, LONGEST_GAP_S);
+        let Some(began_s) = self.first_silence_s(seen_s, now_s, outage_s)? else { return Ok(()) };
+        let open: BTreeSet<u64> = state.channels.iter().map(|channel| channel.chan_id).collect();
+        let mut samples = self.history.newest_samples()?;
+        samples.retain(|sample| sample.active && open.contains(&sample.channel));
+        let unusable = |sample: SampleRow| SampleRow {
+            at_s: began_s.max(sample.at_s).saturating_add(1),
+            active: false,
+            ..sample
+        };
+        self.history.add_samples(&samples.into_iter().map(unusable).collect::<Vec<_>>())
+    }
+
+    /// The start of the first time without any forward that is longer than `outage_s`.
+    fn first_silence_s(
+        &self,
+        from_s: i64,
+        to_s: i64,
+        outage_s: i64,
+    ) -> Result<Option<i64>, HistoryError> {
+        if to_s.saturating_sub(from_s) <= outage_s {
+            return Ok(None);
+        }
+        let mut later_s = to_s;
+        let mut began_s = None;
+        let mut seen_running = |at_s: i64| {
+            if later_s.saturating_sub(at_s) > outage_s {
+                began_s = Some(at_s);
+            }
+            later_s = at_s;
+        };
+        let time_ns = from_s.saturating_mul(SECOND_NS)..to_s.saturating_mul(SECOND_NS);
+        self.history.visit_forwards(time_ns, &mut |forward| {
+            seen_running(forward.timestamp_ns / SECOND_NS);
+            ControlFlow::Continue(())
+        })?;
+        seen_running(from_s);
+        Ok(began_s)
+    }
+}

@@ -1,0 +1,102 @@
+//! The learner's decisions in an operator's words.
+
+use crate::advice::SectionTerms;
+use debal_fees_learn::pricing::RateCurve;
+use debal_fees_learn::traffic::ChannelDemand;
+use std::fmt;
+use std::ops::RangeInclusive;
+
+pub(super) const UNKNOWN: &str =
+    "learned: inactive, the channel has no history; using the rule's own rate";
+/// A part of a rate that changes it by a smaller share is not mentioned.
+const NOTABLE_SHARE: f64 = 0.03;
+
+pub(super) fn held(fee_ppm: u32) -> String {
+    format!("learned: {fee_ppm} ppm was set outside DEBAL; learning starts from it after a day")
+}
+
+pub(super) fn too_young(demand: &ChannelDemand, terms: &SectionTerms) -> String {
+    format!(
+        "learned: collecting data, {} of {} forwards in {:.1} of {:.1} usable hours; using the \
+         rule's own rate",
+        demand.forwards,
+        terms.trial_forwards,
+        24.0 * demand.stocked_days,
+        terms.trial_hours,
+    )
+}
+
+/// The steps from the starting rate to the one that is set.
+pub(super) struct Sentence<'a> {
+    pub(super) curve: &'a RateCurve,
+    pub(super) is_estimated: bool,
+    pub(super) channels: usize,
+    pub(super) limits: RangeInclusive<u32>,
+    pub(super) fee_ppm: u32,
+}
+
+impl Sentence<'_> {
+    /// Why the rate is not the curve's, if it is not.
+    fn deviation(&self, curve_ppm: f64) -> Option<&'static str> {
+        let fee_ppm = f64::from(self.fee_ppm);
+        if (fee_ppm - curve_ppm).abs() <= 1.0_f64.max(NOTABLE_SHARE * curve_ppm) {
+            None
+        } else if self.fee_ppm <= *self.limits.start() && curve_ppm < fee_ppm {
+            Some("min_fee_ppm applies")
+        } else if self.fee_ppm >= *self.limits.end() && curve_ppm > fee_ppm {
+            Some("max_fee_ppm applies")
+        } else if self.fee_ppm <= self.curve.replacement_ppm && curve_ppm < fee_ppm {
+            Some("it does not fall below the cost of a recent rebalance")
+        } else if fee_ppm > 1.2 * curve_ppm {
+            Some("it falls step by step")
+        } else {
+            Some("so small a change is not sent")
+        }
+    }
+}
+
+impl fmt::Display for Sentence<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let curve = self.curve;
+        let percent = |sat: f64| 100.0 * sat / curve.capacity_sat;
+        write!(f, "learned: {} ppm", self.fee_ppm)?;
+        if self.channels > 1 {
+            write!(f, " for all {} channels with this peer", self.channels)?;
+        }
+        let whose = if self.is_estimated { "a usual" } else { "your" };
+        write!(
+            f,
+            ", from {whose} {:.0} ppm at {:.0} % local balance",
+            curve.anchor_ppm,
+            percent(curve.anchor_sat)
+        )?;
+        let curve_ppm = curve.ppm_at(curve.local_sat);
+        let mut last_ppm = curve.anchor_ppm;
+        let mut step = |cause: &str, ppm: f64| {
+            if (ppm / last_ppm - 1.0).abs() < NOTABLE_SHARE {
+                return Ok(());
+            }
+            last_ppm = ppm;
+            write!(f, "; {cause} it {ppm:.0}")
+        };
+        let balance = format!("the balance of {:.0} % makes", percent(curve.local_sat));
+        step(&balance, curve.balance_ppm())?;
+        // Evidence that takes a rise back is one step with it: the rate between them never applies.
+        let mut cause = String::new();
+        if curve.learned_factor >= 1.0 {
+            step("recent sales make", curve_ppm / curve.learned_factor)?;
+        } else if curve.sell_out_factor > 1.0 + NOTABLE_SHARE {
+            cause += "with recent sales, ";
+        }
+        cause += &match curve.forwards {
+            0 => "the lack of forwards makes".to_owned(),
+            1 => "the evidence of 1 forward makes".to_owned(),
+            count => format!("the evidence of {count} forwards makes"),
+        };
+        step(&cause, curve_ppm)?;
+        match self.deviation(curve_ppm) {
+            Some(cause) => write!(f, "; {cause}"),
+            None => Ok(()),
+        }
+    }
+}

@@ -15,7 +15,7 @@ pub use crate::store::CONFIG_NAME;
 pub(crate) const STARTER_CONFIG: &str = include_str!("config/starter.toml");
 
 /// The rule file that [`STARTER_CONFIG`] names.
-const LEARNED_FEES_NAME: &str = "learned-fees.conf";
+pub(crate) const LEARNED_FEES_NAME: &str = "learned-fees.conf";
 const LEARNED_FEES: &str = include_str!("../fees/examples/learned.conf");
 
 /// The configuration that `debal init` writes. The learned policy and a payback limit on targets
@@ -73,6 +73,21 @@ pub(crate) fn create_with(
     std::fs::write(&marker, "").map_err(io(&marker))?;
     write_if_missing(&directory.join(CONFIG_NAME), text)?;
     Ok(identity)
+}
+
+/// Creates whatever a first start lacks. A directory in which an agent has run is left alone, so
+/// that a lost file is noticed.
+pub(crate) fn create_if_new(directory: &Path, config: &Path) -> Result<(), InitError> {
+    let data = DataDir::new(directory);
+    if data.history().exists() {
+        return Ok(());
+    }
+    let text = new_config(false).replace("[lightning]\n", "[lightning]\nbake = true\n");
+    if !data.has_identity() {
+        create_with(directory, None, &text)?;
+    }
+    write_if_missing(config, &text)?;
+    write_learned_fees(&config.with_file_name("."))
 }
 
 /// Puts the rules for learned fees beside the configuration, so that one setting enables them.

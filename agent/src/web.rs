@@ -1,15 +1,19 @@
 //! The page and the messages: both look at the agent through its control socket, like everybody.
 
-use crate::config::{AgentConfig, ConfigError, telling};
+use crate::config::{AgentConfig, ConfigError, Sources, telling};
 use crate::error::StartError;
 use crate::store::DataDir;
 use crate::task;
 use debal_crypto::{Digest, Domain, Identity};
 use debal_web::tell::Teller;
-use debal_web::{Door, Setup, Socket, Source, Web};
+use debal_web::{Door, Options, Setup, Socket, Source, Web};
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
+
+const RELOAD_EVERY: Duration = Duration::from_secs(2);
 
 /// What runs, and how somebody is let in.
 #[derive(Default)]
@@ -37,25 +41,86 @@ pub async fn start(
     key: [u8; 32],
     socket: &Path,
 ) -> Result<Shown, StartError> {
-    let source: Arc<dyn Source> = Arc::new(Socket::new(socket));
-    let mut shown = Shown::default();
-    if let Some(page) = &config.web {
-        let (hosts, password) = (page.hosts.clone(), page.password.clone());
-        let setup = Setup { listen: page.listen, hosts, password, key: Some(key) };
-        let logins = DataDir::new(&config.data_dir).dashboard_logins();
-        let web = Web::open_with(setup, Arc::clone(&source), Some(logins)).await;
-        let web = web.map_err(|error| ConfigError::Invalid(format!("web.listen: {error}")))?;
-        let door = web.door();
-        tracing::info!(address = %door.address(), "dashboard listening; `debal web-link` prints a login link");
-        shown.door = Some(door);
-        shown.tasks.push(task::spawn(web.run()));
-    }
-    let telling = config.tell.as_deref().map(telling::read).transpose()?.flatten();
-    if let Some(teller) = telling.and_then(Teller::new) {
-        let teller = teller.with_state_file(DataDir::new(&config.data_dir).sent_warnings());
-        tracing::info!(services = teller.services().join(", "), "notifications enabled");
-        shown.teller = Some(teller.clone());
-        shown.tasks.push(task::spawn(teller.run(source)));
+    let mut shown = start_dashboard(config, key, socket, false).await?;
+    shown.teller = teller(config.tell.as_deref(), &DataDir::new(&config.data_dir))?;
+    if let Some(teller) = shown.teller.clone() {
+        shown.tasks.push(task::spawn(teller.run(Arc::new(Socket::new(socket)))));
     }
     Ok(shown)
+}
+
+pub(crate) async fn start_dashboard(
+    config: &AgentConfig,
+    key: [u8; 32],
+    socket: &Path,
+    admin: bool,
+) -> Result<Shown, StartError> {
+    let Some(page) = &config.web else { return Ok(Shown::default()) };
+    let (hosts, password) = (page.hosts.clone(), page.password.clone());
+    let setup = Setup { listen: page.listen, hosts, password, key: Some(key) };
+    let mut options = Options::default();
+    options.logins_file = Some(DataDir::new(&config.data_dir).dashboard_logins());
+    options.admin = admin;
+    let web = Web::open_with(setup, Arc::new(Socket::new(socket)), options).await;
+    let web = web.map_err(|error| ConfigError::Invalid(format!("web.listen: {error}")))?;
+    let door = web.door();
+    tracing::info!(address = %door.address(), "dashboard listening; `debal web-link` prints a login link");
+    Ok(Shown { door: Some(door), teller: None, tasks: vec![task::spawn(web.run())] })
+}
+
+fn teller(file: Option<&Path>, directory: &DataDir) -> Result<Option<Teller>, ConfigError> {
+    let telling = file.map(telling::read).transpose()?.flatten();
+    Ok(telling.and_then(Teller::new).map(|teller| {
+        tracing::info!(services = teller.services().join(", "), "notifications enabled");
+        teller.with_state_file(directory.sent_warnings())
+    }))
+}
+
+/// Sends notifications by the `[tell]` that the file has now.
+pub(crate) fn start_notifications(
+    sources: Sources,
+    directory: DataDir,
+    socket: &Path,
+) -> Result<(watch::Receiver<Option<Teller>>, JoinHandle<()>), ConfigError> {
+    let source: Arc<dyn Source> = Arc::new(Socket::new(socket));
+    let mut digest = sources.file.as_deref().and_then(telling::digest);
+    let (current, receiver) = watch::channel(teller(sources.file.as_deref(), &directory)?);
+    let task = task::spawn(async move {
+        loop {
+            let running = current.borrow().clone();
+            let run = async {
+                if let Some(teller) = running {
+                    teller.run(Arc::clone(&source)).await;
+                }
+                std::future::pending::<()>().await;
+            };
+            tokio::select! {
+                () = run => {}
+                next = next_teller(&sources, &directory, &mut digest) => {
+                    current.send_replace(next);
+                }
+            }
+        }
+    });
+    Ok((receiver, task))
+}
+
+/// Waits for another valid `[tell]`. A damaged file must not silence the warning about itself.
+async fn next_teller(
+    sources: &Sources,
+    directory: &DataDir,
+    digest: &mut Option<[u8; 32]>,
+) -> Option<Teller> {
+    let Some(path) = &sources.file else { return std::future::pending().await };
+    loop {
+        tokio::time::sleep(RELOAD_EVERY).await;
+        let fresh = telling::digest(path);
+        if fresh != *digest
+            && directory.check_config(sources).is_ok()
+            && let Ok(teller) = teller(Some(path), directory)
+        {
+            *digest = fresh;
+            return teller;
+        }
+    }
 }

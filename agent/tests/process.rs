@@ -77,3 +77,27 @@ fn two_operators_follow_the_readme_and_nothing_is_lost_by_signals() {
     a.signal(Signal::INT);
     assert_eq!(a.wait_for_exit().code(), Some(0));
 }
+
+#[test]
+fn set_saves_all_settings_or_none() {
+    let agent = Agent::with_limit(LIMIT);
+    agent.json("init");
+    let starter = agent.read("debal.toml");
+    for (settings, cause) in [
+        ("caps.fee_max_ppm 500 caps.fees_day_sat many", "caps.fees_day_sat must be"),
+        ("caps.fee_max 500", "did you mean caps.fee_max_ppm"),
+        ("caps.fee_max_ppm", "has no value"),
+        ("fees.rules absent.conf", "absent.conf"),
+        ("web.listen 127.0.0.1:8088 web.admin true", "web.admin requires web.password"),
+        ("web.listen 127.0.0.1:8088 web.hosts *", "requires web.password"),
+    ] {
+        let message = agent.refusal(&format!("set {settings}"));
+        assert!(message.contains(cause), "{settings}: {message}");
+        assert_eq!(agent.read("debal.toml"), starter);
+    }
+    let saved = agent.json("set caps.fee_max_ppm 500 web.listen 127.0.0.1:8088");
+    assert_eq!(saved["needs_restart"], json!(["web.listen"]));
+    assert!(agent.read("debal.toml").contains("\nfee_max_ppm = 500\n"));
+    agent.json("set --unset caps.fee_max_ppm --unset web.listen");
+    assert_eq!(agent.read("debal.toml"), starter);
+}

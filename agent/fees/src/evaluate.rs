@@ -115,7 +115,7 @@ pub(crate) fn decide(
         }
         Err(fault) => fail(&mut decision, ErrorKind::Strategy, fault),
     }
-    decision
+    rules.unless_held(channel, decision)
 }
 
 /// Lets the adviser name the rate, where the section allows it.

@@ -16,6 +16,7 @@ mod explain;
 mod facts;
 mod fault;
 mod flags;
+mod held;
 mod ini;
 mod interpolate;
 pub mod limits;

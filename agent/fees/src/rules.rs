@@ -5,6 +5,7 @@
 
 mod compile;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::criteria::{Dialect, ReadFile, Test};
@@ -28,6 +29,8 @@ pub struct Rules {
     pub(crate) document: Document,
     /// Entries of list files that are none, also of included rule files' lists.
     pub(crate) passed_over: Vec<Fault>,
+    /// The channels whose fees are set by hand.
+    pub(crate) held: BTreeSet<u64>,
 }
 
 /// A compiled section.

@@ -1,7 +1,7 @@
 //! The daemon's answers on the control socket.
 
 use super::common::{self, Common};
-use super::{Answers, ApiError, Extensions, Op, serve_with};
+use super::{Admin, Answers, ApiError, Extensions, Op, serve_with};
 use crate::events::{self, Feed};
 use crate::group::{Membership, cycles};
 use crate::liquidity::LiquidityManager;
@@ -25,6 +25,7 @@ pub(crate) struct DaemonApi {
     /// Absent, like `group`, only behind the released [`super::Lone`].
     pub(crate) cycles: Option<Arc<cycles::Handle>>,
     pub(crate) group: Option<Arc<Membership>>,
+    pub(crate) admin: Option<Arc<Admin>>,
     pub(crate) feed: Feed,
     /// The last events before the start.
     pub(crate) earlier_events: Vec<Value>,
@@ -34,7 +35,9 @@ pub(crate) struct DaemonApi {
     /// Makes login links, if the dashboard is served.
     pub(crate) door: Option<Door>,
     /// Sends notifications, if any service is configured.
-    pub(crate) teller: Option<Teller>,
+    pub(crate) teller: watch::Receiver<Option<Teller>>,
+    /// The reason why the macaroon of `lightning.bake` is not baked yet.
+    pub(crate) baking_obstacle: watch::Receiver<Option<String>>,
     /// Becomes true when the operator requests a stop.
     pub(crate) stop: watch::Sender<bool>,
 }
@@ -47,6 +50,7 @@ impl DaemonApi {
             bans: None,
             cycles: self.cycles.clone(),
             group: self.group.clone(),
+            admin: self.admin.clone(),
         };
         serve_with(listener, self, extensions).await;
     }
@@ -98,7 +102,7 @@ impl DaemonApi {
             "fees_day_msat": cycles.day_msat,
             "budget_hour_msat": self.budget.hour_msat,
             "budget_day_msat": self.budget.day_msat,
-            "messages": self.teller.as_ref().map(Teller::services).unwrap_or_default(),
+            "messages": self.teller.borrow().as_ref().map(Teller::services).unwrap_or_default(),
             "channels": [],
             "pid": std::process::id(),
             "rss_bytes": common::rss_bytes(),
@@ -107,6 +111,12 @@ impl DaemonApi {
         status["pending_htlcs"] = self.manager.pending_htlcs();
         status["requests"] = self.manager.requests_json();
         common::add_to_status(&self.manager, &mut status);
+        // The missing macaroon is only a consequence.
+        if let Some(obstacle) = &*self.baking_obstacle.borrow()
+            && status["trouble"].is_string()
+        {
+            status["trouble"] = json!(obstacle);
+        }
         status
     }
 }
@@ -169,11 +179,15 @@ impl Answers for DaemonApi {
                 Ok(json!({}))
             }
             (other, _) => {
+                if let (Op::RollBackFee { which }, Some(admin)) = (&other, &self.admin) {
+                    admin.check_revert(*which)?;
+                }
+                let teller = self.teller.borrow().clone();
                 let common = Common {
                     directory: &self.directory,
                     manager: Some(&self.manager),
                     door: self.door.as_ref(),
-                    teller: self.teller.as_ref(),
+                    teller: teller.as_ref(),
                 };
                 common.answer(other).await
             }

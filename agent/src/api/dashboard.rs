@@ -1,17 +1,18 @@
 //! The dashboard's requests: lists from the books, a channel's settings, a manual rebalance.
 
-use super::channel_id;
 use super::history::{self, Result};
+use super::{Extensions, channel_id};
 use crate::clock;
 use crate::config::{Changes, EditError};
 use crate::error::{ApiError, no_node};
+use crate::liquidity::LiquidityManager;
 use crate::liquidity::manual::{Manual, Order};
 use crate::store::DataDir;
 use crate::store::reader::{ON_CHAIN, ReadError, Selection, net_msat};
 use debal_fees_history::{FailedForward, FeeHistory};
 use debal_store::history::{MoveKind, MoveRow};
 use debal_types::ChannelId;
-use debal_web::Activity;
+use debal_web::{Activity, AdminAction};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::path::Path;
@@ -22,13 +23,18 @@ const ROWS_MAX: usize = 1_000;
 const DAY_S: u64 = 86_400;
 
 /// A request from the dashboard; `debal_web::Request` is the sending side.
-#[derive(Debug, Deserialize)]
+#[derive(Deserialize)]
 #[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
 pub(super) enum DashboardRequest {
     Activity { kind: Activity, channel: Option<String>, limit: usize },
     ChannelSettings { channel: String },
     SetChannelSettings { channel: String, changes: Changes },
     RunRebalance(Order),
+    Returns { days: u32 },
+    ChannelTimeline { channel: String, days: u32 },
+    HeldBack {},
+    Settings {},
+    Administer { action: AdminAction, has_password: bool },
 }
 
 impl DashboardRequest {
@@ -39,8 +45,9 @@ impl DashboardRequest {
         serde_json::from_value(Value::Object(object)).ok()
     }
 
-    pub(super) async fn answer(self, directory: &Path, manual: Option<&Arc<Manual>>) -> Result {
-        let manual = manual.cloned().ok_or_else(no_node);
+    pub(super) async fn answer(self, directory: &Path, services: &Extensions) -> Result {
+        let manual = services.manual.clone().ok_or_else(no_node);
+        let admin = services.admin.clone().ok_or_else(no_node);
         match self {
             Self::Activity { kind, channel, limit } => {
                 let channels = channel.as_deref().map(channel_id).transpose()?;
@@ -58,8 +65,31 @@ impl DashboardRequest {
                 settings(manual?, &channel, Some(changes)).await
             }
             Self::RunRebalance(order) => Ok(json!(manual?.order(order).await?)),
+            Self::Returns { days } => history::returns(directory, days).await,
+            Self::ChannelTimeline { channel, days } => {
+                let id = channel_id(&channel)?;
+                let why = admin?.manager.why(id).ok_or_else(|| ApiError::unknown_channel(id))?;
+                let local_msat = why["channel"]["local_msat"].as_u64().unwrap_or(0);
+                history::timeline(directory, id, local_msat, days).await
+            }
+            Self::HeldBack {} => Ok(held_back(&admin?.manager)),
+            Self::Settings {} => history::blocking(move || admin?.settings()).await,
+            Self::Administer { action, has_password } => admin?.answer(action, has_password).await,
         }
     }
+}
+
+/// The `why` of each channel that the last pass wanted to rebalance, and could not.
+fn held_back(manager: &LiquidityManager) -> Value {
+    let ids: Option<Vec<u64>> = manager.approvals().picture(|picture| {
+        let wanted = picture.channels.iter().filter(|(_, verdict)| {
+            verdict.wish.is_some()
+                || ["payback", "budget"].iter().any(|limit| verdict.code.starts_with(limit))
+        });
+        wanted.map(|(channel, _)| channel.id).take(ROWS_MAX).collect()
+    });
+    let whys = ids.unwrap_or_default().into_iter().filter_map(|id| manager.why(ChannelId(id)));
+    json!({ "channels": whys.filter(|why| why["blocked_by"] != "none").collect::<Value>() })
 }
 
 fn activity_of(row: &MoveRow) -> Activity {

@@ -61,6 +61,8 @@ pub(crate) struct Extensions {
     pub(crate) cycles: Option<Arc<crate::group::cycles::Handle>>,
     /// Absent in a version 1 network.
     pub(crate) group: Option<Arc<Membership>>,
+    /// Absent like `group`.
+    pub(crate) admin: Option<Arc<super::Admin>>,
 }
 
 impl Extensions {

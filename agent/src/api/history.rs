@@ -1,5 +1,7 @@
 //! Requests that read the history: earnings, costs and fee changes.
 
+use crate::books::payback::Payback;
+use crate::books::returns::ChannelReturn;
 use crate::books::totals::Totals;
 use crate::books::{Books, DAY_MS, Part};
 use crate::error::ApiError;
@@ -36,7 +38,7 @@ pub(super) async fn money(directory: &Path, days: u32) -> Result {
     blocking(move || {
         let now_ms = clock::unix_ms();
         let books = Books::new(records(&directory)?)?;
-        let (period, _) = books.covered(now_ms.saturating_sub(days * DAY_MS)..u64::MAX);
+        let period = books.last_days(days, now_ms)?;
         let statement = books.statement(&period)?;
         let today = now_ms / DAY_MS;
         let day = |day: u64| {
@@ -48,11 +50,62 @@ pub(super) async fn money(directory: &Path, days: u32) -> Result {
         let missing = missing.filter(|_| books.reader().fee_history().is_some());
         let answer = json!({
             "span_days": days,
+            "since_unix_ms": period.start,
             "days": (today.saturating_sub(days - 1)..=today).map(day).collect::<Value>(),
             "channels": statement.channels.iter().map(channel).collect::<Value>(),
             "not_counted": missing.map(Part::name).collect::<Value>(),
         });
         Ok(amounts(&statement.node, answer))
+    })
+    .await
+}
+
+/// The yield and the payback of the same period.
+pub(super) async fn returns(directory: &Path, days: u32) -> Result {
+    let directory = directory.to_owned();
+    blocking(move || {
+        let now_ms = clock::unix_ms();
+        let books = Books::new(records(&directory)?)?;
+        let period = books.last_days(days.clamp(1, MONEY_DAYS_MAX).into(), now_ms)?;
+        let returns = books.returns(&period, now_ms)?;
+        let net_yield_ppm = returns.capital.yield_ppm(books.statement(&period)?.node.net());
+        let channel = |(id, channel): (&u64, &ChannelReturn)| {
+            json!({
+                "channel": ChannelId(*id).to_string(),
+                "yield_ppm": channel.yield_ppm(),
+                "incoming_fees_msat": channel.incoming_fees_msat,
+            })
+        };
+        Ok(json!({
+            "capital_msat": returns.capital.mean_msat(),
+            "net_yield_ppm": net_yield_ppm.filter(|_| returns.start_ms == period.start),
+            "payback": payback(&returns.paybacks.debal),
+            "channels": returns.channels.iter().map(channel).collect::<Value>(),
+        }))
+    })
+    .await
+}
+
+fn payback(payback: &Payback) -> Value {
+    json!({
+        "bought_msat": payback.bought,
+        "cost_msat": payback.cost,
+        "sold_msat": payback.sold,
+        "sold_for_msat": payback.sold_for,
+    })
+}
+
+pub(super) async fn timeline(
+    directory: &Path,
+    channel: ChannelId,
+    local_msat: u64,
+    days: u32,
+) -> Result {
+    let directory = directory.to_owned();
+    let days = days.clamp(1, MONEY_DAYS_MAX).into();
+    blocking(move || {
+        let books = Books::new(records(&directory)?)?;
+        Ok(json!({ "steps": books.timeline(channel, local_msat, days, clock::unix_ms())? }))
     })
     .await
 }

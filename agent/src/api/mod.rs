@@ -2,20 +2,24 @@
 //!
 //! Everything a client can do goes through [`Op`]; nothing here may reach around it.
 
+mod admin;
 pub(crate) mod common;
 mod daemon;
 mod dashboard;
 mod extension;
 mod history;
+mod invitation;
 mod op;
 mod serve;
 
 pub use crate::compat::api::*;
 pub use crate::error::ApiError;
 pub use crate::store::SOCKET_NAME;
+pub(crate) use admin::Admin;
 pub use common::rss_bytes;
 pub(crate) use daemon::{DaemonApi, PAUSED};
 pub(crate) use extension::{BanList, Extension, Extensions};
+pub(crate) use invitation::find_invitation;
 pub use op::Request;
 pub(crate) use op::channel_id;
 pub(crate) use serve::serve_with;

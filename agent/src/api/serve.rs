@@ -126,7 +126,7 @@ async fn connection(
                 Err((id, error)) => match Extension::parse(&line) {
                     Some((id, request)) => (id, more.answer(request).await),
                     None => match DashboardRequest::parse(&line).zip(service.directory()) {
-                        Some((request, at)) => (id, request.answer(at, more.manual.as_ref()).await),
+                        Some((request, at)) => (id, request.answer(at, &more).await),
                         None => (id, Err(error)),
                     },
                 },

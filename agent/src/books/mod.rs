@@ -9,6 +9,7 @@ pub(crate) mod payback;
 pub(crate) mod peers;
 mod rebalances;
 pub(crate) mod returns;
+mod timeline;
 pub(crate) mod totals;
 pub(crate) mod update;
 

@@ -2,7 +2,7 @@
 //!
 //! The log goes to standard error and never holds a secret.
 
-use super::{DATA_DIR, Failure, Shown};
+use super::{DATA_DIR, Failure, SYSTEM_DIR, Shown};
 use crate::api::PAUSED;
 use crate::config::{AgentConfig, ConfigError, LiquidityConfig, NodeAccess, Sources};
 use crate::daemon::{Daemon, configured_node};
@@ -33,6 +33,9 @@ pub struct Args {
     /// Check the configuration, print non-default values, and exit.
     #[arg(long)]
     check: bool,
+    /// At the first start, create the identity and a configuration that bakes a macaroon.
+    #[arg(long, conflicts_with = "check")]
+    init: bool,
 }
 
 /// The named configuration file or the usual one, with the environment and `--set` on top.
@@ -40,6 +43,35 @@ pub(super) fn sources(config: Option<PathBuf>, flags: Vec<String>) -> Sources {
     let usual = ["", DATA_DIR].map(|directory| Path::new(directory).join(CONFIG_NAME));
     let file = config.or_else(|| usual.into_iter().find(|path| path.exists()));
     Sources { file, environment: std::env::vars().collect(), flags }
+}
+
+/// The configuration file of a command that changes it.
+pub(super) fn existing_config(
+    config: Option<PathBuf>,
+    data_dir: Option<PathBuf>,
+) -> Result<PathBuf, Failure> {
+    let usual = || {
+        let files = ["", DATA_DIR, SYSTEM_DIR].map(|name| Path::new(name).join(CONFIG_NAME));
+        files.into_iter().find(|path| path.exists())
+    };
+    let found = config.or(data_dir.map(|directory| directory.join(CONFIG_NAME))).or_else(usual);
+    let text = "there is no debal.toml here; pass --config FILE, or run `debal init`";
+    found.ok_or_else(|| Failure::usage(text))
+}
+
+/// Prepares a first start, and returns the configuration file.
+fn initialize(args: &Args) -> Result<PathBuf, Failure> {
+    let flag = args.set.iter().rev().find_map(|flag| flag.strip_prefix("data_dir="));
+    let named = flag.map(PathBuf::from).or_else(super::args::data_dir_from_environment);
+    let usual = named.as_deref().unwrap_or(Path::new(DATA_DIR)).join(CONFIG_NAME);
+    let config = sources(args.config.clone(), Vec::new()).file.unwrap_or(usual);
+    let directory = match config.exists() {
+        true => AgentConfig::load(sources(Some(config.clone()), args.set.clone()))?.data_dir,
+        false => named.unwrap_or_else(|| config.with_file_name("")),
+    };
+    crate::init::create_if_new(&directory, &config)
+        .map_err(|error| Failure::failed(error.to_string()))?;
+    Ok(config)
 }
 
 /// The configuration of `debal agent`, read and validated.
@@ -64,7 +96,8 @@ impl From<StartError> for Failure {
 
 impl Launch {
     pub(super) fn load(args: Args) -> Result<Self, Failure> {
-        let mut sources = sources(args.config, args.set);
+        let file = if args.init { Some(initialize(&args)?) } else { args.config };
+        let mut sources = sources(file, args.set);
         if args.web && !sources.flags.iter().any(|flag| flag.starts_with("web.listen=")) {
             sources.flags.push(format!("web.listen={}", page_address(sources.file.as_deref())));
         }
@@ -73,7 +106,11 @@ impl Launch {
         }
         let config = AgentConfig::load(sources.clone())?;
         DataDir::new(&config.data_dir).check_config(&sources)?;
-        Ok(Self { config, liquidity: LiquidityConfig::load(&sources)?, check_only: args.check })
+        let liquidity = LiquidityConfig::load(&sources)?;
+        if config.is_version_1() && liquidity.baking().is_some() {
+            return Err(Failure::invalid("a version 1 network needs lightning.bake = false"));
+        }
+        Ok(Self { config, liquidity, check_only: args.check })
     }
 
     pub(super) fn check(&self) -> Result<Shown, Failure> {
@@ -157,7 +194,7 @@ fn page_address(file: Option<&Path>) -> String {
     named.map_or_else(|| "127.0.0.1:8088".to_owned(), |web| web.listen.to_string())
 }
 
-fn start_log(filter: &str) -> Result<(), Failure> {
+pub(super) fn log_filter(filter: &str) -> Result<EnvFilter, Failure> {
     // A bare word that is no level would be taken for a module's name, and silence everything else.
     let mut bare = filter.split(',').map(str::trim).filter(|word| !word.contains(['=', '[']));
     let is_module = |word: &str| word.starts_with("debal") || word.starts_with("libp2p");
@@ -169,9 +206,13 @@ fn start_log(filter: &str) -> Result<(), Failure> {
     let plain = !filter.contains([',', '=']);
     let quiet =
         if plain { ",libp2p_swarm=warn,libp2p_kad=error,libp2p_gossipsub=error" } else { "" };
-    let filter = EnvFilter::try_new(format!("{filter}{quiet}")).map_err(|error| {
+    EnvFilter::try_new(format!("{filter}{quiet}")).map_err(|error| {
         Failure::invalid(format!("log: {filter:?} is not a valid filter: {error}"))
-    })?;
+    })
+}
+
+fn start_log(filter: &str) -> Result<(), Failure> {
+    let filter = log_filter(filter)?;
     let colour = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
     let log = tracing_subscriber::fmt().with_env_filter(filter).with_ansi(colour);
     // In tests of several commands in one process the first log stays.

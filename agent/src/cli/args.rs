@@ -93,6 +93,8 @@ pub enum Command {
     },
     /// Create a data directory with an identity and a configuration.
     Init(super::init::Args),
+    /// Check a setting, and save it in the configuration file.
+    Set(super::set::Args),
     /// Run the agent in the foreground.
     Agent(super::agent::Args),
     /// Check the node's version, sync state, permissions and settings.
@@ -101,7 +103,7 @@ pub enum Command {
     Group(super::group::Args),
     /// Show, settle or clear the rebates between members.
     Rebates(super::cycles::RebatesArgs),
-    /// Print the command that bakes a minimal macaroon or rune.
+    /// Bake a minimal macaroon, or print the command that does.
     Permissions(super::permissions::Args),
     /// Show the node, its channels and its group.
     Status {

@@ -3,17 +3,14 @@
 use super::args::Target;
 use super::show::{number, sat, text};
 use super::{Failure, Shown, client, group_status, show};
-use crate::api::{Extension, Op};
+use crate::api::{Extension, Op, find_invitation};
 use crate::group::{DEFAULT_EPOCH_MS, DEFAULT_INVITATION_S, IN_NETWORK, Request};
-use debal_group::Invitation;
 use debal_text::wrapped;
 use serde_json::Value;
 use std::io::{IsTerminal as _, Write as _};
 use std::time::{Duration, Instant};
 
 const HOUR_S: u64 = 3_600;
-/// More pieces than any mail client breaks an invitation into.
-const PASTED_WORDS_MAX: usize = 500;
 /// How long an agent may take to stop as a network's member and start again.
 const RESTART_DEADLINE: Duration = Duration::from_secs(60);
 const RESTART_POLL: Duration = Duration::from_millis(200);
@@ -209,25 +206,6 @@ fn print_stderr(text: &str) {
     let _ = std::io::stderr().write_all(text.as_bytes());
 }
 
-/// Finds an invitation in a pasted message. It may be broken over lines, so every run of words from
-/// its prefix on is tried; the checksum tells where it ends.
-fn find_invitation(pasted: &str) -> Result<Invitation, Failure> {
-    let lower = pasted.to_ascii_lowercase();
-    let starts = lower.match_indices("debal1").filter_map(|(at, _)| lower.get(at..));
-    let mut candidates = starts.flat_map(|rest| {
-        let ends = rest.match_indices(|letter: char| !letter.is_ascii_alphanumeric());
-        ends.filter_map(|(end, _)| rest.get(..end)).chain([rest]).take(PASTED_WORDS_MAX)
-    });
-    match candidates.find_map(|candidate| candidate.parse().ok()) {
-        Some(invitation) => Ok(invitation),
-        None => {
-            let from_prefix = lower.find("debal1").and_then(|at| lower.get(at..));
-            let parsed = from_prefix.unwrap_or(pasted).parse::<Invitation>();
-            parsed.map_err(|error| Failure::invalid(error.to_string()))
-        }
-    }
-}
-
 /// Asks on a terminal; a script is not asked.
 fn confirm(question: &str) -> bool {
     if !std::io::stdin().is_terminal() {
@@ -270,7 +248,7 @@ fn leave(target: &Target, yes: bool) -> Result<Shown, Failure> {
 }
 
 fn join(pasted: &str, yes: bool, entry: &Entry) -> Result<Shown, Failure> {
-    let parsed = find_invitation(pasted)?;
+    let parsed = find_invitation(pasted).map_err(|error| Failure::invalid(error.message))?;
     let invitation = parsed.encode();
     let terms = check(entry, Some(invitation.clone()))?;
     let name = debal_text::visible(&parsed.charter.name);

@@ -5,7 +5,7 @@ use clap::{Command, CommandFactory};
 use std::fmt::Write as _;
 
 const GROUPS: [(&str, &[&str]); 8] = [
-    ("Set up", &["init", "doctor", "permissions", "import", "completions", "manual"]),
+    ("Set up", &["init", "set", "doctor", "permissions", "import", "completions", "manual"]),
     ("Rebalance and set fees", &["rebalance", "ring", "fees", "charge-lnd"]),
     (
         "Run the agent",

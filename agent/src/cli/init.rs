@@ -43,14 +43,17 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
         "data_dir": args.data_dir,
         "config": config,
     });
-    let next = match args.lnddir {
+    let next = match &args.lnddir {
         Some(_) => "Next, run",
         None => "Next, set your node in the configuration (lnddir or cln_rpc), then run",
     };
+    let bake =
+        args.lnddir.map(|_| format!("debal permissions --bake --config {}\n  ", config.display()));
+    let bake = bake.unwrap_or_default();
     let text = format!(
         "identity  {node}\n\
          config    {0}\n\n\
-         {next}:\n\n  debal doctor --config {0}\n  debal agent --web --config {0}\n\n\
+         {next}:\n\n  {bake}debal doctor --config {0}\n  debal agent --web --config {0}\n\n\
          To rebalance together with other nodes, see `debal group --help`.\n",
         config.display(),
     );

@@ -30,6 +30,7 @@ mod profit;
 mod rebalance;
 mod report;
 mod routes;
+mod set;
 pub(crate) mod show;
 mod why;
 
@@ -215,6 +216,7 @@ fn rebalance_words(args: &[OsString]) -> Option<Vec<String>> {
 fn dispatch(command: Command) -> Result<Shown, Failure> {
     match command {
         Command::Init(args) => init::run(args),
+        Command::Set(args) => set::run(args),
         Command::Agent(args) => run_agent(args),
         Command::Doctor(args) => doctor::run(args),
         Command::Verify { file } => verify(&file),

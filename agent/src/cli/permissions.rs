@@ -1,7 +1,7 @@
-//! `debal permissions`: the command that bakes a macaroon or rune.
+//! `debal permissions`: bakes a macaroon, or prints the command for one or for a rune.
 
 use super::{Failure, Shown, agent};
-use crate::config::{AgentConfig, LiquidityConfig};
+use crate::config::{AgentConfig, BAKED_NAME, Baking, LiquidityConfig, NodeAccess, SettingsFile};
 use crate::node::Requirements;
 use debal_lnd::records::LIST_INVOICES;
 use debal_settle::permission::{
@@ -26,6 +26,13 @@ pub struct Args {
     /// Also allow `debal profit` and `debal advise` to read the node's payments and invoices.
     #[arg(long)]
     profit: bool,
+    /// Bake the configuration's macaroon from lnd's admin macaroon, store it, and use it. It can
+    /// read the books, and cannot write on chain.
+    #[arg(long, conflicts_with_all = ["tasks", "swaps"])]
+    bake: bool,
+    /// The macaroon to bake from [default: admin.macaroon in lnd's directory].
+    #[arg(long, value_name = "FILE", requires = "bake", value_parser = super::args::home_path())]
+    admin_macaroon: Option<PathBuf>,
     /// The configuration file [default: debal.toml here or in debal-data].
     #[arg(long, value_name = "FILE", conflicts_with = "tasks")]
     #[arg(value_parser = super::args::home_path())]
@@ -45,6 +52,9 @@ fn parse_task(word: &str) -> Result<Tasks, NoTask> {
 }
 
 pub(super) fn run(args: Args) -> Result<Shown, Failure> {
+    if args.bake {
+        return bake(args);
+    }
     if !args.tasks.is_empty() {
         let group = args.group || args.tasks.iter().any(|word| word.0 == GROUP_TASKS);
         let tasks: Vec<Task> = args.tasks.into_iter().flat_map(|word| word.0).collect();
@@ -67,6 +77,44 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
         commands(&needs.advised_tasks(), needs.joins_cycles(), needs.swaps, args.profit);
     shown.text.insert_str(0, &format!("The configuration needs: {}\n\n", needs.arguments()));
     Ok(shown)
+}
+
+fn bake(args: Args) -> Result<Shown, Failure> {
+    let path = agent::existing_config(args.config, super::args::data_dir_from_environment())?;
+    let sources = agent::sources(Some(path.clone()), Vec::new());
+    let config = AgentConfig::load(sources.clone())?;
+    crate::store::DataDir::new(&config.data_dir).check_config(&sources)?;
+    let liquidity = LiquidityConfig::load(&sources)?;
+    let NodeAccess::Lnd(place) = crate::daemon::configured_node(&config)?.access else {
+        return Err(Failure::invalid("only lnd needs a macaroon"));
+    };
+    let mut needs = Requirements::of(&config, &liquidity);
+    if needs.swaps {
+        let text = "swaps write on chain; bake their macaroon as `debal permissions` prints it";
+        return Err(Failure::invalid(text));
+    }
+    needs.in_group |= args.group;
+    if liquidity.has_web_admin() {
+        needs = needs.with_dashboard();
+    }
+    let at_start = liquidity.baking();
+    let file = at_start.as_ref().map_or(path.with_file_name(BAKED_NAME), |own| own.file.clone());
+    let is_in_use = place.macaroon.as_ref() == Some(&file);
+    let mut baking = at_start.unwrap_or(Baking { place, file });
+    if args.admin_macaroon.is_some() || baking.is_restricted() {
+        baking.place.macaroon = args.admin_macaroon;
+    }
+    let methods = super::node_books::block_on(async {
+        let baked = crate::node::bake(&baking, &needs).await;
+        baked.map_err(|error| Failure::failed(format!("cannot bake a macaroon: {error}")))
+    })?;
+    let mut text = format!("Baked {} for: {}\n", baking.file.display(), needs.arguments());
+    if !is_in_use {
+        let change = ("lightning.macaroon_path".to_owned(), Some(BAKED_NAME.to_owned()));
+        SettingsFile::new(sources).set(&[change].into())?;
+        text += "Saved lightning.macaroon_path. If the agent is running, restart it.\n";
+    }
+    Ok(Shown::new(json!({ "macaroon": baking.file, "methods": methods }), text))
 }
 
 fn commands(tasks: &[Task], group: bool, swaps: bool, profit: bool) -> Shown {

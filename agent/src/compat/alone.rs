@@ -53,7 +53,7 @@ impl Alone {
             directory: api.directory.clone(),
             caps,
             door: api.door.clone().map_or_else(OnceLock::new, OnceLock::from),
-            teller: api.teller.clone().map_or_else(OnceLock::new, OnceLock::from),
+            teller: api.teller.borrow().clone().map_or_else(OnceLock::new, OnceLock::from),
             stop: api.stop.clone(),
         });
         Ok(Self { daemon, service })
@@ -114,7 +114,9 @@ impl Lone {
             directory: self.directory.clone(),
             budget: Spent::new(self.caps.fees_hour_msat.0, self.caps.fees_day_msat.0),
             door: self.door.get().cloned(),
-            teller: self.teller.get().cloned(),
+            teller: watch::channel(self.teller.get().cloned()).1,
+            admin: None,
+            baking_obstacle: watch::channel(None).1,
             stop: self.stop.clone(),
         }
     }

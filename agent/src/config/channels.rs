@@ -77,7 +77,7 @@ pub(super) enum Subject {
 }
 
 impl Subject {
-    fn parse(table: &str, name: &str, place: &Place) -> Result<Self, ConfigError> {
+    pub(super) fn parse(table: &str, name: &str, place: &Place) -> Result<Self, ConfigError> {
         let (subject, expected) = if table == "channels" {
             (name.trim().parse().ok().map(Self::Channel), "a short channel id such as 800000x4x0")
         } else {

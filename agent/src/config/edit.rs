@@ -1,23 +1,22 @@
-//! Edits one channel's table in the configuration file, for the dashboard.
+//! Edits the configuration file, for `debal set` and the dashboard.
 //!
 //! Only the lines of the changed keys are touched, so comments and layout stay. The new file is
 //! loaded like any other before it replaces the old one.
 
 use super::channels::{self, Subject};
+use super::lines::{self, Address};
 use super::raw::{self, ConfigError, Place, Value, Values};
 use super::reader::Reader;
 use super::{AgentConfig, Sources};
-use super::{LiquidityConfig, table};
+use super::{LiquidityConfig, table, telling};
 use debal_htlc::LightningKey;
 use debal_types::ChannelId;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Write as _;
-use std::ops::Range;
+use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
-use toml::de::DeValue;
 
 /// Keys of a channel, and the node-wide keys that they replace.
 const INHERITED: [(&str, &str); 3] = [
@@ -34,16 +33,16 @@ pub(crate) type Changes = BTreeMap<String, Option<String>>;
 pub(crate) enum EditError {
     #[error("the agent was started without a configuration file; `debal init` writes one")]
     NoFile,
-    #[error("{0} is set by a --set flag, which overrides the file")]
-    Overridden(&'static str),
+    #[error("{key} is set by {by}, which overrides the file")]
+    Overridden { key: &'static str, by: String },
     #[error("{key} must be {expected}, found {found}")]
     Value { key: String, expected: String, found: String },
-    #[error("this channel is not written as a [channels.\"ID\"] table; edit {} by hand", .0.display())]
+    #[error("this setting is not written as a line of a [table]; edit {} by hand", .0.display())]
     Layout(PathBuf),
     #[error("cannot write {}: {source}", .path.display())]
     Write { path: PathBuf, source: std::io::Error },
     #[error("the changed file would be invalid: {0}")]
-    Invalid(ConfigError),
+    Invalid(String),
     #[error("unknown channel setting {0:?}")]
     UnknownKey(String),
     #[error(transparent)]
@@ -59,16 +58,43 @@ pub(crate) struct ChannelValues {
     inherited: BTreeMap<&'static str, String>,
 }
 
-/// The configuration file of a running agent.
+/// The value in force of a node-wide key.
+#[derive(Debug, Serialize)]
+pub(crate) struct Setting {
+    pub(crate) value: Option<String>,
+    /// The flag or variable that overrides the file.
+    fixed_by: Option<String>,
+}
+
+/// The configuration file of an agent.
 pub(crate) struct SettingsFile {
     sources: Sources,
-    /// Two edits at once would lose one.
-    editing: Mutex<()>,
 }
 
 impl SettingsFile {
-    pub(crate) fn new(sources: Sources) -> Self {
-        Self { sources, editing: Mutex::default() }
+    pub(crate) const fn new(sources: Sources) -> Self {
+        Self { sources }
+    }
+
+    pub(crate) const fn sources(&self) -> &Sources {
+        &self.sources
+    }
+
+    /// The values of node-wide keys.
+    pub(crate) fn node_wide(
+        &self,
+        keys: impl IntoIterator<Item = &'static str>,
+    ) -> Result<BTreeMap<&'static str, Setting>, EditError> {
+        let read = Reader::of(&self.sources)?;
+        let setting = |key| {
+            let written = read.values.get(key);
+            let value = written.map(|(value, _)| match value {
+                Value::Text(text) => text.clone(),
+                other => literal(other),
+            });
+            (key, Setting { value, fixed_by: written.and_then(|(_, place)| fixed_by(place)) })
+        };
+        Ok(keys.into_iter().map(setting).collect())
     }
 
     pub(crate) fn read(&self, id: ChannelId, peer: [u8; 33]) -> Result<ChannelValues, EditError> {
@@ -81,30 +107,35 @@ impl SettingsFile {
         Ok(ChannelValues { file, own: of(Subject::Channel(id)), inherited })
     }
 
-    /// Applies all changes or none. The running agent reloads the file by itself.
+    /// [`Self::set`] for keys of one channel, and for no others.
     pub(crate) fn write(&self, id: ChannelId, changes: &Changes) -> Result<(), EditError> {
-        let _editing = self.editing.lock().unwrap_or_else(PoisonError::into_inner);
-        let path = self.sources.file.as_deref().ok_or(EditError::NoFile)?;
         let subject = Subject::Channel(id);
-        let in_force = channels::written(&self.sources)?.remove(&subject).unwrap_or_default();
-        let mut text = raw::read(path)?;
-        let mut expected = tables(path, &text)?;
+        let mut full = Changes::new();
         for (key, value) in changes {
-            let knob = channels::find(subject, key, &Place::Flag)
+            channels::find(subject, key, &Place::Flag)
                 .map_err(|_| EditError::UnknownKey(key.clone()))?;
-            if in_force.get(knob.key).is_some_and(|(_, place)| *place == Place::Flag) {
-                return Err(EditError::Overridden(knob.key));
-            }
-            let value = value.as_deref().map(|text| parse(knob, text)).transpose()?;
-            text = edited(path, &text, id, knob.key, value.as_deref())?;
-            match value {
-                Some(value) => expected.insert((subject, knob.key), value),
-                None => expected.remove(&(subject, knob.key)),
-            };
+            full.insert(format!("{subject}.{key}"), value.clone());
         }
-        // Inline tables and dotted keys do not have the lines that were assumed.
-        if tables(path, &text).ok() != Some(expected) {
-            return Err(EditError::Layout(path.to_owned()));
+        self.set(&full)
+    }
+
+    /// Applies all changes or none. The running agent reloads the file by itself.
+    pub(crate) fn set(&self, changes: &Changes) -> Result<(), EditError> {
+        let path = self.sources.file.as_deref().ok_or(EditError::NoFile)?;
+        // Two edits at once would lose one. The file itself is replaced, so it cannot hold a lock.
+        let _editing = File::open(path.with_file_name(".")).inspect(|lock| drop(lock.lock()));
+        let mut text = raw::read(path)?;
+        let mut services = Vec::new();
+        for (key, value) in changes {
+            let (address, knob) = self.locate(path, &text, key)?;
+            let value = value.as_deref().map(|text| parse(key, knob, text)).transpose()?;
+            let edited = lines::edited(&text, &address, value.as_deref());
+            text = edited.ok_or_else(|| EditError::Layout(path.to_owned()))?;
+            services.extend(knob.is_none().then_some(address.table));
+        }
+        // A notification service without keys would be invalid.
+        for table in services {
+            text = lines::without_empty_table(&text, &table);
         }
         // Reading has normalised the line breaks.
         if std::fs::read(path).is_ok_and(|bytes| bytes.contains(&b'\r')) {
@@ -113,116 +144,141 @@ impl SettingsFile {
         self.replace(path, &text)
     }
 
+    /// The place of a key in the file, and its knob unless it belongs to `[tell]`.
+    fn locate(
+        &self,
+        path: &Path,
+        text: &str,
+        key: &str,
+    ) -> Result<(Address, Option<&'static table::Knob>), EditError> {
+        if telling::KEYS.contains(&key) {
+            return Ok((Address::of(key), None));
+        }
+        let unknown = |error: ConfigError| {
+            EditError::Invalid(error.to_string().replace(&format!("{}: ", Place::Flag), ""))
+        };
+        let (address, knob, overrides) = match channels::split(key) {
+            Some((table, name, key)) => {
+                let subject = Subject::parse(table, name, &Place::Flag).map_err(unknown)?;
+                let knob = channels::find(subject, key, &Place::Flag).map_err(unknown)?;
+                let mut address = Address::of(&format!("{subject}.{key}"));
+                // The file may spell the channel in another way.
+                let document = raw::Reader { path, text }.parse()?;
+                let named = document.get(table).and_then(|all| all.get_ref().as_table());
+                let mut names = named.into_iter().flatten().map(|(name, _)| name.get_ref());
+                if let Some(name) = names
+                    .find(|name| Subject::parse(table, name, &Place::Flag).ok() == Some(subject))
+                {
+                    address.table = vec![table.to_owned(), name.to_string()];
+                }
+                let mut flags = channels::written(&self.without_file())?;
+                (address, knob, flags.remove(&subject).unwrap_or_default())
+            }
+            None => {
+                let knob = table::find(key).ok_or_else(|| {
+                    let nearest = table::nearest(key);
+                    unknown(ConfigError::Unknown { place: Place::Flag, key: key.into(), nearest })
+                })?;
+                (Address::of(key), knob, self.without_file().written()?)
+            }
+        };
+        match overrides.get(knob.key).and_then(|(_, place)| fixed_by(place)) {
+            Some(by) => Err(EditError::Overridden { key: knob.key, by }),
+            None => Ok((address, Some(knob))),
+        }
+    }
+
+    fn without_file(&self) -> Sources {
+        Sources { file: None, ..self.sources.clone() }
+    }
+
     fn replace(&self, path: &Path, text: &str) -> Result<(), EditError> {
         let failed = |source| EditError::Write { path: path.to_owned(), source };
         // A rename would succeed on a read-only file, and would replace a symbolic link.
         let target = path.canonicalize().map_err(failed)?;
         let old = File::options().append(true).open(&target).and_then(|file| file.metadata());
-        let permissions = old.map_err(failed)?.permissions();
+        let old = old.map_err(failed)?;
         let draft = target.with_extension("toml.new");
         let write = || {
-            let mut file = File::create(&draft)?;
             // The file may hold passwords.
-            file.set_permissions(permissions)?;
+            let mut file =
+                File::options().write(true).create(true).truncate(true).mode(0o600).open(&draft)?;
+            file.set_permissions(old.permissions())?;
+            // After `sudo`, the agent's user could not read it.
+            if rustix::process::geteuid().is_root() {
+                std::os::unix::fs::fchown(&file, Some(old.uid()), Some(old.gid()))?;
+            }
             file.write_all(text.as_bytes())?;
             file.sync_all()
         };
         let replaced = write().map_err(failed).and_then(|()| {
             let sources = Sources { file: Some(draft.clone()), ..self.sources.clone() };
             let loaded = LiquidityConfig::load(&sources).and_then(|_| AgentConfig::load(sources));
-            loaded.map_err(EditError::Invalid)?;
+            loaded.map_err(|error| {
+                let [draft, path] = [&draft, path].map(|path| path.display().to_string());
+                EditError::Invalid(error.to_string().replace(&draft, &path))
+            })?;
             std::fs::rename(&draft, &target).map_err(failed)
         });
         replaced.inspect_err(|_| drop(std::fs::remove_file(&draft)))
     }
 }
 
-/// A value as TOML, once it has its key's kind and range.
-fn parse(knob: &table::Knob, text: &str) -> Result<String, EditError> {
-    match raw::parse_value(knob, text.trim(), Place::Flag) {
+fn fixed_by(place: &Place) -> Option<String> {
+    match place {
+        Place::Flag => Some("a --set flag".to_owned()),
+        Place::Environment(name) => Some(format!("the environment variable {name}")),
+        Place::File { .. } | Place::Default => None,
+    }
+}
+
+/// A value as TOML, once it has its key's kind and range. No error quotes a text: it may be secret.
+fn parse(key: &str, knob: Option<&table::Knob>, text: &str) -> Result<String, EditError> {
+    let wrong = |expected: &str, found: &str| EditError::Value {
+        key: knob.map_or(key, |knob| knob.key).to_owned(),
+        expected: expected.trim_end().to_owned(),
+        found: found.to_owned(),
+    };
+    if text.contains(char::is_control) {
+        return Err(wrong("one line", "a control character"));
+    }
+    if key == "web.password" && text.chars().count() < debal_web::PASSWORD_MIN {
+        return Err(wrong(&format!("at least {} characters", debal_web::PASSWORD_MIN), "fewer"));
+    }
+    let is_text = |knob: &&table::Knob| matches!(knob.kind, table::Kind::Text | table::Kind::Path);
+    let Some(knob) = knob.filter(|knob| !is_text(knob)) else {
+        return Ok(literal(&Value::Text(text.to_owned())));
+    };
+    let amount = debal_text::amount::sat(text).ok().filter(|_| knob.unit == "sat");
+    let plain = amount.map_or_else(|| text.trim().to_owned(), |sat| sat.to_string());
+    match raw::parse_value(knob, &plain, Place::Flag) {
+        Ok(Value::List(_)) if text.contains('"') => Err(wrong("a list such as a,b", "quotes")),
+        Ok(list @ Value::List(_)) => Ok(literal(&list)),
         // The reader of shares takes a text without digits for zero.
         Ok(value) if text.contains(char::is_alphanumeric) => Ok(literal(&value)),
-        _ => Err(EditError::Value {
-            key: knob.key.to_owned(),
-            expected: format!("{} {}", knob.kind.range(), knob.unit).trim_end().to_owned(),
-            found: format!("{text:?}"),
-        }),
+        _ => Err(wrong(&format!("{} {}", knob.kind.range(), knob.unit), &format!("{text:?}"))),
     }
 }
 
 fn literal(value: &Value) -> String {
+    // A JSON string is a TOML string too.
+    let quoted = |text: &str| serde_json::Value::from(text).to_string();
+    let list = |items: Vec<String>| format!("[{}]", items.join(", "));
+    let peer = |peer: &raw::Peer| {
+        format!("{{ node = \"{}\", address = {} }}", peer.node, quoted(&peer.address))
+    };
     match value {
         Value::Switch(on) => on.to_string(),
         Value::Whole(number) => number.to_string(),
         Value::Share(ppm) => table::share_text(*ppm),
-        // No key of a channel has these kinds.
-        Value::Text(_) | Value::List(_) | Value::Peers(_) => String::new(),
+        Value::Text(text) => quoted(text),
+        Value::List(texts) => list(texts.iter().map(|text| quoted(text)).collect()),
+        Value::Peers(peers) => list(peers.iter().map(peer).collect()),
     }
 }
 
 fn texts(values: &Values) -> BTreeMap<&'static str, String> {
     values.iter().map(|(key, (value, _))| (*key, literal(value))).collect()
-}
-
-/// Every setting of every channel and peer in a file.
-fn tables(
-    path: &Path,
-    text: &str,
-) -> Result<BTreeMap<(Subject, &'static str), String>, ConfigError> {
-    let each = channels::from_text(path, text)?.into_iter().flat_map(|(subject, values)| {
-        texts(&values).into_iter().map(move |(key, value)| ((subject, key), value))
-    });
-    Ok(each.collect())
-}
-
-/// The whole line around an offset, with its line break.
-fn line_at(text: &str, offset: usize) -> Range<usize> {
-    let (before, after) = text.split_at(offset);
-    let end = after.find('\n').map_or(text.len(), |at| offset + at + 1);
-    before.rfind('\n').map_or(0, |at| at + 1)..end
-}
-
-/// The text with one key of a channel set or removed.
-fn edited(
-    path: &Path,
-    text: &str,
-    id: ChannelId,
-    key: &str,
-    value: Option<&str>,
-) -> Result<String, EditError> {
-    let mut text = text.to_owned();
-    if !text.is_empty() && !text.ends_with('\n') {
-        text.push('\n');
-    }
-    let document = raw::Reader { path, text: &text }.parse();
-    let document = document.map_err(|_| EditError::Layout(path.to_owned()))?;
-    let all = document.get("channels").and_then(|all| all.get_ref().as_table());
-    let own = all.into_iter().flatten().find(|(name, _)| name.get_ref().trim().parse() == Ok(id));
-    let old = own.and_then(|(_, table)| match table.get_ref() {
-        DeValue::Table(keys) => keys.get(key).map(|old| old.span()),
-        _ => None,
-    });
-    let (range, new) = match (own, old, value) {
-        (_, None, None) => (0..0, String::new()),
-        (_, Some(old), Some(value)) => (old, value.to_owned()),
-        (_, Some(old), None) => {
-            // A comment after the value stays, on a line of its own.
-            let line = line_at(&text, old.start);
-            let comment = text.get(old.end..line.end).and_then(|rest| rest.find('#'));
-            (line.start..comment.map_or(line.end, |at| old.end + at), String::new())
-        }
-        (Some((name, _)), None, Some(value)) => {
-            let end = line_at(&text, name.span().start).end;
-            (end..end, format!("{key} = {value}\n"))
-        }
-        (None, None, Some(value)) => {
-            let table = format!("\n[channels.\"{id}\"]\n{key} = {value}\n");
-            (text.len()..text.len(), table)
-        }
-    };
-    drop(document);
-    text.replace_range(range, &new);
-    Ok(text)
 }
 
 #[cfg(test)]
@@ -259,6 +315,33 @@ mod tests {
         let after = "# mine\r\n[channels.\"800000:4:0\"] # ada\r\nfee_ratio = 1\r\n\
                      target   = 0.5 # half\r\n# low\r\n\r\n[caps]\r\nfee_max_ppm = 9\r\n";
         assert_eq!(edit(text, None, &changes), after);
+    }
+
+    #[test]
+    fn a_key_goes_below_its_example_and_a_service_leaves_no_empty_table() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("debal.toml");
+        let text = "[caps]\n# mine\n# fee_max_ppm = 9 # low\n";
+        std::fs::write(&path, text).unwrap();
+        let environment = vec![("DEBAL_POLICY_KAPPA".to_owned(), "0.3".to_owned())];
+        let file =
+            SettingsFile::new(Sources { file: Some(path.clone()), environment, flags: vec![] });
+        let set = |key: &str, value: Option<&str>| {
+            let saved = file.set(&[(key.to_owned(), value.map(Into::into))].into());
+            saved.map_or_else(|error| error.to_string(), |()| raw::read(&path).unwrap())
+        };
+        let saved = format!("{text}fee_max_ppm = 7\n");
+        assert_eq!(set("caps.fee_max_ppm", Some("7")), saved);
+        assert!(
+            set("tell.ntfy.url", Some("https://a/\"b")).ends_with("url = \"https://a/\\\"b\"\n")
+        );
+        assert_eq!(set("tell.ntfy.url", None).trim_end(), saved.trim_end());
+        assert!(set("log", Some("warn")).starts_with("log = \"warn\"\n[caps]"));
+        assert!(set("caps.fees_day_sat", Some("2,000")).contains("fees_day_sat = 2000\n"));
+        assert!(set("policy.kappa", Some("0.1")).contains("DEBAL_POLICY_KAPPA"));
+        assert!(set("caps.fee_max", Some("1")).contains("did you mean caps.fee_max_ppm"));
+        assert!(set("web.password", Some("short")).contains("at least 10 characters"));
+        assert!(set("tell.telegram.chat", Some("1")).contains("missing field `token`"));
     }
 
     #[test]

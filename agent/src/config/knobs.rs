@@ -3,6 +3,7 @@
 //! No default may be written anywhere else.
 
 mod node;
+mod services;
 
 use super::table::{Kind, Knob};
 
@@ -27,13 +28,16 @@ const SAT: Kind = whole(0, 1_000_000_000_000);
 pub const KNOBS: &[Knob] = &ALL;
 
 /// Slices cannot be concatenated in a constant, so their elements are copied into an array.
-const ALL: [Knob; AGENT.len() + node::KNOBS.len()] = {
-    let mut all = [AGENT[0]; AGENT.len() + node::KNOBS.len()];
+const ALL: [Knob; COUNT] = {
+    let mut all = [AGENT[0]; COUNT];
     let (agent, rest) = all.split_at_mut(AGENT.len());
+    let (services, node) = rest.split_at_mut(services::KNOBS.len());
     agent.copy_from_slice(AGENT);
-    rest.copy_from_slice(node::KNOBS);
+    services.copy_from_slice(services::KNOBS);
+    node.copy_from_slice(node::KNOBS);
     all
 };
+const COUNT: usize = AGENT.len() + services::KNOBS.len() + node::KNOBS.len();
 
 const AGENT: &[Knob] = &[
     knob(
@@ -422,102 +426,5 @@ const AGENT: &[Knob] = &[
         "Version 1 networks: number of price rounds, held in the last quarter of the preceding \
          epoch; the first only announces available amounts. Each round sends one message to every \
          neighbour.",
-    ),
-    knob(
-        "fees.rules",
-        Kind::Path,
-        "",
-        "",
-        "Rule file for the fees of this node's channels (docs/guide/fees.md). Not set: fees are \
-         not changed.",
-    ),
-    knob(
-        "fees.auto_rollback",
-        Kind::Switch,
-        "",
-        "false",
-        "Revert a fee change that has reduced revenue, where the rule file sets \
-         `enable_auto_rollback`. In suggest mode, each rollback awaits approval.",
-    ),
-    knob(
-        "fees.circuitbreaker",
-        Kind::Text,
-        "host:port",
-        "",
-        "gRPC address of circuitbreaker, which receives the rule file's `cb_*` limits in act mode.",
-    ),
-    knob(
-        "fees.interval_s",
-        whole(1, 86_400),
-        "s",
-        "600",
-        "Interval between runs of the fee rules. A channel's fees change at most twice a day.",
-    ),
-    knob(
-        "fees.horizon_h",
-        whole(1, 8_760),
-        "h",
-        "168",
-        "Time over which a rebalance's expected fee income is counted.",
-    ),
-    knob(
-        "fees.demand_days",
-        whole(1, 90),
-        "d",
-        "7",
-        "Period over which demand is measured, from settled forwards and those that failed for \
-         insufficient balance.",
-    ),
-    knob(
-        "fees.margin",
-        SHARE,
-        "share",
-        "0.2",
-        "Minimum profit of a rebalance, as a share of its value.",
-    ),
-    knob(
-        "planner.max_hops",
-        whole(2, 8),
-        "hops",
-        "6",
-        "Version 1 networks: maximum hops of a cycle planned by this node as leader; longer cycles \
-         fail more often.",
-    ),
-    knob(
-        "planner.min_amount_sat",
-        SAT,
-        "sat",
-        "1000",
-        "Version 1 networks: minimum amount of a cycle planned by this node as leader.",
-    ),
-    knob(
-        "history.keep_days",
-        whole(90, 36_500),
-        "d",
-        "",
-        "Delete forwards, rebalances, payments and events older than this, once a day. Not set: \
-        they are never deleted. A member's per-minute balance samples are always kept for 90 days.",
-    ),
-    knob(
-        "web.listen",
-        Kind::Text,
-        "",
-        "",
-        "host:port of the dashboard (docs/guide/dashboard.md). Not set: disabled; \
-         `debal agent --web` serves it at 127.0.0.1:8088.",
-    ),
-    knob(
-        "web.hosts",
-        Kind::List,
-        "",
-        "[]",
-        "Host names of the dashboard behind a reverse proxy or Tor; local addresses always work.",
-    ),
-    knob(
-        "web.password",
-        Kind::Text,
-        "",
-        "",
-        "Dashboard password, as an alternative to `debal web-link`; at least 10 characters.",
     ),
 ];

@@ -1,5 +1,6 @@
 //! How the Lightning node is reached.
 
+use super::Baking;
 use super::raw::ConfigError;
 use super::reader::Reader;
 use debal_access::Access;
@@ -39,6 +40,16 @@ impl NodeAccess {
 }
 
 pub(crate) fn node_access(read: &Reader) -> Result<Option<NodeAccess>, ConfigError> {
+    let Some(Baking { place, file }) = baking(read) else { return named_node(read) };
+    Ok(Some(NodeAccess::Lnd(Place { macaroon: Some(file), ..place })))
+}
+
+pub(super) fn baking(read: &Reader) -> Option<Baking> {
+    let Ok(Some(NodeAccess::Lnd(place))) = named_node(read) else { return None };
+    Baking::read(read, &place)
+}
+
+fn named_node(read: &Reader) -> Result<Option<NodeAccess>, ConfigError> {
     let text = |key| Some(read.text(key)).filter(|text| !text.is_empty());
     let path = |key| text(key).map(|_| read.path(key));
     let mut access = Access::default();

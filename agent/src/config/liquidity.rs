@@ -71,6 +71,14 @@ impl LiquidityConfig {
         matches!(super::lightning::node_access(&self.read), Ok(Some(_)))
     }
 
+    pub(crate) fn baking(&self) -> Option<super::Baking> {
+        super::lightning::baking(&self.read)
+    }
+
+    pub(crate) fn has_web_admin(&self) -> bool {
+        self.read.switch("web.admin")
+    }
+
     pub(crate) fn has_swaps(&self) -> bool {
         self.read.switch("swaps.enabled")
     }

@@ -2,12 +2,14 @@
 //!
 //! A key nobody knows must never be ignored: it is a slip, and a slip in a cap costs money.
 
+mod baking;
 pub(crate) mod channels;
 mod edit;
 mod group;
 pub mod keeping;
 mod knobs;
 pub mod lightning;
+mod lines;
 mod liquidity;
 pub mod raw;
 mod reader;
@@ -19,6 +21,7 @@ mod truncation;
 
 pub use crate::compat::config::{AgentConfig, LightningConfig};
 pub use crate::compat::config_paths::*;
+pub(crate) use baking::{BAKED_NAME, Baking};
 pub(crate) use edit::{Changes, EditError, SettingsFile};
 pub(crate) use group::GroupConfig;
 pub use keeping::KeepingConfig;

@@ -67,11 +67,19 @@ pub(crate) fn web(read: &Reader) -> Result<Option<WebConfig>, ConfigError> {
     }
     let listen = text.to_socket_addrs().ok().and_then(|mut addresses| addresses.next());
     let listen = listen.ok_or_else(|| read.wrong("web.listen", "host:port"))?;
-    let hosts = match read.value("web.hosts") {
+    let hosts: Vec<String> = match read.value("web.hosts") {
         Some(Value::List(hosts)) => hosts.iter().map(|host| host_of(host).to_owned()).collect(),
         _ => Vec::new(),
     };
     let password = Some(read.text("web.password")).filter(|text| !text.is_empty());
+    for (is_used, setting) in [
+        (read.switch("web.admin"), "web.admin"),
+        (hosts.iter().any(|host| host == "*"), "\"*\" in web.hosts"),
+    ] {
+        if is_used && password.is_none() {
+            return Err(ConfigError::Invalid(format!("{setting} requires web.password")));
+        }
+    }
     Ok(Some(WebConfig { listen, hosts, password: password.map(Secret::new) }))
 }
 

@@ -267,12 +267,13 @@ pub fn document() -> String {
          Generated from the table in `agent/src/config/knobs.rs`; a test keeps the two equal.\n\
          Version 1 networks have [more keys](v1/configuration.md).\n\n\
          Precedence: flag (`--set KEY=VALUE`), then environment, then file, then default. An\n\
-         unknown key is rejected with file, line, column and the nearest valid name.\n\n\
+         unknown key is rejected with file, line, column and the nearest valid name.\n\
+         `debal set KEY VALUE` checks a setting and saves it in the file.\n\n\
          A running agent applies a saved file within seconds: the mode, the budgets and all else\n\
          in `[rebalancing]` except `interval_s`; `[caps]`; `[policy]`; `rules`, `margin`,\n\
-         `auto_rollback` and `circuitbreaker` in `[fees]`; and the tables of channels and peers.\n\
-         A rebalance that has begun ends within its reservation. For any other change, and for\n\
-         an invalid file, the agent keeps the old values, and says so in a warning and in\n\
+         `auto_rollback` and `circuitbreaker` in `[fees]`; `[tell]`; and the tables of channels\n\
+         and peers. A rebalance that has begun ends within its reservation. For any other change,\n\
+         and for an invalid file, the agent keeps the old values, and says so in a warning and in\n\
          `debal status`. So it does for a file that has been\n\
          [emptied or cut off](guide/node.md#a-damaged-configuration-file).\n\n",
     );

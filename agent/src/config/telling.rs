@@ -7,6 +7,26 @@ use serde::Deserialize;
 use sha2::{Digest as _, Sha256};
 use std::path::Path;
 
+/// The keys that can be saved one by one. All take text.
+pub(crate) const KEYS: [&str; 16] = [
+    "tell.floor",
+    "tell.quiet",
+    "tell.proxy",
+    "tell.telegram.token",
+    "tell.telegram.chat",
+    "tell.telegram.api",
+    "tell.ntfy.url",
+    "tell.ntfy.token",
+    "tell.webhook.url",
+    "tell.webhook.token",
+    "tell.mail.server",
+    "tell.mail.security",
+    "tell.mail.user",
+    "tell.mail.password",
+    "tell.mail.from",
+    "tell.mail.to",
+];
+
 #[derive(Deserialize)]
 struct File {
     tell: Option<Telling>,

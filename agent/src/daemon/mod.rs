@@ -16,20 +16,22 @@ pub use events::{Event, EventKind, Events};
 pub use operations::Rebalanced;
 pub use status::{ChannelStatus, GroupStatus, MemberStatus, Status};
 
-use crate::api::{self, DaemonApi};
+use crate::api::{self, Admin, DaemonApi};
 use crate::config::{AgentConfig, ConfigError, LiquidityConfig};
 use crate::error::StartError;
 use crate::events::{EVENTS_KEPT, Feed};
 use crate::group::{self, GroupLink, Membership, cycles};
 use crate::liquidity::{Context, ManagerBuilder, ManagerConfig};
 use crate::metrics::{self, Metrics};
-use crate::node::NodeClient;
+use crate::node::{NodeClient, Requirements, bake_when_ready};
 use crate::shutdown::{self, PATIENCE, Signals};
 use crate::store::{DataDir, Store};
 use crate::{books, discovery, task, web};
 use debal_crypto::SeedFile;
 use debal_liquidity::Spent;
 use debal_store::DirLock;
+use debal_web::Door;
+use debal_web::tell::Teller;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -59,6 +61,37 @@ struct Services {
     tasks: Vec<JoinHandle<()>>,
     feed: Feed,
     socket: PathBuf,
+}
+
+impl Services {
+    async fn start_web(
+        &mut self,
+        config: &AgentConfig,
+        liquidity: &LiquidityConfig,
+    ) -> Result<(Option<Door>, watch::Receiver<Option<Teller>>), StartError> {
+        let admin = liquidity.has_web_admin();
+        let shown = web::start_dashboard(config, cookie_key(config)?, &self.socket, admin).await?;
+        self.tasks.extend(shown.tasks);
+        let directory = DataDir::new(&config.data_dir);
+        let (teller, task) =
+            web::start_notifications(liquidity.sources.clone(), directory, &self.socket)?;
+        self.tasks.push(task);
+        Ok((shown.door, teller))
+    }
+
+    fn start_baking(
+        &mut self,
+        config: &AgentConfig,
+        liquidity: &LiquidityConfig,
+    ) -> watch::Receiver<Option<String>> {
+        let (obstacle, receiver) = watch::channel(None);
+        if let Some(baking) = liquidity.baking() {
+            let needs = Requirements::of(config, liquidity);
+            let needs = if liquidity.has_web_admin() { needs.with_dashboard() } else { needs };
+            self.tasks.push(task::spawn(bake_when_ready(baking, needs, obstacle)));
+        }
+        receiver
+    }
 }
 
 impl Drop for Services {
@@ -98,8 +131,8 @@ impl Daemon {
             entries.iter().for_each(|(_, entry)| history.insert_event(entry));
         });
         services.tasks.push(store.prune_daily(liquidity.history_days()));
-        let shown = web::start(&config, cookie_key(&config)?, &services.socket).await?;
-        services.tasks.extend(shown.tasks);
+        let (door, teller) = services.start_web(&config, &liquidity).await?;
+        let baking_obstacle = services.start_baking(&config, &liquidity);
         let metrics_listener = bind_metrics(&config).await?;
         let context = Context { node, store, feed, metrics: Arc::default() };
 
@@ -120,16 +153,19 @@ impl Daemon {
         let cycles = cycles::Handle::start(&context, link, cycle_config, approvals)?;
         builder.add_method(Arc::clone(&cycles) as _);
 
+        let manager = builder.start()?;
         let api = Arc::new(DaemonApi {
-            manager: builder.start()?,
+            admin: Some(Admin::new(&manager, &group, &context)),
+            manager,
             cycles: Some(cycles),
             group: Some(Arc::clone(&group)),
             feed: context.feed,
             earlier_events,
             directory: config.data_dir.clone(),
             budget: Spent::new(config.caps.fees_hour_msat.0, config.caps.fees_day_msat.0),
-            door: shown.door,
-            teller: shown.teller,
+            door,
+            teller,
+            baking_obstacle,
             stop: watch::Sender::new(false),
         });
         services.tasks.push(task::spawn(Arc::clone(&api).serve(listener)));
@@ -137,11 +173,8 @@ impl Daemon {
         services.tasks.extend([group.resume(), group.serve_direct_link()]);
         services.tasks.extend(discovery::start(&config, None, &api.feed));
         if let Some(listener) = metrics_listener {
-            services.tasks.push(task::spawn(serve_metrics(
-                listener,
-                Arc::clone(&api),
-                context.metrics,
-            )));
+            let serving = serve_metrics(listener, Arc::clone(&api), context.metrics);
+            services.tasks.push(task::spawn(serving));
         }
         tracing::info!(mode, paused, "agent started with a Lightning node");
         let epoch_length = Duration::from_millis(group::DEFAULT_EPOCH_MS);

@@ -206,7 +206,13 @@ impl<'a> FeeRules<'a> {
             Err(why) if self.known.is_none() => return Err(format!("fees.rules: {why}")),
             Err(why) => self.faults.push(format!("keeping the previous rules: {why}")),
         }
-        let known = self.known.as_ref().ok_or("there are no fee rules")?;
+        let known = self.known.as_mut().ok_or("there are no fee rules")?;
+        let held = self.shared.context.store.held_fees.channels();
+        let held = held.map_err(|error| error.to_string())?;
+        // Rules that are still in use keep their old channels, and `apply` then sends nothing.
+        if let Some(rules) = Arc::get_mut(&mut known.rules) {
+            rules.hold(held);
+        }
         Ok((Arc::clone(&known.rules), known.digest.clone()))
     }
 
@@ -269,6 +275,12 @@ impl<'a> FeeRules<'a> {
 
     /// Sends the changes, queues those that need approval, and reports errors.
     pub(super) async fn apply(&mut self, mut reading: FeeReading<'_>) {
+        let held_fees = &self.shared.context.store.held_fees;
+        let _sending = held_fees.lock().await;
+        if !held_fees.channels().is_ok_and(|held| held == *reading.rules.held()) {
+            // A fee was set by hand during this pass, and that starts another.
+            return;
+        }
         let runs = match std::mem::replace(&mut reading.plan, Ok(None)) {
             // The operator changed it during the route search, and that starts another pass.
             Ok(Some(_)) if self.shared.approvals.policy().mode != reading.mode => return,

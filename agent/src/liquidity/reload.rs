@@ -74,7 +74,8 @@ impl Reloader<'_> {
         }
         let mut waiting = fresh.differences(started);
         waiting.retain(|key| table::needs_restart(key, config.is_version_1()));
-        waiting.extend((telling::digest(self.path) != self.tell).then_some("[tell]"));
+        let keeps_tell = config.is_version_1() && telling::digest(self.path) != self.tell;
+        waiting.extend(keeps_tell.then_some("[tell]"));
         self.in_force = fresh;
         self.remember(file);
         Ok((!waiting.is_empty())

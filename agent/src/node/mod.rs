@@ -2,6 +2,7 @@
 //!
 //! Each task has a client of its own, which can call only the methods that the task needs.
 
+mod bakery;
 mod failures;
 mod ldk;
 mod marker;
@@ -9,6 +10,7 @@ mod permissions;
 mod probe;
 mod records;
 
+pub(crate) use bakery::{bake, bake_when_ready};
 pub(crate) use marker::{Marker, MarkerError};
 pub(crate) use permissions::{MissingPermissions, Requirements, missing_lnd_methods};
 pub(crate) use probe::{Cause, Fault, Probe};

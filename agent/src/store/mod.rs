@@ -1,12 +1,14 @@
 //! The data directory: the names of its files, its lock, and the history's writer and reader.
 
 mod group_state;
+mod held_fees;
 mod last_config;
 pub(crate) mod manual;
 pub(crate) mod reader;
 mod writer;
 
 pub(crate) use group_state::StateFile;
+pub(crate) use held_fees::HeldFees;
 pub(crate) use writer::HistoryWriter;
 
 use debal_crypto::SeedFile;
@@ -15,6 +17,7 @@ use debal_keeper::{Book, BookError};
 use debal_store::{DirLock, LockError};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 /// The data directory if none is named.
 pub(crate) const DEFAULT_DIRECTORY: &str = "debal-data";
@@ -147,11 +150,13 @@ impl DataDir {
 pub(crate) struct Store {
     pub(crate) directory: DataDir,
     pub(crate) history: HistoryWriter,
+    pub(crate) held_fees: Arc<HeldFees>,
 }
 
 impl Store {
     /// The caller holds the directory's lock.
     pub(crate) fn open(directory: DataDir) -> Self {
-        Self { history: HistoryWriter::open(&directory.history()), directory }
+        let held_fees = Arc::new(HeldFees::new(&directory));
+        Self { history: HistoryWriter::open(&directory.history()), held_fees, directory }
     }
 }

@@ -269,7 +269,7 @@ fn serve(
     let driver = service.driver.clone();
     let bans =
         service.members.clone().map(|members| Arc::new(super::api::Bans { driver, members }) as _);
-    let extensions = api::Extensions { manual, bans, cycles: None, group: None };
+    let extensions = api::Extensions { manual, bans, cycles: None, group: None, admin: None };
     let serving = task::spawn(api::serve_with(listener, answers, extensions));
     // In the agent's runtime, because a route search can occupy the manager's thread for seconds.
     let cycles = keeping.and_then(|keeping| keeping.network_cycles.clone());

@@ -5,6 +5,7 @@
 #[path = "../common/mod.rs"]
 mod common;
 mod cycles;
+mod dashboard;
 mod harness;
 mod leaving;
 mod library;

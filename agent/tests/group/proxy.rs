@@ -31,7 +31,7 @@ impl Proxy {
         spawn(move || {
             for near in listener.incoming().flatten() {
                 let Ok(far) = TcpStream::connect((Ipv4Addr::LOCALHOST, target_port)) else {
-                    return;
+                    continue;
                 };
                 link.lock().unwrap().connections += 1;
                 forward(near.try_clone().unwrap(), far.try_clone().unwrap(), Arc::clone(&link));

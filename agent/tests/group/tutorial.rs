@@ -3,7 +3,7 @@
 use crate::harness::{Harness, channel};
 use debal_test_support::needs;
 use serde_json::Value;
-use std::os::unix::fs::{PermissionsExt, symlink};
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -27,13 +27,6 @@ impl Reader {
         std::fs::create_dir_all(home.join("bin")).unwrap();
         symlink(lnd, home.join(".lnd")).unwrap();
         symlink(debal, home.join("bin/debal")).unwrap();
-        let lncli = debal_lnd_network::programs().unwrap().join("lncli");
-        let script = format!(
-            "#!/bin/sh\nexec '{}' --lnddir \"$HOME/.lnd\" -n regtest --rpcserver {grpc} \"$@\"\n",
-            lncli.display()
-        );
-        std::fs::write(home.join("bin/lncli"), script).unwrap();
-        std::fs::set_permissions(home.join("bin/lncli"), PermissionsExt::from_mode(0o755)).unwrap();
         let environment = vec![
             ("HOME", home.display().to_string()),
             ("PATH", format!("{}/bin:{}", home.display(), std::env::var("PATH").unwrap())),
@@ -111,7 +104,7 @@ fn lowest(status: &Value) -> &Value {
 }
 
 /// A ring in which customers have emptied the reader's channel to the next node, at 1,000 ppm.
-fn used_ring() -> Harness {
+pub fn used_ring() -> Harness {
     let mut channels =
         [channel(0, 1, 900_000, 10), channel(1, 2, 300_000, 10), channel(2, 0, 900_000, 10)];
     channels[0].policies[0].ppm = 1_000;
@@ -141,7 +134,7 @@ fn the_tutorial_leads_from_observe_to_a_group() {
     let holds =
         |sat: u64| move |status: &Value| lowest(status)["local_msat"].as_u64() > Some(sat * 1_000);
     reader.step("identity");
-    reader.step("");
+    reader.step("Baked");
     reader.start_agent(&mut harness);
     let low = lowest(&reader.until(&harness, "status", |_| true)).clone();
     reader.replacements.push((EXAMPLE_CHANNEL, low["channel"].as_str().unwrap().to_owned()));

@@ -33,22 +33,18 @@ function move(row) {
   return el("tr", {}, time(row.at_unix_ms), ends, figure(amount), figure(decimal(isForward() ? row.net_msat : -row.net_msat)));
 }
 
-const OUTCOMES = { committed: "Settled", rolled_back: "Failed", refused: "Refused", stuck: "Stuck", pending: "Pending" };
-
 function groupCycle(one) {
-  const { unix_ms, route, hops, amount_msat, probability_ppm, outcome, reason, role, cost_msat, lone_cost_msat, expiry_height } = one;
+  const { unix_ms, route, hops, amount_msat, probability_ppm, outcome, role, cost_msat, lone_cost_msat } = one;
   const node = hop => el(hop.member ? "b" : "span", {}, cycle.nameOf(hop));
   const path = route.length ? [...route.flatMap(hop => [node(hop), " → "]), node(route[0])] : [`${hops} hops`];
   const settled = outcome === "committed";
-  const expiry = ["pending", "stuck"].includes(outcome) && expiry_height ? `, expires at about block ${expiry_height}` : "";
-  const state = `${OUTCOMES[outcome] ?? spaced(outcome)}${reason ? `: ${reason}` : expiry}`;
   const facts = [
-    state,
+    cycle.state(one),
     `probability ${Math.round(probability_ppm / 10_000)} %`,
     !role && "without this node",
     settled && lone_cost_msat != null && cost_msat != null && `saved ${sat(lone_cost_msat - cost_msat)}`,
   ];
-  const details = route.length ? el("button", { type: "button", onclick: () => cycle.open(one, state) }, "Details") : null;
+  const details = route.length ? el("button", { type: "button", onclick: () => cycle.open(one) }, "Details") : null;
   return el("tr", {}, time(unix_ms),
     el("td", {}, ...path, el("p", { class: outcome === "stuck" ? "soft alarm" : "soft" }, facts.filter(Boolean).join(" · "), " ", details)),
     figure(number(amount_msat / 1000)), figure(settled && cost_msat != null ? decimal(cost_msat) : "–"));
@@ -87,6 +83,7 @@ async function load() {
 
 export function refresh(status, nameOf) {
   [names, inGroup] = [nameOf, status.cycles != null];
+  part("[value=cycles]").hidden = status.group === null && !inGroup;
   // Only a version 1 network has swaps.
   part("[value=swaps]").hidden = status.group !== undefined && status.swaps == null;
   return load();
@@ -95,7 +92,8 @@ export function refresh(status, nameOf) {
 /** Narrows the lists to one channel, or widens them again. */
 export function only(id) {
   [channel, limit] = [id, FIRST_ROWS];
-  load().then(() => byId("activity").scrollIntoView());
+  location.hash = "#/history";
+  load();
 }
 
 part(".tabs").addEventListener("click", ({ target }) => {

@@ -30,6 +30,9 @@ export async function askAll(questions) {
   return Array.isArray(answers) ? answers.map(answer => answer.ok ?? null) : [];
 }
 
+/** The raw answer to an action that needs `web.admin`. */
+export const postAdmin = (action, password) => post("admin", { action, password });
+
 /** Whether this window is open, and whether a password would open it. */
 export const door = async () => opened(await (await fetch("api/door")).json());
 

@@ -1,29 +1,36 @@
 // Puts the page together: the door, the news, and what they change.
 
 import * as activity from "./activity.js";
+import { allow, isAdmin } from "./admin.js";
 import { ask, door, enter, follow, leave, member, tryAsk } from "./agent.js";
-import * as approvals from "./approvals.js";
+import * as channelView from "./channel.js";
 import * as channels from "./channels.js";
 import * as cluster from "./cluster.js";
 import * as earnings from "./earnings.js";
+import * as fees from "./fees.js";
 import * as forms from "./forms.js";
 import * as group from "./group.js";
 import * as map from "./map.js";
 import * as panels from "./panels.js";
-import { byId, counted, el, keep, number, put, short } from "./words.js";
+import * as settings from "./settings.js";
+import * as tasks from "./tasks.js";
+import * as views from "./views.js";
+import { byId, counted, el, keep, put, short, withCode } from "./words.js";
 
 const EVENTS_MAX = 500;
 const ASIDE_MS = 15_000;
+const RETURNS_MS = 60_000;
+const PERIODS = [7, 30, 90, 365];
 const ASLEEP_MS = 60_000;
 
 let status = null;
 let all = new Map();
 let events = [];
-let roster = null;
-let network = null;
-let money = null;
-let rebates = null;
-let waiting = 0;
+/** The last answer to each question, by the names of `questions`. */
+const known = {};
+let days = 30;
+let returnsAt = 0;
+let offersSetup = true;
 let shownEpoch = null;
 let stop = () => {};
 const aliases = new Map();
@@ -50,106 +57,144 @@ const MODES = {
 /** A member that has set no mode pays for the group's cycles, and for nothing else. */
 const NO_MODE = ["Mode not set: cycles run", "The group's cycles run within your budget; payments and fee changes are only shown"];
 
-const PAUSED = "Rebalancing is paused, but fees still change by your rules";
 const isPaused = () => status.rebalancing === false;
 
-/** The first thing to read: whether anything needs the operator. */
-function verdict() {
-  const list = [...all.values()];
-  const count = test => list.filter(test).length;
-  const frozen = count(channel => channel.frozen);
-  const offline = count(channel => !channel.frozen && channel.peer_up === false);
-  const dry = channels.soonDry();
+/** The problems that no button solves. They stand above every view. */
+function alerts() {
   const back = panels.legs(status, names);
   const stuck = status.hanging?.length ?? 0;
-  const leaderless = panels.leaderless(status);
-  const todo = [
-    status.trouble && ["", `The Lightning node is unavailable: ${status.trouble}`],
-    isPaused() && ["", PAUSED],
-    status.stale && status.looked_unix_ms && ["channels", "The channels are shown as they were before the outage"],
-    ...[...(status.missing_permissions ?? []), ...(status.warnings ?? [])].map(text => ["", text]),
-    ...(status.swaps?.open ?? []).filter(swap => swap.alert).map(swap => ["", `Swap with ${names(swap.channel)}: ${swap.alert}`]),
-    stuck && ["events", `${counted(stuck, "HTLC")} stuck for over 10 minutes`],
-    waiting && ["approvals", `${counted(waiting, "proposal")} awaiting approval`],
-    frozen && ["channels", `${counted(frozen, "channel")} frozen`],
-    back?.near && ["legs", `Keep the agent running: it must be online at block ${back.block}, ${back.left}`],
-    leaderless && ["leader", leaderless],
-    ...group.problems(status).map(text => ["group", text]),
-    dry && ["channels", `${counted(dry, "channel")} depleted or full within 6 h`],
-    offline && ["channels", `${counted(offline, "channel")} offline`],
-    status.draining && ["", "The agent is draining and starts nothing new"],
+  const texts = [
+    status.trouble && `The Lightning node is unavailable: ${status.trouble}`,
+    status.stale && status.looked_unix_ms && "The channels are shown as they were before the outage",
+    ...(status.missing_permissions ?? []),
+    ...(status.warnings ?? []),
+    ...(status.swaps?.open ?? []).filter(swap => swap.alert).map(swap => `Swap with ${names(swap.channel)}: ${swap.alert}`),
+    stuck && `${counted(stuck, "HTLC")} stuck for over 10 minutes`,
+    back?.near && `Keep the agent running: it must be online at block ${back.block}, ${back.left}`,
+    panels.leaderless(status),
+    ...group.problems(status),
+    status.draining && "The agent is draining and starts nothing new",
   ].filter(Boolean);
-  const active = `${number(list.length - frozen - offline)} of ${counted(list.length, "channel")} active`;
-  const text = todo.length ? `${counted(todo.length, "item")} ${todo.length === 1 ? "needs" : "need"} attention` : `No problems: ${active}`;
-  const none = status.trouble ? "The Lightning node is unavailable" : "The agent is running and has no channels yet";
-  put(byId("verdict"), `${isPaused() ? "Rebalancing is paused. " : ""}${list.length ? text : none}`);
-  const items = todo.map(([place, text]) => el("li", {}, place ? el("a", { href: `#${place}` }, text) : text));
-  keep(byId("todo"), items, JSON.stringify(todo));
+  keep(byId("alerts"), texts.map(text => el("li", {}, ...withCode(text))), JSON.stringify(texts));
 }
 
 /** Only an agent with a Lightning node takes manual rebalances and settings. */
 const takesOrders = () => status.fee_max_ppm != null && !status.read_only;
 const openRebalance = ends => forms.openRebalance([...all.values()], names, status, ends);
 
-/** The buttons of an opened channel. */
+const heldFees = () => known.settings?.held_fees ?? [];
+
+/** The buttons of a channel's view. */
 function actions({ channel, peer }) {
   return [
     takesOrders() && ["Rebalance in…", () => openRebalance({ to: channel })],
     takesOrders() && ["Rebalance out…", () => openRebalance({ from: channel })],
+    isAdmin() && ["Set fee…", () => fees.openFee(channel)],
+    isAdmin() && heldFees().includes(channel) && ["Release fee", () => fees.release(channel)],
     takesOrders() && ["Settings…", () => forms.openSettings(channel, names(peer))],
-    !byId("activity").hidden && ["History", () => activity.only(channel)],
+    known.money && ["History", () => activity.only(channel)],
   ].filter(Boolean);
 }
 
 function head() {
-  put(byId("node"), status.alias || short(status.node));
+  const waiting = known.approvals?.approvals?.length;
+  put(byId("node"), status.alias || (status.node ? short(status.node) : ""));
   document.title = `${status.alias || "DEBAL"}${waiting ? ` (${waiting})` : ""}`;
   const mode = status.mode === null && status.group ? NO_MODE : MODES[status.mode];
   byId("mode").hidden = !mode;
-  if (mode) [byId("mode").textContent, byId("mode").title] = isPaused() ? [`${mode[0]}, paused`, PAUSED] : mode;
+  if (mode) [byId("mode").textContent, byId("mode").title] = [`${mode[0]}${isPaused() ? ", paused" : ""}`, mode[1]];
   byId("rebalance-open").hidden = !takesOrders() || all.size < 2;
-  byId("pause").hidden = status.rebalancing == null || (status.mode === "observe" && !isPaused()) || status.read_only;
+  // The to-do list has the button that resumes.
+  byId("pause").hidden = status.rebalancing !== true || status.mode === "observe" || status.read_only;
   byId("whole").hidden = !member;
-  const told = status.messages ?? [];
-  byId("messages").hidden = told.length === 0;
-  put(byId("messages").firstChild, `Notifications: ${told.join(", ")}.`);
-  put(byId("pause"), status.rebalancing ? "Pause rebalancing" : "Resume rebalancing");
+  for (const select of document.querySelectorAll(".period")) [select.hidden, select.value] = [!known.money, days];
+  views.offer(status.cluster ? null : { fees: known.feeChanges, settings: known.settings || status.messages?.length });
 }
 
 function render() {
+  if (!status) return;
   head();
   if (status.cluster) return cluster.show(status.cluster);
-  verdict();
-  earnings.show(money, status);
+  alerts();
+  tasks.show(status, known, all, names);
+  earnings.show(known, status, all, names);
   panels.requests(status);
   panels.htlcs(status, names);
-  group.show(status, rebates);
-  panels.leader(status, roster, names);
-  map.map(status, [...all.values()], network, names);
-  for (const link of document.querySelectorAll("nav a")) link.hidden = byId(link.hash.slice(1)).hidden;
+  group.show(status, known);
+  panels.leader(status, known.roster, names);
+  map.map(status, [...all.values()], known.network, names);
+  fees.show(known.settings, all, names);
+  settings.show(known.settings, status, known.month);
+  const { channel: id } = views.current();
+  if (!id) return;
+  const channel = all.get(id);
+  const earned = known.money?.channels?.find(one => one.channel === id);
+  channelView.show(id, channel, { name: names(id), actions: channel ? actions(channel) : [], earned });
 }
 
-/** What comes from questions of its own, in its own time. */
+/** The questions for the view on the screen, by the name of their answer. */
+function questions({ view }) {
+  const inGroup = view === "group" && status.cycles;
+  const inNetwork = status.members != null;
+  // The yield needs the whole history.
+  const wantsReturns = ["overview", "channels"].includes(view) && Date.now() - returnsAt > RETURNS_MS;
+  if (wantsReturns) returnsAt = Date.now();
+  return Object.entries({
+    money: { op: "money", days },
+    month: { op: "money", days: 30 },
+    returns: wantsReturns && { op: "returns", days },
+    feeChanges: { op: "fee_changes" },
+    approvals: { op: "approvals" },
+    settings: { op: "settings" },
+    heldBack: view === "overview" && { op: "held_back" },
+    roster: inNetwork && { op: "roster" },
+    network: inNetwork && { op: "network" },
+    rebates: inGroup && { op: "rebates" },
+    plan: inGroup && status.group && { op: "group_plan" },
+    lastCycles: inGroup && { op: "group_cycles", last: 5 },
+  }).filter(([, question]) => question);
+}
+
+/** Counts the rounds of questions, so that a slow answer does not replace a newer one. */
+let round = 0;
+const answeredIn = {};
+
+/** Shows each answer when it arrives: the books of a large node must not delay an approval. */
 async function aside() {
   if (document.hidden || !status || status.cluster) return;
-  const [books, fees, proposals, members, around, owed] = await Promise.all([
-    tryAsk({ op: "money", days: 30 }), tryAsk({ op: "fee_changes" }), tryAsk({ op: "approvals" }),
-    ...["roster", "network"].map(op => (status.members == null ? null : tryAsk({ op }))),
-    status.cycles ? tryAsk({ op: "rebates" }) : null,
-    activity.refresh(status, names),
-  ]);
-  if (!status) return;
-  [money, roster, network, rebates] = [books, members, around, owed];
-  for (const { node, alias } of around?.nodes ?? []) if (alias) aliases.set(node, alias);
+  const [place, own] = [views.current(), ++round];
+  const asked = new Map();
+  const answers = questions(place).map(async ([name, question]) => {
+    const key = JSON.stringify(question);
+    if (!asked.has(key)) asked.set(key, ask(question));
+    // After an error the last answer stays.
+    const answer = await asked.get(key).catch(() => undefined);
+    if (answer === undefined || answeredIn[name] > own || (name === "returns" && question.days !== days)) return;
+    // A new rebalance changes the payback at once.
+    if (name === "month" && known.month && known.month.spent_msat !== answer?.spent_msat) panels.changed();
+    [known[name], answeredIn[name]] = [answer, own];
+    receive(name);
+  });
+  if (place.channel) answers.push(channelView.load(place.channel, days).then(render));
+  if (place.view === "history") answers.push(activity.refresh(status, names));
   if (status.leader && status.leader_epoch !== shownEpoch) {
     shownEpoch = status.leader_epoch;
     for (const op of ["verify", "certificate"]) byId(op).hidden = (await tryAsk({ op })) === null;
   }
-  channels.earn(money?.channels);
-  panels.fees(fees, names, aside);
-  waiting = approvals.show(proposals, aside);
-  render();
+  await Promise.all(answers);
   panels.happened(events);
+}
+
+function receive(name) {
+  if (!status) return;
+  if (name === "network") for (const { node, alias } of known.network?.nodes ?? []) if (alias) aliases.set(node, alias);
+  if (["money", "returns", "settings"].includes(name)) channels.earn(known.money, known.returns, heldFees());
+  if (["feeChanges", "settings"].includes(name)) panels.fees(known.feeChanges, names, heldFees());
+  if (name === "settings" && offersSetup) {
+    offersSetup = false;
+    if (settings.isFirstVisit(known.settings) && !location.hash) location.hash = "#/setup";
+  }
+  render();
 }
 
 let timer = 0;
@@ -184,7 +229,7 @@ const hear = {
     // Nobody could make a new link to a simulated network.
     byId("leave").hidden = Boolean(told.read_only);
     if (again) channels.change(told.channels, [...before.keys()].filter(id => !all.has(id)));
-    else channels.fill(told.channels, names, actions);
+    else channels.fill(told.channels, names);
     render();
     byId("rows").getBoundingClientRect();
     performance.measure("channels shown", { start: began });
@@ -201,7 +246,7 @@ const hear = {
     render();
     for (const cycle of ended) map.cycle(cycle, moved, status.node);
     ended = [];
-    if ("waiting" in fields) soon();
+    if (["waiting", "mode", "looked_unix_ms"].some(field => field in fields)) soon();
     live("Live", true);
   },
   events(told) {
@@ -229,6 +274,7 @@ function locked(hasPassword, why) {
   byId("desk").hidden = byId("cluster").hidden = true;
   byId("leave").hidden = byId("pause").hidden = byId("mode").hidden = true;
   byId("door").hidden = false;
+  views.offer(null);
   for (const dialog of document.querySelectorAll("dialog")) dialog.close();
   byId("password").hidden = !hasPassword;
   put(byId("door-why"), why);
@@ -242,7 +288,8 @@ let why = "";
 async function start() {
   stop();
   try {
-    const { open, password } = await door();
+    const { open, password, admin } = await door();
+    allow(Boolean(admin));
     if (!open) return locked(password, why);
   } catch {
     // The server is away: following it goes on trying.
@@ -273,11 +320,24 @@ byId("leave").addEventListener("click", async () => {
   why = answer?.error?.kind === "failed" ? answer.error.message : "";
   start();
 });
-byId("pause").addEventListener("click", event => {
-  const enabled = !status.rebalancing;
-  panels.decide(event.target, { op: "set_rebalancing", enabled }, enabled ? "Rebalancing resumed." : "Rebalancing paused. Fees still change, and forwarding is not affected.");
+byId("pause").addEventListener("click", event =>
+  panels.decide(event.target, { op: "set_rebalancing", enabled: false }, "Rebalancing paused. Fees still change, and forwarding is not affected."));
+document.addEventListener("changed", () => {
+  returnsAt = 0;
+  aside();
 });
-document.addEventListener("changed", aside);
+for (const select of document.querySelectorAll(".period")) {
+  select.append(...PERIODS.map(value => el("option", { value }, `${value} days`)));
+  select.addEventListener("change", () => {
+    [days, known.returns] = [Number(select.value), null];
+    panels.changed();
+  });
+}
+views.onChange(() => {
+  render();
+  aside();
+});
+addEventListener("resize", render);
 byId("rebalance-open").addEventListener("click", () => openRebalance({}));
 byId("test").addEventListener("click", event =>
   panels.decide(event.target, { op: "test_message" }, "Test notification sent."));
@@ -286,7 +346,7 @@ byId("verify").addEventListener("click", async () => {
   const place = byId("leader").querySelector(".proof");
   try {
     const told = await ask({ op: "verify" });
-    place.replaceChildren(panels.proof(told, roster, names));
+    place.replaceChildren(panels.proof(told, known.roster, names));
   } catch (error) {
     place.replaceChildren(el("p", { class: "alarm" }, `Invalid: ${error.message}`));
   }
@@ -304,6 +364,7 @@ document.addEventListener("keydown", event => {
   const typing = event.target.matches("input, select, textarea");
   if (event.key === "/" && !typing && !byId("desk").hidden) {
     event.preventDefault();
+    views.go("#/channels");
     byId("find").focus();
   }
 });

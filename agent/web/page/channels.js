@@ -1,9 +1,9 @@
 // Channels as bars. Rows are built once and changed in place, so that thousands stay quick; what
 // the agent would do is asked only for rows that are on the screen.
 
-import { costs, income } from "./earnings.js";
+import { net as netOf } from "./earnings.js";
 import { askAll } from "./agent.js";
-import { byId, el, number, percent, put, sat, short, span, spaced } from "./words.js";
+import { byId, capitalized, counted, el, number, percent, ppm, put, sat, short, span, yearly } from "./words.js";
 
 const list = byId("rows");
 const rows = new Map();
@@ -11,23 +11,24 @@ const whys = new Map();
 const seen = new Set();
 const WHY_MS = 20_000;
 const AT_ONCE = 40;
-/** Rows until the operator asks for all, so that the sections below stay in reach. */
-const FIRST_ROWS = 20;
+/** Rows until the operator asks for all. */
+const FIRST_ROWS = 100;
 const SOON_S = 6 * 3600;
 let money = new Map();
 let names = id => short(id);
 let largest = 1;
 let limit = FIRST_ROWS;
-/** The buttons of an opened row: label and handler. */
-let actions = () => [];
+let yields = new Map();
+let heldFees = new Set();
+let period = null;
 
 const pattern = el("li", { class: "row" },
-  el("button", { type: "button", class: "name", "aria-expanded": "false" }, el("b"), el("small")),
+  el("a", { class: "name" }, el("b"), el("small")),
   el("div", { class: "line" },
     el("span"), el("div", { class: "bar", role: "img" }, el("i", { class: "out" }), el("i", { class: "held" }), el("i", { class: "target" })), el("span")),
-  el("span", { class: "rates" }, el("span"), el("small"), el("small", { class: "rule" })),
+  el("span", { class: "rates" }, el("span"), el("small", { class: "rule" }), el("small")),
   el("span", { class: "dry" }),
-  el("span", { class: "net" }),
+  el("span", { class: "net" }, el("span"), el("small")),
   el("span", { class: "plan" }));
 
 const watcher = new IntersectionObserver(entries => {
@@ -46,17 +47,17 @@ function outlook({ depletion_ms, saturation_ms }) {
   return { seconds, text: seconds < 1 ? end : `${end} in ${span(seconds)}` };
 }
 
-/** What the agent plans, in a few words; the opened row has the reason. */
+/** What the agent plans, in a few words; the channel's view has the reason. */
 function plan(why) {
   if (why?.want === "receive") return why.receive_msat ? `Rebalance up to ${sat(why.receive_msat)} in` : "Needs local balance";
   if (why?.want === "send") return why.send_msat ? `Rebalance up to ${sat(why.send_msat)} out` : "Has surplus local balance";
   if (why?.want !== "nothing") return "";
-  if (why.reason && !["none", "paused"].includes(why.blocked_by)) return why.explanation[0].toUpperCase() + why.explanation.slice(1);
+  if (why.reason && !["none", "paused"].includes(why.blocked_by)) return capitalized(why.explanation);
   if (why.reason === "no_demand") return "Too little demand to pay for a rebalance";
   return why.send_msat ? `Source for up to ${sat(why.send_msat)}` : "No rebalance needed";
 }
 
-function standing(channel) {
+export function standing(channel) {
   if (channel.frozen) return "frozen";
   if (channel.peer_up !== false) return "";
   return channel.active ? "agent offline" : "offline";
@@ -82,26 +83,29 @@ function show(row, channel) {
   put(right, number(remote(channel) / 1000));
   bar.setAttribute("aria-label", `${share} % local: ${sat(ours)} of ${sat(all)}`);
   put(rates.firstChild, channel.fee_ppm == null ? "" : ppm(channel.fee_ppm));
-  put(rates.lastChild, channel.fee_rule ? `[${channel.fee_rule}]` : "");
-  put(rates.children[1], channel.peer_fee_ppm == null ? "" : `peer ${ppm(channel.peer_fee_ppm)}`);
+  put(rates.children[1], heldFees.has(channel.channel) ? "set by hand" : channel.fee_rule ? `[${channel.fee_rule}]` : "");
+  put(rates.lastChild, channel.peer_fee_ppm == null ? "" : `peer ${ppm(channel.peer_fee_ppm)}`);
   const { seconds, text } = outlook(channel);
   put(dry, text);
   dry.classList.toggle("soon", seconds < SOON_S && !channel.left_alone);
   const earned = money.get(channel.channel);
-  put(net, earned ? `Earned ${number(income(earned) / 1000)}, spent ${number(costs(earned) / 1000)}` : "");
+  put(net.firstChild, earned ? `Net ${sat(netOf(earned))}` : "");
+  const yieldPpm = yields.get(channel.channel);
+  put(net.lastChild, earned && yieldPpm != null ? `${yearly(yieldPpm)} a year` : "");
   put(would, plan(whys.get(channel.channel)?.value));
 }
 
 function make(channel) {
   const row = pattern.cloneNode(true);
   row.dataset.channel = channel.channel;
+  row.firstChild.href = `#/channels/${channel.channel}`;
   rows.set(channel.channel, { row, channel });
   show(row, channel);
   return row;
 }
 
 /** How many channels are expected to become depleted or full soon. */
-export const soonDry = () => [...rows.values()].filter(({ channel }) => !channel.left_alone).map(({ channel }) => outlook(channel).seconds).filter(seconds => seconds >= 1 && seconds < SOON_S).length;
+const soonDry = () => [...rows.values()].filter(({ channel }) => !channel.left_alone).map(({ channel }) => outlook(channel).seconds).filter(seconds => seconds >= 1 && seconds < SOON_S).length;
 
 const orders = {
   dry: ({ channel }) => {
@@ -116,7 +120,7 @@ const orders = {
   fee: ({ channel }) => -(channel.fee_ppm ?? -1),
   net: ({ channel }) => {
     const earned = money.get(channel.channel);
-    return earned ? costs(earned) - income(earned) : 0;
+    return earned ? -netOf(earned) : 0;
   },
 };
 
@@ -143,8 +147,8 @@ function sift() {
 }
 
 /** Shows all channels of a new status. */
-export function fill(channels, nameOf, actionsOf) {
-  [names, actions] = [nameOf, actionsOf];
+export function fill(channels, nameOf) {
+  names = nameOf;
   rows.clear();
   watcher.disconnect();
   seen.clear();
@@ -160,7 +164,14 @@ function count() {
   const channels = [...rows.values()].map(({ channel }) => channel);
   const sum = amount => channels.reduce((total, channel) => total + amount(channel), 0);
   const [outbound, inbound] = [sum(channel => channel.local_msat), sum(remote)];
-  put(byId("totals"), `Outbound ${sat(outbound)} (${percent(outbound, outbound + inbound)} %), inbound ${sat(inbound)}`);
+  const [dry, frozen] = [soonDry(), channels.filter(channel => channel.frozen).length];
+  const offline = channels.filter(standing).length - frozen;
+  put(byId("totals"), [
+    `Outbound ${sat(outbound)} (${percent(outbound, outbound + inbound)} %), inbound ${sat(inbound)}`,
+    offline && `${counted(offline, "channel")} offline`,
+    frozen && `${counted(frozen, "channel")} frozen`,
+    dry && `${counted(dry, "channel")} depleted or full within 6 h`,
+  ].filter(Boolean).join(" · "));
   byId("targets").hidden = !channels.some(channel => channel.target_msat != null);
   byId("none").hidden = rows.size > 0;
   for (const place of byId("channels").querySelectorAll("label, #legend, #totals")) place.hidden = rows.size === 0;
@@ -174,7 +185,6 @@ export function change(changed, gone) {
     if (known) {
       known.channel = channel;
       show(known.row, channel);
-      if (known.row.lastChild.className === "more") detail(known);
     } else {
       largest = Math.max(largest, channel.capacity_msat);
       watcher.observe(make(channel));
@@ -189,13 +199,21 @@ export function change(changed, gone) {
 }
 
 /** Shows what each channel earned and cost. */
-export function earn(told) {
-  money = new Map((told ?? []).map(entry => [entry.channel, entry]));
+export function earn(books, returns, held) {
+  money = new Map((books?.channels ?? []).map(entry => [entry.channel, entry]));
+  yields = new Map((returns?.channels ?? []).map(entry => [entry.channel, entry.yield_ppm]));
+  heldFees = new Set(held);
   const sort = byId("sort");
-  const last = sort.querySelector("[value=net]");
-  if (money.size && !last) sort.append(el("option", { value: "net" }, "net earnings"));
-  byId("earnings").hidden = money.size === 0;
+  if (money.size && !sort.querySelector("[value=net]")) {
+    sort.prepend(el("option", { value: "net" }, "net earnings"));
+    sort.value = "net";
+  }
   for (const { row, channel } of rows.values()) show(row, channel);
+  // Rows must not move under a finger, so new amounts alone do not sort them again.
+  if (money.size && period !== books.span_days) {
+    period = books.span_days;
+    arrange();
+  }
 }
 
 let timer = 0;
@@ -214,7 +232,6 @@ async function look() {
       whys.set(id, { at: Date.now(), value });
       const known = rows.get(id);
       if (known) show(known.row, known.channel);
-      if (known?.row.lastChild.className === "more") detail(known);
     });
   }
   timer = 0;
@@ -222,62 +239,6 @@ async function look() {
 }
 setInterval(soon, 5_000);
 
-const times = list => list.map(time => (time == null ? "over a week" : span(time))).join(" / ");
-const ppm = value => `${number(value)} ppm`;
-const share = value => `${Math.round(value / 10_000)} %`;
-
-/** Everything that is known of a channel, as pairs. */
-function facts(channel, why) {
-  const { forecast, decision, fees, carries } = why;
-  const pairs = [
-    ["Local balance", `${sat(channel.local_msat)} (${percent(channel.local_msat, channel.capacity_msat)} %)`],
-    ["Capacity", sat(channel.capacity_msat)],
-    channel.target_msat != null && !decision && ["Target", `${sat(channel.target_msat)} (${percent(channel.target_msat, channel.capacity_msat)} %)`],
-    channel.fee_rule && ["Fee rule", `[${channel.fee_rule}]`],
-    channel.fee_ppm != null && ["Our fee", `${ppm(channel.fee_ppm)} + ${number(channel.base_fee_msat)} msat`],
-    channel.peer_fee_ppm != null && ["Peer's fee", `${ppm(channel.peer_fee_ppm)} + ${number(channel.peer_base_fee_msat)} msat`],
-    channel.locked_msat > 0 && ["In flight", sat(channel.locked_msat)],
-    forecast?.depletion_s?.[0] != null && ["Depleted in (10 / 50 / 90 %)", times(forecast.depletion_s)],
-    forecast?.saturation_s?.[0] != null && ["Full in (10 / 50 / 90 %)", times(forecast.saturation_s)],
-    why.blocked_by && why.blocked_by !== "none" && ["Blocked by", spaced(why.blocked_by)],
-    why.bid && ["Group", why.bid.text],
-    why.manager && ["Paid rebalance", why.manager.explanation],
-    (why.manager ?? why).next && ["Next step", (why.manager ?? why).next],
-    decision && ["Target", `${share(decision.target_ppm)} local, by the ${decision.by}`],
-    decision?.bid_ppm > 0 && ["Fee limit", `at most ${ppm(decision.bid_ppm)}`],
-    fees && !fees.fault && fees.fee_before_ppm !== fees.fee_after_ppm && ["Our fee rate after a rebalance", ppm(fees.fee_after_ppm)],
-    fees && !fees.fault && (fees.worth_ppm || !why.reason) && ["A rebalance earns", ppm(fees.worth_ppm)],
-    fees?.fault && ["Fee rules", fees.fault],
-    fees && ["Demand per day", `${sat(fees.demand_out_msat_per_day)} out, ${sat(fees.demand_in_msat_per_day)} in`],
-  ];
-  for (const [part, out, into] of carries?.chances_ppm ?? []) {
-    pairs.push([`Success probability of ${sat((channel.capacity_msat / 1e6) * part)}`, `${share(out)} out, ${share(into)} in`]);
-  }
-  return [...pairs.filter(Boolean), ["Peer", channel.peer], ["Channel", channel.channel]];
-}
-
-function detail({ row, channel }) {
-  const why = whys.get(channel.channel)?.value ?? {};
-  const pairs = facts(channel, why).map(([what, value]) => el("div", {}, el("dt", {}, what), el("dd", {}, value)));
-  if (row.lastChild.className !== "more") {
-    const buttons = actions(channel).map(([label, onclick]) => el("button", { type: "button", onclick }, label));
-    row.append(el("div", { class: "more" }, el("p", { class: "buttons" }, ...buttons), el("p"), el("dl")));
-  }
-  // The buttons stay, so that they keep the focus while the figures change.
-  const [, reason, figures] = row.lastChild.children;
-  put(reason, why.request?.text ?? (why.explanation ? `Reason: ${why.explanation}` : ""));
-  figures.replaceChildren(...pairs);
-}
-
-list.addEventListener("click", event => {
-  const button = event.target.closest("button.name");
-  if (!button) return;
-  const known = rows.get(button.parentNode.dataset.channel);
-  const open = button.getAttribute("aria-expanded") === "true";
-  button.setAttribute("aria-expanded", String(!open));
-  if (open) known.row.lastChild.remove();
-  else detail(known);
-});
 byId("sort").addEventListener("change", arrange);
 byId("find").addEventListener("input", sift);
 byId("rows-all").addEventListener("click", () => {

@@ -1,6 +1,6 @@
 // One cycle of a group as a picture, with each hop's fee and each party's price and share.
 
-import { byId, decimal, draw, el, number, put, sat, short } from "./words.js";
+import { byId, decimal, draw, el, number, put, sat, short, spaced } from "./words.js";
 
 const [WIDTH, HEIGHT] = [340, 280];
 const RADIUS = 92;
@@ -8,12 +8,20 @@ const RADIUS = 92;
 const GAP = 0.15;
 const LABEL_MAX = 10;
 
+const OUTCOMES = { committed: "Settled", rolled_back: "Failed", refused: "Refused", stuck: "Stuck", pending: "Pending" };
+
+/** A cycle's state in words. */
+export function state({ outcome, reason, expiry_height }) {
+  const expiry = ["pending", "stuck"].includes(outcome) && expiry_height ? `, expires at about block ${expiry_height}` : "";
+  return `${OUTCOMES[outcome] ?? spaced(outcome)}${reason ? `: ${reason}` : expiry}`;
+}
+
 export const nameOf = ({ alias, node }) => alias || (node ? short(node) : "?");
 const chance = ppm => `${Math.round(ppm / 10_000)} %`;
 const point = (angle, radius) => [WIDTH / 2 + radius * Math.sin(angle), HEIGHT / 2 - radius * Math.cos(angle)];
 
 /** The nodes on a circle, clockwise from the opener at the top. */
-function picture({ route, amount_msat }) {
+export function picture({ route, amount_msat }) {
   const step = (2 * Math.PI) / route.length;
   const parts = route.flatMap((hop, index) => {
     const angle = index * step;
@@ -50,12 +58,11 @@ function hopItem(hop, index) {
   return el("li", {}, el("div", {}, el(hop.member ? "b" : "span", {}, nameOf(hop)), el("span", { class: "soft" }, facts.filter(Boolean).join(" · "))));
 }
 
-/** Opens the dialog. `outcome` is the cycle's state in words. */
-export function open(cycle, outcome) {
+export function open(cycle) {
   const dialog = byId("cycle");
   const scorer = cycle.scorer === "model" ? "GNN" : "fallback prior";
   put(byId("cycle-head"), `Cycle ${(cycle.id ?? "").slice(0, 8)}`);
-  put(dialog.querySelector(".outcome"), `${outcome}. The leader's ${scorer} gave it a probability of ${chance(cycle.probability_ppm)}.`);
+  put(dialog.querySelector(".outcome"), `${state(cycle)}. The leader's ${scorer} gave it a probability of ${chance(cycle.probability_ppm)}.`);
   dialog.querySelector(".drawing").replaceChildren(picture(cycle));
   dialog.querySelector(".items").replaceChildren(...cycle.route.map(hopItem));
   dialog.showModal();

@@ -1,67 +1,89 @@
-// Fees earned and spent: the totals, the chart by day, and the budgets.
+// Whether the node makes money: net, yield and payback, the chart by day, the budgets and the best channels.
 
-import { byId, draw, el, keep, percent, sat } from "./words.js";
+import { chart, dayName } from "./chart.js";
+import { byId, el, fillTable, keep, number, percent, put, sat, yearly } from "./words.js";
 
-const [WIDTH, HEIGHT] = [380, 170];
-const PLOT = { left: 52, right: WIDTH - 20, top: 8, bottom: HEIGHT - 22 };
-const dayName = new Intl.DateTimeFormat("en", { month: "short", day: "numeric", timeZone: "UTC" });
-
-/** The step of a scale with about four lines: 1, 2 or 5 times a power of ten. */
-function step(range) {
-  const power = 10 ** Math.floor(Math.log10(range / 4));
-  return power * [1, 2, 5, 10].find(factor => factor * power >= range / 4);
-}
+const DAY_MS = 86_400_000;
+/** A longer period is charted by week. */
+const DAYS_MAX = 100;
+const BEST = 5;
 
 /** An agent of an earlier release reports only forwards and its own rebalances. */
 export const income = sums => sums.income_msat ?? sums.earned_msat;
 export const costs = sums => sums.costs_msat ?? sums.spent_msat;
 
-function chart(reported) {
-  const days = reported.map(sums => ({ day: sums.day, earned_msat: income(sums), spent_msat: Math.max(0, costs(sums)) }));
-  const most = field => Math.max(...days.map(day => day[field]));
-  const unit = step(Math.max(most("earned_msat") + most("spent_msat"), 4_000));
-  const [up, down] = [Math.max(1, Math.ceil(most("earned_msat") / unit)), Math.ceil(most("spent_msat") / unit)];
-  const y = msat => PLOT.top + ((up - msat / unit) * (PLOT.bottom - PLOT.top)) / (up + down);
-  const slot = (PLOT.right - PLOT.left) / days.length;
-  const parts = [];
-  for (let line = -down; line <= up; line++) {
-    const at = y(line * unit);
-    parts.push(draw("line", { x1: PLOT.left, x2: PLOT.right, y1: at, y2: at, class: line ? "far" : "axis" }));
-    parts.push(draw("text", { x: PLOT.left - 5, y: at + 4, "text-anchor": "end" }, sat(Math.abs(line * unit)).replace(" sat", "")));
+export const net = sums => income(sums) - costs(sums);
+
+function showChart({ days: all = [], since_unix_ms: since = 0 }) {
+  const days = all.filter(({ day }) => Date.parse(day) + DAY_MS > since);
+  const size = days.length > DAYS_MAX ? 7 : 1;
+  const points = [];
+  for (let end = days.length; end >= size; end -= size) {
+    const group = days.slice(end - size, end);
+    const [earned, spent] = [income, costs].map(amount => group.reduce((sum, day) => sum + amount(day), 0));
+    const at = Date.parse(group[0].day);
+    points.unshift({ at, value: earned / 1000, below: Math.max(0, spent) / 1000, title: `${dayName(at)}: earned ${sat(earned)}, spent ${sat(spent)}` });
   }
-  days.forEach(({ day, earned_msat, spent_msat }, index) => {
-    const x = PLOT.left + index * slot;
-    const bar = (top, bottom, kind) => draw("rect", { x: x + 0.1 * slot, y: top, width: 0.8 * slot, height: bottom - top, class: kind });
-    parts.push(draw("g", {}, draw("title", {}, `${day}: earned ${sat(earned_msat)}, spent ${sat(spent_msat)}`),
-      bar(y(earned_msat), y(0), "earned"), bar(y(0), y(-spent_msat), "spent")));
-    if ((days.length - 1 - index) % 7 === 0) {
-      parts.push(draw("text", { x: x + slot / 2, y: HEIGHT - 5, "text-anchor": "middle" }, dayName.format(new Date(day))));
-    }
-  });
-  const label = `Fees earned and spent per day from ${days[0].day} to ${days.at(-1).day}`;
-  return [
+  const [place, heading] = [byId("money").querySelector(".days"), `Fees per ${size > 1 ? "week" : "day"}`];
+  put(byId("money-head"), points.length ? heading : "Budget");
+  const width = place.clientWidth;
+  keep(place, points.length && width ? [
     el("p", { class: "soft" }, el("span", { class: "key earned" }), "earned ", el("span", { class: "key held" }), "spent on rebalancing and on chain, in sat (UTC days)"),
-    draw("svg", { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, role: "img", "aria-label": label }, ...parts),
-  ];
+    chart({ points, width, height: 200, kind: "bars", label: `${heading}, earned and spent` }),
+  ] : [], JSON.stringify([points, width]));
 }
 
 function meters(status) {
   const periods = [["hour", status.fees_hour_msat, status.budget_hour_msat], ["24 hours", status.fees_day_msat, status.budget_day_msat]];
+  // An hourly budget that equals the daily one limits nothing.
+  if (status.budget_hour_msat >= status.budget_day_msat) periods.shift();
   return periods.filter(([, used, most]) => used != null && most != null).map(([period, used, most]) =>
     el("div", {}, el("span", {}, `Budget, last ${period}: ${sat(used).replace(" sat", "")} of ${sat(most)}`),
       el("meter", { min: 0, max: most || 1, high: most * 0.8, value: used, "aria-label": `${percent(used, most)} % of the budget spent in the last ${period}` })));
 }
 
-/** `money` is null where the agent keeps no books. */
-export function show(money, status) {
-  const period = `${money?.span_days ?? 30} days`;
-  const figures = money ? [[`Earned, ${period}`, income(money)], ["Spent", costs(money)], ["Net", income(money) - costs(money)]] : [];
-  if (status.cycles?.committed > (status.cycles?.without_quote ?? 0)) figures.push(["Saved by the group", status.cycles.saved_msat]);
-  byId("now").querySelector(".figures").replaceChildren(...figures.map(([name, msat]) =>
-    el("div", { class: msat < 0 ? "minus" : "" }, el("dt", {}, name), el("dd", {}, sat(msat)))));
-  const [section, days, budgets] = [byId("money"), money?.days ?? [], meters(status)];
-  const missing = money?.not_counted?.length ? [el("p", { class: "soft" }, `Not counted: ${money.not_counted.join(", ")}. Run debal profit for the reason.`)] : [];
-  keep(section.querySelector(".days"), days.length ? [...chart(days), ...missing] : [], JSON.stringify([days, money?.not_counted]));
-  section.querySelector(".budgets").replaceChildren(...budgets);
-  section.hidden = days.length + budgets.length === 0;
+function figures(money, returns, { cycles }) {
+  const { payback, net_yield_ppm, capital_msat } = returns ?? {};
+  return [
+    ["Earned", sat(income(money))],
+    ["Spent", sat(costs(money))],
+    returns && (net_yield_ppm == null ? ["Yield", "–", "not known for this period"] : ["Yield", `${yearly(net_yield_ppm)} a year`, `on ${sat(capital_msat)}`]),
+    payback && (payback.cost_msat
+      ? ["Payback", `${number(percent(payback.sold_for_msat, payback.cost_msat))} %`, `of ${sat(payback.cost_msat)} for rebalances; ${percent(payback.sold_msat, payback.bought_msat)} % sold`]
+      : ["Payback", "–", "no paid rebalance"]),
+    cycles?.committed > (cycles?.without_quote ?? 0) && ["Saved by the group", sat(cycles.saved_msat), "in all"],
+  ].filter(Boolean);
+}
+
+function showNet(money, returns, status) {
+  const { span_days: days, since_unix_ms: since = 0, not_counted: missing = [] } = money;
+  const isShorter = since > Date.now() - (days - 1) * DAY_MS;
+  put(byId("net").firstChild, isShorter ? `Net since ${dayName(since)}` : `Net in ${days} days`);
+  put(byId("net").lastChild, sat(net(money)));
+  byId("net").classList.toggle("minus", net(money) < 0);
+  const shown = figures(money, returns, status);
+  keep(byId("now").querySelector(".figures"), shown.map(([name, value, note]) =>
+    el("div", {}, el("dt", {}, name), el("dd", {}, value, note && el("small", {}, note)))), JSON.stringify(shown));
+  put(byId("now").querySelector(".missing"), missing.length ? `Not counted, because the node's records could not be read yet: ${missing.join(", ")}.` : "");
+}
+
+function showBest(money, returns, open, names) {
+  const best = (money?.channels ?? []).filter(one => open.has(one.channel) && net(one) > 0).sort((a, b) => net(b) - net(a)).slice(0, BEST);
+  byId("earners").hidden = best.length === 0;
+  fillTable(byId("earners").querySelector("table"), ["Peer", "Net, sat", "Yield", "Local"], best.map(one => {
+    const { local_msat, capacity_msat } = open.get(one.channel);
+    const yieldPpm = returns?.channels.find(({ channel }) => channel === one.channel)?.yield_ppm;
+    return [el("a", { href: `#/channels/${one.channel}` }, names(one.channel)), number(net(one) / 1000), yieldPpm == null ? "–" : yearly(yieldPpm), `${percent(local_msat, capacity_msat)} %`];
+  }));
+}
+
+/** `money` is null where the agent keeps no books. `open` has the channels by id. */
+export function show({ money, returns }, status, open, names) {
+  const budgets = meters(status);
+  byId("now").hidden = !money;
+  byId("money").hidden = !money && budgets.length === 0;
+  if (money) showNet(money, returns, status);
+  showChart(money ?? {});
+  byId("money").querySelector(".budgets").replaceChildren(...budgets);
+  showBest(money, returns, open, names);
 }

@@ -1,7 +1,7 @@
 // The two forms: a manual rebalance, and the settings of a channel.
 
 import { ask } from "./agent.js";
-import { say } from "./panels.js";
+import { changed, say } from "./panels.js";
 import { byId, decimal, el, number, percent, price, put } from "./words.js";
 
 const [rebalance, settings] = ["rebalance", "settings"].map(id => byId(id).querySelector("form"));
@@ -92,7 +92,7 @@ rebalance.addEventListener("submit", async event => {
   result(...lines.map((line, index) => el("p", { class: index ? "soft" : "" }, line)));
   if (dry_run) return;
   if (!rebalance.parentNode.open) say(lines[0]);
-  document.dispatchEvent(new Event("changed"));
+  changed();
 });
 
 const fields = [...settings.querySelectorAll("input, select")];
@@ -130,12 +130,12 @@ settings.addEventListener("input", ({ target }) => {
 settings.addEventListener("submit", async event => {
   event.preventDefault();
   const value = field => (field.type === "number" ? scaled(field.value, "percent" in field.dataset ? 0.01 : 1) : field.value);
-  const changed = fields.filter(field => field.value !== field.dataset.saved);
-  const changes = Object.fromEntries(changed.map(field => [field.name, field.value === "" ? null : value(field)]));
+  const edited = fields.filter(field => field.value !== field.dataset.saved);
+  const changes = Object.fromEntries(edited.map(field => [field.name, field.value === "" ? null : value(field)]));
   try {
-    if (changed.length) await send(settings, { op: "set_channel_settings", channel: settings.dataset.channel, changes });
+    if (edited.length) await send(settings, { op: "set_channel_settings", channel: settings.dataset.channel, changes });
     settings.parentNode.close();
-    if (changed.length) say("Saved. The agent applies it within a few seconds.");
+    if (edited.length) say("Saved. The agent applies it within a few seconds.");
   } catch (error) {
     put(settings.querySelector(".result"), `Not saved: ${error.message}`);
   }

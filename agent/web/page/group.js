@@ -1,10 +1,15 @@
 // The group: members, leader, what its cycles saved, rebates, and the operator's actions.
 
+import { administer, isAdmin, onSubmit } from "./admin.js";
 import { ask } from "./agent.js";
-import { say, sure } from "./panels.js";
-import { ago, byId, counted, el, keep, put, sat, short } from "./words.js";
+import * as cycle from "./cycle.js";
+import { changed, say, sure } from "./panels.js";
+import { ago, byId, capitalized, counted, el, fillTable, keep, number, put, sat, short } from "./words.js";
 
 const part = name => byId("group").querySelector(name);
+/** The settings in force, for the terms of a membership. */
+let values = {};
+let unsettledMsat = 0;
 const nameOf = ({ alias, key, member }) => alias || short(key ?? member);
 
 /** Who leads the epoch, or why nobody does. */
@@ -19,7 +24,6 @@ export function problems({ group, cycles }) {
     ...(group?.problems ?? []),
     group?.no_leader,
     cycles?.failure,
-    cycles?.overdue_msat && `Rebates of ${sat(cycles.overdue_msat)} are overdue`,
     cycles?.disputed_msat && `Rebates of ${sat(cycles.disputed_msat)} are disputed`,
   ].filter(Boolean);
 }
@@ -62,7 +66,7 @@ async function order(button, question, yes, request) {
   const answer = await ask(request).catch(error => say(error.message));
   if (answer === null) say("This agent does not support that.");
   button.disabled = false;
-  document.dispatchEvent(new Event("changed"));
+  changed();
   return answer ?? null;
 }
 
@@ -72,13 +76,13 @@ async function invite({ target }) {
   if (!answer) return;
   const dialog = byId("invitation");
   const unreachable = answer.addresses?.length ? "" : " This node announces no address, so the two nodes must be peers already.";
-  put(dialog.querySelector(".advice"), `Send this privately to one operator, who runs "debal group join INVITATION". It expires in ${Math.round(answer.expires_in_s / 3600)} h, and requires this agent to be running.${unreachable}`);
+  put(dialog.querySelector(".advice"), `Send this privately to one operator, who pastes it into the dashboard or into "debal group join". It expires in ${Math.round(answer.expires_in_s / 3600)} h, and requires this agent to be running.${unreachable}`);
   dialog.querySelector("textarea").value = answer.invitation;
   dialog.showModal();
   dialog.querySelector("textarea").select();
 }
 
-async function settle({ target }) {
+export async function settle({ target }) {
   const answer = await order(target, "Bill and pay all open rebates now?", "Settle", { op: "settle_rebates" });
   if (!answer) return;
   const open = answer.accounts.filter(one => one.unsettled).map(one => `Not settled with ${nameOf(one)}: ${one.unsettled.text}.`);
@@ -94,27 +98,90 @@ function guest(member) {
   return el("li", {}, el("div", {}, `${name} is a guest`), el("button", { type: "button", "aria-label": `Promote ${name}`, onclick: promote }, "Promote…"));
 }
 
+/** The consequences of a membership for this node, as `debal group join` states them. */
+function terms({ mode, budget_day_msat }) {
+  const value = key => values[key]?.value;
+  const points = key => Math.round(100 * value(key));
+  const cycles = { observe: "In observe mode this node joins no cycle.", suggest: "In suggest mode, paid cycles need your approval. Free ones do not." };
+  return [
+    ["Members can take", `Unless the mode is observe, they can buy part of your public channels' local balance without your approval, at the price that your agent sets for it, which can be zero. They can also fill a channel for free, using up inbound capacity that has no demand. They can move a channel up to ${points("policy.lend_band")} % of its capacity from its target.`],
+    ["Members can owe you", `Up to ${number(value("group.credit_member_sat"))} sat each and ${number(value("group.credit_total_sat"))} sat together. You lose that if they never pay.`],
+    ["Members can see", "This node's alias and addresses, the bucketed balances and offers of its public channels, what its rebalancing HTLCs reveal about other channels, and the outcomes of cycles."],
+    ["You pay", cycles[mode] ?? `Cycles run without approval, within the budget of ${sat(budget_day_msat)} a day.`],
+    ["On lnd", "The agent keeps a 10 BTC invoice open that nobody can pay. It marks the node as in use for other DEBAL agents."],
+  ];
+}
+
+onSubmit(byId("join"), async ({ invitation: field }) => {
+  const invitation = field.value;
+  const checked = await administer({ op: "check_group", invitation });
+  if (!(await sure(`Join ${checked.name}, at the invitation of node ${checked.inviter}?`, "Join", terms(checked)))) return;
+  if (!(await administer({ op: "join_group", invitation }, `Join the group ${checked.name}.`))) return;
+  field.value = "";
+  say(`Joined ${checked.name}.`);
+});
+onSubmit(byId("create"), async ({ group: { value: name } }) => {
+  const checked = await administer({ op: "check_group", invitation: null });
+  if (!(await sure(`Create the group ${name}?`, "Create", terms(checked)))) return;
+  if (await administer({ op: "create_group", name }, `Create the group ${name}.`)) say("Created. Now invite each member.");
+});
+byId("group-leave").addEventListener("click", async () => {
+  const debts = unsettledMsat >= 1000 ? ` Rebates of ${sat(unsettledMsat)} are open; they stay in the books until they are settled.` : "";
+  const left = await administer({ op: "leave_group" }, `Leave the group. To return, you need a new invitation.${debts}`).catch(error => say(error.message));
+  if (left) say("Left the group.");
+});
 byId("invite").addEventListener("click", invite);
 byId("settle").addEventListener("click", settle);
 byId("invitation").addEventListener("close", () => { byId("invitation").querySelector("textarea").value = ""; });
 
+function showPlan(plan) {
+  byId("plan").hidden = !plan;
+  if (!plan) return;
+  const offer = (amount, rate, bound) => (amount ? `${number(amount)} ${bound} ${number(rate)} ppm` : "–");
+  fillTable(byId("plan").querySelector("table"), ["Member", "Bids, sat", "Asks, sat"], plan.members.map(({ offers, ...member }) =>
+    [nameOf(member), offer(offers?.bid_sat, offers?.highest_bid_ppm, "up to"), offer(offers?.ask_sat, offers?.lowest_ask_ppm, "from")]));
+  const lines = plan.cycles.map(one => `${sat(one.amount_msat)}: ${one.route.map(cycle.nameOf).join(" → ")}. ${cycle.state(one)}.`);
+  if (!lines.length) lines.push(plan.planned ? "The leader has planned no cycle." : "No plan has arrived yet.");
+  keep(byId("plan").querySelector(".items"), lines.map(line => el("li", {}, line)), JSON.stringify(lines));
+}
+
+function showLastCycle(cycles) {
+  const section = byId("last-cycle");
+  const last = cycles?.findLast(one => one.route.length);
+  section.hidden = !last;
+  if (!last) return;
+  put(section.querySelector(".outcome"), `${cycle.state(last)}, ${ago(last.unix_ms)}.`);
+  keep(section.querySelector(".drawing"), [cycle.picture(last)], JSON.stringify(last));
+  section.querySelector("button").onclick = () => cycle.open(last);
+}
+
 /** A node that has left its group may still have rebates to pay or collect. */
-export function show({ group, cycles, read_only }, rebates) {
+export function show({ group, cycles, read_only, waiting }, { rebates, plan, lastCycles, settings }) {
+  values = settings?.values ?? {};
+  unsettledMsat = (cycles?.owed_to_us_msat ?? 0) + (cycles?.owed_by_us_msat ?? 0);
+  byId("alone").hidden = group !== null;
+  byId("alone").querySelector(".commands").hidden = isAdmin();
+  byId("join").hidden = byId("create").hidden = !isAdmin();
+  byId("group-leave").hidden = !group || !isAdmin();
+  showPlan(group && plan);
+  showLastCycle(lastCycles?.cycles);
   const accounts = (rebates?.accounts ?? []).filter(one => one.net_msat || one.disputed_msat);
   byId("group").hidden = !group && accounts.length === 0;
   const members = group?.members ?? [];
   const online = `${members.filter(member => member.online).length} of ${counted(members.length, "member")} online.`;
   const states = { member: () => `${online} ${leadership(group)}`, joining: () => "Joining: waiting for the inviter." };
-  put(byId("group-head"), group ? `Group${group.name ? `: ${group.name}` : ""}` : "Rebates");
+  put(byId("group-head"), group?.name ? `Group: ${group.name}` : "Group");
+  put(byId("members-head"), group ? "Members" : "Rebates");
   put(part(".who"), states[group?.state]?.() ?? group?.problems?.join(" ") ?? "");
   byId("group-certificate").hidden = !group?.leader;
   // The page has a place for everything that the agent's advice names a command for.
   const state = cycles?.state?.replace(/; see `debal .*`$/, "");
-  put(part(".state"), group && state ? state[0].toUpperCase() + state.slice(1) : "");
+  // This node bids only for what is approved, so the state would contradict a waiting proposal.
+  put(part(".state"), group && state && !(waiting && state.startsWith("no public channel needs")) ? capitalized(state) : "");
   part(".chips").replaceChildren(...members.map(member =>
     el("li", { class: member.online ? "" : "offline", title: `${member.role} ${member.key}` }, nameOf(member), member.online ? null : " (offline)")));
   put(part(".sums"), sums(cycles ?? {}));
-  put(part(".estimator"), group && cycles?.estimator ? record(cycles.estimator) : "");
+  put(byId("plan").querySelector(".estimator"), group && cycles?.estimator ? record(cycles.estimator) : "");
   const votes = !read_only && members.some(member => member.me && member.role === "voter");
   const guests = members.filter(member => votes && member.role === "guest");
   keep(part(".guests"), guests.map(guest), JSON.stringify(guests.map(({ key, alias }) => [key, alias])));

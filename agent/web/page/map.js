@@ -60,9 +60,10 @@ function dot([cx, cy], r, name, kind) {
 /** Draws the network, if anything in it changed. */
 export function map(status, channels, network, names) {
   const peers = peersOf(channels);
-  byId("map").hidden = peers.length === 0;
+  // Only a version 1 network reports the channels between its members.
+  byId("map").hidden = peers.length === 0 || status.members == null;
   const now = JSON.stringify([peers, network]);
-  if (now === drawn || !peers.length) return;
+  if (now === drawn || byId("map").hidden) return;
   drawn = now;
   const shown = peers.slice(0, PEERS_MAX);
   const angles = new Map(shown.map((peer, index) => [peer.node, (2 * Math.PI * index) / shown.length]));

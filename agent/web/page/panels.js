@@ -1,15 +1,16 @@
 // Confirmations, open HTLCs, the leader, fee changes and events. What the agent does not support is null here and stays hidden.
 
 import { ask } from "./agent.js";
-import { ago, byId, el, keep, number, percent, put, sat, span, spaced } from "./words.js";
+import { ago, byId, counted, el, keep, number, percent, put, sat, span, spaced, withCode } from "./words.js";
 
 const BLOCK_S = 600;
 const FEE_CHANGES_MAX = 30;
 const EVENTS_SHOWN = 30;
 
-/** A question before something is done. */
-export function sure(question, yes) {
+/** A question before something is done. `terms` are pairs of a heading and its text. */
+export function sure(question, yes, terms = []) {
   const dialog = byId("sure");
+  dialog.querySelector(".terms").replaceChildren(...terms.flatMap(([name, text]) => [el("dt", {}, name), el("dd", {}, text)]));
   put(byId("sure-text"), question);
   put(dialog.querySelector("[value=yes]"), yes);
   dialog.returnValue = "no";
@@ -35,7 +36,11 @@ export async function decide(button, question, done) {
     say(error.message);
   }
   button.disabled = false;
+  changed();
 }
+
+/** Has the dashboard read everything again. */
+export const changed = () => document.dispatchEvent(new Event("changed"));
 
 /** Open legs of cycles, and by when the agent has to be back. */
 export function legs(status, names) {
@@ -63,8 +68,9 @@ export function htlcs({ pending_htlcs: pending, height }, names) {
 
 /** The crossed thresholds, each with the agent's answer. */
 export function requests(status) {
-  const texts = (status.requests ?? []).map(request => request.text).filter(Boolean);
+  const texts = (status.requests ?? []).toSorted((a, b) => (b.stake_msat ?? 0) - (a.stake_msat ?? 0)).map(request => request.text).filter(Boolean);
   byId("requests").hidden = texts.length === 0;
+  put(byId("requests").firstChild, counted(texts.length, "rebalancing request"));
   keep(byId("requests").querySelector(".items"), texts.map(text => el("li", {}, el("div", {}, text))), JSON.stringify(texts));
 }
 
@@ -101,16 +107,16 @@ export function proof(told, roster, names) {
 
 const FEES = [["fee_ppm", "ppm"], ["base_fee_msat", "msat base"], ["inbound_fee_ppm", "ppm inbound"], ["inbound_base_fee_msat", "msat base inbound"]];
 
-function difference(old, now) {
+export function difference(old, now) {
   const parts = FEES.filter(([field]) => old?.[field] !== now?.[field]).map(([field, unit]) => `${number(old?.[field] ?? 0)} → ${number(now?.[field] ?? 0)} ${unit}`);
   if (old?.disabled !== now?.disabled) parts.push(now?.disabled ? "disabled" : "enabled");
   return parts.join(", ") || "limits only";
 }
 
 /** Changes of fees, each with a way back while it is the channel's newest. */
-export function fees(told, names, again) {
+export function fees(told, names, held) {
   const all = told?.changes ?? [];
-  byId("fees").hidden = all.length === 0;
+  byId("fees").hidden = !told;
   const undone = new Set(all.map(change => change.undoes));
   const newest = new Set();
   const cards = all.slice(0, FEE_CHANGES_MAX).map(change => {
@@ -121,22 +127,22 @@ export function fees(told, names, again) {
     const undo = async event => {
       if (!(await sure(`Revert the fee for ${peer}: ${difference(change.new, change.old)}?`, "Revert"))) return;
       await decide(event.target, { op: "roll_back_fee", id: change.id }, `The fee for ${peer} was reverted.`);
-      again();
     };
     const state = change.state === "confirmed" ? "" : ` · ${spaced(change.state)}`;
-    const by = { rules: "by your rules", learning: "as a trial", rollback: "reverted", foreign: "outside DEBAL" }[change.origin] ?? spaced(change.origin);
+    const isManual = change.rules_digest?.startsWith("manual-") && change.origin === "rules";
+    const by = isManual ? "by hand" : { rules: "by your rules", learning: "as a trial", rollback: "reverted", foreign: "outside DEBAL" }[change.origin] ?? spaced(change.origin);
     return el("li", {}, el("div", {}, el("b", {}, peer), ` ${what}`,
-      el("p", { class: "soft" }, `${ago(change.decided_s * 1000)}, ${by}${state}${change.reason ? `: ${change.reason}` : ""}`)),
-      latest && change.origin !== "rollback" && !undone.has(change.id)
+      el("p", { class: "soft" }, `${ago(change.decided_s * 1000)}, ${by}${state}${change.reason && !isManual ? `: ${change.reason}` : ""}`)),
+      latest && change.origin !== "rollback" && !undone.has(change.id) && !held.includes(change.channel)
         ? el("button", { type: "button", "aria-label": `Revert the fee for ${peer}`, onclick: undo }, "Revert") : null);
   });
-  keep(byId("fees").querySelector(".items"), cards, JSON.stringify(all.map(({ id, state }) => [id, state])));
+  keep(byId("fees").querySelector(".items"), cards.length ? cards : [el("li", { class: "soft" }, "None yet.")], JSON.stringify([held, all.map(({ id, state }) => [id, state])]));
 }
 
 /** What happened, the newest first. */
 export function happened(events) {
   const every = byId("all").checked;
   const shown = events.filter(event => every || event.weight !== "info").slice(-EVENTS_SHOWN).reverse();
-  const items = shown.map(event => el("li", { class: event.weight }, event.text, " ", el("time", {}, ago(event.at_unix_ms))));
+  const items = shown.map(event => el("li", { class: event.weight }, ...withCode(event.text), " ", el("time", {}, ago(event.at_unix_ms))));
   byId("events").querySelector("ol").replaceChildren(...(items.length ? items : [el("li", { class: "soft" }, "No events since the agent started.")]));
 }

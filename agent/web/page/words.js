@@ -41,6 +41,16 @@ export const short = hex => (hex && hex.length > 16 ? `${hex.slice(0, 8)}…${he
 /** `no_leader` as `no leader`. */
 export const spaced = name => String(name ?? "").replaceAll("_", " ");
 
+export const ppm = value => `${number(value)} ppm`;
+
+/** A yield in ppm of the capital. */
+export const yearly = value => `${(value / 10_000).toFixed(2).replace("-0.00", "0.00")} %`;
+
+export const capitalized = text => text.charAt(0).toUpperCase() + text.slice(1);
+
+/** The agent's messages mark commands with backticks. */
+export const withCode = text => text.split(/`(debal [^`]*)`/).map((part, index) => (index % 2 ? el("code", {}, part) : part));
+
 /** An element with attributes and children; strings become text nodes. */
 export function el(tag, attributes = {}, ...children) {
   const element = document.createElement(tag);
@@ -73,6 +83,14 @@ export function keep(place, items, mark) {
   if (place.dataset.mark === mark) return;
   place.dataset.mark = mark;
   place.replaceChildren(...items);
+}
+
+/** Fills a table. Each row is a list of cells; all but the first are figures. */
+export function fillTable(table, heads, rows) {
+  const line = (tag, cells) => el("tr", {}, ...cells.map((cell, index) => el(tag, { class: index > 0 && "number", scope: tag === "th" && "col" }, cell)));
+  const lines = rows.map(cells => line("td", cells));
+  keep(table.tHead, [line("th", heads)], heads.join());
+  keep(table.tBodies[0], lines, lines.map(row => row.innerHTML).join());
 }
 
 export const byId = id => document.getElementById(id);

@@ -2,6 +2,7 @@
 //!
 //! Reads are answered from memory for a moment. Decisions never are, and are never repeated.
 
+use crate::admin::AdminRequest;
 use crate::request::Request;
 use crate::source::{Answer, Ask, Refusal, Source};
 use serde::Deserialize;
@@ -101,6 +102,15 @@ impl Desk {
         if let Ok(value) = &mut answer {
             spell(value);
         }
+        answer
+    }
+
+    /// Passes on an administrator's request.
+    pub async fn administer(&self, request: AdminRequest) -> Answer {
+        let closed = |_| Refusal::new("stopped", "the agent is stopping");
+        let _slot = self.slots.acquire().await.map_err(closed)?;
+        let answer = self.source.administer(request).await;
+        self.kept().clear();
         answer
     }
 }

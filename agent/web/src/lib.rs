@@ -20,6 +20,7 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
+mod admin;
 mod desk;
 mod money;
 mod request;
@@ -31,10 +32,14 @@ pub mod tell;
 mod top;
 pub mod words;
 
+#[doc(hidden)]
+pub use admin::{AdminAction, AdminRequest, NEEDS_PASSWORD};
 pub use money::{Moved, date, money};
 pub use request::{Activity, Request};
 pub use secret::Secret;
 pub use serve::{Door, Setup, Web, WebError};
+#[doc(hidden)]
+pub use serve::{Options, PASSWORD_MIN};
 pub use socket::Socket;
 pub use source::{Answer, Ask, Refusal, Source};
 pub use top::top;

@@ -78,6 +78,29 @@ pub enum Request {
     },
     /// Bills and pays the open rebates, and answers like [`Self::Rebates`].
     SettleRebates {},
+    /// The offers and cycles of the current epoch, like `debal group plan --json`.
+    #[doc(hidden)]
+    GroupPlan {},
+    /// Capital, yield and payback, of the node and by channel.
+    #[doc(hidden)]
+    Returns {
+        /// Over so many days up to now.
+        days: u32,
+    },
+    /// A channel's balance, fee rate and sales over time: `{"steps"}`.
+    #[doc(hidden)]
+    ChannelTimeline {
+        /// The channel.
+        channel: String,
+        /// Over so many days up to now.
+        days: u32,
+    },
+    /// The channels whose rebalance is held back, each like [`crate::Ask::Why`]: `{"channels"}`.
+    #[doc(hidden)]
+    HeldBack {},
+    /// The node-wide settings, without secrets, and the channels with a fee set by hand.
+    #[doc(hidden)]
+    Settings {},
 }
 
 impl Request {

@@ -3,6 +3,7 @@
 //! One connection for each request. It must never ask again by itself: what was decided once is
 //! carried out once.
 
+use crate::admin::AdminRequest;
 use crate::request::Request;
 use crate::source::{Answer, Ask, Refusal, Source};
 use async_trait::async_trait;
@@ -47,6 +48,10 @@ impl Source for Socket {
     }
 
     async fn request(&self, request: Request) -> Answer {
+        self.exchange(json!(request)).await
+    }
+
+    async fn administer(&self, request: AdminRequest) -> Answer {
         self.exchange(json!(request)).await
     }
 }

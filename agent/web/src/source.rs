@@ -31,6 +31,7 @@
 //! | an event | `path` | a cycle's nodes in order |
 //! | an event | `weight` | `info`, `notice`, `warning`, `alarm`, for kinds that are new |
 
+use crate::admin::AdminRequest;
 use crate::request::Request;
 use async_trait::async_trait;
 use serde::{Deserialize, Serialize};
@@ -169,6 +170,12 @@ pub trait Source: Send + Sync + 'static {
 
     /// The same for a [`Request`]. The dashboard leaves out what a source does not support.
     async fn request(&self, _request: Request) -> Answer {
+        Err(Refusal::absent())
+    }
+
+    /// The same for a request that needs `web.admin`.
+    #[doc(hidden)]
+    async fn administer(&self, _request: AdminRequest) -> Answer {
         Err(Refusal::absent())
     }
 

@@ -69,7 +69,8 @@ impl Compiler<'_> {
         let priority = |index: &usize| sections.get(*index).map(|section| section.priority);
         order.sort_by_key(priority);
         let (file, passed_over) = (Arc::from(file), Vec::new());
-        Ok(Rules { file, dialect, sections, order, default, refusals, document, passed_over })
+        let held = std::collections::BTreeSet::new();
+        Ok(Rules { file, dialect, sections, order, default, refusals, document, passed_over, held })
     }
 
     /// Puts back what looks like a comment and belongs to the name of a file that is there, as in

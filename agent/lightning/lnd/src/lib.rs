@@ -39,6 +39,8 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
+#[doc(hidden)]
+pub mod bakery;
 mod body;
 mod certificate;
 pub mod circular;

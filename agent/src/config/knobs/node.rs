@@ -70,6 +70,14 @@ pub(super) const KNOBS: &[Knob] = &[
         "The macaroon's file, or the macaroon in hex or base64; `debal permissions` prints the \
          command that bakes a minimal one.",
     ),
+    knob(
+        "lightning.bake",
+        Kind::Switch,
+        "",
+        "false",
+        "At each start, bake debal.macaroon in the data directory from lnd's admin macaroon, and \
+         use only that. It cannot write on chain. `debal agent --init` writes `true`.",
+    ),
     knob("lightning.cln_rpc", Kind::Path, "", "", "Core Lightning's RPC socket, lightning-rpc."),
     knob(
         "lightning.lightning_dir",

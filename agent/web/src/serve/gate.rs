@@ -22,6 +22,9 @@ const LINKS_MAX: usize = 8;
 /// Wrong passwords in a minute, from anybody.
 const WRONG_MAX: usize = 10;
 
+/// The entry of `web.hosts` that stands for every name.
+const ANY_HOST: &str = "*";
+
 const SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
 /// Why somebody does not get in.
@@ -153,7 +156,13 @@ impl Gate {
 
     /// Whether the request is meant for this server. A page elsewhere may point its own name at
     /// this machine; then its name comes along. Addresses and `localhost` cannot be taken over so.
+    ///
+    /// With any name allowed, such a page reaches the login. It has no cookie, because browsers
+    /// keep those by name.
     pub fn is_meant(&self, headers: &HeaderMap) -> bool {
+        if self.has_password() && self.hosts.iter().any(|host| host == ANY_HOST) {
+            return headers.contains_key(HOST);
+        }
         let host = headers.get(HOST).and_then(|host| host.to_str().ok());
         host.is_some_and(|host| {
             let name = without_port(host);
@@ -171,7 +180,8 @@ impl Gate {
         // the same machine is somebody else.
         let ours = origin.is_some_and(|(_, from)| {
             let host = text(HOST).into_iter();
-            let mut ours = self.hosts.iter().map(String::as_str).chain(host);
+            let named = self.hosts.iter().map(String::as_str);
+            let mut ours = named.filter(|name| *name != ANY_HOST).chain(host);
             ours.any(|ours| ours.eq_ignore_ascii_case(from))
         });
         ours && text(SITE).is_none_or(|site| site == "same-origin")

@@ -40,7 +40,7 @@ const STRANGER_FOR: Duration = Duration::from_secs(30);
 /// Any other; browsers connect again by themselves.
 const GUEST_FOR: Duration = Duration::from_secs(3_600);
 /// Shortest password.
-const PASSWORD_MIN: usize = 10;
+pub const PASSWORD_MIN: usize = 10;
 
 /// How the page is served.
 #[derive(Clone, Debug)]
@@ -62,6 +62,16 @@ impl Default for Setup {
     }
 }
 
+/// The options beyond [`Setup`], which is released and cannot gain fields.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Options {
+    /// With this file, a logout lasts beyond a restart.
+    pub logins_file: Option<PathBuf>,
+    /// Whether logins may send an [`crate::AdminAction`]. It has no effect without a password.
+    pub admin: bool,
+}
+
 /// Why the page is not served.
 #[derive(Debug, thiserror::Error)]
 pub enum WebError {
@@ -79,6 +89,7 @@ pub enum WebError {
 /// What every request can reach.
 pub(crate) struct Shop {
     gate: Gate,
+    admin: bool,
     desk: Arc<Desk>,
     /// One for each of [`Source::members`].
     members: Vec<Arc<Desk>>,
@@ -128,10 +139,10 @@ impl Web {
     /// # Errors
     /// The port is taken, or the password too short.
     pub async fn open(setup: Setup, source: Arc<dyn Source>) -> Result<Self, WebError> {
-        Self::open_with(setup, source, None).await
+        Self::open_with(setup, source, Options::default()).await
     }
 
-    /// As [`Web::open`]. With `logins_file`, a logout lasts beyond a restart.
+    /// As [`Web::open`], with further options.
     ///
     /// # Errors
     /// As [`Web::open`].
@@ -139,7 +150,7 @@ impl Web {
     pub async fn open_with(
         setup: Setup,
         source: Arc<dyn Source>,
-        logins_file: Option<PathBuf>,
+        options: Options,
     ) -> Result<Self, WebError> {
         let short = |password: &Secret| password.reveal().chars().count() < PASSWORD_MIN;
         if setup.password.as_ref().is_some_and(short) {
@@ -156,9 +167,10 @@ impl Web {
         let taken = |error| WebError::Bind(setup.listen, error);
         let listener = TcpListener::bind(setup.listen).await.map_err(taken)?;
         let at = listener.local_addr().map_err(taken)?;
-        let gate = Gate::new(key, setup.password.as_ref(), setup.hosts, logins_file);
+        let gate = Gate::new(key, setup.password.as_ref(), setup.hosts, options.logins_file);
+        let admin = options.admin && gate.has_password();
         let members = source.members().into_iter().map(Desk::new).map(Arc::new).collect();
-        let shop = Arc::new(Shop { gate, desk: Arc::new(Desk::new(source)), members });
+        let shop = Arc::new(Shop { gate, admin, desk: Arc::new(Desk::new(source)), members });
         Ok(Self { listener, door: Door { shop, at } })
     }
 

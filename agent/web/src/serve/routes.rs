@@ -7,7 +7,9 @@ use super::content::Content;
 use super::files;
 use super::gate::Closed;
 use super::{Shop, live, now_s};
+use crate::admin::{AdminAction, AdminRequest};
 use crate::desk::{Desk, Query};
+use crate::secret::Secret;
 use crate::source::Refusal;
 use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
@@ -49,6 +51,14 @@ enum Key {
     Password(String),
 }
 
+/// The body of `api/admin`.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct AdminBody {
+    action: AdminAction,
+    password: Option<Secret>,
+}
+
 /// One question or several.
 #[derive(Deserialize)]
 #[serde(untagged)]
@@ -70,13 +80,17 @@ impl Shop {
 
     async fn route(self: Arc<Self>, request: Request<Incoming>, trusted: impl Fn()) -> Reply {
         let headers = request.headers();
+        let path = request.uri().path().to_owned();
+        let (folders, name) = path.rsplit_once('/').unwrap_or(("", ""));
+        // Supervisors use any host name, and the response is the same in every state of the node.
+        if name == "health" && matches!(*request.method(), Method::GET | Method::HEAD) {
+            return plain(StatusCode::OK, "ok\n");
+        }
         if !self.gate.is_meant(headers) {
             let text = "unknown host name; if it is yours, add it to \
                         `web.hosts` in the agent's configuration\n";
             return plain(StatusCode::MISDIRECTED_REQUEST, text);
         }
-        let path = request.uri().path().to_owned();
-        let (folders, name) = path.rsplit_once('/').unwrap_or(("", ""));
         if !folders.ends_with("/api") {
             return match *request.method() {
                 Method::GET | Method::HEAD => page(name, headers),
@@ -96,8 +110,11 @@ impl Shop {
             (&Method::POST, "enter", _) => self.enter(request).await,
             // Whether this window is open, and whether a password would open it.
             (&Method::GET, "door", open) => {
-                let password = self.gate.has_password();
-                json_reply(StatusCode::OK, &json!({ "ok": { "open": open, "password": password } }))
+                let mut door = json!({ "open": open, "password": self.gate.has_password() });
+                if open && self.admin {
+                    door["admin"] = json!(true);
+                }
+                json_reply(StatusCode::OK, &json!({ "ok": door }))
             }
             (_, _, false) => {
                 let text = "not logged in; `debal web-link` prints a login link";
@@ -105,6 +122,7 @@ impl Shop {
             }
             (&Method::GET, "live", true) => self.live(&request, logout),
             (&Method::POST, "ask", true) => self.ask(request).await,
+            (&Method::POST, "admin", true) => self.administer(request).await,
             (&Method::POST, "leave", true) => {
                 if !self.gate.is_from_us(request.headers()) {
                     return not_from_us();
@@ -200,6 +218,37 @@ impl Shop {
                 json_reply(StatusCode::OK, &json!(answers))
             }
         }
+    }
+
+    async fn administer(&self, request: Request<Incoming>) -> Reply {
+        if !self.gate.is_from_us(request.headers()) {
+            return not_from_us();
+        }
+        if !self.admin {
+            let text = "this needs `web.admin = true` in the agent's configuration";
+            return refuse(StatusCode::FORBIDDEN, "not_admin", text);
+        }
+        let AdminBody { action, password } = match body(request).await {
+            Ok(body) => body,
+            Err(reply) => return reply,
+        };
+        let checked = password.map(|password| self.gate.by_password(password.reveal(), now_s()));
+        let answer = match checked {
+            Some(Err(Closed::Wait)) => {
+                let text = "too many wrong passwords; wait a minute";
+                return refuse(StatusCode::TOO_MANY_REQUESTS, "wait", text);
+            }
+            Some(Err(_)) => {
+                tracing::warn!("dashboard action refused: wrong password");
+                return refuse(StatusCode::FORBIDDEN, "password", "wrong password");
+            }
+            _ => self.desk.administer(AdminRequest { action, has_password: checked.is_some() }),
+        };
+        let answer = match answer.await {
+            Ok(ok) => json!({ "ok": ok }),
+            Err(refusal) => json!({ "error": refusal }),
+        };
+        json_reply(StatusCode::OK, &answer)
     }
 
     async fn one(desk: Arc<Desk>, question: Value) -> Value {

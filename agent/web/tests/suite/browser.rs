@@ -94,9 +94,8 @@ fn locked(browser: &mut Browser, runtime: &Runtime) {
 fn first_start(browser: &mut Browser, runtime: &Runtime) {
     let door = serve(runtime, &Arc::new(Fake::first_start()));
     let page = enter(browser, &door, WIDE, false);
-    browser.until(&page, "!document.querySelector('#none').hidden");
+    browser.shows(&page, "#verdict", "No channels yet");
     let shown = browser.eval(&page, "document.body.innerText").to_string();
-    assert!(shown.contains("No channels yet"), "{shown}");
     only_what_is_told(&shown);
     browser.shoot(&page, "first-start");
     is_clean(browser, &page, &door);
@@ -110,7 +109,7 @@ fn only_what_is_told(shown: &str) {
         "arned",
         "Rebalance…",
         "Settings…",
-        "History",
+        "Forwards",
         "undefined",
         "NaN",
         "null",
@@ -122,13 +121,14 @@ fn only_what_is_told(shown: &str) {
 fn bare(browser: &mut Browser, runtime: &Runtime) {
     let door = serve(runtime, &Arc::new(Fake::bare(4)));
     let page = enter(browser, &door, WIDE, false);
-    browser.until(&page, "document.querySelector('.plan').textContent");
-    browser.eval(&page, "document.querySelectorAll('.name').forEach(name => name.click())");
-    browser.until(&page, "document.querySelectorAll('.more').length === 4");
-    let shown = browser.eval(&page, "document.body.innerText").to_string();
-    assert!(shown.contains("Blocked by"), "{shown}");
-    assert!(shown.contains("1 channel depleted or full within 6 h"), "{shown}");
-    only_what_is_told(&shown);
+    for view in ["", "group", "history", "channels"] {
+        browser.visit(&page, view);
+        only_what_is_told(&browser.eval(&page, "document.body.innerText").to_string());
+    }
+    browser.shows(&page, "#totals", "1 channel depleted or full within 6 h");
+    browser.click(&page, ".name");
+    browser.shows(&page, "#channel", "Blocked by");
+    only_what_is_told(&browser.eval(&page, "document.body.innerText").to_string());
     browser.shoot(&page, "bare");
     is_clean(browser, &page, &door);
 }
@@ -144,7 +144,7 @@ fn paused(browser: &mut Browser, runtime: &Runtime) {
     assert!(text("verdict").as_str().unwrap().starts_with("Rebalancing is paused. "));
     assert!(text("todo").as_str().unwrap().contains("fees still change"));
     browser.shoot(&page, "paused");
-    browser.eval(&page, "document.getElementById('pause').click()");
+    browser.click(&page, "#todo [aria-label^=Resume]");
     browser.until(&page, "document.getElementById('mode').innerText === 'Act mode'");
 }
 
@@ -153,7 +153,6 @@ fn observing(browser: &mut Browser, runtime: &Runtime) {
     fake.set("mode", json!("observe"));
     let door = serve(runtime, &fake);
     let page = enter(browser, &door, WIDE, true);
-    browser.until(&page, "document.querySelector('.plan').textContent");
     let shown = browser.eval(&page, "document.querySelector('header').innerText").to_string();
     assert!(shown.contains("Observe mode") && !shown.contains("Pause"), "{shown}");
     // What would be done is told, and nothing can be agreed to.
@@ -168,9 +167,13 @@ fn observing(browser: &mut Browser, runtime: &Runtime) {
     assert_eq!(browser.eval(&page, "document.querySelectorAll('img[src=x], b b').length"), 0);
     assert_ne!(browser.eval(&page, "document.title"), "hit");
     // A channel opens by the keyboard alone.
+    browser.visit(&page, "channels");
+    browser.until(&page, "document.querySelector('.plan').textContent");
     browser.eval(&page, "document.querySelector('.name').focus()");
     browser.key(&page, "Enter");
-    browser.until(&page, "document.querySelector('.more')?.innerText.includes('Reason:')");
+    browser.shows(&page, "#channel", "Demand per day");
+    assert_eq!(browser.eval(&page, "document.activeElement.matches('#channel h1')"), true);
+    browser.visit(&page, "group");
     // Balances move, and so does the picture. It draws a trail only if the event and the new
     // balances arrive in the same refresh, which a busy machine can miss.
     let shows_trail = [(3, 0), (0, 3)].into_iter().cycle().take(20).any(|(from, to)| {
@@ -187,15 +190,15 @@ fn deciding(browser: &mut Browser, runtime: &Runtime) {
     let fake = Arc::new(Fake::with_channels(12));
     let door = serve(runtime, &fake);
     let page = enter(browser, &door, WIDE, false);
-    browser.until(&page, "document.querySelector('#approvals button.main')");
-    browser.until(&page, "document.querySelector('.plan').textContent");
+    browser.shows(&page, "#todo", "410 sat at stake");
     browser.shoot(&page, "suggest");
     assert_eq!(browser.nameless(&page), Vec::<String>::new());
-    browser.eval(&page, "document.querySelector('#approvals button.main').click()");
-    browser.until(&page, "document.querySelector('#approvals').hidden");
+    browser.click(&page, "#todo .main");
+    browser.until(&page, "!document.querySelector('#todo li')");
     assert_eq!(fake.decided(), [Ask::Approve { id: "r-17".to_owned() }]);
 
-    browser.eval(&page, "document.querySelector('#fees button').click()");
+    browser.visit(&page, "fees");
+    browser.click(&page, "#fees button");
     browser.until(&page, "document.querySelector('#sure').open");
     browser.shoot(&page, "rollback");
     assert_eq!(fake.decided().len(), 1, "nothing is set back before it is confirmed");
@@ -203,48 +206,34 @@ fn deciding(browser: &mut Browser, runtime: &Runtime) {
     browser.until(&page, "document.querySelector('#fees').innerText.includes('620 → 500 ppm')");
     assert_eq!(fake.decided().last(), Some(&Ask::RollBackFee { id: 3 }));
 
-    browser.until(&page, "!document.querySelector('#verify').hidden");
-    browser.eval(&page, "document.querySelector('#verify').click()");
+    browser.visit(&page, "group");
+    browser.click(&page, "#verify");
     browser.until(&page, "document.querySelector('.proof').innerText.startsWith('Valid.')");
     is_clean(browser, &page, &door);
-}
-
-fn click(browser: &mut Browser, page: &Page, selector: &str) {
-    browser.eval(page, &format!("document.querySelector({selector:?}).click()"));
-}
-
-fn enter_text(browser: &mut Browser, page: &Page, name: &str, text: &str) {
-    let field = format!("document.querySelector('dialog[open] [name={name}]')");
-    let typed = "dispatchEvent(new Event('input', { bubbles: true }))";
-    browser.eval(page, &format!("{field}.value = {text:?}; {field}.{typed}"));
-}
-
-fn shows(browser: &mut Browser, page: &Page, selector: &str, text: &str) {
-    let element = format!("document.querySelector({selector:?})");
-    browser.until(
-        page,
-        &format!("{element}.checkVisibility() && {element}.innerText.includes({text:?})"),
-    );
 }
 
 fn member(browser: &mut Browser, runtime: &Runtime) {
     let fake = Arc::new(Fake::member());
     let door = serve(runtime, &fake);
     let page = enter(browser, &door, WIDE, false);
-    for (place, text) in [
-        ("#group", "3 of 4 members online. Leader of epoch 1207: dave."),
-        ("#group", "frank (offline)"),
-        ("#group", "alice owes you 12 sat\n2 sat disputed"),
-        (
-            "#group",
-            "result 66 %, the rule that the dearer side is empty 61 %, and a fixed prior 55 %",
-        ),
-        ("#requests", "The channel with alice is nearly empty"),
-        ("#now", "Saved by the group\n340 sat"),
-        ("#rows .rates", "ppm\npeer "),
-        ("#approvals", "Costs about 14 sat (90 ppm), at most 55 sat"),
+    browser.visit(&page, "channels");
+    browser.click(&page, "#requests summary");
+    let record = "result 66 %, the rule that the dearer side is empty 61 %, and a fixed prior 55 %";
+    for (view, place, text) in [
+        ("channels", "#requests", "The channel with alice is nearly empty"),
+        ("channels", "#rows .rates", "\npeer "),
+        ("group", "#group", "3 of 4 members online. Leader of epoch 1207: dave."),
+        ("group", "#group", "frank (offline)"),
+        ("group", "#group", "alice owes you 12 sat\n2 sat disputed"),
+        ("group", "#plan", "250,000 up to 300 ppm"),
+        ("group", "#plan", record),
+        ("group", "#last-cycle", "120,000 sat"),
+        ("", "#now", "Saved by the group\n340 sat"),
+        ("", "#now", "Payback\n75 %"),
+        ("", "#todo li:nth-child(2)", "Costs about 14 sat (90 ppm), at most 55 sat"),
     ] {
-        shows(browser, &page, place, text);
+        browser.visit(&page, view);
+        browser.shows(&page, place, text);
     }
     let labels =
         "[...document.querySelectorAll('.days text')].map(text => text.textContent).join()";
@@ -252,17 +241,19 @@ fn member(browser: &mut Browser, runtime: &Runtime) {
     assert!(labels.contains(",0,200,400,600,") && labels.matches(' ').count() == 5, "{labels}");
     lists(browser, &page, &fake);
     fake.set("mode", json!(null));
-    shows(browser, &page, "#mode", "Mode not set: cycles run");
+    browser.shows(&page, "#mode", "Mode not set: cycles run");
     fake.set("mode", json!("suggest"));
 
-    click(browser, &page, "#approve-all");
-    shows(browser, &page, "#sure", "Approve 2 rebalances for at most 151 sat, and 1 fee change?");
+    browser.visit(&page, "");
+    browser.click(&page, "#approve-all");
+    browser.shows(&page, "#sure", "Approve 2 rebalances for at most 151 sat, and 1 fee change?");
     assert_eq!(fake.decided(), []);
-    click(browser, &page, "#sure [value=yes]");
-    browser.until(&page, "document.querySelector('#approvals').hidden");
+    browser.click(&page, "#sure [value=yes]");
+    browser.until(&page, "!document.querySelector('#todo li')");
     assert_eq!(fake.decided(), ["r1", "r2", "f1"].map(|id| Ask::Approve { id: id.to_owned() }));
 
-    click(browser, &page, "[data-channel='800000x10x0'] .name");
+    browser.visit(&page, "channels");
+    browser.click(&page, "[data-channel='800000x10x0'] .name");
     manual_rebalance(browser, &page, &fake);
     channel_settings(browser, &page, &fake);
     let members = json!([{ "alias": "bob", "role": "voter", "online": false }]);
@@ -270,9 +261,9 @@ fn member(browser: &mut Browser, runtime: &Runtime) {
         "group",
         json!({ "state": "member", "no_leader": "Too few voters", "members": members }),
     );
-    shows(browser, &page, "#todo", "Too few voters");
-    click(browser, &page, ".more button:nth-child(4)");
-    shows(browser, &page, "#activity", "Only channel 800000x10x0 with alice.");
+    browser.shows(&page, "#alerts", "Too few voters");
+    browser.click(&page, "#channel .buttons button:nth-child(4)");
+    browser.shows(&page, "#activity", "Only channel 800000x10x0 with alice.");
     is_clean(browser, &page, &door);
 }
 
@@ -280,12 +271,15 @@ fn daily_look(browser: &mut Browser, runtime: &Runtime) {
     let fake = Arc::new(Fake::member());
     let door = serve(runtime, &fake);
     let page = enter(browser, &door, WIDE, false);
-    shows(browser, &page, "#totals", "%), inbound ");
-    shows(browser, &page, "#htlcs", "21,000 sat to alice");
-    shows(browser, &page, "#rows", "[depleted]");
-    shows(browser, &page, "#activity", "Show older");
-    click(browser, &page, "[value=failed_forwards]");
-    shows(browser, &page, "#activity", "insufficient local balance");
+    browser.visit(&page, "channels");
+    browser.shows(&page, "#totals", "%), inbound ");
+    browser.shows(&page, "#rows", "[depleted]");
+    browser.visit(&page, "history");
+    browser.shows(&page, "#htlcs", "21,000 sat to alice");
+    browser.shows(&page, "#activity", "Show older");
+    browser.click(&page, "[value=failed_forwards]");
+    browser.shows(&page, "#activity", "insufficient local balance");
+    browser.visit(&page, "group");
     for (button, question, place, answer) in [
         ("#group .guests button", "a voter?", "#said", "Voted: 1 of the 2 votes needed."),
         (
@@ -297,13 +291,14 @@ fn daily_look(browser: &mut Browser, runtime: &Runtime) {
         ("#invite", "Create an invitation?", "#invitation", "It expires in 24 h"),
     ] {
         let earlier = fake.ordered().len();
-        click(browser, &page, button);
-        shows(browser, &page, "#sure", question);
+        browser.click(&page, button);
+        browser.shows(&page, "#sure", question);
         assert_eq!(fake.ordered().len(), earlier);
-        click(browser, &page, "#sure [value=yes]");
-        shows(browser, &page, place, answer);
+        browser.click(&page, "#sure [value=yes]");
+        browser.shows(&page, place, answer);
     }
-    assert_eq!(browser.eval(&page, "document.querySelector('textarea').value"), "debal1example");
+    let invitation = browser.eval(&page, "document.querySelector('#invitation textarea').value");
+    assert_eq!(invitation, "debal1example");
     assert_eq!(fake.ordered()[1..], [Request::SettleRebates {}, Request::GroupInvite {}]);
     browser.shoot(&page, "invitation");
     is_clean(browser, &page, &door);
@@ -312,64 +307,65 @@ fn daily_look(browser: &mut Browser, runtime: &Runtime) {
 fn lists(browser: &mut Browser, page: &Page, fake: &Fake) {
     let rows =
         |count| format!("document.querySelectorAll('#activity tbody tr').length === {count}");
+    browser.visit(page, "history");
     browser.until(page, &rows(10));
-    click(browser, page, "#activity .older");
+    browser.click(page, "#activity .older");
     browser.until(page, &rows(30));
     assert_eq!(browser.eval(page, "document.querySelector('[value=swaps]').hidden"), true);
     fake.set("swaps", json!({ "open": [] }));
-    shows(browser, page, "[value=swaps]", "Swaps");
-    click(browser, page, "[value=swaps]");
-    shows(browser, page, "#activity", "on-chain → alice");
-    click(browser, page, "[value=cycles]");
-    shows(browser, page, "#activity", "example → alice → grace → erin → dave → example");
-    shows(browser, page, "#activity", "Settled · probability 83 % · saved 27 sat");
-    shows(browser, page, "#activity", "Failed: insufficient liquidity from grace to erin");
+    browser.shows(page, "[value=swaps]", "Swaps");
+    browser.click(page, "[value=swaps]");
+    browser.shows(page, "#activity", "on-chain → alice");
+    browser.click(page, "[value=cycles]");
+    browser.shows(page, "#activity", "example → alice → grace → erin → dave → example");
+    browser.shows(page, "#activity", "Settled · probability 83 % · saved 27 sat");
+    browser.shows(page, "#activity", "Failed: insufficient liquidity from grace to erin");
     browser.shoot(page, "member");
     cycle_picture(browser, page, "cycle");
 }
 
 fn cycle_picture(browser: &mut Browser, page: &Page, shot: &str) {
-    click(browser, page, "#activity tbody button");
-    shows(browser, page, "#cycle", "Settled. The leader's GNN gave it a probability of 83 %.");
-    shows(browser, page, "#cycle", "grace\nfee 6 sat (50 ppm) · probability 85 %");
-    shows(browser, page, "#cycle", "opener · price 1.2 sat, share 5.2 sat");
+    browser.click(page, "#activity tbody button");
+    browser.shows(page, "#cycle", "Settled. The leader's GNN gave it a probability of 83 %.");
+    browser.shows(page, "#cycle", "grace\nfee 6 sat (50 ppm) · probability 85 %");
+    browser.shows(page, "#cycle", "opener · price 1.2 sat, share 5.2 sat");
     assert_eq!(browser.eval(page, "document.querySelectorAll('#cycle circle').length"), 5);
     browser.shoot(page, shot);
-    click(browser, page, "#cycle button");
+    browser.click(page, "#cycle button");
 }
 
 fn manual_rebalance(browser: &mut Browser, page: &Page, fake: &Fake) {
-    click(browser, page, ".more button:nth-child(1)");
-    enter_text(browser, page, "amount", "200000");
-    enter_text(browser, page, "ppm", "300");
-    shows(browser, page, "#rebalance [value=pay]", "Rebalance for at most 60 sat");
+    browser.click(page, "#channel .buttons button:nth-child(1)");
+    browser.fill(page, "dialog[open] [name=amount]", "200000");
+    browser.fill(page, "dialog[open] [name=ppm]", "300");
+    browser.shows(page, "#rebalance [value=pay]", "Rebalance for at most 60 sat");
     // Enter in a field must never pay.
     browser.eval(page, "document.querySelector('[name=ppm]').focus()");
     browser.key(page, "Enter");
-    shows(browser, page, "#rebalance .result", "Nothing was sent.");
+    browser.shows(page, "#rebalance .result", "Nothing was sent.");
     assert_eq!(browser.nameless(page), Vec::<String>::new());
     browser.shoot(page, "rebalance");
-    click(browser, page, "#rebalance [value=pay]");
-    shows(browser, page, "#rebalance .result", "Moved 200,000 of 200,000 sat for 20 sat");
+    browser.click(page, "#rebalance [value=pay]");
+    browser.shows(page, "#rebalance .result", "Moved 200,000 of 200,000 sat for 20 sat");
     let order = |dry_run| {
         let to = "800000x10x0".to_owned();
         Request::RunRebalance { from: None, to, amount_sat: 200_000, max_ppm: 300, dry_run }
     };
     assert_eq!(fake.ordered(), [true, false].map(order));
-    click(browser, page, "#rebalance [value=close]");
+    browser.click(page, "#rebalance [value=close]");
 }
 
 fn channel_settings(browser: &mut Browser, page: &Page, fake: &Fake) {
-    click(browser, page, ".more button:nth-child(3)");
-    shows(browser, page, "#settings", "Saved in debal.toml");
-    enter_text(browser, page, "floor", "10");
-    click(browser, page, "#settings [value=save]");
-    shows(browser, page, "#settings .result", "Not saved: floor is set by a --set flag");
+    browser.click(page, "#channel .buttons button:nth-child(3)");
+    browser.shows(page, "#settings", "Saved in debal.toml");
+    browser.fill(page, "dialog[open] [name=floor]", "10");
+    browser.click(page, "#settings [value=save]");
+    browser.shows(page, "#settings .result", "Not saved: floor is set by a --set flag");
     browser.shoot(page, "settings");
     for (name, text) in [("floor", ""), ("target", "57"), ("never_source", "true")] {
-        enter_text(browser, page, name, text);
+        browser.fill(page, &format!("#settings [name={name}]"), text);
     }
-    click(browser, page, "#settings [value=save]");
+    browser.click(page, "#settings [value=save]");
     browser.until(page, "!document.querySelector('#settings').open");
     let changes = json!({ "never_source": "true", "target": "0.57", "target_sat": null });
     assert_eq!(json!(fake.ordered().last())["changes"], changes);
@@ -378,20 +374,30 @@ fn channel_settings(browser: &mut Browser, page: &Page, fake: &Fake) {
 fn phone(browser: &mut Browser, runtime: &Runtime) {
     let door = serve(runtime, &Arc::new(Fake::with_channels(12)));
     let page = enter(browser, &door, PHONE, false);
-    browser.until(&page, "document.querySelector('.plan').textContent");
-    browser.until(&page, "!document.querySelector('#fees').hidden");
-    browser.eval(&page, "document.querySelector('.name').click()");
-    fits(browser, &page, "phone");
+    browser.shows(&page, "#now", "Yield");
+    browser.shows(&page, "#todo", "Approve");
+    let bottom = "document.querySelector('#todo li').getBoundingClientRect().bottom";
+    assert!(browser.eval(&page, bottom).as_f64() < Some(640.0), "it needs no scrolling");
+    for view in ["", "fees", "group", "history", "settings", "channels"] {
+        browser.visit(&page, view);
+        fits(browser, &page, &format!("phone-{view}"));
+        assert_eq!(browser.nameless(&page), Vec::<String>::new());
+    }
+    browser.click(&page, ".name");
+    browser.shows(&page, "#channel .charts", "Forwarded out, sat per day");
+    fits(browser, &page, "phone-channel");
     is_clean(browser, &page, &door);
 
     let door = serve(runtime, &Arc::new(Fake::member()));
     let page = enter(browser, &door, PHONE, false);
-    shows(browser, &page, "#activity", "Show older");
-    click(browser, &page, "[value=cycles]");
-    shows(browser, &page, "#activity", "Settled");
+    browser.visit(&page, "history");
+    browser.shows(&page, "#activity", "Show older");
+    browser.click(&page, "[value=cycles]");
+    browser.shows(&page, "#activity", "Settled");
     fits(browser, &page, "phone-member");
     cycle_picture(browser, &page, "phone-cycle");
-    click(browser, &page, "#rebalance-open");
+    browser.visit(&page, "channels");
+    browser.click(&page, "#rebalance-open");
     fits(browser, &page, "phone-rebalance");
     is_clean(browser, &page, &door);
 }
@@ -484,6 +490,8 @@ fn many_channels(browser: &mut Browser, runtime: &Runtime) {
         let mut best_ms = f64::INFINITY;
         for window in 1..=3 {
             let page = enter(browser, &door, WIDE, false);
+            browser.go(&page, &format!("http://{}/index.html#/channels", door.address()));
+            browser.shows(&page, "#totals", "Outbound");
             let measured = "performance.getEntriesByName('channels shown')[0].duration";
             best_ms = best_ms.min(browser.eval(&page, measured).as_f64().unwrap());
             assert_eq!(browser.eval(&page, "document.querySelectorAll('.row').length"), channels);

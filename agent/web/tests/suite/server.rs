@@ -1,7 +1,7 @@
 //! The server as strangers, other sites and slow clients meet it, over real connections.
 
 use crate::fake::Fake;
-use debal_web::{Ask, Door, Secret, Setup, Web};
+use debal_web::{Ask, Door, Options, Secret, Setup, Web};
 use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -12,14 +12,20 @@ struct Site {
 }
 
 async fn site() -> Site {
+    site_with("node.example.org", false).await
+}
+
+async fn site_with(host: &str, admin: bool) -> Site {
+    let mut options = Options::default();
+    options.admin = admin;
     let fake = Arc::new(Fake::with_channels(3));
     let setup = Setup {
         listen: "127.0.0.1:0".parse().unwrap(),
-        hosts: vec!["node.example.org".to_owned()],
+        hosts: vec![host.to_owned()],
         password: Some(Secret::new("correct horse".to_owned())),
         key: None,
     };
-    let web = Web::open(setup, Arc::clone(&fake) as Arc<_>).await.unwrap();
+    let web = Web::open_with(setup, Arc::clone(&fake) as Arc<_>, options).await.unwrap();
     let door = web.door();
     tokio::spawn(web.run());
     Site { fake, door }
@@ -80,7 +86,7 @@ async fn the_page_tells_strangers_nothing_and_takes_nothing_from_elsewhere() {
     }
     assert!(site.get("/app.js", "").await.contains("content-type: text/javascript"));
     assert!(site.get("/../Cargo.toml", "").await.starts_with("HTTP/1.1 404"));
-    for path in ["/api/live", "/api/ask", "/api/nothing"] {
+    for path in ["/api/live", "/api/ask", "/api/admin", "/api/nothing"] {
         assert!(site.get(path, "").await.starts_with("HTTP/1.1 401"), "{path}");
     }
     let status = site.post("/api/ask", &site.ours(), r#"{"op":"status"}"#).await;
@@ -159,6 +165,75 @@ async fn decisions_need_the_cookie_and_our_own_page() {
     let answer = site.post("/api/ask", &window, APPROVE).await;
     assert!(answer.ends_with(r#"{"ok":{}}"#), "{answer}");
     assert_eq!(site.fake.decided(), [Ask::Approve { id: "r-17".to_owned() }]);
+}
+
+const LEAVE_GROUP: &str = r#"{"action":{"op":"leave_group"}}"#;
+
+fn with_password(password: &str) -> String {
+    format!(r#"{{"action":{{"op":"leave_group"}},"password":"{password}"}}"#)
+}
+
+#[tokio::test]
+async fn without_web_admin_a_login_cannot_administer_even_with_the_password() {
+    let site = site().await;
+    let window = site.enter().await;
+    let answer = site.post("/api/admin", &window, &with_password("correct horse")).await;
+    assert!(answer.starts_with("HTTP/1.1 403") && answer.contains("web.admin"), "{answer}");
+    assert!(!site.get("/api/door", &window).await.contains("admin"));
+}
+
+#[tokio::test]
+async fn administering_needs_the_cookie_and_our_own_page_under_any_host_name() {
+    let site = site_with("*", true).await;
+    assert!(!site.get("/api/door", "").await.contains("admin"));
+    let window = site.enter().await;
+    let cookie = window.replace(&site.ours(), "");
+    let right = with_password("correct horse");
+    for (headers, status) in [
+        (site.ours(), "401"),
+        (cookie.clone(), "403"),
+        (format!("{cookie}Origin: http://other.example\r\n"), "403"),
+        (format!("{cookie}Origin: http://*\r\n"), "403"),
+        (format!("{cookie}Origin: null\r\n"), "403"),
+        (format!("{window}Sec-Fetch-Site: same-site\r\n"), "403"),
+        (window.clone(), "200"),
+    ] {
+        let answer = site.post("/api/admin", &headers, &right).await;
+        assert!(answer.starts_with(&format!("HTTP/1.1 {status}")), "{headers}\n{answer}");
+    }
+    let named = "GET / HTTP/1.1\r\nHost: umbrel.local:8088\r\nConnection: close\r\n\r\n";
+    assert!(site.send(named.to_owned()).await.starts_with("HTTP/1.1 200"));
+    site.post("/api/leave", &window, "{}").await;
+    assert!(site.post("/api/admin", &window, &right).await.starts_with("HTTP/1.1 401"));
+}
+
+#[tokio::test]
+async fn only_the_right_password_reaches_the_agent_as_one() {
+    let site = site_with("node.example.org", true).await;
+    let window = site.enter().await;
+    let send = async |path, body: &str| site.post(path, &window, body).await;
+    assert!(send("/api/admin", LEAVE_GROUP).await.ends_with(r#"{"has_password":false}}"#));
+    let right = send("/api/admin", &with_password("correct horse")).await;
+    assert!(right.ends_with(r#"{"has_password":true}}"#), "{right}");
+    let claim = r#"{"action":{"op":"leave_group"},"has_password":true}"#;
+    assert!(send("/api/admin", claim).await.starts_with("HTTP/1.1 400"));
+    let inner = claim.replacen('{', r#"{"op":"administer","#, 1);
+    assert!(send("/api/ask", &inner).await.contains(r#""kind":"invalid""#));
+    let wrong = with_password("wrong horse");
+    assert!(send("/api/admin", &wrong).await.starts_with("HTTP/1.1 403"));
+    // The count starts again each minute.
+    let mut is_slowed = false;
+    for _ in 0..21 {
+        is_slowed |= send("/api/admin", &wrong).await.starts_with("HTTP/1.1 429");
+    }
+    assert!(is_slowed);
+}
+
+#[tokio::test]
+async fn the_health_path_answers_anybody_and_reveals_nothing() {
+    let request = "GET /health HTTP/1.1\r\nHost: supervisor\r\nConnection: close\r\n\r\n";
+    let answer = site().await.send(request.to_owned()).await;
+    assert!(answer.starts_with("HTTP/1.1 200") && answer.ends_with("\r\n\r\nok\n"), "{answer}");
 }
 
 #[tokio::test]

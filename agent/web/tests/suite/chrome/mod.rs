@@ -134,6 +134,38 @@ impl Browser {
         }
     }
 
+    /// Waits until an element is on the screen and has this text in it.
+    pub fn shows(&mut self, page: &Page, selector: &str, text: &str) {
+        let element = format!("document.querySelector({selector:?})");
+        let has_text = format!("{element}.innerText.includes({text:?})");
+        self.until(page, &format!("{element}.checkVisibility() && {has_text}"));
+    }
+
+    /// Runs `script` on `element` as soon as a person could use that.
+    fn operate(&mut self, page: &Page, selector: &str, script: &str) {
+        let usable =
+            "element.checkVisibility() && !element.matches(':disabled, [aria-busy=true] *')";
+        let operate = format!("element => {usable} && ({script}, true)");
+        self.until(page, &format!("({operate})(document.querySelector({selector:?}))"));
+    }
+
+    pub fn click(&mut self, page: &Page, selector: &str) {
+        self.operate(page, selector, "element.click()");
+    }
+
+    pub fn fill(&mut self, page: &Page, selector: &str, text: &str) {
+        let typed = "element.dispatchEvent(new Event('input', { bubbles: true }))";
+        self.operate(page, selector, &format!("element.value = {text:?}, {typed}"));
+    }
+
+    /// Follows the link to a view; the overview's name is empty.
+    pub fn visit(&mut self, page: &Page, view: &str) {
+        self.until(page, "!document.querySelector('dialog[open]')");
+        let link = format!("nav [href='#/{view}']");
+        self.click(page, &link);
+        self.until(page, &format!("document.querySelector({link:?}).ariaCurrent === 'page'"));
+    }
+
     /// What a screen reader finds that can be used, without a name to call it by.
     pub fn nameless(&mut self, page: &Page) -> Vec<String> {
         let tree = self.call(Some(page), "Accessibility.getFullAXTree", json!({}));

@@ -115,6 +115,22 @@ pub(super) fn answer(state: &mut State, request: Request) -> Answer {
             activity(state, kind, channel.as_deref(), limit)
         }
         Request::GroupCycles { .. } => cycles(),
+        Request::GroupPlan {} => {
+            json!({ "planned": true, "cycles": cycles()["cycles"], "members": [
+                { "alias": "alice", "offers": { "bid_sat": 250_000, "highest_bid_ppm": 300 } },
+            ]})
+        }
+        Request::Returns { .. } => json!({
+            "capital_msat": 21_000_000_000_u64, "net_yield_ppm": 3_600, "channels": [],
+            "payback": { "bought_msat": 8, "sold_msat": 4, "cost_msat": 400_000, "sold_for_msat": 300_000 },
+        }),
+        Request::ChannelTimeline { .. } => {
+            let step = |day: u64| {
+                json!({ "at_unix_ms": day * 86_400_000, "local_msat": day * 20_000_000,
+                    "fee_ppm": (day > 3).then_some(100 + day), "sold_msat": day, "earned_msat": 0 })
+            };
+            json!({ "steps": (0..30).map(step).collect::<Value>() })
+        }
         Request::GroupInvite {} => json!({ "invitation": "debal1example", "expires_in_s": 86_400 }),
         Request::GroupPromote { .. } => {
             json!({ "role": "guest", "promotion_votes": 1, "majority": 2 })

@@ -3,7 +3,7 @@
 
 mod books;
 
-use debal_web::{Answer, Ask, Refusal, Request, Source};
+use debal_web::{AdminRequest, Answer, Ask, Refusal, Request, Source};
 use serde_json::{Value, json};
 use std::sync::Mutex;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -274,6 +274,10 @@ fn members() -> Value {
 impl Source for Fake {
     async fn request(&self, request: Request) -> Answer {
         books::answer(&mut self.state.lock().unwrap(), request)
+    }
+
+    async fn administer(&self, request: AdminRequest) -> Answer {
+        Ok(json!({ "has_password": request.has_password }))
     }
 
     async fn ask(&self, ask: Ask) -> Answer {

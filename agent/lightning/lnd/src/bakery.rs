@@ -1,0 +1,65 @@
+//! Bakes a macaroon, in a client that can do nothing else.
+
+use crate::client::Lnd;
+use crate::config::Config;
+use crate::convert::Reading;
+use crate::error::{Error, Result};
+use crate::macaroon::Grant;
+use crate::permission::Route::Post;
+use crate::permission::{AllowList, Kind, Method, Permission, read};
+use crate::proto::lnrpc;
+use zeroize::Zeroizing;
+
+const BAKE: &str = "/lnrpc.Lightning/BakeMacaroon";
+
+// It needs `macaroon:generate`, which the released `Permission` cannot name. lnd stores nothing
+// for a macaroon under its default root key, so the call can be repeated.
+static METHODS: [Method; 1] = [Method {
+    kind: Kind::Repeatable,
+    ..read(BAKE, Post("/v1/macaroon"), Permission::MacaroonRead, "bake a macaroon")
+}];
+
+// These are not in `lightning.proto`, whose types are released through the scripted node. Without
+// descriptors they cannot be sent over REST.
+#[derive(prost::Message)]
+struct BakeRequest {
+    #[prost(message, repeated, tag = "1")]
+    permissions: Vec<lnrpc::MacaroonPermission>,
+}
+
+#[derive(prost::Message)]
+struct BakeResponse {
+    #[prost(string, tag = "1")]
+    macaroon: String,
+}
+
+/// Whether a macaroon with these grants can bake others.
+#[must_use]
+pub fn can_bake(grants: &[Grant]) -> bool {
+    grants.iter().any(|grant| {
+        matches!((&*grant.entity, &*grant.action), ("macaroon", "generate") | ("uri", BAKE))
+    })
+}
+
+/// Has the node bake a macaroon that allows exactly `methods`, and returns the bytes of its file.
+///
+/// # Errors
+/// [`Error::Invalid`] if the macaroon of `config` cannot bake; those of any read.
+pub async fn bake(config: Config, methods: &[&str]) -> Result<Zeroizing<Vec<u8>>> {
+    if !can_bake(&config.macaroon.grants()?) {
+        let text = "baking needs a macaroon with macaroon:generate, such as admin.macaroon";
+        return Err(Error::Invalid(text.to_owned()));
+    }
+    if config.grpc.is_none() {
+        return Err(Error::Invalid("baking needs the node's gRPC address".to_owned()));
+    }
+    let permission = |method: &&str| lnrpc::MacaroonPermission {
+        entity: "uri".to_owned(),
+        action: (*method).to_owned(),
+    };
+    let request = BakeRequest { permissions: methods.iter().map(permission).collect() };
+    let lnd = Lnd::calling(Config { rest: None, ..config }, AllowList(&METHODS))?;
+    let BakeResponse { macaroon } = lnd.call(BAKE, &request).await?;
+    let bytes = hex::decode(&*Zeroizing::new(macaroon)).ok().filter(|bytes| !bytes.is_empty());
+    bytes.map(Zeroizing::new).ok_or_else(|| Reading(BAKE).wrong("no macaroon".to_owned()))
+}

@@ -1,0 +1,177 @@
+//! Fees in the dashboard: the choice of a rule file, its preview, and fees that are set by hand.
+
+use super::Admin;
+use super::settings::RULES;
+use crate::api::history::Result;
+use crate::error::ApiError;
+use crate::init::{self, LEARNED_FEES_NAME};
+use crate::liquidity::now_s;
+use debal_fees::{Needs, Options, Rules};
+use debal_fees_cli::read_rule_file;
+use debal_fees_history::FeeHistory;
+use debal_fees_manager::{ChannelRun, Manager, Outcome, Pace};
+use debal_types::ChannelId;
+use serde_json::{Value, json};
+use std::path::{Path, PathBuf};
+
+/// The ids of the sources that are no file beside the configuration.
+const NO_RULES: &str = "none";
+const CURRENT: &str = "current";
+const FILES_MAX: usize = 32;
+/// The forwards that the fee learner reads.
+const PREVIEW_S: i64 = 130 * 86_400;
+const FEE_MAX_PPM: u32 = 1_000_000;
+const BASE_FEE_MAX_MSAT: u32 = 1_000_000_000;
+
+/// A rule file that the dashboard may choose. It sends only the id.
+pub(super) struct FeeSource {
+    id: String,
+    path: PathBuf,
+    /// The value of `fees.rules`.
+    pub(super) value: String,
+}
+
+pub(super) fn file_name(path: &str) -> Option<String> {
+    Some(Path::new(path).file_name()?.to_string_lossy().into_owned())
+}
+
+impl Admin {
+    /// The rule files beside the configuration, and the one in force.
+    fn fee_sources(&self) -> Result<Vec<FeeSource>> {
+        let Some(config) = &self.file().sources().file else { return Ok(Vec::new()) };
+        let directory = config.with_file_name(".");
+        // A read-only directory merely lacks this choice.
+        let _ = init::write_learned_fees(&directory);
+        let files = std::fs::read_dir(&directory).map_err(ApiError::failed)?.flatten();
+        let mut names: Vec<String> = files
+            .filter(|file| file.path().is_file())
+            .filter_map(|file| file.file_name().into_string().ok())
+            .filter(|name| name.ends_with(".conf") || name.ends_with(".config"))
+            .collect();
+        names.sort_by_key(|name| (name != LEARNED_FEES_NAME, name.clone()));
+        names.truncate(FILES_MAX);
+        let current = self.file().node_wide([RULES])?.remove(RULES).and_then(|rules| rules.value);
+        let elsewhere = current.filter(|value| !value.is_empty() && !names.contains(value));
+        let source = |id, value: String| FeeSource { id, path: directory.join(&value), value };
+        let beside = names.into_iter().map(|name| source(name.clone(), name));
+        Ok(beside.chain(elsewhere.map(|value| source(CURRENT.to_owned(), value))).collect())
+    }
+
+    /// `None` for the choice of no rules. A file with an error is refused.
+    pub(super) fn fee_source(&self, id: &str) -> Result<Option<FeeSource>> {
+        if id == NO_RULES {
+            return Ok(None);
+        }
+        let source = self.fee_sources()?.into_iter().find(|source| source.id == id);
+        let source = source.ok_or_else(|| ApiError::invalid("there is no such rule file"))?;
+        read_rule_file(&source.path).map_err(ApiError::invalid)?;
+        Ok(Some(source))
+    }
+
+    pub(super) fn list_fee_sources(&self) -> Result {
+        let shown = |source: &FeeSource| {
+            let error = read_rule_file(&source.path).err();
+            json!({ "id": source.id, "name": file_name(&source.value), "error": error })
+        };
+        Ok(json!({ "sources": self.fee_sources()?.iter().map(shown).collect::<Value>() }))
+    }
+
+    /// A dry run on a private copy of the history.
+    pub(super) async fn preview_fees(&self, id: &str) -> Result {
+        let source = self.fee_source(id)?.ok_or_else(|| ApiError::invalid("choose a rule file"))?;
+        let mut file = read_rule_file(&source.path).map_err(ApiError::invalid)?;
+        file.rules.hold(self.store.held_fees.channels().map_err(ApiError::failed)?);
+        let now_s = now_s().cast_signed();
+        let since_s = now_s.saturating_sub(file.rules.needs().forwards_s.max(PREVIEW_S));
+        let node = self.manager.node().fees().await.map_err(ApiError::failed)?;
+        let history = FeeHistory::borrow(&self.store.directory.fee_history(), since_s);
+        let mut manager =
+            Manager::new(node.as_ref(), history.map_err(ApiError::failed)?, Pace::MANUAL);
+        let applied = manager.apply(&file.rules, &file.digest, true, now_s).await;
+        let applied = applied.map_err(ApiError::failed)?;
+        let change = |run: &ChannelRun| {
+            let channel = ChannelId(run.chan_id).to_string();
+            (run.outcome == Outcome::WouldChange).then(|| {
+                json!({ "channel": channel, "old": run.old, "new": run.new, "section": run.section })
+            })
+        };
+        let errors = applied.channels.iter().filter_map(|run| match &run.outcome {
+            Outcome::Error(why) => Some(why),
+            _ => None,
+        });
+        Ok(json!({
+            "channels": applied.channels.len(),
+            "changes": applied.channels.iter().filter_map(change).collect::<Value>(),
+            "errors": applied.faults.iter().chain(errors).collect::<Vec<_>>(),
+        }))
+    }
+
+    /// The change is a run of one static rule, so it is journaled and read back like any other.
+    pub(super) async fn set_fee(&self, channel: ChannelId, ppm: u32, base_msat: u32) -> Result {
+        if ppm > FEE_MAX_PPM || base_msat > BASE_FEE_MAX_MSAT {
+            let text = "the rate may be at most 1,000,000 ppm, and the base fee 1,000,000 sat";
+            return Err(ApiError::invalid(text));
+        }
+        let now_s = now_s().cast_signed();
+        let node = self.manager.node().fees().await.map_err(ApiError::failed)?;
+        let history = FeeHistory::open(&self.store.directory.fee_history());
+        let mut manager =
+            Manager::new(node.as_ref(), history.map_err(ApiError::failed)?, Pace::MANUAL);
+        let state = manager.snapshot(now_s, &Needs::default()).await.map_err(ApiError::failed)?;
+        let found = state.channels.iter().find(|known| known.is_named(channel.0));
+        let found = found.ok_or_else(|| ApiError::unknown_channel(channel))?;
+        let text = format!(
+            "[set by hand]\nchan.id = {}\nstrategy = static\nfee_ppm = {ppm}\n\
+             base_fee_msat = {base_msat}\n",
+            found.chan_id
+        );
+        let mut no_files = |name: &str| Err(format!("no file {name}"));
+        let rules = Rules::compile(&text, "the dashboard", &mut no_files, Options::default());
+        let rules = rules.map_err(ApiError::failed)?;
+
+        let held_fees = &self.store.held_fees;
+        let _sending = held_fees.lock().await;
+        // The hold comes first, so that a crash cannot leave the new fee to the rules.
+        let channel = ChannelId(found.switches.confirmed_id.unwrap_or(found.chan_id));
+        let was_held = held_fees.set(channel, true).map_err(ApiError::failed)?;
+        let applied = manager.apply(&rules, &format!("manual-{now_s}"), false, now_s).await;
+        self.manager.approvals().wake();
+        let applied = applied.map_err(ApiError::failed)?;
+        let run = applied.channels.iter().find(|run| run.chan_id == found.chan_id);
+        match run.map(|run| &run.outcome) {
+            Some(Outcome::Changed | Outcome::Unchanged) => {}
+            Some(Outcome::Refused(why) | Outcome::NotInForce(why) | Outcome::Error(why)) => {
+                held_fees.set(channel, was_held).map_err(ApiError::failed)?;
+                return Err(ApiError::new("refused", format!("the fee was not set: {why}")));
+            }
+            _ => {
+                let why = applied.stopped.unwrap_or_default();
+                return Err(ApiError::failed(format!("the fee may not have been set: {why}")));
+            }
+        }
+        self.log(&format!("the fee of {channel} was set to {ppm} ppm + {base_msat} msat"));
+        Ok(json!({}))
+    }
+
+    pub(super) async fn release_fee(&self, channel: ChannelId) -> Result {
+        let _sending = self.store.held_fees.lock().await;
+        if self.store.held_fees.set(channel, false).map_err(ApiError::failed)? {
+            self.log(&format!("the fee of {channel} was released to the fee rules"));
+            self.manager.approvals().wake();
+        }
+        Ok(json!({}))
+    }
+
+    /// A revert needs no password, so it must not end a fee that was set with one.
+    pub(in crate::api) fn check_revert(&self, change: i64) -> Result<()> {
+        let held = self.store.held_fees.channels().map_err(ApiError::failed)?;
+        for channel in held {
+            let history = FeeHistory::open_read_only(&self.store.directory.fee_history());
+            let newest = history.and_then(|history| history.confirmed(channel, 1));
+            if newest.map_err(ApiError::failed)?.iter().any(|newest| newest.id.0 == change) {
+                return Err(ApiError::new("refused", "this fee is set by hand; release it first"));
+            }
+        }
+        Ok(())
+    }
+}

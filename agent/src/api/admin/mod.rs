@@ -1,0 +1,112 @@
+//! The dashboard's actions that need `web.admin`.
+//!
+//! Only an action that changes nothing, or that lowers a limit, goes without the password. Every
+//! change is an event, and so is in the log and in the history.
+
+mod fees;
+mod settings;
+
+use super::history::{Result, blocking};
+use super::{channel_id, find_invitation};
+use crate::error::ApiError;
+use crate::events::{Feed, report};
+use crate::group::{self, Membership};
+use crate::liquidity::{Context, LiquidityManager};
+use crate::store::Store;
+use debal_web::{AdminAction, NEEDS_PASSWORD};
+use serde_json::json;
+use std::sync::Arc;
+
+/// The parts of the daemon that an administrator can change.
+pub(crate) struct Admin {
+    pub(super) manager: Arc<LiquidityManager>,
+    group: Arc<Membership>,
+    store: Store,
+    feed: Feed,
+}
+
+impl Admin {
+    pub(crate) fn new(
+        manager: &Arc<LiquidityManager>,
+        group: &Arc<Membership>,
+        context: &Context,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            manager: Arc::clone(manager),
+            group: Arc::clone(group),
+            store: context.store.clone(),
+            feed: context.feed.clone(),
+        })
+    }
+
+    fn needs_password(&self, action: &AdminAction) -> Result<bool> {
+        Ok(match action {
+            AdminAction::FeeSources {}
+            | AdminAction::PreviewFees { .. }
+            | AdminAction::CheckGroup { .. } => false,
+            AdminAction::SaveSettings { changes, fees: None } => !self.only_restricts(changes)?,
+            _ => true,
+        })
+    }
+
+    fn log(&self, text: &str) {
+        report(&self.feed, "dashboard_admin", format!("In the dashboard, {text}"));
+    }
+
+    pub(super) async fn answer(self: Arc<Self>, action: AdminAction, has_password: bool) -> Result {
+        if !has_password && self.needs_password(&action)? {
+            return Err(ApiError::new(NEEDS_PASSWORD, "this change needs the password"));
+        }
+        match action {
+            AdminAction::SaveSettings { changes, fees } => {
+                blocking(move || self.save_settings(changes, fees.as_deref())).await
+            }
+            AdminAction::SaveNotifications { service, fields } => {
+                blocking(move || self.save_notifications(&service, fields)).await
+            }
+            AdminAction::FeeSources {} => blocking(move || self.list_fee_sources()).await,
+            AdminAction::PreviewFees { source } => {
+                on_thread(async move || self.preview_fees(&source).await).await
+            }
+            AdminAction::SetFee { channel, fee_ppm, base_fee_msat } => {
+                let channel = channel_id(&channel)?;
+                on_thread(async move || self.set_fee(channel, fee_ppm, base_fee_msat).await).await
+            }
+            AdminAction::ReleaseFee { channel } => self.release_fee(channel_id(&channel)?).await,
+            AdminAction::CheckGroup { invitation } => self.check_group(invitation.as_deref()).await,
+            AdminAction::CreateGroup { name } => {
+                let request = group::Request::Create { name, epoch_ms: None };
+                self.group.answer(request).await.inspect(|_| self.log("a group was created"))
+            }
+            AdminAction::JoinGroup { invitation } => {
+                let invitation = find_invitation(&invitation)?.encode();
+                let joined = self.group.answer(group::Request::Join { invitation }).await;
+                joined.inspect(|_| self.log("a group was joined"))
+            }
+            AdminAction::LeaveGroup {} => {
+                let left = self.group.answer(group::Request::Leave {}).await;
+                left.inspect(|_| self.log("the group was left"))
+            }
+        }
+    }
+
+    async fn check_group(&self, pasted: Option<&str>) -> Result {
+        let parsed = pasted.map(find_invitation).transpose()?;
+        let invitation = parsed.as_ref().map(debal_group::Invitation::encode);
+        let mut terms = self.group.answer(group::Request::Check { invitation }).await?;
+        if let Some(parsed) = parsed {
+            terms["name"] = json!(debal_text::visible(&parsed.charter.name));
+            terms["inviter"] = json!(parsed.inviter_node.to_string());
+        }
+        Ok(terms)
+    }
+}
+
+/// The fee history's connection belongs to one thread, which also waits for the node.
+async fn on_thread(work: impl AsyncFnOnce() -> Result + Send + 'static) -> Result {
+    blocking(move || {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        runtime.map_err(ApiError::failed)?.block_on(work())
+    })
+    .await
+}

@@ -1,0 +1,153 @@
+//! The node-wide settings that the dashboard shows and saves. None of them is a path or a command.
+
+use super::Admin;
+use crate::api::history::Result;
+use crate::config::{Changes, SettingsFile, telling};
+use crate::error::ApiError;
+use debal_liquidity::Mode;
+use debal_types::ChannelId;
+use serde_json::json;
+use std::collections::BTreeMap;
+
+const MODE: &str = "rebalancing.mode";
+pub(super) const RULES: &str = "fees.rules";
+/// A lower value of each lets the agent spend or offer less.
+const LIMITS: [&str; 8] = [
+    "rebalancing.budget_day_sat",
+    "caps.fees_day_sat",
+    "caps.fees_hour_sat",
+    "caps.fee_max_ppm",
+    "rebalancing.fees_peer_sat",
+    "rebalancing.payback_peer_sat",
+    "rebalancing.payback_node_sat",
+    "policy.lend_band",
+];
+const OTHER_KEYS: [&str; 2] = [MODE, "policy.price_ppm"];
+/// These explain the terms of a group.
+const READ_ONLY_KEYS: [&str; 5] = [
+    RULES,
+    "policy.target",
+    "rebalancing.floor",
+    "group.credit_member_sat",
+    "group.credit_total_sat",
+];
+
+fn rank(mode: &str) -> Option<usize> {
+    let mode = Mode::named(mode)?;
+    [Mode::Observe, Mode::Suggest, Mode::Act].iter().position(|known| *known == mode)
+}
+
+/// Whether a new value allows no more than the old one. Without an old one, that is unknown.
+fn restricts(key: &str, old: Option<&str>, new: Option<&str>) -> bool {
+    let Some((old, new)) = old.zip(new) else { return false };
+    if key == MODE {
+        return rank(old).zip(rank(new)).is_some_and(|(old, new)| new <= old);
+    }
+    // An amount such as 1.000 could be saved as another number than it is compared as.
+    let number = |text: &str| match key {
+        "policy.lend_band" => crate::config::raw::share_ppm(text).map(u64::from),
+        _ => text.parse::<u64>().ok(),
+    };
+    LIMITS.contains(&key) && number(old).zip(number(new)).is_some_and(|(old, new)| new <= old)
+}
+
+impl Admin {
+    pub(super) fn file(&self) -> &SettingsFile {
+        self.manager.manual().settings_file()
+    }
+
+    pub(in crate::api) fn settings(&self) -> Result {
+        let keys = LIMITS.into_iter().chain(OTHER_KEYS).chain(READ_ONLY_KEYS);
+        let mut values = self.file().node_wide(keys)?;
+        if let Some(rules) = values.get_mut(RULES) {
+            rules.value = rules.value.as_deref().and_then(super::fees::file_name);
+        }
+        let held = self.store.held_fees.channels().map_err(ApiError::failed)?;
+        let held: Vec<String> = held.into_iter().map(|id| ChannelId(id).to_string()).collect();
+        let has_file = self.file().sources().file.is_some();
+        Ok(json!({ "values": values, "held_fees": held, "has_file": has_file }))
+    }
+
+    pub(super) fn only_restricts(&self, changes: &Changes) -> Result<bool> {
+        let values = self.file().node_wide(LIMITS.into_iter().chain([MODE]))?;
+        Ok(changes.iter().all(|(key, new)| {
+            let old = values.get(key.as_str()).and_then(|old| old.value.as_deref());
+            restricts(key, old, new.as_deref())
+        }))
+    }
+
+    fn save(&self, changes: &Changes) -> Result<()> {
+        // An edit would make a damaged file look intended.
+        self.store.directory.check_config(self.file().sources()).map_err(ApiError::failed)?;
+        Ok(self.file().set(changes)?)
+    }
+
+    pub(super) fn save_settings(&self, mut changes: Changes, fees: Option<&str>) -> Result {
+        let is_allowed = |key: &str| LIMITS.contains(&key) || OTHER_KEYS.contains(&key);
+        if let Some(key) = changes.keys().find(|key| !is_allowed(key)) {
+            return Err(ApiError::invalid(format!("the dashboard cannot set {key:?}")));
+        }
+        // A member without a mode pays for cycles.
+        if changes.get(MODE).is_some_and(|mode| mode.as_deref().and_then(rank).is_none()) {
+            return Err(ApiError::invalid("the mode must be observe, suggest or act"));
+        }
+        if let Some(source) = fees {
+            changes.insert(RULES.to_owned(), self.fee_source(source)?.map(|source| source.value));
+        }
+        self.save(&changes)?;
+        for (key, value) in &changes {
+            self.log(&format!("{key} was set to {}", value.as_deref().unwrap_or("its default")));
+        }
+        self.settings()
+    }
+
+    pub(super) fn save_notifications(
+        &self,
+        service: &str,
+        mut fields: BTreeMap<String, String>,
+    ) -> Result {
+        let prefix = format!("tell.{service}.");
+        let done = if fields.is_empty() { "removed" } else { "saved" };
+        let change =
+            |key: &&str| Some(((*key).to_owned(), fields.remove(key.strip_prefix(&prefix)?)));
+        let changes: Changes = telling::KEYS.iter().filter_map(change).collect();
+        if changes.is_empty() || !fields.is_empty() {
+            return Err(ApiError::invalid("unknown notification service or setting"));
+        }
+        self.save(&changes)?;
+        self.log(&format!("notifications by {service} were {done}"));
+        Ok(json!({}))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::table::{self, Kind};
+
+    #[test]
+    fn only_a_lower_limit_or_mode_goes_without_the_password() {
+        let budget = "caps.fees_day_sat";
+        assert!(restricts(budget, Some("500"), Some("499")));
+        assert!(restricts(MODE, Some("act"), Some("observe")));
+        assert!(restricts("policy.lend_band", Some("0.2"), Some("0.05")));
+        for (key, old, new) in [
+            (budget, Some("500"), Some("501")),
+            (budget, Some("500"), Some("1k")),
+            (budget, Some("500"), None),
+            (MODE, Some("suggest"), Some("act")),
+            (MODE, None, Some("observe")),
+            ("policy.price_ppm", Some("5"), Some("0")),
+        ] {
+            assert!(!restricts(key, old, new), "{key}: {old:?} to {new:?}");
+        }
+    }
+
+    #[test]
+    fn every_key_of_the_dashboard_is_a_number_or_the_mode() {
+        for key in LIMITS.into_iter().chain(OTHER_KEYS).filter(|key| *key != MODE) {
+            let kind = table::find(key).unwrap().kind;
+            assert!(matches!(kind, Kind::Whole { .. } | Kind::Share { .. }), "{key}");
+        }
+    }
+}

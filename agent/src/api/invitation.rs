@@ -1,0 +1,26 @@
+//! Reads an invitation as people paste it.
+
+use crate::error::ApiError;
+use debal_group::Invitation;
+
+/// More pieces than any mail client breaks an invitation into.
+const PASTED_WORDS_MAX: usize = 500;
+
+/// Finds an invitation in a pasted message. It may be broken over lines, so every run of words from
+/// its prefix on is tried; the checksum tells where it ends.
+pub(crate) fn find_invitation(pasted: &str) -> Result<Invitation, ApiError> {
+    let lower = pasted.to_ascii_lowercase();
+    let starts = lower.match_indices("debal1").filter_map(|(at, _)| lower.get(at..));
+    let mut candidates = starts.flat_map(|rest| {
+        let ends = rest.match_indices(|letter: char| !letter.is_ascii_alphanumeric());
+        ends.filter_map(|(end, _)| rest.get(..end)).chain([rest]).take(PASTED_WORDS_MAX)
+    });
+    match candidates.find_map(|candidate| candidate.parse().ok()) {
+        Some(invitation) => Ok(invitation),
+        None => {
+            let from_prefix = lower.find("debal1").and_then(|at| lower.get(at..));
+            let parsed = from_prefix.unwrap_or(pasted).parse::<Invitation>();
+            parsed.map_err(|error| ApiError::invalid(error.to_string()))
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! `lightning.bake`: the macaroon that the agent bakes for itself, and the one that it bakes from.
+
+use super::reader::Reader;
+use debal_lnd::{Place, Prefer};
+use std::path::PathBuf;
+
+/// The name of a baked macaroon's file.
+pub(crate) const BAKED_NAME: &str = "debal.macaroon";
+
+/// The source and the destination of a baked macaroon.
+#[derive(Clone, Debug)]
+pub(crate) struct Baking {
+    /// The node, with the macaroon that the operator has named, if any.
+    pub(crate) place: Place,
+    pub(crate) file: PathBuf,
+}
+
+impl Baking {
+    /// `None` also if the operator's macaroon is a restricted one, which is then used as it is.
+    pub(super) fn read(read: &Reader, place: &Place) -> Option<Self> {
+        let file = read.path("data_dir").join(BAKED_NAME);
+        let baking = read.switch("lightning.bake").then(|| Self { place: place.clone(), file })?;
+        (!baking.is_restricted()).then_some(baking)
+    }
+
+    /// Whether the source exists, and cannot bake.
+    pub(crate) fn is_restricted(&self) -> bool {
+        let config = self.admin_place().config(Prefer::Grpc).ok();
+        let grants = config.and_then(|config| config.macaroon.grants().ok());
+        grants.is_some_and(|grants| !debal_lnd::bakery::can_bake(&grants))
+    }
+
+    /// The usual search in lnd's directory would find an earlier baked macaroon first.
+    pub(crate) fn admin_place(&self) -> Place {
+        let place = self.place.clone();
+        // An lndconnect URI may belong to another node than the directory.
+        let has_uri = place.grpc.iter().chain(&place.rest).any(|address| address.contains('?'));
+        let usual = || debal_access::expand_home("~/.lnd".as_ref());
+        let chain = place.directory.clone().unwrap_or_else(usual).join("data/chain/bitcoin");
+        let admin = chain.join(&place.network).join("admin.macaroon");
+        if place.macaroon.is_some() || has_uri || !admin.is_file() {
+            return place;
+        }
+        Place { macaroon: Some(admin), ..place }
+    }
+}

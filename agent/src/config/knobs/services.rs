@@ -1,0 +1,112 @@
+//! The keys of the fee rules, the planner, the history and the dashboard.
+
+use super::{Kind, Knob, SAT, SHARE, knob, whole};
+
+pub(super) const KNOBS: &[Knob] = &[
+    knob(
+        "fees.rules",
+        Kind::Path,
+        "",
+        "",
+        "Rule file for the fees of this node's channels (docs/guide/fees.md). Not set: fees are \
+         not changed.",
+    ),
+    knob(
+        "fees.auto_rollback",
+        Kind::Switch,
+        "",
+        "false",
+        "Revert a fee change that has reduced revenue, where the rule file sets \
+         `enable_auto_rollback`. In suggest mode, each rollback awaits approval.",
+    ),
+    knob(
+        "fees.circuitbreaker",
+        Kind::Text,
+        "host:port",
+        "",
+        "gRPC address of circuitbreaker, which receives the rule file's `cb_*` limits in act mode.",
+    ),
+    knob(
+        "fees.interval_s",
+        whole(1, 86_400),
+        "s",
+        "600",
+        "Interval between runs of the fee rules. A channel's fees change at most twice a day.",
+    ),
+    knob(
+        "fees.horizon_h",
+        whole(1, 8_760),
+        "h",
+        "168",
+        "Time over which a rebalance's expected fee income is counted.",
+    ),
+    knob(
+        "fees.demand_days",
+        whole(1, 90),
+        "d",
+        "7",
+        "Period over which demand is measured, from settled forwards and those that failed for \
+         insufficient balance.",
+    ),
+    knob(
+        "fees.margin",
+        SHARE,
+        "share",
+        "0.2",
+        "Minimum profit of a rebalance, as a share of its value.",
+    ),
+    knob(
+        "planner.max_hops",
+        whole(2, 8),
+        "hops",
+        "6",
+        "Version 1 networks: maximum hops of a cycle planned by this node as leader; longer cycles \
+         fail more often.",
+    ),
+    knob(
+        "planner.min_amount_sat",
+        SAT,
+        "sat",
+        "1000",
+        "Version 1 networks: minimum amount of a cycle planned by this node as leader.",
+    ),
+    knob(
+        "history.keep_days",
+        whole(90, 36_500),
+        "d",
+        "",
+        "Delete forwards, rebalances, payments and events older than this, once a day. Not set: \
+        they are never deleted. A member's per-minute balance samples are always kept for 90 days.",
+    ),
+    knob(
+        "web.listen",
+        Kind::Text,
+        "",
+        "",
+        "host:port of the dashboard (docs/guide/dashboard.md). Not set: disabled; \
+         `debal agent --web` serves it at 127.0.0.1:8088.",
+    ),
+    knob(
+        "web.hosts",
+        Kind::List,
+        "",
+        "[]",
+        "Host names of the dashboard behind a reverse proxy or Tor; local addresses always work. \
+         `*` accepts any name, and requires a password.",
+    ),
+    knob(
+        "web.password",
+        Kind::Text,
+        "",
+        "",
+        "Dashboard password, as an alternative to `debal web-link`; at least 10 characters.",
+    ),
+    knob(
+        "web.admin",
+        Kind::Switch,
+        "",
+        "false",
+        "Let the dashboard set the mode, budgets, fees and notifications, and create, join or leave \
+         a group. It requires a password.",
+    ),
+];

@@ -1,0 +1,271 @@
+//! A node that is set up and run in a browser alone, with the environment of the Umbrel app.
+
+#[allow(dead_code, reason = "it is shared with the dashboard's own tests")]
+#[path = "../../web/tests/suite/chrome/mod.rs"]
+mod chrome;
+
+use crate::common::free_address;
+use crate::harness::{FREE_CYCLES, Harness};
+use crate::proxy::Proxy;
+use crate::tutorial::used_ring;
+use chrome::{Browser, Page};
+use debal_test_support::needs;
+use serde_json::{Value, json};
+use std::net::SocketAddr;
+
+const COMPOSE: &str = include_str!("../../../packaging/umbrel/docker-compose.yml");
+const PASSWORD: &str = "the password of the app";
+
+/// Starts the agent of node 0 as the compose file does, with this machine's paths and addresses.
+fn start_app(harness: &mut Harness, listen: SocketAddr) {
+    let grpc_port = harness.network.ground(|ground| ground.node_ports(0)[0]);
+    let agent = &mut harness.agents[0];
+    let replacements = [
+        ("/lnd", agent.path("lnd").display().to_string()),
+        ("/var/lib/debal", agent.path("data").display().to_string()),
+        ("${APP_LIGHTNING_NODE_IP}", "127.0.0.1".to_owned()),
+        ("${APP_LIGHTNING_NODE_GRPC_PORT}", grpc_port.to_string()),
+        ("${APP_BITCOIN_NETWORK}", "regtest".to_owned()),
+        ("${APP_PASSWORD}", PASSWORD.to_owned()),
+        ("0.0.0.0:8088", listen.to_string()),
+    ];
+    let mut command = agent.command();
+    for (key, value) in COMPOSE.lines().filter_map(|line| line.trim().split_once(": ")) {
+        let value = value.trim_matches('"').to_owned();
+        let value = replacements.iter().fold(value, |text, (old, new)| text.replace(old, new));
+        if key == "command" {
+            command.args(value.split(' '));
+        } else if key.starts_with("DEBAL_") {
+            command.env(key, value);
+        }
+    }
+    agent.spawn(command);
+    harness.until("the dashboard", || std::net::TcpStream::connect(listen).is_ok());
+}
+
+struct Operator {
+    browser: Browser,
+    page: Page,
+}
+
+impl Operator {
+    fn click(&mut self, selector: &str) {
+        self.browser.click(&self.page, selector);
+    }
+
+    fn fill(&mut self, selector: &str, text: &str) {
+        self.browser.fill(&self.page, selector, text);
+    }
+
+    fn sees(&mut self, selector: &str, text: &str) {
+        self.browser.shows(&self.page, selector, text);
+    }
+
+    fn visit(&mut self, view: &str) {
+        self.browser.visit(&self.page, view);
+    }
+
+    fn confirm(&mut self, what: &str, password: &str) {
+        self.sees("#confirm", what);
+        self.fill("#confirm [name=password]", password);
+        self.click("#confirm [value=yes]");
+    }
+
+    /// A pass may replace a proposal just before the click, which is then repeated.
+    fn approve(&mut self, title: &str) {
+        let button = format!("document.querySelector('[aria-label^=\"Approve: {title}\"]')");
+        let is_approved = "document.querySelector('#said').innerText === 'Approved.'";
+        self.browser.until(&self.page, &format!("{is_approved} || {button}.click()"));
+    }
+
+    /// Sends an action that the forms may not offer, and returns its error.
+    fn error_of(&mut self, action: &Value, password: Option<&str>) -> Value {
+        let arguments = format!("{action}, {}", json!(password));
+        let script = format!("import('./agent.js').then(agent => agent.postAdmin({arguments}))");
+        self.browser.eval(&self.page, &script)["error"].take()
+    }
+}
+
+/// The fee rate of node 0 towards a peer, as lnd has it.
+fn fee_ppm(harness: &Harness, peer: usize) -> Value {
+    let listed = harness.lncli(0, &["listchannels", "--peer", harness.key(peer)]);
+    let report = harness.lncli(0, &["feereport"]);
+    let mut fees = report["channel_fees"].as_array().unwrap().iter();
+    let point = &listed["channels"][0]["channel_point"];
+    fees.find(|fee| fee["channel_point"] == *point).unwrap()["fee_per_mil"].clone()
+}
+
+fn first_visit(operator: &mut Operator, harness: &Harness) {
+    let config = || harness.agents[0].read("data/debal.toml");
+    let untouched = config();
+    operator.sees("#setup .choice:has(:checked)", "Observe");
+    operator.click("#setup [value=suggest]");
+    operator.click("#setup [value=next]");
+    operator.sees("#setup", "Suggested: ");
+    operator.fill("#setup [type=number]", "1000");
+    operator.click("#setup [value=next]");
+    operator.click("#setup [value='learned-fees.conf']");
+    operator.sees("#setup .preview", "of 2 channels would change now");
+    operator.click("#setup [value=next]");
+    operator.confirm("Mode: suggest.", "not the password");
+    operator.sees("#confirm", "Wrong password.");
+    assert_eq!(config(), untouched);
+    operator.confirm("Mode: suggest.", PASSWORD);
+    operator.sees("#mode", "Suggest mode");
+    let saved = config();
+    assert!(untouched.lines().all(|line| saved.contains(line)), "{saved}");
+    assert!(saved.contains("\nbudget_day_sat = 1000\n"), "{saved}");
+}
+
+fn only_a_restriction_goes_without_the_password(operator: &mut Operator) {
+    let save = |key: &str, value: &str| json!({ "op": "save_settings", "changes": { key: value } });
+    for action in [
+        save("rebalancing.budget_day_sat", "1001"),
+        save("rebalancing.mode", "act"),
+        save("fees.rules", "other.conf"),
+        json!({ "op": "save_settings", "fees": "none" }),
+        json!({ "op": "save_notifications", "service": "ntfy", "fields": {} }),
+        json!({ "op": "set_fee", "channel": "1x1x1", "fee_ppm": 0, "base_fee_msat": 0 }),
+        json!({ "op": "release_fee", "channel": "1x1x1" }),
+        json!({ "op": "create_group", "name": "mine" }),
+        json!({ "op": "join_group", "invitation": "debal1" }),
+        json!({ "op": "leave_group" }),
+    ] {
+        assert_eq!(operator.error_of(&action, None)["kind"], "needs_password", "{action}");
+    }
+    for action in [
+        save("fees.rules", "other.conf"),
+        save("web.admin", "true"),
+        save("caps.fee_max_ppm", "1\n[web]"),
+        json!({ "op": "save_settings", "fees": "../data/learned-fees.conf" }),
+    ] {
+        assert_eq!(operator.error_of(&action, Some(PASSWORD))["kind"], "invalid", "{action}");
+    }
+    let lower = save("rebalancing.budget_day_sat", "900");
+    assert_eq!(operator.error_of(&lower, None), Value::Null);
+    operator.sees(".budgets", "of 900 sat");
+}
+
+fn approve_and_set_a_fee(operator: &mut Operator, harness: &Harness) {
+    operator.sees("#todo", "at stake");
+    assert_eq!(harness.lncli(0, &["listpayments"])["payments"], json!([]));
+    operator.approve("Move");
+    harness.until("the rebalance", || {
+        harness.lncli(0, &["listpayments"])["payments"][0]["status"] == "SUCCEEDED"
+    });
+    operator.sees("#now", "for rebalances");
+    operator.click("#earners a");
+    operator.sees("#channel .charts", "Fee rate, ppm");
+    operator.click("#channel .buttons :nth-child(3)");
+    operator.fill("#fee [name=rate]", "1200");
+    operator.click("#fee .main");
+    operator.confirm("Charge 1,200 ppm", PASSWORD);
+    operator.sees("#channel .buttons", "Release fee");
+    assert_eq!(fee_ppm(harness, 1), "1200");
+}
+
+fn join_and_see_a_cycle(operator: &mut Operator, harness: &mut Harness) {
+    for (node, from, to) in [(1, 0, 2), (2, 1, 0)] {
+        let table = |peer, target| format!("[peers.{}]\ntarget = {target}\n", harness.key(peer));
+        let settings = format!("{FREE_CYCLES}{}{}", table(from, 0.1), table(to, 0.9));
+        harness.configure(node, "group", &settings);
+        harness.start(node);
+    }
+    harness.form_group(&[1, 2], 6_000);
+    operator.visit("group");
+    operator.fill("#join textarea", &format!("Welcome! {} See you.", harness.invite(1)));
+    operator.click("#join button");
+    operator.sees("#sure", "Members can take");
+    operator.browser.shoot(&operator.page, "lnd-terms");
+    operator.click("#sure [value=yes]");
+    operator.confirm("Join the group ring.", PASSWORD);
+    operator.sees("#group", "3 of 3 members online. Leader of epoch");
+    operator.visit("");
+    operator.approve("Let group cycles");
+    operator.visit("group");
+    operator.sees("#group .sums", " moved ");
+    operator.sees("#last-cycle", "Settled");
+    operator.sees("#plan", "Bids");
+    operator.browser.shoot(&operator.page, "lnd-group");
+}
+
+fn rules_skip_the_fee_until_it_is_released(operator: &mut Operator, harness: &Harness) {
+    harness.agents[0].write("data/flat.conf", "[default]\nstrategy = static\nfee_ppm = 77\n");
+    operator.visit("fees");
+    operator.click("#rules [value='flat.conf']");
+    operator.sees("#rules .preview", "1 of 2 channels would change now");
+    operator.click("#rules .main");
+    operator.confirm("flat.conf", PASSWORD);
+    operator.visit("settings");
+    operator.click("#limits [value=act]");
+    operator.click("#limits .main");
+    operator.confirm("Mode: act.", PASSWORD);
+    harness.until("the rule's fee", || fee_ppm(harness, 2) == "77");
+    operator.visit("fees");
+    operator.sees("#fees", "10 → 77 ppm");
+    operator.browser.shoot(&operator.page, "lnd-fees");
+    assert_eq!(fee_ppm(harness, 1), "1200");
+    operator.click("#held .items button");
+    operator.confirm("again", PASSWORD);
+    operator.sees("#held", "None.");
+}
+
+fn notifications_need_no_restart(operator: &mut Operator) {
+    let receiver = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    operator.visit("settings");
+    operator
+        .fill("#notifications [name=url]", &format!("http://{}/t", receiver.local_addr().unwrap()));
+    for (button, what, result) in [("save", "Send", "Sent by ntfy."), ("remove", "Stop", "None")] {
+        operator.click(&format!("#notifications [value={button}]"));
+        operator.confirm(what, PASSWORD);
+        operator.sees("#messages", result);
+    }
+}
+
+#[needs(lnd, chromium)]
+#[test]
+fn an_app_store_node_gets_from_an_empty_volume_to_a_group_in_the_browser() {
+    let mut harness = used_ring();
+    let listen = free_address();
+    let proxy = Proxy::to(listen.port());
+    std::fs::create_dir(harness.agents[0].path("data")).unwrap();
+    harness.stop_node(0);
+    start_app(&mut harness, listen);
+
+    let mut browser = Browser::start().expect("Chromium starts");
+    let page = browser.open(&format!("http://umbrel.localhost:{}/", proxy.port), 1_280, false);
+    let mut operator = Operator { browser, page };
+    operator.fill("#word", PASSWORD);
+    operator.click("#password button");
+    operator.sees("#alerts", "tls.cert");
+    operator.browser.shoot(&operator.page, "lnd-down");
+    let lnd = harness.network.ground(|ground| ground.node_directory(0));
+    std::os::unix::fs::symlink(lnd, harness.agents[0].path("lnd")).unwrap();
+    harness.start_node(0);
+    operator.browser.until(&operator.page, "document.querySelectorAll('.row').length === 2");
+
+    first_visit(&mut operator, &harness);
+    only_a_restriction_goes_without_the_password(&mut operator);
+    approve_and_set_a_fee(&mut operator, &harness);
+    join_and_see_a_cycle(&mut operator, &mut harness);
+
+    operator.click("#pause");
+    operator.sees("#mode", "Suggest mode, paused");
+    harness.kill(0);
+    operator.sees("#live", "Connection lost");
+    start_app(&mut harness, listen);
+    operator.sees("#live", "Live");
+    operator.sees("#mode", "Suggest mode, paused");
+    rules_skip_the_fee_until_it_is_released(&mut operator, &harness);
+    notifications_need_no_restart(&mut operator);
+
+    operator.visit("group");
+    operator.click("#group-leave");
+    operator.confirm("Leave the group.", PASSWORD);
+    operator.sees("#alone", "This node is in no group");
+    let macaroon = harness.agents[0].path("data/debal.macaroon").display().to_string();
+    let baked = harness.lncli(0, &["printmacaroon", "--macaroon_file", &macaroon]).to_string();
+    assert!(baked.contains("SendToRouteV2") && !baked.contains("onchain"), "{baked}");
+    let log = harness.log(0);
+    assert!(log.contains("rebalancing.mode was set to act") && !log.contains(PASSWORD));
+}

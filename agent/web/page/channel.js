@@ -1,0 +1,79 @@
+// One channel: the agent's reasoning, the operator's actions, and its balance, fee rate and sales over time.
+
+import { tryAsk } from "./agent.js";
+import { standing } from "./channels.js";
+import { chart, dayName } from "./chart.js";
+import { costs, income } from "./earnings.js";
+import { byId, capitalized, el, keep, number, percent, ppm, put, sat, span, spaced } from "./words.js";
+
+const part = name => byId("channel").querySelector(name);
+/** The answers for the channel that was loaded last. */
+let loaded = {};
+
+const times = list => list.map(time => (time == null ? "over a week" : span(time))).join(" / ");
+const share = value => `${Math.round(value / 10_000)} %`;
+
+/** Everything that is known of a channel, as pairs. */
+function facts(channel, why, earned) {
+  const { forecast, decision, fees, carries } = why;
+  const pairs = [
+    ["Local balance", `${sat(channel.local_msat)} (${percent(channel.local_msat, channel.capacity_msat)} %)`],
+    ["Capacity", sat(channel.capacity_msat)],
+    earned && ["Earned in the period", `${sat(income(earned))}; spent ${sat(costs(earned))}`],
+    channel.target_msat != null && !decision && ["Target", `${sat(channel.target_msat)} (${percent(channel.target_msat, channel.capacity_msat)} %)`],
+    channel.fee_rule && ["Fee rule", `[${channel.fee_rule}]`],
+    channel.fee_ppm != null && ["Our fee", `${ppm(channel.fee_ppm)} + ${number(channel.base_fee_msat)} msat`],
+    channel.peer_fee_ppm != null && ["Peer's fee", `${ppm(channel.peer_fee_ppm)} + ${number(channel.peer_base_fee_msat)} msat`],
+    channel.locked_msat > 0 && ["In flight", sat(channel.locked_msat)],
+    forecast?.depletion_s?.[0] != null && ["Depleted in (10 / 50 / 90 %)", times(forecast.depletion_s)],
+    forecast?.saturation_s?.[0] != null && ["Full in (10 / 50 / 90 %)", times(forecast.saturation_s)],
+    why.blocked_by && why.blocked_by !== "none" && !why.reason && ["Blocked by", spaced(why.blocked_by)],
+    why.bid && ["Group", why.bid.text],
+    why.manager && ["Paid rebalance", why.manager.explanation],
+    (why.manager ?? why).next && ["Next step", (why.manager ?? why).next],
+    decision && ["Target", `${share(decision.target_ppm)} local, by the ${decision.by}`],
+    decision?.bid_ppm > 0 && ["Fee limit", `at most ${ppm(decision.bid_ppm)}`],
+    fees && !fees.fault && fees.fee_before_ppm !== fees.fee_after_ppm && ["Our fee rate after a rebalance", ppm(fees.fee_after_ppm)],
+    fees && !fees.fault && (fees.worth_ppm || !why.reason) && ["A rebalance earns", ppm(fees.worth_ppm)],
+    fees?.fault && ["Fee rules", fees.fault],
+    fees && ["Demand per day", `${sat(fees.demand_out_msat_per_day)} out, ${sat(fees.demand_in_msat_per_day)} in`],
+  ];
+  for (const [part, out, into] of carries?.chances_ppm ?? []) {
+    pairs.push([`Success probability of ${sat((channel.capacity_msat / 1e6) * part)}`, `${share(out)} out, ${share(into)} in`]);
+  }
+  return [...pairs.filter(Boolean), ["Peer", channel.peer]];
+}
+
+function charts(steps, channel, width) {
+  const hours = (steps[1]?.at_unix_ms - steps[0].at_unix_ms) / 3_600_000;
+  const each = hours > 24 ? "per week" : hours < 24 ? `per ${hours} hours` : "per day";
+  const one = (heading, options, value, text) => [el("h2", {}, heading), chart({
+    ...options, width, height: 150, label: heading,
+    points: steps.map(step => ({ at: step.at_unix_ms, value: value(step), title: `${dayName(step.at_unix_ms)}: ${text(step)}` })),
+  })];
+  return [
+    ...one("Local balance, % of the capacity", { kind: "area", top: 100 }, step => (100 * step.local_msat) / channel.capacity_msat, step => sat(step.local_msat)),
+    ...one("Fee rate, ppm", { kind: "line" }, step => step.fee_ppm, step => (step.fee_ppm == null ? "unknown" : ppm(step.fee_ppm))),
+    ...one(`Forwarded out, sat ${each}`, { kind: "bars" }, step => step.sold_msat / 1000, step => `${sat(step.sold_msat)} for ${sat(step.earned_msat)}`),
+    el("p", { class: "soft" }, "Earlier balances are worked out backwards from the recorded transfers."),
+  ];
+}
+
+export async function load(id, days) {
+  const [why, timeline] = await Promise.all([tryAsk({ op: "why", channel: id }), tryAsk({ op: "channel_timeline", channel: id, days })]);
+  loaded = { id, why, steps: timeline?.steps };
+}
+
+/** `actions` are pairs of a button's label and its handler. `channel` is absent if it is not open. */
+export function show(id, channel, { name, actions, earned }) {
+  const { why, steps } = loaded.id === id && channel ? loaded : {};
+  keep(part("h1"), [channel ? name : "No such channel", " ", el("small", {}, [id, channel && standing(channel)].filter(Boolean).join(" · "))], JSON.stringify([id, name, channel && standing(channel)]));
+  put(part(".reason"), why?.request?.text ?? capitalized(why?.explanation ?? ""));
+  keep(part(".buttons"), actions.map(([label, onclick]) => el("button", { type: "button", onclick }, label)), id + actions.map(([label]) => label));
+  part(".details").hidden = !channel;
+  const pairs = channel ? facts(channel, why ?? {}, earned) : [];
+  keep(part(".facts"), pairs.map(([what, value]) => el("div", {}, el("dt", {}, what), el("dd", {}, value))), JSON.stringify(pairs));
+  part(".charts").hidden = !steps?.length;
+  const width = part(".charts").clientWidth - 32;
+  if (steps?.length) keep(part(".charts"), charts(steps, channel, width), JSON.stringify([steps, width]));
+}

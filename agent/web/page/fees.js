@@ -1,0 +1,125 @@
+// Fees: the choice of a rule file with its preview, and the fees that are set by hand.
+
+import { administer, isAdmin, onSubmit } from "./admin.js";
+import { difference, say } from "./panels.js";
+import { current, onChange } from "./views.js";
+import { byId, counted, el, keep, number, ppm, put } from "./words.js";
+
+const LEARNED = "learned-fees.conf";
+const NONE = "none";
+const rules = byId("rules").querySelector("form");
+const feeForm = byId("fee").querySelector("form");
+let channels = new Map();
+let names = String;
+/** The setting `fees.rules`, and the one that the form was built for. */
+let setting = null;
+let built = null;
+
+/** A radio button with a title and a note. */
+export const choice = (name, value, title, note, attributes) =>
+  el("label", { class: "choice" }, el("input", { type: "radio", name, value, ...attributes }), el("span", {}, el("b", {}, title), el("span", { class: "soft" }, note)));
+
+export const fixedNote = ({ fixed_by }) => (fixed_by ? el("p", { class: "soft fixed" }, `Fixed by ${fixed_by}.`) : null);
+
+async function preview(place, source) {
+  place.dataset.source = source;
+  place.replaceChildren(...(source === NONE ? [] : [el("p", { class: "soft" }, "Working out a preview…")]));
+  if (source === NONE) return;
+  const answer = await administer({ op: "preview_fees", source }).catch(error => ({ errors: [error.message] }));
+  if (place.dataset.source !== source) return;
+  const { changes, errors } = answer;
+  const items = (changes ?? []).map(change => el("li", {}, el("b", {}, names(change.channel)), difference(change.old, change.new)));
+  place.replaceChildren(...[
+    changes && el("p", {}, `Preview: ${number(changes.length)} of ${counted(answer.channels, "channel")} would change now. Nothing was sent.`),
+    ...errors.slice(0, 3).map(error => el("p", { class: "alarm" }, error)),
+    items.length && el("ul", { class: "items scroll", tabindex: 0, "aria-label": "Changes" }, ...items),
+  ].filter(Boolean));
+}
+
+/** Fills `place` with the radio buttons named `source`, and the preview of the chosen one. */
+export async function fillChooser(place, inForce) {
+  const { sources } = await administer({ op: "fee_sources" }).catch(() => ({ sources: [] }));
+  const chosen = (sources.find(({ id }) => id === "current") ?? sources.find(({ name }) => name === inForce.value))?.id ?? NONE;
+  const option = (id, title, note, error) => choice("source", id, title, error ?? note, { checked: id === chosen, disabled: Boolean(error) });
+  const result = el("div", { class: "preview", role: "status" });
+  const fieldset = el("fieldset", { disabled: Boolean(inForce.fixed_by), "aria-label": "Source of the fees" },
+    option(NONE, "Leave my fees alone", "You or another tool set them."),
+    ...sources.map(({ id, name, error }) => (id === LEARNED
+      ? option(id, "Learned fees", "The agent starts from your present rates, and adjusts them by your channels' forwards.", error)
+      : option(id, name, "Your rule file.", error))),
+    fixedNote(inForce),
+    el("p", { class: "soft" }, "A charge-lnd rule file is listed here once it lies beside debal.toml, and is named *.conf or *.config."));
+  fieldset.addEventListener("change", ({ target }) => preview(result, target.value));
+  place.replaceChildren(fieldset, result);
+}
+
+/** The id of the chosen source; undefined if it is the one in force. */
+export function chosenSource(place) {
+  const input = place.querySelector("[name=source]:checked");
+  return input && !input.defaultChecked ? input.value : undefined;
+}
+
+onSubmit(rules, async () => {
+  const source = chosenSource(rules);
+  if (!source) return say("Nothing has changed.");
+  const what = source === NONE ? "Stop changing fees automatically." : `Set fees by ${source}, as the mode allows.`;
+  if (await administer({ op: "save_settings", fees: source }, what)) say("Saved. The agent applies it within a few seconds.");
+});
+
+function fillFee() {
+  const { channel, rate, base } = feeForm.elements;
+  const chosen = channels.get(channel.value);
+  [rate.value, base.value] = [chosen?.fee_ppm ?? "", chosen?.base_fee_msat ?? 0];
+}
+
+export function openFee(id, suggestedPpm) {
+  const { channel, rate } = feeForm.elements;
+  const ids = [...channels.keys()].sort((a, b) => names(a).localeCompare(names(b)));
+  channel.replaceChildren(...ids.map(one => el("option", { value: one, selected: one === id }, `${names(one)} (${one})`)));
+  fillFee();
+  if (suggestedPpm) rate.value = suggestedPpm;
+  put(feeForm.querySelector(".result"), "");
+  byId("fee").showModal();
+  if (id) rate.focus();
+}
+
+export async function release(channel) {
+  const what = `Let automatic fees change the channel with ${names(channel)} again.`;
+  if (await administer({ op: "release_fee", channel }, what).catch(error => say(error.message))) say("Released.");
+}
+
+feeForm.elements.channel.addEventListener("change", fillFee);
+feeForm.querySelector("[value=close]").addEventListener("click", () => byId("fee").close());
+byId("fee-open").addEventListener("click", () => openFee());
+onSubmit(feeForm, async ({ channel, rate, base }) => {
+  const action = { op: "set_fee", channel: channel.value, fee_ppm: Number(rate.value), base_fee_msat: Number(base.value) };
+  const fee = `${ppm(action.fee_ppm)} + ${number(action.base_fee_msat)} msat`;
+  if (!(await administer(action, `Charge ${fee} for forwards to ${names(action.channel)}.`))) return;
+  byId("fee").close();
+  say(`The fee for ${names(action.channel)} is now ${fee}.`);
+});
+// The rule files are listed anew at each visit.
+onChange(() => { built = null; });
+
+function showHeld(held) {
+  const rate = id => (channels.get(id)?.fee_ppm == null ? "" : ` ${ppm(channels.get(id).fee_ppm)}`);
+  const items = held.map(id => el("li", {}, el("div", {}, el("a", { href: `#/channels/${id}` }, names(id)), rate(id)),
+    isAdmin() ? el("button", { type: "button", "aria-label": `Release the fee for ${names(id)}`, onclick: () => release(id) }, "Release") : null));
+  const none = el("li", { class: "soft" }, "None. A fee that you set by hand stays until you release it.");
+  keep(byId("held").querySelector(".items"), items.length ? items : [none], JSON.stringify(held.map(id => [id, rate(id)])));
+}
+
+export function show(settings, open, nameOf) {
+  [channels, names, setting] = [open, nameOf, settings?.values["fees.rules"]];
+  const held = (settings?.held_fees ?? []).filter(id => channels.has(id));
+  byId("rules").hidden = !settings;
+  byId("held").hidden = !settings || (!isAdmin() && held.length === 0);
+  if (!settings) return;
+  byId("fee-open").hidden = !isAdmin() || channels.size === 0;
+  showHeld(held);
+  rules.hidden = !isAdmin() || !settings.has_file;
+  put(byId("rules").querySelector(".state"), !rules.hidden ? "" : setting.value ? `Fees follow ${setting.value}, as the mode allows.` : "Off: fees.rules names no rule file.");
+  if (rules.hidden || current().view !== "fees" || built === JSON.stringify(setting)) return;
+  built = JSON.stringify(setting);
+  fillChooser(rules.querySelector(".chooser"), setting);
+}

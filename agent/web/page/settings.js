@@ -1,0 +1,175 @@
+// The node-wide settings, the notifications, and the first visit.
+
+import { administer, isAdmin, onSubmit } from "./admin.js";
+import { choice, chosenSource, fillChooser, fixedNote } from "./fees.js";
+import { say } from "./panels.js";
+import { current, go, onChange } from "./views.js";
+import { byId, el, keep, number, put, withCode } from "./words.js";
+
+const [MODE, BUDGET, DAY_CAP] = ["rebalancing.mode", "rebalancing.budget_day_sat", "caps.fees_day_sat"];
+const MODES = [
+  ["observe", "Observe", "The agent shows what it would do. It pays nothing and changes no fee."],
+  ["suggest", "Suggest", "Each paid rebalance and each fee change waits for your approval."],
+  ["act", "Act", "The agent rebalances and sets fees unattended, within the budget."],
+];
+const LABELS = {
+  [MODE]: "Mode",
+  [BUDGET]: "Budget for 24 hours (sat)",
+  "caps.fee_max_ppm": "Fee limit of a rebalance (ppm)",
+  "caps.fees_hour_sat": "Budget for one hour (sat)",
+  "rebalancing.fees_peer_sat": "Budget for one peer in 24 hours (sat)",
+  "rebalancing.payback_peer_sat": "Initial payback limit of one peer (sat)",
+  "rebalancing.payback_node_sat": "Initial payback limit of the node (sat)",
+  "policy.lend_band": "How far members may move a channel from its target (share)",
+  "policy.price_ppm": "Price of your liquidity for members (ppm)",
+};
+const BUDGET_MIN_SAT = 100;
+const STEPS = ["What may the agent do?", "How much may rebalancing cost?", "Who sets your fees?"];
+/** The fields of each service: key, label, and input attributes. */
+const SECRET = { type: "password", autocomplete: "new-password" };
+const SERVICES = {
+  ntfy: ["ntfy", [["url", "Address of the topic", { type: "url", required: true, placeholder: "https://ntfy.sh/TOPIC" }], ["token", "Token (optional)", SECRET]]],
+  telegram: ["Telegram", [["token", "Token of the bot", { ...SECRET, required: true }], ["chat", "Chat number or @channel", { required: true }]]],
+  webhook: ["Webhook", [["url", "Address", { type: "url", required: true }], ["token", "Token (optional)", SECRET]]],
+  mail: ["Mail", [["server", "Server (host:port)", { required: true }], ["user", "User", {}], ["password", "Password", SECRET],
+    ["from", "From", { type: "email", required: true }], ["to", "To", { type: "email", required: true }]]],
+};
+
+const [limits, setup, notifications] = [byId("limits"), byId("setup"), byId("notifications").querySelector("form")];
+let values = {};
+let services = [];
+/** The books of the last 30 days. */
+let month = null;
+/** The state that the form on the screen was built for. */
+let built = null;
+let step = 0;
+
+const canEdit = settings => isAdmin() && Boolean(settings?.has_file);
+export const isFirstVisit = settings => canEdit(settings) && !settings.values[MODE].value;
+
+/** Half of the fees of an average day, to two digits. */
+function suggestion() {
+  const days = Math.min(30, Math.max(1, (Date.now() - (month?.since_unix_ms ?? 0)) / 86_400_000));
+  const daily = (month?.earned_msat ?? 0) / 1000 / days;
+  const half = Number((daily / 2).toPrecision(2));
+  const text = half > BUDGET_MIN_SAT ? `half of the ${number(daily)} sat that your node has recently earned per day` : "a small start, because your node has recently earned little";
+  return { sat: Math.max(half, BUDGET_MIN_SAT), text };
+}
+
+function modeField(mode) {
+  const options = MODES.map(([value, title, note]) => choice(MODE, value, title, note, { checked: value === mode }));
+  return el("fieldset", { disabled: Boolean(values[MODE].fixed_by), "aria-label": "Mode" }, ...options, fixedNote(values[MODE]));
+}
+
+function numberField(key, value = values[key].value) {
+  const range = key === "policy.lend_band" ? { max: 1, step: "any" } : { step: 1 };
+  const input = el("input", { name: key, type: "number", min: 0, required: true, value, disabled: Boolean(values[key].fixed_by), ...range });
+  return el("div", {}, el("label", { class: "field" }, LABELS[key], input), fixedNote(values[key]));
+}
+
+/** The lower of two keys is in force. */
+const budgetInForce = () => Math.min(values[BUDGET].value ?? Infinity, values[DAY_CAP].value);
+
+function budgetField(value) {
+  const cap = values[DAY_CAP];
+  return el("div", {}, numberField(BUDGET, value), el("p", { class: "soft suggestion" }),
+    cap.fixed_by ? el("p", { class: "soft fixed" }, `At most ${number(cap.value)} sat, fixed by ${cap.fixed_by}.`) : null);
+}
+
+/** The books may arrive after the form was built. */
+function showSuggestion() {
+  const { sat, text } = suggestion();
+  for (const place of document.querySelectorAll(".suggestion")) {
+    put(place, `Suggested: ${number(sat)} sat, ${text}. The agent spends only what it expects to earn back, unless you set targets.`);
+  }
+}
+
+/** Saves the fields that `isWanted`, and returns whether they are saved. */
+async function save(form, isWanted, source) {
+  const inputs = [...form.querySelectorAll("input:enabled:is([type=number], :checked)")].filter(input => input.name in LABELS && isWanted(input));
+  const changes = Object.fromEntries(inputs.map(input => [input.name, input.type === "number" ? String(input.valueAsNumber) : input.value]));
+  const what = [...Object.entries(changes).map(([key, value]) => `${LABELS[key]}: ${value}.`), source && `Fees: ${source}.`].filter(Boolean);
+  if (Number(changes[BUDGET]) > values[DAY_CAP].value && !values[DAY_CAP].fixed_by) changes[DAY_CAP] = changes[BUDGET];
+  if (what.length && !(await administer({ op: "save_settings", changes, fees: source }, what.join("\n")))) return false;
+  say(what.length ? "Saved. The agent applies it within a few seconds." : "Nothing has changed.");
+  return true;
+}
+
+onSubmit(limits, () => save(limits, input => (input.type === "radio" ? !input.defaultChecked : input.value !== input.defaultValue)));
+
+function buildLimits(isEditable) {
+  const [, , feeLimit, ...more] = Object.keys(LABELS);
+  const wasOpen = limits.querySelector("details")?.open;
+  limits.querySelector(".fields").replaceChildren(el("fieldset", { disabled: !isEditable },
+    el("h2", {}, "Mode"), modeField(values[MODE].value),
+    el("h2", {}, "Limits"), budgetField(budgetInForce()), numberField(feeLimit),
+    el("details", { open: wasOpen }, el("summary", {}, "More limits"), ...more.map(key => numberField(key)))));
+  limits.querySelector(".buttons").hidden = !isEditable;
+}
+
+function showStep(next) {
+  step = next;
+  setup.querySelectorAll(".step").forEach((place, index) => { place.hidden = index !== step; });
+  put(setup.querySelector(".progress"), `Step ${step + 1} of ${STEPS.length}. You can change all of this later.`);
+  put(setup.querySelector("h1"), STEPS[step]);
+  put(setup.querySelector("[value=next]"), step < STEPS.length - 1 ? "Next" : "Save");
+  setup.querySelector("[value=back]").hidden = step === 0;
+  setup.querySelector("h1").focus();
+}
+
+function buildSetup() {
+  const [mode, budget, fees] = setup.querySelectorAll(".step");
+  mode.replaceChildren(modeField(values[MODE].value || "observe"));
+  budget.replaceChildren();
+  fillChooser(fees, values["fees.rules"]);
+  showStep(0);
+}
+
+setup.querySelector("[value=back]").addEventListener("click", () => setup.reportValidity() && showStep(step - 1));
+onSubmit(setup, async () => {
+  const budget = setup.querySelectorAll(".step")[1];
+  // This step is built late, because a new agent is still reading the books.
+  if (!budget.firstChild) budget.append(budgetField(values[BUDGET].value ?? suggestion().sat));
+  showSuggestion();
+  if (step < STEPS.length - 1) return showStep(step + 1);
+  if (await save(setup, () => true, chosenSource(setup))) go("#/");
+});
+
+function buildService() {
+  const [, fields] = SERVICES[notifications.elements.service.value];
+  notifications.querySelector(".fields").replaceChildren(...fields.map(([name, label, attributes]) => el("label", {}, label, el("input", { name, autocomplete: "off", ...attributes }))));
+  notifications.querySelector("[value=remove]").hidden = !services.includes(notifications.elements.service.value);
+}
+
+notifications.elements.service.append(...Object.entries(SERVICES).map(([value, [title]]) => el("option", { value }, title)));
+notifications.elements.service.addEventListener("change", buildService);
+buildService();
+onSubmit(notifications, async ({ service: { value: service } }, button) => {
+  const filled = button === "remove" ? [] : [...notifications.querySelectorAll(".fields input")].filter(input => input.value);
+  const fields = Object.fromEntries(filled.map(input => [input.name, input.value]));
+  if (!(await administer({ op: "save_notifications", service, fields }, `${filled.length ? "Send" : "Stop"} notifications by ${SERVICES[service][0]}.`))) return;
+  buildService();
+  say("Saved. The agent applies it within a few seconds.");
+});
+onChange(() => { built = null; });
+
+export function show(settings, status, books) {
+  [values, services, month] = [settings?.values ?? {}, status.messages ?? [], books];
+  const isEditable = canEdit(settings);
+  limits.hidden = !settings;
+  setup.hidden = notifications.hidden = !isEditable;
+  notifications.querySelector("[value=remove]").hidden = !services.includes(notifications.elements.service.value);
+  put(byId("messages").firstChild, services.length ? `Sent by ${services.join(", ")}.` : "None are sent.");
+  byId("test").hidden = services.length === 0;
+  const note = isEditable || !settings ? "" : isAdmin() ? "The agent was started without a configuration file." : "`debal set KEY VALUE` changes these. To change them here, set web.admin and web.password.";
+  keep(byId("read-only"), withCode(note), note);
+  if (!settings) return;
+  const { view } = current();
+  if (view === "setup" && !isEditable) return go("#/settings");
+  // Building a form discards what was typed, so only a change of its own keys does that.
+  const state = view === "setup" ? view : JSON.stringify([[...Object.keys(LABELS), DAY_CAP].map(key => values[key]), isEditable]);
+  if (built !== state && view === "setup") buildSetup();
+  if (built !== state && view === "settings") buildLimits(isEditable);
+  built = state;
+  showSuggestion();
+}

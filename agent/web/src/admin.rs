@@ -1,0 +1,83 @@
+//! The requests that need `web.admin`.
+//!
+//! They have a type and a route of their own, so that no ordinary login can reach them. None has a
+//! `Debug` form, because invitations and notification tokens are secrets.
+
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// The kind of the refusal with which an agent asks for the password.
+pub const NEEDS_PASSWORD: &str = "needs_password";
+
+/// An action of an administrator.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "op", rename_all = "snake_case", deny_unknown_fields)]
+pub enum AdminAction {
+    /// Saves settings, all or none.
+    SaveSettings {
+        /// New values by configuration key; `None` restores the default.
+        #[serde(default)]
+        changes: BTreeMap<String, Option<String>>,
+        /// One of the ids of [`Self::FeeSources`].
+        #[serde(default)]
+        fees: Option<String>,
+    },
+    /// Replaces all settings of a notification service, so that no stored secret can be sent to a
+    /// new address.
+    SaveNotifications {
+        /// The name of its table in `[tell]`.
+        service: String,
+        /// Its keys; without any, the service is removed.
+        fields: BTreeMap<String, String>,
+    },
+    /// The rule files to choose from: `{"sources":[{"id","name","error"}]}`.
+    FeeSources {},
+    /// The changes that one of them would make now: `{"channels","changes","errors"}`.
+    PreviewFees {
+        /// Its id.
+        source: String,
+    },
+    /// Sets a channel's fee, and keeps the fee rules from changing it.
+    SetFee {
+        /// The channel.
+        channel: String,
+        /// The outbound fee rate.
+        fee_ppm: u32,
+        /// The outbound base fee.
+        base_fee_msat: u32,
+    },
+    /// Returns a channel to the fee rules.
+    ReleaseFee {
+        /// The channel.
+        channel: String,
+    },
+    /// The terms of a membership; it changes nothing.
+    CheckGroup {
+        /// A message with an invitation; `None` for a new group.
+        invitation: Option<String>,
+    },
+    /// Creates a group.
+    CreateGroup {
+        /// Its name.
+        name: String,
+    },
+    /// Joins a group.
+    JoinGroup {
+        /// A message with an invitation.
+        invitation: String,
+    },
+    /// Settles rebates, and leaves the group.
+    LeaveGroup {},
+}
+
+/// An action, as the dashboard passes it to the agent.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "op", rename = "administer")]
+#[non_exhaustive]
+pub struct AdminRequest {
+    /// The action.
+    pub action: AdminAction,
+    /// Whether the right password came with it. Only the agent knows the settings in force, so it
+    /// decides whether the action needs that.
+    pub has_password: bool,
+}

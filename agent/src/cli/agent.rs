@@ -11,6 +11,7 @@ use crate::fees::keys_not_in_force;
 use crate::store::{CONFIG_NAME, DataDir};
 use serde_json::json;
 use std::io::IsTerminal;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tracing_subscriber::filter::{EnvFilter, LevelFilter};
@@ -69,6 +70,16 @@ fn initialize(args: &Args) -> Result<PathBuf, Failure> {
         true => AgentConfig::load(sources(Some(config.clone()), args.set.clone()))?.data_dir,
         false => named.unwrap_or_else(|| config.with_file_name("")),
     };
+    // Only its owner can make the directory private.
+    let user = rustix::process::geteuid();
+    let owner = std::fs::metadata(&directory).map(|metadata| metadata.uid());
+    if !user.is_root() && owner.is_ok_and(|owner| owner != user.as_raw()) {
+        return Err(Failure::invalid(format!(
+            "{} belongs to another user; name a new directory inside it, as in DEBAL_DATA_DIR={}",
+            directory.display(),
+            directory.join("data").display()
+        )));
+    }
     crate::init::create_if_new(&directory, &config)
         .map_err(|error| Failure::failed(error.to_string()))?;
     Ok(config)

@@ -108,7 +108,7 @@ function head() {
   byId("pause").hidden = status.rebalancing !== true || status.mode === "observe" || status.read_only;
   byId("whole").hidden = !member;
   for (const select of document.querySelectorAll(".period")) [select.hidden, select.value] = [!known.money, days];
-  views.offer(status.cluster ? null : { fees: known.feeChanges, settings: known.settings || status.messages?.length });
+  views.offer(status.cluster ? null : { fees: known.feeChanges || known.settings, settings: known.settings || status.messages?.length });
 }
 
 function render() {

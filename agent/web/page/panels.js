@@ -15,6 +15,8 @@ export function sure(question, yes, terms = []) {
   put(dialog.querySelector("[value=yes]"), yes);
   dialog.returnValue = "no";
   dialog.showModal();
+  // On a phone, the focused button would scroll the terms away.
+  if (terms.length) byId("sure-text").focus();
   return new Promise(done => dialog.addEventListener("close", () => done(dialog.returnValue === "yes"), { once: true }));
 }
 

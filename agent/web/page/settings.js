@@ -80,7 +80,7 @@ function budgetField(value) {
 function showSuggestion() {
   const { sat, text } = suggestion();
   for (const place of document.querySelectorAll(".suggestion")) {
-    put(place, `Suggested: ${number(sat)} sat, ${text}. The agent spends only what it expects to earn back, unless you set targets.`);
+    put(place, `Suggested: ${number(sat)} sat, ${text}. By default the agent spends only what it expects to earn back.`);
   }
 }
 

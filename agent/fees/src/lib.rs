@@ -18,6 +18,7 @@ mod explain;
 mod facts;
 mod fault;
 mod flags;
+mod held;
 mod ini;
 mod interpolate;
 #[doc(hidden)]

@@ -51,8 +51,9 @@ pub fn records(since: &Since) -> Result<HistoryReader, Failure> {
 /// The agent's books, with the manual payments in a state directory.
 pub(super) fn open(target: &Target, state_dir: Option<&Path>) -> Result<HistoryReader, Failure> {
     let typed = typed(target, state_dir);
-    let opened = client::directory_of(target).and_then(|it| Ok(HistoryReader::open(&it)?));
-    let has_history = |it: PathBuf| DataDir::new(it).history().exists();
+    let opened =
+        client::directory_of(target).and_then(|directory| Ok(HistoryReader::open(&directory)?));
+    let has_history = |path: PathBuf| DataDir::new(path).history().exists();
     match opened {
         Ok(records) => Ok(records.with_manual(typed)),
         // Without an agent these are the whole books.

@@ -178,7 +178,7 @@ impl<'a> Rounds<'a> {
         self.inputs.apply_fees().await;
         let chosen = chosen?;
         let forwards = std::mem::take(&mut self.inputs.forwards);
-        let channels = self.keeper.desk.picture(|it| it.channels.clone()).unwrap_or_default();
+        let channels = self.keeper.desk.picture(|last| last.channels.clone()).unwrap_or_default();
         self.shared.methods.iter().for_each(|method| method.observe_forwards(&forwards));
         self.history.peers(channels.iter().map(|(channel, _)| channel));
         let context = &self.shared.context;

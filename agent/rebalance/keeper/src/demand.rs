@@ -92,7 +92,10 @@ impl Survey<'_> {
         if incoming.proven_sat_per_day > 0.0 {
             doubt = doubt.hypot(doubt_sat(incoming));
         }
-        let cautious_sat = outgoing.sat_per_day() - doubt.min(outgoing.sat_per_day()) / 2.0;
+        // Next to nothing is deducted from a steady outflow, and half from one within its doubt.
+        let outflow_sat = (outgoing.sat_per_day() - incoming.proven_sat_per_day).max(1.0);
+        let chance_sat = (doubt * doubt / outflow_sat).min(outgoing.sat_per_day());
+        let cautious_sat = outgoing.sat_per_day() - chance_sat / 2.0;
         // Of several equal payments, half of one is put down to chance.
         let proven_sat = outgoing.proven_sat_per_day * (1.0 - 0.5 / demand.effective_payments);
         Demand {

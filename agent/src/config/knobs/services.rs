@@ -45,8 +45,8 @@ pub(super) const KNOBS: &[Knob] = &[
         whole(1, 90),
         "d",
         "7",
-        "Period over which demand is measured, from settled forwards and those that failed for \
-         insufficient balance.",
+        "Period over which failed forwards and inbound earnings count. If set, demand is estimated \
+         from this period only, instead of 90 days.",
     ),
     knob(
         "fees.margin",

@@ -83,8 +83,8 @@ async fn expected_demand(
         last: Last::default(),
     };
     keeper.plan(node, now_s).await.map_err(broken)?;
-    let demands = keeper.desk.picture(|picture| {
-        let channels = picture.channels.iter();
+    let demands = keeper.desk.picture(|snapshot| {
+        let channels = snapshot.channels.iter();
         channels.map(|(channel, verdict)| (channel.id, verdict.demand.out_msat_per_day)).collect()
     });
     Ok(demands.unwrap_or_default())

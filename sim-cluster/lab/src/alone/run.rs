@@ -164,9 +164,9 @@ async fn start<'a>(
         Some(_) => Book::open(directory).map_err(broken)?,
         None => Book::default(),
     };
-    let desk = Arc::new(ApprovalQueue::new(TERMS, book));
+    let queue = Arc::new(ApprovalQueue::new(TERMS, book));
     if let Some(model) = agent.model {
-        desk.set_advisor(Advisor::deciding(model.clone()));
+        queue.set_advisor(Advisor::deciding(model.clone()));
     }
     let mut policy = policy(agent.has_payback_limit);
     if agent.swaps {
@@ -174,10 +174,16 @@ async fn start<'a>(
         policy.limits.swap_day_msat = SWAP_DAY_MSAT;
         policy.limits.total_day_msat += SWAP_DAY_MSAT;
     }
-    desk.set_policy(policy);
+    queue.set_policy(policy);
     let state = Some(directory.to_owned());
-    let mut keeper =
-        Keeper { desk, node, state, tell: Box::new(drop), graph_s: 0, last: Last::default() };
+    let mut keeper = Keeper {
+        desk: queue,
+        node,
+        state,
+        tell: Box::new(drop),
+        graph_s: 0,
+        last: Last::default(),
+    };
     keeper.end_open().await.map_err(broken)?;
     // The HTLCs that it has cancelled are still on their way back.
     turns(200).await;

@@ -195,10 +195,10 @@ impl ApprovalQueue {
 
         let Explanation { verdicts, grounds, requests, cycles_expected } = explanation;
         self.update(|book| release_cycles(book, &cycles_expected, now_s))?;
-        let picture = Picture { info: info.clone(), channels: verdicts, hanging, at_s: now_s };
+        let snapshot = Picture { info: info.clone(), channels: verdicts, hanging, at_s: now_s };
         decision.events =
-            self.update(|book| payback::take_events(book, &policy, &picture, &grounds))?;
-        self.publish(picture, decision.proposals.clone(), grounds, requests)?;
+            self.update(|book| payback::take_events(book, &policy, &snapshot, &grounds))?;
+        self.publish(snapshot, decision.proposals.clone(), grounds, requests)?;
         Ok(decision)
     }
 }

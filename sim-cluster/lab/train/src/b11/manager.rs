@@ -290,8 +290,8 @@ impl LiquidityManager {
     /// The paid bids of the last pass, and the costs of its sources.
     fn lone_offers(&self) -> LoneOffers {
         let mut channels = BTreeMap::new();
-        self.queue.picture(|picture| {
-            for (channel, _) in &picture.channels {
+        self.queue.picture(|snapshot| {
+            for (channel, _) in &snapshot.channels {
                 let id = ChannelId(channel.id);
                 let mut summary = ChannelSummary::new(id, channel.local_sat, channel.capacity_sat);
                 if let Some(offer) = self.offers.peers.get(&channel.peer.into()) {

@@ -1,5 +1,7 @@
 //! The shipped rule file on a node with scripted customers.
 
+#![allow(clippy::unwrap_used)]
+
 use super::*;
 use crate::demand::{channel_state, record_forward};
 use crate::rules::Options;

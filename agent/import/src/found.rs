@@ -239,6 +239,11 @@ impl Raw {
         self.values.iter().any(|value| value.contains(['$', '`']))
     }
 
+    /// The same for a path, in which `$HOME` is known.
+    pub(crate) fn is_open_path(&self) -> bool {
+        self.text().trim_start_matches("$HOME").trim_start_matches("${HOME}").contains(['$', '`'])
+    }
+
     /// A whole number, as operators write amounts.
     pub(crate) fn whole(&self) -> Option<u64> {
         debal_text::amount::sat(self.text()).ok()

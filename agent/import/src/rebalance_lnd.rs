@@ -15,6 +15,8 @@ const KEEPS_SAT: u64 = 1_000_000;
 /// It counts no higher fee rate as future income.
 const MAX_RATE_PPM: u64 = 2_000;
 
+const PLACES: [&str; 3] = ["lnddir", "network", "grpc"];
+
 const OPTIONS: [Known; 25] = [
     valued("lnddir", None),
     valued("network", None),
@@ -76,13 +78,15 @@ pub(crate) fn found(call: &Call, base: &Base) -> Option<Found> {
     found.place.lnddir = mounted(before, base);
     let settings = found.last_of(read(&OPTIONS, call.line, words), |name| name == "exclude");
     let has = |names: &[&str]| settings.iter().any(|raw| names.contains(&raw.name.as_str()));
-    // Without a channel it only lists, or it is an alias that others call.
-    let pays = has(&["from", "to"]) && !has(&["list-candidates", "compact", "help"]);
+    // Without a channel it only lists, but a value that the script computes may name one.
+    let may_name_channel = |raw: &Raw| raw.is_open() && !PLACES.contains(&raw.name.as_str());
+    let names_channel = has(&["from", "to"]) || settings.iter().any(may_name_channel);
+    let pays = names_channel && !has(&["list-candidates", "compact", "help"]);
     let mut order = Order { when: call.when.clone(), ..Order::default() };
     let mut given = Given::default();
     for raw in &settings {
         match raw.name.as_str() {
-            "lnddir" | "network" | "grpc" => place(&mut found, raw, base),
+            name if PLACES.contains(&name) => place(&mut found, raw, base),
             _ if !pays => found.instead(raw, "this call makes no payment"),
             "from" | "to" | "exclude" => channel(&mut found, (&mut order, &mut given), raw),
             _ => one(&mut found, (&mut order, &mut given), raw),
@@ -112,6 +116,9 @@ pub(crate) fn mounted(words: &[String], base: &Base) -> Option<std::path::PathBu
 }
 
 fn place(found: &mut Found, raw: &Raw, base: &Base) {
+    if raw.is_open_path() {
+        return found.wrong(raw, "it in [lightning]");
+    }
     match raw.name.as_str() {
         "lnddir" => found.place.lnddir = Some(base.path(raw.text())),
         "network" => found.place.network = Some(raw.text().to_owned()),

@@ -126,7 +126,7 @@ pub(crate) fn called(call: &Call, base: &Base) -> Option<Found> {
             ),
         }
     }
-    if settings.is_empty() && found.settings.is_empty() {
+    if settings.is_empty() && strays.is_empty() && found.settings.is_empty() {
         return Some(found);
     }
     strays.iter().for_each(|raw| found.stray(raw));
@@ -147,7 +147,8 @@ fn translate(mut found: Found, mut order: Order, settings: &[Raw], base: &Base) 
     // To regolancer, zero means that a setting is absent.
     let is_set = |raw: &&Raw| is_list(&plain(&raw.name)) || millionths(raw.text()) != Some(0);
     let value = |name: &str| settings.iter().filter(is_set).find(|raw| plain(&raw.name) == name);
-    let directory = value("macaroon-dir").map(|raw| base.path(raw.text()));
+    let directory = value("macaroon-dir").filter(|raw| !raw.is_open_path());
+    let directory = directory.map(|raw| base.path(raw.text()));
     let file = value("macaroon-filename").map_or("admin.macaroon", Raw::text);
     found.place.macaroon_path = directory.map(|directory| directory.join(file));
     let (fixed, repeats) = (value("fee-limit-ppm"), value("allow-rapid-rebalance"));
@@ -197,6 +198,9 @@ fn translate(mut found: Found, mut order: Order, settings: &[Raw], base: &Base) 
 }
 
 fn place(found: &mut Found, raw: &Raw, name: &str, base: &Base) {
+    if raw.is_open_path() {
+        return found.wrong(raw, "it in [lightning]");
+    }
     match name {
         "connect" => {
             found.place.grpc = Some(raw.text().to_owned());

@@ -70,9 +70,12 @@ pub(crate) fn exceptions(items: &[Value]) -> Option<Found> {
 pub(crate) fn called(call: &Call, base: &Base) -> Option<Found> {
     let at = call.words.iter().position(|word| word.starts_with("sling-"))?;
     let cli = |word: &String| word.rsplit('/').next().is_some_and(|file| file == "lightning-cli");
-    // An alias or a variable may stand for `lightning-cli`; an exclusion must not get lost by that.
-    let excludes = at > 0 && call.words.get(at)?.starts_with("sling-except-");
-    let first = call.words.iter().take(at).position(cli).or(excludes.then_some(0))?;
+    // An alias or a variable that is defined elsewhere may stand for `lightning-cli`.
+    let program = call.words.first().filter(|_| at > 0)?;
+    let excludes = call.words.get(at)?.starts_with("sling-except-");
+    let is_job = matches!(call.words.get(at)?.as_str(), "sling-job" | "sling-once")
+        && !matches!(program.as_str(), "echo" | "printf" | "logger" | "grep");
+    let first = call.words.iter().take(at).position(cli).or((excludes || is_job).then_some(0))?;
     let (before, words) = call.words.split_at_checked(at)?;
     let (command, words) = words.split_first()?;
     let mut found = Found::of(NAME);

@@ -61,6 +61,38 @@ fn narrow(text: &str, directory: &Path) {
 }
 
 #[test]
+fn options_that_a_script_computes_hold_the_command() {
+    for script in [
+        "target=$(emptiest --as-option)\nrebalance.py --amount 250000 $target",
+        "r() { rebalance.py --fee-ppm-limit 300 \"$@\"; }",
+        "list | xargs rebalance.py --amount 250000",
+        "rebalance.py --lnddir $LND --to 800000x4x0 --amount 250000",
+        "regolancer `cat options`",
+    ] {
+        let imported = imported(&[script]);
+        let [command] = commands(&imported)[..] else { panic!("{script}: {imported}") };
+        assert!(command.contains("REVIEW_FIRST"), "{script}: {command}");
+        assert!(!imported.to_string().contains("makes no payment"), "{script}");
+    }
+}
+
+#[test]
+fn a_call_is_the_same_however_the_script_starts_it() {
+    let options = "--to 800000x4x0 --amount 250000 --fee-ppm-limit 300";
+    let plain = imported(&[&format!("rebalance.py {options}")]);
+    for script in [
+        format!("OPTIONS=\"{options}\"\nrebalance.py $OPTIONS"),
+        format!("R=\"python3 /opt/rebalance.py\"\n$R {options}"),
+        format!("R=$(which rebalance.py)\n$R {options}"),
+        format!("output=$(rebalance.py {options})"),
+        format!("bash -c 'cd /opt && ./rebalance.py {options}'"),
+        format!("alias r=/opt/rebalance.py\nr {options}"),
+    ] {
+        assert_eq!(commands(&imported(&[&script])), commands(&plain), "{script}");
+    }
+}
+
+#[test]
 fn one_file_in_any_encoding_says_the_same() {
     let directory = tempfile::tempdir().unwrap();
     let utf16 = |text: &str| -> Vec<u8> {

@@ -3,14 +3,17 @@
 //! Assignments and `for` loops over given words are followed. What only a run would tell (`$1`, the
 //! output of a program) stays as it is written, so that whoever reads it sees that it is open.
 
+mod tokens;
+
 use debal_text::TextError;
 use std::collections::BTreeMap;
+use tokens::{PLAIN, Reader, Token, Word, split_fields, substitutions};
 
 /// A line may unroll into this many calls, and a call into this many words.
 const MOST_CALLS: usize = 2_000;
 /// Calls of a whole script.
 const MOST_IN_ALL: usize = 20_000;
-/// Variables inside variables are followed so deep.
+/// Variables inside variables, and scripts inside scripts, are followed so deep.
 const DEEP: usize = 8;
 /// And only in words up to this length, bytes.
 const LONG: usize = 16 << 10;
@@ -44,180 +47,33 @@ impl Call {
             let before = at.checked_sub(1).and_then(|before| self.words.get(before));
             in_container(at) && before.is_some_and(|word| CONTAINER_OPTIONS.contains(&&**word))
         };
+        let names_program = |word: &String| {
+            // As in `$(which regolancer)`.
+            let looked_up = substitutions(word).filter_map(|script| {
+                let lookups = ["which ", "command -v ", "realpath "];
+                lookups.iter().find_map(|lookup| script.strip_prefix(lookup))
+            });
+            is_program(word) || looked_up.map(str::to_owned).any(|name| is_program(&name))
+        };
         let mut words = self.words.iter().enumerate();
-        words.find(|(at, word)| is_program(word) && !is_value(*at)).map(|(at, _)| at + 1)
-    }
-}
-
-/// A word with what may still be in it.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct Word {
-    /// `$` that counts is kept; one in single quotes becomes [`PLAIN`].
-    text: String,
-    /// The words of `NAME=(...)`.
-    list: Option<Vec<Word>>,
-    /// It had quotes, so it counts even if it is empty.
-    quoted: bool,
-}
-
-/// Stands for a `$` that is only a letter.
-const PLAIN: char = '\u{e000}';
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum Token {
-    Word(Word),
-    /// The end of a call: `;`, `&&`, `|`, a line's end ...
-    End {
-        line: bool,
-    },
-}
-
-struct Reader<'a> {
-    rest: std::iter::Peekable<std::str::Chars<'a>>,
-    line: usize,
-}
-
-impl Reader<'_> {
-    fn next(&mut self) -> Option<char> {
-        let letter = self.rest.next();
-        self.line += usize::from(letter == Some('\n'));
-        letter
+        words.find(|(at, word)| names_program(word) && !is_value(*at)).map(|(at, _)| at + 1)
     }
 
-    fn skip_comment(&mut self) {
-        while self.rest.peek().is_some_and(|letter| *letter != '\n') {
-            self.next();
-        }
+    fn runs(&self, programs: &[&str]) -> bool {
+        let mut names = self.words.iter().filter_map(|word| word.rsplit('/').next());
+        names.any(|name| programs.contains(&name))
     }
 
-    /// The next token and the line it began on.
-    fn token(&mut self) -> Option<(usize, Token)> {
-        loop {
-            let (line, letter) = (self.line, *self.rest.peek()?);
-            match letter {
-                '\n' => {
-                    self.next();
-                    return Some((line, Token::End { line: true }));
-                }
-                '#' => self.skip_comment(),
-                ';' | '&' | '|' | '(' | ')' => {
-                    self.next();
-                    return Some((line, Token::End { line: false }));
-                }
-                '<' | '>' => {
-                    // Where output goes says nothing about the call.
-                    while self.rest.next_if(|c| matches!(c, '<' | '>' | '&' | ' ')).is_some() {}
-                    self.word();
-                }
-                space if space.is_whitespace() => {
-                    self.next();
-                }
-                // `2>&1`: the number belongs to the arrow.
-                digit if digit.is_ascii_digit() && self.redirects() => {
-                    self.next();
-                }
-                _ => {
-                    let word = self.word();
-                    // A line that goes on below leaves nothing behind.
-                    if word.quoted || word.list.is_some() || !word.text.is_empty() {
-                        return Some((line, Token::Word(word)));
-                    }
-                }
-            }
-        }
-    }
-
-    fn word(&mut self) -> Word {
-        let mut word = Word::default();
-        while let Some(letter) = self.rest.peek().copied() {
-            match letter {
-                '\'' => {
-                    self.next();
-                    word.quoted = true;
-                    while let Some(inside) = self.next().filter(|c| *c != '\'') {
-                        word.text.push(if inside == '$' { PLAIN } else { inside });
-                    }
-                }
-                '"' => {
-                    self.next();
-                    word.quoted = true;
-                    while let Some(inside) = self.next().filter(|c| *c != '"') {
-                        match inside {
-                            '\\' => word.text.extend(self.next().filter(|c| *c != '\n')),
-                            '$' => self.dollar(&mut word.text),
-                            other => word.text.push(other),
-                        }
-                    }
-                }
-                '\\' => {
-                    self.next();
-                    word.text.extend(self.next().filter(|c| *c != '\n'));
-                }
-                '$' => {
-                    self.next();
-                    self.dollar(&mut word.text);
-                }
-                '(' if word.text.ends_with('=') => {
-                    self.next();
-                    word.list = Some(self.list());
-                    return word;
-                }
-                '\n' | ';' | '&' | '|' | '(' | ')' | '<' | '>' => break,
-                space if space.is_whitespace() => break,
-                other => {
-                    self.next();
-                    word.text.push(other);
-                }
-            }
-        }
-        word
-    }
-
-    fn redirects(&self) -> bool {
-        let mut ahead = self.rest.clone();
-        ahead.next();
-        matches!(ahead.next(), Some('<' | '>'))
-    }
-
-    /// `$(...)` is one piece, whatever stands in it.
-    fn dollar(&mut self, text: &mut String) {
-        text.push('$');
-        if self.rest.peek() != Some(&'(') {
-            return;
-        }
-        let mut depth = 0_u32;
-        while let Some(letter) = self.next() {
-            text.push(letter);
-            match letter {
-                '(' => depth += 1,
-                ')' if depth <= 1 => return,
-                ')' => depth -= 1,
-                _ => {}
-            }
-        }
-    }
-
-    /// The words up to the closing parenthesis.
-    fn list(&mut self) -> Vec<Word> {
-        let mut words = Vec::new();
-        while let Some(letter) = self.rest.peek().copied() {
-            match letter {
-                ')' => {
-                    self.next();
-                    break;
-                }
-                '#' => self.skip_comment(),
-                space if space.is_whitespace() => {
-                    self.next();
-                }
-                // What ends a call ends no list; it is no word either.
-                ';' | '&' | '|' | '(' | '<' | '>' => {
-                    self.next();
-                }
-                _ => words.push(self.word()),
-            }
-        }
-        words
+    /// The words that another shell runs, as in `sh -c '...'`.
+    fn quoted_scripts(&self) -> Vec<String> {
+        let takes_script = self.runs(&["eval", "ssh", "watch"]);
+        let script = |pair: &[String]| {
+            let [option, word] = pair else { return None };
+            let is_command = matches!(option.as_str(), "-c" | "-lc" | "-ec" | "-ic" | "--command");
+            ((takes_script || is_command) && word.contains(char::is_whitespace))
+                .then(|| word.clone())
+        };
+        self.words.windows(2).filter_map(script).collect()
     }
 }
 
@@ -271,6 +127,12 @@ fn filled(text: &str, known: &Variables, depth: usize) -> Vec<String> {
     filled_in.take(MOST_CALLS + 1).collect()
 }
 
+/// The words that the shell makes of one.
+fn expanded(word: &Word, known: &Variables) -> Vec<String> {
+    let texts = filled(&word.text, known, 0);
+    if word.quoted { texts } else { texts.iter().flat_map(|text| split_fields(text)).collect() }
+}
+
 /// The first loop variable that a call uses.
 fn looped(words: &[Word], known: &Variables) -> Option<String> {
     let loops: Variables = known
@@ -292,7 +154,7 @@ fn calls_of(line: usize, when: Option<&String>, words: &[Word], known: &Variable
         });
         return each.take(MOST_CALLS + 1).collect();
     }
-    let words = words.iter().flat_map(|word| filled(&word.text, known, 0)).collect();
+    let words = words.iter().flat_map(|word| expanded(word, known)).take(MOST_CALLS + 1).collect();
     vec![Call { line, when: when.cloned(), words, conditional: false }]
 }
 
@@ -341,7 +203,9 @@ fn assigned(words: &[Word], known: &mut Variables, conditional: bool) -> bool {
             continue;
         }
         let values = match list {
-            Some(list) => list.iter().flat_map(|word| filled(&word.text, known, 0)).collect(),
+            Some(list) => {
+                list.iter().flat_map(|word| expanded(word, known)).take(MOST_CALLS + 1).collect()
+            }
             None => filled(value, known, 0),
         };
         known.insert(name.to_owned(), Value::All(values));
@@ -401,52 +265,113 @@ fn too_many(line: usize) -> TextError {
 /// # Errors
 /// The script has too many calls.
 pub(crate) fn calls(text: &str) -> Result<Vec<Call>, TextError> {
-    let mut reader = Reader { rest: text.chars().peekable(), line: 1 };
-    let (mut known, mut found) = (Variables::new(), Vec::new());
-    let (mut words, mut begins, mut when): (Vec<Word>, usize, Option<String>) =
-        (Vec::new(), 1, None);
-    let (mut fresh, mut conditions) = (true, Conditions::default());
-    loop {
-        let token = reader.token();
-        if let Some((line, Token::Word(word))) = token {
-            begins = if words.is_empty() { line } else { begins };
-            words.push(word);
-            continue;
+    let mut script = Script::default();
+    script.read(text, &Context::default())?;
+    Ok(script.calls)
+}
+
+/// The place of a call, which the scripts inside it inherit.
+#[derive(Clone, Default)]
+struct Context {
+    line: usize,
+    when: Option<String>,
+    conditional: bool,
+    /// The number of scripts around this one.
+    depth: usize,
+}
+
+#[derive(Default)]
+struct Script {
+    variables: Variables,
+    aliases: BTreeMap<String, Vec<String>>,
+    calls: Vec<Call>,
+}
+
+impl Script {
+    fn read(&mut self, text: &str, outer: &Context) -> Result<(), TextError> {
+        if outer.depth > DEEP {
+            let problem = format!("scripts are nested more than {DEEP} deep");
+            return Err(TextError::at(outer.line, problem, "import the inner script by itself"));
         }
-        let mut call = std::mem::take(&mut words);
-        if fresh && let Some((times, taken)) = cron(&call) {
-            when = Some(times);
-            call.drain(..taken);
+        let mut reader = Reader::new(text);
+        let mut conditions = Conditions::default();
+        let mut context = outer.clone();
+        let mut words = Vec::new();
+        let mut at_line_start = true;
+        loop {
+            let token = reader.token();
+            if let Some((line, Token::Word(word))) = token {
+                if words.is_empty() && outer.depth == 0 {
+                    context.line = line;
+                }
+                words.push(word);
+                continue;
+            }
+            let mut call = std::mem::take(&mut words);
+            if at_line_start && let Some((times, taken)) = cron(&call) {
+                context.when = Some(times);
+                call.drain(..taken);
+            }
+            let in_branch = conditions.enter(&mut call);
+            context.conditional = outer.conditional || in_branch || conditions.may_have_left;
+            self.run(&call, &context, in_branch)?;
+            let Some((_, Token::End { line: ends_line })) = token else { return Ok(()) };
+            at_line_start = ends_line || (at_line_start && call.is_empty());
+            if ends_line {
+                context.when.clone_from(&outer.when);
+            }
+            // A line that ends in `&&` goes on below.
+            conditions.on_line &= !ends_line || call.is_empty();
         }
-        let conditional = conditions.enter(&mut call);
-        let text = |at: usize| call.get(at).map_or("", |word| word.text.as_str());
+    }
+
+    fn run(&mut self, words: &[Word], context: &Context, in_branch: bool) -> Result<(), TextError> {
+        let inner = Context { depth: context.depth + 1, ..context.clone() };
+        for script in words.iter().flat_map(|word| substitutions(&word.text)) {
+            self.read(script, &inner)?;
+        }
+        let text = |at: usize| words.get(at).map_or("", |word| word.text.as_str());
+        // An inner script's variables do not outlive it, so their values are not kept either.
+        let is_uncertain = in_branch || context.depth > 0;
         if text(0) == "for" && text(2) == "in" {
-            let each = call.iter().skip(3).flat_map(|word| filled(&word.text, &known, 0)).collect();
-            known.insert(text(1).to_owned(), Value::Each(each));
+            let values = words.iter().skip(3).flat_map(|word| expanded(word, &self.variables));
+            let values = Value::Each(values.take(MOST_CALLS + 1).collect());
+            self.variables.insert(text(1).to_owned(), values);
         } else if text(0) == "alias" {
-            // What an alias starts is a call of its own.
-            let started = call.iter().filter_map(|word| word.text.split_once('='));
-            for (_, text) in started {
-                found.extend(calls(text)?.into_iter().map(|call| Call { line: begins, ..call }));
+            for (name, script) in words.iter().filter_map(|word| word.text.split_once('=')) {
+                // The alias may be used only in a terminal, so it counts as a call of its own.
+                let before = self.calls.len();
+                self.read(script, &Context { conditional: false, ..inner.clone() })?;
+                if let Some(last) = self.calls.get(before..).and_then(<[Call]>::last) {
+                    self.aliases.insert(name.to_owned(), last.words.clone());
+                }
             }
-        } else if !call.is_empty() && !assigned(&call, &mut known, conditional) {
-            let each = calls_of(begins, when.as_ref(), &call, &known);
-            let long = each.iter().any(|call| call.words.len() > MOST_CALLS);
-            if long || each.len() > MOST_CALLS || found.len() > MOST_IN_ALL {
-                return Err(too_many(begins));
+        } else if !words.is_empty() && !assigned(words, &mut self.variables, is_uncertain) {
+            let calls = calls_of(context.line, context.when.as_ref(), words, &self.variables);
+            if calls.len() > MOST_CALLS {
+                return Err(too_many(context.line));
             }
-            let conditional = conditional || conditions.may_have_left;
-            found.extend(each.into_iter().map(|call| Call { conditional, ..call }));
+            for call in calls {
+                self.add(Call { conditional: context.conditional, ..call }, &inner)?;
+            }
         }
-        match token {
-            Some((_, Token::End { line })) => {
-                fresh = line || (fresh && call.is_empty());
-                when = when.filter(|_| !line);
-                // A line that ends in `&&` goes on below.
-                conditions.on_line &= !line || call.is_empty();
-            }
-            _ => return Ok(found),
+        Ok(())
+    }
+
+    fn add(&mut self, mut call: Call, inner: &Context) -> Result<(), TextError> {
+        let alias = call.words.first().and_then(|name| self.aliases.get(name));
+        if let Some(words) = alias.filter(|_| call.words.len() > 1) {
+            call.words.splice(..1, words.iter().cloned());
         }
+        if call.runs(&["xargs", "parallel"]) {
+            call.words.push("$(arguments from standard input)".to_owned());
+        }
+        if call.words.len() > MOST_CALLS || self.calls.len() > MOST_IN_ALL {
+            return Err(too_many(call.line));
+        }
+        let scripts = call.quoted_scripts();
+        self.calls.push(call);
+        scripts.iter().try_for_each(|script| self.read(script, inner))
     }
 }
 
@@ -480,8 +405,31 @@ mod tests {
 
     #[test]
     fn what_only_a_run_would_tell_stays_as_it_is_written() {
-        assert_eq!(lines("r -t $1 -a $(cat a b)"), ["r -t $1 -a $(cat a b)"]);
+        assert_eq!(lines("r -t $1 -a $(cat a b)"), ["cat a b", "r -t $1 -a $(cat a b)"]);
         assert_eq!(lines("r 'a b' \"c d\" e\\ f"), ["r a b c d e f"]);
+    }
+
+    #[test]
+    fn an_unquoted_variable_is_split_into_words_and_a_substitution_is_not() {
+        let last = |text: &str| calls(text).unwrap().pop().unwrap().words;
+        assert_eq!(last("A='-t 1'\nE=\nr $A $E \"$A\""), ["r", "-t", "1", "-t 1"]);
+        assert_eq!(last("A=$(x -l)\nr $A `y -l`"), ["r", "$(x -l)", "`y -l`"]);
+        assert_eq!(lines("L='1 2'\nfor c in $L; do r $c; done"), ["r 1", "r 2", "done"]);
+    }
+
+    #[test]
+    fn calls_inside_other_calls_are_found() {
+        for text in [
+            "A=1\nout=$(r -t $A)",
+            "echo `r -t 1`",
+            "@daily su lnd -c 'cd x && r -t 1'",
+            "ssh node \"r -t 1\"",
+            "alias q='r -t'\nq 1",
+        ] {
+            assert!(lines(text).contains(&"r -t 1".to_owned()), "{text}");
+        }
+        assert_eq!(lines("echo 'r -t 1' '$(r -t 1)'").len(), 1);
+        assert!(calls(&"$(".repeat(100)).unwrap_err().problem.contains("nested"));
     }
 
     #[test]

@@ -1,13 +1,10 @@
 //! `debal init`: a new data directory, and with `--lnddir` the connection to that lnd.
 
 use super::{DATA_DIR, Failure, Shown};
-use crate::doctor::lnd_option;
+use crate::config::LndConf;
 use crate::init;
 use serde_json::json;
 use std::path::{Path, PathBuf};
-
-const NETWORKS: [&str; 6] = ["mainnet", "testnet", "testnet4", "signet", "regtest", "simnet"];
-const CONF_MAX_BYTES: u64 = 1 << 20;
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
@@ -74,28 +71,58 @@ fn lnd_settings(directory: &Path) -> Result<Vec<Setting>, Failure> {
     let directory = std::path::absolute(debal_access::expand_home(directory));
     let directory = directory.map_err(|error| invalid(&error))?;
     std::fs::read_dir(&directory).map_err(|error| invalid(&error))?;
-    let conf = debal_text::read(&directory.join("lnd.conf"), CONF_MAX_BYTES).unwrap_or_default();
-    let option = |name: &str| lnd_option(&conf, name);
-    if option("tlscertpath").is_none() && !directory.join("tls.cert").exists() {
+    let in_conf = |error| invalid(&format!("lnd.conf: {error}"));
+    let conf = LndConf::in_directory(&directory).map_err(in_conf)?;
+    // If lnd runs in a container, the paths in lnd.conf do not exist here, and the defaults may.
+    let default_cert = directory.join("tls.cert");
+    let named_cert = conf.path("tlscertpath", &directory);
+    let cert = named_cert.unwrap_or_else(|| conf.lnd_directory(&directory).join("tls.cert"));
+    let cert =
+        if may_exist(&cert) || !may_exist(&default_cert) { cert } else { default_cert.clone() };
+    if cert == default_cert && !may_exist(&cert) {
         return Err(invalid(&"it has no tls.cert; is it lnd's directory, and has lnd run?"));
     }
-    let is_configured = |network: &&str| {
-        option(&format!("bitcoin.{network}")).is_some_and(|value| !matches!(value, "0" | "false"))
-    };
-    let has_run = |network: &&str| directory.join("data/chain/bitcoin").join(network).exists();
-    let network = NETWORKS.into_iter().find(is_configured).or(NETWORKS.into_iter().find(has_run));
+    let network = conf.network(&directory).map_err(in_conf)?;
+    let macaroon = conf.moved_admin_macaroon(&directory, network.unwrap_or("mainnet"));
+    let has_default_layout = directory.join("data/chain/bitcoin").exists();
+    let macaroon = macaroon.filter(|path| may_exist(path) || !has_default_layout);
+    let text = |path: &Path| path.display().to_string();
     let values = [
-        ("lnddir", Some(directory.display().to_string())),
+        ("lnddir", Some(text(&directory))),
         ("network", network.map(str::to_owned)),
-        ("grpc", option("rpclisten").and_then(dial_address)),
-        ("cert_path", option("tlscertpath").map(str::to_owned)),
+        ("grpc", grpc_address(&conf).map_err(|reason| invalid(&reason))?),
+        ("cert_path", (cert != default_cert).then(|| text(&cert))),
+        ("macaroon_path", macaroon.as_deref().map(text)),
     ];
     let setting = |(key, value): (_, Option<_>)| Some(Setting { key, value: value? });
     Ok(values.into_iter().filter_map(setting).collect())
 }
 
+/// Also true if the user has no permission to look.
+fn may_exist(path: &Path) -> bool {
+    path.try_exists().unwrap_or(true)
+}
+
+/// The best of lnd's gRPC listeners, or `None` for its default.
+fn grpc_address(conf: &LndConf) -> Result<Option<String>, &'static str> {
+    let addresses = conf.list("rpclisten").filter_map(dial_address);
+    // lnd's certificate always names the loopback addresses.
+    let is_loopback = |address: &String| {
+        ["localhost", "127.0.0.1", "[::1]"].iter().any(|host| address.starts_with(host))
+    };
+    match addresses.min_by_key(|address| !is_loopback(address)) {
+        None if conf.text("rpclisten").is_some() => {
+            Err("lnd listens only on a Unix socket; add rpclisten=localhost:10009 to lnd.conf")
+        }
+        address => Ok(address),
+    }
+}
+
 /// The address at which a client reaches a TCP listener of lnd on this machine.
 fn dial_address(listen: &str) -> Option<String> {
+    let without_scheme = |scheme| listen.strip_prefix(scheme);
+    let listen =
+        ["tcp://", "tcp4://", "tcp6://"].into_iter().find_map(without_scheme).unwrap_or(listen);
     if listen.parse::<u16>().is_ok() {
         return Some(format!("localhost:{listen}"));
     }
@@ -103,7 +130,7 @@ fn dial_address(listen: &str) -> Option<String> {
     match any_host.or(listen.strip_prefix(':').filter(|port| !port.contains(':')).and(Some(listen)))
     {
         Some(port) => Some(format!("localhost{port}")),
-        None => (!listen.contains('/')).then(|| listen.to_owned()),
+        None => (!listen.is_empty() && !listen.contains('/')).then(|| listen.to_owned()),
     }
 }
 
@@ -127,6 +154,7 @@ fn with_node(config: &str, settings: &[Setting]) -> String {
 mod tests {
     use super::*;
     use crate::config::{AgentConfig, NodeAccess, Sources};
+    use std::collections::BTreeMap;
 
     #[test]
     fn the_written_configuration_has_the_network_and_address_of_lnd() {
@@ -145,6 +173,43 @@ mod tests {
             let NodeAccess::Lnd(node) = config.lightning.unwrap().node else { panic!() };
             assert_eq!(node.directory, Some(lnd));
             assert_eq!((&*node.network, node.grpc.as_deref()), ("signet", Some("localhost:7")));
+        }
+    }
+
+    fn settings_of(directory: &Path, conf: &str) -> Option<BTreeMap<&'static str, String>> {
+        std::fs::write(directory.join("tls.cert"), "").unwrap();
+        std::fs::write(directory.join("lnd.conf"), conf).unwrap();
+        let settings = lnd_settings(directory).ok()?;
+        Some(settings.into_iter().map(|setting| (setting.key, setting.value)).collect())
+    }
+
+    #[test]
+    fn the_macaroon_and_the_network_are_found_in_another_data_directory() {
+        let lnd = tempfile::tempdir().unwrap();
+        let macaroon = lnd.path().join("chain/bitcoin/regtest/admin.macaroon");
+        std::fs::create_dir_all(macaroon.parent().unwrap()).unwrap();
+        let conf = format!("datadir={}\nbitcoin.mainnet=FALSE", lnd.path().display());
+        let settings = settings_of(lnd.path(), &conf).unwrap();
+        assert_eq!(settings["network"], "regtest");
+        assert_eq!(Path::new(&settings["macaroon_path"]), macaroon);
+    }
+
+    #[test]
+    fn paths_inside_a_container_give_way_to_the_files_that_exist() {
+        let lnd = tempfile::tempdir().unwrap();
+        std::fs::create_dir_all(lnd.path().join("data/chain/bitcoin/mainnet")).unwrap();
+        let conf = "tlscertpath=/container/tls.cert\ndatadir=/container/data\nbitcoin.mainnet=1";
+        let settings = settings_of(lnd.path(), conf).unwrap();
+        assert_eq!(settings.into_keys().collect::<Vec<_>>(), ["lnddir", "network"]);
+    }
+
+    #[test]
+    fn the_loopback_listener_is_preferred_and_a_file_that_cannot_be_used_is_refused() {
+        let lnd = tempfile::tempdir().unwrap();
+        let conf = "rpclisten=10.1.1.1:5\nrpclisten=tcp://127.0.0.1:6\nrpclisten=unix:///run/lnd";
+        assert_eq!(settings_of(lnd.path(), conf).unwrap()["grpc"], "127.0.0.1:6");
+        for conf in ["rpclisten=unix:///run/lnd", "bitcoin.mainnet=no", "bitcoin.regtest"] {
+            assert_eq!(settings_of(lnd.path(), conf), None, "{conf}");
         }
     }
 }

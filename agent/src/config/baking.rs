@@ -1,5 +1,6 @@
 //! `lightning.bake`: the macaroon that the agent bakes for itself, and the one that it bakes from.
 
+use super::lnd_conf::{LndConf, default_admin_macaroon};
 use super::reader::Reader;
 use debal_lnd::{Place, Prefer};
 use std::path::PathBuf;
@@ -36,8 +37,12 @@ impl Baking {
         // An lndconnect URI may belong to another node than the directory.
         let has_uri = place.grpc.iter().chain(&place.rest).any(|address| address.contains('?'));
         let usual = || debal_access::expand_home("~/.lnd".as_ref());
-        let chain = place.directory.clone().unwrap_or_else(usual).join("data/chain/bitcoin");
-        let admin = chain.join(&place.network).join("admin.macaroon");
+        let directory = place.directory.clone().unwrap_or_else(usual);
+        let conf = LndConf::in_directory(&directory).unwrap_or_default();
+        // In a container, the paths in lnd.conf are those of lnd's own container.
+        let moved = conf.moved_admin_macaroon(&directory, &place.network);
+        let moved = moved.filter(|path| path.is_file());
+        let admin = moved.unwrap_or_else(|| default_admin_macaroon(&directory, &place.network));
         if place.macaroon.is_some() || has_uri || !admin.is_file() {
             return place;
         }

@@ -1,10 +1,12 @@
 //! The checks of an lnd node: version, sync, macaroon and `lnd.conf`.
 
 use super::{Check, Doctor, Finding, Severity};
+use crate::config::LndConf;
 use crate::node::{self, Requirements, missing_lnd_methods};
 use debal_lnd::{Error, Grant, Macaroon, Place, Prefer, Version};
 use debal_settle::lnd::hold_expiry_delta;
 use debal_settle::permission::Task;
+use debal_text::TextError;
 use std::path::PathBuf;
 
 /// The releases that the tests on real nodes run on.
@@ -13,7 +15,6 @@ const TESTED: std::ops::Range<Version> = Version::new(0, 20, 0)..Version::new(0,
 const FORCE_CLOSE_AFTER: u32 = 2;
 /// With more than this, the last leg of a cycle (60 blocks) leaves no time for a safe claim.
 const HOLD_DELTA_MAX: u32 = 40;
-const CONF_MAX_BYTES: u64 = 1 << 20;
 
 pub(super) async fn examine(doctor: &Doctor, place: &Place) -> Vec<Finding> {
     let config = match place.config(Prefer::Grpc) {
@@ -111,40 +112,34 @@ fn conf_file(doctor: &Doctor, place: &Place, version: Version) -> Vec<Finding> {
     let usual = || place.directory.clone().unwrap_or_else(home).join("lnd.conf");
     let path = doctor.lnd_conf.clone().unwrap_or_else(usual);
     let shown = path.display();
-    match debal_text::read(&path, CONF_MAX_BYTES) {
-        Ok(text) => {
-            let mut findings = settings(doctor, &text, version);
+    match LndConf::read(&path).and_then(|conf| settings(doctor, &conf, version)) {
+        Ok(mut findings) => {
             if findings.is_empty() {
                 let text = format!("No unsafe settings in {shown} (lnd's flags are not checked)");
                 findings.push(Finding::ok(Check::Settings, text));
             }
             findings
         }
-        Err(error) => vec![Finding::new(
-            Check::Settings,
-            Severity::Skipped,
-            format!("lnd's settings were not checked: {shown}: {}", error.problem),
-            "Run `debal doctor --lnd-conf FILE` with a copy of lnd.conf",
-        )],
+        Err(error) => {
+            let line = error.line.map(|line| format!(":{line}")).unwrap_or_default();
+            vec![Finding::new(
+                Check::Settings,
+                Severity::Skipped,
+                format!("lnd's settings were not checked: {shown}{line}: {}", error.problem),
+                "Run `debal doctor --lnd-conf FILE` with a copy of lnd.conf",
+            )]
+        }
     }
 }
 
-/// The last value of an option. Option names are unique across the sections of `lnd.conf`.
-pub(crate) fn option<'a>(conf: &'a str, name: &str) -> Option<&'a str> {
-    conf.lines().rev().find_map(|line| {
-        let (key, value) = line.split_once('=')?;
-        key.trim().eq_ignore_ascii_case(name).then(|| value.trim().trim_matches('"'))
-    })
-}
-
-fn settings(doctor: &Doctor, conf: &str, version: Version) -> Vec<Finding> {
+fn settings(doctor: &Doctor, conf: &LndConf, version: Version) -> Result<Vec<Finding>, TextError> {
     let mut findings = Vec::new();
     let mut found = |severity, text: String, fix: &str| {
         findings.push(Finding::new(Check::Settings, severity, text, fix));
     };
     let default = hold_expiry_delta(version);
     let remove = "Remove invoices.holdexpirydelta from lnd.conf and restart lnd";
-    match option(conf, "invoices.holdexpirydelta").and_then(|value| value.parse::<u32>().ok()) {
+    match conf.number("invoices.holdexpirydelta")? {
         Some(delta) if delta > default => {
             let text = format!(
                 "invoices.holdexpirydelta={delta}: lnd fails a held HTLC back {} blocks earlier \
@@ -166,7 +161,7 @@ fn settings(doctor: &Doctor, conf: &str, version: Version) -> Vec<Finding> {
         }
         _ => {}
     }
-    if option(conf, "no-macaroons").is_some_and(|value| !matches!(value, "0" | "false" | "False")) {
+    if conf.switch("no-macaroons")? {
         let text = "no-macaroons: anyone who can reach lnd's RPC port can spend its funds";
         found(
             Severity::Error,
@@ -174,7 +169,7 @@ fn settings(doctor: &Doctor, conf: &str, version: Version) -> Vec<Finding> {
             "Remove no-macaroons from lnd.conf and restart lnd",
         );
     }
-    if doctor.needs.swaps && option(conf, "bitcoin.node") == Some("neutrino") {
+    if doctor.needs.swaps && conf.text("bitcoin.node") == Some("neutrino") {
         let text = "bitcoin.node=neutrino: swaps are untested on a light client, which validates \
                     no blocks";
         found(
@@ -183,7 +178,7 @@ fn settings(doctor: &Doctor, conf: &str, version: Version) -> Vec<Finding> {
             "Use bitcoind or btcd, or set swaps.enabled = false",
         );
     }
-    findings
+    Ok(findings)
 }
 
 #[cfg(test)]
@@ -230,7 +225,8 @@ mod tests {
     #[test]
     fn unsafe_settings_are_judged_by_the_defaults_of_the_version() {
         let judge = |conf: &str, minor| -> Vec<Severity> {
-            let found = settings(&doctor(), conf, Version::new(0, minor, 0));
+            let conf = LndConf::parse(conf).unwrap();
+            let found = settings(&doctor(), &conf, Version::new(0, minor, 0)).unwrap();
             found.iter().map(|finding| finding.severity).collect()
         };
         let delta = |blocks| format!("[invoices]\r\ninvoices.holdexpirydelta = {blocks}\r\n");
@@ -238,8 +234,9 @@ mod tests {
         assert_eq!(judge(&delta(18), 20), [Severity::Warning]);
         assert_eq!(judge(&delta(12), 21), [Severity::Warning]);
         assert_eq!(judge(&delta(72), 21), [Severity::Error]);
+        assert_eq!(judge("lnd.invoices.holdexpirydelta=72", 21), [Severity::Error]);
         assert_eq!(
-            judge("; invoices.holdexpirydelta=72\n# no-macaroons=1\nno-macaroons=false", 21),
+            judge("; invoices.holdexpirydelta=72\n# no-macaroons=1\nno-macaroons=FALSE", 21),
             []
         );
         assert_eq!(

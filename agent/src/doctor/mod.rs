@@ -6,8 +6,6 @@
 mod cln;
 mod lnd;
 
-pub(crate) use lnd::option as lnd_option;
-
 use crate::config::{AgentConfig, LiquidityConfig, NodeAccess};
 use crate::node::Requirements;
 use crate::store::DataDir;

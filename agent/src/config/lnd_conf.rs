@@ -1,0 +1,215 @@
+//! lnd's configuration file, read by the rules of its parser, go-flags.
+//!
+//! litd's `lit.conf` has the same options, with the prefix `lnd.`.
+
+use debal_text::TextError;
+use std::path::{Path, PathBuf};
+
+const MAX_BYTES: u64 = 1 << 20;
+const NETWORKS: [&str; 6] = ["mainnet", "testnet", "testnet4", "signet", "regtest", "simnet"];
+/// go-flags also accepts the name of an option's Go field. Those that differ in more than case.
+const FIELD_NAMES: [(&str, &str); 4] = [
+    ("HoldExpiryDelta", "invoices.holdexpirydelta"),
+    ("NoMacaroons", "no-macaroons"),
+    ("AdminMacPath", "adminmacaroonpath"),
+    ("RawRPCListeners", "rpclisten"),
+];
+
+#[derive(Debug)]
+struct Entry {
+    line: usize,
+    /// In lower case. Names are unique across sections.
+    name: String,
+    value: String,
+}
+
+impl Entry {
+    fn invalid(&self, expected: &str) -> TextError {
+        let problem = format!("{} is not {expected}", self.name);
+        TextError::at(self.line, problem, "lnd allows no comment after a value")
+    }
+}
+
+/// The options of one file. Values never appear in errors, because some are passwords.
+#[derive(Debug, Default)]
+pub(crate) struct LndConf {
+    entries: Vec<Entry>,
+}
+
+impl LndConf {
+    pub(crate) fn read(path: &Path) -> Result<Self, TextError> {
+        Self::parse(&debal_text::read(path, MAX_BYTES)?)
+    }
+
+    /// The file in lnd's directory. lnd runs without one, so a missing file is an empty one.
+    pub(crate) fn in_directory(directory: &Path) -> Result<Self, TextError> {
+        let path = directory.join("lnd.conf");
+        if matches!(path.try_exists(), Ok(false)) { Ok(Self::default()) } else { Self::read(&path) }
+    }
+
+    pub(crate) fn parse(text: &str) -> Result<Self, TextError> {
+        let mut entries = Vec::new();
+        for (line, content) in (1..).zip(text.lines().map(str::trim)) {
+            if content.is_empty() || content.starts_with([';', '#', '[']) {
+                continue;
+            }
+            let is_name = |name: &str| {
+                name.starts_with(char::is_alphabetic) && !name.trim().contains(char::is_whitespace)
+            };
+            let Some((name, value)) = content.split_once('=').filter(|(name, _)| is_name(name))
+            else {
+                return Err(TextError::at(line, "expected name=value", "is this lnd.conf?"));
+            };
+            let name = name.trim();
+            let field = FIELD_NAMES.iter().find(|(field, _)| *field == name);
+            let name = field.map_or(name, |(_, option)| option).to_ascii_lowercase();
+            entries.push(Entry { line, name, value: value.trim().trim_matches('"').to_owned() });
+        }
+        Self { entries }.without_litd_options()
+    }
+
+    fn without_litd_options(mut self) -> Result<Self, TextError> {
+        let has_prefix = |prefix| self.entries.iter().any(|entry| entry.name.starts_with(prefix));
+        let mode = self.last("lnd-mode").map(|entry| entry.value.as_str());
+        let is_remote = match mode {
+            Some(mode) => mode != "integrated",
+            None => has_prefix("remote.lnd.") || has_prefix("uipassword") && !has_prefix("lnd."),
+        };
+        if is_remote {
+            let problem = "this litd connects to a separate lnd, whose options are not in the file";
+            return Err(TextError::whole(problem, "use that lnd's lnd.conf"));
+        }
+        if mode.is_some() || has_prefix("lnd.") {
+            self.entries.retain(|entry| entry.name.starts_with("lnd."));
+            for entry in &mut self.entries {
+                entry.name.drain(.."lnd.".len());
+            }
+        }
+        Ok(self)
+    }
+
+    fn last(&self, name: &str) -> Option<&Entry> {
+        self.entries.iter().rfind(|entry| entry.name == name)
+    }
+
+    /// The value in force. An empty one stands for the default.
+    pub(crate) fn text(&self, name: &str) -> Option<&str> {
+        self.last(name).map(|entry| entry.value.as_str()).filter(|value| !value.is_empty())
+    }
+
+    /// All values of an option that can be repeated.
+    pub(crate) fn list<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
+        let entries = self.entries.iter().filter(move |entry| entry.name == name);
+        entries.map(|entry| entry.value.as_str())
+    }
+
+    pub(crate) fn switch(&self, name: &str) -> Result<bool, TextError> {
+        let Some(entry) = self.last(name) else { return Ok(false) };
+        match entry.value.to_ascii_lowercase().as_str() {
+            "" | "1" | "t" | "true" => Ok(true),
+            "0" | "f" | "false" => Ok(false),
+            _ => Err(entry.invalid("true or false")),
+        }
+    }
+
+    pub(crate) fn number(&self, name: &str) -> Result<Option<u32>, TextError> {
+        let parse = |entry: &Entry| entry.value.parse().map_err(|_| entry.invalid("a number"));
+        self.last(name).map(parse).transpose()
+    }
+
+    /// A path, with `~` and `$HOME` expanded. lnd resolves a relative one from its working
+    /// directory, which is unknown here; `base` stands for it.
+    pub(crate) fn path(&self, name: &str, base: &Path) -> Option<PathBuf> {
+        let text = self.text(name)?;
+        let in_home = ["$HOME/", "${HOME}/"].iter().find_map(|home| text.strip_prefix(home));
+        let path = in_home.map_or(PathBuf::from(text), |rest| Path::new("~").join(rest));
+        Some(base.join(debal_access::expand_home(&path)))
+    }
+
+    /// The network that the file selects or, as lnd may have it from a flag, the one that has data.
+    pub(crate) fn network(&self, directory: &Path) -> Result<Option<&'static str>, TextError> {
+        for network in NETWORKS {
+            if self.switch(&format!("bitcoin.{network}"))? {
+                return Ok(Some(network));
+            }
+        }
+        let chain = self.chain_directory(directory);
+        let is_possible = |network: &&str| self.last(&format!("bitcoin.{network}")).is_none();
+        Ok(NETWORKS.into_iter().filter(is_possible).find(|network| chain.join(network).exists()))
+    }
+
+    /// The admin macaroon's file, if the options move it out of its default place.
+    pub(crate) fn moved_admin_macaroon(&self, directory: &Path, network: &str) -> Option<PathBuf> {
+        let in_data = || self.chain_directory(directory).join(network).join("admin.macaroon");
+        let path = self.path("adminmacaroonpath", directory).unwrap_or_else(in_data);
+        (path != default_admin_macaroon(directory, network)).then_some(path)
+    }
+
+    /// The file's own `lnddir`, which moves all default paths.
+    pub(crate) fn lnd_directory(&self, directory: &Path) -> PathBuf {
+        self.path("lnddir", directory).unwrap_or_else(|| directory.to_owned())
+    }
+
+    fn chain_directory(&self, directory: &Path) -> PathBuf {
+        let default = || self.lnd_directory(directory).join("data");
+        self.path("datadir", directory).unwrap_or_else(default).join("chain/bitcoin")
+    }
+}
+
+pub(crate) fn default_admin_macaroon(directory: &Path, network: &str) -> PathBuf {
+    directory.join("data/chain/bitcoin").join(network).join("admin.macaroon")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn delta(text: &str) -> Result<Option<u32>, TextError> {
+        LndConf::parse(text)?.number("invoices.holdexpirydelta")
+    }
+
+    #[test]
+    fn an_option_is_found_in_every_spelling_that_lnd_accepts() {
+        for text in [
+            "[invoices]\r\n invoices.holdexpirydelta = \"72\"\r\n",
+            "[invoices]\nHoldExpiryDelta=72",
+            "invoices.holdexpirydelta=1\ninvoices.holdexpirydelta=72",
+            "lnd-mode=integrated\n\nlnd.alias=me\nlnd.invoices.holdexpirydelta=72",
+            "uipassword=secret\nlnd.invoices.holdexpirydelta=72",
+        ] {
+            assert_eq!(delta(text).unwrap(), Some(72), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_file_that_does_not_hold_the_options_is_refused() {
+        for text in [
+            "lnd-mode=remote\nlnd.alias=me",
+            "uipassword=secret",
+            "remote.lnd.rpcserver=localhost:1",
+            "--invoices.holdexpirydelta=72",
+            "services:\n  lnd:",
+            "invoices.holdexpirydelta=72 ; blocks",
+        ] {
+            assert!(!delta(text).unwrap_err().to_string().contains("secret"), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_network_that_is_set_to_false_is_not_selected() {
+        for no in ["FALSE", "False", "false", "F", "f", "0"] {
+            let conf = LndConf::parse(&format!("bitcoin.mainnet={no}\nbitcoin.signet=T")).unwrap();
+            assert_eq!(conf.network(Path::new("")).unwrap(), Some("signet"));
+        }
+    }
+
+    #[test]
+    fn the_admin_macaroon_follows_the_options_that_move_it() {
+        let moved =
+            |text| LndConf::parse(text).unwrap().moved_admin_macaroon(Path::new("/lnd"), "signet");
+        assert_eq!(moved("datadir=/lnd/data"), None);
+        assert_eq!(moved("datadir=/d"), Some("/d/chain/bitcoin/signet/admin.macaroon".into()));
+        assert_eq!(moved("lnddir=/d"), Some("/d/data/chain/bitcoin/signet/admin.macaroon".into()));
+        assert_eq!(moved("datadir=/d\nadminmacaroonpath=/keys/a"), Some("/keys/a".into()));
+    }
+}

@@ -303,11 +303,22 @@ fn checked(knob: &Knob, text: &str) -> Option<Value> {
             (min..=max).contains(&number).then_some(Value::Whole(number))
         }
         Kind::Share { min_ppm, max_ppm } => {
-            let ppm = share_ppm(text)?;
+            let ppm = rounded_share_ppm(text)?;
             (min_ppm..=max_ppm).contains(&ppm).then_some(Value::Share(ppm))
         }
         _ => None,
     }
+}
+
+/// Scripts write a computed share with all the digits of a float.
+fn rounded_share_ppm(text: &str) -> Option<u32> {
+    let end = text.find('.').map_or(text.len(), |point| text.len().min(point + 7));
+    let (kept, excess) = text.split_at_checked(end)?;
+    if !excess.bytes().all(|byte| byte.is_ascii_digit()) {
+        return None;
+    }
+    let rounds_up = excess.bytes().next().is_some_and(|digit| digit >= b'5');
+    share_ppm(kept)?.checked_add(rounds_up.into())
 }
 
 /// A decimal with at most six places as millionths, without a float in between.

@@ -40,6 +40,14 @@ fn values_of_another_kind_or_range_are_refused_with_the_range() {
 }
 
 #[test]
+fn a_share_with_the_digits_of_a_float_is_rounded() {
+    for text in ["0.6499999999999999", "0.6500000000000001"] {
+        let (_, value) = from_words("policy.target", text, Place::Flag).unwrap();
+        assert_eq!(value, Value::Share(650_000));
+    }
+}
+
+#[test]
 fn files_are_read_in_whatever_an_editor_saves_them() {
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("debal.toml");

@@ -129,7 +129,7 @@ impl Assessment {
         self.set("members", "the group's next cycles can rebalance it".to_owned(), None);
     }
 
-    fn accept(&mut self, proposal: &Proposal, policy: &Policy) {
+    fn accept(&mut self, proposal: &Proposal, policy: &Policy, is_shared: bool) {
         let mode = policy.mode_of(proposal.quote.method);
         let automatic = mode != Mode::Observe && !policy.needs_approval(&proposal.quote);
         if proposal.quote.method == Method::Cycle && automatic {
@@ -140,7 +140,7 @@ impl Assessment {
             text += &format!("; it earns about {}", fee_text(proposal.gain_msat));
         }
         match mode {
-            Mode::Observe if policy.group_mode == Mode::Act => {
+            Mode::Observe if policy.group_mode == Mode::Act && is_shared => {
                 let text =
                     format!("still offered to the group's cycles; outside the group, {text}");
                 self.set(
@@ -337,6 +337,15 @@ impl<'a> Survey<'a> {
         (assessment, need)
     }
 
+    /// Whether a group may use the channel: all channels with its peer are public and shared.
+    fn is_shared(&self, channel: &Channel) -> bool {
+        let mut parallel = self.look.channels.iter().filter(|other| other.peer == channel.peer);
+        parallel.all(|other| {
+            let is_private = self.fee_channels.get(&other.id).is_some_and(|listed| listed.private);
+            !is_private && self.policy.settings.channel(other.id, &other.peer).share != Some(false)
+        })
+    }
+
     /// Chooses among the answers of all methods, and writes the result into the verdict.
     pub(crate) fn decide(
         &self,
@@ -352,7 +361,9 @@ impl<'a> Survey<'a> {
                 for proposal in &mut proposals {
                     proposal.why = self.justify(channel, &assessment.verdict, proposal);
                 }
-                proposals.iter().take(1).for_each(|first| assessment.accept(first, &self.policy));
+                if let Some(first) = proposals.first() {
+                    assessment.accept(first, &self.policy, self.is_shared(channel));
+                }
                 proposals
             }
             Err(mut reasons) => {

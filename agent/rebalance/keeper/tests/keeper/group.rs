@@ -203,3 +203,23 @@ async fn bids_stay_within_the_payback_limit_and_end_at_it() {
     assert_eq!(whole_msat(&member.offer_for(&cyd).unwrap().receive), 0);
     assert_eq!(super::why(&keeper, &world, "cyd").await["reason"], "payback_peer");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_channel_that_is_not_shared_is_not_reported_as_offered() {
+    let world = World::new(&[("cyd", 100_000)]);
+    let directory = tempfile::tempdir().unwrap();
+    let (mut keeper, _) = keeper(&world, terms(Mode::Observe), directory.path());
+    let mut member = Member::new(&world).await;
+    member.terms.has_partners = false;
+    let mut policy = Policy::clone(&keeper.desk.policy());
+    policy.group_mode = Mode::Act;
+    for share in [true, false] {
+        let mut settings = ChannelSettings::default();
+        settings.share = Some(share);
+        policy.settings.insert_channel(world.with("cyd").await.id, settings);
+        keeper.desk.set_policy(policy.clone());
+        member.pass(&mut keeper, false).await;
+        let why = super::why(&keeper, &world, "cyd").await.to_string();
+        assert_eq!(why.contains("still offered"), share, "{why}");
+    }
+}

@@ -7,7 +7,7 @@ mod chrome;
 use crate::common::free_address;
 use crate::harness::{FREE_CYCLES, Harness};
 use crate::proxy::Proxy;
-use crate::tutorial::used_ring;
+use crate::tutorial::{pay_through_node_0, used_ring};
 use chrome::{Browser, Page};
 use debal_test_support::needs;
 use serde_json::{Value, json};
@@ -154,6 +154,8 @@ fn approve_and_set_a_fee(operator: &mut Operator, harness: &Harness) {
         harness.lncli(0, &["listpayments"])["payments"][0]["status"] == "SUCCEEDED"
     });
     operator.sees("#now", "for rebalances");
+    // Customers buy the new balance, so the group will have a need to serve.
+    pay_through_node_0(harness, 5);
     operator.click("#earners a");
     operator.sees("#channel .charts", "Fee rate, ppm");
     operator.click("#channel .buttons :nth-child(3)");

@@ -127,13 +127,13 @@ fn a_quiet_channel_is_sold_only_at_its_least_ask_and_a_refill_at_its_cost() {
 #[test]
 fn liquidity_that_the_learned_policy_buys_is_not_sold_for_less() {
     // A refill costs more than the least ask of 300 ppm, and less than the model bids.
-    let mut harness = ring(5_000_000, 3_200_000, 340);
+    let mut harness = ring(5_000_000, 3_600_000, 340);
     let shop = format!("--dest={}", harness.key(SHOP));
     let channels = harness.lncli(TAKER, &["listchannels", "--peer", harness.key(VICTIM)]);
     let via_victim =
         format!("--outgoing_chan_id={}", channels["channels"][0]["scid"].as_str().unwrap());
-    // The balance still covers a week of this demand, so only the learned policy refills it.
-    for _ in 0..15 {
+    // The balance stays within the band that cycles may lend from.
+    for _ in 0..19 {
         let pay = ["sendpayment", "--keysend", "--force", "--json", "--amt=100000"];
         let words = [&pay[..], &["--fee_limit=1000", &shop, &via_victim]].concat();
         assert_eq!(harness.lncli(TAKER, &words)["status"], "SUCCEEDED");

@@ -109,17 +109,22 @@ pub fn used_ring() -> Harness {
         [channel(0, 1, 900_000, 10), channel(1, 2, 300_000, 10), channel(2, 0, 900_000, 10)];
     channels[0].policies[0].ppm = 1_000;
     let harness = Harness::new(3, &channels);
-    let listed = harness.lncli(2, &["listchannels", "--peer", harness.key(0)]);
-    let via = format!("--outgoing_chan_id={}", listed["channels"][0]["scid"].as_str().unwrap());
-    let to = format!("--dest={}", harness.key(1));
-    let pay = ["sendpayment", "--keysend", "--force", "--json", "--amt=80000", "--fee_limit=100"];
-    for _ in 0..10 {
-        assert_eq!(harness.lncli(2, &[&pay[..], &[&to, &via]].concat())["status"], "SUCCEEDED");
-    }
+    pay_through_node_0(&harness, 10);
     harness.until("all forwards in lnd's history", || {
         harness.lncli(0, &["fwdinghistory"])["forwarding_events"][9].is_object()
     });
     harness
+}
+
+/// Payments of 80,000 sat from node 2 to node 1.
+pub fn pay_through_node_0(harness: &Harness, count: usize) {
+    let listed = harness.lncli(2, &["listchannels", "--peer", harness.key(0)]);
+    let via = format!("--outgoing_chan_id={}", listed["channels"][0]["scid"].as_str().unwrap());
+    let to = format!("--dest={}", harness.key(1));
+    let pay = ["sendpayment", "--keysend", "--force", "--json", "--amt=80000", "--fee_limit=100"];
+    for _ in 0..count {
+        assert_eq!(harness.lncli(2, &[&pay[..], &[&to, &via]].concat())["status"], "SUCCEEDED");
+    }
 }
 
 fn first_rebalance(approvals: &Value) -> Option<&Value> {

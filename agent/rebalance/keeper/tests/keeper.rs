@@ -404,12 +404,16 @@ struct WithSwap<'a>(Past<'a>, u64);
 
 #[async_trait(?Send)]
 impl StateSource for WithSwap<'_> {
+    fn demand(&mut self) -> Option<Arc<NodeDemand>> {
+        self.0.demand()
+    }
     async fn state(&mut self, now_s: u64) -> std::result::Result<(Arc<Rules>, NodeState), String> {
         self.0.state(now_s).await
     }
 
     async fn quotes(&mut self, need: &Need) -> Vec<std::result::Result<Quote, Reason>> {
-        vec![Ok(Quote::new(Method::Swap, need.amount_sat, self.1, self.1))]
+        let cost_msat = need.amount_sat * self.1 / 1_000;
+        vec![Ok(Quote::new(Method::Swap, need.amount_sat, cost_msat, cost_msat))]
     }
 }
 
@@ -432,7 +436,7 @@ async fn a_swap_is_chosen_only_without_a_better_route_and_then_serves_the_need_a
     change_policy(&keeper, |it| {
         (it.swap_fee_max_ppm, it.limits.swap_day_msat) = (2_500, 5_000_000)
     });
-    let mut source = WithSwap(Past { world: &world, provided: BTreeSet::new() }, 649_000);
+    let mut source = WithSwap(Past { world: &world, provided: BTreeSet::new() }, 1_040);
     let methods = |all: &[Proposal]| all.iter().map(|it| it.quote.method).collect::<BTreeSet<_>>();
     let routes = keeper.plan(&mut source, NOW).await.unwrap();
     assert_eq!(methods(&routes), [Method::Circular].into());

@@ -72,10 +72,21 @@ struct Side<'a> {
 }
 
 impl<'a> Side<'a> {
-    fn new(payments: &'a Expectation, spendable_sat: u64, capacity_sat: u64) -> Self {
+    fn new(
+        payments: &'a Expectation,
+        pooled: &[Burst],
+        spendable_sat: u64,
+        capacity_sat: u64,
+    ) -> Self {
         // Where all payments are large, a larger rest is useless too.
-        let amounts = payments.latest.iter().map(|burst| burst.sat / f64::from(burst.payments));
-        let smallest_sat = amounts.reduce(f64::min).unwrap_or(0.0) * payments.own_share.powi(4);
+        let smallest = |bursts: &[Burst]| {
+            let amounts = bursts.iter().map(|burst| burst.sat / f64::from(burst.payments));
+            amounts.reduce(f64::min).unwrap_or(0.0)
+        };
+        let own_sat = smallest(&payments.latest);
+        // That takes less evidence if no other channel has smaller payments.
+        let smallest_sat = (own_sat * payments.own_share.powi(4))
+            .max(own_sat.min(smallest(pooled)) * payments.own_share);
         let depleted_sat = DEPLETED_SAT.min(DEPLETED_SHARE * capacity_sat as f64).max(smallest_sat);
         let spendable_sat = spendable_sat as f64;
         Self {
@@ -129,8 +140,8 @@ impl NodeDemand {
     #[must_use]
     pub fn outlook(&self, channel: &ChannelDemand, send_sat: u64, receive_sat: u64) -> Outlook {
         let capacity_sat = channel.state.capacity_sat;
-        let local = Side::new(&channel.outgoing, send_sat, capacity_sat);
-        let remote = Side::new(&channel.incoming, receive_sat, capacity_sat);
+        let local = Side::new(&channel.outgoing, &self.pooled, send_sat, capacity_sat);
+        let remote = Side::new(&channel.incoming, &self.pooled, receive_sat, capacity_sat);
         if local.is_safe(&remote) && remote.is_safe(&local) {
             return Outlook::default();
         }

@@ -1,3 +1,5 @@
+//! The demand model on recorded histories.
+
 use super::*;
 
 const HOUR_S: i64 = 3_600;

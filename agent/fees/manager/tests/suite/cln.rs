@@ -387,22 +387,28 @@ async fn only_a_failure_for_lack_of_balance_counts() {
 
 #[tokio::test]
 async fn forwards_and_the_start_of_learning_follow_a_splice() {
-    let world = World::new().await;
-    world.fake.with(|node| node.settle(1, NOW_S.unsigned_abs() - 10, 50_000_000, 5_000));
     let rules = "[default]\nstrategy = revenue_max\nlearning_enabled = true\n";
     let needs = Needs { forwards_s: 86_400, ..Needs::default() };
-    let sold_by = async |now_s| {
-        let state = world.manager().snapshot(now_s, &needs).await.unwrap();
-        let id = state.node.forwards[0].chan_id_out;
-        state.channels.iter().position(|channel| channel.chan_id == id).unwrap()
+    let second_pass = async |is_spliced| {
+        let world = World::new().await;
+        world.fake.with(|node| node.settle(1, NOW_S.unsigned_abs() - 10, 50_000_000, 5_000));
+        let sold_by = async |now_s| {
+            let state = world.manager().snapshot(now_s, &needs).await.unwrap();
+            let id = state.node.forwards[0].chan_id_out;
+            state.channels.iter().position(|channel| channel.chan_id == id).unwrap()
+        };
+        let place = sold_by(NOW_S).await;
+        world.apply(rules, NOW_S).await;
+        if is_spliced {
+            world.fake.with(|node| node.splice(place, "900x1x0"));
+        }
+        assert_eq!(sold_by(NOW_S + 60).await, place);
+        world.apply(rules, NOW_S + 60).await.channels.remove(place)
     };
-    let place = sold_by(NOW_S).await;
-    let before = world.apply(rules, NOW_S).await.channels.remove(place);
-    world.fake.with(|node| node.splice(place, "900x1x0"));
-    assert_eq!(sold_by(NOW_S + 60).await, place);
-    let after = world.apply(rules, NOW_S + 60).await.channels.remove(place);
-    assert_ne!(before.chan_id, after.chan_id);
-    assert_eq!(before.notes, after.notes);
+    let unchanged = second_pass(false).await;
+    let spliced = second_pass(true).await;
+    assert_ne!(unchanged.chan_id, spliced.chan_id);
+    assert_eq!(unchanged.notes, spliced.notes);
 }
 
 #[tokio::test]

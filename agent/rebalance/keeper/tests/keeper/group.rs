@@ -1,7 +1,7 @@
 //! A member's offers to its group, and the alternation between group cycles and own payments.
 
 use super::payback::{LIMIT_MSAT, limit};
-use super::{Keeper, Mode, NOW, Past, StateSource, World, keeper, terms};
+use super::{Keeper, Mode, NOW, NodeDemand, Past, StateSource, World, keeper, terms};
 use async_trait::async_trait;
 use debal_cycles::{Offer, Tiers};
 use debal_fees::{NodeState, Rules};
@@ -23,6 +23,9 @@ struct Member<'a> {
 impl StateSource for Member<'_> {
     async fn state(&mut self, now_s: u64) -> Result<(Arc<Rules>, NodeState), String> {
         self.past.state(now_s).await
+    }
+    fn demand(&mut self) -> Option<Arc<NodeDemand>> {
+        self.past.demand()
     }
     async fn group(&mut self) -> Option<GroupTerms> {
         Some(self.terms.clone())

@@ -132,6 +132,7 @@ async fn a_neighbour_that_pays_in_a_circle_gains_no_more_than_the_payback_limit(
         }
         let mut node = Node { target_sat: 600_000, fee_ppm: 1_200, ..Node::default() };
         node.sell(600_000, START_S - PASS_S);
+        node.loss_msat = 0;
         let mut memory = Memory::default();
         for now_s in (START_S..START_S + 30 * 86_400).step_by(PASS_S as usize) {
             let look = node.look(now_s);

@@ -1,8 +1,8 @@
 //! One episode: a month of forwards and rebalances, within the agent's default limits.
 //!
-//! It replaces the route search by a list of routes, the fee rules by formulas, and the demand model
-//! by fading means per day in stock. That makes it hundreds of times faster than B9. The policy is
-//! the product's own code.
+//! It replaces the route search by a list of routes, the fee rules by formulas, and the demand
+//! model by fading means per day in stock. That makes it hundreds of times faster than B9. The
+//! policy is the product's own code.
 
 use super::case::{Case, Fees, HISTORY_DAYS, Payment};
 use debal_fees_learn::pricing::RateCurve;

@@ -29,6 +29,7 @@ fn random_node(rng: &mut ChaCha8Rng) -> TestNode {
     }
     node.policy.thresholds = Thresholds::new(0, 400_000, Duration::ZERO);
     node.policy.serves_requests = rng.random_ratio(1, 5);
+    node.demand = Some(Arc::new(debal_fees::demand::estimate(&node.state(), TERMS.demand_days)));
     node
 }
 

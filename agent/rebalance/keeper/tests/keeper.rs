@@ -399,7 +399,7 @@ async fn channels_that_no_way_leads_to_do_not_keep_another_from_being_priced() {
     assert_eq!(pass(&mut keeper, &world, NOW + 600).await[0].names, ["hub", "z"]);
 }
 
-/// The same past, and a swap at this price for every need.
+/// The same past, and a swap at this rate, in ppm, for every need.
 struct WithSwap<'a>(Past<'a>, u64);
 
 #[async_trait(?Send)]

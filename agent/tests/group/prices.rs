@@ -127,13 +127,13 @@ fn a_quiet_channel_is_sold_only_at_its_least_ask_and_a_refill_at_its_cost() {
 #[test]
 fn liquidity_that_the_learned_policy_buys_is_not_sold_for_less() {
     // A refill costs more than the least ask of 300 ppm, and less than the model bids.
-    let mut harness = ring(5_000_000, 3_600_000, 340);
+    let mut harness = ring(5_000_000, 4_400_000, 305);
     let shop = format!("--dest={}", harness.key(SHOP));
     let channels = harness.lncli(TAKER, &["listchannels", "--peer", harness.key(VICTIM)]);
     let via_victim =
         format!("--outgoing_chan_id={}", channels["channels"][0]["scid"].as_str().unwrap());
     // The balance stays within the band that cycles may lend from.
-    for _ in 0..19 {
+    for _ in 0..27 {
         let pay = ["sendpayment", "--keysend", "--force", "--json", "--amt=100000"];
         let words = [&pay[..], &["--fee_limit=1000", &shop, &via_victim]].concat();
         assert_eq!(harness.lncli(TAKER, &words)["status"], "SUCCEEDED");
@@ -152,7 +152,7 @@ fn liquidity_that_the_learned_policy_buys_is_not_sold_for_less() {
     // Whatever it has paid, it still has the liquidity, at no more than the price of one refill.
     let cost_msat = before_msat - final_worth_msat(&harness);
     let gained_msat = shop_balance_msat(&harness) - 1_695_000_000;
-    assert!(cost_msat <= gained_msat.max(0) * 340 / 1_000_000 + 5_000, "{cost_msat} {gained_msat}");
+    assert!(cost_msat <= gained_msat.max(0) * 305 / 1_000_000 + 5_000, "{cost_msat} {gained_msat}");
 }
 
 #[needs(lnd)]

@@ -38,14 +38,15 @@ async fn an_agent_alone_beside_lnd_keeps_its_output() {
     };
     let waiting = |fee| id(&node.until("approvals", |list| id(list, fee).is_some()), fee).unwrap();
     let (fee, rebalance) = (waiting(true), waiting(false));
-    node.poll(snapshot, &["approvals", &format!("why {}", chan_id(2))]);
+    // The status has its times only while a channel is about to be depleted or full.
+    node.poll(snapshot, &["approvals", "status", &format!("why {}", chan_id(2))]);
     node.check_as(snapshot, "approve REBALANCE", &format!("approve {rebalance}"));
     node.until("cycles", |rows| !rows[0].is_null());
     node.check_as(snapshot, "approve FEE", &format!("approve {fee}"));
     node.until("events --kind fee_changed", |rows| !rows[0].is_null());
     node.check_as(snapshot, "decline FEE", &format!("decline {}", waiting(true)));
 
-    node.poll(snapshot, &["status", "payments", "forwards", "cycles", "events", "profit"]);
+    node.poll(snapshot, &["payments", "forwards", "cycles", "events", "profit"]);
     node.poll_metrics(snapshot);
     node.poll_socket(snapshot, json!({ "op": "audit" }));
     node.poll_socket(snapshot, json!({ "op": "fee_changes" }));

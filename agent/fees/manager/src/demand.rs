@@ -7,6 +7,7 @@ use debal_fees::NodeState;
 use debal_fees::learned::{Memory, RateOrigin};
 use debal_fees_history::{FeeHistory, HistoryError};
 use debal_fees_learn::DAY_S;
+use debal_fees_learn::demand::Reign;
 use debal_fees_learn::span::Span;
 use debal_fees_learn::traffic::{History, NodeDemand, RecordedHistory, Records, Transfer};
 
@@ -31,6 +32,11 @@ impl History for StoredHistory<'_> {
                 .incoming
                 .extend(incoming.map(|(at_s, amount_msat)| Transfer { at_s, amount_msat }));
             records.samples.extend(self.history.samples(id, period)?);
+            // The first rate caps what older forwards can prove, even if it was replaced at once.
+            if let Some((at_s, policy)) = self.history.seen_first(id)? {
+                let fee_ppm = u32::try_from(policy.fee_ppm).unwrap_or(0);
+                records.rates.push(Reign { span: Span { from_s: at_s, to_s: at_s }, fee_ppm });
+            }
             records.rates.extend(self.history.reigns(id, period.to_s)?);
         }
         records.outgoing.sort_by_key(|forward| forward.at_s);

@@ -398,12 +398,14 @@ async fn forwards_and_the_start_of_learning_follow_a_splice() {
             state.channels.iter().position(|channel| channel.chan_id == id).unwrap()
         };
         let place = sold_by(NOW_S).await;
-        world.apply(rules, NOW_S).await;
+        let before = world.apply(rules, NOW_S).await.channels.remove(place);
         if is_spliced {
             world.fake.with(|node| node.splice(place, "900x1x0"));
         }
         assert_eq!(sold_by(NOW_S + 60).await, place);
-        world.apply(rules, NOW_S + 60).await.channels.remove(place)
+        let after = world.apply(rules, NOW_S + 60).await.channels.remove(place);
+        assert_eq!(before.notes, after.notes, "no forward has arrived");
+        after
     };
     let unchanged = second_pass(false).await;
     let spliced = second_pass(true).await;

@@ -331,7 +331,7 @@ fn failed_forwards_raise_a_price_only_beside_settled_ones() {
         };
         assert_eq!(bid(0, 0), 120, "the least value, less the margin");
         assert_eq!(bid(0, 125_000), 120, "sales at an unknown rate prove none");
-        assert!(bid(3, 0) >= 500, "{}", bid(3, 0));
+        assert!(bid(3, 0) >= if learned { 599 } else { 700 }, "{}", bid(3, 0));
     }
 }
 
@@ -355,8 +355,8 @@ fn a_bid_counts_on_no_more_than_customers_have_paid_and_will_pay() {
         };
         assert!(bid(FIXED_FEES, None, 0) > 600);
         // 80 % of the proven rate, rounded down.
-        assert!((143..=144).contains(&bid(FIXED_FEES, Some(180), 0)));
-        assert!((159..=160).contains(&bid(FIXED_FEES, None, 800)));
+        assert_eq!(bid(FIXED_FEES, Some(180), 0), if learned { 144 } else { 143 });
+        assert_eq!(bid(FIXED_FEES, None, 800), if learned { 160 } else { 159 });
         assert_eq!(bid("[default]\nstrategy = disable\n", None, 0), 0);
         let when_empty = "[a]\nchan.max_ratio = 0.1\nstrategy = disable\n\
                           [default]\nstrategy = static\n";

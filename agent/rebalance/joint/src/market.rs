@@ -5,6 +5,7 @@ use crate::network::Network;
 use crate::refusals::Refusals;
 use debal_cycles::limits::DEBT_MSAT;
 use debal_cycles::{Cycle, NodeKey, Scorer, Summary, Tiers, Urgency};
+use debal_planner::leader::MemberCaps;
 use debal_rebalance::belief::{Beliefs, Witness};
 use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,9 +13,6 @@ use std::collections::{BTreeMap, BTreeSet};
 /// A second cycle does not use a channel whose first is less likely than this to pass it: both
 /// would fail for the same reason.
 const SURE: f64 = 0.9;
-
-/// Cycles of one plan that a member accepts by default (`caps.cycles_per_plan`).
-const MEMBER_CYCLES: usize = 32;
 
 pub(crate) struct Member<'a> {
     pub(crate) key: NodeKey,
@@ -270,7 +268,7 @@ impl<'a> Market<'a> {
                 let cost_msat = party.share_msat.saturating_sub(party.price_msat);
                 member.budget_msat = member.budget_msat.saturating_sub(cost_msat);
                 member.cycles += 1;
-                if member.cycles == MEMBER_CYCLES {
+                if member.cycles == MemberCaps::default().cycles as usize {
                     self.offers.retain(|(node, _), _| *node != sender(party.hop));
                 }
             }

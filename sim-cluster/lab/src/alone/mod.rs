@@ -13,6 +13,7 @@ pub mod public;
 mod run;
 pub mod small;
 pub mod sparse;
+mod swaps;
 #[cfg(test)]
 mod tests;
 mod tools;

@@ -3,6 +3,7 @@
 
 use super::forecasts::{self, ForecastLog};
 use super::run::{Agent, Fees, Run, Schedule, simulate};
+use super::swaps::SwapLimits;
 use super::traffic::{KINDS, Kind, Steady};
 use super::{column, drive, exactly, mean, ratio, row, with_interval};
 use debal_bench::BenchError;
@@ -72,11 +73,11 @@ async fn months(
         simulate(node, customers, schedule, agent).await
     };
     let has_payback_limit = options.has_payback_limit;
-    let rule = Agent { model: None, swaps: false, has_payback_limit, kill_seed: Some(seed) };
+    let rule = Agent { model: None, swaps: None, has_payback_limit, kill_seed: Some(seed) };
     let arms = [
         month(Some(rule)).await?,
         month(Some(Agent { model: Some(options.model), ..rule })).await?,
-        month(Some(Agent { swaps: true, ..rule })).await?,
+        month(Some(Agent { swaps: Some(SwapLimits::from_defaults()?), ..rule })).await?,
     ];
     Ok((month(None).await?, arms))
 }

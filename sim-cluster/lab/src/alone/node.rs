@@ -2,6 +2,7 @@
 
 use super::job::NOW_S;
 use super::listed::Listed;
+use super::swaps::SwapLimits;
 use super::{DAY_S, broken, networks};
 use async_trait::async_trait;
 use debal_bench::BenchError;
@@ -12,7 +13,7 @@ use debal_fees_learn::traffic::NodeDemand;
 use debal_keeper::StateSource;
 use debal_keeper::pass::{FeePolicies, Fees};
 use debal_liquidity::payback::INCOME_DAYS;
-use debal_liquidity::{Method, Need, Quote, Reason};
+use debal_liquidity::{Need, Quote, Reason};
 use debal_rebalance::map::Policy;
 use debal_rebalance::model::{Line, Network};
 use debal_train::fees::{self, FeeHistory, FeeManager};
@@ -20,11 +21,6 @@ use debal_train::keeper::{TERMS, node_state};
 use rand::Rng;
 use std::sync::Arc;
 
-/// A swap's two transactions at 1 sat/vB.
-const SWAP_COST_MSAT: u64 = 326_000;
-/// The defaults of `swaps.max_sat` and `swaps.below`.
-const SWAP_MAX_SAT: u64 = 500_000;
-const SWAP_BELOW_PERCENT: i64 = 20;
 /// A channel that can send less is depleted.
 const DEPLETED_MSAT: u64 = 20_000_000;
 
@@ -60,8 +56,8 @@ pub struct RoutingNode {
     /// Oldest first.
     pub forwards: Vec<Forward>,
     pub failed: Vec<FailedForward>,
-    /// Whether every peer sells swaps.
-    pub swaps: bool,
+    /// With these, every peer sells swaps.
+    pub swaps: Option<SwapLimits>,
     /// Whether the next pass decides fees.
     pub are_fees_due: bool,
     decided_fees: FeePolicies,
@@ -95,7 +91,7 @@ impl RoutingNode {
             network: Listed::new(network),
             forwards: Vec::new(),
             failed: Vec::new(),
-            swaps: false,
+            swaps: None,
             are_fees_due: false,
             decided_fees: FeePolicies::new(),
             history: FeeHistory::default(),
@@ -296,12 +292,10 @@ impl StateSource for RoutingNode {
     }
 
     async fn quotes(&mut self, need: &Need) -> Vec<Result<Quote, Reason>> {
-        let is_depleted = self.channel(need.channel).is_some_and(|channel| {
-            self.local_sat(channel).cast_signed() * 100
-                < channel.state.funds.capacity * SWAP_BELOW_PERCENT
-        });
-        let sat = need.amount_sat.min(SWAP_MAX_SAT);
-        let quote = Quote::new(Method::Swap, sat, SWAP_COST_MSAT, 2 * SWAP_COST_MSAT);
-        (self.swaps && is_depleted).then_some(Ok(quote)).into_iter().collect()
+        let (Some(swaps), Some(channel)) = (self.swaps, self.channel(need.channel)) else {
+            return Vec::new();
+        };
+        let local_share = self.local_sat(channel) as f64 / channel.state.funds.capacity as f64;
+        swaps.quote(need.amount_sat, local_share).map_or_else(Vec::new, |quote| vec![Ok(quote)])
     }
 }

@@ -7,6 +7,7 @@ use super::forecasts::ForecastLog;
 use super::job::NOW_S;
 use super::listed::Listed;
 use super::node::RoutingNode;
+use super::swaps::SwapLimits;
 use super::{DAY_S, HOUR_S, broken};
 use async_trait::async_trait;
 use debal_bench::BenchError;
@@ -22,9 +23,6 @@ use sim_cluster::random::stream;
 use std::path::Path;
 use std::sync::Arc;
 
-/// The defaults of `swaps.max_fee_ppm` and `swaps.fees_day_sat`.
-const SWAP_FEE_MAX_PPM: u32 = 2_500;
-const SWAP_DAY_MSAT: u64 = 5_000_000;
 /// The agent observes the end of the history.
 const OBSERVED_H: u64 = 7 * 24;
 /// The share of rebalances in which a kill is due, and within how many turns of the scheduler.
@@ -62,7 +60,7 @@ pub enum Fees {
 pub struct Agent<'a> {
     /// The learned policy; otherwise the rule decides.
     pub model: Option<&'a NeedModel>,
-    pub swaps: bool,
+    pub swaps: Option<SwapLimits>,
     pub has_payback_limit: bool,
     /// With a seed, the agent keeps its book on disk, and is killed in some of its rebalances.
     pub kill_seed: Option<u64>,
@@ -133,7 +131,8 @@ impl Run {
         let moved = Outcome::Moved { cost_msat };
         queue.update(|book| book.finish(held.id, moved, now_s)).map_err(broken)?;
         self.swaps.push(Cost { at_s: now_s, peer: proposal.need.peer.clone(), msat: cost_msat });
-        check_budget(self.swaps.iter(), DAY_S, SWAP_DAY_MSAT, now_s).map(|()| true)
+        let day_msat = self.node.swaps.map_or(0, |swaps| swaps.day_msat);
+        check_budget(self.swaps.iter(), DAY_S, day_msat, now_s).map(|()| true)
     }
 }
 
@@ -169,10 +168,8 @@ async fn start<'a>(
         queue.set_advisor(Advisor::deciding(model.clone()));
     }
     let mut policy = policy(agent.has_payback_limit);
-    if agent.swaps {
-        policy.swap_fee_max_ppm = SWAP_FEE_MAX_PPM;
-        policy.limits.swap_day_msat = SWAP_DAY_MSAT;
-        policy.limits.total_day_msat += SWAP_DAY_MSAT;
+    if let Some(swaps) = agent.swaps {
+        swaps.add_to(&mut policy);
     }
     queue.set_policy(policy);
     let state = Some(directory.to_owned());
@@ -251,7 +248,7 @@ pub async fn simulate(
     schedule: Schedule,
     agent: Option<Agent<'_>>,
 ) -> Result<Run, BenchError> {
-    node.swaps = agent.is_some_and(|agent| agent.swaps);
+    node.swaps = agent.and_then(|agent| agent.swaps);
     let network = &node.network.clone();
     let directory = tempfile::tempdir().map_err(|error| BenchError::Write(error.to_string()))?;
     let directory = directory.path();

@@ -62,7 +62,7 @@ async fn run_seed(variant: Variant, seed: u64, options: &Options<'_>) -> Result<
     };
     let agent = Agent {
         model: Some(options.model),
-        swaps: false,
+        swaps: None,
         has_payback_limit: options.has_payback_limit,
         kill_seed: None,
     };

@@ -73,7 +73,7 @@ impl Tally {
         hour_ago - now <= AT_REST * (self.lack_sat - now)
     }
 
-    pub(super) fn new(world: &World<'_>) -> Self {
+    pub(crate) fn new(world: &World<'_>) -> Self {
         Self { lack_sat: world.group_lack_sat(), ..Self::default() }
     }
 

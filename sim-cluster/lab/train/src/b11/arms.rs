@@ -8,7 +8,7 @@ use super::rivals::Rival;
 use super::traffic::{Totals, Traffic, credit_fees};
 use super::triggers::NodeWatch;
 use super::world::{STEP_S, Scenario, is_due};
-use super::{Arm, DAY_S, Job};
+use super::{Arm, Job};
 use crate::Error;
 use crate::b10::arm::{EPOCH_S, START_S, Tally, blank};
 use crate::b10::group::Run;
@@ -88,6 +88,12 @@ struct Simulation<'a> {
     circular: Tally,
     /// By node: the fees from members' circular payments.
     forwarded_msat: Vec<u64>,
+    /// By place in the group: its funds when the measured days began.
+    start_funds_msat: Vec<u64>,
+}
+
+fn members_funds_msat(world: &World<'_>) -> Vec<u64> {
+    world.members.iter().map(|node| world.funds_msat(*node)).collect()
 }
 
 fn steps(span_s: Range<u64>) -> impl Iterator<Item = u64> {
@@ -117,6 +123,7 @@ pub(super) fn simulate<'a>(
         watches: vec![NodeWatch::default(); if is_watching { job.members } else { 0 }],
         circular: Tally::default(),
         forwarded_msat: vec![0; world.network.leaving.len()],
+        start_funds_msat: members_funds_msat(&world),
     };
     let mut cycles = Tally::default();
     match job.arm {
@@ -137,11 +144,22 @@ pub(super) fn simulate<'a>(
 
 impl Simulation<'_> {
     const fn span_s(&self) -> Range<u64> {
-        START_S..START_S + self.scenario.scale.days * DAY_S
+        START_S..self.scenario.scale.end_s()
     }
 
     fn step(&mut self, world: &mut World<'_>, now_s: u64) {
         self.scenario.events.step(world, &mut self.traffic, self.job.month, now_s);
+        if self.is_last_skipped(now_s) {
+            self.traffic.reset_totals();
+            self.circular = Tally::default();
+            self.forwarded_msat.fill(0);
+            self.start_funds_msat = members_funds_msat(world);
+        }
+    }
+
+    /// Whether the measured days begin after the step at `now_s`.
+    const fn is_last_skipped(&self, now_s: u64) -> bool {
+        now_s + STEP_S == self.scenario.scale.measured_s()
     }
 
     fn managers(&self, world: &World<'_>) -> Result<Vec<LiquidityManager>, Error> {
@@ -259,6 +277,9 @@ impl Simulation<'_> {
                 self.round(&mut run, &due, now_s)?;
             }
             self.step(&mut run.world, now_s);
+            if self.is_last_skipped(now_s) {
+                run.tally = Tally::new(&run.world);
+            }
         }
         run.now_s = self.span_s().end;
         run.settle_debts();
@@ -325,17 +346,17 @@ impl Simulation<'_> {
     }
 
     fn finish(&self, world: &World<'_>, cycles: &Tally) -> Month {
+        let measured_s = self.scenario.scale.measured_s().cast_signed();
         let depleted = |arc: &usize| {
             let history = &self.traffic.histories.nodes[world.network.arcs[*arc].from];
             let samples = history.fees.samples(channel(*arc).0);
-            let first = samples.partition_point(|sample| sample.at_s <= START_S.cast_signed());
+            let first = samples.partition_point(|sample| sample.at_s <= measured_s);
             let tenth_msat = world.network.arcs[*arc].capacity_sat * 100;
             let low = samples[first..].iter().filter(|sample| sample.outbound_msat < tenth_msat);
             low.count() as f64 / (samples.len() - first) as f64
         };
-        let earnings = |node: &usize| Earnings {
-            net_msat: world.funds_msat(*node).cast_signed()
-                - self.scenario.world.funds_msat(*node).cast_signed(),
+        let earnings = |(node, start_msat): (&usize, &u64)| Earnings {
+            net_msat: world.funds_msat(*node).cast_signed() - start_msat.cast_signed(),
             income_msat: self.traffic.income_msat[*node],
             from_members_msat: self.forwarded_msat[*node],
             channels: world.network.leaving[*node].len(),
@@ -344,7 +365,7 @@ impl Simulation<'_> {
         let totals =
             |tally: &Tally| Rebalances { moved_sat: tally.moved_sat, failed_htlcs: tally.failed };
         Month {
-            members: world.members.iter().map(earnings).collect(),
+            members: world.members.iter().zip(&self.start_funds_msat).map(earnings).collect(),
             customers: self.traffic.totals,
             circular: totals(&self.circular),
             cycles: totals(cycles),

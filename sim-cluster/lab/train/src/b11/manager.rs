@@ -25,13 +25,12 @@ use debal_keeper::{Advisor, ApprovalQueue, Book, BookError, GroupOffers, GroupTe
 use debal_liquidity::{
     Limit, Method, Need, Policy, Quote, Reason, Remaining, Reservation, Source, Spent, choose,
 };
+use debal_planner::leader::MemberCaps;
 use debal_rebalance::node::{Channel, Graph, Info};
 use debal_types::{Bounded, ChannelId};
 use std::collections::{BTreeMap, BTreeSet};
 use std::task::{Context, Poll, Waker};
 
-/// The default of `caps.cycles_per_plan`.
-const CYCLES_PER_PLAN: usize = 32;
 const HEIGHT: u32 = 900_000;
 
 /// Lone quotes, by target channel.
@@ -434,7 +433,7 @@ impl Manager for LiquidityManager {
         offers.made_ms = self.passed_s * 1_000;
         offers.peers = self.offers.peers.clone();
         offers.min_amount_sat = self.offers.policy.min_payment_sat();
-        offers.max_cycles = CYCLES_PER_PLAN;
+        offers.max_cycles = MemberCaps::default().cycles as usize;
         offers
     }
 

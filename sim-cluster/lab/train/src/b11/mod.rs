@@ -110,6 +110,10 @@ pub struct Options {
     #[arg(long, value_name = "N", default_value_t = 1)]
     #[arg(value_parser = value_parser!(u8).range(1..=8))]
     months: u8,
+    /// Run the arms for this many months before the measured one
+    #[arg(long, value_name = "N", default_value_t = 0)]
+    #[arg(value_parser = value_parser!(u8).range(0..=11))]
+    skip_months: u8,
     /// Run the agents without the payback limit
     #[arg(long)]
     no_payback: bool,
@@ -185,6 +189,7 @@ fn measure(
     model: &NeedModel,
     watch: &mut Watch<'_>,
 ) -> Result<Report, Error> {
+    let scale = Scale { skipped_days: scale.days * u64::from(options.skip_months), ..scale };
     let threads = options.threads.map_or_else(pool::threads, usize::from);
     let jobs = options.jobs(scale);
     let total = jobs.len() * options.seeds as usize;

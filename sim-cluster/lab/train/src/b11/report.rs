@@ -26,6 +26,7 @@ pub struct Report {
     seeds: u32,
     first_seed: u32,
     months: u8,
+    skipped_months: u8,
     payback_limit: bool,
     rows: Vec<Row>,
 }
@@ -324,6 +325,7 @@ impl Report {
             seeds: options.seeds,
             first_seed: options.first_seed,
             months: options.months,
+            skipped_months: options.skip_months,
             payback_limit: !options.no_payback,
             rows: results.iter().map(row).collect(),
         }
@@ -376,6 +378,9 @@ impl fmt::Display for Report {
         let Self { graph, world, seeds, first_seed, months, .. } = self;
         writeln!(f, "b11: {graph}; {world} world")?;
         writeln!(f, "seeds: {seeds} from {first_seed}; months per seed: {months}")?;
+        if self.skipped_months > 0 {
+            writeln!(f, "month {} of each arm", self.skipped_months + 1)?;
+        }
         if !self.payback_limit {
             writeln!(f, "without the payback limit")?;
         }

@@ -3,7 +3,7 @@
 use super::*;
 use clap::Parser;
 
-const SMALL: Scale = Scale { candidates: 12, history_days: 7, days: 3 };
+const SMALL: Scale = Scale { candidates: 12, history_days: 7, skipped_days: 0, days: 3 };
 
 #[derive(Parser)]
 struct Line {
@@ -76,6 +76,25 @@ fn in_the_hard_world_other_nodes_react_and_each_arm_sets_only_its_members_fees()
         }
     }
     assert_eq!(payments.len(), 1, "all arms get the same payments");
+}
+
+#[test]
+fn a_later_period_earns_the_whole_run_less_the_skipped_days() {
+    let network = small_network();
+    let job = Job { members: 4, arm: Arm::Fees, month: 0, has_payback_limit: true };
+    let month = |skipped_days, days| {
+        let scale = Scale { history_days: 2, skipped_days, days, ..SMALL };
+        arms::run(&Scenario::new(&network, WorldKind::Hard, scale, 1), job, &model()).unwrap()
+    };
+    let first = month(0, 1);
+    let second = month(1, 1);
+    let whole = month(0, 2);
+    assert!(second.members.iter().any(|member| member.income_msat > 0));
+    for (place, member) in whole.members.iter().enumerate() {
+        let parts = [first.members[place], second.members[place]];
+        assert_eq!(member.net_msat, parts[0].net_msat + parts[1].net_msat);
+        assert_eq!(member.income_msat, parts[0].income_msat + parts[1].income_msat);
+    }
 }
 
 #[test]

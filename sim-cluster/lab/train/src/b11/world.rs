@@ -37,11 +37,23 @@ pub(super) struct Scale {
     pub(super) candidates: usize,
     /// The hard world has twice as many, in which its nodes fit their fees.
     pub(super) history_days: u64,
+    /// The arms run for so many days before the measured ones.
+    pub(super) skipped_days: u64,
     pub(super) days: u64,
 }
 
 impl Scale {
-    pub(super) const FULL: Self = Self { candidates: 50, history_days: 30, days: 30 };
+    pub(super) const FULL: Self =
+        Self { candidates: 50, history_days: 30, skipped_days: 0, days: 30 };
+
+    /// When the measured days begin.
+    pub(super) const fn measured_s(self) -> u64 {
+        START_S + self.skipped_days * DAY_S
+    }
+
+    pub(super) const fn end_s(self) -> u64 {
+        self.measured_s() + self.days * DAY_S
+    }
 }
 
 /// The channels that are enabled both ways, with reserves of 1 % and without HTLC limits. Parallel
@@ -167,7 +179,7 @@ impl<'a> Scenario<'a> {
             }
         };
         let first_s = START_S - history_days * DAY_S;
-        let span_s = first_s..START_S + scale.days * DAY_S;
+        let span_s = first_s..scale.end_s();
         let demand = Demand::new(network, kind, &world.members, span_s, seed);
         let mut traffic = Traffic::new(network, kind, demand.relations(), seed);
         let events = Events { seed, demand, competitors, churning };

@@ -212,6 +212,21 @@ fn rules_skip_the_fee_until_it_is_released(operator: &mut Operator, harness: &Ha
     operator.sees("#held", "None.");
 }
 
+fn create_a_group_and_invite(operator: &mut Operator) {
+    operator.fill("#create [name=group]", "friends");
+    operator.click("#create button");
+    operator.sees("#sure", "Members can take");
+    operator.click("#sure [value=yes]");
+    operator.confirm("Create the group friends.", PASSWORD);
+    operator.sees("#group", "friends");
+    operator.click("#invite");
+    operator.sees("#sure", "Create an invitation?");
+    operator.click("#sure [value=yes]");
+    let has_invitation =
+        "document.querySelector('#invitation textarea').value.startsWith('debal1')";
+    operator.browser.until(&operator.page, has_invitation);
+}
+
 fn notifications_need_no_restart(operator: &mut Operator) {
     let receiver = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     operator.visit("settings");
@@ -265,6 +280,7 @@ fn an_app_store_node_gets_from_an_empty_volume_to_a_group_in_the_browser() {
     operator.click("#group-leave");
     operator.confirm("Leave the group.", PASSWORD);
     operator.sees("#alone", "This node is in no group");
+    create_a_group_and_invite(&mut operator);
     let macaroon = harness.agents[0].path("data/debal.macaroon").display().to_string();
     let baked = harness.lncli(0, &["printmacaroon", "--macaroon_file", &macaroon]).to_string();
     assert!(baked.contains("SendToRouteV2") && !baked.contains("onchain"), "{baked}");

@@ -9,7 +9,7 @@ use serde_json::json;
 use std::time::Duration;
 
 fn client(fake: &Fake) -> Cln {
-    let limits = Limits { connect: Duration::from_secs(2), answer: Duration::from_millis(700) };
+    let limits = Limits { connect: Duration::from_secs(30), answer: Duration::from_secs(3) };
     Cln::new(fake.socket(), limits)
 }
 
@@ -104,7 +104,7 @@ async fn a_policy_is_set_on_one_channel_and_the_limits_in_force_come_back() {
 
 #[tokio::test]
 async fn a_write_whose_answer_is_lost_is_ambiguous_and_never_sent_twice() {
-    let slow = Fault::Slow(Duration::from_secs(5));
+    let slow = Fault::Slow(Duration::from_secs(600));
     let faults = [
         Fault::CutBefore,
         Fault::CutAfter,

@@ -108,7 +108,7 @@ async fn a_hangup_reads_the_rules_at_once_and_a_bad_file_keeps_the_old_ones() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_termination_ends_after_the_update_under_way_and_before_the_next() {
     let operator = Operator::new().await;
-    operator.fake.fail(UPDATE, 2, Fault::Slow(Duration::from_millis(1_500)));
+    operator.fake.fail(UPDATE, 2, Fault::Slow(Duration::from_secs(4)));
     let daemon = Daemon::start(&operator, &[]);
     wait_for_async("the update", PATIENCE, async || operator.fake.count(UPDATE) >= 2).await;
     daemon.signal("TERM");

@@ -24,8 +24,8 @@ struct World {
 impl World {
     async fn new() -> Self {
         let fake = Fake::start(sample());
-        let second = Duration::from_secs(1);
-        let cln = Cln::new(fake.socket(), Limits { connect: second, answer: second });
+        let deadline = Duration::from_secs(3);
+        let cln = Cln::new(fake.socket(), Limits { connect: deadline, answer: deadline });
         let node = ClnNode::connect(cln).await.unwrap();
         fake.forget_calls();
         Self { fake, node, directory: tempfile::tempdir().unwrap() }

@@ -173,7 +173,7 @@ async fn a_stream_that_is_silent_from_the_start_is_open_all_the_same() {
         let config = Config { limits: impatient(), ..config(&fake, fake.least_macaroon()) };
         let lnd = only_with(&fake, transport, config);
         let name = "/routerrpc.Router/SubscribeHtlcEvents";
-        fake.fail(name, 1, Fault::Slow(Duration::from_millis(900)));
+        fake.fail(name, 1, Fault::Slow(Duration::from_secs(4)));
         // On a busy machine the handshake may time out. No call has then reached the node.
         let subscribe = async || lnd.subscribe_htlc_events().await;
         let mut events = wait_for_async("a connection", LIMIT, subscribe).await;

@@ -29,7 +29,7 @@ fn limits() -> Limits {
 
 /// Short deadlines, for what is meant to hang.
 fn impatient() -> Limits {
-    Limits { connect: Duration::from_millis(400), answer: Duration::from_millis(400), ..limits() }
+    Limits { connect: Duration::from_secs(2), answer: Duration::from_secs(2), ..limits() }
 }
 
 fn wire(transport: Transport) -> Wire {

@@ -218,7 +218,7 @@ fn create_a_group_and_invite(operator: &mut Operator) {
     operator.sees("#sure", "Members can take");
     operator.click("#sure [value=yes]");
     operator.confirm("Create the group friends.", PASSWORD);
-    operator.sees("#group", "friends");
+    operator.sees("#group", "1 of 1 member online");
     operator.click("#invite");
     operator.sees("#sure", "Create an invitation?");
     operator.click("#sure [value=yes]");

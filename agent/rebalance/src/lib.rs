@@ -57,6 +57,6 @@ pub mod suggest;
 mod sync;
 
 pub use options::Options;
-pub use quoter::Quoter;
+pub use quoter::{Quoter, RoutingHistory};
 pub use request::Request;
 pub use stop::Stop;

@@ -90,12 +90,11 @@ pub(super) struct FeeReading<'a> {
     now_s: i64,
     /// The mode under which the changes are decided.
     mode: Mode,
-    rollback: AutoRollback,
     manager: Manager<'a>,
     node: NodeReading,
     pub(super) demand: Arc<NodeDemand>,
     /// `None` until the pass has decided, and if no rules run in it.
-    plan: Result<Option<Plan>, ManagerError>,
+    plan: Option<Plan>,
 }
 
 impl FeeReading<'_> {
@@ -240,7 +239,8 @@ impl<'a> FeeRules<'a> {
         let mut for_rules = None;
         if self.rules.is_some() {
             manager = manager.with_breaker(options.breaker);
-            for_rules = Some(manager.read(&rules, &digest, needs.clone(), now_s).await);
+            let rollback = if options.auto_rollback { AutoRollback::On } else { AutoRollback::Off };
+            for_rules = Some(manager.read(&rules, &digest, needs.clone(), rollback, now_s).await);
         }
         let node = match for_rules.transpose() {
             Ok(Some(reading)) => NodeReading::ForRules(reading),
@@ -267,18 +267,7 @@ impl<'a> FeeRules<'a> {
         if let Some(approved) = self.approvals.approved(&digest, now_s.unsigned_abs()) {
             manager.only_approved(approved);
         }
-        let rollback = if options.auto_rollback { AutoRollback::On } else { AutoRollback::Off };
-        Ok(FeeReading {
-            rules,
-            digest,
-            now_s,
-            mode,
-            rollback,
-            manager,
-            node,
-            demand,
-            plan: Ok(None),
-        })
+        Ok(FeeReading { rules, digest, now_s, mode, manager, node, demand, plan: None })
     }
 
     /// Decides the fee changes that are due, and returns those that will be sent.
@@ -289,10 +278,9 @@ impl<'a> FeeRules<'a> {
         costs: &RefillCosts,
     ) -> Fees {
         if let NodeReading::ForRules(node) = &reading.node {
-            let plan = reading.manager.decide(&reading.rules, state, node, costs, reading.rollback);
-            reading.plan = plan.map(Some);
+            reading.plan = Some(reading.manager.decide(&reading.rules, state, node, costs));
         }
-        let plan = reading.plan.as_ref().ok().and_then(Option::as_ref);
+        let plan = reading.plan.as_ref();
         let runs = plan.map(|plan| plan.channels.as_slice()).unwrap_or_default();
         // The pass's channels are shown before its fees are sent.
         self.fee_rates.update(state, runs);
@@ -313,12 +301,11 @@ impl<'a> FeeRules<'a> {
             // A fee was set by hand during this pass, and that starts another.
             return;
         }
-        let runs = match std::mem::replace(&mut reading.plan, Ok(None)) {
+        let runs = match reading.plan.take() {
             // The operator changed it during the route search, and that starts another pass.
-            Ok(Some(_)) if self.shared.approvals.policy().mode != reading.mode => return,
-            Ok(Some(plan)) => self.execute(&mut reading, plan).await,
-            Ok(None) => Ok(Vec::new()),
-            Err(error) => Err(error),
+            Some(_) if self.shared.approvals.policy().mode != reading.mode => return,
+            Some(plan) => self.execute(&mut reading, plan).await,
+            None => Ok(Vec::new()),
         };
         let runs = runs.inspect_err(|error| self.pass_failed(error)).unwrap_or_default();
         if self.rules.is_some() {

@@ -246,9 +246,11 @@ async fn pass(
     metrics: &FeeMetrics,
 ) -> Result<String, ManagerError> {
     let now_s = now_s();
-    let mut reading = manager.read(&file.rules, &file.digest, file.rules.needs(), now_s).await?;
+    let needs = file.rules.needs();
+    let mut reading =
+        manager.read(&file.rules, &file.digest, needs, AutoRollback::On, now_s).await?;
     let costs = debal_fees::learned::RefillCosts::new();
-    let plan = manager.decide(&file.rules, &reading.state, &reading, &costs, AutoRollback::On)?;
+    let plan = manager.decide(&file.rules, &reading.state, &reading, &costs);
     let pass = manager.execute(&file.rules, &mut reading, plan).await?;
     let reverted = pass.reverted().count();
     metrics.applied(&pass.applied, manager.budget_left(&pass.applied, now_s)?);

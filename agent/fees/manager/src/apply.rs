@@ -5,9 +5,10 @@
 use crate::approval::WAITS;
 use crate::error::{ManagerError, NodeError};
 use crate::limits::LimitRun;
+use crate::past_changes::PastChanges;
 use crate::policy::wanted;
 use crate::recover::{Found, resolve};
-use crate::{Manager, Target};
+use crate::{Manager, Reading, Target};
 use debal_fees::state::{Channel, Node, NodeState};
 use debal_fees::{Decision, ErrorKind, Evaluation, PolicyUpdate, Rules, Safety, Status, explain};
 use debal_fees_history::{Bounds, ChangeId, ChangeState, Decided, Intent, Origin, Policy, RunId};
@@ -191,14 +192,17 @@ impl Manager<'_> {
     }
 
     /// What is to become of a channel, unless the run ends before it.
-    pub(crate) fn looked_at(
+    pub(crate) fn plan_channel(
         &self,
         node: &Node,
-        (decision, channel): (&mut Decision, &Channel),
-        digest: &str,
-        now_s: i64,
-    ) -> Result<ChannelRun, ManagerError> {
-        self.mend(node, decision, channel)?;
+        decision: &mut Decision,
+        channel: &Channel,
+        reading: &Reading,
+    ) -> ChannelRun {
+        let Reading { past_changes, digest, now_s, .. } = reading;
+        let no_changes = PastChanges::default();
+        let past = past_changes.get(&channel.chan_id).unwrap_or(&no_changes);
+        self.mend(node, decision, channel, past);
         let begun = |decision: &Decision| {
             let peer = node.peers.get(&channel.remote_pubkey).map(|peer| peer.alias.clone());
             let peer = peer.filter(|alias| !alias.is_empty());
@@ -207,27 +211,27 @@ impl Manager<'_> {
         };
         let mut channel_run = begun(decision);
         if let Some(why) = self.unpriced(decision, channel) {
-            return Ok(ChannelRun { outcome: Outcome::Error(why), ..channel_run });
+            return ChannelRun { outcome: Outcome::Error(why), ..channel_run };
         }
         if channel_run.outcome != Outcome::WouldChange {
-            return Ok(channel_run);
+            return channel_run;
         }
-        let Some(why) = self.held_back(&channel_run, digest, now_s)? else {
-            return Ok(channel_run);
+        let Some(why) = self.held_back(&channel_run, past, digest, *now_s) else {
+            return channel_run;
         };
         // What the terms wait for does not hold up the switch.
         if decision.status.is_some()
             && let Some(update) = decision.update.take()
         {
             let mut switched = begun(decision);
-            if self.held_back(&switched, digest, now_s)?.is_none() {
+            if self.held_back(&switched, past, digest, *now_s).is_none() {
                 switched.notes.push(format!("fees deferred: {why}"));
-                return Ok(switched);
+                return switched;
             }
             decision.update = Some(update);
         }
         channel_run.outcome = Outcome::HeldBack(why);
-        Ok(channel_run)
+        channel_run
     }
 
     /// Changes one channel: decided, sent, ended. An error means that the run cannot go on; the

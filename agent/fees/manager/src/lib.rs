@@ -22,6 +22,7 @@ mod node;
 mod outage;
 mod pace;
 mod pass;
+mod past_changes;
 mod policy;
 mod recent;
 mod recover;

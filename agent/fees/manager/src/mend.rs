@@ -4,11 +4,10 @@
 //! reason why a fee is refused.
 
 use crate::Manager;
-use crate::error::ManagerError;
+use crate::past_changes::PastChanges;
 use crate::policy::{opening, restoring};
 use debal_fees::state::{Channel, Node, Policy};
 use debal_fees::{Decision, ErrorKind, PolicyUpdate, Status};
-use debal_fees_history::{Origin, Part};
 
 /// A base fee above this was set below zero: its 32 bits are what others see.
 const BASE_FEE_MAX_MSAT: i64 = i32::MAX as i64;
@@ -27,14 +26,15 @@ impl Manager<'_> {
         node: &Node,
         decision: &mut Decision,
         channel: &Channel,
-    ) -> Result<(), ManagerError> {
+        past: &PastChanges,
+    ) {
         if decision.update.as_ref().is_some_and(|it| says_nothing(it, &channel.local_policy)) {
             decision.update = None;
         }
         if !is_lnd(node) {
-            return Ok(());
+            return;
         }
-        if decision.status == Some(Status::Enable) && !self.is_off_by_us(channel)? {
+        if decision.status == Some(Status::Enable) && !past.is_disabled_by_us {
             // LND waits until a peer that came back has stayed for a while, and then does it.
             decision.status = None;
             decision.notes.push("disabled, but not by DEBAL; status left unchanged".to_owned());
@@ -43,20 +43,9 @@ impl Manager<'_> {
             if channel.active && self.node.renews(channel.chan_id) {
                 renew(decision);
             }
-            return Ok(());
+            return;
         }
         keep(node, decision, channel);
-        Ok(())
-    }
-
-    /// Whether a channel is off because we switched it off.
-    fn is_off_by_us(&self, channel: &Channel) -> Result<bool, ManagerError> {
-        let newest = self.history.confirmed(channel.chan_id, 1)?;
-        if !newest.first().is_some_and(|change| change.new.disabled) {
-            return Ok(false);
-        }
-        let switched = self.history.moved_last(channel.chan_id, Part::Switch)?;
-        Ok(switched.is_some_and(|it| it.new.disabled && it.origin != Origin::Foreign))
     }
 
     /// Why the cost of an opening cannot be known now, for a rule that goes by it.

@@ -5,7 +5,7 @@
 
 use crate::Manager;
 use crate::apply::ChannelRun;
-use crate::error::ManagerError;
+use crate::past_changes::{LastChange, PastChanges};
 use crate::policy::changed;
 use debal_fees_history::{Change, Origin, Part};
 use debal_fees_learn::DAY_S;
@@ -51,20 +51,21 @@ impl Manager<'_> {
     pub(crate) fn held_back(
         &self,
         wanted: &ChannelRun,
+        past: &PastChanges,
         digest: &str,
         now_s: i64,
-    ) -> Result<Option<String>, ManagerError> {
+    ) -> Option<String> {
         let part = if changed(&wanted.old, &wanted.new) { Part::Terms } else { Part::Switch };
-        let Some(last) = self.history.moved_last(wanted.chan_id, part)? else { return Ok(None) };
+        let LastChange { change: last, daily_count } = past.last(part)?;
         let since_s = now_s.saturating_sub(last.ended_s.unwrap_or(last.decided_s));
         let undone = last.origin == Origin::Rollback && last.rules_digest == digest;
-        if undone && repeats(&last, wanted, part) && since_s < self.pace.hold_off_s {
+        if undone && repeats(last, wanted, part) && since_s < self.pace.hold_off_s {
             let days = (self.pace.hold_off_s - since_s).div_euclid(DAY_S) + 1;
-            return Ok(Some(format!("it was reverted; the same rules may try again in {days} d")));
+            return Some(format!("it was reverted; the same rules may try again in {days} d"));
         }
         if part == Part::Switch && wanted.new.disabled && last.new.disabled {
             // LND forgets at a restart what was switched off: this is the same change again.
-            return Ok(None);
+            return None;
         }
         // A learned rate follows the balance, and `apply` may run every few minutes.
         let is_learning = wanted.learned && last.origin == Origin::Learning;
@@ -73,15 +74,13 @@ impl Manager<'_> {
             if is_learning && is_same_file { self.pace.or_slower(Pace::DAEMON) } else { self.pace };
         if since_s < pace.cool_down_s {
             let minutes = (pace.cool_down_s - since_s).div_euclid(60) + 1;
-            return Ok(Some(format!("it changed recently; next change in {minutes} min")));
+            return Some(format!("it changed recently; next change in {minutes} min"));
         }
-        let day = now_s.saturating_sub(DAY_S);
-        let today = self.history.moved_since(wanted.chan_id, part, day)?;
-        if today >= pace.per_day {
-            return Ok(Some(format!(
-                "it changed {today} times in the last day, which is the gossip limit"
-            )));
+        if *daily_count >= pace.per_day {
+            return Some(format!(
+                "it changed {daily_count} times in the last day, which is the gossip limit"
+            ));
         }
-        Ok(None)
+        None
     }
 }

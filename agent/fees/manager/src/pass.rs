@@ -3,12 +3,14 @@
 //! Only [`Manager::execute`] changes anything on the node or the circuit breaker.
 
 use crate::error::ManagerError;
-use crate::rollback::Rollback;
+use crate::past_changes::PastChanges;
+use crate::rollback::{Loss, Rollback};
 use crate::{Applied, ChannelRun, LimitRun, Manager, Outcome};
 use debal_fees::learned::{self, Curves, LearnedFees, Memory, RefillCosts};
-use debal_fees::{Evaluation, Needs, NodeState, Rules, Strategy, evaluate_advised};
+use debal_fees::{Evaluation, Needs, NodeState, Property, Rules, Strategy, evaluate_advised};
 use debal_fees_history::RunEnd;
 use debal_fees_learn::traffic::NodeDemand;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The node at the start of a pass.
@@ -20,10 +22,14 @@ pub struct Reading {
     /// Absent unless the rules learn.
     pub demand: Option<Arc<NodeDemand>>,
     memory: Memory,
+    /// By channel.
+    pub(crate) past_changes: BTreeMap<u64, PastChanges>,
+    /// Empty unless automatic rollback is on.
+    losses: Vec<Loss>,
     /// Identifies the rule file's content.
-    digest: String,
+    pub(crate) digest: String,
     dry_run: bool,
-    now_s: i64,
+    pub(crate) now_s: i64,
     /// The number of changes of an earlier pass whose outcome is now known.
     resolved: usize,
     /// Channels that were changed outside DEBAL since the last pass.
@@ -93,8 +99,7 @@ impl Manager<'_> {
         now_s: i64,
     ) -> Result<Applied, ManagerError> {
         let mut reading = self.read_for_run(rules, digest, rules.needs(), dry_run, now_s).await?;
-        let costs = RefillCosts::new();
-        let plan = self.decide(rules, &reading.state, &reading, &costs, AutoRollback::Off)?;
+        let plan = self.decide(rules, &reading.state, &reading, &RefillCosts::new());
         Ok(self.execute(rules, &mut reading, plan).await?.applied)
     }
 
@@ -108,9 +113,14 @@ impl Manager<'_> {
         rules: &Rules,
         digest: &str,
         needs: Needs,
+        rollback: AutoRollback,
         now_s: i64,
     ) -> Result<Reading, ManagerError> {
-        self.read_for_run(rules, digest, needs, false, now_s).await
+        let mut reading = self.read_for_run(rules, digest, needs, false, now_s).await?;
+        if rollback == AutoRollback::On && rules.place_of(Property::EnableAutoRollback).is_some() {
+            reading.losses = self.read_losses(now_s)?;
+        }
+        Ok(reading)
     }
 
     async fn read_for_run(
@@ -146,8 +156,22 @@ impl Manager<'_> {
                 self.add_competitors(&mut state, now_s).await;
             }
         }
-        let digest = digest.to_owned();
-        Ok(Reading { state, demand, memory, digest, dry_run, now_s, resolved, foreign })
+        let mut past_changes = BTreeMap::new();
+        for id in state.channels.iter().map(|channel| channel.chan_id) {
+            past_changes.insert(id, PastChanges::read(&self.history, id, now_s)?);
+        }
+        Ok(Reading {
+            state,
+            demand,
+            memory,
+            past_changes,
+            losses: Vec::new(),
+            digest: digest.to_owned(),
+            dry_run,
+            now_s,
+            resolved,
+            foreign,
+        })
     }
 
     /// Reading them is slow, and only a new channel needs them. It can also do without.
@@ -158,36 +182,29 @@ impl Manager<'_> {
         }
     }
 
-    /// Decides every change of a pass from the reading and the history. It writes nothing, and
-    /// uses neither the node nor a clock. `state` is that of `reading`; the agent has moved its
-    /// forwards to the valuation, because a large node has too many to copy.
-    ///
-    /// # Errors
-    /// [`ManagerError::History`].
+    /// Decides every change of a pass, without IO or a clock. `state` is that of `reading`; the
+    /// agent has moved its forwards to the valuation, because a large node has too many to copy.
     #[doc(hidden)]
+    #[must_use]
     pub fn decide(
         &self,
         rules: &Rules,
         state: &NodeState,
         reading: &Reading,
         costs: &RefillCosts,
-        rollback: AutoRollback,
-    ) -> Result<Plan, ManagerError> {
-        let Reading { demand, memory, digest, now_s, .. } = reading;
+    ) -> Plan {
+        let Reading { demand, memory, losses, .. } = reading;
         let learn = |demand| LearnedFees::new(rules, state, demand, memory, costs);
         let learned = demand.as_deref().map(learn).unwrap_or_default();
         let mut evaluation = evaluate_advised(rules, state, Some(&learned));
         let mut channels = Vec::with_capacity(state.channels.len());
         for (decision, channel) in evaluation.decisions.iter_mut().zip(&state.channels) {
-            let wanted = self.looked_at(&state.node, (decision, channel), digest, *now_s)?;
+            let wanted = self.plan_channel(&state.node, decision, channel, reading);
             channels.push(self.as_approved(decision, wanted));
         }
         let limits = Self::limits_to_change(&evaluation.breaker, state.circuitbreaker.as_ref());
-        let rollbacks = match rollback {
-            AutoRollback::On => self.due_rollbacks(&channels, *now_s)?,
-            AutoRollback::Off => Vec::new(),
-        };
-        Ok(Plan { channels, evaluation, learned, limits, rollbacks })
+        let rollbacks = self.due_rollbacks(&channels, losses);
+        Plan { channels, evaluation, learned, limits, rollbacks }
     }
 
     /// Sends the changes of a plan: fees, then peer limits, then rollbacks. Each is written to the

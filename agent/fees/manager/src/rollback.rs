@@ -12,6 +12,14 @@ use std::collections::BTreeMap;
 
 /// A change that has reduced its channel's revenue.
 #[derive(Debug)]
+pub(crate) struct Loss {
+    change: Change,
+    /// Of the expected revenue.
+    lost_share: f64,
+}
+
+/// A change that is to be reverted.
+#[derive(Debug)]
 pub(crate) struct Rollback {
     change: Change,
     /// The way back, in the form in which any change is approved and reported.
@@ -19,39 +27,41 @@ pub(crate) struct Rollback {
 }
 
 impl Manager<'_> {
-    pub(crate) fn due_rollbacks(
-        &self,
-        channels: &[ChannelRun],
-        now_s: i64,
-    ) -> Result<Vec<Rollback>, ManagerError> {
+    /// The recent changes after which revenue has fallen by more than chance explains. Each
+    /// channel's threshold is known only once the rules have run.
+    pub(crate) fn read_losses(&self, now_s: i64) -> Result<Vec<Loss>, ManagerError> {
+        let any_loss = Watch { threshold: 0.0, ..Watch::default() };
+        let candidates = self.judge(|_| Some(any_loss), now_s)?;
+        let losses = candidates.into_iter().filter_map(|candidate| {
+            let Verdict::RollBack(figures) = candidate.verdict else { return None };
+            Some(Loss { change: candidate.change, lost_share: figures.drop })
+        });
+        Ok(losses.collect())
+    }
+
+    pub(crate) fn due_rollbacks(&self, channels: &[ChannelRun], losses: &[Loss]) -> Vec<Rollback> {
         // A channel has at most one proposal in the approval queue.
         let watched: BTreeMap<u64, &ChannelRun> = channels
             .iter()
             .filter(|run| run.safety.enable_auto_rollback && !run.waits_for_approval())
             .map(|run| (run.chan_id, run))
             .collect();
-        if watched.is_empty() {
-            return Ok(Vec::new());
-        }
-        let watch_of = |channel| {
-            let threshold = watched.get(&channel)?.safety.rollback_threshold;
-            Some(Watch { threshold, ..Watch::default() })
-        };
-        let due = self.judge(watch_of, now_s)?.into_iter().filter_map(|candidate| {
-            let Verdict::RollBack(figures) = candidate.verdict else { return None };
-            let change = candidate.change;
+        let due = losses.iter().filter_map(|Loss { change, lost_share }| {
             let mut run = ChannelRun::clone(watched.get(&change.channel)?);
+            if *lost_share < run.safety.rollback_threshold {
+                return None;
+            }
             run.old = change.new;
-            run.new = self.restored(&change);
-            run.notes = vec![format!("revenue fell by {:.0} %", 100.0 * figures.drop)];
+            run.new = self.restored(change);
+            run.notes = vec![format!("revenue fell by {:.0} %", 100.0 * lost_share)];
             run.outcome = if self.may_roll_back(&run) {
                 Outcome::WouldChange
             } else {
                 Outcome::HeldBack(WAITS.to_owned())
             };
-            Some(Rollback { change, run })
+            Some(Rollback { change: change.clone(), run })
         });
-        Ok(due.collect())
+        due.collect()
     }
 
     /// An approval of other figures in the same direction does not cover a rollback.

@@ -10,6 +10,7 @@ use crate::terms::{Mode, Terms, part};
 use debal_fees::worth::Worth;
 use debal_fees::{NodeState, Rules};
 use debal_liquidity::{Method, Need, Origin, Policy, Proposal, Quote, Source, Spent};
+use debal_rebalance::RoutingHistory;
 use debal_rebalance::node::Channel;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -314,8 +315,9 @@ impl Sight<'_> {
         let (survey, Some(wish)) = (self.survey(), verdict.wish) else { return Ok(Vec::new()) };
         let need =
             survey.policy.need(&survey.state_of(to), Origin::Demand, wish.sat, wish.gain_msat);
+        let history = RoutingHistory::read(state.as_deref(), &survey.node.info);
         let quotes =
-            survey.circular_quotes(&need, &mut RouteSearch::default(), state.as_deref()).await?;
+            survey.circular_quotes(&need, &mut RouteSearch::new(history, Vec::new())).await?;
         let mut assessment = Assessment { verdict: verdict.clone(), ..Assessment::default() };
         let proposals = survey.decide(to, &need, quotes, &mut assessment);
         *verdict = assessment.verdict;

@@ -116,7 +116,7 @@ impl GroupTerms {
 
     /// Either node may forward over any channel between the two, so all of those must be shared.
     pub(crate) fn offers(&self, survey: &Survey<'_>, channel: &Channel) -> bool {
-        let mut parallel = survey.look.channels.iter().filter(|other| other.peer == channel.peer);
+        let mut parallel = survey.node.channels.iter().filter(|other| other.peer == channel.peer);
         parallel.all(|other| {
             let settings = survey.policy.settings.channel(other.id, &other.peer);
             self.public.contains(&other.id) && settings.share != Some(false)
@@ -130,7 +130,7 @@ impl GroupTerms {
 
     /// The highest rate, and the rest of the price, that the operator has approved for a channel.
     fn approved(&self, survey: &Survey<'_>, channel: &Channel) -> Option<(u32, u64)> {
-        let held = survey.book.serving(channel.id, survey.look.now_s);
+        let held = survey.book.serving(channel.id, survey.node.now_s);
         let held = held.filter(|it| it.method == Method::Cycle)?;
         let since = self.costs.iter().filter(|it| it.0 == channel.peer.into() && it.1 >= held.at_s);
         let left_msat = since.fold(held.max_cost_msat, |left, it| left.saturating_sub(it.2));
@@ -241,7 +241,7 @@ impl Bidding {
         let mut offers =
             GroupOffers { policy: Arc::clone(&survey.policy), ..GroupOffers::default() };
         let mut by_peer: BTreeMap<NodeKey, Vec<Offered<'_>>> = BTreeMap::new();
-        for channel in &survey.look.channels {
+        for channel in &survey.node.channels {
             let (state, need) = (survey.state_of(channel), needs.get(&channel.id));
             offers.source_costs.insert(channel.id, survey.source_costs(&state));
             by_peer.entry(channel.peer.into()).or_default().push(Offered { channel, state, need });

@@ -1,8 +1,8 @@
 //! The inputs of a pass, and the verdict that explains its decision for each channel.
 
+use crate::NodeSnapshot;
 use crate::advice::{Advice, Advisor};
 use crate::demand::Discounts;
-use crate::look::Look;
 use crate::terms::{Mode, Terms, part};
 use crate::value::{ChannelValue, InboundRates, Prices};
 use debal_fees::learned::Curves;
@@ -187,7 +187,7 @@ pub fn channel_state(channel: &Channel, height: u32, stuck: &BTreeSet<u64>) -> C
 pub(crate) struct Survey<'a> {
     pub(crate) terms: &'a Terms,
     pub(crate) policy: Arc<Policy>,
-    pub(crate) look: &'a Look,
+    pub(crate) node: &'a NodeSnapshot,
     pub(crate) valuation: Valuation<'a>,
     state: &'a NodeState,
     fee_channels: BTreeMap<u64, &'a FeeChannel>,
@@ -211,7 +211,7 @@ impl<'a> Survey<'a> {
     pub(crate) fn new(
         terms: &'a Terms,
         policy: Arc<Policy>,
-        look: &'a Look,
+        node: &'a NodeSnapshot,
         (rules, state): (&'a Rules, &'a NodeState),
         book: Book,
         stuck: BTreeSet<u64>,
@@ -219,19 +219,19 @@ impl<'a> Survey<'a> {
         let fee_channels = state.channels.iter().map(|it| (it.chan_id, it)).collect();
         let valuation = Valuation::new(rules, state);
         let inbound = InboundRates::new(state, terms.demand_days);
-        let values = look.channels.iter().map(|channel| (channel.id, OnceCell::new())).collect();
+        let values = node.channels.iter().map(|channel| (channel.id, OnceCell::new())).collect();
         let advisor = Arc::default();
         let requests = BTreeSet::new();
         Self {
             terms,
             policy,
-            look,
+            node,
             valuation,
             state,
             fee_channels,
             demand: OnceCell::new(),
             discounts: Discounts::new(state),
-            disabled: look.channels.iter().map(|channel| (channel.id, OnceCell::new())).collect(),
+            disabled: node.channels.iter().map(|channel| (channel.id, OnceCell::new())).collect(),
             book,
             stuck,
             advisor,
@@ -259,7 +259,7 @@ impl<'a> Survey<'a> {
     /// Whether a channel would be disabled even at its target balance.
     pub(crate) fn stays_disabled(&self, id: u64) -> bool {
         let is_disabled = || {
-            self.look.channel(id).is_some_and(|channel| {
+            self.node.channel(id).is_some_and(|channel| {
                 self.valuation.stays_disabled(id, self.target_sat(&self.state_of(channel)))
             })
         };
@@ -293,7 +293,7 @@ impl<'a> Survey<'a> {
     }
 
     pub(crate) fn state_of(&self, channel: &Channel) -> ChannelState {
-        let mut state = channel_state(channel, self.look.info.height, &self.stuck);
+        let mut state = channel_state(channel, self.node.info.height, &self.stuck);
         state.fee_rate_ppm = self.fee_rate_ppm(channel.id).unwrap_or(0).unsigned_abs();
         state
     }
@@ -339,7 +339,7 @@ impl<'a> Survey<'a> {
 
     /// Whether a group may use the channel: all channels with its peer are public and shared.
     fn is_shared(&self, channel: &Channel) -> bool {
-        let mut parallel = self.look.channels.iter().filter(|other| other.peer == channel.peer);
+        let mut parallel = self.node.channels.iter().filter(|other| other.peer == channel.peer);
         parallel.all(|other| {
             let is_private = self.fee_channels.get(&other.id).is_some_and(|listed| listed.private);
             !is_private && self.policy.settings.channel(other.id, &other.peer).share != Some(false)
@@ -356,7 +356,7 @@ impl<'a> Survey<'a> {
     ) -> Vec<Proposal> {
         let quotes: Vec<Quote> = answers.iter().flatten().cloned().collect();
         let lowest_ppm = quotes.iter().map(Quote::cost_ppm).min().unwrap_or(0);
-        match choose(need, quotes, &self.policy, &self.book, self.look.now_s) {
+        match choose(need, quotes, &self.policy, &self.book, self.node.now_s) {
             Ok(mut proposals) => {
                 for proposal in &mut proposals {
                     proposal.why = self.justify(channel, &assessment.verdict, proposal);

@@ -11,6 +11,7 @@ use debal_fees::learned::RefillCosts;
 use debal_fees::{NodeState, Rules};
 use debal_fees_learn::traffic::NodeDemand;
 use debal_liquidity::{Need, Proposal, Quote, Reason, Spent, thousands};
+use debal_rebalance::RoutingHistory;
 use debal_rebalance::node::{Channel, Graph, Node};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -200,7 +201,7 @@ impl Keeper<'_> {
             free_cycles: source.provided().await,
             stuck_htlcs,
             hop_results: self.node.hop_results().await,
-            routing_history: self.state.as_deref(),
+            routing_history: RoutingHistory::read(self.state.as_deref(), &node.info),
         };
 
         let advisers = &mut SourceAdvisers(&mut *source);

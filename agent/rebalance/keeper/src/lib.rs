@@ -46,3 +46,5 @@ pub use identity::ChannelIds;
 pub use keeper::{Eyes, Keeper, KeeperError, StateSource, Trouble};
 pub use requests::AnsweredRequest;
 pub use terms::{Mode, Terms};
+#[doc(hidden)]
+pub use {desk::Picture as PassSummary, keeper::News as Event, look::Look as NodeSnapshot};

@@ -1,11 +1,10 @@
 //! Connects the payback limit to a pass: the sales that it credits, the bids and consents that it
 //! bounds, and what the operator is told.
 
-use crate::desk::Picture;
 use crate::identity::ChannelIds;
 use crate::judge::{Grounds, Survey, plain};
-use crate::keeper::News;
 use crate::pass::Inputs;
+use crate::{Event, PassSummary};
 use debal_cycles::{Attempt, Member, NodeKey, Offer, PaybackRoom, Tier};
 use debal_fees::state::Forward;
 use debal_liquidity::payback::{Account, Bought, CyclePurchase, INCOME_DAYS, Level, Sale, Scope};
@@ -112,7 +111,7 @@ pub(crate) fn affordable(mut bids: [Tier; 2], mut room_msat: u64) -> [Tier; 2] {
 impl Survey<'_> {
     /// The account that limits a need, if the payback limit applies to it.
     pub(crate) fn payback(&self, need: &Need) -> Option<Account> {
-        self.book.payback(need, &self.policy.payback, self.look.now_s)
+        self.book.payback(need, &self.policy.payback, self.node.now_s)
     }
 }
 
@@ -157,9 +156,9 @@ impl AccountReport {
 pub(crate) fn take_events(
     book: &mut Book,
     policy: &Policy,
-    snapshot: &Picture,
+    snapshot: &PassSummary,
     grounds: &BTreeMap<u64, Grounds>,
-) -> Vec<News> {
+) -> Vec<Event> {
     let now_s = snapshot.at_s;
     let mut events = Vec::new();
     let mut is_node_blocking = false;
@@ -183,13 +182,13 @@ pub(crate) fn take_events(
     events
 }
 
-fn on_hold(target: &str, account: &Account) -> News {
+fn on_hold(target: &str, account: &Account) -> Event {
     let text = format!("Rebalancing{target} is on hold: {account}. Next: {}", account.remedy());
-    News { kind: "payback_limit", text }
+    Event { kind: "payback_limit", text }
 }
 
 /// The warning for a channel that has passed a limit from which it is exempt.
-fn unlimited_loss(book: &Book, policy: &Policy, channel: &Channel, now_s: u64) -> Option<News> {
+fn unlimited_loss(book: &Book, policy: &Policy, channel: &Channel, now_s: u64) -> Option<Event> {
     let setting = policy.target_setting(channel.id, &channel.peer);
     if policy.payback.scope.covers(policy.origin(channel.id, &channel.peer)) {
         return None;
@@ -209,7 +208,7 @@ fn unlimited_loss(book: &Book, policy: &Policy, channel: &Channel, now_s: u64) -
         plain(&channel.name),
         fee_text(account.unrecovered_msat),
     );
-    Some(News { kind: "rebalancing_loss", text })
+    Some(Event { kind: "rebalancing_loss", text })
 }
 
 #[cfg(test)]

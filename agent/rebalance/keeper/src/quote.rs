@@ -4,39 +4,41 @@
 
 use crate::circular::search_options;
 use crate::judge::{Survey, percent};
-use crate::look::{Look, Still};
-use crate::terms;
+use crate::look::Still;
+use crate::{NodeSnapshot, terms};
 use debal_cycles::limits::TIERS;
 use debal_cycles::{Tier, Tiers};
 use debal_liquidity::{ChannelState, Method, Need, Origin, Policy, Quote, Reason, Source};
 use debal_rebalance::node::HopResult;
 use debal_rebalance::report::{Attempt, Shortfall, ppm};
-use debal_rebalance::{Quoter, Request};
+use debal_rebalance::{Quoter, Request, RoutingHistory};
 use std::collections::BTreeMap;
-use std::path::Path;
 
 /// A second search is made for sources that would save this share of a need's value.
 const SAVING_PPM: u32 = 200_000;
 
 /// The route search of one pass. Its index of the public graph takes several times the memory of
 /// the graph itself, and a small part of the pass to build, so it is not kept for the next one.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct RouteSearch {
     quoter: Option<Quoter>,
+    /// It moves into the quoter.
+    history: RoutingHistory,
     /// What the node's payments had found when the pass began.
     hop_results: Vec<HopResult>,
 }
 
 impl RouteSearch {
-    pub(crate) const fn new(hop_results: Vec<HopResult>) -> Self {
-        Self { quoter: None, hop_results }
+    pub(crate) const fn new(history: RoutingHistory, hop_results: Vec<HopResult>) -> Self {
+        Self { quoter: None, history, hop_results }
     }
 
     /// Prepared on first use, since most passes search for no route.
-    fn quoter(&mut self, look: &Look, state: Option<&Path>) -> &mut Quoter {
+    fn quoter(&mut self, snapshot: &NodeSnapshot) -> &mut Quoter {
         self.quoter.get_or_insert_with(|| {
-            let node = (look.info.clone(), look.channels.clone(), &look.graph);
-            let mut quoter = Quoter::new(node, state, look.now_s);
+            let node = (snapshot.info.clone(), snapshot.channels.clone(), &snapshot.graph);
+            let history = std::mem::take(&mut self.history);
+            let mut quoter = Quoter::with_history(node, history, snapshot.now_s);
             quoter.import(&self.hop_results);
             quoter
         })
@@ -96,8 +98,8 @@ impl Survey<'_> {
     /// The channels that have liquidity to spare for a need, and how much each can give.
     fn sources(&self, need: &Need) -> BTreeMap<u64, u64> {
         let target = need.channel;
-        let only_full = self.look.channel(target).is_some_and(|own| self.only_takes_surplus(own));
-        let others = self.look.channels.iter().filter(|other| other.id != target);
+        let only_full = self.node.channel(target).is_some_and(|own| self.only_takes_surplus(own));
+        let others = self.node.channels.iter().filter(|other| other.id != target);
         let others = others.filter(|other| !only_full || self.sheds_surplus(other.id));
         let spare = others.map(|other| (other.id, self.spare_for(need, &self.state_of(other))));
         spare.filter(|(_, sat)| *sat >= self.policy.min_payment_sat()).collect()
@@ -105,16 +107,14 @@ impl Survey<'_> {
 
     fn cooldown_left_s(&self, source: u64, need: &Need) -> u64 {
         let pair = (source, need.channel);
-        self.book.cooldown_left_s(Method::Circular, pair, self.policy.cooldown_s, self.look.now_s)
+        self.book.cooldown_left_s(Method::Circular, pair, self.policy.cooldown_s, self.node.now_s)
     }
 
-    /// One quote per source of the best plan, or why there is none. `state` is the directory with
-    /// the results of earlier payments.
+    /// One quote per source of the best plan, or why there is none.
     pub(crate) async fn circular_quotes(
         &self,
         need: &Need,
         search: &mut RouteSearch,
-        state: Option<&Path>,
     ) -> Result<Vec<Result<Quote, Reason>>, String> {
         let mut sources = self.sources(need);
         match sources.keys().map(|source| self.cooldown_left_s(*source, need)).min() {
@@ -122,7 +122,7 @@ impl Survey<'_> {
             Some(0) => sources.retain(|source, _| self.cooldown_left_s(*source, need) == 0),
             Some(left_s) => return Ok(vec![Err(Reason::SourcesInCooldown { left_s })]),
         }
-        let quoter = search.quoter(self.look, state);
+        let quoter = search.quoter(self.node);
         let quotes = self.search_quotes(need, sources.clone(), quoter).await?;
         // The search weighs fees only, so a valuable source can hide one that costs less in all.
         let limit_ppm = self.policy.max_price_ppm(need, Method::Circular, need.value_ppm());
@@ -150,7 +150,7 @@ impl Survey<'_> {
         let max_ppm = self.policy.max_price_ppm(need, Method::Circular, need.value_ppm());
         let request =
             Request::new(sources.keys().copied().collect(), need.channel, need.amount_sat, max_ppm);
-        let node = Still { look: self.look, most: sources };
+        let node = Still { look: self.node, most: sources };
         let plan = quoter.plan(&node, &request, &search_options(&self.policy)).await;
         let mut plan = plan.map_err(|error| error.to_string())?;
         if plan.report.moved_sat == 0 {
@@ -161,7 +161,7 @@ impl Survey<'_> {
 
     /// The loss from taking `amount_sat` out of a channel, as a rate.
     fn loss_ppm(&self, id: u64, amount_sat: u64) -> u64 {
-        let Some(channel) = self.look.channel(id) else { return u64::MAX };
+        let Some(channel) = self.node.channel(id) else { return u64::MAX };
         let Ok(value) = self.value(&self.state_of(channel)) else { return u64::MAX };
         ppm(value.loss_msat(channel.local_sat, amount_sat), amount_sat)
     }
@@ -183,7 +183,7 @@ impl Survey<'_> {
     }
 
     fn quote(&self, part: &Part) -> Result<Quote, Reason> {
-        let channel = self.state_of(self.look.channel(part.from).ok_or(Reason::PeerOffline)?);
+        let channel = self.state_of(self.node.channel(part.from).ok_or(Reason::PeerOffline)?);
         let value = self.value(&channel).map_err(Reason::BadRules)?;
         let source =
             Source::new(part.from, &channel.alias, value.loss_msat(channel.local_sat, part.sat));
@@ -199,7 +199,7 @@ impl Survey<'_> {
         let mut floorless = Policy::clone(&self.policy);
         floorless.floor_ppm = 0;
         let (least_sat, floor) = (self.policy.min_payment_sat(), self.policy.floor_ppm / 10_000);
-        let others = self.look.channels.iter().filter(|other| other.id != target);
+        let others = self.node.channels.iter().filter(|other| other.id != target);
         let able =
             others.map(|it| self.state_of(it)).filter(|it| floorless.spare_sat(it) > least_sat);
         let floors = able.map(|it| (percent(it.local_sat - least_sat, it.capacity_sat), it.alias));

@@ -95,7 +95,7 @@ impl Survey<'_> {
     /// Finds the requests. It must precede every valuation.
     pub(crate) fn find_requests(&mut self, depletion: &BTreeMap<u64, Duration>) {
         let channels: Vec<ChannelState> =
-            self.look.channels.iter().map(|channel| self.state_of(channel)).collect();
+            self.node.channels.iter().map(|channel| self.state_of(channel)).collect();
         let thresholds = self.policy.thresholds;
         let requests =
             thresholds.requests(&channels, |channel| depletion.get(&channel.id).copied());
@@ -131,7 +131,7 @@ impl Survey<'_> {
         if self.requests_outbound(channel.id) {
             return Ok(deficit_sat);
         }
-        let full = self.look.channels.iter().filter(|other| self.sheds_surplus(other.id));
+        let full = self.node.channels.iter().filter(|other| self.sheds_surplus(other.id));
         let surplus_sat = |other: &Channel| {
             let other = self.state_of(other);
             let above_target_sat = other.local_sat.saturating_sub(self.target_sat(&other));
@@ -146,7 +146,7 @@ impl Survey<'_> {
 
     pub(crate) fn answer_requests(&self, decisions: &Decisions<'_>) -> Vec<AnsweredRequest> {
         let answer = |request: &Request| match request.channel() {
-            Some(id) => self.answer_channel(*request, self.look.channel(id.0)?, decisions),
+            Some(id) => self.answer_channel(*request, self.node.channel(id.0)?, decisions),
             None => Some(self.answer_node()),
         };
         let mut answered: Vec<AnsweredRequest> = self.requests.iter().filter_map(answer).collect();
@@ -177,12 +177,12 @@ impl Survey<'_> {
 
     fn answer_node(&self) -> AnsweredRequest {
         let sum = |amount: fn(&Channel) -> u64| {
-            self.look.channels.iter().map(amount).fold(0, u64::saturating_add)
+            self.node.channels.iter().map(amount).fold(0, u64::saturating_add)
         };
         let share = percent(sum(|channel| channel.local_sat), sum(|channel| channel.capacity_sat));
         AnsweredRequest {
             request: Request::NodeOutbound,
-            stake_msat: (self.look.channels.iter())
+            stake_msat: (self.node.channels.iter())
                 .map(|channel| self.stake_msat(Request::NodeOutbound, channel))
                 .fold(0, u64::saturating_add),
             needs_action: true,

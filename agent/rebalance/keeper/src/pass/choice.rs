@@ -9,7 +9,6 @@ use debal_liquidity::{Method, Need, Proposal, Quote, Reason};
 use debal_rebalance::node::Channel;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
-use std::path::Path;
 
 /// Route searches in one pass; other channels come in the next ones.
 const SEARCHES_MAX: usize = 8;
@@ -23,7 +22,6 @@ pub(super) struct Chooser<'a, 's, 'q> {
     pub(super) free_cycles: &'a BTreeSet<u64>,
     pub(super) advisers: &'a mut (dyn Advisers + 'q),
     pub(super) routes: RouteSearch,
-    pub(super) routing_history: Option<&'a Path>,
     pub(super) memory: &'a mut Memory,
     pub(super) searches: usize,
     pub(super) cycles_expected: BTreeSet<u64>,
@@ -65,7 +63,7 @@ impl Chooser<'_, '_, '_> {
         need: &Need,
         assessment: &mut Assessment,
     ) -> Result<Option<Answers>, KeeperError> {
-        let node = self.survey.look;
+        let node = self.survey.node;
         let serving = self.survey.book.serving(need.channel, node.now_s).map(|held| held.method);
         if let Some(method) = serving.filter(|method| *method != Method::Cycle) {
             assessment.reject(&[Reason::InProgress(method)]);
@@ -90,7 +88,7 @@ impl Chooser<'_, '_, '_> {
                 return Ok(None);
             }
             self.searches += 1;
-            let routes = self.survey.circular_quotes(need, &mut self.routes, self.routing_history);
+            let routes = self.survey.circular_quotes(need, &mut self.routes);
             answers.splice(0..0, routes.await.map_err(KeeperError::Node)?);
         }
         if answers.is_empty() {
@@ -109,7 +107,7 @@ impl Chooser<'_, '_, '_> {
         assessment: &mut Assessment,
     ) -> Vec<Proposal> {
         let survey = self.survey;
-        let now_s = survey.look.now_s;
+        let now_s = survey.node.now_s;
         let Memory { misses, bidding } = &mut *self.memory;
         if let Some(group) = self.group.filter(|group| group.takes_need(survey, channel)) {
             bidding.searched(need.channel, &answers, now_s);

@@ -10,17 +10,15 @@ pub use round::{Round, run_round};
 
 use crate::advice::Advisor;
 use crate::book::Pending;
-use crate::desk::{ApprovalQueue, Picture};
 use crate::group::{Bidding, GroupOffers, GroupTerms};
 use crate::identity::ChannelIds;
 use crate::judge::{Assessment, Grounds, Survey, Verdict, rename};
-use crate::keeper::{KeeperError, News};
-use crate::look::Look;
 use crate::payback;
 use crate::quote::RouteSearch;
 use crate::requests::{AnsweredRequest, Decisions};
 use crate::terms::Terms;
 use crate::value::purchases_since_s;
+use crate::{ApprovalQueue, Event, KeeperError, NodeSnapshot, PassSummary};
 use async_trait::async_trait;
 use choice::Chooser;
 use debal_fees::learned::{Curves, RefillCosts};
@@ -29,10 +27,10 @@ use debal_fees_learn::traffic::NodeDemand;
 use debal_liquidity::{
     Book, Method, Need, Outcome, PROPOSAL_TTL_S, Policy, Proposal, Quote, Reason, Spent,
 };
+use debal_rebalance::RoutingHistory;
 use debal_rebalance::node::{Channel, HopResult};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -40,7 +38,7 @@ use std::time::Duration;
 #[non_exhaustive]
 pub struct Inputs<'a> {
     /// The balances, the public graph and the time. Without a graph, no route is searched for.
-    pub node: &'a Look,
+    pub node: &'a NodeSnapshot,
     /// The fee rules.
     pub rules: &'a Rules,
     /// The policies, and the recent settled and failed forwards.
@@ -63,14 +61,14 @@ pub struct Inputs<'a> {
     pub stuck_htlcs: Vec<Pending>,
     /// The liquidity that the node's other payments have found.
     pub hop_results: Vec<HopResult>,
-    /// The directory with the results of the agent's own payments.
-    pub routing_history: Option<&'a Path>,
+    /// The results of the agent's own payments.
+    pub routing_history: RoutingHistory,
 }
 
 impl<'a> Inputs<'a> {
     /// The inputs of a lone node.
     #[must_use]
-    pub fn new(node: &'a Look, rules: &'a Rules, state: NodeState) -> Self {
+    pub fn new(node: &'a NodeSnapshot, rules: &'a Rules, state: NodeState) -> Self {
         Self {
             node,
             rules,
@@ -84,7 +82,7 @@ impl<'a> Inputs<'a> {
             free_cycles: BTreeSet::new(),
             stuck_htlcs: Vec::new(),
             hop_results: Vec::new(),
-            routing_history: None,
+            routing_history: RoutingHistory::default(),
         }
     }
 }
@@ -132,7 +130,7 @@ pub struct Decision {
     /// The offers to the group, if there is one.
     pub offers: Option<GroupOffers>,
     /// The events to report.
-    pub events: Vec<News>,
+    pub events: Vec<Event>,
 }
 
 /// The operator's settings and the book, as they were when a pass began.
@@ -172,7 +170,7 @@ impl ApprovalQueue {
         memory: &mut Memory,
         advisers: &mut dyn Advisers,
     ) -> Result<Decision, KeeperError> {
-        let Look { info, now_s, .. } = inputs.node;
+        let NodeSnapshot { info, now_s, .. } = inputs.node;
         let now_s = *now_s;
         let hanging = inputs.stuck_htlcs.clone();
         let channel_ids = self.book(|book| book.channel_ids().clone());
@@ -195,7 +193,7 @@ impl ApprovalQueue {
 
         let Explanation { verdicts, grounds, requests, cycles_expected } = explanation;
         self.update(|book| release_cycles(book, &cycles_expected, now_s))?;
-        let snapshot = Picture { info: info.clone(), channels: verdicts, hanging, at_s: now_s };
+        let snapshot = PassSummary { info: info.clone(), channels: verdicts, hanging, at_s: now_s };
         decision.events =
             self.update(|book| payback::take_events(book, &policy, &snapshot, &grounds))?;
         self.publish(snapshot, decision.proposals.clone(), grounds, requests)?;
@@ -205,8 +203,8 @@ impl ApprovalQueue {
 
 /// Decides fees, demand, valuations, needs, proposals and offers.
 ///
-/// It changes nothing but `memory`, and reads no clock. It has no access to the node: beyond its
-/// arguments, it reads only the stored results of earlier payments, for the route search.
+/// It changes nothing but `memory`, and uses neither IO nor a clock. It is `async` because the
+/// route search is, which here runs on the snapshot.
 async fn decide(
     mut inputs: Inputs<'_>,
     context: Context<'_>,
@@ -252,8 +250,7 @@ async fn decide(
         group,
         free_cycles: &inputs.free_cycles,
         advisers,
-        routes: RouteSearch::new(inputs.hop_results),
-        routing_history: inputs.routing_history,
+        routes: RouteSearch::new(inputs.routing_history, inputs.hop_results),
         memory,
         searches: 0,
         cycles_expected: BTreeSet::new(),

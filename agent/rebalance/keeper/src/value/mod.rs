@@ -226,9 +226,9 @@ impl Survey<'_> {
 
     /// The highest rate that a refill has cost within the horizon or the cooldown.
     fn recently_paid_ppm(&self, channel: &ChannelState) -> u64 {
-        let since_s = purchases_since_s(self.terms, &self.policy, self.look.now_s);
+        let since_s = purchases_since_s(self.terms, &self.policy, self.node.now_s);
         // The peer chooses which of its channels a refill arrives on.
-        let parallel = self.look.channels.iter().filter(|other| other.peer == channel.peer);
+        let parallel = self.node.channels.iter().filter(|other| other.peer == channel.peer);
         parallel.map(|other| self.book.highest_paid_ppm(other.id, since_s)).max().unwrap_or(0)
     }
 

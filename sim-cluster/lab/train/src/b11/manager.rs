@@ -19,7 +19,7 @@ use debal_fees::learned::RefillCosts;
 use debal_fees::state::{Alternative, Peer};
 use debal_fees::{NodeState, Rules};
 use debal_joint::Planner;
-use debal_keeper::look::Look;
+use debal_keeper::NodeSnapshot;
 use debal_keeper::pass::{Advisers, FeePolicies, Fees, Inputs, Memory};
 use debal_keeper::{Advisor, ApprovalQueue, Book, BookError, GroupOffers, GroupTerms, payback};
 use debal_liquidity::{
@@ -156,7 +156,7 @@ impl LiquidityManager {
         })
     }
 
-    fn look(&self, world: &World<'_>, now_s: u64) -> Look {
+    fn snapshot(&self, world: &World<'_>, now_s: u64) -> NodeSnapshot {
         let channels = world.network.leaving[self.node].iter().map(|number| Channel {
             id: channel(*number).0,
             peer: key(world.network.arcs[*number].to).into(),
@@ -169,7 +169,7 @@ impl LiquidityManager {
             open: Vec::new(),
         });
         let info = Info { key: key(self.node).into(), name: String::new(), height: HEIGHT };
-        Look { info, channels: channels.collect(), graph: Graph::default(), now_s }
+        NodeSnapshot { info, channels: channels.collect(), graph: Graph::default(), now_s }
     }
 
     fn node_state(&self, world: &World<'_>, history: &History, now_s: u64) -> NodeState {
@@ -225,12 +225,13 @@ impl LiquidityManager {
         purpose: Purpose,
         now_s: u64,
     ) -> Result<FeePolicies, Error> {
-        let look = self.look(world, now_s);
-        let mut inputs = Inputs::new(&look, &self.rules, self.node_state(world, history, now_s));
+        let snapshot = self.snapshot(world, now_s);
+        let mut inputs =
+            Inputs::new(&snapshot, &self.rules, self.node_state(world, history, now_s));
         inputs.demand = Some(self.fee_manager.read(&history.fees, &inputs.state));
         inputs.income_msat = Some(history.income_msat(now_s));
         let mut terms = GroupTerms::with_default_limits();
-        terms.public = look.channels.iter().map(|channel| channel.id).collect();
+        terms.public = snapshot.channels.iter().map(|channel| channel.id).collect();
         terms.has_partners = member.is_some();
         if let Some(member) = member {
             let cost = |cycle: &Attempt| {

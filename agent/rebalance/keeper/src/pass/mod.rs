@@ -203,8 +203,8 @@ impl ApprovalQueue {
 
 /// Decides fees, demand, valuations, needs, proposals and offers.
 ///
-/// It changes nothing but `memory`, and uses neither IO nor a clock. It is `async` because the
-/// route search is, which here runs on the snapshot.
+/// It changes nothing but `memory`, and uses neither IO nor a clock; the route search runs on the
+/// snapshot. Only the quote for a version 1 swap, in [`Advisers::quotes`], asks the node.
 async fn decide(
     mut inputs: Inputs<'_>,
     context: Context<'_>,

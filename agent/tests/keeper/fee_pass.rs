@@ -109,6 +109,27 @@ async fn the_fee_daemon_and_the_agent_revert_a_change_that_cost_revenue_and_do_n
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_loss_is_reverted_only_if_it_reaches_the_threshold() {
+    for (threshold, expected_ppm) in [(0.6, 500), (0.9, 2_000)] {
+        let operator = Operator::new().await;
+        // One sale in four remains, with the same fee each, so revenue has fallen by about 75 %.
+        operator.lnd.with(|node| {
+            let last = *node.forwards.last().unwrap();
+            node.forwards.extend((1..=24).map(|count| {
+                let mut forward = last;
+                forward.timestamp += count * 4 * 3_600;
+                forward.timestamp_ns = forward.timestamp * 1_000_000_000;
+                forward
+            }));
+        });
+        operator.agent.write("rules.conf", &format!("{RULES}rollback_threshold = {threshold}\n"));
+        let line = format!("fees daemon -c rules.conf --history fees.sqlite {}", operator.access());
+        operator.agent.text(&line);
+        assert_eq!(operator.fee_ppm(), expected_ppm, "threshold {threshold}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rollback_needs_the_setting_and_in_suggest_mode_an_approval() {
     let mut operator = Operator::new().await;
     operator.configure("act", "");

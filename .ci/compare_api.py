@@ -141,9 +141,10 @@ class Api:
                 self.public[inside, kind in TYPES] = found
 
     def types(self):
-        """Public paths of types. A type's last path is the shortest one in its own crate."""
+        """Public paths of types. A type's last path is its shortest documented one in its own crate."""
         def rank(pair):
-            return pair[0].startswith(f"{self.origin(*pair[1])[0]}::"), -len(pair[0])
+            path, found = pair
+            return path.startswith(f"{self.origin(*found)[0]}::"), path in self.documented, -len(path)
 
         return sorted(((path, it) for (path, is_type), it in self.public.items() if is_type), key=rank)
 
@@ -223,7 +224,9 @@ class Api:
             crate, item = next(filter(None, (self.definitions.get((origin, kind)) for kind in TYPES)))
             in_library = "::".join(origin).startswith(LIBRARY)
             in_library = in_library or all(one.startswith(LIBRARY) for one in paths)
-            scope, by_path = Signature("", not paths, in_library), shown[path]
+            scope = Signature("", not paths, in_library)
+            # After `follow`, the name may be a path that this version lacks. It is then an addition.
+            by_path = shown.get(path, Signature("", True, False))
             self.describe(shown, path, crate, item, "Self", scope)
             shown[path] = by_path._replace(text=shown[path].text)
             members = self.closed_members(crate, item)

@@ -141,6 +141,11 @@ impl RoutingNode {
         &self.forwards[self.forwards.partition_point(|forward| forward.timestamp < since_s)..]
     }
 
+    pub fn failed_since(&self, since_s: u64) -> &[FailedForward] {
+        let since_s = since_s.cast_signed();
+        &self.failed[self.failed.partition_point(|failed| failed.timestamp < since_s)..]
+    }
+
     pub fn fees_since_msat(&self, since_s: u64) -> u64 {
         let forwards = self.forwards_since(since_s).iter();
         forwards.filter_map(|forward| forward.fee_msat).sum::<i64>().unsigned_abs()
@@ -174,8 +179,7 @@ impl RoutingNode {
         let since_s = now_s - u64::from(TERMS.demand_days) * DAY_S;
         state.node.now = now_s.cast_signed();
         state.node.forwards = self.forwards_since(since_s).to_vec();
-        let first = self.failed.partition_point(|failed| failed.timestamp < since_s.cast_signed());
-        state.node.failed_forwards = self.failed[first..].to_vec();
+        state.node.failed_forwards = self.failed_since(since_s).to_vec();
         state
     }
 

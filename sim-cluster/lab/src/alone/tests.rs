@@ -63,7 +63,7 @@ fn a_node_whose_payments_flow_one_way_earns_more_with_the_keeper() {
 }
 
 #[test]
-fn the_sparse_node_has_three_paired_arms_and_scored_forecasts() {
+fn the_sparse_node_has_paired_arms_and_scored_forecasts() {
     let model = NeedModel::read(needs::MODEL).unwrap();
     let options = month::Options {
         seeds: 2..=2,
@@ -80,8 +80,16 @@ fn the_sparse_node_has_three_paired_arms_and_scored_forecasts() {
         assert!(base(&format!("{arm}_spent_sat")) > 0.0, "{report:?}");
     }
     assert_ne!(base("fees_sat"), base("rebalancing_sat"));
+    for rival in ["lndg", "proportional"] {
+        let over_off = base(&format!("{rival}_over_off"));
+        let fees_over_off = base(&format!("fees_over_{rival}")) * over_off;
+        assert!((fees_over_off - base("fees_over_off")).abs() < 1e-9, "{report:?}");
+        assert_ne!(over_off, 1.0, "{rival}");
+    }
+    assert!(base("proportional_spent_sat") > 0.0, "{report:?}");
     assert!(base("demand_error") > 0.0, "{report:?}");
     narrow(&table(&report, &sparse::COLUMNS));
+    narrow(&table(&report, &sparse::RIVAL_COLUMNS));
     narrow(&table(&report, &forecasts::COLUMNS));
     narrow(&table(&sparse::beside_real_node(&report).unwrap(), &sparse::STATISTICS_COLUMNS));
 }

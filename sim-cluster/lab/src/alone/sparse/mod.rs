@@ -1,6 +1,7 @@
 //! B9 on a quiet node: do rebalancing and learned fees pay where most channels sell nothing in most
 //! weeks?
 
+mod rivals;
 mod statistics;
 mod world;
 
@@ -13,8 +14,10 @@ use debal_bench::BenchError;
 use debal_bench::experiment::Watch;
 use debal_bench::figures::Figure;
 use debal_bench::report::{Column, Report, Row};
+use debal_train::b11::RivalNode;
 use debal_train::fees::LEARNED_FEES;
 use debal_train::keeper::FIXED_FEES;
+use rivals::Earnings;
 use sim_cluster::cli::SparseVariant as Variant;
 use statistics::{Books, STATISTICS};
 use world::{HISTORY_DAYS, World};
@@ -32,6 +35,13 @@ pub const COLUMNS: [Column; 6] = [
     column("fees_seeds_below", "below", 0),
 ];
 
+pub const RIVAL_COLUMNS: [Column; 4] = [
+    with_interval(column("lndg_over_off", "LNDg", 2)),
+    column("lndg_spent_sat", "spent", 0),
+    with_interval(column("proportional_over_off", "proportional", 2)),
+    column("proportional_spent_sat", "spent", 0),
+];
+
 pub const PLOTS: [(&str, &str); 2] = [
     ("rebalancing_over_off", "Net earnings with rebalancing, over unchanged fees"),
     ("fees_over_off", "Net earnings with rebalancing and learned fees, over unchanged fees"),
@@ -47,6 +57,8 @@ struct Seed {
     off: Run,
     rebalancing: Run,
     fees: Run,
+    lndg: Earnings,
+    proportional: Earnings,
 }
 
 async fn run_seed(variant: Variant, seed: u64, options: &Options<'_>) -> Result<Seed, BenchError> {
@@ -72,6 +84,8 @@ async fn run_seed(variant: Variant, seed: u64, options: &Options<'_>) -> Result<
         off,
         rebalancing: arm(FIXED_FEES, Some(agent)).await?,
         fees: arm(LEARNED_FEES, Some(agent)).await?,
+        lndg: rivals::simulate(&world, RivalNode::lndg(), options.days)?,
+        proportional: rivals::simulate(&world, RivalNode::proportional(), options.days)?,
     })
 }
 
@@ -85,6 +99,7 @@ fn statistics<'a>(seeds: impl Iterator<Item = &'a Books> + Clone) -> Vec<(String
 
 fn summed(name: &str, seeds: &[Seed]) -> Row {
     let off_sat = |seed: &Seed| seed.off.net_sat();
+    let fees_sat = |seed: &Seed| seed.fees.net_sat();
     let below = |arm: fn(&Seed) -> &Run| {
         exactly(seeds.iter().filter(|seed| arm(seed).net_sat() < off_sat(seed)).count() as f64)
     };
@@ -94,10 +109,16 @@ fn summed(name: &str, seeds: &[Seed]) -> Row {
         ("rebalancing_spent_sat", mean(seeds, |seed| seed.rebalancing.spent_sat())),
         ("rebalancing_over_off", ratio(seeds, |seed| seed.rebalancing.net_sat(), off_sat)),
         ("rebalancing_seeds_below", below(|seed| &seed.rebalancing)),
-        ("fees_sat", mean(seeds, |seed| seed.fees.net_sat())),
+        ("fees_sat", mean(seeds, fees_sat)),
         ("fees_spent_sat", mean(seeds, |seed| seed.fees.spent_sat())),
-        ("fees_over_off", ratio(seeds, |seed| seed.fees.net_sat(), off_sat)),
+        ("fees_over_off", ratio(seeds, fees_sat, off_sat)),
         ("fees_seeds_below", below(|seed| &seed.fees)),
+        ("lndg_over_off", ratio(seeds, |seed| seed.lndg.net_sat, off_sat)),
+        ("lndg_spent_sat", mean(seeds, |seed| seed.lndg.spent_sat)),
+        ("fees_over_lndg", ratio(seeds, fees_sat, |seed| seed.lndg.net_sat)),
+        ("proportional_over_off", ratio(seeds, |seed| seed.proportional.net_sat, off_sat)),
+        ("proportional_spent_sat", mean(seeds, |seed| seed.proportional.spent_sat)),
+        ("fees_over_proportional", ratio(seeds, fees_sat, |seed| seed.proportional.net_sat)),
     ];
     let mut row = row(name, metrics);
     let logs: Vec<&ForecastLog> = seeds.iter().map(|seed| &seed.off.forecasts).collect();
@@ -110,7 +131,7 @@ fn name(variant: Variant) -> String {
     variant.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
 }
 
-/// Runs the three arms of each seed. A row is a variant.
+/// Runs all arms of each seed. A row is a variant.
 pub fn run(
     variants: &[Variant],
     options: &Options<'_>,

@@ -11,6 +11,7 @@ mod gossip;
 mod history;
 mod manager;
 mod report;
+mod rival_node;
 mod rivals;
 mod router;
 mod scorer;
@@ -21,6 +22,8 @@ mod triggers;
 mod world;
 
 pub use report::Report;
+#[doc(hidden)]
+pub use rival_node::{FeeRates, RivalNode};
 
 use crate::b10::report::word;
 use crate::b10::world::{Network, generated};

@@ -80,13 +80,12 @@ fn the_sparse_node_has_paired_arms_and_scored_forecasts() {
         assert!(base(&format!("{arm}_spent_sat")) > 0.0, "{report:?}");
     }
     assert_ne!(base("fees_sat"), base("rebalancing_sat"));
-    for rival in ["lndg", "proportional"] {
-        let over_off = base(&format!("{rival}_over_off"));
-        let fees_over_off = base(&format!("fees_over_{rival}")) * over_off;
-        assert!((fees_over_off - base("fees_over_off")).abs() < 1e-9, "{report:?}");
-        assert_ne!(over_off, 1.0, "{rival}");
-    }
-    assert!(base("proportional_spent_sat") > 0.0, "{report:?}");
+    assert!(base("lndg_spent_sat") > 0.0, "{report:?}");
+    let fees_over_off = base("fees_over_lndg") * base("lndg_over_off");
+    assert!((fees_over_off - base("fees_over_off")).abs() < 1e-9, "{report:?}");
+    // Without a budget, balancing every channel costs more than the first week earns.
+    assert!(base("proportional_over_off") < 0.0, "{report:?}");
+    assert_eq!(base("fees_over_proportional"), 0.0);
     assert!(base("demand_error") > 0.0, "{report:?}");
     narrow(&table(&report, &sparse::COLUMNS));
     narrow(&table(&report, &sparse::RIVAL_COLUMNS));

@@ -6,7 +6,7 @@ use debal_lnd_fake::{Fake, OWN_KEY, PEERS, chan_id, lopsided};
 use serde_json::{Value, json};
 
 /// A scripted lnd with one full and one drained channel, and a directory with its credentials.
-async fn beside_lnd() -> (Fake, Agent) {
+pub async fn beside_lnd() -> (Fake, Agent) {
     let (lnd, node) = (Fake::start(lopsided(unix_time().as_secs())).await, Agent::new());
     node.write("tls.cert", lnd.certificate_pem());
     std::fs::write(node.path("debal.macaroon"), lnd.admin_macaroon()).unwrap();
@@ -14,7 +14,7 @@ async fn beside_lnd() -> (Fake, Agent) {
     (lnd, node)
 }
 
-fn lightning_table(lnd: &Fake) -> String {
+pub fn lightning_table(lnd: &Fake) -> String {
     let address = lnd.grpc();
     format!(
         "[lightning]\ngrpc = \"{address}\"\nlnddir = \".\"\nmacaroon_path = \"debal.macaroon\"\n"
@@ -54,9 +54,18 @@ async fn an_agent_alone_beside_lnd_keeps_its_output() {
     node.poll_socket(snapshot, json!({ "op": "activity", "kind": "forwards", "limit": 5 }));
     let channel = chan_id(2).to_string();
     node.poll_socket(snapshot, json!({ "op": "channel_settings", "channel": channel }));
-    node.check_columns(snapshot, &["payments", "forwards", "cycles", "events", "profit"]);
+    node.check_columns(snapshot, &["payments", "forwards", "cycles", "events", "profit", "advise"]);
     node.poll(snapshot, &["doctor --config debal.toml", "group status", "rebates", "bans"]);
-    for line in ["approve r999", "drain", "stop"] {
+    for line in [
+        "advise",
+        "set policy.theta 0.25",
+        "set no.such key",
+        "pause",
+        "pause --off",
+        "approve r999",
+        "drain",
+        "stop",
+    ] {
         node.check(snapshot, line);
     }
     released.finish();
@@ -90,6 +99,8 @@ async fn commands_that_connect_to_lnd_keep_their_output() {
         "rebalance --to-half --max-ppm 0 LND",
         "rebalance --to-half --max-ppm 5000 --dry-run LND",
         "rebalance --amount 100000 --max-ppm 5000 LND",
+        "profit LND",
+        "advise LND",
         "fees snapshot -o state.json LND",
         "fees evaluate -c rules.conf --state state.json",
         &format!("fees test-channel {} -c rules.conf --state state.json", chan_id(2)),

@@ -4,6 +4,7 @@
 #[path = "../../../tests/released/commands.rs"]
 mod commands;
 
+mod dashboard;
 mod ledger;
 mod lnd;
 mod mixed;

@@ -25,7 +25,7 @@ if [ -z "$(go env GOTOOLCHAIN)" ]; then
 fi
 mkdir -p "$out"
 go build -modfile="$module" -o "$out/" github.com/btcsuite/btcd github.com/btcsuite/btcd/cmd/btcctl
-go build -modfile="$module" -tags "chainrpc invoicesrpc peersrpc routerrpc signrpc walletrpc" -o "$out/" \
+go build -modfile="$module" -tags "chainrpc invoicesrpc kvdb_sqlite peersrpc routerrpc signrpc walletrpc" -o "$out/" \
   ./cmd/lnd github.com/lightningnetwork/lnd/cmd/lncli
 # The tests that were ignored for lack of lnd are compiled again when this file changes.
 touch -c build.sh 2>/dev/null || true

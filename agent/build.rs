@@ -19,6 +19,10 @@ fn watch(name: &str) -> bool {
 }
 
 fn checked_out_commit() -> Option<String> {
+    // A development build would be compiled again after every commit.
+    if std::env::var("PROFILE").ok()? != "release" {
+        return None;
+    }
     // A copy of the source may lie inside another project's repository.
     if git(&["rev-parse", "--show-prefix"])? != "agent/" {
         return None;

@@ -140,3 +140,14 @@ pub fn report_skipped(what: &str) {
     // The test harness captures `eprintln!`, but not this. `.ci/run` collects these lines.
     let _ = std::io::stderr().write_all(format!("\nskipped: {what}\n").as_bytes());
 }
+
+/// A page under `docs`. It is read at run time, so that editing it rebuilds no test.
+///
+/// # Panics
+/// The page cannot be read.
+#[doc(hidden)]
+#[must_use]
+pub fn manual_page(name: &str) -> String {
+    let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs").join(name);
+    std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()))
+}

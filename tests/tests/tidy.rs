@@ -8,6 +8,8 @@
 mod agent_layers;
 #[path = "tidy/docs.rs"]
 mod docs;
+#[path = "tidy/features.rs"]
+mod features;
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

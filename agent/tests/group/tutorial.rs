@@ -6,8 +6,10 @@ use serde_json::Value;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::LazyLock;
 
-const TUTORIAL: &str = include_str!("../../../docs/tutorial.md");
+static TUTORIAL: LazyLock<String> =
+    LazyLock::new(|| debal_test_support::manual_page("tutorial.md"));
 const EXAMPLE_CHANNEL: &str = "800000x4x0";
 
 /// The reader's shell. The environment stands in for what is the default on a real machine.

@@ -34,7 +34,7 @@ fn the_rules_for_learned_fees_pass_lint() {
 
 #[test]
 fn every_rule_file_in_the_documentation_passes_lint_without_a_word() {
-    let text = include_str!("../../../../docs/guide/fees.md");
+    let text = debal_test_support::manual_page("guide/fees.md");
     let blocks: Vec<&str> =
         text.split("```").skip(1).step_by(2).filter(|block| block.contains("strategy =")).collect();
     assert!(blocks.len() >= 2, "{blocks:?}");
@@ -62,7 +62,7 @@ fn every_example_decides_every_channel_without_an_error() {
 
 #[test]
 fn the_documentation_names_every_key_and_strategy() {
-    let text = include_str!("../../../../docs/guide/fees.md");
+    let text = debal_test_support::manual_page("guide/fees.md");
     let mut missing = Vec::new();
     let properties = Property::ALL.iter().map(|property| property.name());
     let strategies = Strategy::ALL.iter().map(|strategy| strategy.name());

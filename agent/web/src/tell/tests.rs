@@ -206,7 +206,7 @@ fn the_example_in_the_docs_is_a_configuration() {
     struct File {
         tell: Telling,
     }
-    let docs = include_str!("../../../../docs/guide/notifications.md");
+    let docs = debal_test_support::manual_page("guide/notifications.md");
     let example = docs.split("```toml\n").nth(1).unwrap().split("```").next().unwrap();
     let File { tell } = toml::from_str(example).unwrap();
     let all = ["telegram", "ntfy", "webhook", "mail"];

@@ -5,6 +5,7 @@ use crate::error::StartError;
 use crate::store::DataDir;
 use crate::task;
 use debal_crypto::{Digest, Domain, Identity};
+use debal_fees_history::FeeHistory;
 use debal_web::tell::Teller;
 use debal_web::{Door, Options, Setup, Socket, Source, Web};
 use std::path::Path;
@@ -72,6 +73,11 @@ fn teller(file: Option<&Path>, directory: &DataDir) -> Result<Option<Teller>, Co
     let telling = file.map(telling::read).transpose()?.flatten();
     Ok(telling.and_then(Teller::new).map(|teller| {
         tracing::info!(services = teller.services().join(", "), "notifications enabled");
+        // An outage at the start must name its node too.
+        let history = FeeHistory::open_read_only(&directory.fee_history());
+        if let Ok(Some(owner)) = history.and_then(|history| history.owner()) {
+            teller.set_node(&owner.pubkey, &owner.alias);
+        }
         teller.with_state_file(directory.sent_warnings())
     }))
 }

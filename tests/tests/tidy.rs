@@ -170,7 +170,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("agent/net", ""),
     ("agent/net/ports", ""),
     ("agent/store", ""),
-    ("agent/web", "text"),
+    ("agent/web", "text liquidity"),
     ("agent/liquidity", "types"),
     ("agent/rebalance", "access fees learn liquidity types lnd cln text"),
     ("agent/rebalance/joint", "cycles learn planner types rebalance"),

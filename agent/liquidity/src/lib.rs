@@ -27,6 +27,8 @@ mod reason;
 mod record_time;
 mod request;
 mod settings;
+#[doc(hidden)]
+pub mod status;
 mod trigger;
 
 #[cfg(test)]

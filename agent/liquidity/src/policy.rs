@@ -5,13 +5,13 @@ use crate::payback::PaybackLimits;
 use crate::quote::{Method, Quote};
 use crate::request::Thresholds;
 use crate::settings::Settings;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 /// Smallest circular payment, unless the operator sets another.
 const MIN_PAYMENT_SAT: u64 = 50_000;
 
 /// The handling of a rebalance that is worth its price.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Mode {
     /// It is only shown.

@@ -168,12 +168,16 @@ impl Proposal {
     /// The human-readable price.
     #[must_use]
     pub fn price(&self) -> String {
+        self.price_text("about")
+    }
+
+    fn price_text(&self, bound: &str) -> String {
         let Quote { cost_msat, max_cost_msat, .. } = self.quote;
         if max_cost_msat == 0 {
             return "nothing".to_owned();
         }
         let (cost, ppm, most) = (fee_text(cost_msat), self.quote.cost_ppm(), sat_up(max_cost_msat));
-        format!("about {cost} ({ppm} ppm), at most {most}")
+        format!("{bound} {cost} ({ppm} ppm), at most {most}")
     }
 
     /// The amount by which the expected cost exceeds the expected gain.
@@ -198,7 +202,21 @@ impl Proposal {
     #[doc(hidden)]
     #[must_use]
     pub fn price_with_loss(&self) -> String {
-        self.loss().map_or_else(|| self.price(), |loss| format!("{} ({loss})", self.price()))
+        // The quote is that of the cheapest routes, which are untried. A real node paid 2.6 times
+        // as much.
+        let is_untried = self.quote.method == Method::Circular;
+        let price = if is_untried { self.price_text("from") } else { self.price() };
+        match self.loss() {
+            Some(loss) => format!("{price} ({loss})"),
+            None => price,
+        }
+    }
+
+    /// [`Self::what`] with its price.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn summary(&self) -> String {
+        format!("{}, which costs {}", self.what(), self.price_with_loss())
     }
 
     /// Whether both use the same method between the same channels.

@@ -9,7 +9,7 @@ use crate::liquidity::LiquidityManager;
 use crate::store::DataDir;
 use crate::{clock, task};
 use debal_fees_manager::FeeNode;
-use debal_keeper::{ApprovalQueue, Mode, NotOpen};
+use debal_keeper::{ApprovalQueue, NotOpen};
 use debal_rebalance::names::Names;
 use debal_types::ChannelId;
 use debal_web::Door;
@@ -35,7 +35,7 @@ pub fn decide(desk: &ApprovalQueue, op: &Op) -> Result<Value, ApiError> {
 }
 
 /// Lists, approves or declines refills and changes of fees.
-fn decide_any(manager: &LiquidityManager, op: &Op) -> Result<Value, ApiError> {
+pub(super) fn decide_any(manager: &LiquidityManager, op: &Op) -> Result<Value, ApiError> {
     let now_s = clock::unix_ms() / 1_000;
     if let Op::Approve { which } | Op::Decline { which } = op {
         let yes = matches!(op, Op::Approve { .. });
@@ -50,47 +50,17 @@ fn decide_any(manager: &LiquidityManager, op: &Op) -> Result<Value, ApiError> {
             Err(why) => Err(ApiError::new("failed", why)),
         };
     }
-    let mut answer = manager.approvals().approvals();
-    let policy = manager.approvals().policy();
-    answer["cycles_run"] = json!(policy.mode != policy.group_mode);
-    let list = if policy.mode == Mode::Suggest { "approvals" } else { "would" };
-    if let Some(listed) = answer[list].as_array_mut() {
-        listed.extend(manager.fees().listed(now_s));
-    }
-    Ok(answer)
+    Ok(json!(manager.proposals()))
 }
 
 /// The permission that approving `id` would need and the macaroon lacks.
 fn missing_permission(manager: &LiquidityManager, id: &str, now_s: u64) -> Option<String> {
-    if manager.fees().listed(now_s).iter().any(|change| change["id"] == id) {
+    if manager.fees().listed(now_s).iter().any(|change| change.id == id) {
         return manager.missing_permissions().fees;
     }
     let waits =
         manager.approvals().book(|book| book.read().waiting().any(|proposal| proposal.id == id));
     manager.missing_permissions().payments.filter(|_| waits)
-}
-
-/// Adds the liquidity manager's part to a status, of a member or of a lone agent.
-pub(crate) fn add_to_status(manager: &LiquidityManager, status: &mut Value) {
-    manager.manual().refresh();
-    add(manager.approvals(), status);
-    manager.add_health(status);
-    for channel in status["channels"].as_array_mut().into_iter().flatten() {
-        manager.add_forecast(channel);
-        manager.add_fee_rates(channel);
-    }
-    let policy = manager.approvals().policy();
-    status["fee_max_ppm"] = json!(policy.fee_max_ppm);
-    if policy.mode == Mode::Suggest {
-        let fees = manager.fees().listed(clock::unix_ms() / 1_000).len() as u64;
-        status["waiting"] = json!(status["waiting"].as_u64().unwrap_or(0).saturating_add(fees));
-    }
-    // A member that chose no mode runs its cycles, so `observe` would be false.
-    if policy.mode != policy.group_mode {
-        status["mode"] = Value::Null;
-    }
-    status["missing_permissions"] =
-        json!(manager.missing_permissions().warnings().collect::<Vec<_>>());
 }
 
 /// Resolves a channel argument: its id, alias id or channel point, or a peer with one channel.
@@ -159,31 +129,6 @@ impl Common<'_> {
                      group --help`";
                 Err(ApiError::new("unsupported", text))
             }
-        }
-    }
-}
-
-/// Adds what is known of the Lightning node to a status that has the core's channels.
-pub fn add(desk: &ApprovalQueue, status: &mut Value) {
-    // The core follows the chain more closely than the last pass.
-    let height = status["height"].as_u64();
-    desk.tell(status, clock::unix_ms() / 1_000);
-    status["height"] = json!(height.max(status["height"].as_u64()));
-    let seen = desk.channels();
-    let Some(channels) = status["channels"].as_array_mut() else { return };
-    let in_group = channels.len();
-    for channel in seen {
-        match channels
-            .iter_mut()
-            .take(in_group)
-            .find(|known| known["channel"] == channel["channel"])
-        {
-            // The core's `peer_up` is about the peer's agent.
-            Some(known) => {
-                known["alias"] = channel["alias"].clone();
-                known["active"] = channel["peer_up"].clone();
-            }
-            None => channels.push(channel),
         }
     }
 }

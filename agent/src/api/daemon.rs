@@ -4,10 +4,11 @@ use super::common::{self, Common};
 use super::{Admin, Answers, ApiError, Extensions, Op, serve_with};
 use crate::events::{self, Feed};
 use crate::group::{Membership, cycles};
-use crate::liquidity::LiquidityManager;
+use crate::liquidity::{LiquidityManager, now_s};
 use crate::store::DataDir;
 use async_trait::async_trait;
-use debal_liquidity::Spent;
+use debal_liquidity::status::todo::DISMISSED_DAYS;
+use debal_liquidity::status::{Explanation, Status};
 use debal_web::Door;
 use debal_web::tell::Teller;
 use serde_json::{Value, json};
@@ -30,8 +31,6 @@ pub(crate) struct DaemonApi {
     /// The last events before the start.
     pub(crate) earlier_events: Vec<Value>,
     pub(crate) directory: PathBuf,
-    /// The hourly and daily fee budgets.
-    pub(crate) budget: Spent,
     /// Makes login links, if the dashboard is served.
     pub(crate) door: Option<Door>,
     /// Sends notifications, if any service is configured.
@@ -78,46 +77,74 @@ impl DaemonApi {
         Ok(())
     }
 
-    async fn why(&self, channel: &str) -> Result<Value, ApiError> {
+    async fn why(&self, channel: &str) -> Result<Explanation, ApiError> {
         let id = common::channel_named(Some(&self.manager), channel).await?;
-        let mut why = self.manager.why(id).ok_or_else(|| ApiError::unknown_channel(id))?;
-        why["bid"] = json!(self.cycles.as_ref().map(|cycles| cycles.bid_result(id)));
-        if why["reason"] == "paused" {
-            why["explanation"] = json!(PAUSED);
-            why["next"] = json!("debal pause --off");
+        let mut explained =
+            self.manager.explain(id).ok_or_else(|| ApiError::unknown_channel(id))?;
+        if let Some(cycles) = &self.cycles {
+            explained.in_group = cycles.view().is_some();
+            explained.bid = cycles.bid_result(id);
         }
-        Ok(why)
+        if self.manager.approvals().is_paused() {
+            explained.explanation = PAUSED.to_owned();
+            explained.next = Some("debal resume".to_owned());
+        }
+        Ok(explained)
     }
 
-    /// The status without the group's part.
-    pub(crate) fn node_status(&self) -> Value {
-        let approvals = self.manager.approvals();
-        // The manager adds the other methods to these.
-        let cycles = self.cycles.as_ref().map(|cycles| cycles.spent()).unwrap_or_default();
-        let mut status = json!({
-            "node": approvals.node(),
-            "rebalancing": !approvals.is_paused(),
-            "draining": false,
-            "fees_hour_msat": cycles.hour_msat,
-            "fees_day_msat": cycles.day_msat,
-            "budget_hour_msat": self.budget.hour_msat,
-            "budget_day_msat": self.budget.day_msat,
-            "messages": self.teller.borrow().as_ref().map(Teller::services).unwrap_or_default(),
-            "channels": [],
-            "pid": std::process::id(),
-            "rss_bytes": common::rss_bytes(),
-        });
-        status["cycles"] = json!(self.cycles.as_ref().map(|cycles| cycles.status()));
-        status["pending_htlcs"] = self.manager.pending_htlcs();
-        status["requests"] = self.manager.requests_json();
-        common::add_to_status(&self.manager, &mut status);
+    /// The status without the membership and the to-do list.
+    pub(crate) fn node_status(&self) -> Status {
+        let mut status = self.manager.status();
+        if let Some(cycles) = &self.cycles {
+            let spent = cycles.spent();
+            status.fees_hour_msat = status.fees_hour_msat.saturating_add(spent.hour_msat);
+            status.fees_day_msat = status.fees_day_msat.saturating_add(spent.day_msat);
+            status.cycles = cycles.status();
+        }
+        if let Some(teller) = &*self.teller.borrow() {
+            status.messages = teller.services().into_iter().map(str::to_owned).collect();
+        }
+        status.pid = std::process::id();
+        status.rss_bytes = common::rss_bytes();
         // The missing macaroon is only a consequence.
         if let Some(obstacle) = &*self.baking_obstacle.borrow()
-            && status["trouble"].is_string()
+            && let Some(trouble) = &mut status.trouble
         {
-            status["trouble"] = json!(obstacle);
+            trouble.clone_from(obstacle);
         }
         status
+    }
+
+    /// The whole status, given that of the membership.
+    pub(crate) fn status_in(&self, group: Value) -> Status {
+        let mut status = Status { group, ..self.node_status() };
+        status.build_todo(&self.manager.findings());
+        status
+    }
+
+    pub(crate) async fn status(&self) -> Status {
+        match &self.group {
+            Some(group) => self.status_in(group.status().await),
+            None => self.status_in(Value::Null),
+        }
+    }
+
+    /// Approves or declines a proposal. Declining advice dismisses it.
+    pub(crate) fn decide(&self, id: &str, approve: bool) -> Result<Value, ApiError> {
+        let item = self.status_in(Value::Null).todo.into_iter().find(|item| item.id == id);
+        let which = id.to_owned();
+        let mut answer = match &item {
+            Some(item) if item.dismissible && !approve => {
+                DataDir::new(&self.directory).dismiss(id, now_s()).map_err(ApiError::failed)?;
+                let text = format!("Dismissed for {DISMISSED_DAYS} days: {}", item.title);
+                events::report(&self.feed, "dismissed", text);
+                json!({ "id": id, "kind": "advice", "what": item.title, "approved": false })
+            }
+            _ if approve => common::decide_any(&self.manager, &Op::Approve { which })?,
+            _ => common::decide_any(&self.manager, &Op::Decline { which })?,
+        };
+        answer["title"] = json!(item.map(|item| item.title));
+        Ok(answer)
     }
 }
 
@@ -130,16 +157,12 @@ impl Answers for DaemonApi {
     async fn answer(&self, op: Op) -> Result<Value, ApiError> {
         let approvals = self.manager.approvals();
         match (op, &self.group) {
-            (Op::Status, group) => {
-                let mut status = self.node_status();
-                if let Some(group) = group {
-                    status["group"] = group.status().await;
-                }
-                Ok(status)
-            }
+            (Op::Status, _) => Ok(json!(self.status().await)),
+            (Op::Approve { which }, _) => self.decide(&which, true),
+            (Op::Decline { which }, _) => self.decide(&which, false),
             (Op::Roster, Some(group)) => group.roster().await,
             (Op::Certificate { epoch }, Some(group)) => group.certificate(epoch).await,
-            (Op::Why { channel }, _) => self.why(&channel).await,
+            (Op::Why { channel }, _) => Ok(json!(self.why(&channel).await?)),
             (Op::Events { after }, _) => {
                 let page = events::poll(&self.feed, after).await;
                 let events = page.entries.iter().map(|(seq, entry)| events::entry(*seq, entry));

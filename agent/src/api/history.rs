@@ -2,7 +2,7 @@
 
 use crate::books::payback::Payback;
 use crate::books::returns::ChannelReturn;
-use crate::books::totals::Totals;
+use crate::books::totals::{Statement, Totals};
 use crate::books::{Books, DAY_MS, Part};
 use crate::error::ApiError;
 use crate::store::reader::{HistoryReader, ReadError};
@@ -30,34 +30,50 @@ pub(super) fn records(directory: &Path) -> Result<HistoryReader> {
     Ok(records.with_manual(manual::payments(Some(directory), &usual_state())))
 }
 
+/// The books of the last days.
+pub(crate) struct Period {
+    pub(crate) since_ms: u64,
+    pub(crate) statement: Statement,
+    /// The names of the parts that were never read.
+    pub(crate) not_counted: Vec<&'static str>,
+}
+
+pub(crate) async fn last_days(directory: &Path, days: u64) -> Result<Period> {
+    let directory = directory.to_owned();
+    blocking(move || {
+        let books = Books::new(records(&directory)?)?;
+        let period = books.last_days(days, clock::unix_ms())?;
+        let missing = Part::COSTS.into_iter().filter(|part| books.read_ms(*part).is_none());
+        let missing = missing.filter(|_| books.reader().fee_history().is_some());
+        Ok(Period {
+            since_ms: period.start,
+            statement: books.statement(&period)?,
+            not_counted: missing.map(Part::name).collect(),
+        })
+    })
+    .await
+}
+
 /// The earnings and costs of the last days, as `debal profit --days` has them: in all, by channel
 /// and by UTC day.
 pub(super) async fn money(directory: &Path, days: u32) -> Result {
-    let directory = directory.to_owned();
     let days = u64::from(days.clamp(1, MONEY_DAYS_MAX));
-    blocking(move || {
-        let now_ms = clock::unix_ms();
-        let books = Books::new(records(&directory)?)?;
-        let period = books.last_days(days, now_ms)?;
-        let statement = books.statement(&period)?;
-        let today = now_ms / DAY_MS;
-        let day = |day: u64| {
-            let totals = statement.days.get(&day).copied().unwrap_or_default();
-            amounts(&totals, json!({ "day": clock::date(day * DAY_MS) }))
-        };
-        let channel = |(id, totals)| amounts(totals, json!({ "channel": id }));
-        let missing = Part::COSTS.into_iter().filter(|part| books.read_ms(*part).is_none());
-        let missing = missing.filter(|_| books.reader().fee_history().is_some());
-        let answer = json!({
-            "span_days": days,
-            "since_unix_ms": period.start,
-            "days": (today.saturating_sub(days - 1)..=today).map(day).collect::<Value>(),
-            "channels": statement.channels.iter().map(channel).collect::<Value>(),
-            "not_counted": missing.map(Part::name).collect::<Value>(),
-        });
-        Ok(amounts(&statement.node, answer))
-    })
-    .await
+    let Period { since_ms, statement, not_counted } = last_days(directory, days).await?;
+    let today = clock::unix_ms() / DAY_MS;
+    let day = |day: u64| {
+        let totals = statement.days.get(&day).copied().unwrap_or_default();
+        amounts(&totals, json!({ "day": clock::date(day * DAY_MS) }))
+    };
+    let channel = |(id, totals)| amounts(totals, json!({ "channel": id }));
+    let answer = json!({
+        "span_days": days,
+        "since_unix_ms": since_ms,
+        "days": (today.saturating_sub(days - 1)..=today).map(day).collect::<Value>(),
+        "channels": statement.channels.iter().map(channel).collect::<Value>(),
+        "not_counted": not_counted,
+        "onchain_msat": statement.node.onchain(),
+    });
+    Ok(amounts(&statement.node, answer))
 }
 
 /// The yield and the payback of the same period.
@@ -141,7 +157,9 @@ pub(super) async fn fee_changes(directory: &Path) -> Result {
 }
 
 /// Files and databases are read on a thread that may wait.
-pub(super) async fn blocking(work: impl FnOnce() -> Result + Send + 'static) -> Result {
+pub(super) async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T> + Send + 'static,
+) -> Result<T> {
     let done = task::spawn_blocking(work).await;
     done.map_err(|error| ApiError::new("failed", error.to_string()))?
 }

@@ -19,6 +19,7 @@ pub(crate) use admin::Admin;
 pub use common::rss_bytes;
 pub(crate) use daemon::{DaemonApi, PAUSED};
 pub(crate) use extension::{BanList, Extension, Extensions};
+pub(crate) use history::last_days;
 pub(crate) use invitation::find_invitation;
 pub use op::Request;
 pub(crate) use op::channel_id;

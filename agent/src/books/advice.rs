@@ -2,10 +2,15 @@
 //!
 //! A close is expensive and cannot be undone, so every doubt makes it a review.
 
+use super::commands::Commands;
 use super::returns::ChannelReturn;
 use super::update::{OpenChannel, Updated};
 use super::{Books, DAY_MS, Part, Result};
 use debal_fees_history::books::{ChannelRow, Forwards};
+use debal_liquidity::Settings;
+use debal_liquidity::status::Scid;
+use debal_liquidity::status::todo::IdleChannel;
+use debal_rebalance::map::Key;
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
 
@@ -16,6 +21,8 @@ pub(crate) const IDLE_DAYS: u64 = 90;
 const BALANCE_MIN_MSAT: u64 = 1_000_000_000;
 /// Less capital than this is not worth moving.
 const MOVED_MIN_MSAT: u64 = 2_000_000_000;
+/// Anyone can send a node dust, so smaller receipts in [`IDLE_DAYS`] do not protect a channel.
+const RECEIVED_MIN_MSAT: u64 = 10_000_000;
 const CLOSES_MAX: usize = 3;
 const CHANNELS_KEPT: usize = 3;
 /// A cooperative close, and its output as an input of the next funding transaction.
@@ -101,6 +108,34 @@ impl Advice {
         self.closes().count().max(1) as u64 * CLOSE_VBYTES + OPEN_VBYTES
     }
 
+    /// The closes and reviews, for the to-do list.
+    pub(crate) fn idle_channels(&self, commands: &Commands) -> Vec<IdleChannel> {
+        let mean_ppm = self.mean_yield_ppm.unwrap_or(0);
+        let percent = |ppm: i64| format!("{:.2} %", ppm as f64 / 10_000.0);
+        let idle = |advice: &ChannelAdvice| {
+            let own_ppm = advice.recent.yield_ppm().unwrap_or(0);
+            let evidence = match advice.verdict {
+                Verdict::Keep(_) => return None,
+                Verdict::Close => format!("No forward, rebalance or payment in {IDLE_DAYS} days"),
+                Verdict::Review(_) => format!(
+                    "It yields {} a year, and your channels {}",
+                    percent(own_ppm),
+                    percent(mean_ppm)
+                ),
+            };
+            // These yields credit each fee to two channels.
+            let yearly_ppm = u64::try_from(mean_ppm.saturating_sub(own_ppm)).unwrap_or(0) / 2;
+            let is_close = advice.verdict == Verdict::Close;
+            Some(IdleChannel {
+                channel: Scid(advice.channel.id),
+                close_command: is_close.then(|| commands.close(&advice.channel)),
+                evidence,
+                gain_msat: (advice.row.local_msat / 1_000_000).saturating_mul(yearly_ppm) / 12,
+            })
+        };
+        self.channels.iter().filter_map(idle).collect()
+    }
+
     /// Turns the closes beyond the limits of one advice into reviews.
     fn limit_closes(&mut self) {
         let balances = self.channels.iter().map(|advice| advice.row.local_msat);
@@ -134,6 +169,12 @@ impl Advice {
     }
 }
 
+/// Whether the operator's settings keep a channel out of the advice.
+pub(crate) fn is_excluded_by(settings: &Settings, channel: u64, peer: &Key) -> bool {
+    let own = settings.channel(channel, peer);
+    own.managed == Some(false) || own.never_source == Some(true)
+}
+
 /// The facts about the node against which each channel is judged.
 struct Judge<'a> {
     now_ms: u64,
@@ -156,7 +197,10 @@ impl Judge<'_> {
             (channel.is_private, Protection::Private),
             (channel.is_leased, Protection::Leased),
             (is_young, Protection::Young),
-            (used.payments > 0, Protection::OwnPayments),
+            (
+                used.payments_sent > 0 || used.received_msat >= RECEIVED_MIN_MSAT,
+                Protection::OwnPayments,
+            ),
             (self.history_days < YIELD_DAYS, Protection::NoHistory),
             (!is_low, Protection::Earning),
             (row.local_msat < BALANCE_MIN_MSAT, Protection::Small),

@@ -5,6 +5,7 @@
 //! dashboard, `top` and notifications comes from it.
 
 pub(crate) mod advice;
+pub(crate) mod commands;
 pub(crate) mod payback;
 pub(crate) mod peers;
 mod rebalances;

@@ -42,11 +42,13 @@ pub(crate) struct ChannelReturn {
     pub(crate) outgoing_fees_msat: i64,
     /// The fees of the forwards into it, which their outgoing channels have charged.
     pub(crate) incoming_fees_msat: i64,
-    /// In both directions, as are the next two.
+    /// In both directions, as is the next one.
     pub(crate) forwards: u64,
     pub(crate) rebalances: u64,
     /// HTLCs of the operator's own payments.
-    pub(crate) payments: u64,
+    pub(crate) payments_sent: u64,
+    pub(crate) payments_received: u64,
+    pub(crate) received_msat: u64,
     pub(crate) paybacks: Paybacks,
 }
 
@@ -187,6 +189,14 @@ impl Tallies {
         self.channels.get_mut(&channel?).filter(|_| transfer.at_ms < self.period.end)
     }
 
+    fn receipt(&mut self, transfer: &Transfer) {
+        self.transfer(transfer, |result| &mut result.payments_received);
+        if let Some(incoming) = self.side(transfer, transfer.channel_in) {
+            let sum = &mut incoming.result.received_msat;
+            *sum = sum.saturating_add(transfer.in_msat);
+        }
+    }
+
     fn rebalance(&mut self, transfer: &Transfer, buyer: Buyer) {
         self.transfer(transfer, |result| &mut result.rebalances);
         if let Some(target) = self.side(transfer, transfer.channel_in) {
@@ -251,7 +261,8 @@ impl Books {
             let Some(transfer) = Transfer::of_entry(&entry) else { continue };
             match entry.kind {
                 EntryKind::Rebalance => rebalances.push((transfer, Buyer::OtherTool)),
-                _ => tallies.transfer(&transfer, |result| &mut result.payments),
+                EntryKind::Received => tallies.receipt(&transfer),
+                _ => tallies.transfer(&transfer, |result| &mut result.payments_sent),
             }
         }
         rebalances.sort_by_key(|(transfer, _)| transfer.at_ms);

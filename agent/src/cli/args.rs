@@ -105,8 +105,11 @@ pub enum Command {
     Rebates(super::cycles::RebatesArgs),
     /// Bake a minimal macaroon, or print the command that does.
     Permissions(super::permissions::Args),
-    /// Show the node, its channels and its group.
+    /// Show the node, its to-do list and its channels.
     Status {
+        /// Show every item and request, and the estimator's record.
+        #[arg(short, long)]
+        verbose: bool,
         #[command(flatten)]
         target: Target,
     },
@@ -135,6 +138,9 @@ pub enum Command {
     Why {
         /// The channel (800000x4x0, lnd's number or TXID:INDEX), or its peer's alias or key.
         channel: String,
+        /// Show the figures of the valuation, the forecast and both policies.
+        #[arg(short, long)]
+        verbose: bool,
         #[command(flatten)]
         target: Target,
     },
@@ -150,9 +156,9 @@ pub enum Command {
         #[command(flatten)]
         target: Target,
     },
-    /// Decline a proposal; it is not repeated for a day.
+    /// Decline a proposal for a day, or hide advice for a month.
     Decline {
-        /// The proposal's id, as listed by `debal approvals`.
+        /// Its id, as listed by `debal status`.
         id: String,
         #[command(flatten)]
         target: Target,
@@ -200,6 +206,11 @@ pub enum Command {
         /// Resume rebalancing.
         #[arg(long)]
         off: bool,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Resume rebalancing after a pause.
+    Resume {
         #[command(flatten)]
         target: Target,
     },

@@ -4,29 +4,17 @@ use super::Cli;
 use clap::{Command, CommandFactory};
 use std::fmt::Write as _;
 
+/// These are enough to run a node.
+const MAIN: [&str; 10] =
+    ["profit", "advise", "init", "agent", "set", "status", "why", "approve", "decline", "web-link"];
+
 const GROUPS: [(&str, &[&str]); 8] = [
-    ("Set up", &["init", "set", "doctor", "permissions", "import", "completions", "manual"]),
+    ("Main commands", &MAIN),
+    ("Control the agent", &["top", "approvals", "pause", "resume", "drain", "stop"]),
     ("Rebalance and set fees", &["rebalance", "ring", "fees", "charge-lnd"]),
-    (
-        "Run the agent",
-        &[
-            "agent",
-            "status",
-            "top",
-            "web-link",
-            "why",
-            "approvals",
-            "approve",
-            "decline",
-            "test-message",
-            "pause",
-            "drain",
-            "stop",
-        ],
-    ),
-    ("Earnings", &["profit", "advise"]),
-    ("History", &["forwards", "cycles", "payments", "events"]),
     ("Groups", &["group", "rebates", "privacy", "certificate", "verify"]),
+    ("History", &["forwards", "cycles", "payments", "events"]),
+    ("Set up", &["doctor", "permissions", "import", "test-message", "completions", "manual"]),
     ("Research", &["plan", "learn"]),
     ("Older networks", &["v1"]),
 ];

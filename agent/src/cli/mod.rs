@@ -6,6 +6,7 @@
 
 mod advise;
 pub(crate) mod agent;
+mod approvals;
 pub(crate) mod args;
 mod books;
 pub(crate) mod client;
@@ -18,7 +19,6 @@ mod group;
 pub(crate) mod group_status;
 pub(crate) mod help;
 mod init;
-mod kept;
 pub mod lab;
 mod leaving;
 mod manual;
@@ -32,7 +32,8 @@ mod report;
 mod routes;
 mod set;
 pub(crate) mod show;
-mod why;
+mod status;
+pub(crate) mod why;
 
 use crate::api::Op;
 use crate::config::table;
@@ -220,15 +221,14 @@ fn dispatch(command: Command) -> Result<Shown, Failure> {
         Command::Agent(args) => run_agent(args),
         Command::Doctor(args) => doctor::run(args),
         Command::Verify { file } => verify(&file),
-        Command::Status { target } => {
-            let status = client::ask(&target, &Op::Status)?;
-            let text = show::status(&status);
-            Ok(Shown::new(status, text))
-        }
-        Command::Why { channel, target } => {
-            let why = client::ask(&target, &Op::Why { channel })?;
-            let text = show::why(&why);
-            Ok(Shown::new(why, text))
+        Command::Status { verbose, target } => show_status(&target, verbose),
+        Command::Why { channel, verbose, target } => {
+            let answer = client::ask(&target, &Op::Why { channel })?;
+            let text = match answer.get("next") {
+                Some(_) => why::text(&typed(&answer)?, verbose),
+                None => v1::cli::why::why(&answer),
+            };
+            Ok(Shown::new(answer, text))
         }
         Command::Rebalance { from, to, amount, max_fee_ppm, min_success, target } => {
             let (amount_msat, min_success_ppm) = (msat(amount), min_success.map(percent));
@@ -237,6 +237,26 @@ fn dispatch(command: Command) -> Result<Shown, Failure> {
         }
         other => look(other),
     }
+}
+
+fn typed<T: serde::de::DeserializeOwned>(answer: &Value) -> Result<T, Failure> {
+    T::deserialize(answer).map_err(|error| {
+        Failure::failed(format!("the agent's response is not one of this version: {error}"))
+    })
+}
+
+fn show_status(target: &Target, verbose: bool) -> Result<Shown, Failure> {
+    let mut answer = client::ask(target, &Op::Status)?;
+    // Only the agent of a version 1 network has an epoch of its own.
+    let text = if answer.get("epoch").is_some() {
+        show::status(&answer)
+    } else {
+        if debal_web::lacks_todo(&answer) {
+            debal_web::add_todo(&mut answer, &client::ask(target, &Op::Approvals)?);
+        }
+        status::text(&typed(&answer)?, verbose)
+    };
+    Ok(Shown::new(answer, text))
 }
 
 fn run_agent(args: agent::Args) -> Result<Shown, Failure> {
@@ -260,9 +280,9 @@ fn run_agent(args: agent::Args) -> Result<Shown, Failure> {
 /// Commands about the others, the past, and what people look at.
 fn look(command: Command) -> Result<Shown, Failure> {
     match command {
-        Command::Approvals { target } => kept::approvals(&target),
-        Command::Approve { id, target } => kept::decide(&target, id, true),
-        Command::Decline { id, target } => kept::decide(&target, id, false),
+        Command::Approvals { target } => approvals::list(&target),
+        Command::Approve { id, target } => approvals::decide(&target, id, true),
+        Command::Decline { id, target } => approvals::decide(&target, id, false),
         Command::Rebates(args) => cycles::rebates(args),
         Command::Group(args) => group::run(args),
         Command::Privacy { target } => {
@@ -282,7 +302,7 @@ fn look(command: Command) -> Result<Shown, Failure> {
             let text = format!("{}\n", answer["link"].as_str().unwrap_or_default());
             Ok(Shown::new(answer, text))
         }
-        Command::TestMessage { target } => kept::test_message(&target),
+        Command::TestMessage { target } => approvals::test_message(&target),
         Command::Top { target } => {
             let source = Arc::new(debal_web::Socket::new(client::socket_of(&target)?));
             debal_web::top(source).map_err(|error| Failure::failed(error.to_string()))?;
@@ -290,6 +310,7 @@ fn look(command: Command) -> Result<Shown, Failure> {
         }
         Command::History(what) => books::run(what),
         Command::Pause { off, target } => leaving::pause(&target, off),
+        Command::Resume { target } => leaving::pause(&target, true),
         Command::Advise(args) => advise::run(&args),
         Command::Drain { off, target } => leaving::drain(&target, off),
         Command::Stop { target } => leaving::stop(&target),

@@ -2,12 +2,13 @@
 //!
 //! Nothing here may colour, move the cursor or guess the terminal: output may go to a file.
 
-pub use super::why::why;
 pub(crate) use debal_liquidity::fee_text as fee;
 pub use debal_liquidity::thousands;
 
 use comfy_table::{Cell, CellAlignment, ContentArrangement, Table, presets};
-use debal_web::words::plain;
+use debal_liquidity::status::Status;
+use debal_web::words::{line, plain};
+use serde::Deserialize;
 use serde_json::Value;
 use std::fmt::Write as _;
 
@@ -54,13 +55,37 @@ pub(crate) fn right(text: String) -> Cell {
     Cell::new(text).set_alignment(CellAlignment::Right)
 }
 
-/// `debal status`.
+/// A label and a sentence in lines of at most 80 columns.
+pub(super) fn indented(indent: usize, label: &str, text: &str) -> String {
+    debal_text::wrapped(&format!("{label:<indent$} {text}"), indent + 1)
+}
+
+/// The liquidity manager's lines in a version 1 network, which has no to-do list.
+fn manager_lines(answer: &Value) -> String {
+    let status = Status::deserialize(answer).unwrap_or_default();
+    let mut out = answer.get("mode").map(|_| super::status::mode_line(&status)).unwrap_or_default();
+    for error in status.missing_permissions.iter().chain(&status.trouble) {
+        out += &indented(12, "error", &line(error));
+    }
+    out += &super::status::stale_line(&status);
+    for warning in &status.warnings {
+        out += &indented(12, "warning", &line(warning));
+    }
+    if let waiting @ 1.. = status.waiting {
+        let _ = writeln!(out, "approvals    {waiting} pending; `debal approvals` lists them");
+    }
+    for htlc in status.hanging.iter().map(|stuck| &stuck.htlc) {
+        let blocks = htlc.expiry.saturating_sub(status.height.unwrap_or(0));
+        let amount = sat(htlc.amount_msat);
+        let text = format!("{amount} sat in {}; force close in {blocks} blocks", htlc.channel);
+        out += &indented(12, "stuck HTLC", &text);
+    }
+    out + &super::status::cost_lines(&status)
+}
+
+/// `debal status` in a version 1 network.
 #[must_use]
 pub fn status(status: &Value) -> String {
-    // Only the agent of a version 1 network has an epoch of its own.
-    if status["plan_mode"].is_null() && status["epoch"].is_null() {
-        return super::kept::status(status);
-    }
     let mut out = String::new();
     let leader = status["leader"].as_str().map_or_else(
         || "none yet".to_owned(),
@@ -92,7 +117,7 @@ pub fn status(status: &Value) -> String {
     prices_line(&mut out, status);
     out += &legs(status);
     out += &open_swaps(status);
-    out += &super::kept::manager_lines(status);
+    out += &manager_lines(status);
     let deciders = status["deciders"].as_object().into_iter().flatten();
     let deciders: Vec<String> =
         deciders.map(|(by, ends)| format!("{by} for {}", count(ends, "channel"))).collect();
@@ -335,12 +360,6 @@ mod tests {
         }));
         assert!(shown.lines().all(|line| line.chars().count() <= 80), "{shown}");
         assert!(shown.contains("sat") && shown.contains("99 %"), "{shown}");
-    }
-
-    #[test]
-    fn a_groups_member_without_a_mode_is_not_shown_as_a_version_1_network() {
-        let shown = status(&json!({ "node": "ab", "mode": null, "channels": [] }));
-        assert!(shown.contains("mode         not set: ") && !shown.contains("leader"), "{shown}");
     }
 
     #[test]

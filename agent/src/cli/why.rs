@@ -1,128 +1,90 @@
-//! `debal why` of a member's channel: what it needs, what stands in the way, when it runs dry.
+//! `debal why` for people. The models' own figures appear only with `--verbose`.
 
-use super::show::{number, percent, sat, text};
-use debal_web::words::{forecast_range, outlook};
-use serde_json::Value;
-use std::fmt::Write as _;
+use super::show::{indented, percent, sat};
+use super::status::payback;
+use debal_liquidity::status::{Explanation, PolicyAdvice, PolicyRequest};
+use debal_web::words::{channel_outlook, line, percentiles, plain};
 
-/// `debal why`.
-#[must_use]
-pub fn why(why: &Value) -> String {
-    if why.get("next").is_some() {
-        return super::kept::why(why);
+fn row(label: &str, text: &str) -> String {
+    indented(10, label, text)
+}
+
+pub(super) fn text(why: &Explanation, verbose: bool) -> String {
+    let channel = &why.channel;
+    let fees = why.fees.clone().unwrap_or_default();
+    let mut out = row("channel", &format!("{}  {}", channel.channel, plain(channel.peer_name())));
+    let share = percent(channel.local_msat, channel.capacity_msat);
+    let local = sat(channel.local_msat);
+    out += &row("outbound", &format!("{local} of {} sat ({share})", sat(channel.capacity_msat)));
+    if let Some(ppm) = channel.fee_ppm {
+        let learned = why.learned_fee.as_ref().map(|note| format!("; {}", line(note)));
+        out += &row("fee", &format!("{ppm} ppm now{}", learned.unwrap_or_default()));
     }
-    let channel = &why["channel"];
-    let (capacity, local) = (number(channel, "capacity_msat"), number(channel, "local_msat"));
-    let mut out = String::new();
-    let alias = channel["alias"].as_str().map(|it| format!("  {}", debal_web::words::plain(it)));
-    let _ = writeln!(out, "channel    {}{}", text(channel, "channel"), alias.unwrap_or_default());
-    let _ = writeln!(
-        out,
-        "outbound   {} of {} sat ({})",
-        sat(local),
-        sat(capacity),
-        percent(local, capacity)
-    );
-    let urgency = number(why, "urgency") * 100 / 255;
-    let _ = writeln!(out, "direction  {}, urgency {urgency} %", text(why, "want"));
-    let _ = writeln!(
-        out,
-        "offers     send up to {} sat, receive up to {} sat",
-        sat(number(why, "send_msat")),
-        sat(number(why, "receive_msat"))
-    );
-    let priced = why["priced"].as_bool().unwrap_or(false);
-    let published = if priced { "as agreed in price rounds" } else { "rounded" };
-    let _ = writeln!(out, "published  {published}");
-    forecast_lines(&mut out, why);
-    decision_line(&mut out, &why["decision"]);
-    fee_lines(&mut out, &why["fees"]);
-    carries_line(&mut out, &why["carries"]);
-    let _ = writeln!(out, "blocked by {}", text(why, "blocked_by"));
-    out += &debal_text::wrapped(text(why, "explanation"), 2);
-    if !why["manager"].is_null() {
-        out += &super::kept::verdict(&why["manager"]);
+    let outgoing = sat(fees.demand_out_msat_per_day);
+    let incoming = sat(fees.demand_in_msat_per_day);
+    out += &row("demand", &format!("{outgoing} sat out and {incoming} sat in per day, on average"));
+    out += &forecast_lines(why, verbose);
+    if let Some(request) = &why.request {
+        out += &row("request", &line(&request.text));
+    }
+    if let Some(ppm) = why.value_ppm.filter(|_| verbose) {
+        let side = if ppm < 0 { "inbound capacity" } else { "local balance" };
+        out += &row("value", &format!("{side} is worth {} ppm here", ppm.unsigned_abs()));
+    }
+    if let Some(needs_msat) = why.needs_msat {
+        let purpose = match fees.worth_ppm {
+            0 => "to meet the target".to_owned(),
+            ppm => format!("would earn up to {ppm} ppm, at a fee of {} ppm", fees.fee_after_ppm),
+        };
+        out += &row("rebalance", &format!("{} sat {purpose}", sat(needs_msat)));
+    }
+    if let Some(payback) = payback(&why.payback) {
+        out += &row("payback", &payback);
+    }
+    if let Some(ppm) = why.ask_ppm.filter(|_| why.in_group) {
+        out += &row("group", &format!("members pay {ppm} ppm for local balance"));
+    }
+    if let Some(bid) = why.bid["text"].as_str() {
+        out += &row("group", bid);
+    }
+    out + &verdict(why, verbose)
+}
+
+/// The forecast as `debal top` and the dashboard show it.
+pub(crate) fn forecast_lines(why: &Explanation, verbose: bool) -> String {
+    let text = match (channel_outlook(&why.channel), &why.forecast) {
+        (Some((0, text)), _) => text,
+        (Some((_, text)), _) => format!("{text} if recent traffic continues"),
+        (None, Some(_)) => "Lasts over a week if recent traffic continues".to_owned(),
+        (None, None) => return String::new(),
+    };
+    let mut out = row("forecast", &text);
+    if let Some(range) = why.forecast.as_ref().filter(|_| verbose).and_then(percentiles) {
+        out += &row("", &range);
     }
     out
 }
 
-/// The forecast as `debal top` and the dashboard show it, with its range.
-pub(super) fn forecast_lines(out: &mut String, why: &Value) {
-    let (outlook, range) = (outlook(&why["channel"]), forecast_range(&why["forecast"]));
-    let text = match (outlook, why["forecast"].is_null()) {
-        (Some((0, text)), _) => text,
-        (Some((_, text)), _) => format!("{text} if recent traffic continues"),
-        (None, false) => "Lasts over a week if recent traffic continues".to_owned(),
-        (None, true) => return,
+/// The requests of the rule and the learned policy, and which one is in use.
+fn policy_lines(advice: &PolicyAdvice) -> String {
+    let policy_line = |policy: &str, request: Option<PolicyRequest>| {
+        let request = request.map_or("nothing".to_owned(), |request| {
+            format!("{} sat, worth {} ppm", sat(request.amount_msat), request.value_ppm)
+        });
+        let role = if advice.decided_by == policy { "in use" } else { "advice only" };
+        row(policy, &format!("requests {request} ({role})"))
     };
-    let _ = writeln!(out, "forecast   {text}");
-    if let Some(range) = range {
-        let _ = writeln!(out, "           {range}");
-    }
+    policy_line("rule", advice.rule) + &policy_line("learned", advice.learned)
 }
 
-/// How likely payers take the channel to carry shares of its capacity, by what is published.
-fn carries_line(out: &mut String, carries: &Value) {
-    let Some(chances) = carries["chances_ppm"].as_array() else { return };
-    let by = text(carries, "by");
-    let _ = writeln!(out, "payers     estimated success probability, by the {by}:");
-    for row in chances {
-        let [share, out_way, in_way] =
-            [0, 1, 2].map(|column| row[column].as_u64().unwrap_or(0) / 10_000);
-        let _ = writeln!(
-            out,
-            "           {share:>3} % of the capacity: {out_way:>3} % out, {in_way:>3} % in"
-        );
+/// The liquidity manager's reason, and the change that would help.
+pub(crate) fn verdict(why: &Explanation, verbose: bool) -> String {
+    let mut out = why.advice.as_ref().filter(|_| verbose).map(policy_lines).unwrap_or_default();
+    out += &row("reason", &format!("{}: {}", why.reason, line(&why.explanation)));
+    if let Some(next) = &why.next {
+        out += &row("next", &line(next));
     }
-}
-
-/// What the policy asks for or lends, and which policy it is.
-fn decision_line(out: &mut String, decision: &Value) {
-    if decision.is_null() {
-        return;
-    }
-    let share = |ppm: u64| format!("{} %", ppm / 10_000);
-    let (target, band) = (number(decision, "target_ppm"), number(decision, "lend_ppm"));
-    let by = text(decision, "by");
-    let _ = match number(decision, "bid_ppm") {
-        0 => writeln!(
-            out,
-            "decision   available to cycles between {} and {} outbound ({by})",
-            share(target.saturating_sub(band)),
-            share(target.saturating_add(band))
-        ),
-        bid => {
-            writeln!(out, "decision   pays up to {bid} ppm for {} outbound ({by})", share(target))
-        }
-    };
-}
-
-/// What the fee rules make a channel's liquidity worth.
-fn fee_lines(out: &mut String, fees: &Value) {
-    if fees.is_null() {
-        return;
-    }
-    let day = |key| sat(number(fees, key));
-    let _ = writeln!(
-        out,
-        "demand     {} sat out and {} sat in per day",
-        day("demand_out_msat_per_day"),
-        day("demand_in_msat_per_day")
-    );
-    if let Some(fault) = fees["fault"].as_str() {
-        let _ = writeln!(out, "rules      {fault}");
-        return;
-    }
-    let _ = writeln!(
-        out,
-        "fee        {} ppm now, {} ppm at its target",
-        fees["fee_before_ppm"], fees["fee_after_ppm"]
-    );
-    let _ = writeln!(
-        out,
-        "rebalance  worth {} ppm; fee limit {} ppm, price for others {} ppm",
-        fees["worth_ppm"], fees["fee_max_ppm"], fees["price_ppm"]
-    );
+    out
 }
 
 #[cfg(test)]
@@ -131,15 +93,22 @@ mod tests {
     use serde_json::json;
 
     #[test]
-    fn what_payers_expect_of_a_channel_fits_eighty_columns() {
-        let full = [10_000u32, 100_000, 250_000].map(|share| [share, 1_000_000, 990_000]);
-        let by = "model arcs, version 12";
-        let mut shown = String::new();
-        carries_line(&mut shown, &json!({ "by": by, "chances_ppm": full }));
-        assert!(shown.contains("  1 % of the capacity: 100 % out,  99 % in"), "{shown}");
-        assert!(shown.contains(" 25 % of the capacity: 100 % out,  99 % in"), "{shown}");
-        assert!(shown.lines().all(|line| line.len() <= 80), "{shown}");
-        carries_line(&mut shown, &Value::Null);
-        assert_eq!(shown.lines().count(), 4);
+    fn the_fee_is_the_one_in_force_and_the_models_figures_need_verbose() {
+        let why = json!({
+            "channel": { "channel": "800000x1x0", "alias": "ada", "fee_ppm": 1_294 },
+            "needs_msat": 700_000_000, "reason": "fee", "value_ppm": 70, "ask_ppm": 80,
+            "explanation": "needs 672 ppm, you allow 300", "next": "caps.fee_max_ppm = 672",
+            "learned_fee": "a sentence of words ".repeat(9), "advice": { "decided_by": "rule" },
+            "fees": { "worth_ppm": 900, "fee_before_ppm": 2_293, "fee_after_ppm": 1_000 },
+        });
+        let why: Explanation = serde_json::from_value(why).unwrap();
+        for verbose in [false, true] {
+            let shown = text(&why, verbose);
+            assert!(shown.contains("fee        1294 ppm now; a sentence"), "{shown}");
+            assert!(shown.contains("reason     fee: needs 672 ppm, you allow 300\n"), "{shown}");
+            assert!(shown.ends_with("next       caps.fee_max_ppm = 672\n"), "{shown}");
+            assert!(!shown.contains("members") && shown.lines().all(|line| line.len() <= 80));
+            assert_eq!(["\nvalue ", "\nrule "].map(|label| shown.contains(label)), [verbose; 2]);
+        }
     }
 }

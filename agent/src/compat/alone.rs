@@ -7,7 +7,6 @@ use crate::config::{AgentConfig, LiquidityConfig, Sources};
 use crate::error::StartError;
 use crate::events::Feed;
 use async_trait::async_trait;
-use debal_liquidity::Spent;
 use debal_protocol::config::Caps;
 use debal_web::Door;
 use debal_web::tell::Teller;
@@ -101,7 +100,7 @@ impl Lone {
     /// The node at a glance.
     #[must_use]
     pub fn status(&self) -> Value {
-        self.api().node_status()
+        serde_json::json!(self.api().status_in(Value::Null))
     }
 
     fn api(&self) -> DaemonApi {
@@ -112,7 +111,6 @@ impl Lone {
             feed: self.feed.clone(),
             earlier_events: Vec::new(),
             directory: self.directory.clone(),
-            budget: Spent::new(self.caps.fees_hour_msat.0, self.caps.fees_day_msat.0),
             door: self.door.get().cloned(),
             teller: watch::channel(self.teller.get().cloned()).1,
             admin: None,

@@ -129,7 +129,7 @@ impl Keeping {
     /// What would be done with a channel, what stands in the way, and when it runs dry.
     #[must_use]
     pub fn why(&self, channel: ChannelId) -> Option<Value> {
-        self.manager.why(channel)
+        self.manager.explain(channel).map(|explained| serde_json::json!(explained))
     }
 
     /// Where the node is.

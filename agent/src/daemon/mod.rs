@@ -5,16 +5,20 @@ mod error;
 mod events;
 mod operations;
 mod status;
+mod todo;
 
 pub use builder::Builder;
 pub use debal_cycles::NodeKey;
 pub use debal_group::Invitation;
+#[doc(inline)]
+pub use debal_liquidity::status::todo::{Priority, Remedy, TodoItem, TodoKind, TodoPeer};
 pub use debal_liquidity::{Mode, Request};
 pub use debal_types::ChannelId;
 pub use error::Error;
 pub use events::{Event, EventKind, Events};
 pub use operations::Rebalanced;
 pub use status::{ChannelStatus, GroupStatus, MemberStatus, Status};
+pub use todo::Earnings;
 
 use crate::api::{self, Admin, DaemonApi};
 use crate::config::{AgentConfig, ConfigError, LiquidityConfig};
@@ -28,7 +32,6 @@ use crate::shutdown::{self, PATIENCE, Signals};
 use crate::store::{DataDir, Store};
 use crate::{books, discovery, task, web};
 use debal_crypto::SeedFile;
-use debal_liquidity::Spent;
 use debal_store::DirLock;
 use debal_web::Door;
 use debal_web::tell::Teller;
@@ -162,7 +165,6 @@ impl Daemon {
             feed: context.feed,
             earlier_events,
             directory: config.data_dir.clone(),
-            budget: Spent::new(config.caps.fees_hour_msat.0, config.caps.fees_day_msat.0),
             door,
             teller,
             baking_obstacle,

@@ -96,7 +96,7 @@ fn weight(kind: &str) -> Option<&'static str> {
         // Warnings are sent by default, and no on-chain spend may go unnoticed.
         "swap_onchain" => "warning",
         CLOCK_SKEW | "group_no_leader" | "group_problem" => "warning",
-        "refill_failed" | "listening" | "warning" => "info",
+        "dismissed" | "refill_failed" | "listening" | "warning" => "info",
         _ => return None,
     })
 }

@@ -4,8 +4,8 @@ use super::report;
 use crate::store::DataDir;
 use debal_fees_manager::{ChannelRun, Outcome, Pass, Proposal};
 use debal_keeper::{ApprovalQueue, Mode};
+use debal_liquidity::status::{Change, FeeProposal, Proposed, Scid};
 use debal_liquidity::{FeeChange, FeeChangeState};
-use debal_types::ChannelId;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -23,6 +23,9 @@ fn proposal(change: &FeeChange) -> Option<Proposal> {
 }
 
 fn why(run: &ChannelRun) -> String {
+    if run.learned {
+        return run.notes.join("; ");
+    }
     let [section, strategy] = [&run.section, &run.strategy].map(|it| it.as_deref().unwrap_or("-"));
     let rule = format!("section [{section}] of the fee rules, strategy {strategy}");
     run.notes.iter().fold(rule, |text, note| format!("{text}; {note}"))
@@ -153,22 +156,33 @@ impl Approvals {
         Ok(what)
     }
 
-    /// The undecided changes, in the shape that waiting rebalances have.
-    pub fn listed(&self, now_s: u64) -> Vec<Value> {
-        let shown = |change: &FeeChange| {
-            json!({
-                "id": change.id,
-                "kind": "fee",
-                "what": change.what,
-                "why": change.why,
-                "channel": ChannelId(change.channel).to_string(),
-                "old": change.proposal["old"],
-                "new": change.proposal["new"],
-                "expires_unix_ms": change.until_s.saturating_mul(1_000),
+    /// The undecided changes.
+    pub fn listed(&self, now_s: u64) -> Vec<Proposed> {
+        let daily_msat: Option<BTreeMap<u64, u64>> = self.desk.picture(|pass| {
+            let channels = pass.channels.iter();
+            channels
+                .map(|(channel, verdict)| (channel.id, verdict.demand.out_msat_per_day))
+                .collect()
+        });
+        let daily_msat = daily_msat.unwrap_or_default();
+        let proposed = |change: &FeeChange, channel: u64| {
+            let mut fee = FeeProposal::deserialize(&change.proposal).ok()?;
+            let weekly_msat = daily_msat.get(&channel).map_or(0, |msat| msat.saturating_mul(7));
+            fee.channel = Scid(channel);
+            fee.stake_msat =
+                weekly_msat.saturating_mul(fee.new.fee_ppm.abs_diff(fee.old.fee_ppm)) / 1_000_000;
+            Some(Proposed {
+                id: change.id.clone(),
+                what: change.what.clone(),
+                why: change.why.clone(),
+                expires_unix_ms: change.until_s.saturating_mul(1_000),
+                change: Change::Fee(fee),
             })
         };
         self.desk.book(|book| {
-            book.read().fee_changes(FeeChangeState::Waiting, now_s).map(shown).collect()
+            let waiting = book.read().fee_changes(FeeChangeState::Waiting, now_s);
+            let ids = book.channel_ids();
+            waiting.filter_map(|change| proposed(change, ids.current(change.channel))).collect()
         })
     }
 }
@@ -208,7 +222,7 @@ mod tests {
         let queue = json!({ "count": 7, "open": [{ "id": "f7", "proposal": proposal, "what": "what",
             "why": "why", "digest": "rules", "state": "waiting", "until_s": 100 }] });
         std::fs::write(&file, queue.to_string()).unwrap();
-        assert_eq!(open(Mode::Suggest).listed(0)[0]["new"]["fee_ppm"], 9);
+        assert_eq!(json!(open(Mode::Suggest).listed(0))[0]["new"]["fee_ppm"], 9);
         assert!(!file.exists());
         assert_eq!(open(Mode::Suggest).decide("f7", true, 100), Ok(None));
         assert_eq!(open(Mode::Suggest).decide("f7", true, 0), Ok(Some("what".to_owned())));

@@ -1,11 +1,10 @@
 //! Both ends' fees of each channel, as the last pass read them, for `status` and the dashboard.
 
-use super::LiquidityManager;
 use debal_fees::NodeState;
 use debal_fees::state::Policy;
 use debal_fees_manager::ChannelRun;
+use debal_liquidity::status::ChannelStatus;
 use debal_types::ChannelId;
-use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
@@ -15,6 +14,8 @@ struct ChannelFees {
     theirs: Option<Policy>,
     /// The section of the fee rules that applies.
     rule: Option<String>,
+    /// The fee learner's reasoning, if that section enables it.
+    learner_note: Option<String>,
 }
 
 #[derive(Default)]
@@ -23,32 +24,33 @@ pub(super) struct FeeRates(Mutex<BTreeMap<u64, ChannelFees>>);
 impl FeeRates {
     /// `runs` are the results of the fee rules, if there are any.
     pub(super) fn update(&self, state: &NodeState, runs: &[ChannelRun]) {
-        let sections: BTreeMap<u64, &Option<String>> =
-            runs.iter().map(|run| (run.chan_id, &run.section)).collect();
+        let runs: BTreeMap<u64, &ChannelRun> = runs.iter().map(|run| (run.chan_id, run)).collect();
         let fees = state.channels.iter().map(|channel| {
+            let run = runs.get(&channel.chan_id);
+            let learning = run.filter(|run| run.safety.learning_enabled);
             let fees = ChannelFees {
                 ours: Some(channel.local_policy).filter(|_| !channel.switches.absent_from_graph),
                 theirs: channel.remote_policy,
-                rule: sections.get(&channel.chan_id).copied().cloned().flatten(),
+                rule: run.and_then(|run| run.section.clone()),
+                learner_note: learning.map(|run| run.notes.join("; ")),
             };
             (channel.switches.confirmed_id.unwrap_or(channel.chan_id), fees)
         });
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = fees.collect();
     }
-}
 
-impl LiquidityManager {
-    /// Adds both fees and the fee rule to a channel of a status.
-    pub(crate) fn add_fee_rates(&self, channel: &mut Value) {
-        let id = channel["channel"].as_str().and_then(|id| id.parse::<ChannelId>().ok());
-        let all = self.shared.fee_rates.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let Some(ChannelFees { ours, theirs, rule }) = id.and_then(|id| all.get(&id.0)) else {
-            return;
-        };
-        channel["fee_rule"] = json!(rule);
-        channel["fee_ppm"] = json!(ours.map(|policy| policy.fee_ppm));
-        channel["base_fee_msat"] = json!(ours.map(|policy| policy.base_fee_msat));
-        channel["peer_fee_ppm"] = json!(theirs.map(|policy| policy.fee_ppm));
-        channel["peer_base_fee_msat"] = json!(theirs.map(|policy| policy.base_fee_msat));
+    pub(super) fn add_to(&self, channel: &mut ChannelStatus) {
+        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(fees) = all.get(&channel.channel.0) else { return };
+        channel.fee_rule.clone_from(&fees.rule);
+        channel.fee_learned = fees.learner_note.is_some();
+        channel.fee_ppm = fees.ours.map(|policy| policy.fee_ppm);
+        channel.base_fee_msat = fees.ours.map(|policy| policy.base_fee_msat);
+        channel.peer_fee_ppm = fees.theirs.map(|policy| policy.fee_ppm);
+        channel.peer_base_fee_msat = fees.theirs.map(|policy| policy.base_fee_msat);
+    }
+
+    pub(super) fn learner_note(&self, channel: ChannelId) -> Option<String> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).get(&channel.0)?.learner_note.clone()
     }
 }

@@ -9,6 +9,7 @@ mod fee_rules;
 mod forecasts;
 mod history;
 mod htlcs;
+mod idle;
 mod inputs;
 pub(crate) mod manual;
 mod method;
@@ -18,6 +19,7 @@ mod reload;
 mod requests;
 mod rounds;
 mod spender;
+mod status;
 mod warnings;
 mod worker;
 
@@ -29,7 +31,7 @@ use crate::error::ApiError;
 use crate::events::Feed;
 use crate::fees::Approvals;
 use crate::metrics::Metrics;
-use crate::node::{Cause, MissingPermissions, NodeClient, Requirements};
+use crate::node::{MissingPermissions, NodeClient, Requirements};
 use crate::store::Store;
 use crate::{clock, task};
 use debal_fees_manager::FeeMetrics;
@@ -39,7 +41,6 @@ use debal_types::ChannelId;
 use manual::Manual;
 use method::Methods;
 use outage::Outage;
-use serde_json::{Value, json};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
 use std::time::{Duration, Instant};
@@ -159,6 +160,7 @@ impl ManagerBuilder {
             forecasts: Mutex::default(),
             fee_rates: fee_rates::FeeRates::default(),
             htlcs: htlcs::PendingHtlcs::default(),
+            idle_capital: Mutex::default(),
             fee_metrics: FeeMetrics::default(),
             last_round: watch::Sender::new(None),
         });
@@ -187,6 +189,7 @@ struct Shared {
     forecasts: Mutex<Forecasts>,
     fee_rates: fee_rates::FeeRates,
     htlcs: htlcs::PendingHtlcs,
+    idle_capital: Mutex<Option<idle::IdleCapital>>,
     fee_metrics: FeeMetrics,
     last_round: watch::Sender<Option<RoundEnd>>,
     reloaded: watch::Sender<Reloaded>,
@@ -293,32 +296,8 @@ impl LiquidityManager {
         error.map_or(Ok(()), |error| Err(ApiError::new("unavailable", error)))
     }
 
-    /// The decision for a channel, its reasons, and the forecast.
-    pub(crate) fn why(&self, channel: ChannelId) -> Option<Value> {
-        let mut why = self.approvals().why(channel)?;
-        let forecast = self.add_forecast(&mut why["channel"]);
-        let drains = forecast.is_some_and(|forecast| forecast.depletion_s[1] > Some(0));
-        if drains && why["reason"] == "no_demand" {
-            why["explanation"] = json!(format!(
-                "{}. Its traffic will probably deplete it, but is not steady enough to \
-                 pay for a rebalance",
-                why["explanation"].as_str().unwrap_or_default()
-            ));
-        }
-        why["forecast"] = json!(forecast);
-        why["request"] = self.request_json(channel);
-        Some(why)
-    }
-
     pub(crate) fn forecast(&self, channel: ChannelId) -> Option<DepletionForecast> {
         self.shared.forecasts().current(channel.0)
-    }
-
-    /// Adds the forecast's times to a channel of a status.
-    pub(crate) fn add_forecast(&self, channel: &mut Value) -> Option<DepletionForecast> {
-        let forecast = self.forecast(channel["channel"].as_str()?.parse().ok()?)?;
-        forecast.add_to(channel);
-        Some(forecast)
     }
 
     /// The budget, the policy, the last pass and the proposals that wait for approval.
@@ -346,15 +325,6 @@ impl LiquidityManager {
     /// Whether a circular payment is under way, or was cut off and is not resolved yet.
     pub(crate) fn has_open_payments(&self) -> bool {
         self.approvals().is_paying() || self.manual().open_payments() > 0
-    }
-
-    /// Adds the outage and the lasting warnings to a status.
-    pub(crate) fn add_health(&self, status: &mut Value) {
-        let fault = self.shared.outage.fault();
-        // An unsynced node still reports its channels.
-        status["stale"] = json!(fault.as_ref().is_some_and(|fault| fault.cause != Cause::Unsynced));
-        status["trouble"] = json!(fault.map(|fault| fault.text));
-        status["warnings"] = json!(self.shared.warnings.list());
     }
 }
 

@@ -4,12 +4,10 @@
 
 use super::{LiquidityManager, Shared};
 use debal_fees_manager::Heard;
-use debal_keeper::AnsweredRequest;
 use debal_keeper::judge::channel_state;
 use debal_liquidity::{ChannelState, PassCause, PassTrigger, Request};
 use debal_rebalance::node::{Channel, Node};
 use debal_types::ChannelId;
-use serde_json::{Value, json};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -133,29 +131,7 @@ fn read_pause(channels: usize, latency: Duration) -> Duration {
     READ_EVERY.max(by_size).max(latency.saturating_mul(PAUSE_PER_READ))
 }
 
-fn to_json(answered: &AnsweredRequest) -> Value {
-    json!({
-        "cause": answered.request.name(),
-        "channel": answered.request.channel().map(|id| id.to_string()),
-        "text": answered.text(),
-        "stake_msat": answered.stake_msat,
-        "needs_action": answered.needs_action,
-    })
-}
-
 impl LiquidityManager {
-    /// The requests of the last pass and their answers, for a status.
-    pub(crate) fn requests_json(&self) -> Value {
-        self.approvals().requests().iter().map(to_json).collect()
-    }
-
-    /// A channel's request and its answer; `null` if it has none.
-    pub(super) fn request_json(&self, channel: ChannelId) -> Value {
-        let requests = self.approvals().requests();
-        let own = requests.iter().find(|answered| answered.request.channel() == Some(channel));
-        own.map(to_json).unwrap_or_default()
-    }
-
     /// The median of the forecast; `None` if that is over a week, or if there is no forecast.
     pub(crate) fn time_to_depletion(&self, channel: ChannelId) -> Option<Duration> {
         self.forecast(channel)?.time_to_depletion()

@@ -223,12 +223,7 @@ impl<'a> Rounds<'a> {
         let policy = self.keeper.desk.policy();
         for new in chosen.iter().filter(|it| policy.mode_of(it.quote.method) != Mode::Act) {
             if !self.logged.iter().any(|old| old.is_like(new)) {
-                tracing::info!(
-                    "proposed: {} for {}. {}",
-                    new.what(),
-                    new.price_with_loss(),
-                    new.why
-                );
+                tracing::info!("proposed: {}. {}", new.summary(), new.why);
             }
         }
         chosen.clone_into(&mut self.logged);

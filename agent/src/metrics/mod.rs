@@ -6,6 +6,7 @@
 mod group;
 mod window;
 
+use debal_liquidity::status::Status;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -267,28 +268,30 @@ impl Metrics {
 
     /// Sets the gauges of an agent in no network, from what its control socket says.
     pub fn observe_alone(&self, status: &Value) {
-        self.observe_beside("lnd", status);
+        if let Ok(status) = serde::Deserialize::deserialize(status) {
+            self.observe_beside("lnd", &status);
+        }
     }
 
     /// The same for any kind of node.
-    pub(crate) fn observe_beside(&self, kind: &str, status: &Value) {
+    pub(crate) fn observe_beside(&self, kind: &str, status: &Status) {
         let gauges = &self.gauges;
-        let number = |value: &Value, field: &str| value[field].as_u64().unwrap_or(0);
-        for window in ["hour", "day"] {
-            let of = |what: &str| number(status, &format!("{what}_{window}_msat"));
+        for (window, left_msat) in [
+            ("hour", status.budget_hour_msat.saturating_sub(status.fees_hour_msat)),
+            ("day", status.budget_day_msat.saturating_sub(status.fees_day_msat)),
+        ] {
             let labels = vec![("window", window.to_owned())];
-            let left = signed(of("budget").saturating_sub(of("fees")));
-            gauges.budget_remaining_msat.get_or_create(&labels).set(left);
+            gauges.budget_remaining_msat.get_or_create(&labels).set(signed(left_msat));
         }
-        for channel in status["channels"].as_array().into_iter().flatten() {
-            let labels = vec![("scid", channel["channel"].as_str().unwrap_or("-").to_owned())];
-            let local = signed(number(channel, "local_msat"));
-            gauges.channel_local_msat.get_or_create(&labels).set(local);
+        for channel in &status.channels {
+            let labels = vec![("scid", channel.channel.to_string())];
+            gauges.channel_local_msat.get_or_create(&labels).set(signed(channel.local_msat));
         }
-        let stuck = status["hanging"].as_array().into_iter().flatten();
-        let age_ms = |htlc| crate::clock::unix_ms().saturating_sub(number(htlc, "since_unix_ms"));
-        gauges.htlc_oldest_age_seconds.set(signed(stuck.map(age_ms).max().unwrap_or(0) / 1_000));
-        self.backend_up(kind, status["trouble"].is_null());
+        let oldest_ms = status.hanging.iter().map(|htlc| htlc.since_unix_ms).min();
+        let age_ms =
+            oldest_ms.map_or(0, |since_ms| crate::clock::unix_ms().saturating_sub(since_ms));
+        gauges.htlc_oldest_age_seconds.set(signed(age_ms / 1_000));
+        self.backend_up(kind, status.trouble.is_none());
     }
 
     /// Counts a change of a forwarding policy.

@@ -15,7 +15,7 @@ import * as panels from "./panels.js";
 import * as settings from "./settings.js";
 import * as tasks from "./tasks.js";
 import * as views from "./views.js";
-import { byId, counted, el, keep, put, short, withCode } from "./words.js";
+import { byId, el, put, short } from "./words.js";
 
 const EVENTS_MAX = 500;
 const ASIDE_MS = 15_000;
@@ -59,23 +59,15 @@ const NO_MODE = ["Mode not set: cycles run", "The group's cycles run within your
 
 const isPaused = () => status.rebalancing === false;
 
-/** The problems that no button solves. They stand above every view. */
-function alerts() {
+/** The alerts of version 1, which the to-do list does not know. */
+function networkAlerts() {
   const back = panels.legs(status, names);
-  const stuck = status.hanging?.length ?? 0;
-  const texts = [
-    status.trouble && `The Lightning node is unavailable: ${status.trouble}`,
-    status.stale && status.looked_unix_ms && "The channels are shown as they were before the outage",
-    ...(status.missing_permissions ?? []),
-    ...(status.warnings ?? []),
+  return [
     ...(status.swaps?.open ?? []).filter(swap => swap.alert).map(swap => `Swap with ${names(swap.channel)}: ${swap.alert}`),
-    stuck && `${counted(stuck, "HTLC")} stuck for over 10 minutes`,
     back?.near && `Keep the agent running: it must be online at block ${back.block}, ${back.left}`,
     panels.leaderless(status),
-    ...group.problems(status),
     status.draining && "The agent is draining and starts nothing new",
   ].filter(Boolean);
-  keep(byId("alerts"), texts.map(text => el("li", {}, ...withCode(text))), JSON.stringify(texts));
 }
 
 /** Only an agent with a Lightning node takes manual rebalances and settings. */
@@ -97,9 +89,7 @@ function actions({ channel, peer }) {
 }
 
 function head() {
-  const waiting = known.approvals?.approvals?.length;
   put(byId("node"), status.alias || (status.node ? short(status.node) : ""));
-  document.title = `${status.alias || "DEBAL"}${waiting ? ` (${waiting})` : ""}`;
   const mode = status.mode === null && status.group ? NO_MODE : MODES[status.mode];
   byId("mode").hidden = !mode;
   if (mode) [byId("mode").textContent, byId("mode").title] = [`${mode[0]}${isPaused() ? ", paused" : ""}`, mode[1]];
@@ -115,8 +105,6 @@ function render() {
   if (!status) return;
   head();
   if (status.cluster) return cluster.show(status.cluster);
-  alerts();
-  tasks.show(status, known, all, names);
   earnings.show(known, status, all, names);
   panels.requests(status);
   panels.htlcs(status, names);
@@ -125,9 +113,12 @@ function render() {
   map.map(status, [...all.values()], known.network, names);
   fees.show(known.settings, all, names);
   settings.show(known.settings, status, known.month);
+  tasks.showAlerts(status, networkAlerts());
+  tasks.show(status, all);
   const { channel: id } = views.current();
   if (!id) return;
   const channel = all.get(id);
+  tasks.showOfPeer(status, channel?.peer);
   const earned = known.money?.channels?.find(one => one.channel === id);
   channelView.show(id, channel, { name: names(id), actions: channel ? actions(channel) : [], earned });
 }
@@ -144,9 +135,7 @@ function questions({ view }) {
     month: { op: "money", days: 30 },
     returns: wantsReturns && { op: "returns", days },
     feeChanges: { op: "fee_changes" },
-    approvals: { op: "approvals" },
     settings: { op: "settings" },
-    heldBack: view === "overview" && { op: "held_back" },
     roster: inNetwork && { op: "roster" },
     network: inNetwork && { op: "network" },
     rebates: inGroup && { op: "rebates" },
@@ -322,9 +311,13 @@ byId("leave").addEventListener("click", async () => {
 });
 byId("pause").addEventListener("click", event =>
   panels.decide(event.target, { op: "set_rebalancing", enabled: false }, "Rebalancing paused. Fees still change, and forwarding is not affected."));
-document.addEventListener("changed", () => {
+document.addEventListener("changed", async () => {
   returnsAt = 0;
   aside();
+  // A decided item must not keep its buttons until the next live update.
+  const fresh = await tryAsk({ op: "status" });
+  if (status && fresh) status.todo = fresh.todo;
+  render();
 });
 for (const select of document.querySelectorAll(".period")) {
   select.append(...PERIODS.map(value => el("option", { value }, `${value} days`)));

@@ -83,7 +83,7 @@ function show(row, channel) {
   put(right, number(remote(channel) / 1000));
   bar.setAttribute("aria-label", `${share} % local: ${sat(ours)} of ${sat(all)}`);
   put(rates.firstChild, channel.fee_ppm == null ? "" : ppm(channel.fee_ppm));
-  put(rates.children[1], heldFees.has(channel.channel) ? "set by hand" : channel.fee_rule ? `[${channel.fee_rule}]` : "");
+  put(rates.children[1], heldFees.has(channel.channel) ? "set by hand" : channel.fee_learned ? "learned" : channel.fee_rule ? `[${channel.fee_rule}]` : "");
   put(rates.lastChild, channel.peer_fee_ppm == null ? "" : `peer ${ppm(channel.peer_fee_ppm)}`);
   const { seconds, text } = outlook(channel);
   put(dry, text);
@@ -174,7 +174,7 @@ function count() {
   ].filter(Boolean).join(" · "));
   byId("targets").hidden = !channels.some(channel => channel.target_msat != null);
   byId("none").hidden = rows.size > 0;
-  for (const place of byId("channels").querySelectorAll("label, #legend, #totals")) place.hidden = rows.size === 0;
+  for (const place of byId("channels").querySelectorAll("label, #legend, #totals, #heads")) place.hidden = rows.size === 0;
 }
 
 /** Shows what changed. */

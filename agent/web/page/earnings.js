@@ -46,7 +46,7 @@ function figures(money, returns, { cycles }) {
   const { payback, net_yield_ppm, capital_msat } = returns ?? {};
   return [
     ["Earned", sat(income(money))],
-    ["Spent", sat(costs(money))],
+    ["Spent", sat(costs(money)), money.onchain_msat ? `${sat(money.onchain_msat)} of it on chain` : null],
     returns && (net_yield_ppm == null ? ["Yield", "–", "not known for this period"] : ["Yield", `${yearly(net_yield_ppm)} a year`, `on ${sat(capital_msat)}`]),
     payback && (payback.cost_msat
       ? ["Payback", `${number(percent(payback.sold_for_msat, payback.cost_msat))} %`, `of ${sat(payback.cost_msat)} for rebalances; ${percent(payback.sold_msat, payback.bought_msat)} % sold`]

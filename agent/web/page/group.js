@@ -18,16 +18,6 @@ function leadership({ epoch, leader, leader_alias, no_leader }) {
   return no_leader ?? `Electing the leader of epoch ${epoch}.`;
 }
 
-/** What needs the operator's attention, as sentences. */
-export function problems({ group, cycles }) {
-  return [
-    ...(group?.problems ?? []),
-    group?.no_leader,
-    cycles?.failure,
-    cycles?.disputed_msat && `Rebates of ${sat(cycles.disputed_msat)} are disputed`,
-  ].filter(Boolean);
-}
-
 function account(one) {
   const { net_msat, disputed_msat, oldest_unix_ms, overdue, settling } = one;
   const owed = net_msat < 0 ? `You owe ${nameOf(one)} ${sat(-net_msat)}` : `${nameOf(one)} owes you ${sat(net_msat)}`;
@@ -156,7 +146,7 @@ function showLastCycle(cycles) {
 }
 
 /** A node that has left its group may still have rebates to pay or collect. */
-export function show({ group, cycles, read_only, waiting }, { rebates, plan, lastCycles, settings }) {
+export function show({ group, cycles, read_only }, { rebates, plan, lastCycles, settings }) {
   values = settings?.values ?? {};
   unsettledMsat = (cycles?.owed_to_us_msat ?? 0) + (cycles?.owed_by_us_msat ?? 0);
   byId("alone").hidden = group !== null;
@@ -174,10 +164,7 @@ export function show({ group, cycles, read_only, waiting }, { rebates, plan, las
   put(byId("members-head"), group ? "Members" : "Rebates");
   put(part(".who"), states[group?.state]?.() ?? group?.problems?.join(" ") ?? "");
   byId("group-certificate").hidden = !group?.leader;
-  // The page has a place for everything that the agent's advice names a command for.
-  const state = cycles?.state?.replace(/; see `debal .*`$/, "");
-  // This node bids only for what is approved, so the state would contradict a waiting proposal.
-  put(part(".state"), group && state && !(waiting && state.startsWith("no public channel needs")) ? capitalized(state) : "");
+  put(part(".state"), group && cycles?.summary ? capitalized(cycles.summary) : "");
   part(".chips").replaceChildren(...members.map(member =>
     el("li", { class: member.online ? "" : "offline", title: `${member.role} ${member.key}` }, nameOf(member), member.online ? null : " (offline)")));
   put(part(".sums"), sums(cycles ?? {}));

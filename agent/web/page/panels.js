@@ -70,7 +70,7 @@ export function htlcs({ pending_htlcs: pending, height }, names) {
 
 /** The crossed thresholds, each with the agent's answer. */
 export function requests(status) {
-  const texts = (status.requests ?? []).toSorted((a, b) => (b.stake_msat ?? 0) - (a.stake_msat ?? 0)).map(request => request.text).filter(Boolean);
+  const texts = (status.requests ?? []).map(request => request.text).filter(Boolean);
   byId("requests").hidden = texts.length === 0;
   put(byId("requests").firstChild, counted(texts.length, "rebalancing request"));
   keep(byId("requests").querySelector(".items"), texts.map(text => el("li", {}, el("div", {}, text))), JSON.stringify(texts));

@@ -43,8 +43,11 @@ let month = null;
 /** The state that the form on the screen was built for. */
 let built = null;
 let step = 0;
+let isEditable = false;
 
 const canEdit = settings => isAdmin() && Boolean(settings?.has_file);
+/** Whether this page has an enabled field for a key. */
+export const canSet = key => isEditable && (key in LABELS || key === DAY_CAP) && !values[key].fixed_by;
 export const isFirstVisit = settings => canEdit(settings) && !settings.values[MODE].value;
 
 /** Half of the fees of an average day, to two digits. */
@@ -97,7 +100,7 @@ async function save(form, isWanted, source) {
 
 onSubmit(limits, () => save(limits, input => (input.type === "radio" ? !input.defaultChecked : input.value !== input.defaultValue)));
 
-function buildLimits(isEditable) {
+function buildLimits() {
   const [, , feeLimit, ...more] = Object.keys(LABELS);
   const wasOpen = limits.querySelector("details")?.open;
   limits.querySelector(".fields").replaceChildren(el("fieldset", { disabled: !isEditable },
@@ -155,7 +158,7 @@ onChange(() => { built = null; });
 
 export function show(settings, status, books) {
   [values, services, month] = [settings?.values ?? {}, status.messages ?? [], books];
-  const isEditable = canEdit(settings);
+  isEditable = canEdit(settings);
   limits.hidden = !settings;
   setup.hidden = notifications.hidden = !isEditable;
   notifications.querySelector("[value=remove]").hidden = !services.includes(notifications.elements.service.value);
@@ -169,7 +172,7 @@ export function show(settings, status, books) {
   // Building a form discards what was typed, so only a change of its own keys does that.
   const state = view === "setup" ? view : JSON.stringify([[...Object.keys(LABELS), DAY_CAP].map(key => values[key]), isEditable]);
   if (built !== state && view === "setup") buildSetup();
-  if (built !== state && view === "settings") buildLimits(isEditable);
+  if (built !== state && view === "settings") buildLimits();
   built = state;
   showSuggestion();
 }

@@ -1,88 +1,81 @@
-// The to-do list, ranked by the amount at stake. Every item has a button.
+// Presents the agent's to-do list. The agent chooses, words and ranks the items; a remedy selects the buttons.
 
 import { isAdmin } from "./admin.js";
 import { ask } from "./agent.js";
 import { standing } from "./channels.js";
-import { income } from "./earnings.js";
 import { openFee } from "./fees.js";
 import { settle } from "./group.js";
 import { changed, decide, say, sure } from "./panels.js";
-import { isFirstVisit } from "./settings.js";
+import { canSet } from "./settings.js";
 import { go } from "./views.js";
-import { byId, capitalized, counted, el, keep, number, price, put, sat, withCode } from "./words.js";
+import { byId, counted, el, keep, number, price, put, withCode } from "./words.js";
 
 const FIRST_ITEMS = 5;
+const APPROVALS = ["approve_rebalance", "approve_fee"];
 /** The proposals of the list, as it is on the screen. */
 let proposals = [];
 let showsAll = false;
 
-function cost({ about_ppm, amount_msat, cost_msat, gain_msat, price: text }) {
-  if (cost_msat == null) return "";
-  const about = about_ppm == null || !amount_msat ? "" : `about ${sat(Math.floor((amount_msat * about_ppm) / 1e6))} (${number(about_ppm)} ppm), `;
-  const gain = gain_msat ? `; earns about ${sat(gain_msat)}` : "";
-  return `Costs ${text ?? `${about}at most ${price(cost_msat)}`}${gain}`;
+const isAlert = item => item.priority === "alert";
+const sending = (request, done) => event => decide(event.target, request, done);
+
+/** The clipboard needs HTTPS, which a node on the local network often lacks. */
+async function copyCommand({ target }) {
+  const code = target.closest("li").querySelector(".command");
+  getSelection().selectAllChildren(code);
+  try {
+    await navigator.clipboard.writeText(code.textContent);
+    say("Copied.");
+  } catch {
+    say(document.execCommand("copy") ? "Copied." : "The command is selected; copy it.");
+  }
 }
 
-/** A rebalance puts its gain or its cost at stake, and a fee change a week of its channel's fees. */
-function fromProposal(proposal, month) {
-  const earned = proposal.kind === "fee" && month?.channels?.find(one => one.channel === proposal.channel);
-  const stake = earned ? (income(earned) * 7) / 30 : Math.max(proposal.gain_msat ?? 0, proposal.cost_msat ?? 0);
-  return { key: proposal.id, title: proposal.what, note: cost(proposal), why: proposal.why, stake };
+/** The buttons that carry an item's remedy out in this page, as pairs of a label and its handler. */
+function remedies({ id, kind, peer, remedy }) {
+  switch (remedy.action) {
+    case "approve_rebalance":
+    case "approve_fee":
+      return [["Approve", sending({ op: "approve", id }, "Approved.")], ["Decline", sending({ op: "decline", id }, "Declined.")]];
+    case "resume":
+      return [["Resume", sending({ op: "set_rebalancing", enabled: true }, "Rebalancing resumed.")]];
+    case "change_setting":
+      if (!canSet(remedy.key)) return [];
+      return [kind === "setup" ? ["Set up", () => go("#/setup")] : ["Change…", () => go("#/settings")]];
+    case "set_fee":
+      return isAdmin() ? [["Set fee…", () => openFee(peer.channel, remedy.fee_ppm)]] : [];
+    case "settle_rebates":
+      return [["Settle…", settle]];
+    default:
+      return [];
+  }
 }
 
-function approval(proposal, month) {
-  const button = (op, done) => event => decide(event.target, { op, id: proposal.id }, done);
-  return { ...fromProposal(proposal, month), buttons: [["Approve", button("approve", "Approved.")], ["Decline", button("decline", "Declined.")]] };
+const peerLink = peer => el("a", { class: "peer", href: `#/channels/${peer.channel}` }, `${peer.alias} ›`);
+
+function row(item, index, list) {
+  const { id, title, detail, reason, peer } = item;
+  const direct = remedies(item);
+  const command = direct.length === 0 && item.command;
+  const buttons = [
+    ...direct,
+    command && ["Copy", copyCommand],
+    item.dismissible && ["Dismiss", sending({ op: "decline", id }, "Hidden for 30 days.")],
+  ].filter(Boolean);
+  const controls = buttons.map(([label, onclick], place) =>
+    el("button", { type: "button", class: place === 0 && direct.length > 0 && "main", "aria-label": `${label}: ${title}`, onclick }, label));
+  const head = [el("b", {}, title), el("span", { class: "soft" }, detail)];
+  const continues = Boolean(peer) && list[index - 1]?.peer?.key === peer.key;
+  return el("li", { "data-id": id, class: `${item.priority}${continues ? " same-peer" : ""}` },
+    reason ? el("details", {}, el("summary", {}, ...head), el("p", { class: "soft" }, ...withCode(reason))) : el("div", {}, ...head),
+    command ? el("code", { class: "command" }, command) : null,
+    el("p", { class: "buttons" }, ...controls, peer && peerLink(peer)));
 }
 
-/** The rebalances that a setting holds back, although they would pay. */
-function heldBack(known, requests, names) {
-  const whys = known.heldBack?.channels ?? [];
-  const hasRules = Boolean(known.settings?.values["fees.rules"].value);
-  const stakeOf = why => requests?.find(request => request.channel === why.channel.channel)?.stake_msat || ((why.needs_msat ?? 0) * (why.fees?.worth_ppm ?? 0)) / 1e6;
-  const settings = label => [[label, () => go("#/settings")]];
-  const together = (list, limit, label) => list.length && {
-    title: `${capitalized(limit)} holds back ${list.length > 1 ? `${list.length} rebalances` : `a rebalance of ${names(list[0].channel.channel)}`}`,
-    note: capitalized(list[0].explanation), stake: list.reduce((sum, why) => sum + stakeOf(why), 0), buttons: settings(label),
-  };
-  const feeOf = why => why.blocked_by === "not_worth" && why.next?.match(/^a fee of (\d+) ppm/)?.[1];
-  // A rate far above the present one would hardly find customers, and a fee by hand would end an automatic one.
-  const cheap = hasRules ? [] : whys.filter(why => feeOf(why) && feeOf(why) <= 2 * why.fees.fee_before_ppm);
-  return [
-    together(whys.filter(why => why.blocked_by.startsWith("budget")), "the budget", "Change budget"),
-    together(whys.filter(why => /^caps\.fee_max_ppm = \d+$/.test(why.next)), "the fee limit", "Change limit"),
-    ...cheap.map(why => ({
-      title: `${names(why.channel.channel)} charges too little to pay for a rebalance`, note: capitalized(why.next), stake: stakeOf(why),
-      buttons: [["Set fee…", () => openFee(why.channel.channel, feeOf(why))]],
-    })),
-  ];
-}
-
-function tasks(status, known, would, names) {
-  const resume = event => decide(event.target, { op: "set_rebalancing", enabled: true }, "Rebalancing resumed.");
-  const overdue = status.cycles?.overdue_msat;
-  const isNew = isFirstVisit(known.settings);
-  const list = [
-    status.rebalancing === false && { title: "Resume rebalancing", note: "During the pause, fees still change by your rules", stake: Infinity, buttons: [["Resume", resume]] },
-    isNew && { title: "Choose the mode, the budget and the fees", note: "Three steps", stake: Infinity, buttons: [["Set up", () => go("#/setup")]] },
-    ...proposals.map(proposal => approval(proposal, known.month)),
-    isAdmin() && !isNew && would.length && {
-      title: `The mode holds back ${counted(would.length, "proposal")}`, stake: would.reduce((sum, one) => sum + one.stake, 0), buttons: [["Change mode", () => go("#/settings")]],
-    },
-    ...(isAdmin() ? heldBack(known, status.requests, names) : []),
-    overdue && { title: "Rebates are overdue", stake: overdue, buttons: [["Settle…", settle]] },
-  ];
-  return status.read_only ? [] : list.filter(Boolean).sort(byStake);
-}
-
-const byStake = (a, b) => (a.stake === b.stake ? 0 : b.stake - a.stake);
-
-function item({ title, note, why, stake, buttons = [] }) {
-  const amount = stake >= 1000 && stake < Infinity ? el("span", { class: "stake" }, `${sat(stake)} at stake`) : null;
-  const head = [el("b", {}, title), el("span", { class: "soft" }, note ?? "")];
-  const text = why ? el("details", {}, el("summary", {}, ...head), el("p", { class: "soft" }, why)) : el("div", {}, ...head);
-  const controls = buttons.map(([label, onclick], index) => el("button", { type: "button", class: index === 0 && "main", "aria-label": `${label}: ${title}`, onclick }, label));
-  return el("li", {}, text, controls.length ? el("p", { class: "buttons" }, ...controls, amount) : null);
+/** A changed stake alone must not rebuild a list under a finger. */
+function fill(place, items) {
+  const mark = items.map(item => [item.id, item.title, item.detail, item.command, remedies(item).length]);
+  keep(place, items.map(row), JSON.stringify(mark));
 }
 
 function fold() {
@@ -95,22 +88,37 @@ function fold() {
 function headline(status, count, channels) {
   if (count) return `${counted(count, "thing")} to do`;
   if (!channels.length) return status.trouble ? "Waiting for the Lightning node" : "No channels yet";
+  if (status.todo?.some(isAlert)) return "Nothing else to do";
   return `Nothing to do: ${number(channels.filter(channel => !standing(channel)).length)} of ${counted(channels.length, "channel")} active`;
 }
 
-export function show(status, known, channels, names) {
-  proposals = known.approvals?.approvals ?? [];
-  const would = (known.approvals?.would ?? []).map(proposal => fromProposal(proposal, known.month)).sort(byStake);
-  const list = tasks(status, known, would, names);
+const tasksOf = status => (status.read_only ? [] : (status.todo ?? []).filter(item => !isAlert(item)));
+
+/** The alerts stand above every view. `texts` are those of version 1. */
+export function showAlerts(status, texts) {
+  const items = (status.todo ?? []).filter(isAlert);
+  const alert = ({ id, title, detail, peer }) =>
+    el("li", { "data-id": id }, el("b", {}, title), ...withCode(detail ? `: ${detail} ` : " "), peer && peerLink(peer));
+  keep(byId("alerts"), [...items.map(alert), ...texts.map(text => el("li", {}, ...withCode(text)))], JSON.stringify([items, texts]));
+}
+
+/** The items about one peer, in the view of its channel. */
+export function showOfPeer(status, key) {
+  fill(byId("peer-todo"), tasksOf(status).filter(item => key && item.peer?.key === key));
+}
+
+export function show(status, channels) {
+  const list = tasksOf(status);
+  const observed = status.observed ?? [];
+  proposals = list.filter(item => APPROVALS.includes(item.remedy.action));
+  document.title = `${status.alias || "DEBAL"}${proposals.length ? ` (${proposals.length})` : ""}`;
   put(byId("verdict"), `${status.rebalancing === false ? "Rebalancing is paused. " : ""}${headline(status, list.length, [...channels.values()])}`);
-  keep(byId("todo"), list.map(item), JSON.stringify(list.map(({ key, title, note, stake }) => [key, title, note, sat(stake)])));
+  fill(byId("todo"), list);
   fold();
   byId("approve-all").hidden = proposals.length < 2;
-  byId("would").hidden = would.length === 0;
-  const reason = known.approvals?.cycles_run ? "Only the group's cycles run; these proposals are not executed." : "In observe mode none is executed.";
-  const advice = isAdmin() ? reason : `${reason} \`debal set rebalancing.mode suggest\` lets you approve them.`;
-  keep(byId("would-why"), withCode(advice), advice);
-  keep(byId("would").querySelector(".items"), would.map(item), JSON.stringify(would));
+  byId("would").hidden = observed.length === 0;
+  put(byId("would-why"), status.mode ? "In observe mode none is executed." : "Only the group's cycles run; these proposals are not executed.");
+  fill(byId("would").querySelector(".items"), observed);
 }
 
 byId("todo-all").addEventListener("click", () => {
@@ -122,8 +130,8 @@ byId("approve-all").addEventListener("click", async event => {
   const all = proposals;
   showsAll = true;
   fold();
-  const fees = all.filter(one => one.kind === "fee").length;
-  const most = all.reduce((sum, one) => sum + (one.cost_msat ?? 0), 0);
+  const fees = all.filter(item => item.kind === "fee_change").length;
+  const most = all.reduce((sum, item) => sum + (item.remedy.max_cost_msat ?? 0), 0);
   const parts = [all.length > fees && `${counted(all.length - fees, "rebalance")} for at most ${price(most)}`, fees && counted(fees, "fee change")];
   if (!(await sure(`Approve ${parts.filter(Boolean).join(", and ")}?`, "Approve all"))) return;
   event.target.disabled = true;

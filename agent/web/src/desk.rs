@@ -92,6 +92,7 @@ impl Desk {
         let slot = self.slots.acquire().await.map_err(closed)?;
         let changes = ask.changes();
         let mut answer = match ask {
+            Query::Ask(Ask::Status) => crate::status::ask(&*self.source).await,
             Query::Ask(ask) => self.source.ask(ask).await,
             Query::Request(request) => self.source.request(request).await,
         };

@@ -28,6 +28,7 @@ mod secret;
 mod serve;
 mod socket;
 mod source;
+mod status;
 pub mod tell;
 mod top;
 pub mod words;
@@ -42,4 +43,6 @@ pub use serve::{Door, Setup, Web, WebError};
 pub use serve::{Options, PASSWORD_MIN};
 pub use socket::Socket;
 pub use source::{Answer, Ask, Refusal, Source};
+#[doc(hidden)]
+pub use status::{add_todo, lacks_todo};
 pub use top::top;

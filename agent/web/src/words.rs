@@ -4,8 +4,11 @@
 
 mod group;
 
+#[doc(hidden)]
+pub use group::group_lines;
 pub use group::group_summary;
 
+use debal_liquidity::status::{ChannelStatus, Forecast};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -158,8 +161,15 @@ pub fn span(seconds: u64) -> String {
 /// `top`, notifications and the dashboard all show this forecast.
 #[must_use]
 pub fn outlook(channel: &Value) -> Option<(u64, String)> {
-    let ends = [("depletion_ms", "Depleted"), ("saturation_ms", "Full")].into_iter();
-    let times = ends.filter_map(|(field, end)| Some((channel[field].as_u64()? / 1_000, end)));
+    channel_outlook(&ChannelStatus::deserialize(channel).ok()?)
+}
+
+/// [`outlook`] of a typed channel.
+#[doc(hidden)]
+#[must_use]
+pub fn channel_outlook(channel: &ChannelStatus) -> Option<(u64, String)> {
+    let ends = [(channel.depletion_ms, "Depleted"), (channel.saturation_ms, "Full")].into_iter();
+    let times = ends.filter_map(|(time_ms, end)| Some((time_ms? / 1_000, end)));
     let (seconds, end) = times.min()?;
     Some((
         seconds,
@@ -170,9 +180,15 @@ pub fn outlook(channel: &Value) -> Option<(u64, String)> {
 /// The 10th and 90th percentile of a `why`'s forecast, for the end that comes first.
 #[must_use]
 pub fn forecast_range(forecast: &Value) -> Option<String> {
-    let ends = [("depletion_s", "depleted"), ("saturation_s", "full")].into_iter();
-    let known = ends.filter_map(|(field, end)| {
-        let [early, median, late] = [0, 1, 2].map(|index| forecast[field][index].as_u64());
+    percentiles(&Forecast::deserialize(forecast).ok()?)
+}
+
+/// [`forecast_range`] of a typed forecast.
+#[doc(hidden)]
+#[must_use]
+pub fn percentiles(forecast: &Forecast) -> Option<String> {
+    let ends = [(forecast.depletion_s, "depleted"), (forecast.saturation_s, "full")].into_iter();
+    let known = ends.filter_map(|([early, median, late], end)| {
         Some((median.unwrap_or(u64::MAX), early?, late, end))
     });
     let (_, early, late, end) = known.min().filter(|(median, ..)| *median > 0)?;

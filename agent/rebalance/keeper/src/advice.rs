@@ -2,7 +2,7 @@
 
 use crate::judge::Wish;
 use debal_learn::needs::NeedModel;
-use serde_json::{Value, json};
+use debal_liquidity::status::{PolicyAdvice, PolicyRequest};
 
 /// The learned policy and its role. The default has none, and the rule decides.
 #[derive(Clone, Debug, Default)]
@@ -41,13 +41,16 @@ pub(crate) struct Advice {
 }
 
 impl Advice {
-    pub(crate) fn to_json(self, advisor: &Advisor) -> Value {
-        let request = |wish: Wish| json!({ "amount_msat": wish.sat.saturating_mul(1_000), "value_ppm": wish.worth_ppm() });
-        json!({
-            "decided_by": if advisor.decides { "learned" } else { "rule" },
-            "model": advisor.model().map(NeedModel::name),
-            "rule": self.rule.map(request),
-            "learned": self.learned.map(request),
-        })
+    pub(crate) fn report(self, advisor: &Advisor) -> PolicyAdvice {
+        let request = |wish: Wish| PolicyRequest {
+            amount_msat: wish.sat.saturating_mul(1_000),
+            value_ppm: wish.worth_ppm(),
+        };
+        PolicyAdvice {
+            decided_by: if advisor.decides { "learned" } else { "rule" }.to_owned(),
+            model: advisor.model().map(|model| model.name().to_owned()),
+            rule: self.rule.map(request),
+            learned: self.learned.map(request),
+        }
     }
 }

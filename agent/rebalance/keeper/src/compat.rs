@@ -13,6 +13,7 @@ use debal_liquidity::{Method, Need, Origin, Policy, Proposal, Quote, Source, Spe
 use debal_rebalance::RoutingHistory;
 use debal_rebalance::node::Channel;
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 
@@ -322,5 +323,48 @@ impl Sight<'_> {
         let proposals = survey.decide(to, &need, quotes, &mut assessment);
         *verdict = assessment.verdict;
         Ok(Refill::circular(&proposals))
+    }
+}
+
+/// The reports as JSON.
+impl crate::ApprovalQueue {
+    /// The proposals that await approval, and those that only the mode `observe` holds back.
+    #[must_use]
+    pub fn approvals(&self) -> Value {
+        json!(self.proposals())
+    }
+
+    /// Adds what is known here to a status.
+    pub fn tell(&self, status: &mut Value, now_s: u64) {
+        let own = self.status(now_s);
+        status["mode"] = json!(own.mode);
+        status["waiting"] = json!(own.waiting);
+        status["budget_hour_msat"] = json!(own.budget_hour_msat);
+        status["budget_day_msat"] = json!(own.budget_day_msat);
+        status["trouble"] = json!(own.trouble);
+        status["payback"] = json!(own.payback);
+        for (field, msat) in
+            [("fees_hour_msat", own.fees_hour_msat), ("fees_day_msat", own.fees_day_msat)]
+        {
+            status[field] = json!(status[field].as_u64().unwrap_or(0).saturating_add(msat));
+        }
+        if own.looked_unix_ms.is_some() {
+            status["alias"] = json!(own.alias);
+            status["height"] = json!(own.height);
+            status["looked_unix_ms"] = json!(own.looked_unix_ms);
+            status["hanging"] = json!(own.hanging);
+        }
+    }
+
+    /// The node's channels, as a status has them.
+    #[must_use]
+    pub fn channels(&self) -> Vec<Value> {
+        self.state().channel_statuses().iter().map(|channel| json!(channel)).collect()
+    }
+
+    /// What would be done with a channel, and what stands in the way.
+    #[must_use]
+    pub fn why(&self, id: debal_types::ChannelId) -> Option<Value> {
+        self.explain(id).map(|explained| json!(explained))
     }
 }

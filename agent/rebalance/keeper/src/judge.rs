@@ -11,6 +11,8 @@ use debal_fees::worth::{Demand, Move, Valuation, Worth};
 use debal_fees::{Rules, state};
 use debal_fees_learn::traffic::NodeDemand;
 use debal_liquidity::payback::Account;
+use debal_liquidity::status::Obstacle;
+use debal_liquidity::status::todo::gain_text;
 use debal_liquidity::{
     Book, ChannelState, Method, Need, Origin, Policy, Proposal, Quote, Reason, Remaining, Request,
     choose, fee_text, thousands,
@@ -78,6 +80,8 @@ pub(crate) struct Grounds {
     pub(crate) exhausted: Option<Remaining>,
     /// The payback limit that does.
     pub(crate) payback: Option<Account>,
+    /// The setting that the operator could change to allow it.
+    pub(crate) obstacle: Option<Obstacle>,
 }
 
 impl Assessment {
@@ -94,6 +98,7 @@ impl Assessment {
         texts.dedup();
         let remedy = first.remedy(self.verdict.fee_ppm[1].unsigned_abs());
         self.set(first.code(), texts.join("; "), remedy.as_deref());
+        self.grounds.obstacle = Obstacle::of(first, self.verdict.fee_ppm[1].unsigned_abs());
         self.grounds.blocked = !matches!(
             first,
             Reason::Balanced { .. }
@@ -119,6 +124,7 @@ impl Assessment {
             && matches!(reason, Some(Reason::Budget(_)))
             && cost_ppm > value_ppm
         {
+            self.grounds.obstacle = None;
             *next += &format!(
                 "; but the rebalance loses money: it costs {cost_ppm} ppm and earns {value_ppm} ppm"
             );
@@ -135,9 +141,9 @@ impl Assessment {
         if proposal.quote.method == Method::Cycle && automatic {
             return self.left_to_cycles();
         }
-        let mut text = format!("{} for {}", proposal.what(), proposal.price_with_loss());
+        let mut text = proposal.summary();
         if proposal.gain_msat > 0 {
-            text += &format!("; it earns about {}", fee_text(proposal.gain_msat));
+            text += &format!("; it earns {}", gain_text(proposal.gain_msat));
         }
         match mode {
             Mode::Observe if policy.group_mode == Mode::Act && is_shared => {
@@ -388,11 +394,11 @@ impl<'a> Survey<'a> {
             );
         }
         let demand = thousands(verdict.demand.out_msat_per_day / 1_000);
-        let (gain, days) = (fee_text(proposal.gain_msat), self.terms.horizon_h / 24);
+        let gain = fee_text(proposal.gain_msat);
         let value = if self.advisor.decides() {
-            format!("The learned policy values the rebalance at {gain}")
+            format!("The learned policy values the rebalance at up to {gain}")
         } else {
-            format!("The rebalance earns about {gain} within {days} days")
+            format!("The rebalance earns {gain} only if that demand lasts")
         };
         format!("{balance}; demand is {demand} sat a day. {value}")
     }

@@ -34,6 +34,7 @@ pub mod pass;
 #[doc(hidden)]
 pub mod payback;
 pub mod quote;
+mod report;
 mod requests;
 pub mod terms;
 mod value;

@@ -12,7 +12,6 @@ use debal_liquidity::{Book, Need, Origin, Policy, fee_text, thousands};
 use debal_rebalance::map::Key;
 use debal_rebalance::names::hex;
 use debal_rebalance::node::Channel;
-use serde::Serialize;
 use std::collections::BTreeMap;
 
 const DAY_S: u64 = 86_400;
@@ -112,43 +111,6 @@ impl Survey<'_> {
     /// The account that limits a need, if the payback limit applies to it.
     pub(crate) fn payback(&self, need: &Need) -> Option<Account> {
         self.book.payback(need, &self.policy.payback, self.node.now_s)
-    }
-}
-
-/// An account as `status` and `why` report it.
-#[derive(Debug, Serialize)]
-pub(crate) struct AccountReport {
-    /// The value of `rebalancing.payback`.
-    scope: &'static str,
-    /// Whether the limit holds rebalances back.
-    in_force: bool,
-    unrecovered_msat: u64,
-    reserved_msat: u64,
-    limit_msat: u64,
-    unsold_msat: u64,
-    new_trial_in_s: Option<u64>,
-}
-
-impl AccountReport {
-    fn new(account: &Account, scope: Scope, origin: Origin) -> Self {
-        Self {
-            scope: scope.name(),
-            in_force: scope.covers(origin),
-            unrecovered_msat: account.unrecovered_msat,
-            reserved_msat: account.reserved_msat,
-            limit_msat: account.limit_msat,
-            unsold_msat: account.unsold_sat.saturating_mul(1_000),
-            new_trial_in_s: account.new_trial_in_s,
-        }
-    }
-
-    pub(crate) fn of_node(book: &Book, policy: &Policy, now_s: u64) -> Self {
-        Self::new(&book.node_payback(&policy.payback, now_s), policy.payback.scope, Origin::Demand)
-    }
-
-    pub(crate) fn of_channel(book: &Book, policy: &Policy, channel: &Channel, now_s: u64) -> Self {
-        let account = book.peer_payback(&hex(&channel.peer), &policy.payback, now_s);
-        Self::new(&account, policy.payback.scope, policy.origin(channel.id, &channel.peer))
     }
 }
 

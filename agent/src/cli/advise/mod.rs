@@ -1,6 +1,5 @@
 //! `debal advise`: which channels to close, and which peers to open to. It changes nothing.
 
-mod commands;
 mod records;
 mod text;
 
@@ -8,13 +7,13 @@ use super::args::Target;
 use super::node_books::{Connection, Location, NodeBooks, block_on, no_node, progress};
 use super::{Failure, Shown};
 use crate::books::Part;
-use crate::books::advice::Advice;
+use crate::books::advice::{Advice, is_excluded_by};
+use crate::books::commands::Commands;
 use crate::books::peers::{self, Candidate};
 use crate::books::update::OpenChannel;
 use crate::clock;
 use crate::config::LiquidityConfig;
 use crate::node::RecordError;
-use commands::Commands;
 use debal_access::Access;
 use debal_htlc::LightningKey;
 use debal_rebalance::map::Key;
@@ -123,10 +122,7 @@ async fn report(args: &Args) -> Result<Report, Failure> {
     settings.follow_channels(|id| books.reader().current_id(ChannelId(id)).0);
     let excluded = excluded(&args.exclude, &found)?;
     let is_excluded = |channel: &OpenChannel| {
-        let own = settings.channel(channel.id, &channel.peer);
-        excluded.contains(&channel.id)
-            || own.managed == Some(false)
-            || own.never_source == Some(true)
+        excluded.contains(&channel.id) || is_excluded_by(&settings, channel.id, &channel.peer)
     };
     let now_ms = clock::unix_ms();
     let advice = books.advice(updated, &is_excluded, now_ms)?;
@@ -140,7 +136,7 @@ async fn report(args: &Args) -> Result<Report, Failure> {
     let mut report = Report {
         amount_sat: 0,
         sat_per_vbyte: estimate.unwrap_or(ASSUMED_FEE_RATE),
-        commands: Commands::of(&connection),
+        commands: Commands::of(&connection.node, &connection.identity),
         peers: Vec::new(),
         advice,
         now_ms,

@@ -1,9 +1,9 @@
 //! The advice for people: the summary and its uncertainty first, then closes, peers and reviews.
 
-use super::commands::folded;
 use super::{Peer, Report};
 use crate::books::DAY_MS;
 use crate::books::advice::{ChannelAdvice, Doubt, IDLE_DAYS, Protection, Verdict, YIELD_DAYS};
+use crate::books::commands::folded;
 use crate::cli::report::{Entry, percent, table};
 use crate::cli::show::{sat, short, thousands};
 use debal_rebalance::names::hex;

@@ -10,6 +10,8 @@ use debal_cycles::{Balance, ChannelSummary, Tiers};
 use debal_liquidity::{Mode, thousands};
 use serde_json::{Value, json};
 
+const NO_NEED: &str = "no public channel needs a rebalance";
+
 fn sum(balances: &[Balance], of: fn(&Balance) -> u64) -> u64 {
     balances.iter().map(of).fold(0, u64::saturating_add)
 }
@@ -36,7 +38,7 @@ fn situation(state: &State, view: Option<&GroupView>, mode: Mode, paused: bool) 
         }
         _ if state.published.is_none() => "waiting for the first poll of the node",
         _ if asks.is_empty() => "no public channel has surplus local balance",
-        _ if !bids.iter().any(|tier| tier.wanted) => "no public channel needs a rebalance",
+        _ if !bids.iter().any(|tier| tier.wanted) => NO_NEED,
         (Some(view), _) if view.leader.is_none() => "waiting for a leader",
         _ if bids.iter().any(|tier| tier.price_ppm > 0) && state.plan_was_empty => {
             "the leader found no cycle within the members' prices"
@@ -55,6 +57,7 @@ impl Handle {
     pub(crate) fn status(&self) -> Value {
         let (view, mode, paused) =
             (self.view(), self.desk.policy().group_mode, self.desk.is_paused());
+        let awaits_approval = self.desk.book(|book| book.read().waiting().next().is_some());
         let state = self.state();
         let (balances, totals) = (state.member.balances(clock::unix_ms()), state.log.totals);
         if view.is_none() && balances.is_empty() && state.log.entries.is_empty() {
@@ -95,6 +98,10 @@ impl Handle {
         let mut status = json!(totals);
         status["suspended"] = json!(suspensions);
         status["state"] = json!(situation);
+        // The dashboard has a place for everything that the advice names a command for.
+        let summary = situation.split("; see `debal ").next();
+        // This node bids only for what is approved, which would contradict a waiting proposal.
+        status["summary"] = json!(summary.filter(|text| !(awaits_approval && *text == NO_NEED)));
         status["lines"] = json!(lines);
         status["open"] = json!(state.member.in_flight().count());
         status["open_cycles"] = state.log.open(&state.member).map(Entry::with_age).collect();

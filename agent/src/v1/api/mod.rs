@@ -4,6 +4,7 @@ mod bans;
 pub mod looks;
 mod ops;
 pub mod render;
+mod status;
 
 pub(crate) use bans::Bans;
 pub use ops::Service;

@@ -246,7 +246,7 @@ impl Service {
             }
         }
         if let Some(manager) = self.manager() {
-            common::add_to_status(manager, &mut shown);
+            super::status::add_manager(manager, &mut shown);
         }
         Ok(shown)
     }

@@ -6,6 +6,7 @@ mod found;
 mod members;
 mod show;
 mod swaps;
+pub(crate) mod why;
 
 use super::agent::Agent;
 use super::api::looks;

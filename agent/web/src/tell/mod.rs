@@ -16,13 +16,16 @@ pub use config::{Mail, Ntfy, Quiet, Security, Telegram, Telling, Webhook};
 
 use crate::source::{Ask, Source};
 use crate::words::{self, Names, Weight};
+use debal_liquidity::status::Status;
 use outbox::Outbox;
 use retry::Pauses;
-use serde_json::{Value, json};
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::Semaphore;
+use tokio::task::JoinSet;
 use tokio::time::sleep;
 use watch::Watch;
 
@@ -37,6 +40,9 @@ const QUEUED: usize = 256;
 const LOOK_S: u64 = 30;
 /// Events are asked for no more often than this.
 const PAUSE: Duration = Duration::from_secs(1);
+
+/// Fields for programs, beside the text.
+type Data = Map<String, Value>;
 
 /// Why a message did not get through. No secret is in it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -70,6 +76,15 @@ pub struct Notifier {
     telling: Arc<Telling>,
     pauses: Arc<Pauses>,
     state_file: Option<PathBuf>,
+    /// `None` until the node has responded for the first time.
+    node: Arc<Mutex<Option<Node>>>,
+}
+
+/// The node that every notification names.
+#[derive(Clone, Debug)]
+struct Node {
+    key: String,
+    name: String,
 }
 
 /// The released name of [`Notifier`].
@@ -83,6 +98,7 @@ impl Notifier {
             telling: Arc::new(telling),
             pauses: Arc::default(),
             state_file: None,
+            node: Arc::default(),
         })
     }
 
@@ -90,6 +106,35 @@ impl Notifier {
     #[must_use]
     pub fn with_state_file(self, file: PathBuf) -> Self {
         Self { state_file: Some(file), ..self }
+    }
+
+    /// Names the node before it has responded. Each status renews the name.
+    #[doc(hidden)]
+    pub fn set_node(&self, key: &str, alias: &str) {
+        let name = Some(words::plain(alias)).filter(|alias| !alias.is_empty());
+        let node = Node { key: key.to_owned(), name: name.unwrap_or_else(|| words::short(key)) };
+        *self.node.lock().unwrap_or_else(PoisonError::into_inner) = Some(node);
+    }
+
+    fn node(&self) -> Option<Node> {
+        self.node.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Sends an alarm to all services at once, without retries. It does not need the agent.
+    #[doc(hidden)]
+    pub async fn send_alarm(&self, text: String) {
+        let message = Message { weight: Weight::Alarm, title: "DEBAL: alarm".to_owned(), text };
+        let mut sending = JoinSet::new();
+        for service in self.services() {
+            let notifier = self.clone();
+            let message = message.clone();
+            sending.spawn(async move {
+                if let Err(fault) = notifier.send_by(service, &message, &Map::new()).await {
+                    tracing::warn!(service, %fault, "the alarm was not sent");
+                }
+            });
+        }
+        while sending.join_next().await.is_some() {}
     }
 
     /// Sends a test message to every service and returns each result.
@@ -101,7 +146,7 @@ impl Notifier {
         };
         let mut results = Vec::new();
         for service in self.services() {
-            results.push((service, self.send_by(service, &message).await));
+            results.push((service, self.send_by(service, &message, &Map::new()).await));
         }
         results
     }
@@ -136,10 +181,23 @@ impl Notifier {
         all.into_iter().filter(|(_, on)| *on).map(|(name, _)| name).collect()
     }
 
-    async fn send_by(&self, service: &'static str, message: &Message) -> Result<(), Fault> {
+    /// Only a webhook receives `data`.
+    async fn send_by(
+        &self,
+        service: &'static str,
+        message: &Message,
+        data: &Data,
+    ) -> Result<(), Fault> {
         if let Some(left) = self.pauses.left(service) {
             return Err(Fault::new(format!("rate limited for another {} s", left.as_secs() + 1)));
         }
+        let mut message = message.clone();
+        let mut data = data.clone();
+        if let Some(Node { key, name }) = self.node() {
+            message.title += &format!(" from {name}");
+            data.extend([("node".to_owned(), key.into()), ("alias".to_owned(), name.into())]);
+        }
+        let message = &message;
         let telling = Arc::clone(&self.telling);
         let proxy = telling.proxy.as_deref();
         let sending = async {
@@ -149,7 +207,7 @@ impl Notifier {
                 }
                 ("ntfy", Telling { ntfy: Some(to), .. }) => post::ntfy(to, message, proxy).await,
                 ("webhook", Telling { webhook: Some(to), .. }) => {
-                    post::webhook(to, message, proxy).await
+                    post::webhook(to, message, data, proxy).await
                 }
                 ("mail", Telling { mail: Some(to), .. }) => {
                     mail::send(to, message, proxy, now_s()).await
@@ -180,7 +238,10 @@ impl Notifier {
             if let Ok(page) = source.ask(Ask::Events { after: cursor }).await {
                 cursor = page["cursor"].as_u64().unwrap_or(cursor);
                 for event in page["events"].as_array().into_iter().flatten() {
-                    if event["at_unix_ms"].as_u64().is_some_and(|at_ms| at_ms >= since_ms) {
+                    let is_new =
+                        event["at_unix_ms"].as_u64().is_some_and(|at_ms| at_ms >= since_ms);
+                    // A failing agent uses `send_alarm`.
+                    if is_new && event["kind"] != "agent_failed" {
                         outbox.hear(words::event(event, &names), now_s());
                     }
                 }
@@ -189,14 +250,18 @@ impl Notifier {
             if now_s().saturating_mul(1_000) < since_ms {
                 since_ms = 0;
             }
-            if now_s().abs_diff(looked_s) >= LOOK_S {
+            if now_s().abs_diff(looked_s) >= LOOK_S || self.node().is_none() {
                 looked_s = now_s();
-                let status = source.ask(Ask::Status).await;
-                let waiting = source.ask(Ask::Approvals).await.unwrap_or(Value::Null);
+                let status = crate::status::ask(&*source).await;
+                let typed =
+                    status.as_ref().ok().and_then(|answer| Status::deserialize(answer).ok());
+                if let Some(Status { node: Some(key), alias, .. }) = &typed {
+                    self.set_node(key, alias.as_deref().unwrap_or_default());
+                }
                 names = status.as_ref().map(Names::of).unwrap_or(names);
                 let changes = source.ask(Ask::FeeChanges).await;
                 let rollbacks = changes.map(|all| watch.rollbacks(&all)).unwrap_or_default();
-                for said in watch.look(&status, &waiting).into_iter().chain(rollbacks) {
+                for said in watch.look(&status).into_iter().chain(rollbacks) {
                     outbox.hear(said, now_s());
                 }
             }
@@ -232,7 +297,7 @@ impl Notifier {
             while let Some(left) = self.pauses.left(service) {
                 sleep(left).await;
             }
-            let Err(fault) = self.send_by(service, message).await else { return };
+            let Err(fault) = self.send_by(service, message, &Map::new()).await else { return };
             let Some(wait) = waits.next() else {
                 return tracing::warn!(service, %fault, "notification dropped after all retries");
             };

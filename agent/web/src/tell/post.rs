@@ -66,8 +66,16 @@ pub async fn ntfy(to: &Ntfy, message: &Message, proxy: Proxy<'_>) -> Result<(), 
 }
 
 /// Posts to any service that takes JSON.
-pub async fn webhook(to: &Webhook, message: &Message, proxy: Proxy<'_>) -> Result<(), Fault> {
+pub async fn webhook(
+    to: &Webhook,
+    message: &Message,
+    data: super::Data,
+    proxy: Proxy<'_>,
+) -> Result<(), Fault> {
     let mut body = fields(message);
+    for (name, value) in data {
+        body[name] = value;
+    }
     // Slack and Mattermost read `text`, Discord reads `content`.
     body["text"] = json!(format::slack(message));
     (body["mrkdwn"], body["unfurl_links"]) = (json!(false), json!(false));

@@ -7,6 +7,9 @@
 use crate::money::Sums;
 use crate::source::Refusal;
 use crate::words::{Said, Weight, line, plain, sat, span};
+use debal_liquidity::status::todo::TodoKind;
+use debal_liquidity::status::{Status, TodoItem};
+use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -22,6 +25,7 @@ const RECOVERED_MS: u64 = 4 * DRY_MS;
 /// A budget is rarely spent to the msat: the last twentieth pays for no refill.
 const BUDGET_REST: u64 = 20;
 
+const CLOSE_KEY: &str = "close ";
 const DRY_KEY: &str = "dry ";
 
 /// Remembers what was told.
@@ -51,34 +55,29 @@ impl Watch {
     }
 
     /// What is new, worth a message, and not an event.
-    pub fn look(&mut self, status: &Result<Value, Refusal>, waiting: &Value) -> Vec<Said> {
+    pub fn look(&mut self, answer: &Result<Value, Refusal>) -> Vec<Said> {
         let mut found: Vec<(String, Said)> = Vec::new();
-        match status {
-            Ok(status) => {
-                legs(status, &mut found);
-                budgets(status, &mut found);
-                self.dry(status, &mut found);
+        let mut status = Status::default();
+        match answer {
+            Ok(answer) => {
+                legs(answer, &mut found);
+                status = Status::deserialize(answer).unwrap_or_default();
             }
             Err(refusal) => {
                 let text = format!("The agent is not responding: {refusal}");
                 found.push(("agent".to_owned(), Said { weight: Weight::Alarm, text }));
             }
         }
-        for waits in waiting["approvals"].as_array().into_iter().flatten() {
-            let text =
-                format!("Awaiting approval: {}", line(waits["what"].as_str().unwrap_or("-")));
-            let price = waits["price"].as_str().map(|price| format!(" for {}", line(price)));
-            let text = text + &price.unwrap_or_default();
-            found.push((
-                format!("approval {}", waits["id"]),
-                Said { weight: Weight::Warning, text },
-            ));
-        }
+        found.extend(budget(&status));
+        self.dry(&status, &mut found);
+        found.extend(status.todo.iter().filter_map(announcement));
         let mut keys: BTreeSet<String> = found.iter().map(|(key, _)| key.clone()).collect();
-        // A status from before the first poll of the node does not show that a channel is well.
-        if !status.as_ref().is_ok_and(|status| status["channels"][0].is_object()) {
-            keys.extend(self.told.iter().filter(|key| key.starts_with(DRY_KEY)).cloned());
-        }
+        // A status from before the first poll of the node does not show that a channel is well,
+        // and advice takes longer still, so a close is announced only once.
+        let is_unknown = |key: &&String| {
+            key.starts_with(CLOSE_KEY) || (key.starts_with(DRY_KEY) && status.channels.is_empty())
+        };
+        keys.extend(self.told.iter().filter(is_unknown).cloned());
         let told = std::mem::replace(&mut self.told, keys);
         if told != self.told {
             self.save();
@@ -105,10 +104,10 @@ impl Watch {
         new.map(say).collect()
     }
 
-    fn dry(&self, status: &Value, found: &mut Vec<(String, Said)>) {
-        for channel in status["channels"].as_array().into_iter().flatten() {
-            let Some(lasts_ms) = channel["depletion_ms"].as_u64() else { continue };
-            let id = plain(channel["channel"].as_str().unwrap_or("-"));
+    fn dry(&self, status: &Status, found: &mut Vec<(String, Said)>) {
+        for channel in &status.channels {
+            let Some(lasts_ms) = channel.depletion_ms else { continue };
+            let id = channel.channel;
             let key = format!("{DRY_KEY}{id}");
             let warned = self.told.contains(&key);
             let limit_ms = if warned { RECOVERED_MS } else { DRY_MS };
@@ -116,15 +115,15 @@ impl Watch {
             if lasts_ms >= limit_ms || (lasts_ms == 0 && !warned) {
                 continue;
             }
-            if channel["left_alone"] == true && !warned {
+            if channel.left_alone && !warned {
                 continue;
             }
-            let with = channel["alias"].as_str().map(|alias| format!(" with {}", plain(alias)));
+            let with = channel.alias.as_ref().map(|alias| format!(" with {}", plain(alias)));
             let text = format!(
                 "Channel {id}{} will be depleted in about {}: {} left. See `debal why {id}`",
                 with.unwrap_or_default(),
                 span(lasts_ms / 1_000),
-                sat(channel["local_msat"].as_u64().unwrap_or(0))
+                sat(channel.local_msat)
             );
             found.push((key, Said { weight: Weight::Warning, text }));
         }
@@ -151,19 +150,35 @@ pub(super) fn earnings(money: &Value) -> Option<Said> {
     Some(Said { weight: Weight::Notice, text })
 }
 
-fn budgets(status: &Value, found: &mut Vec<(String, Said)>) {
-    for period in ["hour", "day"] {
-        let spent = status[format!("fees_{period}_msat")].as_u64().unwrap_or(0);
-        let budget = status[format!("budget_{period}_msat")].as_u64().unwrap_or(0);
-        if budget > 0 && budget.saturating_sub(spent) <= budget / BUDGET_REST {
-            let text = format!(
-                "The {period}'s rebalancing budget is used up: {} of {} (caps.fees_{period}_sat)",
-                sat(spent),
-                sat(budget)
-            );
-            found.push((format!("budget {period}"), Said { weight: Weight::Warning, text }));
-        }
+/// The notification of a new item of the to-do list. Alerts and limits have events of their own.
+fn announcement(item: &TodoItem) -> Option<(String, Said)> {
+    let mut text = line(&item.title);
+    if !item.detail.is_empty() {
+        text += &format!(". {}", line(&item.detail));
     }
+    if item.needs_approval() {
+        let text = format!("Awaiting approval: {text}");
+        return Some((format!("approval {:?}", item.id), Said { weight: Weight::Warning, text }));
+    }
+    let key = format!("{CLOSE_KEY}{}", item.id);
+    (item.kind == TodoKind::Close).then_some((key, Said { weight: Weight::Notice, text }))
+}
+
+/// The longest period whose budget is used up.
+fn budget(status: &Status) -> Option<(String, Said)> {
+    let periods = [
+        ("day", status.fees_day_msat, status.budget_day_msat, "budget"),
+        ("hour", status.fees_hour_msat, status.budget_hour_msat, "caps.fees_hour_sat"),
+    ];
+    let (period, spent, budget, key) = periods.into_iter().find(|(_, spent, budget, _)| {
+        *budget > 0 && budget.saturating_sub(*spent) <= budget / BUDGET_REST
+    })?;
+    let text = format!(
+        "The {period}'s rebalancing budget is used up: {} of {} (`debal set {key}`)",
+        sat(spent),
+        sat(budget)
+    );
+    Some((format!("budget {period}"), Said { weight: Weight::Warning, text }))
 }
 
 fn legs(status: &Value, found: &mut Vec<(String, Said)>) {
@@ -191,6 +206,11 @@ mod tests {
     use super::*;
     use serde_json::json;
 
+    fn with_todo(mut status: Value, approvals: &Value) -> Result<Value, Refusal> {
+        crate::add_todo(&mut status, approvals);
+        Ok(status)
+    }
+
     fn texts(said: Vec<Said>) -> Vec<String> {
         said.into_iter().map(|said| said.text).collect()
     }
@@ -201,7 +221,7 @@ mod tests {
         let mut lasting = |hours: u64| {
             let status = json!({ "channels": [{ "channel": "1x2x3", "alias": "ada",
                 "local_msat": 9_000_000, "depletion_ms": hours * 3_600_000 }] });
-            texts(watch.look(&Ok(status), &Value::Null))
+            texts(watch.look(&Ok(status)))
         };
         assert!(lasting(7).is_empty());
         let text = "Channel 1x2x3 with ada will be depleted in about 5 h: 9,000 sat left. \
@@ -219,7 +239,7 @@ mod tests {
         let waiting = json!({ "approvals": [{ "id": "r7", "what": "Move 5 sat" }] });
         let run = || {
             let mut watch = Watch::open(Some(directory.path().join("notified.json")));
-            [&status, &polled].map(|status| watch.look(&Ok(status.clone()), &waiting).len())
+            [&status, &polled].map(|status| watch.look(&with_todo(status.clone(), &waiting)).len())
         };
         assert_eq!([run(), run()], [[2, 1], [0, 0]]);
     }
@@ -228,7 +248,7 @@ mod tests {
     fn a_channel_that_is_left_alone_on_purpose_raises_no_alarm() {
         let status = json!({ "channels": [{ "channel": "1x2x3", "local_msat": 9_000_000,
             "depletion_ms": 3_600_000, "left_alone": true }] });
-        assert!(Watch::default().look(&Ok(status), &Value::Null).is_empty());
+        assert!(Watch::default().look(&Ok(status)).is_empty());
     }
 
     #[test]
@@ -236,10 +256,11 @@ mod tests {
         let mut watch = Watch::default();
         let mut spent = |msat: u64| {
             let status = json!({ "fees_day_msat": msat, "budget_day_msat": 100_000 });
-            texts(watch.look(&Ok(status), &Value::Null))
+            texts(watch.look(&Ok(status)))
         };
         assert!(spent(90_000).is_empty());
-        let text = "The day's rebalancing budget is used up: 96 sat of 100 sat (caps.fees_day_sat)";
+        let text =
+            "The day's rebalancing budget is used up: 96 sat of 100 sat (`debal set budget`)";
         assert_eq!(spent(96_000), [text]);
         assert!(spent(99_000).is_empty());
     }
@@ -266,22 +287,22 @@ mod tests {
                 "amount_msat": 5_000_000, "back_by": 1_000 }] }))
         };
         let mut watch = Watch::default();
-        assert_eq!(watch.look(&at(900), &Value::Null), []);
-        let near = watch.look(&at(964), &Value::Null);
+        assert_eq!(watch.look(&at(900)), []);
+        let near = watch.look(&at(964));
         assert_eq!(near[0].weight, Weight::Warning);
         assert!(
             near[0].text.starts_with("5,000 sat on channel 1x2x3 must be claimed by block 1000")
         );
-        assert_eq!(watch.look(&at(965), &Value::Null), []);
-        assert_eq!(watch.look(&at(994), &Value::Null)[0].weight, Weight::Alarm);
+        assert_eq!(watch.look(&at(965)), []);
+        assert_eq!(watch.look(&at(994))[0].weight, Weight::Alarm);
     }
 
     #[test]
     fn an_approval_shows_its_price() {
         let waiting =
-            json!({ "approvals": [{ "id": 7, "what": "Refill ada", "price": "81 sat" }] });
-        let told = texts(Watch::default().look(&Ok(json!({})), &waiting));
-        assert_eq!(told, ["Awaiting approval: Refill ada for 81 sat"]);
+            json!({ "approvals": [{ "id": "7", "what": "Refill ada", "price": "81 sat" }] });
+        let told = texts(Watch::default().look(&with_todo(json!({}), &waiting)));
+        assert_eq!(told, ["Awaiting approval: Refill ada. Costs 81 sat; meets your target"]);
     }
 
     #[test]
@@ -289,10 +310,11 @@ mod tests {
         let waiting = json!({ "approvals": [{ "id": "7", "what": "Raise a fee" }] });
         let mut watch = Watch::default();
         let gone = Err(Refusal::new("no_agent", "no agent answers"));
-        assert_eq!(watch.look(&gone, &waiting).len(), 2);
-        assert_eq!(watch.look(&gone, &waiting), []);
-        assert_eq!(watch.look(&Ok(json!({})), &Value::Null), []);
-        assert_eq!(watch.look(&gone, &Value::Null).len(), 1, "gone a second time");
+        let asking = with_todo(json!({}), &waiting);
+        let counts = [&asking, &asking, &gone, &gone].map(|status| watch.look(status).len());
+        assert_eq!(counts, [1, 0, 1, 0]);
+        assert_eq!(watch.look(&Ok(json!({}))), []);
+        assert_eq!(watch.look(&gone).len(), 1, "gone a second time");
     }
 
     #[test]

@@ -2,7 +2,9 @@
 
 use super::model::{COLUMNS, MENU, Model, Row as ChannelRow, View};
 use crate::money::Sums;
-use crate::words::{Weight, group_summary, line, plain, sat, span, thousands};
+use crate::words::{Weight, group_lines, line, plain, sat, span, thousands};
+use debal_liquidity::status::Status;
+use debal_liquidity::status::todo::Priority;
 use ratatui::Frame;
 use ratatui::layout::{Constraint, Layout, Rect};
 use ratatui::style::{Color, Modifier, Style};
@@ -27,7 +29,7 @@ const HELP: [(&str, &str); 11] = [
     ("a, d", "sort by the column, ascending or descending"),
     ("enter", "show or hide a channel's details"),
     ("m, F2", "menu"),
-    ("y, n", "in Approvals: approve or decline"),
+    ("y, n", "in To do: approve; decline or dismiss"),
     ("r", "in Fee changes: revert the change"),
     ("p", "pause or resume rebalancing"),
     ("q, F10, ctrl-c", "quit"),
@@ -43,8 +45,8 @@ pub fn draw(frame: &mut Frame<'_>, model: &mut Model) {
     match model.view {
         View::Channels => channels(frame, body, model),
         View::Channel => pairs(frame, body, &model.channel()),
-        View::Members if model.status()["group"].is_object() => {
-            let lines = group_summary(model.status()).into_iter();
+        View::Members if model.status.group.is_object() => {
+            let lines = group_lines(&model.status.group, &model.status.cycles, true).into_iter();
             pairs(
                 frame,
                 body,
@@ -61,45 +63,24 @@ pub fn draw(frame: &mut Frame<'_>, model: &mut Model) {
 }
 
 fn header(model: &Model) -> Vec<Line<'static>> {
-    let status = model.status();
-    if status.is_null() {
+    let status = &model.status;
+    if model.raw_status().is_null() {
         return vec![Line::from("connecting to the agent ...")];
     }
-    let number = |field: &str| status[field].as_u64().unwrap_or(0);
-    let node = match status["alias"].as_str() {
-        Some(alias) => plain(alias),
-        None => crate::words::short(status["node"].as_str().unwrap_or("-")),
+    let node = plain(status.node_name().unwrap_or("-"));
+    let mode = match status.mode {
+        Some(mode) => format!("  {}", mode.name()),
+        None if status.group.is_object() => "  mode not set: cycles run".to_owned(),
+        None => String::new(),
     };
-    let mode = match status.get("mode").map(Value::as_str) {
-        Some(Some(mode)) => format!("  {}", plain(mode)),
-        Some(None) if status["group"].is_object() => "  mode not set: cycles run".to_owned(),
-        _ => String::new(),
+    let moves = if status.is_paused() { "  rebalancing paused, fees still change" } else { "" };
+    let second = match status.todo.first().filter(|item| item.priority == Priority::Alert) {
+        Some(alert) => Line::styled(line(&format!("{}: {}", alert.title, alert.detail)), BAD),
+        None => network_line(model).unwrap_or_else(|| group_line(status)),
     };
-    let moves = match status["rebalancing"].as_bool() {
-        Some(false) => "  rebalancing paused, fees still change",
-        _ => "",
-    };
-    let leader = status["leader"].as_str().map_or_else(
-        || "none yet".to_owned(),
-        |leader| format!("{} (epoch {})", model.names.name(leader), number("leader_epoch")),
-    );
-    let members = format!("  members {}  peers {}", number("members"), number("peers"));
-    let second = match (status["trouble"].as_str(), status["members"].is_null()) {
-        (Some(trouble), _) => Line::from(line(trouble)),
-        (None, true) => {
-            let group = group_summary(status).into_iter().take(2).rev();
-            let group: String = group.map(|(label, text)| format!("{label} {text}  ")).collect();
-            let group = if group.is_empty() { "not in a group  " } else { &group };
-            Line::from(format!("{}{group}", hanging(status)))
-        }
-        _ => {
-            Line::from(vec![Span::styled("leader ", NAME), Span::raw(format!("{leader}{members}"))])
-        }
-    };
-    let mut third: Vec<String> = back_by(status).into_iter().collect();
-    let waiting = model.news.approvals["approvals"].as_array().map_or(0, Vec::len);
-    if waiting > 0 {
-        third.push(format!("{waiting} to approve (m)"));
+    let mut third: Vec<String> = back_by(model.raw_status()).into_iter().collect();
+    if !status.todo.is_empty() {
+        third.push(format!("{} to do (m)", status.todo.len()));
     }
     third.push(match Sums::of(&model.news.money) {
         Some(sums) => format!(
@@ -108,9 +89,9 @@ fn header(model: &Model) -> Vec<Line<'static>> {
             sat(sums.costs_msat.max(0).unsigned_abs()),
             sums.net_text()
         ),
-        _ => format!("spent {} in 24 h", sat(number("fees_day_msat"))),
+        _ => format!("spent {} in 24 h", sat(status.fees_day_msat)),
     });
-    let saved_msat = status["cycles"]["saved_msat"].as_u64().filter(|msat| *msat > 0);
+    let saved_msat = status.cycles["saved_msat"].as_u64().filter(|msat| *msat > 0);
     third.extend(saved_msat.map(|msat| format!("group saved {}", sat(msat))));
     vec![
         Line::from(vec![Span::styled("DEBAL ", NAME), Span::raw(format!("{node}{mode}{moves}"))]),
@@ -119,12 +100,22 @@ fn header(model: &Model) -> Vec<Line<'static>> {
     ]
 }
 
-/// Payments that are open for too long.
-fn hanging(status: &Value) -> String {
-    match status["hanging"].as_array().map_or(0, Vec::len) {
-        0 => String::new(),
-        hanging => format!("stuck HTLCs: {hanging}  "),
-    }
+fn group_line(status: &Status) -> Line<'static> {
+    let lines = group_lines(&status.group, &status.cycles, false).into_iter().take(2).rev();
+    let text: String = lines.map(|(label, text)| format!("{label} {text}  ")).collect();
+    Line::from(if text.is_empty() { "not in a group".to_owned() } else { text })
+}
+
+/// The leader and size of a version 1 network.
+fn network_line(model: &Model) -> Option<Line<'static>> {
+    let status = model.raw_status();
+    let members = status["members"].as_u64()?;
+    let leader = status["leader"].as_str().map_or_else(
+        || "none yet".to_owned(),
+        |leader| format!("{} (epoch {})", model.names.name(leader), status["leader_epoch"]),
+    );
+    let text = format!("{leader}  members {members}  peers {}", status["peers"]);
+    Some(Line::from(vec![Span::styled("leader ", NAME), Span::raw(text)]))
 }
 
 /// By when an agent that stops has to be back.
@@ -145,7 +136,7 @@ fn footer(model: &Model) -> String {
     }
     let more = match model.view {
         View::Channels => "Enter Channel  a d Sort",
-        View::Approvals => "y Approve  n Decline",
+        View::Todo => "y Approve  n Decline",
         View::Fees => "r Revert",
         _ => "Enter Back",
     };
@@ -236,18 +227,19 @@ fn lines_of(model: &Model) -> (&'static str, Vec<(String, Style)>) {
     let plainly = |text: String| (text, Style::new());
     match model.view {
         View::Menu => ("Menu", MENU.iter().map(|(_, name)| plainly((*name).to_owned())).collect()),
-        View::Approvals => {
-            let said = model.refills().iter().map(|waits| {
-                let price = waits["price"].as_str().map(|it| format!("Costs {}. ", line(it)));
-                let (what, price) = (text(&waits["what"]), price.unwrap_or_default());
-                plainly(format!("{what}\n  {price}{}", text(&waits["why"])))
+        View::Todo => {
+            let rows = model.items().enumerate().map(|(index, item)| {
+                let state = if index < model.status.todo.len() { "" } else { "Not executed: " };
+                let mut text = format!("{state}{}", line(&item.title));
+                let command = item.command.as_deref().filter(|_| !item.needs_approval());
+                let more = [&item.detail, &item.reason, command.unwrap_or_default()];
+                for part in more.into_iter().filter(|part| !part.is_empty()) {
+                    text += &format!("\n  {}", line(part));
+                }
+                let style = if item.priority == Priority::Normal { Style::new() } else { BAD };
+                (debal_text::wrapped(&text, 2), style)
             });
-            let head = match model.status()["mode"].as_str() {
-                Some("observe") => "Proposals (observe mode)",
-                None => "Proposals (only cycles run)",
-                Some(_) => "Awaiting approval",
-            };
-            (head, said.collect())
+            ("To do", rows.collect())
         }
         View::Fees => {
             let said = all(&model.news.changes["changes"]).map(|change| {

@@ -127,7 +127,7 @@ async fn fetch(
 ) {
     let (mut cursor, mut money) = (0, Value::Null);
     for round in (0..MONEY_EVERY).cycle() {
-        let mut news = News { status: source.ask(Ask::Status).await, ..News::default() };
+        let mut news = News { status: crate::status::ask(&*source).await, ..News::default() };
         let events = source.ask(Ask::Events { after: cursor }).await.unwrap_or_default();
         cursor = events["cursor"].as_u64().unwrap_or(cursor);
         news.events = events["events"].as_array().cloned().unwrap_or_default();
@@ -137,7 +137,6 @@ async fn fetch(
         }
         news.money = money.clone();
         news.changes = given(source.ask(Ask::FeeChanges).await);
-        news.approvals = given(source.ask(Ask::Approvals).await);
         news.roster = given(source.ask(Ask::Roster).await);
         let channels = wants.borrow().clone();
         for channel in channels {

@@ -3,6 +3,9 @@
 use crate::money::Sums;
 use crate::source::{Ask, Refusal};
 use crate::words::{self, Names, Said, plain, sat};
+use debal_liquidity::status::todo::Remedy;
+use debal_liquidity::status::{ChannelStatus, Explanation, Status, TodoItem};
+use serde::Deserialize;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
@@ -39,7 +42,6 @@ pub struct News {
     pub events: Vec<Value>,
     pub money: Value,
     pub changes: Value,
-    pub approvals: Value,
     pub roster: Value,
     pub whys: Vec<(String, Value)>,
 }
@@ -51,7 +53,6 @@ impl Default for News {
             events: Vec::new(),
             money: Value::Null,
             changes: Value::Null,
-            approvals: Value::Null,
             roster: Value::Null,
             whys: Vec::new(),
         }
@@ -63,7 +64,7 @@ impl Default for News {
 pub enum View {
     #[default]
     Channels,
-    Approvals,
+    Todo,
     Fees,
     Events,
     Members,
@@ -75,7 +76,7 @@ pub enum View {
 /// What the menu offers.
 pub const MENU: [(View, &str); 5] = [
     (View::Channels, "Channels"),
-    (View::Approvals, "Approvals"),
+    (View::Todo, "To do"),
     (View::Fees, "Fee changes"),
     (View::Events, "Events"),
     (View::Members, "Leader and members"),
@@ -91,6 +92,7 @@ pub const COLUMNS: [&str; 10] = [
 pub struct Row {
     pub id: String,
     pub state: &'static str,
+    pub peer: String,
     pub alias: String,
     pub local_msat: u64,
     pub capacity_msat: u64,
@@ -115,6 +117,7 @@ impl Row {
 pub struct Model {
     pub view: View,
     pub news: News,
+    pub status: Status,
     pub names: Names,
     pub rows: Vec<Row>,
     pub cursor: usize,
@@ -128,7 +131,7 @@ pub struct Model {
     pub events: Vec<Said>,
     /// A question that `y` answers.
     pub question: Option<(String, Ask)>,
-    whys: BTreeMap<String, Value>,
+    whys: BTreeMap<String, Explanation>,
     /// The channel that is open.
     open: String,
 }
@@ -137,7 +140,13 @@ impl Model {
     /// Takes in what the agent told.
     pub fn hear(&mut self, mut news: News) -> Then {
         match &news.status {
-            Ok(status) => self.names = Names::of(status),
+            Ok(answer) => {
+                self.names = Names::of(answer);
+                match Status::deserialize(answer) {
+                    Ok(status) => self.status = status,
+                    Err(error) => self.said = format!("the status cannot be read: {error}"),
+                }
+            }
             // What was known stays on the screen.
             Err(refusal) => {
                 self.said.clone_from(&refusal.message);
@@ -147,16 +156,16 @@ impl Model {
         let names = &self.names;
         self.events.extend(news.events.iter().map(|event| words::event(event, names)));
         self.events.drain(..self.events.len().saturating_sub(EVENTS_MAX));
-        self.whys.extend(std::mem::take(&mut news.whys));
+        let whys = news.whys.drain(..);
+        self.whys
+            .extend(whys.filter_map(|(id, why)| Some((id, Explanation::deserialize(why).ok()?))));
         self.news = news;
-        let status = self.status();
-        let channels = status["channels"].as_array().cloned().unwrap_or_default();
         self.whys.retain(|id, _| *id == self.open);
         let money = self.news.money["channels"].as_array().into_iter().flatten();
         let nets =
             money.filter_map(|sums| Some((sums["channel"].as_str()?, Sums::of(sums)?.net_msat())));
         let nets = nets.collect();
-        self.rows = channels.iter().map(|channel| self.row(channel, &nets)).collect();
+        self.rows = self.status.channels.iter().map(|channel| self.row(channel, &nets)).collect();
         self.arrange();
         Then::GoOn
     }
@@ -167,24 +176,26 @@ impl Model {
         Then::GoOn
     }
 
-    pub fn status(&self) -> &Value {
+    /// The status as it arrived, for the fields of version 1.
+    pub fn raw_status(&self) -> &Value {
         self.news.status.as_ref().unwrap_or(&Value::Null)
     }
 
-    fn row(&self, channel: &Value, nets: &BTreeMap<&str, i64>) -> Row {
-        let id = channel["channel"].as_str().unwrap_or("-").to_owned();
-        let state = match (channel["frozen"].as_bool(), channel["peer_up"].as_bool()) {
-            (Some(true), _) => "frozen",
-            (_, Some(false)) => "offline",
+    fn row(&self, channel: &ChannelStatus, nets: &BTreeMap<&str, i64>) -> Row {
+        let id = channel.channel.to_string();
+        let state = match (channel.frozen, channel.peer_up) {
+            (true, _) => "frozen",
+            (_, false) => "offline",
             _ => "active",
         };
         Row {
             state,
-            alias: self.names.name(channel["peer"].as_str().unwrap_or("-")),
-            local_msat: channel["local_msat"].as_u64().unwrap_or(0),
-            capacity_msat: channel["capacity_msat"].as_u64().unwrap_or(0),
-            fees_ppm: ["fee_ppm", "peer_fee_ppm"].map(|field| channel[field].as_i64()),
-            dry: words::outlook(channel),
+            peer: plain_key(&channel.peer),
+            alias: self.names.name(&channel.peer),
+            local_msat: channel.local_msat,
+            capacity_msat: channel.capacity_msat,
+            fees_ppm: [channel.fee_ppm, channel.peer_fee_ppm],
+            dry: words::channel_outlook(channel),
             net_msat: nets.get(id.as_str()).copied(),
             id,
         }
@@ -218,12 +229,9 @@ impl Model {
         if self.view == View::Channel { vec![self.open.clone()] } else { Vec::new() }
     }
 
-    /// What waits for a word; where the agent only watches, what it would do.
-    pub fn refills(&self) -> &[Value] {
-        let listed =
-            |field: &str| self.news.approvals[field].as_array().map_or(&[][..], Vec::as_slice);
-        let waiting = listed("approvals");
-        if waiting.is_empty() { listed("would") } else { waiting }
+    /// The to-do list, and then the proposals that the mode holds back.
+    pub fn items(&self) -> impl Iterator<Item = &TodoItem> {
+        self.status.todo.iter().chain(&self.status.observed)
     }
 
     /// How many lines the view has.
@@ -231,7 +239,7 @@ impl Model {
         let listed = |value: &Value| value.as_array().map_or(0, Vec::len);
         match self.view {
             View::Channels => self.rows.len(),
-            View::Approvals => self.refills().len(),
+            View::Todo => self.items().count(),
             View::Fees => listed(&self.news.changes["changes"]),
             View::Events => self.events.len(),
             View::Members => listed(&self.news.roster["members"]),
@@ -303,17 +311,28 @@ impl Model {
     fn decide(&mut self, letter: char) {
         let text = |value: &Value| words::line(value.as_str().unwrap_or("-"));
         self.question = match (self.view, letter) {
-            (View::Approvals, 'y' | 'n') => {
-                let waits = &self.news.approvals["approvals"][self.cursor];
-                let Some(id) = waits["id"].as_str().map(str::to_owned) else { return };
-                let what = text(&waits["what"]);
+            (View::Todo, 'y' | 'n') => {
+                let Some(item) = self.status.todo.get(self.cursor) else { return };
+                let id = item.id.clone();
+                let title = words::line(&item.title);
                 // The price comes first, because a narrow terminal cuts the end off.
-                let price = waits["price"].as_str().map(|it| format!(" for {}", words::line(it)));
-                let price = price.unwrap_or_default();
-                Some(match letter {
-                    'y' => (format!("Approve{price}: {what}?"), Ask::Approve { id }),
-                    _ => (format!("Decline: {what}?"), Ask::Decline { id }),
-                })
+                let price = match item.remedy {
+                    Remedy::ApproveRebalance { max_cost_msat, .. } => {
+                        format!(
+                            " for at most {} sat",
+                            words::thousands(max_cost_msat.div_ceil(1_000))
+                        )
+                    }
+                    _ => String::new(),
+                };
+                match (letter, item.needs_approval()) {
+                    ('y', true) => Some((format!("Approve{price}: {title}?"), Ask::Approve { id })),
+                    ('n', true) => Some((format!("Decline: {title}?"), Ask::Decline { id })),
+                    ('n', false) if item.dismissible => {
+                        Some((format!("Hide for a month: {title}?"), Ask::Decline { id }))
+                    }
+                    _ => None,
+                }
             }
             (View::Fees, 'r') => {
                 let change = &self.news.changes["changes"][self.cursor];
@@ -323,7 +342,7 @@ impl Model {
                 let question = format!("Revert the fee of {channel} to {fee} ppm?");
                 Some((question, Ask::RollBackFee { id }))
             }
-            (_, 'p') => self.status()["rebalancing"].as_bool().map(|on| {
+            (_, 'p') => self.status.rebalancing.map(|on| {
                 let question = if on {
                     "Pause rebalancing? Fees still change."
                 } else {
@@ -338,47 +357,46 @@ impl Model {
     /// The open channel in lines of name and value.
     pub fn channel(&self) -> Vec<(String, String)> {
         let Some(row) = self.rows.iter().find(|row| row.id == self.open) else { return Vec::new() };
-        let why = self.whys.get(&self.open).unwrap_or(&Value::Null);
-        let status = self.status()["channels"].as_array().into_iter().flatten();
-        let channel = status.into_iter().find(|channel| channel["channel"] == row.id.as_str());
-        let peer = channel.map_or("-", |channel| channel["peer"].as_str().unwrap_or("-"));
         let outbound =
             format!("{} of {} ({} %)", sat(row.local_msat), sat(row.capacity_msat), row.percent());
-        let amount = |field: &str| why[field].as_u64().unwrap_or(0);
         let mut lines = vec![
             ("Channel", row.id.clone()),
             ("Alias", row.alias.clone()),
-            ("Peer", plain_key(peer)),
+            ("Peer", row.peer.clone()),
             ("Status", row.state.to_owned()),
             ("Outbound", outbound),
         ];
         if let Some((_, dry)) = &row.dry {
             lines.push(("Forecast", dry.clone()));
         }
-        lines.extend(words::forecast_range(&why["forecast"]).map(|range| ("Range", range)));
-        let would = match (why["want"].as_str(), amount("receive_msat"), amount("send_msat")) {
-            // Something stands in the way.
-            (Some("receive"), 0, _) => {
-                Some("needs local balance, but no rebalance is possible now".to_owned())
-            }
-            (Some("send"), _, 0) => {
-                Some("has surplus local balance that cannot be moved now".to_owned())
-            }
-            (Some("receive"), refill, _) => Some(format!("rebalance up to {} in", sat(refill))),
-            (Some("send"), _, surplus) => Some(format!("rebalance up to {} out", sat(surplus))),
-            (Some(_), ..) => Some("no rebalance needed".to_owned()),
-            (None, ..) => None,
-        };
-        lines.extend(would.map(|would| ("Plan", would)));
-        if let Some(explanation) = why["explanation"].as_str() {
-            lines.push(("Reason", words::line(explanation)));
+        if let Some(why) = self.whys.get(&self.open) {
+            lines.extend(explanation_lines(why));
         }
-        if let Some(blocked) = why["blocked_by"].as_str().filter(|by| *by != "none") {
-            lines.push(("Blocked by", plain(&blocked.replace('_', " "))));
-        }
-        lines.extend(why["next"].as_str().map(|next| ("Next step", words::line(next))));
         lines.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
     }
+}
+
+fn explanation_lines(why: &Explanation) -> Vec<(&'static str, String)> {
+    let mut lines = Vec::new();
+    if let Some(range) = why.forecast.as_ref().and_then(words::percentiles) {
+        lines.push(("Range", range));
+    }
+    let plan = match (why.want.as_str(), why.receive_msat, why.send_msat) {
+        ("receive", 0, _) => "needs local balance, but no rebalance is possible now".to_owned(),
+        ("send", _, 0) => "has surplus local balance that cannot be moved now".to_owned(),
+        ("receive", msat, _) => format!("rebalance up to {} in", sat(msat)),
+        ("send", _, msat) => format!("rebalance up to {} out", sat(msat)),
+        _ => "no rebalance needed".to_owned(),
+    };
+    lines.push(("Plan", plan));
+    lines.push(("Reason", words::line(&why.explanation)));
+    if why.blocked_by != "none" {
+        lines.push(("Blocked by", plain(&why.blocked_by.replace('_', " "))));
+    }
+    if let Some(next) = &why.next {
+        lines.push(("Next step", words::line(next)));
+    }
+    lines
 }
 
 /// A key is longer than a name may be.

@@ -15,13 +15,15 @@ fn channel(id: &str, alias: &str, local_sat: u64, capacity_sat: u64) -> Value {
 
 fn model() -> Model {
     let mut model = Model::default();
-    model.hear(News {
-        status: Ok(json!({ "node": "ab".repeat(32), "alias": "mine", "mode": "suggest",
+    let mut status = json!({ "node": "ab".repeat(32), "alias": "mine", "mode": "suggest",
             "rebalancing": true, "members": 4, "peers": 3, "height": 900, "fees_day_msat": 82_000,
             "legs": [{ "back_by": 936 }],
             "channels": [channel("1x1x1", "carol", 10, 100), channel("2x2x2", "alice", 90, 100),
-                channel("3x3x3", "bob\u{1b}[31m", 1_234_567, 5_000_000)] })),
-        approvals: json!({ "approvals": [{ "id": "7", "what": "Raise a fee", "why": "it sells out" }] }),
+                channel("3x3x3", "bob\u{1b}[31m", 1_234_567, 5_000_000)] });
+    let change = json!({ "id": "7", "kind": "fee", "what": "Raise a fee", "why": "it sells out" });
+    crate::add_todo(&mut status, &json!({ "approvals": [change] }));
+    model.hear(News {
+        status: Ok(status),
         changes: json!({ "changes": [{ "id": 3, "channel": "1x1x1", "state": "confirmed",
             "old": { "fee_ppm": 500 }, "new": { "fee_ppm": 620 }, "reason": "flow" }] }),
         ..News::default()
@@ -46,10 +48,7 @@ fn channels_show_bars_names_and_when_they_run_dry_in_eighty_columns() {
     let mut model = model();
     let shown = screen(&mut model);
     assert!(shown.contains("DEBAL mine  suggest"), "{shown}");
-    assert!(
-        shown.contains("be online by block 936 (6 h)   1 to approve (m)   spent 82 sat"),
-        "{shown}"
-    );
+    assert!(shown.contains("be online by block 936 (6 h)   1 to do (m)   spent 82 sat"), "{shown}");
     assert!(
         shown.contains(
             "active  carol       [|         ]  10%          10   620    75 Depleted in 3 h"
@@ -92,7 +91,7 @@ fn lntops_keys_move_sort_and_leave() {
 fn nothing_is_decided_without_a_second_key() {
     let mut model = model();
     typed(&mut model, "mj\n");
-    assert_eq!(model.view, View::Approvals);
+    assert_eq!(model.view, View::Todo);
     assert_eq!(typed(&mut model, "y"), Then::GoOn);
     assert!(screen(&mut model).contains("[y/N] Approve: Raise a fee?"));
     assert_eq!(typed(&mut model, "x"), Then::GoOn);

@@ -61,7 +61,12 @@ fn rebates(cycles: &Value) -> Option<String> {
 /// The essentials of the node's group, each with a label; nothing for a node that was never in one.
 #[must_use]
 pub fn group_summary(status: &Value) -> Vec<(&'static str, String)> {
-    let (group, cycles) = (&status["group"], &status["cycles"]);
+    group_lines(&status["group"], &status["cycles"], true)
+}
+
+/// The same. Only `verbose` adds the estimator's record, and the problems of the to-do list.
+#[must_use]
+pub fn group_lines(group: &Value, cycles: &Value, verbose: bool) -> Vec<(&'static str, String)> {
     let name = plain(group["name"].as_str().unwrap_or("-"));
     let mut lines = match group["state"].as_str() {
         Some("member") => {
@@ -83,6 +88,7 @@ pub fn group_summary(status: &Value) -> Vec<(&'static str, String)> {
     lines.extend(estimator(&cycles["estimator"]).map(|text| ("estimator", text)));
     lines.extend(savings(cycles).map(|text| ("saved", text)));
     lines.extend(rebates(cycles).map(|text| ("rebates", text)));
+    lines.retain(|(label, _)| verbose || !["problem", "estimator"].contains(label));
     lines
 }
 

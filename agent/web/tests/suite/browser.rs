@@ -190,7 +190,7 @@ fn deciding(browser: &mut Browser, runtime: &Runtime) {
     let fake = Arc::new(Fake::with_channels(12));
     let door = serve(runtime, &fake);
     let page = enter(browser, &door, WIDE, false);
-    browser.shows(&page, "#todo", "410 sat at stake");
+    browser.shows(&page, "#todo", "earns up to 410 sat within 90 days");
     browser.shoot(&page, "suggest");
     assert_eq!(browser.nameless(&page), Vec::<String>::new());
     browser.click(&page, "#todo .main");

@@ -2,14 +2,13 @@
 
 use crate::books::peers::Candidate;
 use crate::books::update::OpenChannel;
-use crate::cli::node_books::Connection;
-use crate::node::Records;
+use crate::node::{Identity, NodeClient};
 use debal_rebalance::names::hex;
 use debal_text::shell_word;
 use std::net::SocketAddr;
 
 /// The command-line client of a node.
-pub(super) struct Commands {
+pub(crate) struct Commands {
     is_lnd: bool,
     /// The program, with the option for a network other than mainnet.
     program: String,
@@ -27,8 +26,8 @@ fn is_plain_address(address: &str) -> bool {
 }
 
 impl Commands {
-    pub(super) fn of(connection: &Connection) -> Self {
-        Self::new(matches!(connection.records, Records::Lnd(_)), &connection.identity.network)
+    pub(crate) fn of(node: &NodeClient, identity: &Identity) -> Self {
+        Self::new(node.access.kind() == "lnd", &identity.network)
     }
 
     fn new(is_lnd: bool, network: &str) -> Self {
@@ -41,7 +40,7 @@ impl Commands {
 
     /// A cooperative close that never becomes a force close. lnd refuses it if the peer is offline;
     /// Core Lightning would force it after 48 hours, unless the timeout is zero.
-    pub(super) fn close(&self, channel: &OpenChannel) -> String {
+    pub(crate) fn close(&self, channel: &OpenChannel) -> String {
         let Self { is_lnd, program } = self;
         let id = &channel.close_id;
         if *is_lnd {
@@ -52,7 +51,7 @@ impl Commands {
     }
 
     /// Opens a channel that charges the peer's price.
-    pub(super) fn open(&self, peer: &Candidate, addresses: &[String], sat: u64) -> Vec<String> {
+    pub(crate) fn open(&self, peer: &Candidate, addresses: &[String], sat: u64) -> Vec<String> {
         let Self { is_lnd, program } = self;
         let key = hex(&peer.key);
         let ppm = peer.price_ppm;
@@ -73,7 +72,7 @@ impl Commands {
 }
 
 /// A command in indented lines of at most 80 columns, which a shell joins again.
-pub(super) fn folded(command: &str) -> String {
+pub(crate) fn folded(command: &str) -> String {
     let mut text = " ".to_owned();
     let mut width = 1;
     for word in command.split(' ') {

@@ -1,0 +1,163 @@
+//! Why a channel is or is not being rebalanced.
+
+use super::{ChannelStatus, PaybackStatus, RequestStatus};
+use crate::amount::scale;
+use crate::payback::Level;
+use crate::{Method, Reason, Remaining};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+/// The answer of `debal why`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Explanation {
+    /// The channel.
+    pub channel: ChannelStatus,
+    /// `receive` or `nothing`; in version 1 also `send`.
+    pub want: String,
+    /// The amount that is available as a source.
+    pub send_msat: u64,
+    /// The amount that the chosen rebalances would bring.
+    pub receive_msat: u64,
+    /// The amount that the channel needs.
+    pub needs_msat: Option<u64>,
+    /// The chosen method.
+    pub method: Option<Method>,
+    /// The stable code of the decision.
+    pub reason: String,
+    /// The same code if it holds a rebalance up, or else `none`.
+    pub blocked_by: String,
+    /// The decision in words.
+    pub explanation: String,
+    /// The smallest change that would help.
+    pub next: Option<String>,
+    /// `None` without traffic to learn from.
+    pub forecast: Option<Forecast>,
+    /// The threshold that it has crossed.
+    pub request: Option<RequestStatus>,
+    /// The requests of the rule and of the learned policy.
+    pub advice: Option<PolicyAdvice>,
+    /// The value of one more sat of local balance; negative if inbound capacity is worth more.
+    pub value_ppm: Option<i64>,
+    /// The price of its local balance for members.
+    pub ask_ppm: Option<u64>,
+    /// Whether the node is in a group.
+    pub in_group: bool,
+    /// The cycle service's report on the last bid; null without one.
+    pub bid: Value,
+    /// The peer's payback account.
+    pub payback: PaybackStatus,
+    /// Its demand, and the gain of a rebalance.
+    pub fees: Option<FeeValue>,
+    /// The fee learner's reason for its rate.
+    pub learned_fee: Option<String>,
+    /// Set only by version 1, like the remaining fields.
+    pub urgency: u64,
+    /// Whether price rounds have set its offer.
+    pub priced: bool,
+    /// The decision of version 1's policy.
+    pub decision: Value,
+    /// The payers' estimate on the embedded ledger.
+    pub carries: Value,
+}
+
+/// A channel's demand, and the gain of a rebalance at its fee rates.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FeeValue {
+    /// The rate that the rules ask at the present balance.
+    pub fee_before_ppm: i64,
+    /// The same after the rebalance.
+    pub fee_after_ppm: i64,
+    /// The gain as a rate.
+    pub worth_ppm: i64,
+    /// The outgoing demand.
+    pub demand_out_msat_per_day: u64,
+    /// The incoming demand.
+    pub demand_in_msat_per_day: u64,
+    /// The node's fee limit.
+    pub fee_max_ppm: u32,
+    /// Set only by version 1.
+    pub price_ppm: i64,
+    /// Set only by version 1.
+    pub fault: Option<String>,
+}
+
+/// When a channel will be depleted or full.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Forecast {
+    /// The 10th, 50th and 90th percentile of the time to depletion; `None` beyond a week.
+    pub depletion_s: [Option<u64>; 3],
+    /// The same until it is full.
+    pub saturation_s: [Option<u64>; 3],
+    /// The probability of depletion within ten minutes, an hour and three hours.
+    pub depleted_ppm: [u32; 3],
+    /// The same of being full.
+    pub saturated_ppm: [u32; 3],
+    /// The model's name.
+    pub by: String,
+}
+
+/// The requests of both policies for a channel below its target.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct PolicyAdvice {
+    /// `rule` or `learned`.
+    pub decided_by: String,
+    /// The name of the learned policy's model.
+    pub model: Option<String>,
+    /// The rule's request.
+    pub rule: Option<PolicyRequest>,
+    /// The learned policy's request.
+    pub learned: Option<PolicyRequest>,
+}
+
+/// A policy's request for local balance.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct PolicyRequest {
+    /// The amount.
+    pub amount_msat: u64,
+    /// Its value.
+    pub value_ppm: u64,
+}
+
+/// A setting of the operator that holds a rebalance back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Obstacle {
+    /// A budget is used up.
+    Budget(Remaining),
+    /// The node's fee limit is below the price.
+    FeeLimit {
+        /// The price.
+        cost_ppm: u64,
+    },
+    /// A payback limit is too small even for a first rebalance.
+    PaybackLimit(Level),
+    /// The channel's own fee rate does not cover the price.
+    LowFee {
+        /// The rate that would.
+        needed_ppm: u64,
+    },
+}
+
+impl Obstacle {
+    /// The obstacle behind a reason, for a channel that charges `fee_rate_ppm`.
+    #[must_use]
+    pub fn of(reason: &Reason, fee_rate_ppm: u64) -> Option<Self> {
+        match *reason {
+            Reason::Budget(remaining) => Some(Self::Budget(remaining)),
+            Reason::FeeLimit { method, cost_ppm, own_limit: false, .. } => {
+                (method != Method::Swap).then_some(Self::FeeLimit { cost_ppm })
+            }
+            // After a loss the limit does its job, and raising it is no advice.
+            Reason::Payback(account) if account.remaining_msat() == account.limit_msat => {
+                Some(Self::PaybackLimit(account.level))
+            }
+            Reason::NotWorth { value_ppm: value_ppm @ 1.., required_ppm, .. } => {
+                let needed_ppm = scale(fee_rate_ppm, required_ppm, value_ppm).saturating_add(1);
+                Some(Self::LowFee { needed_ppm })
+            }
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,229 @@
+//! The agent's reports: its status, a channel's explanation, its proposals and its to-do list.
+//!
+//! Their serialisation is the JSON of the control socket, so a released field keeps its name.
+//! Missing fields are read as defaults, because a command may talk to an older agent.
+
+mod explanation;
+mod proposals;
+mod scid;
+pub mod todo;
+
+pub use explanation::{Explanation, FeeValue, Forecast, Obstacle, PolicyAdvice, PolicyRequest};
+pub use proposals::{Change, FeePolicy, FeeProposal, Proposals, Proposed, RebalanceProposal};
+pub use scid::Scid;
+pub use todo::TodoItem;
+
+use crate::Mode;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+/// The node as of the last pass, and the agent as of now.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Status {
+    /// The node's key; `None` until it has responded.
+    pub node: Option<String>,
+    /// The node's alias.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub alias: Option<String>,
+    /// The block height.
+    pub height: Option<u32>,
+    /// The time of the last pass.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub looked_unix_ms: Option<u64>,
+    /// `None` for a member that has set none, and so runs only its cycles.
+    pub mode: Option<Mode>,
+    /// `Some(false)` during a pause.
+    pub rebalancing: Option<bool>,
+    /// Set only by version 1.
+    pub draining: bool,
+    /// The number of proposals that await approval.
+    pub waiting: usize,
+    /// The cost of all rebalancing in the last hour, with that of payments in flight.
+    pub fees_hour_msat: u64,
+    /// The same for 24 hours.
+    pub fees_day_msat: u64,
+    /// The limit of `fees_hour_msat`.
+    pub budget_hour_msat: u64,
+    /// The limit of `fees_day_msat`.
+    pub budget_day_msat: u64,
+    /// The default fee limit of a rebalance.
+    pub fee_max_ppm: u32,
+    /// The node's payback account.
+    pub payback: PaybackStatus,
+    /// Why the node cannot be managed.
+    pub trouble: Option<String>,
+    /// Whether the channels predate that.
+    pub stale: bool,
+    /// Lasting problems.
+    pub warnings: Vec<String>,
+    /// The operations that the settings need and the macaroon does not allow.
+    pub missing_permissions: Vec<String>,
+    /// The open channels.
+    pub channels: Vec<ChannelStatus>,
+    /// The HTLCs that expire first.
+    pub pending_htlcs: Vec<Htlc>,
+    /// The HTLCs that are stuck.
+    pub hanging: Vec<StuckHtlc>,
+    /// The crossed thresholds, the most valuable first.
+    pub requests: Vec<RequestStatus>,
+    /// Everything that needs the operator, in the order in which it is shown.
+    pub todo: Vec<TodoItem>,
+    /// The proposals that only the mode holds back.
+    pub observed: Vec<TodoItem>,
+    /// The configured notification services.
+    pub messages: Vec<String>,
+    /// The answer of `debal group status`; null outside a group.
+    pub group: Value,
+    /// The cycle service's report; null for an agent that was never a member.
+    pub cycles: Value,
+    /// The agent's process.
+    pub pid: u32,
+    /// Its resident memory.
+    pub rss_bytes: u64,
+}
+
+impl Status {
+    /// Whether automatic rebalancing is paused.
+    #[must_use]
+    pub fn is_paused(&self) -> bool {
+        self.rebalancing == Some(false)
+    }
+
+    /// The node's alias, or else the beginning of its key.
+    #[must_use]
+    pub fn node_name(&self) -> Option<&str> {
+        Some(name(self.alias.as_deref(), self.node.as_deref()?))
+    }
+}
+
+fn name<'a>(alias: Option<&'a str>, key: &'a str) -> &'a str {
+    alias.filter(|alias| !alias.trim().is_empty()).or(key.get(..8)).unwrap_or(key)
+}
+
+/// An open channel.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ChannelStatus {
+    /// Its id.
+    pub channel: Scid,
+    /// The peer's key.
+    pub peer: String,
+    /// The peer's alias, as the peer chose it.
+    pub alias: Option<String>,
+    /// The capacity.
+    pub capacity_msat: u64,
+    /// The local balance.
+    pub local_msat: u64,
+    /// The remote balance.
+    pub remote_msat: u64,
+    /// The amount in pending HTLCs.
+    pub locked_msat: u64,
+    /// The target of the local balance.
+    pub target_msat: u64,
+    /// Set only by version 1.
+    pub reserved_msat: u64,
+    /// The local share of the capacity.
+    pub outbound_percent: u64,
+    /// Set only by version 1.
+    pub frozen: bool,
+    /// Whether the agent lets it deplete on purpose.
+    pub left_alone: bool,
+    /// Whether it can carry payments now.
+    pub peer_up: bool,
+    /// The median time until it is depleted.
+    pub depletion_ms: Option<u64>,
+    /// The median time until it is full.
+    pub saturation_ms: Option<u64>,
+    /// The section of the fee rules that applies.
+    pub fee_rule: Option<String>,
+    /// Whether that section leaves the rate to the fee learner.
+    pub fee_learned: bool,
+    /// Our fee rate; `None` until the graph has our policy.
+    pub fee_ppm: Option<i64>,
+    /// Our base fee.
+    pub base_fee_msat: Option<i64>,
+    /// The peer's fee rate.
+    pub peer_fee_ppm: Option<i64>,
+    /// The peer's base fee.
+    pub peer_base_fee_msat: Option<i64>,
+}
+
+impl ChannelStatus {
+    /// The peer's alias, or else the beginning of its key.
+    #[must_use]
+    pub fn peer_name(&self) -> &str {
+        name(self.alias.as_deref(), &self.peer)
+    }
+}
+
+/// The direction of an HTLC.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Side {
+    /// The peer offered it.
+    Incoming,
+    /// The node offered it.
+    Outgoing,
+}
+
+/// A pending HTLC.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Htlc {
+    /// Its channel.
+    pub channel: Scid,
+    /// Its direction.
+    pub side: Side,
+    /// Its amount.
+    pub amount_msat: u64,
+    /// The block at which it expires.
+    pub expiry: u32,
+}
+
+/// An HTLC that has been pending for too long.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct StuckHtlc {
+    /// The HTLC.
+    #[serde(flatten)]
+    pub htlc: Htlc,
+    /// The key of its channel's peer.
+    pub peer: Option<String>,
+    /// When it was first seen.
+    pub since_unix_ms: u64,
+}
+
+/// A crossed threshold.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RequestStatus {
+    /// See [`crate::Request::name`].
+    pub cause: String,
+    /// `None` for the whole node.
+    pub channel: Option<Scid>,
+    /// The request and its answer in one sentence.
+    pub text: String,
+    /// The fees that a week in this state is expected to cost.
+    pub stake_msat: u64,
+    /// Whether any demand suffers from it.
+    pub needs_action: bool,
+}
+
+/// The payback account of the node or of a peer.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct PaybackStatus {
+    /// The value of `rebalancing.payback`.
+    pub scope: String,
+    /// Whether the limit holds rebalances back.
+    pub in_force: bool,
+    /// The cost that forwards have not recovered.
+    pub unrecovered_msat: u64,
+    /// The maximum price of the rebalances in flight.
+    pub reserved_msat: u64,
+    /// The limit of both together.
+    pub limit_msat: u64,
+    /// The bought balance that is still in stock.
+    pub unsold_msat: u64,
+    /// The time until the account is renewed.
+    pub new_trial_in_s: Option<u64>,
+}

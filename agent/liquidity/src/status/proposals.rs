@@ -1,0 +1,128 @@
+//! The rebalances and fee changes that the agent proposes.
+
+use super::Scid;
+use crate::{Method, Mode, Proposal, TargetSetting};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+
+/// The answer of `debal approvals`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Proposals {
+    /// The mode of circular payments and fee changes.
+    pub mode: Mode,
+    /// Whether cycles run regardless, because no mode is set.
+    pub cycles_run: bool,
+    /// Those that await approval.
+    pub approvals: Vec<Proposed>,
+    /// Those that only the mode holds back.
+    pub would: Vec<Proposed>,
+}
+
+/// One proposal.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Proposed {
+    /// Its id in the approval queue.
+    #[serde(default)]
+    pub id: String,
+    /// Its description.
+    pub what: String,
+    /// Its justification.
+    #[serde(default)]
+    pub why: String,
+    /// When it is withdrawn.
+    #[serde(default)]
+    pub expires_unix_ms: u64,
+    /// Its figures.
+    #[serde(flatten)]
+    pub change: Change,
+}
+
+/// The subject of a proposal.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "snake_case")]
+pub enum Change {
+    /// A new fee policy.
+    Fee(FeeProposal),
+    /// A rebalance.
+    #[serde(untagged)]
+    Rebalance(RebalanceProposal),
+}
+
+/// A proposed rebalance.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RebalanceProposal {
+    /// The method.
+    pub method: Method,
+    /// The source channel, if this node picks it.
+    pub from: Option<Scid>,
+    /// The target channel.
+    pub to: Scid,
+    /// The amount.
+    pub amount_msat: u64,
+    /// The price in words.
+    pub price: Option<String>,
+    /// The maximum price.
+    pub cost_msat: u64,
+    /// The same as a rate.
+    pub max_ppm: u64,
+    /// The quoted price.
+    pub about_ppm: u64,
+    /// The additional fee income if all of the amount is sold.
+    pub gain_msat: u64,
+    /// The amount by which the quoted price exceeds that.
+    pub loss_msat: u64,
+    /// The setting that causes the loss.
+    pub loss_setting: Option<TargetSetting>,
+}
+
+/// A proposed fee change.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FeeProposal {
+    /// The channel.
+    pub channel: Scid,
+    /// The policy in force.
+    pub old: FeePolicy,
+    /// The proposed policy.
+    pub new: FeePolicy,
+    /// The difference that the rate makes to a week of the channel's demand.
+    pub stake_msat: u64,
+}
+
+/// A channel's forwarding policy.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct FeePolicy {
+    /// The fee rate.
+    pub fee_ppm: i64,
+    /// The other values, under their names in a rule file.
+    #[serde(flatten)]
+    pub others: Map<String, Value>,
+}
+
+impl From<&Proposal> for Proposed {
+    fn from(proposal: &Proposal) -> Self {
+        let quote = &proposal.quote;
+        Self {
+            id: proposal.id.clone(),
+            what: proposal.what(),
+            why: proposal.why.clone(),
+            expires_unix_ms: proposal.expires_s().saturating_mul(1_000),
+            change: Change::Rebalance(RebalanceProposal {
+                method: quote.method,
+                from: quote.source.as_ref().map(|source| Scid(source.channel)),
+                to: Scid(proposal.need.channel),
+                amount_msat: quote.amount_sat.saturating_mul(1_000),
+                price: Some(proposal.price_with_loss()),
+                cost_msat: quote.max_cost_msat,
+                max_ppm: quote.max_ppm(),
+                about_ppm: quote.cost_ppm(),
+                gain_msat: proposal.gain_msat,
+                loss_msat: proposal.loss_msat(),
+                loss_setting: proposal.need.setting.filter(|_| proposal.loss_msat() > 0),
+            }),
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! The items about things that are broken or that cannot wait.
+
+use super::{MODE_KEY, Priority, Remedy, Rules, TodoItem, TodoKind, counted, sat};
+use crate::fee_text;
+use crate::status::{Htlc, Scid};
+use serde::Deserialize;
+use std::collections::BTreeMap;
+
+/// The problems in [`crate::status::Status::group`].
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct GroupHealth {
+    problems: Vec<String>,
+    no_leader: Option<String>,
+}
+
+/// The problems in [`crate::status::Status::cycles`].
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct CycleHealth {
+    failure: Option<String>,
+    disputed_msat: u64,
+    overdue_msat: u64,
+}
+
+fn alert(kind: TodoKind, id: &str, title: &str, detail: String) -> TodoItem {
+    TodoItem { priority: Priority::Alert, detail, ..TodoItem::new(kind, id, title) }
+}
+
+impl Rules<'_> {
+    pub(super) fn alerts(&self) -> Vec<TodoItem> {
+        let status = self.status;
+        let mut alerts = Vec::new();
+        if let Some(trouble) = &status.trouble {
+            let mut detail = trouble.clone();
+            if status.stale && status.looked_unix_ms.is_some() {
+                detail += ". The channels are shown as they were before the outage";
+            }
+            let title = "The Lightning node cannot be managed";
+            alerts.push(alert(TodoKind::Outage, "outage", title, detail));
+        } else {
+            // Without the node there are no messages, elections or cycles either.
+            alerts.extend(self.group_problem());
+        }
+        // One new macaroon ends all of them.
+        if let Some(missing) = status.missing_permissions.first() {
+            let title = "The macaroon lacks permissions";
+            alerts.push(alert(TodoKind::MissingPermission, "permissions", title, missing.clone()));
+        }
+        for warning in &status.warnings {
+            let digest =
+                warning.bytes().fold(0_u32, |sum, byte| sum.wrapping_mul(31) ^ u32::from(byte));
+            let id = format!("warning-{digest:08x}");
+            alerts.push(alert(TodoKind::Warning, &id, "Check the setup", warning.clone()));
+        }
+        alerts.extend(self.stuck_htlcs());
+        if let disputed_msat @ 1.. = self.cycle_health().disputed_msat {
+            let title = format!("Rebates of {} are disputed", fee_text(disputed_msat));
+            alerts.push(alert(TodoKind::GroupProblem, "disputed", &title, String::new()));
+        }
+        alerts
+    }
+
+    fn cycle_health(&self) -> CycleHealth {
+        CycleHealth::deserialize(&self.status.cycles).unwrap_or_default()
+    }
+
+    fn group_problem(&self) -> Option<TodoItem> {
+        let group = GroupHealth::deserialize(&self.status.group).unwrap_or_default();
+        let mut problems = group.problems;
+        problems.extend(self.cycle_health().failure);
+        Some(if problems.is_empty() {
+            alert(TodoKind::GroupProblem, "group", "The group has no leader", group.no_leader?)
+        } else {
+            alert(TodoKind::GroupProblem, "group", "The group needs attention", problems.join(". "))
+        })
+    }
+
+    fn stuck_htlcs(&self) -> Vec<TodoItem> {
+        let mut by_channel: BTreeMap<Scid, Vec<&Htlc>> = BTreeMap::new();
+        for stuck in &self.status.hanging {
+            by_channel.entry(stuck.htlc.channel).or_default().push(&stuck.htlc);
+        }
+        let item = |(channel, htlcs): (Scid, Vec<&Htlc>)| {
+            let peer = self.peer(channel);
+            let name = peer.as_ref().map_or_else(|| channel.to_string(), |peer| peer.alias.clone());
+            let title = format!("{} with {name}", counted(htlcs.len(), "stuck HTLC"));
+            let amount =
+                sat(htlcs.iter().map(|htlc| htlc.amount_msat).fold(0, u64::saturating_add));
+            let expiry = htlcs.iter().map(|htlc| htlc.expiry).min().unwrap_or(0);
+            let blocks = expiry.saturating_sub(self.status.height.unwrap_or(0));
+            let detail = format!("{amount}; force close in {blocks} blocks");
+            let id = format!("stuck-{channel}");
+            TodoItem { peer, ..alert(TodoKind::StuckHtlc, &id, &title, detail) }
+        };
+        by_channel.into_iter().map(item).collect()
+    }
+
+    pub(super) fn urgent(&self) -> Vec<TodoItem> {
+        let mut items = Vec::new();
+        if self.status.is_paused() {
+            items.push(TodoItem {
+                priority: Priority::Urgent,
+                remedy: Remedy::Resume,
+                detail: "Rebalancing is paused, but fees still change by your rules".to_owned(),
+                command: Some("debal resume".to_owned()),
+                ..TodoItem::new(TodoKind::Paused, "paused", "Resume rebalancing")
+            });
+        }
+        if self.findings.needs_setup {
+            let state = match self.status.mode {
+                Some(_) => "the agent only observes",
+                None => "only the group's cycles run",
+            };
+            items.push(TodoItem {
+                priority: Priority::Urgent,
+                remedy: Remedy::ChangeSetting { key: MODE_KEY.to_owned(), value: None },
+                detail: format!("Until then, {state}"),
+                command: Some("debal set mode suggest".to_owned()),
+                ..TodoItem::new(
+                    TodoKind::Setup,
+                    "setup",
+                    "Choose the mode, the budget and the fees",
+                )
+            });
+        }
+        items
+    }
+
+    pub(super) fn overdue_rebates(&self) -> Option<TodoItem> {
+        let stake_msat = self.cycle_health().overdue_msat;
+        (stake_msat > 0).then(|| TodoItem {
+            stake_msat,
+            remedy: Remedy::SettleRebates,
+            detail: format!("Members owe you {}", fee_text(stake_msat)),
+            command: Some("debal rebates --settle".to_owned()),
+            ..TodoItem::new(TodoKind::OverdueRebates, "rebates", "Rebates are overdue")
+        })
+    }
+}

@@ -1,0 +1,181 @@
+//! An item of the to-do list. `debal::daemon` exports these types, so they can only grow.
+
+use crate::status::{ChannelStatus, scid};
+use debal_types::ChannelId;
+use serde::{Deserialize, Serialize};
+
+/// Something that needs the operator.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct TodoItem {
+    /// The same for as long as its cause lasts. It is the argument for approving and declining.
+    pub id: String,
+    /// Its cause.
+    pub kind: TodoKind,
+    /// Its place in the list.
+    pub priority: Priority,
+    /// `None` if it concerns the whole node.
+    pub peer: Option<TodoPeer>,
+    /// An estimate of the fee income that depends on it; zero if there is none.
+    pub stake_msat: u64,
+    /// The action that resolves it.
+    pub remedy: Remedy,
+    /// Whether declining it hides it for 30 days.
+    pub dismissible: bool,
+    /// The headline, for people. It can contain an alias, as the peer chose it.
+    pub title: String,
+    /// The figures behind it, for people; may be empty.
+    pub detail: String,
+    /// The agent's reasoning, for people; may be empty.
+    pub reason: String,
+    /// The shell command of the remedy. It contains no text that a peer chose.
+    pub command: Option<String>,
+}
+
+/// The cause of a [`TodoItem`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum TodoKind {
+    /// The node cannot be managed.
+    Outage,
+    /// The macaroon does not allow something that the settings need.
+    MissingPermission,
+    /// HTLCs with a peer have been pending for too long.
+    StuckHtlc,
+    /// The group has no leader, cycles cannot run, or rebates are disputed.
+    GroupProblem,
+    /// Rebalancing is paused.
+    Paused,
+    /// No mode has been chosen yet.
+    Setup,
+    /// A proposed rebalance.
+    Rebalance,
+    /// A proposed fee change.
+    FeeChange,
+    /// The mode holds proposals back.
+    Mode,
+    /// A budget holds a profitable rebalance back.
+    Budget,
+    /// The fee limit does.
+    FeeLimit,
+    /// A payback limit is too small for a first rebalance.
+    PaybackLimit,
+    /// A channel charges too little to pay for its rebalance.
+    LowFee,
+    /// Members have not paid their rebates in time.
+    OverdueRebates,
+    /// A channel has been idle for months.
+    Close,
+    /// A channel holds much capital, and earns little with it.
+    Review,
+    /// Any other lasting problem, such as an invalid configuration file.
+    #[serde(other)]
+    Warning,
+}
+
+/// The section of the list that an item is in, from the top.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Priority {
+    /// Something is broken.
+    Alert,
+    /// Payments or all of the agent's work depend on it.
+    Urgent,
+    /// It is ranked by its stake.
+    Normal,
+}
+
+/// The peer that an item concerns.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct TodoPeer {
+    /// Its key, in hex.
+    pub key: String,
+    /// Its alias, or else the beginning of its key.
+    pub alias: String,
+    /// The channel with it.
+    #[serde(with = "scid")]
+    pub channel: ChannelId,
+}
+
+/// The action that resolves a [`TodoItem`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "action", rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Remedy {
+    /// Approve or decline a rebalance.
+    #[non_exhaustive]
+    ApproveRebalance {
+        /// The amount.
+        amount_sat: u64,
+        /// The most that an approval can cost.
+        max_cost_msat: u64,
+    },
+    /// Approve or decline a fee change.
+    #[non_exhaustive]
+    ApproveFee {
+        /// The rate in force.
+        old_ppm: u64,
+        /// The proposed rate.
+        new_ppm: u64,
+    },
+    /// Resume rebalancing.
+    Resume,
+    /// Change a setting.
+    #[non_exhaustive]
+    ChangeSetting {
+        /// Its configuration key.
+        key: String,
+        /// A value that would help, if one is known.
+        value: Option<String>,
+    },
+    /// Raise the channel's fee rate.
+    #[non_exhaustive]
+    SetFee {
+        /// The rate that would cover a rebalance.
+        fee_ppm: u64,
+    },
+    /// Bill and pay the open rebates.
+    SettleRebates,
+    /// Close the channel with the node's own command. The agent has no permission to do so.
+    CloseChannel,
+    /// Look into it; there is no single action.
+    #[serde(other)]
+    Inspect,
+}
+
+impl TodoItem {
+    pub(super) fn new(kind: TodoKind, id: impl Into<String>, title: impl Into<String>) -> Self {
+        Self {
+            id: id.into(),
+            kind,
+            priority: Priority::Normal,
+            peer: None,
+            stake_msat: 0,
+            remedy: Remedy::Inspect,
+            dismissible: false,
+            title: title.into(),
+            detail: String::new(),
+            reason: String::new(),
+            command: None,
+        }
+    }
+
+    /// Whether it is a proposal that awaits approval.
+    #[must_use]
+    pub const fn needs_approval(&self) -> bool {
+        matches!(self.remedy, Remedy::ApproveRebalance { .. } | Remedy::ApproveFee { .. })
+    }
+}
+
+impl TodoPeer {
+    pub(super) fn of(channel: &ChannelStatus) -> Self {
+        Self {
+            key: channel.peer.clone(),
+            alias: channel.peer_name().to_owned(),
+            channel: ChannelId(channel.channel.0),
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! Builds and ranks the one to-do list. Every view only presents it.
+
+mod alerts;
+mod gains;
+mod item;
+
+#[cfg(test)]
+mod tests;
+
+pub use item::{Priority, Remedy, TodoItem, TodoKind, TodoPeer};
+
+use super::{ChannelStatus, Obstacle, Proposals, Scid, Status};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The days for which a dismissed item is hidden.
+pub const DISMISSED_DAYS: u64 = 30;
+const MODE_KEY: &str = "rebalancing.mode";
+
+/// The inputs of the list that the status does not have.
+#[derive(Clone, Debug, Default)]
+pub struct Findings {
+    /// The proposed rebalances and fee changes.
+    pub proposals: Proposals,
+    /// The rebalances that a setting holds back.
+    pub held_back: Vec<HeldBack>,
+    /// The channels to close or to review.
+    pub idle: Vec<IdleChannel>,
+    /// Whether the operator has yet to choose a mode.
+    pub needs_setup: bool,
+    /// Whether fees follow a rule file.
+    pub has_fee_rules: bool,
+    /// The ids of the dismissed items.
+    pub dismissed: BTreeSet<String>,
+}
+
+/// A rebalance that a setting holds back.
+#[derive(Clone, Copy, Debug)]
+pub struct HeldBack {
+    /// The target channel.
+    pub channel: Scid,
+    /// The setting.
+    pub obstacle: Obstacle,
+    /// The amount that the channel needs.
+    pub amount_sat: u64,
+    /// The additional fee income if all of it is sold.
+    pub gain_msat: u64,
+}
+
+/// A channel that `debal advise` would close or review.
+#[derive(Clone, Debug)]
+pub struct IdleChannel {
+    /// The channel.
+    pub channel: Scid,
+    /// The node's command that closes it; `None` for a review.
+    pub close_command: Option<String>,
+    /// The evidence, as a sentence without a full stop.
+    pub evidence: String,
+    /// The additional income of its balance in 30 days, at the node's mean yield.
+    pub gain_msat: u64,
+}
+
+/// The inputs of the rules.
+struct Rules<'a> {
+    status: &'a Status,
+    findings: &'a Findings,
+    channels: BTreeMap<Scid, &'a ChannelStatus>,
+}
+
+impl Rules<'_> {
+    fn peer(&self, channel: Scid) -> Option<TodoPeer> {
+        self.channels.get(&channel).copied().map(TodoPeer::of)
+    }
+}
+
+impl Status {
+    /// Fills `todo` and `observed` from the other fields and the findings.
+    pub fn build_todo(&mut self, findings: &Findings) {
+        let channels = self.channels.iter().map(|channel| (channel.channel, channel)).collect();
+        let rules = Rules { status: self, findings, channels };
+        let mut observed = rules.observed();
+        let mut items = rules.alerts();
+        items.extend(rules.urgent());
+        items.extend(rules.approvals());
+        items.extend(rules.mode(&observed));
+        items.extend(rules.limits());
+        items.extend(rules.overdue_rebates());
+        items.extend(rules.idle_capital());
+        items.retain(|item| !(item.dismissible && findings.dismissed.contains(&item.id)));
+        rank(&mut items);
+        rank(&mut observed);
+        self.todo = items;
+        self.observed = observed;
+    }
+}
+
+/// Sorts by priority and stake. A peer's further items follow its first one.
+fn rank(items: &mut Vec<TodoItem>) {
+    items.sort_by_key(|item| (item.priority, Reverse(item.stake_msat)));
+    let mut first_of_peer = BTreeMap::new();
+    let mut placed = BTreeMap::new();
+    for (index, item) in items.drain(..).enumerate() {
+        let place = match &item.peer {
+            Some(peer) => *first_of_peer.entry((item.priority, peer.key.clone())).or_insert(index),
+            None => index,
+        };
+        placed.insert((place, index), item);
+    }
+    items.extend(placed.into_values());
+}
+
+fn counted(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+fn sat(msat: u64) -> String {
+    format!("{} sat", crate::thousands(msat / 1_000))
+}
+
+/// A gain as every view states it. On a real node, a fifth of it came in within a week, and under
+/// two thirds within 90 days.
+#[must_use]
+pub fn gain_text(gain_msat: u64) -> String {
+    format!("up to {} within 90 days", crate::fee_text(gain_msat))
+}

@@ -1,0 +1,231 @@
+//! The last pass and the book as typed reports.
+
+use crate::PassSummary;
+use crate::book::Pending;
+use crate::desk::{ApprovalQueue, State};
+use crate::judge::{Verdict, percent};
+use crate::requests::AnsweredRequest;
+use crate::terms::{Mode, part};
+use debal_liquidity::payback::Account;
+use debal_liquidity::status::todo::HeldBack;
+use debal_liquidity::status::{
+    ChannelStatus, Explanation, FeeValue, Htlc, PaybackStatus, Proposals, Proposed, RequestStatus,
+    Scid, Side, Status, StuckHtlc,
+};
+use debal_liquidity::{Origin, Policy, Proposal};
+use debal_rebalance::names::hex;
+use debal_rebalance::node::Channel;
+use debal_types::ChannelId;
+
+const fn msat(sat: u64) -> u64 {
+    sat.saturating_mul(1_000)
+}
+
+impl ApprovalQueue {
+    /// The part of the status that the book and the last pass know.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn status(&self, now_s: u64) -> Status {
+        let requests = self.requests().iter().map(request_status).collect();
+        let state = self.state();
+        let policy = &state.policy;
+        let [fees_hour_msat, fees_day_msat] = state.book.spent_msat(now_s);
+        let ceiling = policy.limits.ceiling();
+        let account = state.book.read().node_payback(&policy.payback, now_s);
+        let mut status = Status {
+            mode: Some(policy.mode),
+            rebalancing: Some(!self.is_paused()),
+            waiting: state.book.read().waiting().count(),
+            fees_hour_msat,
+            fees_day_msat,
+            budget_hour_msat: ceiling.hour_msat,
+            budget_day_msat: ceiling.day_msat,
+            fee_max_ppm: policy.fee_max_ppm,
+            trouble: state.trouble.clone(),
+            payback: payback_status(&account, policy, Origin::Demand),
+            channels: state.channel_statuses(),
+            requests,
+            ..Status::default()
+        };
+        if let Some(pass) = &state.picture {
+            status.node = Some(hex(&pass.info.key));
+            status.alias = Some(pass.info.name.clone());
+            status.height = Some(pass.info.height);
+            status.looked_unix_ms = Some(pass.at_s.saturating_mul(1_000));
+            status.hanging = pass.hanging.iter().map(|htlc| stuck_htlc(pass, htlc)).collect();
+        }
+        status
+    }
+
+    /// The rebalances that await approval, and those that only the mode holds back.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn proposals(&self) -> Proposals {
+        let state = self.state();
+        let policy = &state.policy;
+        let is_observed = |chosen: &&Proposal| policy.mode_of(chosen.quote.method) == Mode::Observe;
+        Proposals {
+            mode: policy.mode,
+            cycles_run: policy.mode != policy.group_mode,
+            approvals: state.book.read().waiting().map(Proposed::from).collect(),
+            would: state.chosen.iter().filter(is_observed).map(Proposed::from).collect(),
+        }
+    }
+
+    /// The rebalances that a setting held back in the last pass.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn held_back(&self) -> Vec<HeldBack> {
+        let state = self.state();
+        let Some(pass) = state.picture.as_ref().filter(|_| !self.is_paused()) else {
+            return Vec::new();
+        };
+        let held = pass.channels.iter().filter_map(|(channel, verdict)| {
+            let wish = verdict.wish?;
+            Some(HeldBack {
+                channel: Scid(channel.id),
+                obstacle: state.grounds.get(&channel.id)?.obstacle?,
+                amount_sat: wish.sat,
+                gain_msat: wish.gain_msat,
+            })
+        });
+        held.collect()
+    }
+
+    /// The last pass's decision for a channel, and its reasons.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn explain(&self, id: ChannelId) -> Option<Explanation> {
+        let requests = self.requests();
+        let request = requests.iter().find(|answered| answered.request.channel() == Some(id));
+        let state = self.state();
+        let policy = &state.policy;
+        let pass = state.picture.as_ref()?;
+        let (channel, verdict) = pass.channels.iter().find(|(channel, _)| channel.id == id.0)?;
+        let grounds = state.grounds.get(&id.0)?;
+        let code = if self.is_paused() { "paused" } else { verdict.code };
+        let serves = |proposal: &&Proposal| proposal.need.channel == id.0;
+        let chosen: Vec<&Proposal> = state.chosen.iter().filter(serves).collect();
+        // An approval applies to the proposal in the queue, which may be older than this pass.
+        let waiting: Vec<&Proposal> =
+            state.book.read().waiting().filter(serves).filter(|_| code == "approval").collect();
+        let planned = if waiting.is_empty() { &chosen } else { &waiting };
+        let planned_sat = planned.iter().map(|proposal| proposal.quote.amount_sat);
+        let account =
+            state.book.read().peer_payback(&hex(&channel.peer), &policy.payback, pass.at_s);
+        let mut explained = Explanation {
+            channel: channel_status(channel, verdict, policy),
+            want: if verdict.wish.is_some() { "receive" } else { "nothing" }.to_owned(),
+            send_msat: msat(verdict.spare_sat),
+            receive_msat: msat(planned_sat.fold(0, u64::saturating_add)),
+            needs_msat: verdict.wish.map(|wish| msat(wish.sat)),
+            method: chosen.first().map(|proposal| proposal.quote.method),
+            reason: code.to_owned(),
+            blocked_by: if self.is_paused() || grounds.blocked { code } else { "none" }.to_owned(),
+            explanation: verdict.text.clone(),
+            next: verdict.next.clone(),
+            request: request.map(request_status),
+            advice: grounds.advice.map(|advice| advice.report(&state.advisor)),
+            value_ppm: grounds.prices.map(|prices| prices.value_ppm),
+            ask_ppm: grounds.prices.map(|prices| prices.ask_ppm),
+            payback: payback_status(&account, policy, policy.origin(channel.id, &channel.peer)),
+            fees: Some(fee_value(verdict, policy)),
+            ..Explanation::default()
+        };
+        if self.is_paused() {
+            explained.explanation = "rebalancing is paused".to_owned();
+            explained.next = Some("resume rebalancing".to_owned());
+        } else if let Some(first) = waiting.first() {
+            explained.explanation = format!("{} is pending: {}", first.id, first.summary());
+            explained.next = Some(format!("approve or decline {}", first.id));
+        }
+        Some(explained)
+    }
+}
+
+impl State {
+    pub(crate) fn channel_statuses(&self) -> Vec<ChannelStatus> {
+        let Some(pass) = &self.picture else { return Vec::new() };
+        let channels = pass.channels.iter();
+        channels.map(|(channel, verdict)| channel_status(channel, verdict, &self.policy)).collect()
+    }
+}
+
+fn fee_value(verdict: &Verdict, policy: &Policy) -> FeeValue {
+    let [fee_before_ppm, fee_after_ppm] = verdict.fee_ppm;
+    FeeValue {
+        fee_before_ppm,
+        fee_after_ppm,
+        worth_ppm: verdict.wish.map_or(0, |wish| crate::judge::signed(wish.worth_ppm())),
+        demand_out_msat_per_day: verdict.demand.out_msat_per_day,
+        demand_in_msat_per_day: verdict.demand.in_msat_per_day,
+        fee_max_ppm: policy.fee_max_ppm,
+        ..FeeValue::default()
+    }
+}
+
+fn payback_status(account: &Account, policy: &Policy, origin: Origin) -> PaybackStatus {
+    PaybackStatus {
+        scope: policy.payback.scope.name().to_owned(),
+        in_force: policy.payback.scope.covers(origin),
+        unrecovered_msat: account.unrecovered_msat,
+        reserved_msat: account.reserved_msat,
+        limit_msat: account.limit_msat,
+        unsold_msat: msat(account.unsold_sat),
+        new_trial_in_s: account.new_trial_in_s,
+    }
+}
+
+fn request_status(answered: &AnsweredRequest) -> RequestStatus {
+    RequestStatus {
+        cause: answered.request.name().to_owned(),
+        channel: answered.request.channel().map(|id| Scid(id.0)),
+        text: answered.text(),
+        stake_msat: answered.stake_msat,
+        needs_action: answered.needs_action,
+    }
+}
+
+fn stuck_htlc(pass: &PassSummary, stuck: &Pending) -> StuckHtlc {
+    let found = pass.channels.iter().find(|(channel, _)| channel.id == stuck.channel);
+    StuckHtlc {
+        htlc: Htlc {
+            channel: Scid(stuck.channel),
+            side: if stuck.incoming { Side::Incoming } else { Side::Outgoing },
+            amount_msat: msat(stuck.sat),
+            expiry: stuck.expiry,
+        },
+        peer: found.map(|(channel, _)| hex(&channel.peer)),
+        since_unix_ms: stuck.since_s.saturating_mul(1_000),
+    }
+}
+
+fn channel_status(channel: &Channel, verdict: &Verdict, policy: &Policy) -> ChannelStatus {
+    let settings = policy.settings.channel(channel.id, &channel.peer);
+    let default_sat = part(channel.capacity_sat, policy.target_ppm);
+    let pending_sat = channel.open.iter().map(|htlc| htlc.sat).fold(0, u64::saturating_add);
+    let remote_sat =
+        channel.capacity_sat.saturating_sub(channel.local_sat).saturating_sub(pending_sat);
+    let demand = verdict.demand;
+    let drain_msat = demand.out_msat_per_day.saturating_sub(demand.in_msat_per_day);
+    let depletion_ms =
+        (u128::from(msat(channel.local_sat)) * 86_400_000).checked_div(drain_msat.into());
+    ChannelStatus {
+        channel: Scid(channel.id),
+        peer: hex(&channel.peer),
+        alias: Some(channel.name.clone()),
+        capacity_msat: msat(channel.capacity_sat),
+        local_msat: msat(channel.local_sat),
+        remote_msat: msat(remote_sat),
+        locked_msat: msat(pending_sat),
+        target_msat: msat(settings.target_sat(channel.capacity_sat).unwrap_or(default_sat)),
+        outbound_percent: percent(channel.local_sat, channel.capacity_sat),
+        left_alone: matches!(
+            verdict.code,
+            "no_demand" | "no_request" | "unmanaged" | "never_target"
+        ),
+        peer_up: channel.usable,
+        depletion_ms: depletion_ms.and_then(|ms| u64::try_from(ms).ok()),
+        ..ChannelStatus::default()
+    }
+}

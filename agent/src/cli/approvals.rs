@@ -1,0 +1,70 @@
+//! The commands that list, approve and decline proposals, and `debal test-message`.
+
+use super::args::Target;
+use super::show::{indented, text};
+use super::{Failure, Shown, client, typed};
+use crate::api::Op;
+use debal_liquidity::status::todo::{DISMISSED_DAYS, Findings, TodoKind};
+use debal_liquidity::status::{Proposals, Status};
+use debal_web::words::line;
+use serde_json::Value;
+
+/// `debal approvals`: the proposals as the to-do list words and ranks them.
+pub fn list(target: &Target) -> Result<Shown, Failure> {
+    let answer = client::ask(target, &Op::Approvals)?;
+    let proposals: Proposals = typed(&answer)?;
+    let mut status: Status = typed(&client::ask(target, &Op::Status)?)?;
+    status.build_todo(&Findings { proposals: proposals.clone(), ..Findings::default() });
+    let mut out = String::new();
+    for item in status.todo.iter().filter(|item| item.needs_approval()).chain(&status.observed) {
+        out += &indented(6, &item.id, &line(&item.title));
+        if !item.detail.is_empty() {
+            out += &indented(6, "", &line(&item.detail));
+        }
+        if item.kind == TodoKind::FeeChange {
+            out += &indented(6, "", &line(&item.reason));
+        }
+    }
+    let next = match (proposals.approvals.is_empty(), proposals.would.is_empty()) {
+        (false, _) => "Decide with `debal approve ID` or `debal decline ID`.\n",
+        (_, false) if proposals.cycles_run => {
+            "Only the group's cycles run. `debal set mode suggest` lets you approve these\nactions too, and `debal set mode act` runs them unattended.\n"
+        }
+        (_, false) => {
+            "Observe mode: nothing is executed. `debal set mode suggest` lets you approve\neach action, and `debal set mode act` runs unattended.\n"
+        }
+        _ => "No approvals are pending. `debal why CHANNEL` explains a channel's state.\n",
+    };
+    out.push_str(next);
+    Ok(Shown::new(answer, out))
+}
+
+/// `debal approve` and `debal decline`.
+pub fn decide(target: &Target, id: String, yes: bool) -> Result<Shown, Failure> {
+    let op = if yes { Op::Approve { which: id } } else { Op::Decline { which: id } };
+    let answer = client::ask(target, &op)?;
+    let what = line(answer["title"].as_str().unwrap_or(text(&answer, "what")));
+    let text = if yes && answer["kind"] == "fee" {
+        indented(9, "approved:", &format!("{what}. `debal events` shows when it is applied"))
+    } else if yes {
+        let price = line(text(&answer, "price"));
+        indented(
+            9,
+            "approved:",
+            &format!("{what}, which costs {price}. `debal events` shows the outcome"),
+        )
+    } else if answer["kind"] == "advice" {
+        indented(9, "declined:", &format!("{what}. It is hidden for {DISMISSED_DAYS} days"))
+    } else {
+        indented(9, "declined:", &format!("{what}. It is not suggested again for a day"))
+    };
+    Ok(Shown::new(answer, text))
+}
+
+/// `debal test-message`.
+pub fn test_message(target: &Target) -> Result<Shown, Failure> {
+    let answer = client::ask(target, &Op::TestMessage)?;
+    let services = answer["sent"].as_array().into_iter().flatten().filter_map(Value::as_str);
+    let text = format!("sent by {}\n", services.collect::<Vec<_>>().join(", "));
+    Ok(Shown::new(answer, text))
+}

@@ -1,0 +1,78 @@
+//! Keeps the closes and reviews of `debal advise` for the to-do list.
+
+use super::LiquidityManager;
+use crate::books::Books;
+use crate::books::advice::is_excluded_by;
+use crate::books::commands::Commands;
+use crate::books::update::{OpenChannel, Updated};
+use crate::clock;
+use crate::node::Identity;
+use crate::store::reader::{HistoryReader, ReadError};
+use debal_liquidity::Settings;
+use debal_liquidity::status::todo::IdleChannel;
+use std::sync::{MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+/// The advice reads three months of forwards.
+const RENEW_AFTER: Duration = Duration::from_secs(3_600);
+
+/// The last advice.
+pub(super) struct IdleCapital {
+    channels: Vec<IdleChannel>,
+    /// The exclusions that it respects.
+    settings: Settings,
+    made: Instant,
+}
+
+impl LiquidityManager {
+    fn idle_capital(&self) -> MutexGuard<'_, Option<IdleCapital>> {
+        self.shared.idle_capital.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// A channel that was excluded after the advice was made is left out.
+    pub(super) fn idle_channels(&self) -> Vec<IdleChannel> {
+        let policy = self.approvals().policy();
+        let advice = self.idle_capital().as_ref().map(|advice| advice.channels.clone());
+        let mut channels = advice.unwrap_or_default();
+        channels.retain(|idle| {
+            let peer = self.manual().peer_of(debal_types::ChannelId(idle.channel.0));
+            peer.is_some_and(|peer| !is_excluded_by(&policy.settings, idle.channel.0, &peer))
+        });
+        channels
+    }
+
+    /// Judges the channels after an update of the books. It blocks while it reads them.
+    pub(crate) fn update_advice(&self, updated: &Updated, identity: &Identity) {
+        let settings = self.approvals().policy().settings.clone();
+        // One new forward or payment must withdraw a close.
+        let is_fresh = self.idle_capital().as_ref().is_some_and(|advice| {
+            advice.made.elapsed() < RENEW_AFTER
+                && advice.settings == settings
+                && advice.channels.iter().all(|idle| idle.close_command.is_none())
+        });
+        if is_fresh {
+            return;
+        }
+        let advice = self.advise(updated, identity, &settings).inspect_err(|error| {
+            tracing::warn!(%error, "the to-do list has no advice on idle channels");
+        });
+        *self.idle_capital() =
+            advice.ok().map(|channels| IdleCapital { channels, settings, made: Instant::now() });
+    }
+
+    fn advise(
+        &self,
+        updated: &Updated,
+        identity: &Identity,
+        settings: &Settings,
+    ) -> Result<Vec<IdleChannel>, ReadError> {
+        // Without the forwards, every channel would look idle.
+        if updated.failures.contains_key(&crate::books::Part::Forwards) {
+            return Ok(Vec::new());
+        }
+        let books = Books::new(HistoryReader::open(self.shared.context.store.directory.path())?)?;
+        let is_excluded = |open: &OpenChannel| is_excluded_by(settings, open.id, &open.peer);
+        let advice = books.advice(updated, &is_excluded, clock::unix_ms())?;
+        Ok(advice.idle_channels(&Commands::of(self.node(), identity)))
+    }
+}

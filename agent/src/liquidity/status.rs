@@ -1,0 +1,88 @@
+//! The manager's part of the status, of a channel's explanation and of the to-do list.
+
+use super::{LiquidityManager, now_s};
+use crate::node::Cause;
+use debal_keeper::Mode;
+use debal_liquidity::status::todo::Findings;
+use debal_liquidity::status::{ChannelStatus, Explanation, Forecast, Proposals, Status};
+use debal_types::ChannelId;
+
+impl LiquidityManager {
+    /// The status without the group, the process and the to-do list.
+    pub(crate) fn status(&self) -> Status {
+        self.manual().refresh();
+        let mut status = self.approvals().status(now_s());
+        for channel in &mut status.channels {
+            self.complete(channel);
+        }
+        let proposals = self.proposals();
+        status.waiting = proposals.approvals.len();
+        // A member that chose no mode runs its cycles, so `observe` would be false.
+        if proposals.cycles_run {
+            status.mode = None;
+        }
+        let fault = self.shared.outage.fault();
+        // An unsynced node still reports its channels.
+        status.stale = fault.as_ref().is_some_and(|fault| fault.cause != Cause::Unsynced);
+        status.trouble = fault.map(|fault| fault.text);
+        status.warnings = self.shared.warnings.list();
+        status.missing_permissions = self.missing_permissions().warnings().collect();
+        status.pending_htlcs = self.shared.htlcs.list();
+        status
+    }
+
+    /// The proposed rebalances and fee changes.
+    pub(crate) fn proposals(&self) -> Proposals {
+        let mut proposals = self.approvals().proposals();
+        let list = match proposals.mode {
+            Mode::Suggest => &mut proposals.approvals,
+            Mode::Observe | Mode::Act => &mut proposals.would,
+        };
+        list.extend(self.fees().listed(now_s()));
+        proposals
+    }
+
+    /// The inputs of [`Status::build_todo`].
+    pub(crate) fn findings(&self) -> Findings {
+        let reloaded = self.shared.reloaded.borrow().clone();
+        Findings {
+            proposals: self.proposals(),
+            held_back: self.approvals().held_back(),
+            idle: self.idle_channels(),
+            needs_setup: reloaded.mode.is_none(),
+            has_fee_rules: reloaded.rules.is_some(),
+            dismissed: self.shared.context.store.directory.dismissed(now_s()).into_keys().collect(),
+        }
+    }
+
+    /// The decision for a channel, its reasons, and the forecast.
+    pub(crate) fn explain(&self, channel: ChannelId) -> Option<Explanation> {
+        let mut explained = self.approvals().explain(channel)?;
+        self.complete(&mut explained.channel);
+        explained.learned_fee = self.shared.fee_rates.learner_note(channel);
+        let Some(forecast) = self.forecast(channel) else { return Some(explained) };
+        if explained.channel.depletion_ms > Some(0) && explained.reason == "no_demand" {
+            explained.explanation += ". Its traffic will probably deplete it, but is not steady \
+                                      enough to pay for a rebalance";
+        }
+        explained.forecast = Some(Forecast {
+            depletion_s: forecast.depletion_s,
+            saturation_s: forecast.saturation_s,
+            depleted_ppm: forecast.depleted_ppm,
+            saturated_ppm: forecast.saturated_ppm,
+            by: forecast.by.to_owned(),
+        });
+        Some(explained)
+    }
+
+    /// Adds the forecast's medians and both ends' fees.
+    fn complete(&self, channel: &mut ChannelStatus) {
+        if let Some(forecast) = self.forecast(ChannelId(channel.channel.0)) {
+            let median_ms =
+                |[_, median_s, _]: [Option<u64>; 3]| Some(median_s?.saturating_mul(1_000));
+            channel.depletion_ms = median_ms(forecast.depletion_s);
+            channel.saturation_ms = median_ms(forecast.saturation_s);
+        }
+        self.shared.fee_rates.add_to(channel);
+    }
+}

@@ -2,6 +2,7 @@
 //!
 //! Nothing that exists is ever overwritten.
 
+use crate::config::PROVISIONAL_MODE;
 use crate::store::DataDir;
 use debal_crypto::{Identity, SeedFile, SeedFileError};
 use debal_store::JournalError;
@@ -82,7 +83,9 @@ pub(crate) fn create_if_new(directory: &Path, config: &Path) -> Result<(), InitE
     if data.history().exists() {
         return Ok(());
     }
-    let text = new_config(false).replace("[lightning]\n", "[lightning]\nbake = true\n");
+    let text = new_config(false)
+        .replace("[lightning]\n", "[lightning]\nbake = true\n")
+        .replace("[rebalancing]\n", &format!("[rebalancing]\n{PROVISIONAL_MODE}"));
     if !data.has_identity() {
         create_with(directory, None, &text)?;
     }
@@ -130,6 +133,23 @@ mod tests {
         std::fs::write(&path, "edited").unwrap();
         write_learned_fees(directory.path()).unwrap();
         assert_eq!(std::fs::read_to_string(&path).unwrap(), "edited");
+    }
+
+    #[test]
+    fn a_first_start_observes_in_a_group_too_until_any_mode_is_saved() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join(CONFIG_NAME);
+        create_if_new(directory.path(), &path).unwrap();
+        let sources = Sources { file: Some(path), ..Sources::default() };
+        let config = AgentConfig::load(sources.clone()).unwrap();
+        let group = LiquidityConfig::load(&sources).unwrap().group(&config);
+        assert_eq!(group.cycle_mode(), Mode::Observe);
+        let file = crate::config::SettingsFile::new(sources);
+        for (key, value, is_provisional) in [("budget", "9", true), ("mode", "observe", false)] {
+            let changes = [(key.to_owned(), Some(value.to_owned()))].into();
+            file.set(&file.expand(changes).unwrap()).unwrap();
+            assert_eq!(file.has_provisional_mode(), is_provisional);
+        }
     }
 
     #[test]

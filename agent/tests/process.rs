@@ -100,4 +100,14 @@ fn set_saves_all_settings_or_none() {
     assert!(agent.read("debal.toml").contains("\nfee_max_ppm = 500\n"));
     agent.json("set --unset caps.fee_max_ppm --unset web.listen");
     assert_eq!(agent.read("debal.toml"), starter);
+
+    let text = agent.text("set lightning.cln_rpc socket mode Act budget 20k policy.theta 30%");
+    for line in ["mode: not set -> act\n", "caps.fees_day_sat: 5000 -> 20000\n", "0.2 -> 0.3\n"] {
+        assert!(text.contains(line), "{text}");
+    }
+    let text = agent.text("set budget 5 web.password a-long-secret") + &agent.text("set");
+    assert!(text.contains("20000 -> 5 (a large cut") && !text.contains("a-long-secret"), "{text}");
+    assert!(text.contains("caps.fees_day_sat has no effect"), "{text}");
+    assert!(agent.refusal("set budget 5.000").contains("it can mean 5000 or 5"));
+    assert_eq!(agent.json("set")["values"]["rebalancing.budget_day_sat"], "5");
 }

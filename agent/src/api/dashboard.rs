@@ -137,7 +137,11 @@ fn failed_forwards(directory: &Path, selection: &Selection) -> Result {
 }
 
 /// A channel's settings, after `changes` if there are any.
-async fn settings(manual: Arc<Manual>, channel: &str, changes: Option<Changes>) -> Result {
+pub(super) async fn settings(
+    manual: Arc<Manual>,
+    channel: &str,
+    changes: Option<Changes>,
+) -> Result {
     let id = channel_id(channel)?;
     let peer = manual.peer_of(id).ok_or_else(|| ApiError::unknown_channel(id))?;
     history::blocking(move || {

@@ -19,6 +19,9 @@ const CHANGES_SHOWN: u32 = 200;
 /// The longest period that is listed day by day.
 const MONEY_DAYS_MAX: u32 = 366;
 
+/// The lowest daily budget that the setup suggests.
+const BUDGET_MIN_SAT: u64 = 100;
+
 pub(super) type Result<T = Value> = std::result::Result<T, ApiError>;
 
 /// The books of the agent in `directory`.
@@ -71,9 +74,24 @@ pub(super) async fn money(directory: &Path, days: u32) -> Result {
         "days": (today.saturating_sub(days - 1)..=today).map(day).collect::<Value>(),
         "channels": statement.channels.iter().map(channel).collect::<Value>(),
         "not_counted": not_counted,
+        "budget_advice": budget_advice(statement.node.earned, since_ms),
         "onchain_msat": statement.node.onchain(),
     });
     Ok(amounts(&statement.node, answer))
+}
+
+/// A daily budget to start with: half of an average day's fees, to two digits.
+fn budget_advice(earned_msat: i64, since_ms: u64) -> Value {
+    let days = (clock::unix_ms().saturating_sub(since_ms) / DAY_MS).max(1);
+    let daily_sat = u64::try_from(earned_msat).unwrap_or(0) / 1_000 / days;
+    let half_sat = daily_sat / 2;
+    if half_sat <= BUDGET_MIN_SAT {
+        let text = "a small start, because your node has recently earned little";
+        return json!({ "sat": BUDGET_MIN_SAT, "text": text });
+    }
+    let daily = debal_liquidity::thousands(daily_sat);
+    let text = format!("half of the {daily} sat that your node has recently earned per day");
+    json!({ "sat": half_sat - half_sat % 10_u64.pow(half_sat.ilog10() - 1), "text": text })
 }
 
 /// The yield and the payback of the same period.

@@ -93,7 +93,7 @@ pub enum Command {
     },
     /// Create a data directory with an identity and a configuration.
     Init(super::init::Args),
-    /// Check a setting, and save it in the configuration file.
+    /// Set the mode, the budget or any other key; or list them.
     Set(super::set::Args),
     /// Run the agent in the foreground.
     Agent(super::agent::Args),

@@ -269,11 +269,15 @@ fn join(pasted: &str, yes: bool, entry: &Entry) -> Result<Shown, Failure> {
 /// Describes the consequences of membership for this node.
 fn notice(terms: &Value) -> String {
     let cycles = match text(terms, "mode") {
-        "observe" => "rebalancing.mode is observe, so this node does not join cycles.".to_owned(),
-        "suggest" => "rebalancing.mode is suggest, so paid cycles need your approval.".to_owned(),
+        "observe" => "The mode is observe, so this node does not join cycles. They run after \
+                      `debal set mode suggest` or `debal set mode act`."
+            .to_owned(),
+        "suggest" => "The mode is suggest: free cycles run from the next epoch, and paid cycles \
+                      need your approval."
+            .to_owned(),
         _ => format!(
-            "Cycles run without approval, within the fee budget of {} sat a day. To change this, \
-             set rebalancing.mode to observe or suggest.",
+            "Cycles run without approval, within the fee budget of {} sat a day, from the next \
+             epoch. `debal set mode` and `debal set budget` change that.",
             sat(number(terms, "budget_day_msat"))
         ),
     };

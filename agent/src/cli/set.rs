@@ -1,17 +1,20 @@
-//! `debal set`: checks settings, and saves them in the configuration file.
+//! `debal set`: lists settings, or checks them and saves them in the configuration file.
 
 use super::{Failure, Shown, agent};
 use crate::config::{AgentConfig, Changes, EditError, LiquidityConfig, SettingsFile, table};
 use crate::node::{MissingPermissions, NodeClient, Requirements};
 use crate::store::DataDir;
-use serde_json::json;
+use debal_text::amount;
+use rustix::termios::{LocalModes, OptionalActions, tcgetattr, tcsetattr};
+use serde_json::{Map, json};
 use std::path::PathBuf;
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// A key of docs/configuration.md and its value. Several pairs are saved together or not at
-    /// all. The value - is read from standard input.
-    #[arg(value_name = "KEY VALUE", required_unless_present = "unset")]
+    /// `mode`, `budget` or a key of docs/configuration.md, and its value. Several pairs are saved
+    /// together or not at all. The value - is read from standard input, and is not shown. Without
+    /// arguments, the values are listed.
+    #[arg(value_name = "KEY VALUE")]
     #[arg(allow_negative_numbers = true)]
     pairs: Vec<String>,
     /// Remove a key, so that its default applies; may be repeated.
@@ -35,6 +38,76 @@ impl From<EditError> for Failure {
     }
 }
 
+/// Reads a line of standard input. A terminal does not echo it, and is asked twice for a password.
+fn read_secret(key: &str) -> Result<String, Failure> {
+    let input = std::io::stdin();
+    let read_line = || {
+        let line = std::io::stdin().lines().next().and_then(Result::ok);
+        line.ok_or_else(|| Failure::invalid("standard input has no value"))
+    };
+    let Ok(usual) = tcgetattr(&input) else { return read_line() };
+    let mut hidden = usual.clone();
+    hidden.local_modes.remove(LocalModes::ECHO);
+    hidden.local_modes.insert(LocalModes::ECHONL);
+    let switch = |modes| {
+        tcsetattr(&input, OptionalActions::Now, modes)
+            .map_err(|error| Failure::failed(format!("cannot set the terminal's echo: {error}")))
+    };
+    switch(&hidden)?;
+    eprint!("{key}: ");
+    let value = read_line().and_then(|value| {
+        if key == "web.password" {
+            eprint!("again: ");
+            if read_line()? != value {
+                return Err(Failure::invalid("the two passwords differ; nothing was saved"));
+            }
+        }
+        Ok(value)
+    });
+    switch(&usual)?;
+    value
+}
+
+/// The starter keys, and all others that the operator has set.
+fn list(file: &SettingsFile) -> Result<Shown, Failure> {
+    let written = file.written_keys()?;
+    let others =
+        written.iter().map(String::as_str).filter(|key| !table::STARTER_KEYS.contains(key));
+    let mut values = Map::new();
+    let mut text = String::new();
+    for key in table::STARTER_KEYS.into_iter().chain(others) {
+        let value = file.shown(key);
+        let shown = match (&value, written.iter().any(|written| written == key)) {
+            (Some(value), true) => debal_text::visible(value).into_owned(),
+            (Some(value), false) => format!("{value} (default)"),
+            (None, true) => "(not shown)".to_owned(),
+            (None, false) => "(not set)".to_owned(),
+        };
+        text += &super::show::indented(28, key, &shown);
+        values.insert(key.to_owned(), json!(value));
+    }
+    let notes = ineffective(file)?;
+    text.extend(notes.iter().map(|note| debal_text::wrapped(note, 2)));
+    text += "\nChange one with `debal set mode MODE`, `set budget SAT` or `set KEY VALUE`.\n";
+    let json = json!({ "config": file.sources().file, "values": values, "notes": notes });
+    Ok(Shown::new(json, text))
+}
+
+fn ineffective(file: &SettingsFile) -> Result<Vec<String>, Failure> {
+    let settings = file.sources().ineffective()?;
+    Ok(settings.iter().filter(|setting| setting.is_set).map(ToString::to_string).collect())
+}
+
+/// A key's old and new value; `None` for a secret.
+fn change_line(key: &str, old: Option<&str>, new: Option<&str>) -> Option<String> {
+    old.or(new)?;
+    let number = |text: Option<&str>| amount::share_ppm(text?).ok();
+    let is_cut =
+        number(old).zip(number(new)).is_some_and(|(old, new)| amount::is_large_cut(old, new));
+    let warning = if is_cut { " (a large cut, to less than half)" } else { "" };
+    Some(format!("{key}: {} -> {}{warning}", old.unwrap_or("not set"), new.unwrap_or("not set")))
+}
+
 fn changes(args: &Args) -> Result<Changes, Failure> {
     let mut changes: Changes = args.unset.iter().map(|key| (key.clone(), None)).collect();
     for pair in args.pairs.chunks(2) {
@@ -43,8 +116,7 @@ fn changes(args: &Args) -> Result<Changes, Failure> {
         };
         let mut value = value.clone();
         if value == "-" {
-            let line = std::io::stdin().lines().next().and_then(Result::ok);
-            value = line.ok_or_else(|| Failure::invalid("standard input has no value"))?;
+            value = read_secret(key)?;
         }
         changes.insert(key.clone(), Some(value));
     }
@@ -55,6 +127,11 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
     let changes = changes(&args)?;
     let path = agent::existing_config(args.config, args.data_dir)?;
     let sources = agent::sources(Some(path.clone()), Vec::new());
+    let file = SettingsFile::new(sources.clone());
+    if changes.is_empty() {
+        return list(&file);
+    }
+    let changes = file.expand(changes)?;
     // A file with a wrong value can be repaired here, but an edit would hide a damaged one.
     if let Ok(config) = AgentConfig::load(sources.clone()) {
         DataDir::new(&config.data_dir).check_config(&sources)?;
@@ -66,7 +143,12 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
         let rules = path.with_file_name(".").join(super::args::expand_home(rules));
         debal_fees_cli::read_rule_file(&rules).map_err(Failure::invalid)?;
     }
-    SettingsFile::new(sources.clone()).set(&changes)?;
+    let old: Vec<Option<String>> = changes.keys().map(|key| file.shown(key)).collect();
+    file.set(&changes)?;
+    let changed = changes.keys().zip(&old);
+    let changed: Vec<String> = changed
+        .filter_map(|(key, old)| change_line(key, old.as_deref(), file.shown(key).as_deref()))
+        .collect();
 
     let config = AgentConfig::load(sources.clone())?;
     let liquidity = LiquidityConfig::load(&sources)?;
@@ -76,22 +158,17 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
         None => is_version_1 && key.starts_with("tell."),
     };
     let restart: Vec<&String> = changes.keys().filter(needs_restart).collect();
-    let mut notes = Vec::new();
+    let mut notes = ineffective(&file)?;
     if let Some(lightning) = &config.lightning {
         let node = NodeClient::new(lightning.node.clone());
         let missing = MissingPermissions::of(&node, &Requirements::of(&config, &liquidity));
         let text = "lnd's macaroon does not allow this yet; run `debal permissions --bake`";
         notes.extend(missing.warnings().next().map(|_| text.to_owned()));
     }
-    let budget = changes.get("rebalancing.budget_day_sat").and_then(Option::as_deref);
-    let cap_sat = config.caps.fees_day_msat.0 / 1_000;
-    if budget.and_then(|text| debal_text::amount::sat(text).ok()) > Some(cap_sat) {
-        notes.push(format!("caps.fees_day_sat still limits routing fees to {cap_sat} sat a day"));
-    }
     let keys: Vec<&str> = changes.keys().map(String::as_str).collect();
     let effect = if restart.is_empty() { "within seconds" } else { "after a restart" };
     let saved = format!("Saved {} in {}; in force {effect}", keys.join(", "), path.display());
-    let lines = [&saved].into_iter().chain(&notes);
+    let lines = changed.iter().chain([&saved]).chain(&notes);
     let text = lines.map(|line| debal_text::wrapped(line, 2)).collect();
     let json = json!({ "config": path, "saved": keys, "needs_restart": restart, "notes": notes });
     Ok(Shown::new(json, text))

@@ -32,8 +32,8 @@ pub(super) const KEYS: &[Knob] = &[
         "target",
         SHARE,
         "share",
-        "Target local balance. It is restored within the fee limits, even if expected earnings do \
-         not cover the cost.",
+        "Target local balance. It is restored within the fee limits and `rebalancing.payback`, \
+         even if expected earnings do not cover the cost.",
     ),
     key(
         "target_sat",

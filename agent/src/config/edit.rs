@@ -4,12 +4,14 @@
 //! loaded like any other before it replaces the old one.
 
 use super::channels::{self, Subject};
+use super::effects::{self, BUDGET, DAY_CAP, MODE};
 use super::lines::{self, Address};
 use super::raw::{self, ConfigError, Place, Value, Values};
 use super::reader::Reader;
 use super::{AgentConfig, Sources};
 use super::{LiquidityConfig, table, telling};
 use debal_htlc::LightningKey;
+use debal_liquidity::Mode;
 use debal_types::ChannelId;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -24,6 +26,11 @@ const INHERITED: [(&str, &str); 3] = [
     ("fee_ratio", "rebalancing.fee_ratio"),
     ("min_age_blocks", "rebalancing.min_age_blocks"),
 ];
+
+/// The line with which `debal agent --init` keeps a member from paying for cycles. Saving any mode
+/// replaces it, so the file itself shows whether the operator has chosen one.
+pub(crate) const PROVISIONAL_MODE: &str =
+    "mode = \"observe\"                     # until you choose a mode\n";
 
 /// New values by key, written as for `--set`; `None` removes the key.
 pub(crate) type Changes = BTreeMap<String, Option<String>>;
@@ -63,7 +70,9 @@ pub(crate) struct ChannelValues {
 pub(crate) struct Setting {
     pub(crate) value: Option<String>,
     /// The flag or variable that overrides the file.
-    fixed_by: Option<String>,
+    pub(crate) fixed_by: Option<String>,
+    /// Why it has no effect, as the rest of a sentence.
+    note: Option<String>,
 }
 
 /// The configuration file of an agent.
@@ -86,15 +95,79 @@ impl SettingsFile {
         keys: impl IntoIterator<Item = &'static str>,
     ) -> Result<BTreeMap<&'static str, Setting>, EditError> {
         let read = Reader::of(&self.sources)?;
+        let ineffective = self.sources.ineffective()?;
         let setting = |key| {
             let written = read.values.get(key);
             let value = written.map(|(value, _)| match value {
                 Value::Text(text) => text.clone(),
                 other => literal(other),
             });
-            (key, Setting { value, fixed_by: written.and_then(|(_, place)| fixed_by(place)) })
+            let note = ineffective.iter().find(|setting| setting.key == key);
+            let note = note.map(|setting| setting.reason.clone());
+            (key, Setting { value, fixed_by: written.and_then(|(_, place)| fixed_by(place)), note })
         };
         Ok(keys.into_iter().map(setting).collect())
+    }
+
+    /// The value in force of any key that holds no secret; `None` if it has none, or may hold one.
+    pub(crate) fn shown(&self, key: &str) -> Option<String> {
+        if let Some((table, name, key)) = channels::split(key) {
+            let subject = Subject::parse(table, name, &Place::Flag).ok()?;
+            return Some(literal(
+                &channels::written(&self.sources).ok()?.get(&subject)?.get(key)?.0,
+            ));
+        }
+        let read = Reader::of(&self.sources).ok()?;
+        match read.value(key) {
+            _ if key == "web.password" => None,
+            None if key == BUDGET => Some(effects::daily_sat(&read).to_string()),
+            Some(Value::Text(text)) => Some(debal_lnd::redacted(text).to_string()),
+            value => value.map(literal),
+        }
+    }
+
+    /// The keys that the operator has set, except those of notifications.
+    pub(crate) fn written_keys(&self) -> Result<Vec<String>, EditError> {
+        let mut keys: Vec<String> = self.sources.written()?.into_keys().map(Into::into).collect();
+        for (subject, values) in channels::written(&self.sources)? {
+            keys.extend(values.keys().map(|key| format!("{subject}.{key}")));
+        }
+        Ok(keys)
+    }
+
+    /// Whether the mode in force is [`PROVISIONAL_MODE`].
+    pub(crate) fn has_provisional_mode(&self) -> bool {
+        let text = self.sources.file.as_deref().and_then(|path| raw::read(path).ok());
+        text.is_some_and(|text| text.contains(&format!("\n{PROVISIONAL_MODE}")))
+            && !self.without_file().written().is_ok_and(|values| values.contains_key(MODE))
+    }
+
+    /// Replaces the short names `mode` and `budget`. A budget also raises the daily limit of
+    /// routing fees, which would otherwise override it.
+    pub(crate) fn expand(&self, mut changes: Changes) -> Result<Changes, EditError> {
+        if let Some(mode) = changes.remove("mode") {
+            let mode = mode.map(|mode| mode.trim().to_lowercase());
+            // An empty mode is valid in a file, and lets a member pay for cycles.
+            if let Some(found) = mode.as_ref().filter(|mode| Mode::named(mode).is_none()) {
+                let expected = "observe, suggest or act".to_owned();
+                return Err(EditError::Value {
+                    key: MODE.into(),
+                    expected,
+                    found: format!("{found:?}"),
+                });
+            }
+            changes.insert(MODE.to_owned(), mode);
+        }
+        if let Some(budget) = changes.remove("budget") {
+            let sat = |text: Option<&str>| debal_text::amount::sat(text?).ok();
+            let cap =
+                self.node_wide([DAY_CAP])?.remove(DAY_CAP).filter(|cap| cap.fixed_by.is_none());
+            if cap.is_some_and(|cap| sat(budget.as_deref()) > sat(cap.value.as_deref())) {
+                changes.entry(DAY_CAP.to_owned()).or_insert(budget.clone());
+            }
+            changes.insert(BUDGET.to_owned(), budget);
+        }
+        Ok(changes)
     }
 
     pub(crate) fn read(&self, id: ChannelId, peer: [u8; 33]) -> Result<ChannelValues, EditError> {
@@ -125,6 +198,10 @@ impl SettingsFile {
         // Two edits at once would lose one. The file itself is replaced, so it cannot hold a lock.
         let _editing = File::open(path.with_file_name(".")).inspect(|lock| drop(lock.lock()));
         let mut text = raw::read(path)?;
+        raw::Reader { path, text: &text }.parse()?;
+        if changes.contains_key(MODE) {
+            text = text.replace(&format!("\n{PROVISIONAL_MODE}"), "\n");
+        }
         let mut services = Vec::new();
         for (key, value) in changes {
             let (address, knob) = self.locate(path, &text, key)?;
@@ -249,13 +326,12 @@ fn parse(key: &str, knob: Option<&table::Knob>, text: &str) -> Result<String, Ed
     let Some(knob) = knob.filter(|knob| !is_text(knob)) else {
         return Ok(literal(&Value::Text(text.to_owned())));
     };
-    let amount = debal_text::amount::sat(text).ok().filter(|_| knob.unit == "sat");
-    let plain = amount.map_or_else(|| text.trim().to_owned(), |sat| sat.to_string());
-    match raw::parse_value(knob, &plain, Place::Flag) {
+    match raw::parse_value(knob, text.trim(), Place::Flag) {
         Ok(Value::List(_)) if text.contains('"') => Err(wrong("a list such as a,b", "quotes")),
         Ok(list @ Value::List(_)) => Ok(literal(&list)),
         // The reader of shares takes a text without digits for zero.
         Ok(value) if text.contains(char::is_alphanumeric) => Ok(literal(&value)),
+        Err(ConfigError::Value { expected, found, .. }) => Err(wrong(&expected, &found)),
         _ => Err(wrong(&format!("{} {}", knob.kind.range(), knob.unit), &format!("{text:?}"))),
     }
 }
@@ -363,6 +439,8 @@ mod tests {
             (table, None, ("target_sat", Some("5")), "both target and target_sat"),
             (table, None, ("caps.fees_day_sat", Some("5")), "unknown channel setting"),
             (table, flag, ("managed", Some("false")), "--set flag"),
+            (table, None, ("fee_max_ppm", Some("1.000")), "it can mean 1000 or 1"),
+            ("[caps\n", None, ("floor", Some("0")), "debal.toml:1:"),
             (inline, None, ("floor", None), "by hand"),
             (inline, None, ("managed", Some("false")), "by hand"),
         ] {

@@ -32,7 +32,10 @@ pub(crate) fn keeping(
     }
     let Some(lightning) = &config.lightning else {
         let expected = "unset without a Lightning node; configure one with lightning.lnddir";
-        return if named.is_some() { wrong(expected) } else { Ok(None) };
+        // `debal agent --init` writes a mode, and may have its node from a flag that other commands
+        // lack.
+        let is_stray = named.is_some() && !read.switch("lightning.bake");
+        return if is_stray { wrong(expected) } else { Ok(None) };
     };
     if matches!(lightning.node, NodeAccess::Ldk { .. }) && (lightning.settle || named.is_none()) {
         return if named.is_some() {

@@ -5,6 +5,7 @@
 mod baking;
 pub(crate) mod channels;
 mod edit;
+mod effects;
 mod group;
 pub mod keeping;
 mod knobs;
@@ -23,7 +24,8 @@ mod truncation;
 pub use crate::compat::config::{AgentConfig, LightningConfig};
 pub use crate::compat::config_paths::*;
 pub(crate) use baking::{BAKED_NAME, Baking};
-pub(crate) use edit::{Changes, EditError, SettingsFile};
+pub(crate) use edit::{Changes, EditError, PROVISIONAL_MODE, SettingsFile};
+pub(crate) use effects::{BUDGET, MODE};
 pub(crate) use group::GroupConfig;
 pub use keeping::KeepingConfig;
 pub use lightning::NodeAccess;

@@ -5,6 +5,7 @@
 
 use super::table::{self, KNOBS, Kind, Knob};
 use debal_crypto::NodeId;
+use debal_text::amount;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -356,7 +357,19 @@ pub(super) fn parse_value(knob: &Knob, text: &str, place: Place) -> Result<Value
         Kind::Text | Kind::Path => Some(Value::Text(text.to_owned())),
         Kind::Switch => text.parse().ok().map(Value::Switch),
         Kind::List => Some(Value::List(items().map(str::to_owned).collect())),
-        Kind::Whole { .. } | Kind::Share { .. } => checked(knob, text),
+        Kind::Whole { .. } => match amount::in_unit(text, knob.unit) {
+            Ok(number) => checked(knob, &number.to_string()),
+            Err(error) => match error.readings() {
+                Some(readings) => {
+                    let found = format!("{text:?}, which is ambiguous: it can mean {readings}");
+                    return Err(wrong(knob, place, found));
+                }
+                None => checked(knob, text),
+            },
+        },
+        Kind::Share { .. } => checked(knob, text).or_else(|| {
+            checked(knob, &table::share_text(amount::share_ppm(text).ok()?.try_into().ok()?))
+        }),
         Kind::Peers => items().map(peer_of).collect::<Option<_>>().map(Value::Peers),
     };
     value.ok_or_else(|| wrong(knob, place, format!("{text:?}")))

@@ -73,6 +73,8 @@ impl Sources {
                 values.into_iter().map(move |(key, value)| (format!("{subject}.{key}"), value))
             });
         let written = written.into_iter().map(|(key, value)| (key.to_owned(), value));
-        Ok(written.chain(per_channel).map(line).collect())
+        let ineffective = self.ineffective()?.into_iter().filter(|setting| setting.is_set);
+        let notes = ineffective.map(|setting| debal_text::wrapped(&format!("Note: {setting}"), 2));
+        Ok(written.chain(per_channel).map(line).chain(notes).collect())
     }
 }

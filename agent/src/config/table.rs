@@ -162,7 +162,7 @@ fn example(key: &str) -> &'static str {
 }
 
 /// The keys, and the beginnings of keys, that only version 1 networks read.
-const VERSION_1_KEYS: [&str; 15] = [
+const VERSION_1_KEYS: &[&str] = &[
     "genesis",
     "bootstrap",
     "policy.summary_bits",
@@ -178,9 +178,24 @@ const VERSION_1_KEYS: [&str; 15] = [
     "lightning.sat_blocks",
     "lightning.leg_min_sat",
     "swaps.",
+    "fees.interval_s",
 ];
 
-fn is_version_1(knob: &Knob) -> bool {
+/// The keys of the file that `debal init` writes, in the order of their importance.
+pub(crate) const STARTER_KEYS: [&str; 10] = [
+    "rebalancing.mode",
+    "rebalancing.budget_day_sat",
+    "caps.fee_max_ppm",
+    "fees.rules",
+    "rebalancing.policy",
+    "rebalancing.payback",
+    "web.listen",
+    "lightning.lnddir",
+    "lightning.macaroon_path",
+    "lightning.cln_rpc",
+];
+
+pub(super) fn is_version_1(knob: &Knob) -> bool {
     VERSION_1_KEYS.iter().any(|start| knob.key.starts_with(start))
 }
 
@@ -264,20 +279,30 @@ pub(super) fn version_1_document() -> String {
 pub fn document() -> String {
     let mut text = String::from(
         "# Configuration\n\n\
-         Generated from the table in `agent/src/config/knobs.rs`; a test keeps the two equal.\n\
-         Version 1 networks have [more keys](v1/configuration.md).\n\n\
+         Most nodes need only these keys. `debal set` lists the values, and `debal set KEY VALUE`\n\
+         checks and saves one; `mode` and `budget` are short for the first two.\n\n",
+    );
+    text += &reference_table(STARTER_KEYS.into_iter().filter_map(find));
+    text.push_str(
+        "\n## Changing a setting\n\n\
          Precedence: flag (`--set KEY=VALUE`), then environment, then file, then default. An\n\
-         unknown key is rejected with file, line, column and the nearest valid name.\n\
-         `debal set KEY VALUE` checks a setting and saves it in the file.\n\n\
+         unknown key is rejected with its place and the nearest valid name. Outside the file, a\n\
+         number may have separators and its unit: `20k`, `1,200 ppm`, `30%`, `12h`. One with two\n\
+         readings, such as `1.000`, is refused. `debal set budget` also raises\n\
+         `caps.fees_day_sat` if that is lower. `debal set`, `debal agent --check` and the log name\n\
+         each setting that has no effect.\n\n\
          A running agent applies a saved file within seconds: the mode, the budgets and all else\n\
          in `[rebalancing]` except `interval_s`; `[caps]`; `[policy]`; `rules`, `margin`,\n\
          `auto_rollback` and `circuitbreaker` in `[fees]`; `[tell]`; and the tables of channels\n\
          and peers. A rebalance that has begun ends within its reservation. For any other change,\n\
          and for an invalid file, the agent keeps the old values, and says so in a warning and in\n\
          `debal status`. So it does for a file that has been\n\
-         [emptied or cut off](guide/node.md#a-damaged-configuration-file).\n\n",
+         [emptied or cut off](guide/node.md#a-damaged-configuration-file).\n\n\
+         ## Other keys\n\n\
+         Version 1 networks have [more](v1/configuration.md).\n\n",
     );
-    text += &reference_table(KNOBS.iter().filter(|knob| !is_version_1(knob)));
+    let is_other = |knob: &&Knob| !is_version_1(knob) && !STARTER_KEYS.contains(&knob.key);
+    text += &reference_table(KNOBS.iter().filter(is_other));
     text.push_str(PER_CHANNEL);
     for knob in super::channels::KEYS {
         let unit = if knob.unit.is_empty() { "-" } else { knob.unit };

@@ -13,6 +13,7 @@ const POLL_EVERY: Duration = Duration::from_secs(1);
 /// Watches the file for ever.
 pub(super) async fn watch(shared: &Shared) {
     let started = &shared.config.liquidity;
+    warn_of_ineffective(started);
     let Some(path) = &started.sources.file else { return std::future::pending().await };
     let stamp = || std::fs::metadata(path).ok().map(|file| (file.modified().ok(), file.len()));
     let mut reloader = Reloader {
@@ -40,6 +41,13 @@ pub(super) async fn watch(shared: &Shared) {
             Some(format!("Invalid configuration; keeping the previous settings: {error}"))
         });
         shared.warnings.set(Topic::ConfigFile, warning);
+    }
+}
+
+fn warn_of_ineffective(config: &LiquidityConfig) {
+    let settings = config.sources.ineffective().unwrap_or_default();
+    for setting in settings.iter().filter(|setting| setting.is_set) {
+        tracing::warn!("{setting}");
     }
 }
 
@@ -71,6 +79,9 @@ impl Reloader<'_> {
         if changed.iter().any(is_reloaded) || fresh.settings != self.in_force.settings {
             self.apply(&config, &fresh, &changed);
             self.report(&fresh, &file.removed_keys(&self.last_text));
+        }
+        if !changed.is_empty() || fresh.settings != self.in_force.settings {
+            warn_of_ineffective(&fresh);
         }
         let mut waiting = fresh.differences(started);
         waiting.retain(|key| table::needs_restart(key, config.is_version_1()));

@@ -49,7 +49,8 @@ impl LiquidityManager {
             proposals: self.proposals(),
             held_back: self.approvals().held_back(),
             idle: self.idle_channels(),
-            needs_setup: reloaded.mode.is_none(),
+            needs_setup: reloaded.mode.is_none()
+                || self.manual().settings_file().has_provisional_mode(),
             has_fee_rules: reloaded.rules.is_some(),
             dismissed: self.shared.context.store.directory.dismissed(now_s()).into_keys().collect(),
         }

@@ -102,18 +102,21 @@ fn first_visit(operator: &mut Operator, harness: &Harness) {
     operator.click("#setup [value=suggest]");
     operator.click("#setup [value=next]");
     operator.sees("#setup", "Suggested: ");
-    operator.fill("#setup [type=number]", "1000");
+    operator.fill("#setup [data-unit]", "1k");
     operator.click("#setup [value=next]");
     operator.click("#setup [value='learned-fees.conf']");
     operator.sees("#setup .preview", "of 2 channels would change now");
     operator.click("#setup [value=next]");
-    operator.confirm("Mode: suggest.", "not the password");
+    operator.confirm("Mode: observe → suggest.", "not the password");
     operator.sees("#confirm", "Wrong password.");
     assert_eq!(config(), untouched);
-    operator.confirm("Mode: suggest.", PASSWORD);
+    operator.confirm("Mode: observe → suggest.", PASSWORD);
     operator.sees("#mode", "Suggest mode");
     let saved = config();
-    assert!(untouched.lines().all(|line| saved.contains(line)), "{saved}");
+    assert!(
+        untouched.lines().all(|line| saved.contains(line) != line.starts_with("mode = ")),
+        "{saved}"
+    );
     assert!(saved.contains("\nbudget_day_sat = 1000\n"), "{saved}");
 }
 
@@ -130,6 +133,10 @@ fn only_a_restriction_goes_without_the_password(operator: &mut Operator) {
         json!({ "op": "create_group", "name": "mine" }),
         json!({ "op": "join_group", "invitation": "debal1" }),
         json!({ "op": "leave_group" }),
+        json!({ "op": "group_invite" }),
+        json!({ "op": "group_promote", "member": "02" }),
+        json!({ "op": "bound_learned_fees", "min_ppm": 0, "max_ppm": 0 }),
+        json!({ "op": "run_rebalance", "to": "1x1x1", "amount_sat": 1, "max_ppm": 1, "dry_run": false }),
     ] {
         assert_eq!(operator.error_of(&action, None)["kind"], "needs_password", "{action}");
     }
@@ -147,7 +154,7 @@ fn only_a_restriction_goes_without_the_password(operator: &mut Operator) {
 }
 
 fn approve_and_set_a_fee(operator: &mut Operator, harness: &Harness) {
-    operator.sees("#todo", "at stake");
+    operator.sees("#todo", "earns up to");
     assert_eq!(harness.lncli(0, &["listpayments"])["payments"], json!([]));
     operator.approve("Move");
     harness.until("the rebalance", || {
@@ -159,11 +166,31 @@ fn approve_and_set_a_fee(operator: &mut Operator, harness: &Harness) {
     operator.click("#earners a");
     operator.sees("#channel .charts", "Fee rate, ppm");
     operator.click("#channel .buttons :nth-child(3)");
-    operator.fill("#fee [name=rate]", "1200");
+    operator.fill("#fee [name=rate]", "1.200");
+    operator.click("#fee .main");
+    operator.sees("#fee .result", "it can mean 1200 or 1.2");
+    operator.fill("#fee [name=rate]", "1");
+    operator.click("#fee .main");
+    operator.sees("#confirm", "→ 1 ppm. ⚠ That is a large cut");
+    operator.click("#confirm [value=no]");
+    operator.browser.until(&operator.page, "!document.querySelector('[aria-busy=true]')");
+    operator.fill("#fee [name=rate]", "1.2k");
     operator.click("#fee .main");
     operator.confirm("Charge 1,200 ppm", PASSWORD);
     operator.sees("#channel .buttons", "Release fee");
     assert_eq!(fee_ppm(harness, 1), "1200");
+}
+
+fn only_a_stricter_channel_setting_goes_without_the_password(operator: &mut Operator) {
+    for value in ["true", ""] {
+        operator.click("#channel .buttons :nth-child(5)");
+        operator.fill("dialog[open] [name=never_source]", value);
+        operator.click("#settings [value=save]");
+        if value.is_empty() {
+            operator.confirm("Never a source: yes → default.", PASSWORD);
+        }
+        operator.browser.until(&operator.page, "!document.querySelector('#settings').open");
+    }
 }
 
 fn join_and_see_a_cycle(operator: &mut Operator, harness: &mut Harness) {
@@ -201,7 +228,7 @@ fn rules_skip_the_fee_until_it_is_released(operator: &mut Operator, harness: &Ha
     operator.visit("settings");
     operator.click("#limits [value=act]");
     operator.click("#limits .main");
-    operator.confirm("Mode: act.", PASSWORD);
+    operator.confirm("Mode: suggest → act.", PASSWORD);
     harness.until("the rule's fee", || fee_ppm(harness, 2) == "77");
     operator.visit("fees");
     operator.sees("#fees", "10 → 77 ppm");
@@ -210,6 +237,12 @@ fn rules_skip_the_fee_until_it_is_released(operator: &mut Operator, harness: &Ha
     operator.click("#held .items button");
     operator.confirm("again", PASSWORD);
     operator.sees("#held", "None.");
+    harness.until("the released fee", || fee_ppm(harness, 1) == "77");
+    operator.fill("#bounds [name=max]", "3k");
+    operator.click("#bounds .main");
+    operator.confirm("5,000 → 3,000 ppm", PASSWORD);
+    let rules = || harness.agents[0].read("data/learned-fees.conf");
+    harness.until("the limit", || rules().contains("max_fee_ppm = 3000\n"));
 }
 
 fn create_a_group_and_invite(operator: &mut Operator) {
@@ -222,6 +255,7 @@ fn create_a_group_and_invite(operator: &mut Operator) {
     operator.click("#invite");
     operator.sees("#sure", "Create an invitation?");
     operator.click("#sure [value=yes]");
+    operator.confirm("Create an invitation.", PASSWORD);
     let has_invitation =
         "document.querySelector('#invitation textarea').value.startsWith('debal1')";
     operator.browser.until(&operator.page, has_invitation);
@@ -264,6 +298,7 @@ fn an_app_store_node_gets_from_an_empty_volume_to_a_group_in_the_browser() {
     first_visit(&mut operator, &harness);
     only_a_restriction_goes_without_the_password(&mut operator);
     approve_and_set_a_fee(&mut operator, &harness);
+    only_a_stricter_channel_setting_goes_without_the_password(&mut operator);
     join_and_see_a_cycle(&mut operator, &mut harness);
 
     operator.click("#pause");
@@ -286,4 +321,5 @@ fn an_app_store_node_gets_from_an_empty_volume_to_a_group_in_the_browser() {
     assert!(baked.contains("SendToRouteV2") && !baked.contains("onchain"), "{baked}");
     let log = harness.log(0);
     assert!(log.contains("rebalancing.mode was set to act") && !log.contains(PASSWORD));
+    assert!(log.contains("never_source of channel") && log.contains("an invitation was issued"));
 }

@@ -33,13 +33,40 @@ enum Kind {
     Ambiguous,
     Fraction,
     TooLarge,
+    NoShare,
+}
+
+impl AmountError {
+    /// Both readings of an ambiguous text, each in a form that has only one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn readings(&self) -> Option<String> {
+        let text = Some(self.text.trim()).filter(|text| text.len() <= 40)?;
+        let (number, suffix) = text.split_at(text.find(char::is_alphabetic).unwrap_or(text.len()));
+        if self.kind != Kind::Ambiguous {
+            return None;
+        }
+        if suffix.starts_with("Msat") {
+            return Some(format!("{0} msat or {0}M sat", number.trim()));
+        }
+        let digits =
+            |part: &str| part.chars().filter(|digit| digit.is_numeric()).collect::<String>();
+        let (whole, fraction) = number.rsplit_once(['.', ','])?;
+        let decimal = format!("{}.{}", digits(whole), digits(fraction).trim_end_matches('0'));
+        let grouped = digits(number).parse::<u128>().ok()?;
+        Some(format!("{grouped}{suffix} or {}{suffix}", decimal.trim_end_matches('.')))
+    }
 }
 
 impl fmt::Display for AmountError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let problem = match self.kind {
             Kind::Malformed => "is not a number such as 250000, 250,000 or 250k",
-            Kind::Ambiguous => "is ambiguous; use digits only",
+            Kind::Ambiguous => &match self.readings() {
+                Some(readings) => format!("is ambiguous: it can mean {readings}"),
+                None => "is ambiguous; use digits only".to_owned(),
+            },
+            Kind::NoShare => "is not a share such as 0.3 or 30%",
             Kind::Fraction => "is not a whole number",
             Kind::TooLarge => "is too large",
         };
@@ -76,6 +103,71 @@ pub fn msat(text: &str) -> Result<u64, AmountError> {
 /// The text is malformed, ambiguous, a fraction, or does not fit 64 bits.
 pub fn ppm(text: &str) -> Result<u64, AmountError> {
     parse(text, &[("ppm", 0)], u64::MAX)
+}
+
+/// Suffixes of a duration, with their milliseconds. `m` could be minutes, months or millions.
+const TIME_UNITS: [(&[&str], u64); 5] = [
+    (&["ms"], 1),
+    (&["s", "sec", "second", "seconds"], 1_000),
+    (&["min", "minute", "minutes"], 60_000),
+    (&["h", "hour", "hours"], 3_600_000),
+    (&["d", "day", "days"], 86_400_000),
+];
+
+/// Parses a whole number of a setting's `unit`. A duration may be written in another unit.
+///
+/// # Errors
+/// The text is malformed, ambiguous, a fraction of the unit, or too large.
+#[doc(hidden)]
+pub fn in_unit(text: &str, unit: &str) -> Result<u64, AmountError> {
+    let length_ms =
+        |name: &str| Some(TIME_UNITS.iter().find(|(names, _)| names.contains(&name))?.1);
+    let Some(unit_ms) = length_ms(unit) else {
+        return match unit {
+            "sat" => sat(text),
+            "msat" => msat(text),
+            _ => parse(text, &[(unit, 0), (unit.trim_end_matches('s'), 0)], u64::MAX),
+        };
+    };
+    let lower = ascii_digits(text).to_lowercase();
+    let duration = || {
+        let (number, suffix) =
+            lower.split_at(lower.find(char::is_alphabetic).unwrap_or(lower.len()));
+        let number = number.trim_matches(is_space);
+        let written_ms = match suffix.trim_matches(is_space) {
+            "" => unit_ms,
+            name => length_ms(name).ok_or(Kind::Malformed)?,
+        };
+        if written_ms == unit_ms {
+            return scaled(number, 0);
+        }
+        let micros = scaled(number, 3)?.checked_mul(written_ms).ok_or(Kind::TooLarge)?;
+        let unit_micros = unit_ms * 1_000;
+        micros.is_multiple_of(unit_micros).then_some(micros / unit_micros).ok_or(Kind::Fraction)
+    };
+    duration().map_err(|kind| AmountError { text: text.to_owned(), kind })
+}
+
+/// Parses a share or a small multiple into ppm: `0.3`, `0,3`, `30%`, `1.5x`.
+///
+/// # Errors
+/// The text is malformed, or finer than 1 ppm.
+#[doc(hidden)]
+pub fn share_ppm(text: &str) -> Result<u64, AmountError> {
+    // No share reaches a thousand, so a separator can only be the decimal mark.
+    let lower = ascii_digits(text).to_lowercase().replacen(',', ".", 1);
+    let units = [("%", -2), ("share", 0), ("times", 0), ("x", 0)];
+    let (number, power) = strip(lower.trim_matches(is_space), &units);
+    let is_decimal = all_digits(&number.replacen('.', "", 1));
+    let ppm = scaled(&format!("0{number}"), 6 + power).ok().filter(|_| is_decimal);
+    ppm.ok_or_else(|| AmountError { text: text.to_owned(), kind: Kind::NoShare })
+}
+
+/// Whether a new value is so far below the old one that it may be a typing error.
+#[doc(hidden)]
+#[must_use]
+pub const fn is_large_cut(old: u64, new: u64) -> bool {
+    new.saturating_mul(2) < old
 }
 
 fn parse(text: &str, units: &[(&str, i32)], max: u64) -> Result<u64, AmountError> {
@@ -184,6 +276,43 @@ mod tests {
             ["300", "1,000", "2.5k", "300 ppm"].map(|text| ppm(text).unwrap()),
             [300, 1_000, 2_500, 300]
         );
+    }
+
+    #[test]
+    fn a_setting_takes_its_own_unit_and_no_other() {
+        for (text, unit, value) in [
+            ("500 ppm", "ppm", Some(500)),
+            ("1,200", "ppm", Some(1_200)),
+            ("12h", "h", Some(12)),
+            ("3,600 s", "s", Some(3_600)),
+            ("1.5 hours", "s", Some(5_400)),
+            ("2d", "h", Some(48)),
+            ("1 block", "blocks", Some(1)),
+            ("90min", "h", None),
+            ("5m", "s", None),
+            ("3.600", "s", None),
+            ("500 sat", "ppm", None),
+        ] {
+            assert_eq!(in_unit(text, unit).ok(), value, "{text}");
+        }
+        for text in ["0.125", ".125", "0,125", "12.5%", "12,500 %", "0.125x"] {
+            assert_eq!(share_ppm(text), Ok(125_000), "{text}");
+        }
+        for text in ["", "%", ".", "-1", "3 0%", "1.000.000", "1k", "0.0000001"] {
+            assert!(share_ppm(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn an_ambiguous_number_is_refused_with_both_readings() {
+        for (text, readings) in [
+            ("1.000", "1000 or 1"),
+            ("2,50", "250 or 2.5"),
+            ("1,500k", "1500k or 1.5k"),
+            ("5Msat", "5 msat or 5M sat"),
+        ] {
+            assert!(sat(text).unwrap_err().to_string().ends_with(readings), "{text}");
+        }
     }
 
     #[test]

@@ -1,6 +1,6 @@
 // The actions that need `web.admin`. The agent decides which of them need the password again.
 
-import { postAdmin } from "./agent.js";
+import { ask, postAdmin } from "./agent.js";
 import { changed } from "./panels.js";
 import { byId, put } from "./words.js";
 
@@ -35,6 +35,14 @@ export async function administer(action, what) {
   if (!READS.includes(action.op)) changed();
   if (answer.error) throw new Error(answer.error.message);
   return answer.ok;
+}
+
+/** Sends an order that a session can give by itself only without `web.admin`. Null if the operator cancels. */
+export async function order(request, what) {
+  if (allowed) return administer(request, what);
+  const answer = await ask(request);
+  if (answer === null) throw new Error("This agent does not support that.");
+  return answer;
 }
 
 /** Runs `handler` with a form's fields and the pressed button, once at a time, and shows its error. */

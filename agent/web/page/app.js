@@ -181,7 +181,7 @@ function receive(name) {
   if (["feeChanges", "settings"].includes(name)) panels.fees(known.feeChanges, names, heldFees());
   if (name === "settings" && offersSetup) {
     offersSetup = false;
-    if (settings.isFirstVisit(known.settings) && !location.hash) location.hash = "#/setup";
+    if (settings.isFirstVisit(known.settings, status) && !location.hash) location.hash = "#/setup";
   }
   render();
 }

@@ -2,6 +2,7 @@
 
 import { administer, isAdmin, onSubmit } from "./admin.js";
 import { difference, say } from "./panels.js";
+import { changeLine, readNumber } from "./typed.js";
 import { current, onChange } from "./views.js";
 import { byId, counted, el, keep, number, ppm, put } from "./words.js";
 
@@ -45,7 +46,7 @@ export async function fillChooser(place, inForce) {
   const fieldset = el("fieldset", { disabled: Boolean(inForce.fixed_by), "aria-label": "Source of the fees" },
     option(NONE, "Leave my fees alone", "You or another tool set them."),
     ...sources.map(({ id, name, error }) => (id === LEARNED
-      ? option(id, "Learned fees", "The agent starts from your present rates, and adjusts them by your channels' forwards.", error)
+      ? option(id, "Learned fees", "The agent starts from your present rates, and adjusts them by your channels' forwards. In simulation, small nodes could earn less with them, so begin in suggest mode.", error)
       : option(id, name, "Your rule file.", error))),
     fixedNote(inForce),
     el("p", { class: "soft" }, "A charge-lnd rule file is listed here once it lies beside debal.toml, and is named *.conf or *.config."));
@@ -92,11 +93,29 @@ feeForm.elements.channel.addEventListener("change", fillFee);
 feeForm.querySelector("[value=close]").addEventListener("click", () => byId("fee").close());
 byId("fee-open").addEventListener("click", () => openFee());
 onSubmit(feeForm, async ({ channel, rate, base }) => {
-  const action = { op: "set_fee", channel: channel.value, fee_ppm: Number(rate.value), base_fee_msat: Number(base.value) };
+  const { fee_ppm: oldRate, base_fee_msat: oldBase } = channels.get(channel.value);
+  const newRate = await readNumber(rate, oldRate);
+  const newBase = await readNumber(base, oldBase);
+  const action = { op: "set_fee", channel: channel.value, fee_ppm: newRate.value, base_fee_msat: newBase.value };
   const fee = `${ppm(action.fee_ppm)} + ${number(action.base_fee_msat)} msat`;
-  if (!(await administer(action, `Charge ${fee} for forwards to ${names(action.channel)}.`))) return;
+  const known = value => (value == null ? "unknown" : number(value));
+  const lines = [
+    `Charge ${fee} for forwards to ${names(action.channel)}.`,
+    changeLine("Fee rate", known(oldRate), ppm(newRate.value), newRate.is_large_cut),
+    newBase.value !== oldBase && changeLine("Base fee", known(oldBase), `${number(newBase.value)} msat`, newBase.is_large_cut),
+  ];
+  if (!(await administer(action, lines.filter(Boolean).join("\n")))) return;
   byId("fee").close();
   say(`The fee for ${names(action.channel)} is now ${fee}.`);
+});
+onSubmit(byId("bounds"), async ({ min, max }) => {
+  const lowest = await readNumber(min, min.defaultValue);
+  const highest = await readNumber(max, max.defaultValue);
+  const lines = [
+    changeLine("Lowest learned rate", number(min.defaultValue), ppm(lowest.value), lowest.is_large_cut),
+    changeLine("Highest learned rate", number(max.defaultValue), ppm(highest.value), highest.is_large_cut),
+  ];
+  if (await administer({ op: "bound_learned_fees", min_ppm: lowest.value, max_ppm: highest.value }, lines.join("\n"))) say("Saved.");
 });
 // The rule files are listed anew at each visit.
 onChange(() => { built = null; });
@@ -117,6 +136,13 @@ export function show(settings, open, nameOf) {
   if (!settings) return;
   byId("fee-open").hidden = !isAdmin() || channels.size === 0;
   showHeld(held);
+  const bounds = isAdmin() && settings.learned_bounds;
+  byId("bounds").hidden = !bounds;
+  if (bounds) {
+    // A field that is being edited keeps its text.
+    byId("bounds").querySelector("[name=min]").setAttribute("value", bounds.min_ppm);
+    byId("bounds").querySelector("[name=max]").setAttribute("value", bounds.max_ppm);
+  }
   rules.hidden = !isAdmin() || !settings.has_file;
   put(byId("rules").querySelector(".state"), !rules.hidden ? "" : setting.value ? `Fees follow ${setting.value}, as the mode allows.` : "Off: fees.rules names no rule file.");
   if (rules.hidden || current().view !== "fees" || built === JSON.stringify(setting)) return;

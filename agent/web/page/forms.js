@@ -1,7 +1,9 @@
 // The two forms: a manual rebalance, and the settings of a channel.
 
+import { order } from "./admin.js";
 import { ask } from "./agent.js";
-import { changed, say } from "./panels.js";
+import { changed, say, sure } from "./panels.js";
+import { changeLine, readNumber } from "./typed.js";
 import { byId, decimal, el, number, percent, price, put } from "./words.js";
 
 const [rebalance, settings] = ["rebalance", "settings"].map(id => byId(id).querySelector("form"));
@@ -9,14 +11,12 @@ for (const form of [rebalance, settings]) {
   form.querySelector("[value=close]").addEventListener("click", () => form.parentNode.close());
 }
 
-/** Sends a form's request. The form is disabled meanwhile, so nothing is sent twice. */
-async function send(form, request) {
+/** Disables a form during `work`, so that nothing is sent twice. */
+async function whileDisabled(form, work) {
   const controls = form.querySelectorAll("fieldset, button:not([value=close])");
   for (const control of controls) control.disabled = true;
   try {
-    const answer = await ask(request);
-    if (answer === null) throw new Error("This agent does not support that.");
-    return answer;
+    return await work();
   } finally {
     for (const control of controls) control.disabled = false;
   }
@@ -24,10 +24,22 @@ async function send(form, request) {
 
 const result = (...lines) => rebalance.querySelector(".result").replaceChildren(...lines);
 
-function labelPayButton() {
+/** The typed amount and fee limit, and the most that they can cost. */
+async function readOrder() {
   const { amount, ppm } = rebalance.elements;
-  const most = amount.value && ppm.value ? ` for at most ${price((amount.value * ppm.value) / 1000)}` : "";
-  put(rebalance.querySelector("[value=pay]"), `Rebalance${most}`);
+  const [amount_sat, max_ppm] = (await Promise.all([readNumber(amount), readNumber(ppm)])).map(typed => typed.value);
+  return { amount_sat, max_ppm, most: price((amount_sat * max_ppm) / 1000) };
+}
+
+/** Counts the edits, so that a slow answer does not label a newer order. */
+let edits = 0;
+
+async function labelPayButton() {
+  const button = rebalance.querySelector("[value=pay]");
+  const edit = ++edits;
+  put(button, "Rebalance");
+  const typed = await readOrder().catch(() => null);
+  if (typed && edit === edits) put(button, `Rebalance for at most ${typed.most}`);
 }
 
 /** Opens the form; `from` or `to` is the channel that it was opened for. */
@@ -77,13 +89,18 @@ rebalance.addEventListener("input", () => {
 });
 rebalance.addEventListener("submit", async event => {
   event.preventDefault();
-  const { from, to, amount, ppm } = rebalance.elements;
+  const { from, to } = rebalance.elements;
   const dry_run = event.submitter?.value !== "pay";
-  const order = { op: "run_rebalance", from: from.value || null, to: to.value, amount_sat: Number(amount.value), max_ppm: Number(ppm.value), dry_run };
-  result(el("p", {}, dry_run ? "Searching for routes…" : "Paying… This continues if you close the form."));
+  const run = async () => {
+    const { amount_sat, max_ppm, most } = await readOrder();
+    result(el("p", {}, dry_run ? "Searching for routes…" : "Paying… This continues if you close the form."));
+    const request = { op: "run_rebalance", from: from.value || null, to: to.value, amount_sat, max_ppm, dry_run };
+    const report = await order(request, `Move ${number(amount_sat)} sat to ${to.selectedOptions[0].text}, for at most ${most}.`);
+    return report ? describe(report, amount_sat) : ["Nothing was sent."];
+  };
   let lines;
   try {
-    lines = describe(await send(rebalance, order), order.amount_sat);
+    lines = await whileDisabled(rebalance, run);
   } catch (error) {
     // A proxy's timeout or a lost connection says nothing about the payment.
     const lost = !dry_run && (error instanceof TypeError || error instanceof SyntaxError);
@@ -96,8 +113,8 @@ rebalance.addEventListener("submit", async event => {
 });
 
 const fields = [...settings.querySelectorAll("input, select")];
-/** Scales without binary rounding errors; the configuration has six decimals. */
-const scaled = (text, factor) => String(Number((text * factor).toFixed(6)));
+/** A value of the configuration in a field's unit. It has six decimals, so rounding removes only binary errors. */
+const inUnit = (field, text) => (text != null && field.dataset.unit === "%" ? String(Number((text * 100).toFixed(6))) : text);
 const SWITCH_DEFAULTS = { managed: "true", share: "true" };
 
 export async function openSettings(channel, name) {
@@ -105,8 +122,8 @@ export async function openSettings(channel, name) {
   if (!answer) return;
   const { file, own, inherited } = answer;
   for (const field of fields) {
-    const shown = text => (text != null && "percent" in field.dataset ? scaled(text, 100) : text);
-    if (field.type === "number") {
+    const shown = text => inUnit(field, text);
+    if (field.dataset.unit) {
       field.placeholder = shown(inherited[field.name]) ?? "not set";
     } else {
       const usual = (inherited[field.name] ?? SWITCH_DEFAULTS[field.name]) === "true" ? "yes" : "no";
@@ -127,16 +144,27 @@ settings.addEventListener("input", ({ target }) => {
   const other = { target: "target_sat", target_sat: "target" }[target.name];
   if (other) settings.elements[other].value = "";
 });
-settings.addEventListener("submit", async event => {
+
+/** A field's new value for the configuration, and its line in the confirmation. */
+async function readField(field) {
+  const typed = field.dataset.unit && field.value.trim() ? await readNumber(field, field.dataset.saved || field.placeholder) : null;
+  const value = typed ? String(typed.value) : field.value.trim() || null;
+  const words = text => ({ true: "yes", false: "no" })[text] ?? (text || "default");
+  const line = changeLine(field.labels[0].firstChild.data.trim(), words(field.dataset.saved), words(inUnit(field, value)), typed?.is_large_cut);
+  return { key: field.name, value, line, isLargeCut: typed?.is_large_cut };
+}
+
+async function saveSettings() {
+  const edited = await Promise.all(fields.filter(field => field.value !== field.dataset.saved).map(readField));
+  const what = edited.map(({ line }) => line).join("\n");
+  const changes = Object.fromEntries(edited.map(({ key, value }) => [key, value]));
+  if (edited.some(({ isLargeCut }) => isLargeCut) && !(await sure(what, "Save"))) return;
+  if (edited.length && !(await order({ op: "set_channel_settings", channel: settings.dataset.channel, changes }, what))) return;
+  settings.parentNode.close();
+  if (edited.length) say(`Saved. ${what}`);
+}
+
+settings.addEventListener("submit", event => {
   event.preventDefault();
-  const value = field => (field.type === "number" ? scaled(field.value, "percent" in field.dataset ? 0.01 : 1) : field.value);
-  const edited = fields.filter(field => field.value !== field.dataset.saved);
-  const changes = Object.fromEntries(edited.map(field => [field.name, field.value === "" ? null : value(field)]));
-  try {
-    if (edited.length) await send(settings, { op: "set_channel_settings", channel: settings.dataset.channel, changes });
-    settings.parentNode.close();
-    if (edited.length) say("Saved. The agent applies it within a few seconds.");
-  } catch (error) {
-    put(settings.querySelector(".result"), `Not saved: ${error.message}`);
-  }
+  whileDisabled(settings, saveSettings).catch(error => put(settings.querySelector(".result"), `Not saved: ${error.message}`));
 });

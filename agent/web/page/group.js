@@ -1,6 +1,6 @@
 // The group: members, leader, what its cycles saved, rebates, and the operator's actions.
 
-import { administer, isAdmin, onSubmit } from "./admin.js";
+import { administer, isAdmin, onSubmit, order } from "./admin.js";
 import { ask } from "./agent.js";
 import * as cycle from "./cycle.js";
 import { changed, say, sure } from "./panels.js";
@@ -50,11 +50,10 @@ function record({ results, model_loss, bounds_loss, rule_loss, model_in_use, rul
 }
 
 /** Sends an order once the operator has confirmed it; the answer, or null. */
-async function order(button, question, yes, request) {
+async function confirmed(button, question, yes, send) {
   if (!(await sure(question, yes))) return null;
   button.disabled = true;
-  const answer = await ask(request).catch(error => say(error.message));
-  if (answer === null) say("This agent does not support that.");
+  const answer = await send().catch(error => say(error.message));
   button.disabled = false;
   changed();
   return answer ?? null;
@@ -62,7 +61,7 @@ async function order(button, question, yes, request) {
 
 async function invite({ target }) {
   const question = "Create an invitation? Anyone with it can join the group once, and then sees your offers and bucketed balances.";
-  const answer = await order(target, question, "Create", { op: "group_invite" });
+  const answer = await confirmed(target, question, "Create", () => order({ op: "group_invite" }, "Create an invitation."));
   if (!answer) return;
   const dialog = byId("invitation");
   const unreachable = answer.addresses?.length ? "" : " This node announces no address, so the two nodes must be peers already.";
@@ -73,7 +72,7 @@ async function invite({ target }) {
 }
 
 export async function settle({ target }) {
-  const answer = await order(target, "Bill and pay all open rebates now?", "Settle", { op: "settle_rebates" });
+  const answer = await confirmed(target, "Bill and pay all open rebates now?", "Settle", () => ask({ op: "settle_rebates" }));
   if (!answer) return;
   const open = answer.accounts.filter(one => one.unsettled).map(one => `Not settled with ${nameOf(one)}: ${one.unsettled.text}.`);
   say(open.join(" ") || "All rebates are settled.");
@@ -82,7 +81,8 @@ export async function settle({ target }) {
 function guest(member) {
   const name = nameOf(member);
   const promote = async ({ target }) => {
-    const answer = await order(target, `Vote to make ${name} (${member.key}) a voter?`, "Vote", { op: "group_promote", member: member.key });
+    const answer = await confirmed(target, `Vote to make ${name} (${member.key}) a voter?`, "Vote",
+      () => order({ op: "group_promote", member: member.key }, `Vote to make ${name} a voter.`));
     if (answer) say(answer.role === "voter" ? `${name} is now a voter.` : `Voted: ${answer.promotion_votes} of the ${answer.majority} votes needed.`);
   };
   return el("li", {}, el("div", {}, `${name} is a guest`), el("button", { type: "button", "aria-label": `Promote ${name}`, onclick: promote }, "Promote…"));
@@ -92,7 +92,7 @@ function guest(member) {
 function terms({ mode, budget_day_msat }) {
   const value = key => values[key]?.value;
   const points = key => Math.round(100 * value(key));
-  const cycles = { observe: "In observe mode this node joins no cycle.", suggest: "In suggest mode, paid cycles need your approval. Free ones do not." };
+  const cycles = { observe: "Nothing yet: in observe mode this node joins no cycle. Cycles run once you choose Suggest or Act in the settings.", suggest: "In suggest mode, paid cycles need your approval. Free ones do not." };
   return [
     ["Members can take", `Unless the mode is observe, they can buy part of your public channels' local balance without your approval, at the price that your agent sets for it, which can be zero. They can also fill a channel for free, using up inbound capacity that has no demand. They can move a channel up to ${points("policy.lend_band")} % of its capacity from its target.`],
     ["Members can owe you", `Up to ${number(value("group.credit_member_sat"))} sat each and ${number(value("group.credit_total_sat"))} sat together. You lose that if they never pay.`],

@@ -2,7 +2,8 @@
 
 import { administer, isAdmin, onSubmit } from "./admin.js";
 import { choice, chosenSource, fillChooser, fixedNote } from "./fees.js";
-import { say } from "./panels.js";
+import { say, sure } from "./panels.js";
+import { changeLine, readNumber } from "./typed.js";
 import { current, go, onChange } from "./views.js";
 import { byId, el, keep, number, put, withCode } from "./words.js";
 
@@ -23,7 +24,6 @@ const LABELS = {
   "policy.lend_band": "How far members may move a channel from its target (share)",
   "policy.price_ppm": "Price of your liquidity for members (ppm)",
 };
-const BUDGET_MIN_SAT = 100;
 const STEPS = ["What may the agent do?", "How much may rebalancing cost?", "Who sets your fees?"];
 /** The fields of each service: key, label, and input attributes. */
 const SECRET = { type: "password", autocomplete: "new-password" };
@@ -48,16 +48,7 @@ let isEditable = false;
 const canEdit = settings => isAdmin() && Boolean(settings?.has_file);
 /** Whether this page has an enabled field for a key. */
 export const canSet = key => isEditable && (key in LABELS || key === DAY_CAP) && !values[key].fixed_by;
-export const isFirstVisit = settings => canEdit(settings) && !settings.values[MODE].value;
-
-/** Half of the fees of an average day, to two digits. */
-function suggestion() {
-  const days = Math.min(30, Math.max(1, (Date.now() - (month?.since_unix_ms ?? 0)) / 86_400_000));
-  const daily = (month?.earned_msat ?? 0) / 1000 / days;
-  const half = Number((daily / 2).toPrecision(2));
-  const text = half > BUDGET_MIN_SAT ? `half of the ${number(daily)} sat that your node has recently earned per day` : "a small start, because your node has recently earned little";
-  return { sat: Math.max(half, BUDGET_MIN_SAT), text };
-}
+export const isFirstVisit = (settings, status) => canEdit(settings) && status.todo?.some(item => item.kind === "setup");
 
 function modeField(mode) {
   const options = MODES.map(([value, title, note]) => choice(MODE, value, title, note, { checked: value === mode }));
@@ -65,9 +56,10 @@ function modeField(mode) {
 }
 
 function numberField(key, value = values[key].value) {
-  const range = key === "policy.lend_band" ? { max: 1, step: "any" } : { step: 1 };
-  const input = el("input", { name: key, type: "number", min: 0, required: true, value, disabled: Boolean(values[key].fixed_by), ...range });
-  return el("div", {}, el("label", { class: "field" }, LABELS[key], input), fixedNote(values[key]));
+  const { fixed_by, note } = values[key];
+  const unit = key === "policy.lend_band" ? "share" : key.split("_").at(-1);
+  const input = el("input", { name: key, "data-unit": unit, inputmode: "decimal", autocomplete: "off", required: true, value, disabled: Boolean(fixed_by) });
+  return el("div", {}, el("label", { class: "field" }, LABELS[key], input), fixedNote(values[key]), note && el("p", { class: "soft fixed" }, `This ${note}.`));
 }
 
 /** The lower of two keys is in force. */
@@ -81,32 +73,57 @@ function budgetField(value) {
 
 /** The books may arrive after the form was built. */
 function showSuggestion() {
-  const { sat, text } = suggestion();
+  if (!month?.budget_advice) return;
+  const { sat, text } = month.budget_advice;
   for (const place of document.querySelectorAll(".suggestion")) {
     put(place, `Suggested: ${number(sat)} sat, ${text}. By default the agent spends only what it expects to earn back.`);
   }
 }
 
-/** Saves the fields that `isWanted`, and returns whether they are saved. */
-async function save(form, isWanted, source) {
-  const inputs = [...form.querySelectorAll("input:enabled:is([type=number], :checked)")].filter(input => input.name in LABELS && isWanted(input));
-  const changes = Object.fromEntries(inputs.map(input => [input.name, input.type === "number" ? String(input.valueAsNumber) : input.value]));
-  const what = [...Object.entries(changes).map(([key, value]) => `${LABELS[key]}: ${value}.`), source && `Fees: ${source}.`].filter(Boolean);
-  if (Number(changes[BUDGET]) > values[DAY_CAP].value && !values[DAY_CAP].fixed_by) changes[DAY_CAP] = changes[BUDGET];
-  if (what.length && !(await administer({ op: "save_settings", changes, fees: source }, what.join("\n")))) return false;
-  say(what.length ? "Saved. The agent applies it within a few seconds." : "Nothing has changed.");
+/** A field's new value for the configuration, and its line in the confirmation. */
+async function readField(input) {
+  const old = input.name === BUDGET ? budgetInForce() : values[input.name].value;
+  const typed = input.dataset.unit ? await readNumber(input, old) : null;
+  const value = String(typed?.value ?? input.value);
+  const words = text => (typed && text >= 1 ? number(text) : (text ?? "not set"));
+  // The setup replaces a default, which nobody has chosen.
+  const isLargeCut = typed?.is_large_cut && input.form !== setup;
+  return { key: input.name === BUDGET ? "budget" : input.name, value, isLargeCut, line: changeLine(LABELS[input.name], words(old), words(value), isLargeCut) };
+}
+
+const inputsOf = form => [...form.querySelectorAll("input:enabled:is([data-unit], :checked)")].filter(input => input.name in LABELS);
+const editedLimits = () => inputsOf(limits).filter(input => (input.type === "radio" ? !input.defaultChecked : input.value !== input.defaultValue));
+
+/** Returns whether the fields are saved. */
+async function save(inputs, source) {
+  const edited = await Promise.all(inputs.map(readField));
+  const changes = Object.fromEntries(edited.map(({ key, value }) => [key, value]));
+  const what = [...edited.map(({ line }) => line), source && `Fees: ${source}.`].filter(Boolean).join("\n");
+  // A lower limit needs no password, so nothing else would show a typing error.
+  if (edited.some(({ isLargeCut }) => isLargeCut) && !(await sure(what, "Save"))) return false;
+  if (what && !(await administer({ op: "save_settings", changes, fees: source }, what))) return false;
+  inputs.forEach((input, index) => { input.value = edited[index].value; });
+  say(what ? `Saved. ${what}` : "Nothing has changed.");
   return true;
 }
 
-onSubmit(limits, () => save(limits, input => (input.type === "radio" ? !input.defaultChecked : input.value !== input.defaultValue)));
+onSubmit(limits, () => save(editedLimits()));
 
 function buildLimits() {
   const [, , feeLimit, ...more] = Object.keys(LABELS);
+  // A save in another window must not discard what is being typed in this one.
+  const edited = built ? editedLimits() : [];
+  const focused = document.activeElement;
   const wasOpen = limits.querySelector("details")?.open;
   limits.querySelector(".fields").replaceChildren(el("fieldset", { disabled: !isEditable },
     el("h2", {}, "Mode"), modeField(values[MODE].value),
     el("h2", {}, "Limits"), budgetField(budgetInForce()), numberField(feeLimit),
     el("details", { open: wasOpen }, el("summary", {}, "More limits"), ...more.map(key => numberField(key)))));
+  for (const input of edited) {
+    const field = limits.elements[input.name];
+    field.value = input.value;
+    if (input === focused) field.focus?.();
+  }
   limits.querySelector(".buttons").hidden = !isEditable;
 }
 
@@ -132,10 +149,11 @@ setup.querySelector("[value=back]").addEventListener("click", () => setup.report
 onSubmit(setup, async () => {
   const budget = setup.querySelectorAll(".step")[1];
   // This step is built late, because a new agent is still reading the books.
-  if (!budget.firstChild) budget.append(budgetField(values[BUDGET].value ?? suggestion().sat));
+  if (!budget.firstChild) budget.append(budgetField(values[BUDGET].value ?? month?.budget_advice?.sat ?? ""));
+  if (step === 1) await readNumber(budget.querySelector("input"));
   showSuggestion();
   if (step < STEPS.length - 1) return showStep(step + 1);
-  if (await save(setup, () => true, chosenSource(setup))) go("#/");
+  if (await save(inputsOf(setup), chosenSource(setup))) go("#/");
 });
 
 function buildService() {
@@ -169,7 +187,6 @@ export function show(settings, status, books) {
   if (!settings) return;
   const { view } = current();
   if (view === "setup" && !isEditable) return go("#/settings");
-  // Building a form discards what was typed, so only a change of its own keys does that.
   const state = view === "setup" ? view : JSON.stringify([[...Object.keys(LABELS), DAY_CAP].map(key => values[key]), isEditable]);
   if (built !== state && view === "setup") buildSetup();
   if (built !== state && view === "settings") buildLimits();

@@ -68,6 +68,41 @@ pub enum AdminAction {
     },
     /// Settles rebates, and leaves the group.
     LeaveGroup {},
+    /// Sets the limits in `learned-fees.conf`.
+    BoundLearnedFees {
+        /// The lowest rate.
+        min_ppm: u32,
+        /// The highest rate.
+        max_ppm: u32,
+    },
+    /// See [`crate::Request::SetChannelSettings`]. With `web.admin` it arrives here from either
+    /// route, like the remaining requests.
+    SetChannelSettings {
+        /// The channel.
+        channel: String,
+        /// New values by key; `None` removes the key.
+        changes: BTreeMap<String, Option<String>>,
+    },
+    /// See [`crate::Request::RunRebalance`].
+    RunRebalance {
+        /// The source channel.
+        from: Option<String>,
+        /// The target channel.
+        to: String,
+        /// The amount.
+        amount_sat: u64,
+        /// The highest fee rate.
+        max_ppm: u32,
+        /// Only find routes and their price.
+        dry_run: bool,
+    },
+    /// See [`crate::Request::GroupInvite`].
+    GroupInvite {},
+    /// See [`crate::Request::GroupPromote`].
+    GroupPromote {
+        /// The guest's node key.
+        member: String,
+    },
 }
 
 /// An action, as the dashboard passes it to the agent.

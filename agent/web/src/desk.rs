@@ -5,7 +5,7 @@
 use crate::admin::AdminRequest;
 use crate::request::Request;
 use crate::source::{Answer, Ask, Refusal, Source};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -22,7 +22,8 @@ const FRESH: Duration = Duration::from_millis(900);
 const PATIENCE: Duration = Duration::from_secs(20);
 
 /// Either kind of request.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(untagged)]
 pub enum Query {
     Ask(Ask),
     Request(Request),
@@ -94,6 +95,9 @@ impl Desk {
         let mut answer = match ask {
             Query::Ask(Ask::Status) => crate::status::ask(&*self.source).await,
             Query::Ask(ask) => self.source.ask(ask).await,
+            Query::Request(Request::ReadNumber { text, unit, old }) => {
+                crate::number::read(&text, &unit, old.as_deref())
+            }
             Query::Request(request) => self.source.request(request).await,
         };
         drop(slot);

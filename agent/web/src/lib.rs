@@ -20,9 +20,11 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
+mod access;
 mod admin;
 mod desk;
 mod money;
+mod number;
 mod request;
 mod secret;
 mod serve;
@@ -33,6 +35,8 @@ pub mod tell;
 mod top;
 pub mod words;
 
+#[doc(hidden)]
+pub use access::Access;
 #[doc(hidden)]
 pub use admin::{AdminAction, AdminRequest, NEEDS_PASSWORD};
 pub use money::{Moved, date, money};

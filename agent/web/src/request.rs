@@ -98,6 +98,16 @@ pub enum Request {
     /// The node-wide settings, without secrets, and the channels with a fee set by hand.
     #[doc(hidden)]
     Settings {},
+    /// Parses a typed number: `{"value","is_large_cut"}`. The dashboard's server answers it.
+    #[doc(hidden)]
+    ReadNumber {
+        /// The text.
+        text: String,
+        /// The field's unit.
+        unit: String,
+        /// The value that it replaces.
+        old: Option<String>,
+    },
 }
 
 impl Request {

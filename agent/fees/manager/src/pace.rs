@@ -23,6 +23,9 @@ pub struct Pace {
 }
 
 impl Pace {
+    /// The start of the rules' digest of a fee that is set by hand.
+    #[doc(hidden)]
+    pub const BY_HAND: &str = "manual-";
     /// As a person who types `apply` wants it: now. Only what was taken back stays so.
     pub const MANUAL: Self = Self { cool_down_s: 0, per_day: u32::MAX, hold_off_s: 14 * DAY_S };
     /// As a daemon runs.
@@ -57,6 +60,10 @@ impl Manager<'_> {
     ) -> Option<String> {
         let part = if changed(&wanted.old, &wanted.new) { Part::Terms } else { Part::Switch };
         let LastChange { change: last, daily_count } = past.last(part)?;
+        // The operator has released a fee that was set by hand, or the rules would not want this.
+        if last.origin == Origin::Rules && last.rules_digest.starts_with(Pace::BY_HAND) {
+            return None;
+        }
         let since_s = now_s.saturating_sub(last.ended_s.unwrap_or(last.decided_s));
         let undone = last.origin == Origin::Rollback && last.rules_digest == digest;
         if undone && repeats(last, wanted, part) && since_s < self.pace.hold_off_s {

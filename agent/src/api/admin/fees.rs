@@ -20,7 +20,7 @@ const CURRENT: &str = "current";
 const FILES_MAX: usize = 32;
 /// The forwards that the fee learner reads.
 const PREVIEW_S: i64 = 130 * 86_400;
-const FEE_MAX_PPM: u32 = 1_000_000;
+pub(super) const FEE_MAX_PPM: u32 = 1_000_000;
 const BASE_FEE_MAX_MSAT: u32 = 1_000_000_000;
 
 /// A rule file that the dashboard may choose. It sends only the id.
@@ -134,7 +134,8 @@ impl Admin {
         // The hold comes first, so that a crash cannot leave the new fee to the rules.
         let channel = ChannelId(found.switches.confirmed_id.unwrap_or(found.chan_id));
         let was_held = held_fees.set(channel, true).map_err(ApiError::failed)?;
-        let applied = manager.apply(&rules, &format!("manual-{now_s}"), false, now_s).await;
+        let applied =
+            manager.apply(&rules, &format!("{}{now_s}", Pace::BY_HAND), false, now_s).await;
         self.manager.approvals().wake();
         let applied = applied.map_err(ApiError::failed)?;
         let run = applied.channels.iter().find(|run| run.chan_id == found.chan_id);
@@ -149,7 +150,10 @@ impl Admin {
                 return Err(ApiError::failed(format!("the fee may not have been set: {why}")));
             }
         }
-        self.log(&format!("the fee of {channel} was set to {ppm} ppm + {base_msat} msat"));
+        let old_ppm = found.local_policy.fee_ppm;
+        self.log(&format!(
+            "the fee of {channel} was set from {old_ppm} to {ppm} ppm + {base_msat} msat"
+        ));
         Ok(json!({}))
     }
 

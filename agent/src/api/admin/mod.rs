@@ -1,9 +1,11 @@
 //! The dashboard's actions that need `web.admin`.
 //!
-//! Only an action that changes nothing, or that lowers a limit, goes without the password. Every
-//! change is an event, and so is in the log and in the history.
+//! [`Access`] says which of them need the password. Every change is an event, and so is in the log
+//! and in the history.
 
+mod channel;
 mod fees;
+mod learned;
 mod settings;
 
 use super::history::{Result, blocking};
@@ -11,9 +13,10 @@ use super::{channel_id, find_invitation};
 use crate::error::ApiError;
 use crate::events::{Feed, report};
 use crate::group::{self, Membership};
+use crate::liquidity::manual::Order;
 use crate::liquidity::{Context, LiquidityManager};
 use crate::store::Store;
-use debal_web::{AdminAction, NEEDS_PASSWORD};
+use debal_web::{Access, AdminAction, NEEDS_PASSWORD};
 use serde_json::json;
 use std::sync::Arc;
 
@@ -40,12 +43,17 @@ impl Admin {
     }
 
     fn needs_password(&self, action: &AdminAction) -> Result<bool> {
-        Ok(match action {
-            AdminAction::FeeSources {}
-            | AdminAction::PreviewFees { .. }
-            | AdminAction::CheckGroup { .. } => false,
-            AdminAction::SaveSettings { changes, fees: None } => !self.only_restricts(changes)?,
-            _ => true,
+        Ok(match (Access::of(action), action) {
+            (Access::Session, _) => false,
+            (Access::Password, _) => true,
+            (_, AdminAction::SaveSettings { changes, fees: None }) => {
+                !self.only_restricts(changes)?
+            }
+            (_, AdminAction::SetChannelSettings { channel, changes }) => {
+                !self.only_restricts_channel(channel, changes)?
+            }
+            (_, AdminAction::RunRebalance { dry_run, .. }) => !dry_run,
+            (Access::PasswordToLoosen, _) => true,
         })
     }
 
@@ -53,7 +61,15 @@ impl Admin {
         report(&self.feed, "dashboard_admin", format!("In the dashboard, {text}"));
     }
 
-    pub(super) async fn answer(self: Arc<Self>, action: AdminAction, has_password: bool) -> Result {
+    pub(super) async fn answer(
+        self: Arc<Self>,
+        mut action: AdminAction,
+        has_password: bool,
+    ) -> Result {
+        // A lower budget can still raise the limit that overrode the old one.
+        if let AdminAction::SaveSettings { changes, .. } = &mut action {
+            *changes = self.file().expand(std::mem::take(changes))?;
+        }
         if !has_password && self.needs_password(&action)? {
             return Err(ApiError::new(NEEDS_PASSWORD, "this change needs the password"));
         }
@@ -82,6 +98,25 @@ impl Admin {
                 let invitation = find_invitation(&invitation)?.encode();
                 let joined = self.group.answer(group::Request::Join { invitation }).await;
                 joined.inspect(|_| self.log("a group was joined"))
+            }
+            AdminAction::BoundLearnedFees { min_ppm, max_ppm } => {
+                blocking(move || self.bound_learned_fees(&learned::Bounds { min_ppm, max_ppm }))
+                    .await
+            }
+            AdminAction::SetChannelSettings { channel, changes } => {
+                self.set_channel_settings(&channel, changes).await
+            }
+            AdminAction::RunRebalance { from, to, amount_sat, max_ppm, dry_run } => {
+                self.run_rebalance(Order { from, to, amount_sat, max_ppm, dry_run }).await
+            }
+            AdminAction::GroupInvite {} => {
+                let request = group::Request::Invite { expires_in_s: None, addresses: Vec::new() };
+                self.group.answer(request).await.inspect(|_| self.log("an invitation was issued"))
+            }
+            AdminAction::GroupPromote { member } => {
+                let text = format!("a vote was cast to promote {}", debal_text::visible(&member));
+                let voted = self.group.answer(group::Request::Promote { member }).await;
+                voted.inspect(|_| self.log(&text))
             }
             AdminAction::LeaveGroup {} => {
                 let left = self.group.answer(group::Request::Leave {}).await;

@@ -2,18 +2,17 @@
 
 use super::Admin;
 use crate::api::history::Result;
-use crate::config::{Changes, SettingsFile, telling};
+use crate::config::{BUDGET, Changes, MODE, SettingsFile, telling};
 use crate::error::ApiError;
 use debal_liquidity::Mode;
 use debal_types::ChannelId;
 use serde_json::json;
 use std::collections::BTreeMap;
 
-const MODE: &str = "rebalancing.mode";
 pub(super) const RULES: &str = "fees.rules";
 /// A lower value of each lets the agent spend or offer less.
 const LIMITS: [&str; 8] = [
-    "rebalancing.budget_day_sat",
+    BUDGET,
     "caps.fees_day_sat",
     "caps.fees_hour_sat",
     "caps.fee_max_ppm",
@@ -65,7 +64,12 @@ impl Admin {
         let held = self.store.held_fees.channels().map_err(ApiError::failed)?;
         let held: Vec<String> = held.into_iter().map(|id| ChannelId(id).to_string()).collect();
         let has_file = self.file().sources().file.is_some();
-        Ok(json!({ "values": values, "held_fees": held, "has_file": has_file }))
+        Ok(json!({
+            "values": values,
+            "held_fees": held,
+            "has_file": has_file,
+            "learned_bounds": self.learned_bounds(),
+        }))
     }
 
     pub(super) fn only_restricts(&self, changes: &Changes) -> Result<bool> {

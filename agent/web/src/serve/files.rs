@@ -36,6 +36,7 @@ pub fn file(name: &str) -> Option<File> {
         "fees.js" => (SCRIPT, include_str!("../../page/fees.js")),
         "settings.js" => (SCRIPT, include_str!("../../page/settings.js")),
         "tasks.js" => (SCRIPT, include_str!("../../page/tasks.js")),
+        "typed.js" => (SCRIPT, include_str!("../../page/typed.js")),
         "views.js" => (SCRIPT, include_str!("../../page/views.js")),
         "map.js" => (SCRIPT, include_str!("../../page/map.js")),
         "panels.js" => (SCRIPT, include_str!("../../page/panels.js")),

@@ -7,7 +7,8 @@ use super::content::Content;
 use super::files;
 use super::gate::Closed;
 use super::{Shop, live, now_s};
-use crate::admin::{AdminAction, AdminRequest};
+use crate::access::Access;
+use crate::admin::{AdminAction, AdminRequest, NEEDS_PASSWORD};
 use crate::desk::{Desk, Query};
 use crate::secret::Secret;
 use crate::source::Refusal;
@@ -199,17 +200,18 @@ impl Shop {
         let desk = self.desk_for(&request);
         match body(request).await {
             Err(reply) => reply,
-            Ok(Asked::One(question)) => {
-                json_reply(StatusCode::OK, &Self::one(Arc::clone(&desk), question).await)
-            }
+            Ok(Asked::One(question)) => json_reply(
+                StatusCode::OK,
+                &Self::one(Arc::clone(&desk), question, self.admin).await,
+            ),
             Ok(Asked::Many(questions)) if questions.len() > QUESTIONS_MAX => {
                 let text = format!("at most {QUESTIONS_MAX} requests at once");
                 refuse(StatusCode::PAYLOAD_TOO_LARGE, "too_long", &text)
             }
             Ok(Asked::Many(questions)) => {
-                let each = questions
-                    .into_iter()
-                    .map(|question| tokio::spawn(Self::one(Arc::clone(&desk), question)));
+                let each = questions.into_iter().map(|question| {
+                    tokio::spawn(Self::one(Arc::clone(&desk), question, self.admin))
+                });
                 let mut answers = Vec::new();
                 for answer in each.collect::<Vec<_>>() {
                     let lost = |_| json!({ "error": Refusal::new("failed", "no response") });
@@ -251,9 +253,17 @@ impl Shop {
         json_reply(StatusCode::OK, &answer)
     }
 
-    async fn one(desk: Arc<Desk>, question: Value) -> Value {
+    async fn one(desk: Arc<Desk>, question: Value, is_admin: bool) -> Value {
         let answer = match Query::parse(&question) {
             Err(error) => Err(Refusal::new("invalid", error.to_string())),
+            Ok(ask) if is_admin && Access::of(&ask) != Access::Session => {
+                match AdminAction::deserialize(json!(ask)) {
+                    Ok(action) => {
+                        desk.administer(AdminRequest { action, has_password: false }).await
+                    }
+                    Err(_) => Err(Refusal::new(NEEDS_PASSWORD, "this request needs the password")),
+                }
+            }
             Ok(ask) if ask.changes() => {
                 tracing::info!(?ask, "dashboard action");
                 desk.now(ask).await

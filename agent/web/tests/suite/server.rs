@@ -208,6 +208,26 @@ async fn administering_needs_the_cookie_and_our_own_page_under_any_host_name() {
 }
 
 #[tokio::test]
+async fn with_web_admin_no_spelling_of_an_order_gets_around_the_password() {
+    for admin in [false, true] {
+        let site = site_with("node.example.org", admin).await;
+        let window = site.enter().await;
+        let orders = [
+            r#"{"op":"group_invite"}"#,
+            r#"[{"op":"group_promote","member":"02"}]"#,
+            r#"[["group_invite"]]"#,
+            r#"{"op":"set_channel_settings","channel":"1x1x1","changes":{"target":"0"}}"#,
+            r#"{"op":"run_rebalance","to":"1x1x1","amount_sat":1,"max_ppm":1,"dry_run":false}"#,
+        ];
+        for order in orders {
+            let answer = site.post("/api/ask", &window, order).await;
+            assert_eq!(answer.contains(r#""has_password":false"#), admin, "{answer}");
+        }
+        assert_eq!(site.fake.ordered().len(), if admin { 0 } else { orders.len() });
+    }
+}
+
+#[tokio::test]
 async fn only_the_right_password_reaches_the_agent_as_one() {
     let site = site_with("node.example.org", true).await;
     let window = site.enter().await;

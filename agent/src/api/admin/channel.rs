@@ -1,0 +1,115 @@
+//! A channel's settings and manual rebalances with `web.admin`.
+
+use super::Admin;
+use crate::api::history::Result;
+use crate::api::{channel_id, dashboard};
+use crate::config::{Changes, LiquidityConfig};
+use crate::error::ApiError;
+use crate::liquidity::manual::Order;
+use debal_liquidity::{ChannelSettings, Policy, thousands};
+use debal_text::amount;
+use serde_json::json;
+use std::sync::Arc;
+
+/// Whether a new value allows no more than the settings in force.
+///
+/// A target never does: a higher one spends, and a lower one offers balance to the group.
+fn restricts(key: &str, new: &str, old: &ChannelSettings, policy: &Policy) -> bool {
+    let share = amount::share_ppm(new).ok();
+    let whole = new.parse::<u64>().ok();
+    let at_most = |new: Option<u64>, old: u32| new.is_some_and(|new| new <= old.into());
+    let at_least = |new: Option<u64>, old: u32| new.is_some_and(|new| new >= old.into());
+    match key {
+        "managed" | "share" => new == "false",
+        "never_source" | "never_target" => new == "true",
+        "fee_max_ppm" => at_most(whole, old.fee_max_ppm.unwrap_or(policy.fee_max_ppm)),
+        "fee_ratio" => at_most(share, old.fee_ratio_ppm.unwrap_or(u32::MAX)),
+        "min_age_blocks" => at_least(whole, old.min_age_blocks.unwrap_or(0)),
+        "floor" => {
+            // Without a floor the target is one, and an amount may be the whole channel.
+            let target_ppm = old.target_sat.map(|_| 1_000_000).or(old.target_ppm);
+            at_least(share, old.floor_ppm.or(target_ppm).unwrap_or(policy.floor_ppm))
+        }
+        _ => false,
+    }
+}
+
+impl Admin {
+    pub(super) fn only_restricts_channel(&self, channel: &str, changes: &Changes) -> Result<bool> {
+        let id = channel_id(channel)?;
+        let peer =
+            self.manager.manual().peer_of(id).ok_or_else(|| ApiError::unknown_channel(id))?;
+        // The file is seconds ahead of the policy, and only the policy knows a channel's old ids.
+        let sources = self.file().sources();
+        let config = crate::config::AgentConfig::load(sources.clone()).map_err(ApiError::failed)?;
+        let file = LiquidityConfig::load(sources).map_err(ApiError::failed)?;
+        let in_force = self.manager.approvals().policy();
+        let saved = file.policy(&file.of_member(&config, std::time::Duration::MAX), in_force.mode);
+        Ok([&saved, &*in_force].into_iter().all(|policy| {
+            let old = policy.settings.channel(id.0, &peer);
+            changes
+                .iter()
+                .all(|(key, new)| new.as_ref().is_some_and(|new| restricts(key, new, &old, policy)))
+        }))
+    }
+
+    pub(super) async fn set_channel_settings(&self, channel: &str, changes: Changes) -> Result {
+        let manual = Arc::clone(self.manager.manual());
+        let saved = dashboard::settings(manual, channel, Some(changes.clone())).await?;
+        let name = self.channel_name(channel)?;
+        for (key, value) in &changes {
+            let value = value.as_deref().unwrap_or("its default");
+            self.log(&format!("{key} of {name} was set to {value}"));
+        }
+        Ok(saved)
+    }
+
+    pub(super) async fn run_rebalance(&self, order: Order) -> Result {
+        // The event comes first, so that a crash during the payment cannot hide the order.
+        if !order.dry_run {
+            self.log(&format!(
+                "a rebalance of {} sat into {} was ordered, for at most {} ppm",
+                thousands(order.amount_sat),
+                self.channel_name(&order.to)?,
+                order.max_ppm
+            ));
+        }
+        Ok(json!(self.manager.manual().order(order).await?))
+    }
+
+    fn channel_name(&self, channel: &str) -> Result<String> {
+        let id = channel_id(channel)?;
+        let why = self.manager.explain(id).ok_or_else(|| ApiError::unknown_channel(id))?;
+        Ok(format!("channel {id} with {}", debal_web::words::plain(why.channel.peer_name())))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_stricter_value_goes_without_the_password() {
+        let policy = debal_keeper::Terms::default_policy();
+        let mut old = ChannelSettings::default();
+        old.target_ppm = Some(700_000);
+        old.fee_ratio_ppm = Some(500_000);
+        old.min_age_blocks = Some(10);
+        for (key, stricter, looser) in [
+            ("managed", "false", "true"),
+            ("share", "false", "true"),
+            ("never_source", "true", "false"),
+            ("never_target", "true", "false"),
+            ("fee_max_ppm", "999", "2k"),
+            ("fee_ratio", "0.4", "0.6"),
+            ("min_age_blocks", "11", "9"),
+            ("floor", "80%", "0.6"),
+        ] {
+            let verdicts = [stricter, looser].map(|new| restricts(key, new, &old, &policy));
+            assert_eq!(verdicts, [true, false], "{key}");
+        }
+        for (key, new) in [("target", "0"), ("target", "1"), ("target_sat", "0")] {
+            assert!(!restricts(key, new, &old, &policy), "{key}");
+        }
+    }
+}

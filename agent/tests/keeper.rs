@@ -14,6 +14,8 @@ mod common;
 mod fee_pass;
 #[path = "keeper/real.rs"]
 mod real;
+#[path = "keeper/todo.rs"]
+mod todo;
 #[path = "keeper/unattended.rs"]
 mod unattended;
 

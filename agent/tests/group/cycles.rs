@@ -230,8 +230,9 @@ fn two_members_rebalance_through_non_members_whichever_agent_is_killed() {
             ["gossip_peers", "rebalance_moved_msat_total", "rounds_total{outcome=\"certified\"}"];
         names.iter().all(|name| harness.agents[0].metric(&format!("debal_{name}")) > Some(0))
     });
-    harness
-        .until("the estimator's scores", || harness.text(0, &["status"]).contains("\nestimator "));
+    harness.until("the estimator's scores", || {
+        harness.text(0, &["status", "-v"]).contains("\nestimator ")
+    });
 
     for (target, role) in [(0.42, "forwarder"), (0.54, "opener")] {
         kill_during_a_cycle(&mut harness, target, role);

@@ -29,7 +29,7 @@ fn start_router(harness: &mut Harness, more: &str) {
     harness.configure(ROUTER, "group", &settings);
     harness.start(ROUTER);
     harness.until("the first pass", || !shop_channel(harness).is_null());
-    assert_eq!(harness.json(ROUTER, &["status"])["requests"], json!([]));
+    assert_eq!(harness.json(ROUTER, &["status", "-v"])["requests"], json!([]));
 }
 
 fn shop_channel(harness: &Harness) -> Value {

@@ -112,6 +112,8 @@ impl History {
         self.amounts.push((self.ago(300), "lease_earned_msat", 3_647_000));
         let payment = json!({ "payment_id": "own", "fees_msat": 9 });
         self.book(event(&account(PAYING), "invoice", self.ago(70), -50_009, payment));
+        let dust = json!({ "payment_id": "keysend" });
+        self.book(event(&account(IDLE), "invoice", self.ago(9), 999_000, dust));
     }
 
     fn live(&mut self, day: u64) {

@@ -95,6 +95,20 @@ async fn the_page_tells_strangers_nothing_and_takes_nothing_from_elsewhere() {
     assert!(door.ends_with(r#"{"ok":{"open":false,"password":true}}"#), "{door}");
 }
 
+#[test]
+fn no_script_matches_a_message_or_lets_the_browser_parse_a_number() {
+    let texts = ["explanation", "next", "message", "text", "title", "detail", "state", "what"];
+    let methods = ["match", "startsWith", "endsWith", "includes", "replace"];
+    for file in std::fs::read_dir("page").unwrap().map(|entry| entry.unwrap().path()) {
+        let source = std::fs::read_to_string(&file).unwrap().replace("?.", ".");
+        let calls = texts.iter().flat_map(|text| methods.map(|name| format!("{text}.{name}(")));
+        let others = [".test(why", "type=\"number\"", "type: \"number\""].map(str::to_owned);
+        for code in calls.chain(others) {
+            assert!(!source.contains(&code), "{}: {code}", file.display());
+        }
+    }
+}
+
 #[tokio::test]
 async fn a_link_opens_one_window_and_leaving_closes_it() {
     let site = site().await;

@@ -8,7 +8,7 @@ use crate::liquidity::{LiquidityManager, now_s};
 use crate::store::DataDir;
 use async_trait::async_trait;
 use debal_liquidity::status::todo::DISMISSED_DAYS;
-use debal_liquidity::status::{Explanation, Status};
+use debal_liquidity::status::{Explanation, GroupStatus, Status};
 use debal_web::Door;
 use debal_web::tell::Teller;
 use serde_json::{Value, json};
@@ -116,7 +116,7 @@ impl DaemonApi {
     }
 
     /// The whole status, given that of the membership.
-    pub(crate) fn status_in(&self, group: Value) -> Status {
+    pub(crate) fn status_in(&self, group: Option<GroupStatus>) -> Status {
         let mut status = Status { group, ..self.node_status() };
         status.build_todo(&self.manager.findings());
         status
@@ -125,13 +125,13 @@ impl DaemonApi {
     pub(crate) async fn status(&self) -> Status {
         match &self.group {
             Some(group) => self.status_in(group.status().await),
-            None => self.status_in(Value::Null),
+            None => self.status_in(None),
         }
     }
 
     /// Approves or declines a proposal. Declining advice dismisses it.
     pub(crate) fn decide(&self, id: &str, approve: bool) -> Result<Value, ApiError> {
-        let item = self.status_in(Value::Null).todo.into_iter().find(|item| item.id == id);
+        let item = self.status_in(None).todo.into_iter().find(|item| item.id == id);
         let which = id.to_owned();
         let mut answer = match &item {
             Some(item) if item.dismissible && !approve => {

@@ -1,9 +1,10 @@
 //! A group's status and its certificates as text.
 
 use super::Shown;
-use super::show::{number, table, text as field};
+use super::show::table;
 use debal_cycles::NodeKey;
 use debal_group::certificate::VerifiedCertificate;
+use debal_liquidity::status::{GroupMember, GroupState, GroupStatus};
 use debal_text::wrapped;
 use serde_json::{Value, json};
 
@@ -23,86 +24,84 @@ fn duration(ms: u64) -> String {
     }
 }
 
-fn each(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
-}
-
-pub(crate) fn text(status: &Value) -> String {
-    let problems: String =
-        each(&status["problems"]).filter_map(Value::as_str).map(|it| line("problem", it)).collect();
-    match field(status, "state") {
-        "none" => {
+pub(crate) fn text(answer: &Value) -> String {
+    let status: GroupStatus = match super::typed(answer) {
+        Ok(status) => status,
+        Err(failure) => return line("problem", &failure.message),
+    };
+    let problems: String = status.problems.iter().map(|problem| line("problem", problem)).collect();
+    match status.state {
+        GroupState::None => {
             return "Not in a group; see `debal group create` and `debal group join`.\n".into();
         }
-        "joining" => {
-            return format!("Joining {}: waiting for the inviter.\n", field(status, "name"));
+        GroupState::Joining => {
+            return format!("Joining {}: waiting for the inviter.\n", status.name);
         }
-        "waiting" => return problems,
-        _ => {}
+        GroupState::Waiting => return problems,
+        GroupState::Member => {}
     }
-    let id: String = field(status, "id").chars().take(16).collect();
-    let mut text = line("group", &format!("{} ({id})", field(status, "name")));
-    let [length, remaining] =
-        ["epoch_ms", "epoch_remaining_ms"].map(|it| duration(number(status, it)));
-    text +=
-        &line("epoch", &format!("{}, ends in {remaining} of {length}", number(status, "epoch")));
-    let leader = status["leader_alias"].as_str().or(status["no_leader"].as_str());
+    let id: String = status.id.chars().take(16).collect();
+    let mut text = line("group", &format!("{} ({id})", status.name));
+    let [length, remaining] = [status.epoch_ms, status.epoch_remaining_ms].map(duration);
+    text += &line("epoch", &format!("{}, ends in {remaining} of {length}", status.epoch));
+    let leader = status.leader_alias.as_deref().or(status.no_leader.as_deref());
     text += &line("leader", leader.unwrap_or("being elected"));
-    if let unused @ 1.. = number(status, "open_invitations") {
+    if let unused @ 1.. = status.open_invitations {
         text += &line("invited", &format!("{unused} not yet joined"));
     }
-    let is_connected = each(&status["members"]).any(|member| member["connected"] == true);
-    if let Some(error) = status["connect_error"].as_str().filter(|_| !is_connected) {
+    let is_connected = status.members.iter().any(|member| member.connected);
+    if let Some(error) = status.connect_error.as_ref().filter(|_| !is_connected) {
         text += &line("connect", error);
     }
-    text += &upgrades(status);
-    let cycles = each(&status["cycles"]["lines"]).filter_map(Value::as_str);
-    let cycles: String = cycles.map(|line| wrapped(line, 2)).collect();
-    [text + &problems, members(status), cycles]
-        .into_iter()
-        .filter(|it| !it.is_empty())
-        .collect::<Vec<_>>()
-        .join("\n")
+    text += &upgrades(&status.members);
+    let mut sections = vec![text + &problems, members(&status)];
+    if let Some(cycles) = &status.cycles {
+        sections.push(cycles.lines.iter().map(|line| wrapped(line, 2)).collect());
+    }
+    sections.join("\n")
 }
 
 /// Who should upgrade, as far as this agent can tell.
-fn upgrades(status: &Value) -> String {
-    let advice = [
-        ("should_upgrade", "These members run an older DEBAL and should upgrade"),
-        ("newer", "This agent should be upgraded; a newer DEBAL is announced by"),
-    ];
-    let mut text = String::new();
-    for (flag, advice) in advice {
-        let flagged = each(&status["members"]).filter(|member| member[flag] == true);
-        let aliases: Vec<_> = flagged.map(|member| field(member, "alias")).collect();
-        if !aliases.is_empty() {
-            text += &line("upgrade", &format!("{advice}: {}", aliases.join(", ")));
+fn upgrades(members: &[GroupMember]) -> String {
+    let advise = |advice: &str, applies: fn(&&GroupMember) -> bool| {
+        let aliases: Vec<&str> =
+            members.iter().filter(applies).map(|member| &*member.alias).collect();
+        if aliases.is_empty() {
+            return String::new();
         }
-    }
-    text
+        line("upgrade", &format!("{advice}: {}", aliases.join(", ")))
+    };
+    let older = "These members run an older DEBAL and should upgrade";
+    let newer = "This agent should be upgraded; a newer DEBAL is announced by";
+    advise(older, |member| member.should_upgrade) + &advise(newer, |member| member.newer)
 }
 
-fn members(status: &Value) -> String {
-    let (mut rows, majority) =
-        (table(&["member", "node", "role", "state", ""]), number(status, "majority"));
-    for member in each(&status["members"]) {
-        let states = [("me", "this node"), ("online", "online"), ("lapsed", "absent")];
-        let state = states.into_iter().find(|(flag, _)| member[*flag] == true);
-        let votes = [("removal_votes", "removal"), ("promotion_votes", "promotion")];
-        let note = votes.into_iter().find(|(votes, _)| number(member, votes) > 0);
-        let note =
-            note.map(|(votes, what)| format!("{what}: {}/{majority}", number(member, votes)));
-        let bypassed = (member["bypassed"] == true).then(|| "withholds its vote".to_owned());
+fn members(status: &GroupStatus) -> String {
+    let mut rows = table(&["member", "node", "role", "state", ""]);
+    let majority = status.majority;
+    for member in &status.members {
+        let state = match member {
+            GroupMember { me: true, .. } => "this node",
+            GroupMember { online: true, .. } => "online",
+            GroupMember { lapsed: true, .. } => "absent",
+            _ => "offline",
+        };
+        let note = match (member.removal_votes, member.promotion_votes) {
+            (votes @ 1.., _) => format!("removal: {votes}/{majority}"),
+            (_, votes @ 1..) => format!("promotion: {votes}/{majority}"),
+            _ if member.bypassed => "withholds its vote".to_owned(),
+            _ => String::new(),
+        };
         rows.add_row([
-            field(member, "alias").chars().take(ALIAS_CHARS).collect(),
-            field(member, "key").chars().take(12).collect(),
-            field(member, "role").to_owned(),
-            state.map_or("offline", |(_, state)| state).to_owned(),
-            note.or(bypassed).unwrap_or_default(),
+            member.alias.chars().take(ALIAS_CHARS).collect(),
+            member.key.chars().take(12).collect(),
+            member.role.clone(),
+            state.to_owned(),
+            note,
         ]);
     }
     let mut text = format!("{}\n", rows.trim_fmt());
-    if each(&status["members"]).any(|member| member["role"] == "guest") {
+    if status.members.iter().any(|member| member.role == "guest") {
         text += &format!(
             "\nGuests take part in cycles but do not vote. To promote them, {majority} voters must run\n\
              `debal group promote MEMBER` or `debal group promote --all`.\n"

@@ -24,7 +24,7 @@ pub(super) fn text(status: &Status, verbose: bool) -> String {
     out += &stale_line(status);
     out += &cost_lines(status);
     out += &request_lines(status, verbose);
-    for (label, text) in group_lines(&status.group, &status.cycles, verbose) {
+    for (label, text) in group_lines(status, verbose) {
         out += &row(label, &text);
     }
     format!("{out}\n{}\n{}", todo_list(&status.todo, verbose), channel_table(&status.channels))

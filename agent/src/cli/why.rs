@@ -44,8 +44,8 @@ pub(super) fn text(why: &Explanation, verbose: bool) -> String {
     if let Some(ppm) = why.ask_ppm.filter(|_| why.in_group) {
         out += &row("group", &format!("members pay {ppm} ppm for local balance"));
     }
-    if let Some(bid) = why.bid["text"].as_str() {
-        out += &row("group", bid);
+    if let Some(bid) = &why.bid {
+        out += &row("group", &bid.text);
     }
     out + &verdict(why, verbose)
 }

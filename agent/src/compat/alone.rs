@@ -100,7 +100,7 @@ impl Lone {
     /// The node at a glance.
     #[must_use]
     pub fn status(&self) -> Value {
-        serde_json::json!(self.api().status_in(Value::Null))
+        serde_json::json!(self.api().status_in(None))
     }
 
     fn api(&self) -> DaemonApi {

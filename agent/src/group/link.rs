@@ -3,9 +3,9 @@
 use super::direct::DirectLink;
 use debal_crypto::Digest;
 use debal_cycles::{Capabilities, NodeKey};
+use debal_liquidity::status::CycleStatus;
 pub(crate) use debal_net::Topic;
 use futures::future::BoxFuture;
-use serde_json::Value;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Instant;
 use tokio::sync::{mpsc, watch};
@@ -51,7 +51,7 @@ pub(super) enum Outbound {
     Send(NodeKey, Vec<u8>),
 }
 
-type CyclesStatus = Box<dyn Fn() -> Value + Send + Sync>;
+type CyclesStatus = Box<dyn Fn() -> Option<CycleStatus> + Send + Sync>;
 type Settlement = Box<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
 
 #[derive(Default)]
@@ -124,7 +124,10 @@ impl GroupLink {
 
     /// Supplies the `cycles` object of the group's status. `debal group status` prints the
     /// strings of its `lines` array.
-    pub(crate) fn provide_cycles_status(&self, status: impl Fn() -> Value + Send + Sync + 'static) {
+    pub(crate) fn provide_cycles_status(
+        &self,
+        status: impl Fn() -> Option<CycleStatus> + Send + Sync + 'static,
+    ) {
         // An agent has one cycle service.
         let _ = self.shared.cycles_status.set(Box::new(status));
     }
@@ -143,7 +146,7 @@ impl GroupLink {
         }
     }
 
-    pub(super) fn cycles_status(&self) -> Value {
-        self.shared.cycles_status.get().map_or(Value::Null, |status| status())
+    pub(super) fn cycles_status(&self) -> Option<CycleStatus> {
+        self.shared.cycles_status.get().and_then(|status| status())
     }
 }

@@ -13,6 +13,7 @@ use crate::node::Marker;
 use crate::store::{DataDir, StateFile};
 use crate::task;
 use debal_group::{Charter, Group, GroupError, Invitation, Standing};
+use debal_liquidity::status::{GroupState, GroupStatus};
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -114,18 +115,22 @@ impl Membership {
     }
 
     /// Null outside a group.
-    pub(crate) async fn status(&self) -> Value {
+    pub(crate) async fn status(&self) -> Option<GroupStatus> {
         let running = match self.session() {
             Some(session) => session.call(|session| session.status()).await,
             None => None,
         };
         let mut status = match running {
             Some(status) => status,
-            None if !self.file.exists() => return Value::Null,
-            None => json!({ "state": "waiting", "problems": [self.problem()], "members": [] }),
+            None if !self.file.exists() => return None,
+            None => GroupStatus {
+                state: GroupState::Waiting,
+                problems: vec![self.problem()],
+                ..GroupStatus::default()
+            },
         };
-        status["cycles"] = self.link.cycles_status();
-        status
+        status.cycles = self.link.cycles_status();
+        Some(status)
     }
 
     /// Carries the messages about rebates that the group cannot, also outside a group.

@@ -79,7 +79,7 @@ impl Membership {
             Request::Leave {} => return self.leave().await,
         }
         let status = self.status().await;
-        Ok(if status.is_null() { json!({ "state": "none" }) } else { status })
+        Ok(status.map_or_else(|| json!({ "state": "none" }), |status| json!(status)))
     }
 
     pub(crate) async fn invite(

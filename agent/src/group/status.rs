@@ -6,7 +6,9 @@ use super::session::Session;
 use crate::store::DataDir;
 use debal_cycles::NodeKey;
 use debal_group::{Capabilities, Capability, Group, MemberStatus, Standing};
+use debal_liquidity::status::{GroupMember, GroupState, GroupStatus};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use std::path::Path;
 
 /// Names in one sentence; the rest is counted.
@@ -94,9 +96,10 @@ fn is_newer(member: &MemberStatus) -> bool {
     member.capabilities.is_some_and(|theirs| !Capabilities::supported().contains_all(theirs))
 }
 
-/// The agreed first epoch of each capability's rules, or null.
-fn start_epochs(group: &Group) -> Value {
-    let start = |capability: Capability| (capability.name(), group.start_epoch(capability));
+/// The agreed first epoch of each capability's rules.
+fn start_epochs(group: &Group) -> BTreeMap<String, Option<u64>> {
+    let start =
+        |capability: Capability| (capability.name().to_owned(), group.start_epoch(capability));
     Capabilities::supported().iter().map(start).collect()
 }
 
@@ -113,54 +116,61 @@ impl Session {
         [unlisted, receive_error, clock].into_iter().flatten().collect()
     }
 
-    pub(super) fn status(&self) -> Value {
+    pub(super) fn status(&self) -> GroupStatus {
         let (group, now) = (&self.group, self.clock.now());
         let (members, me, leader) = (group.members(), group.profile().node, group.leader());
         let row = |member: &MemberStatus| {
             let inviter = members.iter().find(|it| it.identity == member.inviter);
-            let names = |set: Capabilities| set.iter().map(Capability::name).collect::<Vec<_>>();
-            json!({
-                "key": member.node.to_string(),
-                "identity": member.identity.to_string(),
-                "alias": name_of(member),
-                "role": if member.voter { "voter" } else { "guest" },
-                "me": member.node == me,
-                "online": member.online,
-                "lapsed": member.lapsed,
-                "bypassed": member.bypassed,
-                "connected": self.connected.contains_key(&member.identity),
-                "invited_by": inviter.filter(|it| it.node != member.node).map(name_of),
-                "promotion_votes": member.promotion_votes,
-                "removal_votes": member.removal_votes,
-                "capabilities": member.capabilities.map(names),
-                "should_upgrade": should_upgrade(member),
-                "newer": is_newer(member),
-            })
+            let names = |set: Capabilities| {
+                set.iter().map(|capability| capability.name().to_owned()).collect()
+            };
+            GroupMember {
+                key: member.node.to_string(),
+                identity: member.identity.to_string(),
+                alias: name_of(member),
+                role: if member.voter { "voter" } else { "guest" }.to_owned(),
+                me: member.node == me,
+                online: member.online,
+                lapsed: member.lapsed,
+                bypassed: member.bypassed,
+                connected: self.connected.contains_key(&member.identity),
+                invited_by: inviter.filter(|it| it.node != member.node).map(name_of),
+                promotion_votes: member.promotion_votes,
+                removal_votes: member.removal_votes,
+                capabilities: member.capabilities.map(names),
+                should_upgrade: should_upgrade(member),
+                newer: is_newer(member),
+            }
         };
         let counters = self.net.counters();
-        json!({
-            "state": if group.standing() == Standing::Joining { "joining" } else { "member" },
-            "name": debal_text::visible(&group.charter().name),
-            "id": group.group_id().to_string(),
-            "roster": group.roster_digest().to_string(),
-            "me": me.to_string(),
-            "epoch": group.epoch(),
-            "epoch_ms": group.charter().epoch_ms,
-            "epoch_remaining_ms": group.epoch_remaining_ms(now),
-            "leader": leader.map(|leader| leader.to_string()),
-            "leader_alias": members.iter().find(|it| Some(it.node) == leader).map(name_of),
-            "no_leader": no_leader(&members, self.alerts.leaderless).filter(|_| leader.is_none()),
-            "epochs_without_leader": self.alerts.leaderless,
-            "majority": group.majority(),
-            "start_epochs": start_epochs(group),
-            "open_invitations": group.invitations(now).0,
-            "clock_correction_ms": group.clock_correction_ms(),
-            "listening": self.net.addresses().iter().map(ToString::to_string).collect::<Vec<_>>(),
-            "connect_error": *self.dial_error.borrow(),
-            "bytes_sent": counters.bytes_out,
-            "bytes_received": counters.bytes_in,
-            "problems": self.problems(),
-            "members": members.iter().map(row).collect::<Vec<_>>(),
-        })
+        GroupStatus {
+            state: if group.standing() == Standing::Joining {
+                GroupState::Joining
+            } else {
+                GroupState::Member
+            },
+            name: debal_text::visible(&group.charter().name).into_owned(),
+            id: group.group_id().to_string(),
+            roster: group.roster_digest().to_string(),
+            me: me.to_string(),
+            epoch: group.epoch(),
+            epoch_ms: group.charter().epoch_ms,
+            epoch_remaining_ms: group.epoch_remaining_ms(now),
+            leader: leader.map(|leader| leader.to_string()),
+            leader_alias: members.iter().find(|it| Some(it.node) == leader).map(name_of),
+            no_leader: no_leader(&members, self.alerts.leaderless).filter(|_| leader.is_none()),
+            epochs_without_leader: self.alerts.leaderless,
+            majority: group.majority(),
+            start_epochs: start_epochs(group),
+            open_invitations: group.invitations(now).0,
+            clock_correction_ms: group.clock_correction_ms(),
+            listening: self.net.addresses().iter().map(ToString::to_string).collect(),
+            connect_error: self.dial_error.borrow().clone(),
+            bytes_sent: counters.bytes_out,
+            bytes_received: counters.bytes_in,
+            problems: self.problems(),
+            members: members.iter().map(row).collect(),
+            cycles: None,
+        }
     }
 }

@@ -1,6 +1,6 @@
 //! Why a channel is or is not being rebalanced.
 
-use super::{ChannelStatus, PaybackStatus, RequestStatus};
+use super::{BidSummary, ChannelStatus, PaybackStatus, RequestStatus};
 use crate::amount::scale;
 use crate::payback::Level;
 use crate::{Method, Reason, Remaining};
@@ -43,8 +43,8 @@ pub struct Explanation {
     pub ask_ppm: Option<u64>,
     /// Whether the node is in a group.
     pub in_group: bool,
-    /// The cycle service's report on the last bid; null without one.
-    pub bid: Value,
+    /// The result of its last bid.
+    pub bid: Option<BidSummary>,
     /// The peer's payback account.
     pub payback: PaybackStatus,
     /// Its demand, and the gain of a rebalance.

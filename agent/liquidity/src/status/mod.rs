@@ -4,18 +4,22 @@
 //! Missing fields are read as defaults, because a command may talk to an older agent.
 
 mod explanation;
+mod group;
 mod proposals;
 mod scid;
 pub mod todo;
 
 pub use explanation::{Explanation, FeeValue, Forecast, Obstacle, PolicyAdvice, PolicyRequest};
+pub use group::{
+    BidSummary, CycleStatus, CycleSummary, CycleTotals, EstimatorScores, GroupMember, GroupState,
+    GroupStatus,
+};
 pub use proposals::{Change, FeePolicy, FeeProposal, Proposals, Proposed, RebalanceProposal};
 pub use scid::Scid;
 pub use todo::TodoItem;
 
 use crate::Mode;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 /// The node as of the last pass, and the agent as of now.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -73,10 +77,10 @@ pub struct Status {
     pub observed: Vec<TodoItem>,
     /// The configured notification services.
     pub messages: Vec<String>,
-    /// The answer of `debal group status`; null outside a group.
-    pub group: Value,
-    /// The cycle service's report; null for an agent that was never a member.
-    pub cycles: Value,
+    /// `None` outside a group.
+    pub group: Option<GroupStatus>,
+    /// `None` for an agent that was never a member.
+    pub cycles: Option<CycleStatus>,
     /// The agent's process.
     pub pid: u32,
     /// Its resident memory.

@@ -6,59 +6,17 @@ use super::planning::Route;
 use crate::clock;
 use crate::group::link::GroupView;
 use debal_cycles::{Attempt, CycleId, Event, Member, NodeKey, Outcome, Plan};
+use debal_liquidity::status::CycleTotals;
 use debal_liquidity::thousands;
 use serde::Serialize;
 use std::collections::{BTreeMap, VecDeque};
 
 const ENTRIES: usize = 2_000;
 
-/// Our own cycles that have ended.
-#[derive(Clone, Copy, Debug, Default, Serialize)]
-pub(super) struct Totals {
-    pub(super) committed: u64,
-    pub(super) rolled_back: u64,
-    /// The cycles that named this node and failed without its consent, since the agent started.
-    pub(super) unconsented: u64,
-    pub(super) moved_msat: u64,
-    pub(super) cost_msat: i64,
-    /// The lone quotes less the costs, of the cycles that had a lone quote.
-    pub(super) saved_msat: i64,
-    /// The committed cycles that had none.
-    pub(super) without_quote: u64,
-    /// The time of the first committed cycle. A start of the agent drops those over 30 days old.
-    pub(super) since_unix_ms: Option<u64>,
-}
-
-impl Totals {
-    /// What the committed cycles saved, as far as there were quotes to compare them with.
-    pub(super) fn savings(&self) -> String {
-        let saved_sat = self.saved_msat / 1_000;
-        match self.without_quote {
-            0 => format!("Saved {saved_sat} sat against your own circular payments"),
-            count if count == self.committed => {
-                "Savings unknown: no quote of your own to compare with".to_owned()
-            }
-            count => format!("Saved {saved_sat} sat; {count} had no quote to compare with"),
-        }
-    }
-
-    fn add(&mut self, entry: &Entry) {
-        self.rolled_back += u64::from(entry.outcome == Stage::RolledBack);
-        let Some(cost_msat) = entry.cost_msat else { return };
-        self.committed += 1;
-        self.since_unix_ms.get_or_insert(entry.unix_ms);
-        self.moved_msat = self.moved_msat.saturating_add(entry.amount_msat);
-        self.cost_msat = self.cost_msat.saturating_add(cost_msat);
-        self.without_quote += u64::from(entry.lone_cost_msat.is_none());
-        let saved = |lone| (-cost_msat).saturating_add_unsigned(lone);
-        self.saved_msat = self.saved_msat.saturating_add(entry.lone_cost_msat.map_or(0, saved));
-    }
-}
-
 #[derive(Debug, Default)]
 pub(super) struct Log {
     pub(super) entries: VecDeque<Entry>,
-    pub(super) totals: Totals,
+    pub(super) totals: CycleTotals,
 }
 
 /// The history entry and notifications that result from an event.
@@ -68,12 +26,24 @@ pub(super) struct Noted {
     pub(super) news: Option<(&'static str, String)>,
 }
 
+fn add_to_totals(totals: &mut CycleTotals, entry: &Entry) {
+    totals.rolled_back += u64::from(entry.outcome == Stage::RolledBack);
+    let Some(cost_msat) = entry.cost_msat else { return };
+    totals.committed += 1;
+    totals.since_unix_ms.get_or_insert(entry.unix_ms);
+    totals.moved_msat = totals.moved_msat.saturating_add(entry.amount_msat);
+    totals.cost_msat = totals.cost_msat.saturating_add(cost_msat);
+    totals.without_quote += u64::from(entry.lone_cost_msat.is_none());
+    let saved = |lone| (-cost_msat).saturating_add_unsigned(lone);
+    totals.saved_msat = totals.saved_msat.saturating_add(entry.lone_cost_msat.map_or(0, saved));
+}
+
 impl Log {
     /// Takes an entry that had ended before the agent started.
     pub(super) fn restore(&mut self, entry: Entry) {
         // A stuck cycle is stored again when it ends.
         self.entries.retain(|it| it.outcome != Stage::Stuck || it.id != entry.id);
-        self.totals.add(&entry);
+        add_to_totals(&mut self.totals, &entry);
         self.push(entry);
     }
 
@@ -156,12 +126,12 @@ impl Log {
         }
         let take = |it: &mut Entry| std::mem::take(&mut it.awaits_report).then(|| it.clone());
         let unreported: Vec<Entry> = self.entries.iter_mut().filter_map(take).collect();
-        unreported.iter().for_each(|entry| self.totals.add(entry));
+        unreported.iter().for_each(|entry| add_to_totals(&mut self.totals, entry));
         unreported
     }
 
     fn ended(&mut self, entry: Option<Entry>) -> Option<Entry> {
-        entry.inspect(|entry| self.totals.add(entry))
+        entry.inspect(|entry| add_to_totals(&mut self.totals, entry))
     }
 
     /// A leader can name this node in any number of cycles, so only those that bound it are stored.

@@ -139,7 +139,7 @@ impl Handle {
         let handle = Arc::new(Self { state, desk, link, config, rebates, commands, stop, ended });
         handle.with_budget(|_| ());
         let status = Arc::downgrade(&handle);
-        handle.link.provide_cycles_status(move || status.upgrade().map(|it| it.status()).into());
+        handle.link.provide_cycles_status(move || status.upgrade()?.status());
         let debtor = Arc::downgrade(&handle);
         handle.link.provide_settlement(move || {
             let debtor = debtor.upgrade();

@@ -6,6 +6,7 @@ use super::news::member_name;
 use crate::error::ApiError;
 use crate::group::link::MemberView;
 use debal_cycles::{Summary, Tier};
+use debal_liquidity::status::BidSummary;
 use debal_types::ChannelId;
 use serde_json::{Value, json};
 use std::time::Instant;
@@ -53,9 +54,9 @@ impl Handle {
     }
 
     /// The result of the channel's bid in the last turn of the group; `null` if it had none.
-    pub(crate) fn bid_result(&self, channel: ChannelId) -> Value {
+    pub(crate) fn bid_result(&self, channel: ChannelId) -> Option<BidSummary> {
         let state = self.state();
         let result = state.bids.iter().find(|result| result.channels.contains(&channel));
-        result.map(BidResult::to_json).unwrap_or_default()
+        serde_json::from_value(result?.to_json()).ok()
     }
 }

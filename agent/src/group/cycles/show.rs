@@ -7,6 +7,7 @@ use crate::clock;
 use crate::group::link::GroupView;
 use debal_cycles::limits::BUCKETS;
 use debal_cycles::{Balance, ChannelSummary, Tiers};
+use debal_liquidity::status::{CycleStatus, EstimatorScores};
 use debal_liquidity::{Mode, thousands};
 use serde_json::{Value, json};
 
@@ -52,16 +53,27 @@ fn situation(state: &State, view: Option<&GroupView>, mode: Mode, paused: bool) 
     text.to_owned()
 }
 
+const fn scores(calibration: debal_joint::Calibration) -> EstimatorScores {
+    EstimatorScores {
+        results: calibration.results,
+        model_loss: Some(calibration.model_loss),
+        bounds_loss: Some(calibration.bounds_loss),
+        rule_loss: Some(calibration.rule_loss),
+        model_in_use: calibration.model_in_use,
+        rule_in_use: calibration.rule_in_use,
+    }
+}
+
 impl Handle {
-    /// `null` for an agent that has never had a cycle and is in no group.
-    pub(crate) fn status(&self) -> Value {
+    /// `None` for an agent that has never had a cycle and is in no group.
+    pub(crate) fn status(&self) -> Option<CycleStatus> {
         let (view, mode, paused) =
             (self.view(), self.desk.policy().group_mode, self.desk.is_paused());
         let awaits_approval = self.desk.book(|book| book.read().waiting().next().is_some());
         let state = self.state();
         let (balances, totals) = (state.member.balances(clock::unix_ms()), state.log.totals);
         if view.is_none() && balances.is_empty() && state.log.entries.is_empty() {
-            return Value::Null;
+            return None;
         }
         let to_us = sum(&balances, |it| it.net_msat.max(0).unsigned_abs());
         let by_us = sum(&balances, |it| it.net_msat.min(0).unsigned_abs());
@@ -95,25 +107,27 @@ impl Handle {
                 "until_epoch": suspension.until_epoch,
             }));
         }
-        let mut status = json!(totals);
-        status["suspended"] = json!(suspensions);
-        status["state"] = json!(situation);
-        // The dashboard has a place for everything that the advice names a command for.
-        let summary = situation.split("; see `debal ").next();
-        // This node bids only for what is approved, which would contradict a waiting proposal.
-        status["summary"] = json!(summary.filter(|text| !(awaits_approval && *text == NO_NEED)));
-        status["lines"] = json!(lines);
-        status["open"] = json!(state.member.in_flight().count());
-        status["open_cycles"] = state.log.open(&state.member).map(Entry::with_age).collect();
-        status["last_failure"] = json!(state.log.last_failure().map(Entry::with_age));
-        status["owed_to_us_msat"] = json!(to_us);
-        status["owed_by_us_msat"] = json!(by_us);
-        status["disputed_msat"] = json!(disputed);
+        // The dashboard has a place for everything that the advice names a command for. And this
+        // node bids only for what is approved, which would contradict a waiting proposal.
+        let summary = situation.split("; see `debal ").next().map(str::to_owned);
         let overdue = |it: &Balance| if it.overdue { it.net_msat.max(0).unsigned_abs() } else { 0 };
-        status["overdue_msat"] = json!(sum(&balances, overdue));
-        status["failure"] = json!(state.failure);
-        status["estimator"] = json!(state.calibration);
-        status
+        let summarize = |entry: &Entry| serde_json::from_value(entry.with_age()).ok();
+        Some(CycleStatus {
+            summary: summary.filter(|text| !(awaits_approval && text == NO_NEED)),
+            state: Some(situation),
+            lines,
+            totals,
+            open: state.member.in_flight().count(),
+            open_cycles: state.log.open(&state.member).filter_map(summarize).collect(),
+            last_failure: state.log.last_failure().and_then(summarize),
+            suspended: suspensions,
+            owed_to_us_msat: to_us,
+            owed_by_us_msat: by_us,
+            disputed_msat: disputed,
+            overdue_msat: sum(&balances, overdue),
+            failure: state.failure.clone(),
+            estimator: state.calibration.map(scores),
+        })
     }
 
     /// The newest cycles of the group, oldest first.

@@ -45,8 +45,8 @@ pub fn draw(frame: &mut Frame<'_>, model: &mut Model) {
     match model.view {
         View::Channels => channels(frame, body, model),
         View::Channel => pairs(frame, body, &model.channel()),
-        View::Members if model.status.group.is_object() => {
-            let lines = group_lines(&model.status.group, &model.status.cycles, true).into_iter();
+        View::Members if model.status.group.is_some() => {
+            let lines = group_lines(&model.status, true).into_iter();
             pairs(
                 frame,
                 body,
@@ -70,7 +70,7 @@ fn header(model: &Model) -> Vec<Line<'static>> {
     let node = plain(status.node_name().unwrap_or("-"));
     let mode = match status.mode {
         Some(mode) => format!("  {}", mode.name()),
-        None if status.group.is_object() => "  mode not set: cycles run".to_owned(),
+        None if status.group.is_some() => "  mode not set: cycles run".to_owned(),
         None => String::new(),
     };
     let moves = if status.is_paused() { "  rebalancing paused, fees still change" } else { "" };
@@ -91,8 +91,9 @@ fn header(model: &Model) -> Vec<Line<'static>> {
         ),
         _ => format!("spent {} in 24 h", sat(status.fees_day_msat)),
     });
-    let saved_msat = status.cycles["saved_msat"].as_u64().filter(|msat| *msat > 0);
-    third.extend(saved_msat.map(|msat| format!("group saved {}", sat(msat))));
+    let saved_msat =
+        status.cycles.as_ref().map(|cycles| cycles.totals.saved_msat).filter(|msat| *msat > 0);
+    third.extend(saved_msat.map(|msat| format!("group saved {}", sat(msat.unsigned_abs()))));
     vec![
         Line::from(vec![Span::styled("DEBAL ", NAME), Span::raw(format!("{node}{mode}{moves}"))]),
         second,
@@ -101,7 +102,7 @@ fn header(model: &Model) -> Vec<Line<'static>> {
 }
 
 fn group_line(status: &Status) -> Line<'static> {
-    let lines = group_lines(&status.group, &status.cycles, false).into_iter().take(2).rev();
+    let lines = group_lines(status, false).into_iter().take(2).rev();
     let text: String = lines.map(|(label, text)| format!("{label} {text}  ")).collect();
     Line::from(if text.is_empty() { "not in a group".to_owned() } else { text })
 }

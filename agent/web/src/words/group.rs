@@ -1,126 +1,133 @@
 //! A status's `group` and `cycles` in words, for `debal status` and `debal top`.
 
 use super::{counted, line, plain, sat, span};
+use debal_liquidity::status::{
+    CycleStatus, CycleSummary, CycleTotals, EstimatorScores, GroupState, GroupStatus, Status,
+};
+use serde::Deserialize;
 use serde_json::Value;
 
 const DAY_S: u64 = 86_400;
 const OPEN_CYCLES_SHOWN: usize = 5;
 const RESULTS_TO_JUDGE: u64 = 30;
 
-fn each(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
-}
-
-fn members(group: &Value) -> String {
-    let offline = each(&group["members"]).filter(|member| member["online"] != true);
-    let offline: Vec<String> =
-        offline.map(|it| plain(it["alias"].as_str().unwrap_or("-"))).collect();
-    let all = each(&group["members"]).count();
+fn members(group: &GroupStatus) -> String {
+    let offline = group.members.iter().filter(|member| !member.online);
+    let offline: Vec<String> = offline.map(|member| plain(&member.alias)).collect();
+    let all = group.members.len();
     let online = format!("{} of {all} online", all - offline.len());
     if offline.is_empty() { online } else { format!("{online}; offline: {}", offline.join(", ")) }
 }
 
-fn leader(group: &Value) -> String {
-    if let Some(alias) = group["leader_alias"].as_str() {
-        return format!("{} (epoch {})", plain(alias), group["epoch"]);
+fn leader(group: &GroupStatus) -> String {
+    match &group.leader_alias {
+        Some(alias) => format!("{} (epoch {})", plain(alias), group.epoch),
+        None => line(group.no_leader.as_deref().unwrap_or("being elected")),
     }
-    line(group["no_leader"].as_str().unwrap_or("being elected"))
 }
 
-fn savings(cycles: &Value) -> Option<String> {
-    let settled = counted(cycles["committed"].as_u64().filter(|count| *count > 0)?, "cycle");
-    let signed = |field: &str| {
-        let msat = cycles[field].as_i64().unwrap_or(0);
-        format!("{}{}", if msat < 0 { "-" } else { "" }, sat(msat.unsigned_abs()))
+fn savings(totals: &CycleTotals) -> Option<String> {
+    if totals.committed == 0 {
+        return None;
+    }
+    let signed =
+        |msat: i64| format!("{}{}", if msat < 0 { "-" } else { "" }, sat(msat.unsigned_abs()));
+    let saved = signed(totals.saved_msat);
+    let saved = match totals.without_quote {
+        0 => saved,
+        all if all == totals.committed => "no quote to compare with".to_owned(),
+        count => format!("{saved}, with no quote for {}", counted(count, "cycle")),
     };
-    let [saved, moved, cost] = ["saved_msat", "moved_msat", "cost_msat"].map(signed);
-    let saved = match cycles["without_quote"].as_u64() {
-        None | Some(0) => saved,
-        all if all == cycles["committed"].as_u64() => "no quote to compare with".to_owned(),
-        Some(count) => format!("{saved}, with no quote for {}", counted(count, "cycle")),
-    };
-    let since = cycles["since_unix_ms"].as_u64().map(|unix_ms| {
+    let since = totals.since_unix_ms.map(|unix_ms| {
         let (year, month, day) = crate::date(unix_ms / 86_400_000);
         format!(" since {year:04}-{month:02}-{day:02}")
     });
-    Some(format!("{saved}; {settled}{} moved {moved} for {cost}", since.unwrap_or_default()))
+    Some(format!(
+        "{saved}; {}{} moved {} for {}",
+        counted(totals.committed, "cycle"),
+        since.unwrap_or_default(),
+        sat(totals.moved_msat),
+        signed(totals.cost_msat)
+    ))
 }
 
-fn rebates(cycles: &Value) -> Option<String> {
+fn rebates(cycles: &CycleStatus) -> Option<String> {
     let sums = [
-        ("owed_to_us_msat", "due to you"),
-        ("owed_by_us_msat", "to pay"),
-        ("disputed_msat", "disputed"),
+        (cycles.owed_to_us_msat, "due to you"),
+        (cycles.owed_by_us_msat, "to pay"),
+        (cycles.disputed_msat, "disputed"),
     ];
-    let open = sums.into_iter().filter_map(|(field, what)| {
-        cycles[field].as_u64().filter(|msat| *msat > 0).map(|msat| format!("{} {what}", sat(msat)))
-    });
-    Some(open.collect::<Vec<_>>().join(", ")).filter(|text| !text.is_empty())
+    let open = sums.into_iter().filter(|(msat, _)| *msat > 0);
+    let open: Vec<String> = open.map(|(msat, what)| format!("{} {what}", sat(msat))).collect();
+    (!open.is_empty()).then(|| open.join(", "))
 }
 
 /// The essentials of the node's group, each with a label; nothing for a node that was never in one.
 #[must_use]
 pub fn group_summary(status: &Value) -> Vec<(&'static str, String)> {
-    group_lines(&status["group"], &status["cycles"], true)
+    group_lines(&Status::deserialize(status).unwrap_or_default(), true)
 }
 
 /// The same. Only `verbose` adds the estimator's record, and the problems of the to-do list.
 #[must_use]
-pub fn group_lines(group: &Value, cycles: &Value, verbose: bool) -> Vec<(&'static str, String)> {
-    let name = plain(group["name"].as_str().unwrap_or("-"));
-    let mut lines = match group["state"].as_str() {
-        Some("member") => {
-            let lines =
-                [("group", format!("{name}, {}", members(group))), ("leader", leader(group))];
-            lines
-                .into_iter()
-                .chain(cycles["state"].as_str().map(|it| ("cycles", line(it))))
-                .collect()
+pub fn group_lines(status: &Status, verbose: bool) -> Vec<(&'static str, String)> {
+    let mut lines = Vec::new();
+    if let Some(group) = &status.group {
+        let name = plain(&group.name);
+        if group.state == GroupState::Member {
+            lines.push(("group", format!("{name}, {}", members(group))));
+            lines.push(("leader", leader(group)));
+            if let Some(state) = status.cycles.as_ref().and_then(|cycles| cycles.state.as_ref()) {
+                lines.push(("cycles", line(state)));
+            }
+        } else if group.state == GroupState::Joining {
+            lines.push(("group", format!("{name}, waiting for the inviter")));
         }
-        Some("joining") => vec![("group", format!("{name}, waiting for the inviter"))],
-        _ => Vec::new(),
-    };
-    lines
-        .extend(each(&group["problems"]).filter_map(Value::as_str).map(|it| ("problem", line(it))));
-    let open = each(&cycles["open_cycles"]).take(OPEN_CYCLES_SHOWN);
+        if verbose {
+            lines.extend(group.problems.iter().map(|problem| ("problem", line(problem))));
+        }
+    }
+    let Some(cycles) = &status.cycles else { return lines };
+    let open = cycles.open_cycles.iter().take(OPEN_CYCLES_SHOWN);
     lines.extend(open.map(|open| ("open cycle", open_cycle(open))));
-    lines.extend(last_failure(&cycles["last_failure"]).map(|text| ("last failed", text)));
-    lines.extend(estimator(&cycles["estimator"]).map(|text| ("estimator", text)));
-    lines.extend(savings(cycles).map(|text| ("saved", text)));
-    lines.extend(rebates(cycles).map(|text| ("rebates", text)));
-    lines.retain(|(label, _)| verbose || !["problem", "estimator"].contains(label));
+    let optional = [
+        ("last failed", cycles.last_failure.as_ref().and_then(last_failure)),
+        ("estimator", cycles.estimator.as_ref().filter(|_| verbose).and_then(estimator)),
+        ("saved", savings(&cycles.totals)),
+        ("rebates", rebates(cycles)),
+    ];
+    lines.extend(optional.into_iter().filter_map(|(label, text)| Some((label, text?))));
     lines
 }
 
 /// A cycle's id and amount.
-fn cycle(cycle: &Value) -> String {
-    let id: String = cycle["id"].as_str().unwrap_or_default().chars().take(8).collect();
-    format!("{} of {}", plain(&id), sat(cycle["amount_msat"].as_u64().unwrap_or(0)))
+fn cycle(cycle: &CycleSummary) -> String {
+    let id: String = cycle.id.chars().take(8).collect();
+    format!("{} of {}", plain(&id), sat(cycle.amount_msat))
 }
 
-fn open_cycle(open: &Value) -> String {
-    let age = span(open["age_s"].as_u64().unwrap_or(0));
-    let expiry = open["expiry_height"].as_u64();
-    let expiry = expiry.map(|height| format!(", expires at about block {height}"));
-    format!("{}, for {age}{}", cycle(open), expiry.unwrap_or_default())
+fn open_cycle(open: &CycleSummary) -> String {
+    let expiry = open.expiry_height.map(|height| format!(", expires at about block {height}"));
+    format!("{}, for {}{}", cycle(open), span(open.age_s), expiry.unwrap_or_default())
 }
 
-fn last_failure(failed: &Value) -> Option<String> {
-    let age = span(failed["age_s"].as_u64().filter(|age_s| *age_s < DAY_S)?);
-    Some(format!("{}, {age} ago: {}", cycle(failed), line(failed["reason"].as_str()?)))
+fn last_failure(failed: &CycleSummary) -> Option<String> {
+    let reason = failed.reason.as_ref().filter(|_| failed.age_s < DAY_S)?;
+    Some(format!("{}, {} ago: {}", cycle(failed), span(failed.age_s), line(reason)))
 }
 
 /// How well the GNN has predicted this node's own attempts. A log loss is the logarithm of the
 /// probability that was typically given to the actual result.
-fn estimator(scores: &Value) -> Option<String> {
+fn estimator(scores: &EstimatorScores) -> Option<String> {
     const RULE: &str = "the rule that the dearer side is empty";
-    let fallback = if scores["rule_in_use"] == true { RULE } else { "a fixed prior" };
-    let in_use = if scores["model_in_use"].as_bool()? { "GNN" } else { fallback };
-    let percent = |field: &str| Some((100.0 * (-scores[field].as_f64()?).exp()).round());
-    let model = percent("model_loss")?;
-    let fixed = percent("bounds_loss")?;
-    let rule = percent("rule_loss").map(|rule| format!(", {RULE} {rule} %")).unwrap_or_default();
-    Some(match scores["results"].as_u64()? {
+    let fallback = if scores.rule_in_use { RULE } else { "a fixed prior" };
+    let in_use = if scores.model_in_use { "GNN" } else { fallback };
+    let percent = |loss: Option<f64>| Some((100.0 * (-loss?).exp()).round());
+    let model = percent(scores.model_loss)?;
+    let fixed = percent(scores.bounds_loss)?;
+    let rule =
+        percent(scores.rule_loss).map(|rule| format!(", {RULE} {rule} %")).unwrap_or_default();
+    Some(match scores.results {
         0 => format!("{in_use}; this node has not yet tried a hop with an uncertain result"),
         count => format!(
             "{in_use}; over {} the GNN typically gave the actual result {model} %{rule}, and a \
@@ -174,7 +181,7 @@ mod tests {
     #[test]
     fn savings_say_when_there_was_no_quote() {
         let text = |without_quote: u64| {
-            let cycles = json!({ "committed": 11, "without_quote": without_quote });
+            let cycles = CycleTotals { committed: 11, without_quote, ..CycleTotals::default() };
             savings(&cycles).unwrap().split(';').next().unwrap().to_owned()
         };
         assert_eq!(text(11), "no quote to compare with");

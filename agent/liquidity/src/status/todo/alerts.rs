@@ -3,25 +3,7 @@
 use super::{MODE_KEY, Priority, Remedy, Rules, TodoItem, TodoKind, counted, sat};
 use crate::fee_text;
 use crate::status::{Htlc, Scid};
-use serde::Deserialize;
 use std::collections::BTreeMap;
-
-/// The problems in [`crate::status::Status::group`].
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct GroupHealth {
-    problems: Vec<String>,
-    no_leader: Option<String>,
-}
-
-/// The problems in [`crate::status::Status::cycles`].
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct CycleHealth {
-    failure: Option<String>,
-    disputed_msat: u64,
-    overdue_msat: u64,
-}
 
 fn alert(kind: TodoKind, id: &str, title: &str, detail: String) -> TodoItem {
     TodoItem { priority: Priority::Alert, detail, ..TodoItem::new(kind, id, title) }
@@ -54,23 +36,28 @@ impl Rules<'_> {
             alerts.push(alert(TodoKind::Warning, &id, "Check the setup", warning.clone()));
         }
         alerts.extend(self.stuck_htlcs());
-        if let disputed_msat @ 1.. = self.cycle_health().disputed_msat {
+        if let Some(disputed_msat @ 1..) = status.cycles.as_ref().map(|cycles| cycles.disputed_msat)
+        {
             let title = format!("Rebates of {} are disputed", fee_text(disputed_msat));
             alerts.push(alert(TodoKind::GroupProblem, "disputed", &title, String::new()));
         }
         alerts
     }
 
-    fn cycle_health(&self) -> CycleHealth {
-        CycleHealth::deserialize(&self.status.cycles).unwrap_or_default()
-    }
-
     fn group_problem(&self) -> Option<TodoItem> {
-        let group = GroupHealth::deserialize(&self.status.group).unwrap_or_default();
-        let mut problems = group.problems;
-        problems.extend(self.cycle_health().failure);
+        let group = self.status.group.as_ref();
+        let mut problems = group.map(|group| group.problems.clone()).unwrap_or_default();
+        if let Some(failure) = self.status.cycles.as_ref().and_then(|cycles| cycles.failure.clone())
+        {
+            problems.push(failure);
+        }
         Some(if problems.is_empty() {
-            alert(TodoKind::GroupProblem, "group", "The group has no leader", group.no_leader?)
+            alert(
+                TodoKind::GroupProblem,
+                "group",
+                "The group has no leader",
+                group?.no_leader.clone()?,
+            )
         } else {
             alert(TodoKind::GroupProblem, "group", "The group needs attention", problems.join(". "))
         })
@@ -128,7 +115,7 @@ impl Rules<'_> {
     }
 
     pub(super) fn overdue_rebates(&self) -> Option<TodoItem> {
-        let stake_msat = self.cycle_health().overdue_msat;
+        let stake_msat = self.status.cycles.as_ref()?.overdue_msat;
         (stake_msat > 0).then(|| TodoItem {
             stake_msat,
             remedy: Remedy::SettleRebates,

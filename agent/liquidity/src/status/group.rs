@@ -1,0 +1,228 @@
+//! The group's part of the status: the membership, and the node's cycles.
+
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use std::collections::BTreeMap;
+
+/// The stage of a membership.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum GroupState {
+    /// The node is in no group.
+    #[default]
+    None,
+    /// A member cannot take part; only [`GroupStatus::problems`] is known.
+    Waiting,
+    /// The inviter has not responded yet.
+    Joining,
+    /// The node is on the roster.
+    Member,
+}
+
+/// The answer of `debal group status`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct GroupStatus {
+    /// The stage of the membership.
+    pub state: GroupState,
+    /// The group's name.
+    pub name: String,
+    /// Its id.
+    pub id: String,
+    /// The digest of its roster.
+    pub roster: String,
+    /// This node's key.
+    pub me: String,
+    /// The current epoch.
+    pub epoch: u64,
+    /// The length of an epoch.
+    pub epoch_ms: u64,
+    /// The time until the next one.
+    pub epoch_remaining_ms: u64,
+    /// The key of this epoch's leader.
+    pub leader: Option<String>,
+    /// Its alias.
+    pub leader_alias: Option<String>,
+    /// Why there is none, once a whole epoch has had none.
+    pub no_leader: Option<String>,
+    /// The number of such epochs in a row.
+    pub epochs_without_leader: u32,
+    /// The votes that a promotion or removal needs.
+    pub majority: usize,
+    /// The agreed first epoch of each capability's rules.
+    pub start_epochs: BTreeMap<String, Option<u64>>,
+    /// This node's unused invitations.
+    pub open_invitations: usize,
+    /// The group's time less this machine's.
+    pub clock_correction_ms: i64,
+    /// The agent's own addresses.
+    pub listening: Vec<String>,
+    /// The last failure to connect to a member.
+    pub connect_error: Option<String>,
+    /// The traffic to members.
+    pub bytes_sent: u64,
+    /// The traffic from members.
+    pub bytes_received: u64,
+    /// The conditions that keep the node from taking part.
+    pub problems: Vec<String>,
+    /// All members, including this node.
+    pub members: Vec<GroupMember>,
+    /// The node's cycles.
+    pub cycles: Option<CycleStatus>,
+}
+
+/// A member on the roster.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct GroupMember {
+    /// Its node's key.
+    pub key: String,
+    /// Its agent's key.
+    pub identity: String,
+    /// Its alias, or else the beginning of its key.
+    pub alias: String,
+    /// `voter` or `guest`.
+    pub role: String,
+    /// Whether it is this node.
+    pub me: bool,
+    /// Whether its agent was heard from recently.
+    pub online: bool,
+    /// Whether elections continue without it, because it is absent.
+    pub lapsed: bool,
+    /// The same, because it withholds its vote.
+    pub bypassed: bool,
+    /// Whether this agent has a connection to it.
+    pub connected: bool,
+    /// Its inviter's alias.
+    pub invited_by: Option<String>,
+    /// The votes for its promotion.
+    pub promotion_votes: usize,
+    /// The votes for its removal.
+    pub removal_votes: usize,
+    /// `None` until it has announced them.
+    pub capabilities: Option<Vec<String>>,
+    /// Whether it lacks one of this agent's capabilities.
+    pub should_upgrade: bool,
+    /// Whether it has one that this agent lacks.
+    pub newer: bool,
+}
+
+/// The node's cycles and rebates.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct CycleStatus {
+    /// The state of cycles, or the reason why there are none.
+    pub state: Option<String>,
+    /// The same for the dashboard, without a command.
+    pub summary: Option<String>,
+    /// The whole status, for people.
+    pub lines: Vec<String>,
+    /// The sums of the cycles that have ended.
+    #[serde(flatten)]
+    pub totals: CycleTotals,
+    /// The number of cycles in flight.
+    pub open: usize,
+    /// Those cycles.
+    pub open_cycles: Vec<CycleSummary>,
+    /// The last cycle that failed.
+    pub last_failure: Option<CycleSummary>,
+    /// The members with which this node makes no cycles now.
+    pub suspended: Vec<Value>,
+    /// The rebates that members owe.
+    pub owed_to_us_msat: u64,
+    /// The rebates that this node owes.
+    pub owed_by_us_msat: u64,
+    /// The rebates on which two members disagree.
+    pub disputed_msat: u64,
+    /// The part of `owed_to_us_msat` that is late.
+    pub overdue_msat: u64,
+    /// Why cycles have stopped.
+    pub failure: Option<String>,
+    /// The record of the route estimators.
+    pub estimator: Option<EstimatorScores>,
+}
+
+/// The node's cycles that have ended.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct CycleTotals {
+    /// The cycles that have settled.
+    pub committed: u64,
+    /// The cycles that have failed.
+    pub rolled_back: u64,
+    /// The cycles that named this node and failed without its consent, since the agent started.
+    pub unconsented: u64,
+    /// The amount of the settled ones.
+    pub moved_msat: u64,
+    /// Their cost after rebates.
+    pub cost_msat: i64,
+    /// The lone quotes less the costs, of the cycles that had a lone quote.
+    pub saved_msat: i64,
+    /// The committed cycles that had none.
+    pub without_quote: u64,
+    /// The time of the first committed cycle. A start of the agent drops those over 30 days old.
+    pub since_unix_ms: Option<u64>,
+}
+
+impl CycleTotals {
+    /// What the committed cycles saved, as far as there were quotes to compare them with.
+    #[must_use]
+    pub fn savings(&self) -> String {
+        let saved_sat = self.saved_msat / 1_000;
+        match self.without_quote {
+            0 => format!("Saved {saved_sat} sat against your own circular payments"),
+            count if count == self.committed => {
+                "Savings unknown: no quote of your own to compare with".to_owned()
+            }
+            count => format!("Saved {saved_sat} sat; {count} had no quote to compare with"),
+        }
+    }
+}
+
+/// A cycle in the status.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct CycleSummary {
+    /// Its id.
+    pub id: String,
+    /// Its amount.
+    pub amount_msat: u64,
+    /// The time since it was planned.
+    pub age_s: u64,
+    /// The block at which its HTLC expires.
+    pub expiry_height: Option<u32>,
+    /// Why it has failed.
+    pub reason: Option<String>,
+    /// The other fields of its row in `debal cycles`.
+    #[serde(flatten)]
+    pub details: Map<String, Value>,
+}
+
+/// The mean log losses of the route estimators on this node's own attempts; lower is better.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct EstimatorScores {
+    /// The number of hops whose result was uncertain.
+    pub results: u64,
+    /// The GNN's loss.
+    pub model_loss: Option<f64>,
+    /// The fixed prior's loss.
+    pub bounds_loss: Option<f64>,
+    /// The loss of the rule that the dearer side is empty.
+    pub rule_loss: Option<f64>,
+    /// Whether the GNN scores routes.
+    pub model_in_use: bool,
+    /// Whether the rule does.
+    pub rule_in_use: bool,
+}
+
+/// The result of a channel's last bid.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct BidSummary {
+    /// The result in one sentence.
+    pub text: String,
+    /// The other fields of its row in `debal group plan`.
+    #[serde(flatten)]
+    pub details: Map<String, Value>,
+}

@@ -5,6 +5,7 @@ use super::{Extensions, channel_id};
 use crate::clock;
 use crate::config::{Changes, EditError};
 use crate::error::{ApiError, no_node};
+use crate::liquidity::LiquidityManager;
 use crate::liquidity::manual::{Manual, Order};
 use crate::store::DataDir;
 use crate::store::reader::{ON_CHAIN, ReadError, Selection, net_msat};
@@ -31,6 +32,7 @@ pub(super) enum DashboardRequest {
     RunRebalance(Order),
     Returns { days: u32 },
     ChannelTimeline { channel: String, days: u32 },
+    HeldBack {},
     Settings {},
     Administer { action: AdminAction, has_password: bool },
 }
@@ -70,10 +72,24 @@ impl DashboardRequest {
                     admin?.manager.explain(id).ok_or_else(|| ApiError::unknown_channel(id))?;
                 history::timeline(directory, id, why.channel.local_msat, days).await
             }
+            Self::HeldBack {} => Ok(held_back(&admin?.manager)),
             Self::Settings {} => history::blocking(move || admin?.settings()).await,
             Self::Administer { action, has_password } => admin?.answer(action, has_password).await,
         }
     }
+}
+
+/// The `why` of each channel that the last pass wanted to rebalance, and could not.
+fn held_back(manager: &LiquidityManager) -> Value {
+    let ids: Option<Vec<u64>> = manager.approvals().picture(|picture| {
+        let wanted = picture.channels.iter().filter(|(_, verdict)| {
+            verdict.wish.is_some()
+                || ["payback", "budget"].iter().any(|limit| verdict.code.starts_with(limit))
+        });
+        wanted.map(|(channel, _)| channel.id).take(ROWS_MAX).collect()
+    });
+    let whys = ids.unwrap_or_default().into_iter().filter_map(|id| manager.explain(ChannelId(id)));
+    json!({ "channels": whys.filter(|why| why.blocked_by != "none").collect::<Vec<_>>() })
 }
 
 fn activity_of(row: &MoveRow) -> Activity {

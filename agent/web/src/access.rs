@@ -29,6 +29,7 @@ const TABLE: &[(&str, Access)] = &[
     ("fee_sources", Access::Session),
     ("group_cycles", Access::Session),
     ("group_plan", Access::Session),
+    ("held_back", Access::Session),
     ("money", Access::Session),
     ("network", Access::Session),
     ("preview_fees", Access::Session),

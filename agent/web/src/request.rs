@@ -95,6 +95,9 @@ pub enum Request {
         /// Over so many days up to now.
         days: u32,
     },
+    /// The channels whose rebalance is held back, each like [`crate::Ask::Why`]: `{"channels"}`.
+    #[doc(hidden)]
+    HeldBack {},
     /// The node-wide settings, without secrets, and the channels with a fee set by hand.
     #[doc(hidden)]
     Settings {},

@@ -8,7 +8,6 @@ use crate::group::link::GroupView;
 use debal_cycles::{Attempt, CycleId, Event, Member, NodeKey, Outcome, Plan};
 use debal_liquidity::status::CycleTotals;
 use debal_liquidity::thousands;
-use serde::Serialize;
 use std::collections::{BTreeMap, VecDeque};
 
 const ENTRIES: usize = 2_000;

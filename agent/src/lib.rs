@@ -55,6 +55,7 @@ pub mod metrics;
 mod node;
 mod shutdown;
 mod store;
+mod supervisor;
 mod task;
 mod v1;
 pub mod web;

@@ -3,6 +3,7 @@
 use crate::config::{AgentConfig, ConfigError, Sources, telling};
 use crate::error::StartError;
 use crate::store::DataDir;
+use crate::supervisor::{Supervisor, Task};
 use crate::task;
 use debal_crypto::{Digest, Domain, Identity};
 use debal_fees_history::FeeHistory;
@@ -42,7 +43,11 @@ pub async fn start(
     key: [u8; 32],
     socket: &Path,
 ) -> Result<Shown, StartError> {
-    let mut shown = start_dashboard(config, key, socket, false).await?;
+    let mut shown = Shown::default();
+    if let Some(web) = open_dashboard(config, key, socket, Options::default()).await? {
+        shown.door = Some(web.door());
+        shown.tasks.push(task::spawn(web.run()));
+    }
     shown.teller = teller(config.tell.as_deref(), &DataDir::new(&config.data_dir))?;
     if let Some(teller) = shown.teller.clone() {
         shown.tasks.push(task::spawn(teller.run(Arc::new(Socket::new(socket)))));
@@ -50,23 +55,21 @@ pub async fn start(
     Ok(shown)
 }
 
-pub(crate) async fn start_dashboard(
+pub(crate) async fn open_dashboard(
     config: &AgentConfig,
     key: [u8; 32],
     socket: &Path,
-    admin: bool,
-) -> Result<Shown, StartError> {
-    let Some(page) = &config.web else { return Ok(Shown::default()) };
+    mut options: Options,
+) -> Result<Option<Web>, StartError> {
+    let Some(page) = &config.web else { return Ok(None) };
     let (hosts, password) = (page.hosts.clone(), page.password.clone());
     let setup = Setup { listen: page.listen, hosts, password, key: Some(key) };
-    let mut options = Options::default();
     options.logins_file = Some(DataDir::new(&config.data_dir).dashboard_logins());
-    options.admin = admin;
     let web = Web::open_with(setup, Arc::new(Socket::new(socket)), options).await;
     let web = web.map_err(|error| ConfigError::Invalid(format!("web.listen: {error}")))?;
     let door = web.door();
     tracing::info!(address = %door.address(), "dashboard listening; `debal web-link` prints a login link");
-    Ok(Shown { door: Some(door), teller: None, tasks: vec![task::spawn(web.run())] })
+    Ok(Some(web))
 }
 
 fn teller(file: Option<&Path>, directory: &DataDir) -> Result<Option<Teller>, ConfigError> {
@@ -87,11 +90,12 @@ pub(crate) fn start_notifications(
     sources: Sources,
     directory: DataDir,
     socket: &Path,
+    supervisor: &Supervisor,
 ) -> Result<(watch::Receiver<Option<Teller>>, JoinHandle<()>), ConfigError> {
     let source: Arc<dyn Source> = Arc::new(Socket::new(socket));
     let mut digest = sources.file.as_deref().and_then(telling::digest);
     let (current, receiver) = watch::channel(teller(sources.file.as_deref(), &directory)?);
-    let task = task::spawn(async move {
+    let task = supervisor.spawn(Task::Notifications, async move {
         loop {
             let running = current.borrow().clone();
             let run = async {

@@ -190,6 +190,12 @@ impl Answers for DaemonApi {
                 let paying = self.manager.has_open_payments();
                 let open = [paying.then_some("refill"), cycle.then_some("cycle")];
                 let open: Vec<&str> = open.into_iter().flatten().collect();
+                if let Some(late) = self.manager.overdue().filter(|_| paying) {
+                    return Err(ApiError::new(
+                        "unavailable",
+                        crate::liquidity::overdue_message(late),
+                    ));
+                }
                 Ok(json!({ "open_transfers": open }))
             }
             (Op::Privacy, _) => {

@@ -6,11 +6,15 @@
 use super::dashboard::DashboardRequest;
 use super::extension::{Extension, Extensions};
 use super::{ApiError, Op, SOCKET_NAME, op};
+use crate::liquidity::wait_for_queue;
+use crate::supervisor::panic_message;
 use crate::task;
 use async_trait::async_trait;
+use futures::FutureExt as _;
 use serde_json::Value;
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
+use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncWriteExt, BufReader};
@@ -121,16 +125,15 @@ async fn connection(
         }
         let (service, more, answers) = (Arc::clone(&service), more.clone(), answers.clone());
         task::spawn(async move {
-            let (id, answer) = match op::parse(&line) {
-                Ok(request) => (request.id, service.answer(request.op).await),
-                Err((id, error)) => match Extension::parse(&line) {
-                    Some((id, request)) => (id, more.answer(request).await),
-                    None => match DashboardRequest::parse(&line).zip(service.directory()) {
-                        Some((request, at)) => (id, request.answer(at, &more).await),
-                        None => (id, Err(error)),
-                    },
-                },
+            let (id, op) = match op::parse(&line) {
+                Ok(request) => (request.id, Ok(request.op)),
+                Err((id, error)) => (id, Err(error)),
             };
+            // Without a response the client would go on waiting.
+            let answer =
+                AssertUnwindSafe(dispatch(op, &line, &*service, &more)).catch_unwind().await;
+            let answer =
+                answer.unwrap_or_else(|panic| Err(ApiError::failed(panic_message(&*panic))));
             // A client that went away does not want the answer.
             let _ = answers.send(op::answer_line(id, answer)).await;
             drop(slot);
@@ -140,6 +143,30 @@ async fn connection(
     // Requests that are under way still get their answers written.
     let _ = writer.await;
     Ok(())
+}
+
+/// `op` is an error for the requests that are no [`Op`].
+async fn dispatch(
+    op: Result<Op, ApiError>,
+    line: &[u8],
+    service: &dyn Answers,
+    more: &Extensions,
+) -> Result<Value, ApiError> {
+    let needs_manager = !matches!(op, Ok(Op::Events { .. } | Op::SetRebalancing { .. } | Op::Stop));
+    if let Some(manual) = more.manual.as_ref().filter(|_| needs_manager) {
+        wait_for_queue(manual.approvals()).await?;
+    }
+    let error = match op {
+        Ok(op) => return service.answer(op).await,
+        Err(error) => error,
+    };
+    if let Some((_, request)) = Extension::parse(line) {
+        return more.answer(request).await;
+    }
+    match DashboardRequest::parse(line).zip(service.directory()) {
+        Some((request, directory)) => request.answer(directory, more).await,
+        None => Err(error),
+    }
 }
 
 /// One read.

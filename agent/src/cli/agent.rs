@@ -2,6 +2,7 @@
 //!
 //! The log goes to standard error and never holds a secret.
 
+use super::log::Log;
 use super::{DATA_DIR, Failure, SYSTEM_DIR, Shown};
 use crate::api::PAUSED;
 use crate::config::{AgentConfig, ConfigError, LiquidityConfig, NodeAccess, Sources};
@@ -10,11 +11,9 @@ use crate::error::StartError;
 use crate::fees::keys_not_in_force;
 use crate::store::{CONFIG_NAME, DataDir};
 use serde_json::json;
-use std::io::IsTerminal;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use tracing_subscriber::filter::{EnvFilter, LevelFilter};
 
 /// Threads of the agent's runtime beside the driver's: the network and the control socket.
 const WORKERS: usize = 2;
@@ -161,7 +160,7 @@ impl Launch {
         &self,
         agent: impl AsyncFnOnce() -> Result<(), Failure>,
     ) -> Result<Shown, Failure> {
-        start_log(&self.config.log)?;
+        let log = Log::start(&self.config.log)?;
         tracing::debug!(config = ?self.config, "configuration");
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(WORKERS)
@@ -174,6 +173,12 @@ impl Launch {
         let outcome = runtime.block_on(agent());
         // Whatever still hangs must not keep a stopped agent alive.
         runtime.shutdown_timeout(Duration::from_secs(1));
+        if !log.drain()
+            && let Err(failure) = &outcome
+        {
+            // Printing the error would block too, and the service manager must see the exit.
+            std::process::exit(failure.code.into());
+        }
         outcome?;
         Ok(Shown::new(json!({ "stopped": true }), String::new()))
     }
@@ -203,42 +208,4 @@ fn page_address(file: Option<&Path>) -> String {
     let sources = Sources { file: file.map(Path::to_owned), environment, flags: Vec::new() };
     let named = AgentConfig::load(sources).ok().and_then(|config| config.web);
     named.map_or_else(|| "127.0.0.1:8088".to_owned(), |web| web.listen.to_string())
-}
-
-pub(super) fn log_filter(filter: &str) -> Result<EnvFilter, Failure> {
-    // A bare word that is no level would be taken for a module's name, and silence everything else.
-    let mut bare = filter.split(',').map(str::trim).filter(|word| !word.contains(['=', '[']));
-    let is_module = |word: &str| word.starts_with("debal") || word.starts_with("libp2p");
-    if let Some(word) = bare.find(|word| word.parse::<LevelFilter>().is_err() && !is_module(word)) {
-        let text = format!("log: {word:?} is not a level; use error, warn, info, debug or trace");
-        return Err(Failure::invalid(text));
-    }
-    // What the network library says of itself is no news to an operator.
-    let plain = !filter.contains([',', '=']);
-    let quiet =
-        if plain { ",libp2p_swarm=warn,libp2p_kad=error,libp2p_gossipsub=error" } else { "" };
-    EnvFilter::try_new(format!("{filter}{quiet}")).map_err(|error| {
-        Failure::invalid(format!("log: {filter:?} is not a valid filter: {error}"))
-    })
-}
-
-fn start_log(filter: &str) -> Result<(), Failure> {
-    let filter = log_filter(filter)?;
-    let colour = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
-    let log = tracing_subscriber::fmt().with_env_filter(filter).with_ansi(colour);
-    // In tests of several commands in one process the first log stays.
-    let _ = log.with_writer(std::io::stderr).try_init();
-    Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_misspelt_log_level_is_refused() {
-        for word in ["verbose", "warning"] {
-            assert!(start_log(word).unwrap_err().message.contains("warn, info"), "{word}");
-        }
-    }
 }

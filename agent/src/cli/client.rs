@@ -17,6 +17,18 @@ use std::time::Duration;
 const ANSWER_MAX_BYTES: usize = 64 << 20;
 /// After this long without an answer, a person is told that the agent is still at it.
 const PATIENCE: Duration = Duration::from_secs(2);
+/// The kind of the failure after which the agent may still carry the request out.
+pub(super) const TIMED_OUT: &str = "timeout";
+
+/// The longest wait for a response. Each exceeds the agent's own limits for that request.
+fn timeout(op: &str) -> Duration {
+    Duration::from_secs(match op {
+        "status" | "why" | "approvals" | "audit" | "set_rebalancing" | "drain" | "stop" => 20,
+        "pay" | "rebalance" | "open_channel" | "close_channel" => 3_600,
+        "group_create" | "group_join" | "group_leave" | "rebates" | "test_message" => 300,
+        _ => 60,
+    })
+}
 
 /// Sends `op` to the agent that `target` names and returns its answer.
 ///
@@ -27,13 +39,23 @@ pub fn ask(target: &Target, op: &impl Serialize) -> Result<Value, Failure> {
     let mut stream = UnixStream::connect(&path).map_err(|error| no_agent(&path, &error))?;
     let mut request = serde_json::to_value(op).map_err(|e| Failure::failed(e.to_string()))?;
     request["id"] = json!(1);
+    let timeout = timeout(request["op"].as_str().unwrap_or_default());
     let lost = |error: std::io::Error| {
+        if matches!(error.kind(), ErrorKind::TimedOut | ErrorKind::WouldBlock) {
+            let text = format!(
+                "the agent did not respond within {} s, but may still carry out the request; \
+                 check its log, and restart it",
+                timeout.as_secs()
+            );
+            return Failure::of_kind(TIMED_OUT, text);
+        }
         Failure::failed(format!(
             "lost the connection to the agent: {error}; check its log and `debal status`"
         ))
     };
+    stream.set_write_timeout(Some(timeout)).map_err(lost)?;
     stream.write_all(format!("{request}\n").as_bytes()).map_err(lost)?;
-    let line = read_line(&mut stream).map_err(lost)?;
+    let line = read_line(&mut stream, timeout).map_err(lost)?;
     let mut answer: Value = serde_json::from_slice(&line)
         .map_err(|error| Failure::failed(format!("invalid response from the agent: {error}")))?;
     if let Some(error) = answer.get("error") {
@@ -51,7 +73,7 @@ pub fn runs(target: &Target) -> Result<bool, Failure> {
     Ok(UnixStream::connect(socket_of(target)?).is_ok())
 }
 
-fn read_line(stream: &mut UnixStream) -> std::io::Result<Vec<u8>> {
+fn read_line(stream: &mut UnixStream, timeout: Duration) -> std::io::Result<Vec<u8>> {
     stream.set_read_timeout(Some(PATIENCE))?;
     let shown = std::io::stderr().is_terminal();
     let (mut line, mut waits) = (Vec::new(), 0u32);
@@ -62,8 +84,13 @@ fn read_line(stream: &mut UnixStream) -> std::io::Result<Vec<u8>> {
             Ok(read) => line.extend_from_slice(chunk.get(..read).unwrap_or_default()),
             Err(e) if matches!(e.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut) => {
                 waits = waits.saturating_add(2);
+                let is_late = u64::from(waits) >= timeout.as_secs();
                 if shown {
-                    eprint!("\rwaiting for the agent ... {waits} s");
+                    let end = if is_late { "\n" } else { "" };
+                    eprint!("\rwaiting for the agent ... {waits} s{end}");
+                }
+                if is_late {
+                    return Err(ErrorKind::TimedOut.into());
                 }
                 continue;
             }
@@ -145,5 +172,16 @@ fn no_agent(path: &Path, error: &std::io::Error) -> Failure {
             "{path} belongs to another user; run this as the user who runs the agent"
         )),
         _ => Failure::failed(format!("{path}: {error}")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_wait_for_a_silent_agent_ends() {
+        let (mut client, _agent) = UnixStream::pair().unwrap();
+        assert_eq!(read_line(&mut client, PATIENCE).unwrap_err().kind(), ErrorKind::TimedOut);
     }
 }

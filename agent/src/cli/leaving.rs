@@ -3,6 +3,7 @@
 use super::args::Target;
 use super::{Failure, Shown, client, show};
 use crate::api::{Op, PAUSED};
+use crate::store::DataDir;
 use serde_json::json;
 use std::io::IsTerminal;
 use std::time::Duration;
@@ -48,7 +49,12 @@ pub fn stop(target: &Target) -> Result<Shown, Failure> {
 
 /// `debal pause`.
 pub(super) fn pause(target: &Target, off: bool) -> Result<Shown, Failure> {
-    let answer = client::ask(target, &Op::SetRebalancing { enabled: off })?;
+    let answer = match client::ask(target, &Op::SetRebalancing { enabled: off }) {
+        Err(failure) if failure.kind == client::TIMED_OUT && !off => {
+            return Err(store_pause(target, failure));
+        }
+        answer => answer?,
+    };
     // Agents of earlier releases and of version 1 networks keep a pause only in memory.
     let end = if answer["stored"] == true { ", also after a restart" } else { " or a restart" };
     let text = if off {
@@ -57,6 +63,17 @@ pub(super) fn pause(target: &Target, off: bool) -> Result<Shown, Failure> {
         format!("{PAUSED}\nThe pause lasts until `debal pause --off`{end}.\n")
     };
     Ok(Shown::new(json!({ "rebalancing": off }), text))
+}
+
+/// Stores a pause in place of an agent that does not respond, and adds that to the failure.
+fn store_pause(target: &Target, mut failure: Failure) -> Failure {
+    let Ok(socket) = client::socket_of(target) else { return failure };
+    let directory = DataDir::new(socket.with_file_name(""));
+    let is_version_1 = directory.network_file().exists() && !directory.has_left_network();
+    if !is_version_1 && directory.store_pause(true).is_ok() {
+        failure.message += ". The pause is stored, and applies after a restart";
+    }
+    failure
 }
 
 /// `debal drain`.

@@ -137,7 +137,7 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
         DataDir::new(&config.data_dir).check_config(&sources)?;
     }
     if let Some(Some(filter)) = changes.get("log") {
-        agent::log_filter(filter)?;
+        super::log::log_filter(filter)?;
     }
     if let Some(Some(rules)) = changes.get("fees.rules") {
         let rules = path.with_file_name(".").join(super::args::expand_home(rules));

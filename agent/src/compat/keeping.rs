@@ -7,6 +7,7 @@ use crate::events::Feed;
 use crate::liquidity::{Context, FeeAccess, LiquidityManager, ManagerConfig};
 use crate::node::{NodeClient, Requirements};
 use crate::store::{DataDir, Store};
+use crate::supervisor::Supervisor;
 use crate::v1::cycle_method::{Cycles, Group};
 use crate::v1::driver::DriverHandle;
 use crate::v1::liquidity::{self, Membership};
@@ -100,6 +101,7 @@ impl Keeping {
         let context = Context {
             node: NodeClient::new(NodeAccess::Lnd(setup.place)),
             store: Store::open(DataDir::new(setup.directory)),
+            supervisor: Supervisor::reporting(setup.feed.clone()),
             feed: setup.feed,
             metrics: Arc::default(),
         };

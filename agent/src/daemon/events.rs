@@ -1,7 +1,7 @@
 //! The daemon's events, as typed values.
 
 use super::Daemon;
-use crate::events::{Entry, Feed, FeedEvent};
+use crate::events::{AGENT_FAILED, Entry, Feed, FeedEvent, PASS_OVERDUE, TASK_FAILED};
 use std::time::{Duration, SystemTime};
 
 /// Something that happened in the daemon.
@@ -52,6 +52,10 @@ pub enum EventKind {
     NodeUnavailable,
     /// Any other event; see [`Event::message`]. Later versions may give it a kind of its own.
     Other,
+    /// One of the daemon's tasks has ended; see [`Daemon::failed`].
+    TaskFailed,
+    /// A pass of the liquidity manager has not ended in time.
+    PassOverdue,
 }
 
 impl From<Entry> for Event {
@@ -84,6 +88,8 @@ impl EventKind {
             "budget_spent" => Self::BudgetExhausted,
             "fee_changed" => Self::FeeChanged,
             "node_away" => Self::NodeUnavailable,
+            AGENT_FAILED | TASK_FAILED => Self::TaskFailed,
+            PASS_OVERDUE => Self::PassOverdue,
             _ => Self::Other,
         }
     }

@@ -4,9 +4,14 @@ mod builder;
 mod error;
 mod events;
 mod operations;
+mod services;
 mod status;
+#[cfg(test)]
+mod tests;
 mod todo;
+mod watchdog;
 
+pub use crate::supervisor::TaskFailure;
 pub use builder::Builder;
 pub use debal_cycles::NodeKey;
 pub use debal_group::Invitation;
@@ -26,19 +31,15 @@ use crate::error::StartError;
 use crate::events::{EVENTS_KEPT, Feed};
 use crate::group::{self, GroupLink, Membership, cycles};
 use crate::liquidity::{Context, ManagerBuilder, ManagerConfig};
-use crate::metrics::{self, Metrics};
-use crate::node::{NodeClient, Requirements, bake_when_ready};
+use crate::node::NodeClient;
 use crate::shutdown::{self, PATIENCE, Signals};
 use crate::store::{DataDir, Store};
-use crate::{books, discovery, task, web};
-use debal_crypto::SeedFile;
+use crate::supervisor::Task;
+use crate::{books, discovery};
 use debal_store::DirLock;
-use debal_web::Door;
-use debal_web::tell::Teller;
-use std::path::PathBuf;
+use services::{Services, bind_metrics, serve_metrics};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -55,55 +56,9 @@ pub struct Daemon {
     /// The epoch length of a group that this daemon creates.
     epoch_length: Duration,
     services: Services,
+    failure_handled: watch::Receiver<()>,
     // Held until the very end: nobody else may use the directory while anything here still runs.
     _lock: DirLock,
-}
-
-/// Background work that ends when this is dropped, also after a failed start.
-struct Services {
-    tasks: Vec<JoinHandle<()>>,
-    feed: Feed,
-    socket: PathBuf,
-}
-
-impl Services {
-    async fn start_web(
-        &mut self,
-        config: &AgentConfig,
-        liquidity: &LiquidityConfig,
-    ) -> Result<(Option<Door>, watch::Receiver<Option<Teller>>), StartError> {
-        let admin = liquidity.has_web_admin();
-        let shown = web::start_dashboard(config, cookie_key(config)?, &self.socket, admin).await?;
-        self.tasks.extend(shown.tasks);
-        let directory = DataDir::new(&config.data_dir);
-        let (teller, task) =
-            web::start_notifications(liquidity.sources.clone(), directory, &self.socket)?;
-        self.tasks.push(task);
-        Ok((shown.door, teller))
-    }
-
-    fn start_baking(
-        &mut self,
-        config: &AgentConfig,
-        liquidity: &LiquidityConfig,
-    ) -> watch::Receiver<Option<String>> {
-        let (obstacle, receiver) = watch::channel(None);
-        if let Some(baking) = liquidity.baking() {
-            let needs = Requirements::of(config, liquidity);
-            let needs = if liquidity.has_web_admin() { needs.with_dashboard() } else { needs };
-            self.tasks.push(task::spawn(bake_when_ready(baking, needs, obstacle)));
-        }
-        receiver
-    }
-}
-
-impl Drop for Services {
-    fn drop(&mut self) {
-        self.tasks.iter().for_each(JoinHandle::abort);
-        self.feed.close();
-        // A socket that stays behind is replaced at the next start.
-        let _ = std::fs::remove_file(&self.socket);
-    }
 }
 
 /// The client of the configured node.
@@ -127,21 +82,19 @@ impl Daemon {
         let lock = directory.lock()?;
         let (listener, socket) = api::bind(directory.path()).map_err(io)?;
         let feed = Feed::new(EVENTS_KEPT);
-        let mut services = Services { tasks: Vec::new(), feed: feed.clone(), socket };
+        let mut services = Services::new(feed.clone(), socket);
         let store = Store::open(directory);
         let earlier_events = store.history.recent_events();
-        store.history.follow(feed.clone(), async |history, entries| {
-            entries.iter().for_each(|(_, entry)| history.insert_event(entry));
-        });
-        services.tasks.push(store.prune_daily(liquidity.history_days()));
+        services.start_history(&store, liquidity.history_days());
         let (door, teller) = services.start_web(&config, &liquidity).await?;
         let baking_obstacle = services.start_baking(&config, &liquidity);
         let metrics_listener = bind_metrics(&config).await?;
-        let context = Context { node, store, feed, metrics: Arc::default() };
+        let supervisor = services.supervisor.clone();
+        let context = Context { node, store, feed, metrics: Arc::default(), supervisor };
 
         let (link, link_end) = GroupLink::new();
         let (cycle_config, limits) = watch::channel(liquidity.group(&config));
-        let settings = group::Settings::of(&config, &liquidity, context.node.clone(), limits)?;
+        let settings = group::Settings::of(&config, &liquidity, &context, limits)?;
         let group = Membership::new(settings, link.clone(), link_end, context.feed.clone());
         let mode = mode_for_log(&liquidity, &context.store.directory);
         let keeping = liquidity.of_member(&config, Duration::MAX);
@@ -170,46 +123,65 @@ impl Daemon {
             baking_obstacle,
             stop: watch::Sender::new(false),
         });
-        services.tasks.push(task::spawn(Arc::clone(&api).serve(listener)));
-        services.tasks.push(books::update::keep_updated(context.node, context.store.directory));
+        let failure_handled = services.start_watchdog(&api, &context.metrics);
+        services.spawn(Task::ControlSocket, Arc::clone(&api).serve(listener));
+        services.tasks.push(books::update::keep_updated(
+            context.node,
+            context.store.directory,
+            &context.supervisor,
+        ));
         services.tasks.extend([group.resume(), group.serve_direct_link()]);
-        services.tasks.extend(discovery::start(&config, None, &api.feed));
+        services.tasks.extend(discovery::start(&config, None, &api.feed, &context.supervisor));
         if let Some(listener) = metrics_listener {
             let serving = serve_metrics(listener, Arc::clone(&api), context.metrics);
-            services.tasks.push(task::spawn(serving));
+            services.spawn(Task::Metrics, serving);
         }
         tracing::info!(mode, paused, "agent started with a Lightning node");
         let epoch_length = Duration::from_millis(group::DEFAULT_EPOCH_MS);
-        Ok(Self { api, group, epoch_length, services, _lock: lock })
+        Ok(Self { api, group, epoch_length, services, failure_handled, _lock: lock })
     }
 
     pub(crate) fn api(&self) -> &DaemonApi {
         &self.api
     }
 
-    /// Runs until SIGINT, SIGTERM or `debal stop`, then stops.
+    /// Waits until a task has ended without which the daemon cannot work. It is cancel safe.
+    ///
+    /// The daemon has then notified the operator, and starts no further rebalance or fee change.
+    /// It never ends the process: call [`Daemon::stop`], and start another.
+    pub async fn failed(&self) -> TaskFailure {
+        // Nothing is ever sent on this channel; it only closes.
+        let _ = self.failure_handled.clone().changed().await;
+        self.services.supervisor.core_failure().await
+    }
+
+    /// Runs until SIGINT, SIGTERM, `debal stop` or a [failure](Daemon::failed), then stops.
     ///
     /// # Errors
-    /// The signal handlers cannot be installed.
+    /// The signal handlers cannot be installed, or the error wraps a [`TaskFailure`].
     pub async fn run(self) -> std::io::Result<()> {
         let mut signals = Signals::install()?;
-        let why = tokio::select! {
-            signal = signals.next() => signal,
-            () = shutdown::requested(self.api.stop.subscribe()) => "request",
+        let cause = tokio::select! {
+            failure = self.failed() => Err(failure),
+            signal = signals.next() => Ok(signal),
+            () = shutdown::requested(self.api.stop.subscribe()) => Ok("request"),
         };
-        tracing::info!(why, "stopping");
+        if let Ok(why) = cause {
+            tracing::info!(why, "stopping");
+        }
         tokio::select! {
             () = self.stop() => {}
             _ = signals.next() => {}
         }
-        Ok(())
+        cause.map(drop).map_err(std::io::Error::other)
     }
 
     /// Begins nothing new, and gives a payment that is under way a bounded time to end.
     pub async fn stop(self) {
         self.api.manager.stop(PATIENCE).await;
         self.services.tasks.iter().for_each(JoinHandle::abort);
-        self.group.stop().await;
+        // A session that hangs must not keep the agent alive.
+        let _ = tokio::time::timeout(PATIENCE, self.group.stop()).await;
     }
 }
 
@@ -229,35 +201,4 @@ fn mode_for_log(liquidity: &LiquidityConfig, directory: &DataDir) -> &'static st
         None if directory.group_state().exists() => "not set: cycles run",
         None => "not set: observing",
     }
-}
-
-async fn bind_metrics(config: &AgentConfig) -> Result<Option<TcpListener>, StartError> {
-    let Some(address) = config.metrics_listen else { return Ok(None) };
-    let doing = format!("metrics_listen: listen on {address}");
-    TcpListener::bind(address).await.map(Some).map_err(StartError::io(doing))
-}
-
-async fn serve_metrics(listener: TcpListener, api: Arc<DaemonApi>, metrics: Arc<Metrics>) {
-    let elections = Arc::clone(&metrics).count_elections(api.feed.clone());
-    let text = move || {
-        let view = api.cycles.as_ref().and_then(|cycles| cycles.view());
-        let others_online = view.as_ref().map_or(0, |view| {
-            view.members.iter().filter(|member| member.online && member.key != view.me).count()
-        });
-        let led_epoch = view.filter(|view| view.leader.is_some()).map(|view| view.epoch);
-        metrics.observe_group(others_online, led_epoch);
-        metrics.observe_beside(api.manager.node().access.kind(), &api.node_status());
-        std::future::ready(metrics.text().unwrap_or_default())
-    };
-    tokio::join!(elections, metrics::serve(listener, text));
-}
-
-/// Signs the page's cookies. Without an identity browsers are let in anew after each start.
-fn cookie_key(config: &AgentConfig) -> Result<[u8; 32], StartError> {
-    if let Ok(identity) = SeedFile::in_directory(&config.data_dir).open() {
-        return Ok(web::cookie_key(&identity));
-    }
-    let mut key = [0; 32];
-    getrandom::fill(&mut key).map_err(|error| ConfigError::Invalid(error.to_string()))?;
-    Ok(key)
 }

@@ -10,7 +10,7 @@ pub(crate) mod transport;
 use crate::config::AgentConfig;
 use crate::events::{Entry, Feed, FeedEvent};
 use crate::node::NodeClient;
-use crate::task;
+use crate::supervisor::{Supervisor, Task};
 use debal_crypto::{Digest, NodeId};
 use debal_htlc::{Error, HtlcNode, LightningKey};
 use debal_net::{Multiaddr, NetHandle, PeerKey};
@@ -63,11 +63,12 @@ pub fn start(
     config: &AgentConfig,
     membership: Option<Membership>,
     feed: &Feed,
+    supervisor: &Supervisor,
 ) -> Option<JoinHandle<()>> {
     let lightning = config.lightning.as_ref().filter(|lightning| lightning.find_peers)?;
     let client = NodeClient::new(lightning.node.clone());
     let (loopback, feed) = (config.loopback, feed.clone());
-    Some(task::spawn(async move {
+    Some(supervisor.spawn(Task::Discovery, async move {
         let (node, link) = match (client.signer(), client.peers()) {
             (Ok(node), Ok(link)) => (node, link),
             (Err(error), _) | (_, Err(error)) => return warn(&error),

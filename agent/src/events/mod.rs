@@ -18,6 +18,12 @@ pub const EVENTS_KEPT: usize = 65_536;
 pub(crate) const FUNDS_AT_RISK: &str = "funds_at_risk";
 /// The kind of the warning that this machine's clock differs from the other members'.
 pub(crate) const CLOCK_SKEW: &str = "clock_skew";
+/// A core task has ended, so the agent stops.
+pub(crate) const AGENT_FAILED: &str = "agent_failed";
+/// Another task has ended, and the agent goes on without it.
+pub(crate) const TASK_FAILED: &str = "task_failed";
+pub(crate) const PASS_OVERDUE: &str = "pass_overdue";
+pub(crate) const PASSES_RESUMED: &str = "passes_resumed";
 /// Events in one response.
 const POLL_PAGE: usize = 4_096;
 const POLL_WAIT: Duration = Duration::from_secs(1);
@@ -44,11 +50,14 @@ impl Entry {
 
 /// Logs an event and adds it to the feed, from where it reaches history and notifications.
 pub(crate) fn report(feed: &Feed, kind: &'static str, text: String) {
-    if matches!(weight(kind), Some("warning" | "alarm")) {
-        tracing::warn!(kind, "{text}");
-    } else {
-        tracing::info!(kind, "{text}");
-    }
+    // A program's own log may panic, and the report of that panic must still arrive.
+    let _ = std::panic::catch_unwind(|| {
+        if matches!(weight(kind), Some("warning" | "alarm")) {
+            tracing::warn!(kind, "{text}");
+        } else {
+            tracing::info!(kind, "{text}");
+        }
+    });
     feed.push(Entry::now(FeedEvent::Agent { kind, text }));
 }
 
@@ -88,7 +97,8 @@ fn agents(kind: &str, text: &str) -> Value {
 fn weight(kind: &str) -> Option<&'static str> {
     Some(match kind {
         "rebate_unroutable" | "rebate_disputed" | "rebate_overdue" | "cycles_stopped" => "warning",
-        FUNDS_AT_RISK => "alarm",
+        FUNDS_AT_RISK | AGENT_FAILED => "alarm",
+        TASK_FAILED | PASS_OVERDUE | PASSES_RESUMED => "warning",
         "node_refused" | "payback_limit" | "rebalancing_loss" => "warning",
         "htlc_hangs" | "node_away" | "permission_missing" | "settings_problem" => "warning",
         // The all-clear must reach everyone who received the warning.

@@ -11,7 +11,7 @@ use crate::events::Feed;
 use crate::events::report;
 use crate::node::Marker;
 use crate::store::{DataDir, StateFile};
-use crate::task;
+use crate::supervisor::Task;
 use debal_group::{Charter, Group, GroupError, Invitation, Standing};
 use debal_liquidity::status::{GroupState, GroupStatus};
 use serde_json::{Value, json};
@@ -136,13 +136,14 @@ impl Membership {
     /// Carries the messages about rebates that the group cannot, also outside a group.
     pub(crate) fn serve_direct_link(self: &Arc<Self>) -> JoinHandle<()> {
         let this = Arc::clone(self);
-        task::spawn(async move { this.link.direct.run(&this.settings).await })
+        let serve = async move { this.link.direct.run(&this.settings).await };
+        self.settings.supervisor.spawn(Task::DirectLink, serve)
     }
 
     /// Keeps a session running whenever the data directory belongs to a member.
     pub(crate) fn resume(self: &Arc<Self>) -> JoinHandle<()> {
         let this = Arc::clone(self);
-        task::spawn(async move {
+        self.settings.supervisor.spawn(Task::Membership, async move {
             loop {
                 let pause = match this.resume_once().await {
                     Ok(()) => RETRY_OFFLINE,
@@ -212,6 +213,7 @@ impl Membership {
             feed: self.feed.clone(),
             link: Arc::clone(&self.link_end).lock_owned().await,
             clock: Clock::start(),
+            supervisor: self.settings.supervisor.clone(),
             own_node: Some(self.settings.node.clone()),
         });
         let session = match started.await {
@@ -222,7 +224,7 @@ impl Membership {
             }
         };
         let watched = session.clone();
-        let occupation = task::spawn(async move {
+        let occupation = self.settings.supervisor.spawn(Task::GroupMarker, async move {
             if let Some(marker) = &marker {
                 tokio::select! {
                     () = watched.ended() => {}

@@ -55,7 +55,7 @@ impl Node {
 /// Makes this agent the only one beside the node: two would answer each other's messages, and offer
 /// the same liquidity twice.
 pub(super) async fn mark(settings: &Settings) -> Result<Option<Marker>, NodeError> {
-    match settings.node.mark(&settings.directory).await {
+    match settings.node.mark(&settings.directory, &settings.supervisor).await {
         Ok(marker) => Ok(Some(marker)),
         Err(MarkerError::Taken(other)) => Err(NodeError::Taken(other)),
         // An observer's macaroon cannot set the marker, and an observer offers nothing.

@@ -14,7 +14,7 @@ use crate::events::Feed;
 use crate::events::report;
 use crate::node::NodeClient;
 use crate::store::StateFile;
-use crate::task;
+use crate::supervisor::{Supervisor, Task};
 use debal_crypto::NodeId;
 use debal_cycles::NodeKey;
 use debal_group::{Effect, Group, Invitation, MemberStatus, Standing, Verdict};
@@ -22,7 +22,6 @@ use debal_net::{
     NetConfig, NetError, NetEvent, NetHandle, NetLimits, NetOptions, PeerKey, Topic, TopicLimits,
 };
 use debal_settle::peers::PeerLink;
-use futures::FutureExt as _;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -55,6 +54,7 @@ pub(super) struct Parts {
     pub(super) feed: Feed,
     pub(super) link: OwnedMutexGuard<LinkEnd>,
     pub(super) clock: Clock,
+    pub(super) supervisor: Supervisor,
     /// For telling its outage from that of the other members.
     pub(super) own_node: Option<NodeClient>,
 }
@@ -158,7 +158,8 @@ impl Session {
         let (net, events) = debal_net::start_with(config, options).await?;
         let (filter, mut tasks) = (FrameFilter::default(), JoinSet::new());
         if let Some((node, frames)) = node.clone().zip(frames) {
-            tasks.spawn(filter.clone().forward(node, frames, Arc::clone(&link.direct)).boxed());
+            let forward = filter.clone().forward(node, frames, Arc::clone(&link.direct));
+            tasks.spawn(parts.supervisor.supervised(Task::GroupMessages, forward));
         }
         let (peers, peers_receiver) = watch::channel(Vec::new());
         let (recipients, recipients_receiver) = mpsc::channel(debal_group::limits::MEMBERS);
@@ -167,7 +168,8 @@ impl Session {
         let address_policy = AddressPolicy::new(transport.is_local_group, &own_addresses);
         let (last_error, dial_error) = watch::channel(None);
         let dialer = Dialer { net: net.clone(), node, tcp, address_policy, last_error };
-        tasks.spawn(dialer.run(epoch, peers_receiver, recipients_receiver).boxed());
+        let dial = dialer.run(epoch, peers_receiver, recipients_receiver);
+        tasks.spawn(parts.supervisor.supervised(Task::GroupDialer, dial));
         let session = Self {
             group,
             net,
@@ -192,7 +194,8 @@ impl Session {
             stopping: false,
         };
         let (calls, calls_receiver) = mpsc::channel(BATCH);
-        task::spawn(session.run(events, calls_receiver, tasks));
+        let run = session.run(events, calls_receiver, tasks, parts.supervisor.clone());
+        parts.supervisor.spawn(Task::GroupSession, run);
         Ok(SessionHandle { calls })
     }
 
@@ -201,6 +204,7 @@ impl Session {
         mut events: mpsc::Receiver<NetEvent>,
         mut calls: mpsc::Receiver<Call>,
         _tasks: JoinSet<()>,
+        supervisor: Supervisor,
     ) {
         let (mut batch, mut tick_at) = (Vec::new(), Instant::now() + TICK);
         self.tick();
@@ -210,7 +214,10 @@ impl Session {
             tick_at = tick_at.min(Instant::now() + due.min(TICK));
             tokio::select! {
                 count = events.recv_many(&mut batch, BATCH) => {
-                    self.stopping |= count == 0;
+                    if count == 0 {
+                        supervisor.fail(Task::GroupSession, "its network task has ended");
+                        self.stopping = true;
+                    }
                     let mut must_save = false;
                     batch.drain(..).for_each(|event| must_save |= self.on_event(event));
                     self.flush(must_save);

@@ -1,7 +1,9 @@
 //! The configuration of group membership.
 
 use crate::config::{AgentConfig, ConfigError, GroupConfig, LiquidityConfig, NodeAccess};
+use crate::liquidity::Context;
 use crate::node::{NodeClient, Requirements};
+use crate::supervisor::Supervisor;
 use debal_group::limits::{ADDRESS_BYTES, ADDRESSES};
 use debal_net::Multiaddr;
 use std::path::PathBuf;
@@ -14,6 +16,7 @@ const UNREACHABLE_LISTEN: &str = "/ip4/127.0.0.1/tcp/0";
 pub(crate) struct Settings {
     pub(super) directory: PathBuf,
     pub(super) node: NodeClient,
+    pub(super) supervisor: Supervisor,
     pub(super) transport: TransportSettings,
     /// The mode and the limits in force.
     pub(super) limits: watch::Receiver<GroupConfig>,
@@ -36,7 +39,7 @@ impl Settings {
     pub(crate) fn of(
         config: &AgentConfig,
         liquidity: &LiquidityConfig,
-        node: NodeClient,
+        Context { node, supervisor, .. }: &Context,
         limits: watch::Receiver<GroupConfig>,
     ) -> Result<Self, ConfigError> {
         let sources = &liquidity.sources;
@@ -60,7 +63,8 @@ impl Settings {
         let is_local_group = loopback && (tcp || written.contains_key("loopback"));
         Ok(Self {
             directory: config.data_dir.clone(),
-            node,
+            node: node.clone(),
+            supervisor: supervisor.clone(),
             transport: TransportSettings { listen, loopback, is_local_group, announce },
             limits,
             requirements: Requirements::of(config, liquidity),

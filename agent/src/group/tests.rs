@@ -157,6 +157,7 @@ impl Member {
             link: Arc::new(tokio::sync::Mutex::new(end)).lock_owned().await,
             clock: Clock::start(),
             own_node: None,
+            supervisor: crate::supervisor::Supervisor::new(Feed::new(64)),
         };
         let session = Session::start(parts).await.unwrap();
         Self { session, inbound: link.take_inbound().unwrap(), link, _directory: directory }

@@ -156,6 +156,10 @@ impl Manual {
         Self { approvals, node, directory, methods, settings_file, key, read_bytes }
     }
 
+    pub(crate) fn approvals(&self) -> &ApprovalQueue {
+        &self.approvals
+    }
+
     pub(crate) const fn settings_file(&self) -> &SettingsFile {
         &self.settings_file
     }

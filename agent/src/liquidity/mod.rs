@@ -7,6 +7,7 @@
 mod fee_rates;
 mod fee_rules;
 mod forecasts;
+mod heartbeat;
 mod history;
 mod htlcs;
 mod idle;
@@ -24,8 +25,10 @@ mod warnings;
 mod worker;
 
 pub use forecasts::{DepletionForecast, Forecasts};
+pub(crate) use heartbeat::{overdue_message, wait_for_queue};
 pub(crate) use method::{Method, MethodError, MethodKind, reserve_for_cycles};
 
+use crate::clock;
 use crate::config::{AgentConfig, ConfigError, FeeOptions, KeepingConfig, LiquidityConfig};
 use crate::error::ApiError;
 use crate::events::Feed;
@@ -33,7 +36,7 @@ use crate::fees::Approvals;
 use crate::metrics::Metrics;
 use crate::node::{MissingPermissions, NodeClient, Requirements};
 use crate::store::Store;
-use crate::{clock, task};
+use crate::supervisor::{Supervisor, Task};
 use debal_fees_manager::FeeMetrics;
 use debal_keeper::{ApprovalQueue, Mode};
 use debal_rebalance::node::Node;
@@ -54,6 +57,7 @@ pub(crate) struct Context {
     pub(crate) store: Store,
     pub(crate) feed: Feed,
     pub(crate) metrics: Arc<Metrics>,
+    pub(crate) supervisor: Supervisor,
 }
 
 /// Whether the manager needs the node's fees and forwards.
@@ -149,6 +153,7 @@ impl ManagerBuilder {
                 fee_options: config.liquidity.fee_options.clone(),
             }),
             fee_metrics_registered: Once::new(),
+            heartbeat: heartbeat::Heartbeat::new(config.keeping.every),
             outage: Outage::new(context.feed.clone()),
             warnings: Warnings::new(context.feed.clone()),
             context,
@@ -173,7 +178,7 @@ impl ManagerBuilder {
             worker::run(&shared, &*payer, stopping).await;
             ending.send_replace(true);
         };
-        task::spawn_thread("debal-keeper", work).map_err(invalid)?;
+        manager.shared.context.supervisor.spawn_thread(Task::Manager, work).map_err(invalid)?;
         Ok(Arc::new(manager))
     }
 }
@@ -194,6 +199,7 @@ struct Shared {
     last_round: watch::Sender<Option<RoundEnd>>,
     reloaded: watch::Sender<Reloaded>,
     fee_metrics_registered: Once,
+    heartbeat: heartbeat::Heartbeat,
     outage: Outage,
     warnings: Warnings,
 }
@@ -274,6 +280,7 @@ impl LiquidityManager {
     }
 
     pub(crate) fn request_stop(&self) {
+        self.shared.context.supervisor.begin_shutdown();
         self.stop.send_replace(true);
         self.shared.methods.iter().for_each(|method| method.request_stop());
     }
@@ -287,7 +294,16 @@ impl LiquidityManager {
         let is_new = |round: &Option<RoundEnd>| {
             round.as_ref().is_some_and(|round| round.started >= requested)
         };
+        let overdue = async {
+            loop {
+                tokio::time::sleep(Duration::from_secs(1)).await;
+                if let Some(late) = self.overdue() {
+                    return overdue_message(late);
+                }
+            }
+        };
         let error = tokio::select! {
+            message = overdue => Some(message),
             Ok(round) = rounds.wait_for(is_new) => {
                 round.as_ref().and_then(|round| round.error.clone())
             }

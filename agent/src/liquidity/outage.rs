@@ -83,6 +83,9 @@ pub(super) async fn watch(shared: &Shared, probe: &Probe) {
     loop {
         tokio::time::sleep(PROBE_EVERY).await;
         let fault = probe.fault().await;
+        if shared.context.node.is_offline() {
+            shared.heartbeat.node_is_offline();
+        }
         // lnd is unsynced for a moment after every block, and locked for one at every start.
         let cause = fault.as_ref().map(|fault| fault.cause);
         let is_lasting = std::mem::replace(&mut last_cause, cause) == cause;

@@ -1,5 +1,6 @@
 //! The manager's loop: execute what was approved, plan, and execute what the mode allows.
 
+use super::heartbeat::PAYMENT_TIME;
 use super::history::RebalanceHistory;
 use super::inputs::Inputs;
 use super::requests::RequestWatcher;
@@ -88,6 +89,7 @@ impl<'a> Rounds<'a> {
         let desk = Arc::clone(&self.keeper.desk);
         while !self.is_stopping() {
             let started = Instant::now();
+            self.shared.heartbeat.next_pass_in(Duration::ZERO);
             let outcome = self.round().await;
             if let Err(error) = &outcome {
                 let why = error.to_string();
@@ -111,6 +113,7 @@ impl<'a> Rounds<'a> {
             } else {
                 retry_after = RETRY_AFTER;
             }
+            self.shared.heartbeat.next_pass_in(pause);
             // A manual payment wakes this loop when it has ended.
             self.may_have_paid = tokio::select! {
                 () = idle(pause) => false,
@@ -291,8 +294,10 @@ impl Round for Rounds<'_> {
         }
         let methods = &self.shared.methods;
         let held = methods.hold(Some(channel)).await;
+        self.shared.heartbeat.next_pass_in(PAYMENT_TIME);
         let started =
             if held.is_ok() { self.start(proposal).await.map(|()| true) } else { Ok(false) };
+        self.shared.heartbeat.next_pass_in(Duration::ZERO);
         methods.release(Some(channel)).await;
         started
     }

@@ -39,7 +39,8 @@ impl Spender {
         if self.refusal.as_ref().is_some_and(|refusal| refusal.at.elapsed() < refusal.pause) {
             return Ok(false);
         }
-        match shared.context.node.mark(shared.context.store.directory.path()).await {
+        let context = &shared.context;
+        match context.node.mark(context.store.directory.path(), &context.supervisor).await {
             Ok(marker) => self.marker = Some(marker),
             Err(taken @ MarkerError::Taken(_)) => {
                 self.refuse(shared, &taken);

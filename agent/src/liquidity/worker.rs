@@ -101,6 +101,7 @@ async fn connect_fees(shared: &Shared, probe: &Probe) -> Option<Box<dyn FeeNode>
                 shared.last_round.send_replace(Some(RoundEnd { started, error: Some(why) }));
             }
         }
+        shared.heartbeat.next_pass_in(RETRY_AFTER);
         tokio::time::sleep(RETRY_AFTER).await;
     }
 }

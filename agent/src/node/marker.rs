@@ -5,7 +5,7 @@
 //! route search can take longer.
 
 use super::{NodeClient, vacate};
-use crate::task;
+use crate::supervisor::{Supervisor, Task};
 use debal_htlc::Occupied;
 use std::path::Path;
 use std::sync::{Arc, Weak};
@@ -69,7 +69,11 @@ impl Marker {
 
 impl NodeClient {
     /// Marks the node as used by the agent of this data directory.
-    pub(crate) async fn mark(&self, directory: &Path) -> Result<Marker, MarkerError> {
+    pub(crate) async fn mark(
+        &self,
+        directory: &Path,
+        supervisor: &Supervisor,
+    ) -> Result<Marker, MarkerError> {
         let mut latest = self.marker.0.lock().await;
         let standing = latest.held.upgrade().map(Marker);
         if let Some(marker) = standing.filter(|marker| marker.successor().is_none()) {
@@ -97,7 +101,7 @@ impl NodeClient {
                 _ = released => vacate(&*node).await,
             }
         };
-        task::spawn_thread("debal-marker", stand).map_err(super::refused)?;
+        supervisor.spawn_thread(Task::Marker, stand).map_err(super::refused)?;
         latest.thread = Some(successor.clone());
         answered.await.map_err(super::refused)??;
         let held = Arc::new(Held { release, successor });

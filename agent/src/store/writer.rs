@@ -6,6 +6,7 @@ use super::Store;
 use super::reader::{ReadError, signed};
 use crate::compat::event::core_json;
 use crate::events::{self, Entry, Feed, FeedEvent};
+use crate::supervisor::{Supervisor, Task};
 use crate::{clock, task};
 use debal_fees_history::FeeHistory;
 use debal_store::History;
@@ -77,6 +78,7 @@ impl HistoryWriter {
     /// the feed is closed.
     pub(crate) fn follow(
         &self,
+        supervisor: &Supervisor,
         feed: Feed,
         mut record: impl AsyncFnMut(&Self, &[(u64, Entry)]) + Send + 'static,
     ) {
@@ -98,8 +100,8 @@ impl HistoryWriter {
                 cursor = page.cursor;
             }
         };
-        if let Err(error) = task::spawn_thread("debal-history", work) {
-            tracing::warn!(%error, "history is disabled");
+        if let Err(error) = supervisor.spawn_thread(Task::History, work) {
+            supervisor.fail(Task::History, error);
         }
     }
 }
@@ -107,14 +109,21 @@ impl HistoryWriter {
 impl Store {
     /// Starts the task that deletes old rows, now and once a day. Forwards, rebalances and events
     /// are deleted only after `keep_days`, which is `history.keep_days`.
-    pub(crate) fn prune_daily(&self, keep_days: Option<u64>) -> JoinHandle<()> {
+    pub(crate) fn prune_daily(
+        &self,
+        supervisor: &Supervisor,
+        keep_days: Option<u64>,
+    ) -> JoinHandle<()> {
         let store = self.clone();
-        task::spawn(async move {
+        supervisor.spawn(Task::Pruning, async move {
             loop {
                 let store = store.clone();
                 let work = move || prune(&store, keep_days, clock::unix_ms());
-                if let Ok(Err(error)) = task::spawn_blocking(work).await {
-                    tracing::warn!(%error, "failed to prune the history");
+                match task::spawn_blocking(work).await {
+                    Ok(Ok(())) => {}
+                    Ok(Err(error)) => tracing::warn!(%error, "failed to prune the history"),
+                    // The supervisor reports the end.
+                    Err(_) => return,
                 }
                 tokio::time::sleep(Duration::from_millis(DAY_MS)).await;
             }

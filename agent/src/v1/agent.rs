@@ -11,6 +11,7 @@ use crate::fees::{self, Fees};
 use crate::metrics::Metrics;
 use crate::shutdown::{self, Signals};
 use crate::store::{DataDir, Store};
+use crate::supervisor::{Supervisor, Task, panic_message};
 use crate::v1::driver::feed::GossipTrace;
 use crate::v1::driver::{
     self, DriverHandle, Ended, Fatal, LightningOutbox, NetOutbox, Outbox, Parts,
@@ -172,7 +173,9 @@ impl Agent {
     /// [`Fatal`] if the agent had to stop by itself.
     pub async fn run(mut self) -> Result<(), Fatal> {
         let mut signals = Signals::install().map_err(Fatal::Signals)?;
+        let supervisor = Supervisor::reporting(self.service.driver.feed().clone());
         let why = tokio::select! {
+            never = report_panics(&mut self.tasks, &supervisor) => match never {},
             outcome = &mut self.ended => {
                 // Nothing more may be sent: the network is dropped, not shut down.
                 self.close();
@@ -217,6 +220,21 @@ impl Agent {
         // A socket that stays behind is replaced at the next start.
         let _ = std::fs::remove_file(&self.socket);
     }
+}
+
+/// Removes each task that has ended, and reports it if it has panicked.
+async fn report_panics(
+    tasks: &mut Vec<JoinHandle<()>>,
+    supervisor: &Supervisor,
+) -> std::convert::Infallible {
+    while !tasks.is_empty() {
+        let (result, index, _) = futures::future::select_all(tasks.iter_mut()).await;
+        tasks.swap_remove(index);
+        if let Some(panic) = result.err().and_then(|error| error.try_into_panic().ok()) {
+            supervisor.fail(Task::Version1, panic_message(&*panic));
+        }
+    }
+    std::future::pending().await
 }
 
 /// Takes the data directory, if it belongs to the configured network.

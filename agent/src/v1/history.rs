@@ -3,6 +3,7 @@
 use crate::clock;
 use crate::metrics::outcome_name;
 use crate::store::{HistoryWriter, Store};
+use crate::supervisor::Supervisor;
 use crate::v1::driver::DriverHandle;
 use crate::v1::driver::feed::{Entry, Happening};
 use crate::v1::names::refusal_name;
@@ -27,7 +28,8 @@ pub fn start(
     keep_days: Option<u64>,
 ) -> JoinHandle<()> {
     let (mut sampled_ms, mut passed_ms) = (0, 0);
-    store.history.follow(driver.feed().clone(), async move |history, entries| {
+    let supervisor = Supervisor::reporting(driver.feed().clone());
+    store.history.follow(&supervisor, driver.feed().clone(), async move |history, entries| {
         entries.iter().for_each(|(_, entry)| write(history, node, entry));
         let now_ms = clock::unix_ms();
         // A cycle is written at once: an agent that now leaves its network would never write it.
@@ -46,7 +48,7 @@ pub fn start(
             sample(history, &driver, now_ms).await;
         }
     });
-    store.prune_daily(keep_days)
+    store.prune_daily(&supervisor, keep_days)
 }
 
 /// What went through this node and ended after `since_ms`: payments of others, and both sides of

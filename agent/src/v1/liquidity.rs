@@ -13,6 +13,7 @@ use crate::liquidity::{
 use crate::metrics::Metrics;
 use crate::node::NodeClient;
 use crate::store::Store;
+use crate::supervisor::Supervisor;
 use crate::v1::driver::DriverHandle;
 use crate::v1::legs::Members;
 use crate::v1::steering::Insights;
@@ -117,6 +118,7 @@ impl<'a> MemberManager<'a> {
             store: store.clone(),
             feed: driver.feed().clone(),
             metrics: Arc::clone(metrics),
+            supervisor: Supervisor::reporting(driver.feed().clone()),
         };
         match start(context, ManagerConfig::new(config, liquidity, keeping), membership) {
             Ok(keeping) => Ok(Some(keeping)),

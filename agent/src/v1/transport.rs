@@ -8,6 +8,7 @@ use crate::config::{AgentConfig, Founding};
 use crate::discovery::transport::{RETRY_AFTER, SUBSCRIBE_PAUSE, over};
 use crate::discovery::{self, Membership};
 use crate::node::NodeClient;
+use crate::supervisor::Supervisor;
 use crate::v1::legs::Members;
 use crate::v1::lightning::Attached;
 use debal_htlc::{Error, HtlcNode, LightningKey};
@@ -127,5 +128,6 @@ pub fn find_peers(
         net: service.net.clone(),
         node_of: Box::new(move |member| members.key(member)),
     };
-    discovery::start(config, Some(membership), service.driver.feed())
+    let feed = service.driver.feed();
+    discovery::start(config, Some(membership), feed, &Supervisor::reporting(feed.clone()))
 }

@@ -3,12 +3,13 @@
 use super::{assert_none, files};
 
 /// The top-level modules, lowest first. Each may import only those before it, and `compat`.
-const LAYERS: [&str; 20] = [
+const LAYERS: [&str; 21] = [
     "task",
     "clock",
     "shutdown",
     "error",
     "events",
+    "supervisor",
     "config",
     "store",
     "init",

@@ -14,6 +14,7 @@ use super::Part;
 use crate::node::{Identity, NodeClient, RecordError, Records};
 use crate::store::DataDir;
 use crate::store::reader::signed;
+use crate::supervisor::{Supervisor, Task};
 use crate::{clock, task};
 use debal_fees_history::books::{ChannelRow, Tables};
 use debal_fees_history::{FeeHistory, ForwardRow, HistoryError, Owner};
@@ -192,7 +193,11 @@ const fn funding_height(channel: u64) -> u32 {
 }
 
 /// Keeps the books of an agent up to date, until the returned task is aborted.
-pub(crate) fn keep_updated(node: NodeClient, directory: DataDir) -> JoinHandle<()> {
+pub(crate) fn keep_updated(
+    node: NodeClient,
+    directory: DataDir,
+    supervisor: &Supervisor,
+) -> JoinHandle<()> {
     let (running, stopped) = oneshot::channel::<()>();
     // The database is written synchronously, so this has a thread of its own.
     let work = async move || {
@@ -201,8 +206,8 @@ pub(crate) fn keep_updated(node: NodeClient, directory: DataDir) -> JoinHandle<(
             _ = stopped => {}
         }
     };
-    if let Err(error) = task::spawn_thread("debal-books", work) {
-        tracing::warn!(%error, "the books are not updated");
+    if let Err(error) = supervisor.spawn_thread(Task::Books, work) {
+        supervisor.fail(Task::Books, error);
     }
     task::spawn(async move {
         let _running = running;

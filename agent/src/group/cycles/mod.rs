@@ -28,7 +28,7 @@ use crate::clock;
 use crate::config::{ConfigError, GroupConfig};
 use crate::group::link::{GroupLink, GroupView};
 use crate::liquidity::Context;
-use crate::task;
+use crate::supervisor::{Supervisor, Task};
 use debal_cycles::{Conditions, Input, Member, NodeKey, Summary, Urgency};
 use debal_keeper::{ApprovalQueue, GroupOffers, payback};
 use debal_liquidity::{Book, Method, Policy, Spent};
@@ -79,45 +79,9 @@ struct State {
     failure: Option<String>,
 }
 
-enum Command {
-    /// The manager has made new offers; with the graph, if it has read it anew.
-    Pass(Option<Graph>),
-    Operator(Input, oneshot::Sender<()>),
-}
-
-/// The service as the manager and the control socket see it.
-pub(crate) struct Handle {
-    state: Mutex<State>,
-    desk: Arc<ApprovalQueue>,
-    link: GroupLink,
-    config: watch::Sender<GroupConfig>,
-    rebates: Arc<dyn RebateNode>,
-    commands: mpsc::Sender<Command>,
-    stop: watch::Sender<bool>,
-    ended: watch::Receiver<bool>,
-}
-
-fn invalid(error: impl std::fmt::Display) -> ConfigError {
-    ConfigError::Invalid(format!("cycles: {error}"))
-}
-
-impl Handle {
-    /// Reads the journal and starts the thread, which idles outside a group.
-    pub(crate) fn start(
-        Context { node, store, feed, metrics }: &Context,
-        link: GroupLink,
-        config: watch::Sender<GroupConfig>,
-        desk: Arc<ApprovalQueue>,
-    ) -> Result<Arc<Self>, ConfigError> {
-        let payer = node.payer()?;
-        let rebates = node.rebates()?.into();
-        let (journal, member) =
-            journal::Journal::open(store.directory.cycle_journal(), config.borrow().credit)
-                .map_err(invalid)?;
-        let books = books::Books::open(store.history.clone(), &member);
-        let mut log = books.read();
-        log.resume(&member);
-        let state = State {
+impl State {
+    fn new(member: Member, log: log::Log) -> Self {
+        Self {
             member,
             held: BTreeMap::new(),
             pass: None,
@@ -133,10 +97,63 @@ impl Handle {
             log,
             calibration: None,
             failure: None,
-        };
+        }
+    }
+}
+
+enum Command {
+    /// The manager has made new offers; with the graph, if it has read it anew.
+    Pass(Option<Graph>),
+    Operator(Input, oneshot::Sender<()>),
+}
+
+/// The service as the manager and the control socket see it.
+pub(crate) struct Handle {
+    state: Mutex<State>,
+    desk: Arc<ApprovalQueue>,
+    link: GroupLink,
+    supervisor: Supervisor,
+    config: watch::Sender<GroupConfig>,
+    rebates: Arc<dyn RebateNode>,
+    commands: mpsc::Sender<Command>,
+    stop: watch::Sender<bool>,
+    ended: watch::Receiver<bool>,
+}
+
+fn invalid(error: impl std::fmt::Display) -> ConfigError {
+    ConfigError::Invalid(format!("cycles: {error}"))
+}
+
+impl Handle {
+    /// Reads the journal and starts the thread, which idles outside a group.
+    pub(crate) fn start(
+        Context { node, store, feed, metrics, supervisor }: &Context,
+        link: GroupLink,
+        config: watch::Sender<GroupConfig>,
+        desk: Arc<ApprovalQueue>,
+    ) -> Result<Arc<Self>, ConfigError> {
+        let payer = node.payer()?;
+        let rebates = node.rebates()?.into();
+        let (journal, member) =
+            journal::Journal::open(store.directory.cycle_journal(), config.borrow().credit)
+                .map_err(invalid)?;
+        let books = books::Books::open(store.history.clone(), &member);
+        let mut log = books.read();
+        log.resume(&member);
+        let state = State::new(member, log);
         let ((commands, received), (ending, ended)) = (mpsc::channel(8), watch::channel(false));
         let (state, stop) = (Mutex::new(state), watch::Sender::new(false));
-        let handle = Arc::new(Self { state, desk, link, config, rebates, commands, stop, ended });
+        let handle = Arc::new(Self {
+            state,
+            desk,
+            link,
+            supervisor: supervisor.clone(),
+            config,
+            rebates,
+            commands,
+            stop,
+            ended,
+        });
         handle.with_budget(|_| ());
         let status = Arc::downgrade(&handle);
         handle.link.provide_cycles_status(move || status.upgrade()?.status());
@@ -163,7 +180,7 @@ impl Handle {
             service::run(parts, received).await;
             ending.send_replace(true);
         };
-        task::spawn_thread("debal-cycles", work).map_err(invalid)?;
+        supervisor.spawn_thread(Task::Cycles, work).map_err(invalid)?;
         Ok(handle)
     }
 

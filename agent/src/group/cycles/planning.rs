@@ -1,6 +1,7 @@
 //! The thread of the planner and the estimator. A plan can take seconds.
 
 use crate::clock;
+use crate::supervisor::{Supervisor, Task};
 use debal_cycles::{
     Cycle, CycleId, NodeKey, Observation, Outcome, Plan, PlanRequest, RefusedChannels, Summary,
 };
@@ -9,8 +10,7 @@ use debal_rebalance::map::Hop;
 use debal_rebalance::node::Graph;
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
-use std::sync::mpsc::{SyncSender, sync_channel};
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 
 /// Jobs that wait. The summaries and reports of a full group's round fit.
 const QUEUE: usize = 2_048;
@@ -34,17 +34,20 @@ pub(super) struct Route {
     pub(super) refused_channel: Option<ChannelId>,
 }
 
-pub(super) struct Planning(SyncSender<Job>);
+pub(super) struct Planning(mpsc::Sender<Job>);
 
 impl Planning {
     /// The thread ends when this is dropped.
-    pub(super) fn start(planner: Planner) -> std::io::Result<Self> {
-        let (jobs, queue) = sync_channel::<Job>(QUEUE);
-        std::thread::Builder::new().name("debal-planner".to_owned()).spawn(move || {
+    pub(super) fn start(planner: Planner, supervisor: &Supervisor) -> Option<Self> {
+        let (jobs, mut queue) = mpsc::channel::<Job>(QUEUE);
+        let started = supervisor.spawn_thread(Task::Planner, async move || {
             let mut worker = Worker { planner, aliases: BTreeMap::new() };
-            queue.into_iter().for_each(|job| job(&mut worker, clock::unix_ms() / 1_000));
-        })?;
-        Ok(Self(jobs))
+            while let Some(job) = queue.recv().await {
+                job(&mut worker, clock::unix_ms() / 1_000);
+            }
+        });
+        started.map_err(|error| supervisor.fail(Task::Planner, error)).ok()?;
+        Some(Self(jobs))
     }
 
     fn submit(&self, job: impl FnOnce(&mut Worker, u64) + Send + 'static) {

@@ -13,6 +13,7 @@ use crate::events::report;
 use crate::group::link::{GroupView, Inbound, Topic};
 use crate::metrics::Metrics;
 use crate::node::NodeClient;
+use crate::supervisor;
 use debal_cycles::{
     CycleId, Effect, EpochInput, Event, Extension as _, Input, Message, NodeKey, NodeState,
     Observation, Outcome, PaymentHash, Plan, RefusedChannels, Task, Urgency,
@@ -131,6 +132,7 @@ pub(super) async fn run(parts: Parts, mut commands: mpsc::Receiver<Command>) {
         let text = format!("Cycles have stopped until the agent is restarted: {error}");
         handle.state().failure = Some(text.clone());
         report(&service.feed, "cycles_stopped", text);
+        handle.supervisor.fail(supervisor::Task::Cycles, error);
         handle.request_stop();
         while !service.paying.is_empty() {
             if let Some(Done::Paid(id, _)) = service.pending.next().await {
@@ -194,9 +196,8 @@ impl<'a> Service<'a> {
             self.planning = view.as_ref().and_then(|view| {
                 self.handle.state().member.restart_as(view.me);
                 let planner = Planner::new(view.me, Some(&self.directory));
-                let started =
-                    Planning::start(planner.with_inbound_fees(self.node.payer.sees_inbound_fees()));
-                started.map_err(|error| tracing::error!(%error, "failed to start the planner")).ok()
+                let planner = planner.with_inbound_fees(self.node.payer.sees_inbound_fees());
+                Planning::start(planner, &self.handle.supervisor)
             });
             self.handle.desk.update_policy(|policy| {
                 let of_member = self.handle.config().cycle_mode();

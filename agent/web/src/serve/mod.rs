@@ -70,6 +70,9 @@ pub struct Options {
     pub logins_file: Option<PathBuf>,
     /// Whether logins may send an [`crate::AdminAction`]. It has no effect without a password.
     pub admin: bool,
+    /// While this is set, `/health` fails.
+    #[doc(hidden)]
+    pub is_unhealthy: Arc<AtomicBool>,
 }
 
 /// Why the page is not served.
@@ -90,6 +93,7 @@ pub enum WebError {
 pub(crate) struct Shop {
     gate: Gate,
     admin: bool,
+    is_unhealthy: Arc<AtomicBool>,
     desk: Arc<Desk>,
     /// One for each of [`Source::members`].
     members: Vec<Arc<Desk>>,
@@ -170,7 +174,13 @@ impl Web {
         let gate = Gate::new(key, setup.password.as_ref(), setup.hosts, options.logins_file);
         let admin = options.admin && gate.has_password();
         let members = source.members().into_iter().map(Desk::new).map(Arc::new).collect();
-        let shop = Arc::new(Shop { gate, admin, desk: Arc::new(Desk::new(source)), members });
+        let shop = Arc::new(Shop {
+            gate,
+            admin,
+            is_unhealthy: options.is_unhealthy,
+            desk: Arc::new(Desk::new(source)),
+            members,
+        });
         Ok(Self { listener, door: Door { shop, at } })
     }
 

@@ -85,6 +85,9 @@ impl Shop {
         let (folders, name) = path.rsplit_once('/').unwrap_or(("", ""));
         // Supervisors use any host name, and the response is the same in every state of the node.
         if name == "health" && matches!(*request.method(), Method::GET | Method::HEAD) {
+            if self.is_unhealthy.load(std::sync::atomic::Ordering::Relaxed) {
+                return plain(StatusCode::SERVICE_UNAVAILABLE, "unhealthy; see `debal status`\n");
+            }
             return plain(StatusCode::OK, "ok\n");
         }
         if !self.gate.is_meant(headers) {

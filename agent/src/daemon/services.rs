@@ -1,0 +1,161 @@
+//! The daemon's tasks around the liquidity manager and the group.
+
+use super::watchdog::Watchdog;
+use crate::api::DaemonApi;
+use crate::config::{AgentConfig, ConfigError, LiquidityConfig};
+use crate::error::StartError;
+use crate::events::Feed;
+use crate::liquidity::wait_for_queue;
+use crate::metrics::{self, Metrics};
+use crate::node::{Requirements, bake_when_ready};
+use crate::store::{DataDir, Store};
+use crate::supervisor::{Supervisor, Task};
+use crate::{task, web};
+use debal_crypto::SeedFile;
+use debal_web::tell::Teller;
+use debal_web::{Door, Options, Web};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use tokio::net::TcpListener;
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+
+/// Background work that ends when this is dropped, also after a failed start.
+pub(super) struct Services {
+    pub(super) supervisor: Supervisor,
+    pub(super) tasks: Vec<JoinHandle<()>>,
+    feed: Feed,
+    socket: PathBuf,
+    is_unhealthy: Arc<AtomicBool>,
+}
+
+impl Services {
+    pub(super) fn new(feed: Feed, socket: PathBuf) -> Self {
+        let supervisor = Supervisor::new(feed.clone());
+        Self { supervisor, tasks: Vec::new(), feed, socket, is_unhealthy: Arc::default() }
+    }
+
+    pub(super) fn spawn(&mut self, task: Task, work: impl Future<Output = ()> + Send + 'static) {
+        self.tasks.push(self.supervisor.spawn(task, work));
+    }
+
+    pub(super) fn start_history(&mut self, store: &Store, keep_days: Option<u64>) {
+        store.history.follow(&self.supervisor, self.feed.clone(), async |history, entries| {
+            entries.iter().for_each(|(_, entry)| history.insert_event(entry));
+        });
+        self.tasks.push(store.prune_daily(&self.supervisor, keep_days));
+    }
+
+    /// The returned channel closes once a core task has failed and the operator is notified.
+    pub(super) fn start_watchdog(
+        &mut self,
+        api: &Arc<DaemonApi>,
+        metrics: &Arc<Metrics>,
+    ) -> watch::Receiver<()> {
+        let watchdog = Watchdog {
+            api: Arc::clone(api),
+            supervisor: self.supervisor.clone(),
+            is_unhealthy: Arc::clone(&self.is_unhealthy),
+        };
+        self.spawn(Task::Watchdog, watchdog.clone().watch_passes(Arc::clone(metrics)));
+        let (unhandled, handled) = watch::channel(());
+        self.tasks.push(task::spawn(async move {
+            watchdog.handle_failure().await;
+            drop(unhandled);
+        }));
+        handled
+    }
+
+    pub(super) async fn start_web(
+        &mut self,
+        config: &AgentConfig,
+        liquidity: &LiquidityConfig,
+    ) -> Result<(Option<Door>, watch::Receiver<Option<Teller>>), StartError> {
+        let mut options = Options::default();
+        options.admin = liquidity.has_web_admin();
+        options.is_unhealthy = Arc::clone(&self.is_unhealthy);
+        let web = web::open_dashboard(config, cookie_key(config)?, &self.socket, options).await?;
+        let door = web.as_ref().map(Web::door);
+        if let Some(web) = web {
+            self.spawn(Task::Dashboard, web.run());
+        }
+        let directory = DataDir::new(&config.data_dir);
+        let (teller, task) = web::start_notifications(
+            liquidity.sources.clone(),
+            directory,
+            &self.socket,
+            &self.supervisor,
+        )?;
+        self.tasks.push(task);
+        Ok((door, teller))
+    }
+
+    pub(super) fn start_baking(
+        &mut self,
+        config: &AgentConfig,
+        liquidity: &LiquidityConfig,
+    ) -> watch::Receiver<Option<String>> {
+        let (obstacle, receiver) = watch::channel(None);
+        if let Some(baking) = liquidity.baking() {
+            let needs = Requirements::of(config, liquidity);
+            let needs = if liquidity.has_web_admin() { needs.with_dashboard() } else { needs };
+            self.spawn(Task::Baking, bake_when_ready(baking, needs, obstacle));
+        }
+        receiver
+    }
+}
+
+impl Drop for Services {
+    fn drop(&mut self) {
+        self.supervisor.begin_shutdown();
+        self.tasks.iter().for_each(JoinHandle::abort);
+        self.feed.close();
+        // A socket that stays behind is replaced at the next start.
+        let _ = std::fs::remove_file(&self.socket);
+    }
+}
+
+pub(super) async fn bind_metrics(config: &AgentConfig) -> Result<Option<TcpListener>, StartError> {
+    let Some(address) = config.metrics_listen else { return Ok(None) };
+    let doing = format!("metrics_listen: listen on {address}");
+    TcpListener::bind(address).await.map(Some).map_err(StartError::io(doing))
+}
+
+pub(super) async fn serve_metrics(
+    listener: TcpListener,
+    api: Arc<DaemonApi>,
+    metrics: Arc<Metrics>,
+) {
+    let elections = Arc::clone(&metrics).count_elections(api.feed.clone());
+    let text = move || {
+        let view = api.cycles.as_ref().and_then(|cycles| cycles.view());
+        let others_online = view.as_ref().map_or(0, |view| {
+            view.members.iter().filter(|member| member.online && member.key != view.me).count()
+        });
+        let led_epoch = view.filter(|view| view.leader.is_some()).map(|view| view.epoch);
+        metrics.observe_group(others_online, led_epoch);
+        let api = Arc::clone(&api);
+        let metrics = Arc::clone(&metrics);
+        async move {
+            // The scrape that reports a manager that hangs must not wait for it.
+            if api.manager.overdue().is_none()
+                && wait_for_queue(api.manager.approvals()).await.is_ok()
+            {
+                metrics.observe_beside(api.manager.node().access.kind(), &api.node_status());
+            }
+            metrics.text().unwrap_or_default()
+        }
+    };
+    tokio::join!(elections, metrics::serve(listener, text));
+}
+
+/// Signs the page's cookies. Without an identity browsers are let in anew after each start.
+fn cookie_key(config: &AgentConfig) -> Result<[u8; 32], StartError> {
+    if let Ok(identity) = SeedFile::in_directory(&config.data_dir).open() {
+        return Ok(web::cookie_key(&identity));
+    }
+    let mut key = [0; 32];
+    getrandom::fill(&mut key).map_err(|error| ConfigError::Invalid(error.to_string()))?;
+    Ok(key)
+}

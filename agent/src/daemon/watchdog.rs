@@ -1,0 +1,61 @@
+//! Tells the operator when the agent itself no longer works.
+
+use crate::api::DaemonApi;
+use crate::events::{PASS_OVERDUE, PASSES_RESUMED, report};
+use crate::liquidity::overdue_message;
+use crate::metrics::Metrics;
+use crate::supervisor::Supervisor;
+use prometheus_client::metrics::gauge::Gauge;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+const CHECK_EVERY: Duration = Duration::from_secs(1);
+
+#[derive(Clone)]
+pub(super) struct Watchdog {
+    pub(super) api: Arc<DaemonApi>,
+    pub(super) supervisor: Supervisor,
+    /// Read by `/health`.
+    pub(super) is_unhealthy: Arc<AtomicBool>,
+}
+
+impl Watchdog {
+    /// Reports an overdue pass once, and again when passes resume.
+    pub(super) async fn watch_passes(self, metrics: Arc<Metrics>) {
+        let overdue_seconds: Gauge = Gauge::default();
+        let failed_tasks: Gauge = Gauge::default();
+        metrics.with_registry(|registry| {
+            let help = "Time since an overdue pass was due; 0 while passes run";
+            registry.register("pass_overdue_seconds", help, overdue_seconds.clone());
+            registry.register("failed_tasks", "Tasks that have ended early", failed_tasks.clone());
+        });
+        let mut was_overdue = false;
+        loop {
+            tokio::time::sleep(CHECK_EVERY).await;
+            let overdue = self.api.manager.overdue();
+            overdue_seconds.set(overdue.unwrap_or_default().as_secs().cast_signed());
+            failed_tasks.set(i64::try_from(self.supervisor.failures().len()).unwrap_or(i64::MAX));
+            self.is_unhealthy.store(!self.api.manager.is_healthy(), Ordering::Relaxed);
+            let feed = &self.api.feed;
+            match overdue {
+                Some(late) if !was_overdue => report(feed, PASS_OVERDUE, overdue_message(late)),
+                None if was_overdue => report(feed, PASSES_RESUMED, "Passes run again".to_owned()),
+                _ => {}
+            }
+            was_overdue = overdue.is_some();
+        }
+    }
+
+    /// Waits for the failure of a core task, stops all automatic work, and notifies.
+    pub(super) async fn handle_failure(self) {
+        let failure = self.supervisor.core_failure().await;
+        self.is_unhealthy.store(true, Ordering::Relaxed);
+        self.api.manager.request_stop();
+        // The usual path needs two tasks, and either may be the one that has ended.
+        let notifier = self.api.teller.borrow().clone();
+        if let Some(notifier) = notifier {
+            notifier.send_alarm(self.supervisor.describe(&failure)).await;
+        }
+    }
+}

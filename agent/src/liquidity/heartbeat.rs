@@ -1,0 +1,84 @@
+//! Shows other threads whether the manager makes progress.
+//!
+//! A pass that fails is progress too, so an offline node never makes one overdue.
+
+use super::LiquidityManager;
+use crate::error::ApiError;
+use debal_keeper::ApprovalQueue;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+/// A pass may take two intervals, and at least this long.
+const MIN_PASS_TIME: Duration = Duration::from_secs(if cfg!(test) { 2 } else { 60 });
+/// A rebalance tries many routes, and waits for each HTLC.
+pub(super) const PAYMENT_TIME: Duration = Duration::from_secs(1_800);
+/// The queue is locked for one write to the disk at a time.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
+const LOCK_POLL: Duration = Duration::from_millis(5);
+
+pub(super) struct Heartbeat {
+    pass_time: Duration,
+    /// The time at which the current or the next pass is due to start.
+    due: Mutex<Instant>,
+}
+
+impl Heartbeat {
+    pub(super) fn new(interval: Duration) -> Self {
+        let pass_time = interval.saturating_mul(2).max(MIN_PASS_TIME);
+        Self { pass_time, due: Mutex::new(Instant::now()) }
+    }
+
+    fn due(&self) -> MutexGuard<'_, Instant> {
+        self.due.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn next_pass_in(&self, wait: Duration) {
+        const LONGEST_WAIT: Duration = Duration::from_secs(365 * 86_400);
+        *self.due() = Instant::now() + wait.min(LONGEST_WAIT);
+    }
+
+    /// The time that a pass waits for an offline node does not count.
+    pub(super) fn node_is_offline(&self) {
+        let mut due = self.due();
+        *due = Instant::now().max(*due);
+    }
+
+    fn overdue(&self) -> Option<Duration> {
+        Some(self.due().elapsed()).filter(|late| *late > self.pass_time)
+    }
+}
+
+impl LiquidityManager {
+    /// The time since a pass was due, if it should have ended by now.
+    pub(crate) fn overdue(&self) -> Option<Duration> {
+        self.shared.heartbeat.overdue()
+    }
+
+    /// Whether passes run and no core task has ended, in any state of the node.
+    pub(crate) fn is_healthy(&self) -> bool {
+        let failures = self.shared.context.supervisor.failures();
+        self.overdue().is_none() && !failures.iter().any(|failure| failure.task.is_core())
+    }
+}
+
+pub(crate) fn overdue_message(late: Duration) -> String {
+    format!(
+        "A pass is overdue by {} min, so fees and balances are not being managed. Check the log, \
+         and restart the agent",
+        late.as_secs() / 60
+    )
+}
+
+/// Waits until the queue is free. Requests that blocked on a manager that hangs with the lock would
+/// occupy every thread of the runtime, and so silence notifications too.
+pub(crate) async fn wait_for_queue(approvals: &ApprovalQueue) -> Result<(), ApiError> {
+    let started = Instant::now();
+    while approvals.is_locked() {
+        if started.elapsed() > LOCK_TIMEOUT {
+            let text = "the liquidity manager hangs; check the disk, and restart the agent";
+            return Err(ApiError::new("unavailable", text));
+        }
+        tokio::time::sleep(LOCK_POLL).await;
+    }
+    Ok(())
+}

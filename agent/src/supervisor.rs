@@ -1,0 +1,269 @@
+//! Starts every long-lived task and thread, and reports the one that panics or ends early.
+//!
+//! No task is restarted: a panic may have left shared state half changed, and a new process
+//! recovers from the journals.
+
+use crate::events::{AGENT_FAILED, Feed, TASK_FAILED, report};
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use std::any::Any;
+use std::panic::AssertUnwindSafe;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+
+/// A long-lived task or thread.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Task {
+    Manager,
+    Watchdog,
+    Marker,
+    Cycles,
+    Planner,
+    Membership,
+    GroupSession,
+    GroupMessages,
+    GroupDialer,
+    GroupMarker,
+    DirectLink,
+    ControlSocket,
+    Dashboard,
+    Notifications,
+    Baking,
+    History,
+    Books,
+    Pruning,
+    Metrics,
+    Discovery,
+    Version1,
+}
+
+impl Task {
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Manager => "liquidity manager",
+            Self::Watchdog => "watchdog",
+            Self::Marker => "node marker",
+            Self::Cycles => "cycle service",
+            Self::Planner => "planner",
+            Self::Membership => "membership service",
+            Self::GroupSession => "group session",
+            Self::GroupMessages => "custom message reader",
+            Self::GroupDialer => "group dialer",
+            Self::GroupMarker => "group's node marker",
+            Self::DirectLink => "rebate link",
+            Self::ControlSocket => "control socket",
+            Self::Dashboard => "dashboard",
+            Self::Notifications => "notification service",
+            Self::Baking => "macaroon bakery",
+            Self::History => "history writer",
+            Self::Books => "bookkeeping",
+            Self::Pruning => "history pruning",
+            Self::Metrics => "metrics server",
+            Self::Discovery => "peer discovery",
+            Self::Version1 => "version 1 service",
+        }
+    }
+
+    /// Whether the agent can neither work nor be controlled safely without it.
+    pub(crate) const fn is_core(self) -> bool {
+        !matches!(self, Self::Pruning | Self::Metrics | Self::Discovery)
+    }
+
+    /// Whether it ends with its job, or on a node that does not support it.
+    const fn may_finish(self) -> bool {
+        matches!(
+            self,
+            Self::Marker
+                | Self::Planner
+                | Self::GroupSession
+                | Self::GroupMessages
+                | Self::GroupDialer
+                | Self::GroupMarker
+                | Self::DirectLink
+                | Self::Baking
+                | Self::Books
+                | Self::Discovery
+        )
+    }
+}
+
+/// The unexpected end of one of the daemon's tasks.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the {} has stopped: {reason}", .task.name())]
+#[non_exhaustive]
+pub struct TaskFailure {
+    pub(crate) task: Task,
+    reason: String,
+}
+
+struct Shared {
+    feed: Feed,
+    /// Whether the failure of a core task stops the agent.
+    stops_agent: bool,
+    is_stopping: AtomicBool,
+    failures: watch::Sender<Vec<TaskFailure>>,
+    /// Each task that has started, with the signal that makes it panic.
+    #[cfg(test)]
+    started: std::sync::Mutex<std::collections::BTreeMap<Task, Arc<tokio::sync::Notify>>>,
+}
+
+#[derive(Clone)]
+pub(crate) struct Supervisor(Arc<Shared>);
+
+impl Supervisor {
+    /// For an owner that stops at [`Self::core_failure`].
+    pub(crate) fn new(feed: Feed) -> Self {
+        Self::with(feed, true)
+    }
+
+    /// Only reports panics. A member of a version 1 network can lose funds while it is offline.
+    pub(crate) fn reporting(feed: Feed) -> Self {
+        Self::with(feed, false)
+    }
+
+    fn with(feed: Feed, stops_agent: bool) -> Self {
+        Self(Arc::new(Shared {
+            feed,
+            stops_agent,
+            is_stopping: AtomicBool::new(false),
+            failures: watch::Sender::default(),
+            #[cfg(test)]
+            started: std::sync::Mutex::default(),
+        }))
+    }
+
+    /// Aborting the task is no failure.
+    pub(crate) fn spawn(
+        &self,
+        task: Task,
+        work: impl Future<Output = ()> + Send + 'static,
+    ) -> JoinHandle<()> {
+        tokio::spawn(self.supervised(task, work))
+    }
+
+    /// The same for an owner that spawns it in a set.
+    pub(crate) fn supervised(
+        &self,
+        task: Task,
+        work: impl Future<Output = ()> + Send + 'static,
+    ) -> BoxFuture<'static, ()> {
+        self.clone().run(task, work.boxed()).boxed()
+    }
+
+    /// Runs `work` on a thread with a runtime of its own, for futures that block or are not `Send`.
+    pub(crate) fn spawn_thread(
+        &self,
+        task: Task,
+        work: impl AsyncFnOnce() + Send + 'static,
+    ) -> std::io::Result<()> {
+        let supervisor = self.clone();
+        let name = format!("debal-{task:?}").to_lowercase();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let run = move || runtime.block_on(supervisor.run(task, work().boxed_local()));
+        std::thread::Builder::new().name(name).spawn(run).map(drop)
+    }
+
+    async fn run(self, task: Task, work: impl Future<Output = ()>) {
+        #[cfg(test)]
+        let work = self.with_injected_panic(task, work);
+        let result = AssertUnwindSafe(work).catch_unwind().await;
+        let must_run = self.0.stops_agent && !self.0.is_stopping.load(Ordering::SeqCst);
+        match result {
+            Err(panic) => self.fail(task, panic_message(&*panic)),
+            Ok(()) if must_run && !task.may_finish() => self.fail(task, "it ended unexpectedly"),
+            Ok(()) => {}
+        }
+    }
+
+    /// Reports a task that cannot go on. Only its first failure counts.
+    pub(crate) fn fail(&self, task: Task, reason: impl ToString) {
+        let failure = TaskFailure { task, reason: reason.to_string() };
+        self.0.failures.send_if_modified(|failures| {
+            if failures.iter().any(|known| known.task == task) {
+                return false;
+            }
+            let kind = if self.is_fatal(&failure) { AGENT_FAILED } else { TASK_FAILED };
+            report(&self.0.feed, kind, self.describe(&failure));
+            failures.push(failure);
+            true
+        });
+    }
+
+    fn is_fatal(&self, failure: &TaskFailure) -> bool {
+        self.0.stops_agent && failure.task.is_core()
+    }
+
+    /// The failure and its consequence, for the operator.
+    pub(crate) fn describe(&self, failure: &TaskFailure) -> String {
+        if self.is_fatal(failure) {
+            format!("The agent has failed and must be restarted, because {failure}")
+        } else {
+            format!("Until the agent is restarted, {failure}")
+        }
+    }
+
+    pub(crate) fn failures(&self) -> Vec<TaskFailure> {
+        self.0.failures.borrow().clone()
+    }
+
+    /// Waits for the first failure of a core task.
+    pub(crate) async fn core_failure(&self) -> TaskFailure {
+        let mut changes = self.0.failures.subscribe();
+        loop {
+            let mut failures = self.failures().into_iter();
+            if let Some(failure) = failures.find(|failure| failure.task.is_core()) {
+                return failure;
+            }
+            // The sender lives as long as `self`.
+            let _ = changes.changed().await;
+        }
+    }
+
+    /// From now on every task may end.
+    pub(crate) fn begin_shutdown(&self) {
+        self.0.is_stopping.store(true, Ordering::SeqCst);
+    }
+}
+
+pub(crate) fn panic_message(panic: &(dyn Any + Send)) -> String {
+    let formatted = || panic.downcast_ref::<String>().map(String::as_str);
+    let text = panic.downcast_ref::<&str>().copied().or_else(formatted).unwrap_or("a panic");
+    format!("internal error ({})", text.chars().take(200).collect::<String>())
+}
+
+#[cfg(test)]
+impl Supervisor {
+    async fn with_injected_panic(&self, task: Task, work: impl Future<Output = ()>) {
+        let signal = Arc::clone(self.0.started.lock().unwrap().entry(task).or_default());
+        tokio::select! {
+            () = work => {}
+            () = signal.notified() => panic!("injected"),
+        }
+    }
+
+    pub(crate) fn started(&self) -> Vec<Task> {
+        self.0.started.lock().unwrap().keys().copied().collect()
+    }
+
+    pub(crate) fn inject_panic(&self, task: Task) {
+        self.0.started.lock().unwrap()[&task].notify_one();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_task_may_end_only_with_its_job_or_at_a_shutdown() {
+        let supervisor = Supervisor::new(Feed::new(8));
+        supervisor.spawn(Task::Baking, async {}).await.unwrap();
+        supervisor.spawn(Task::Manager, async {}).await.unwrap();
+        supervisor.begin_shutdown();
+        supervisor.spawn(Task::Cycles, async {}).await.unwrap();
+        let failures: Vec<_> = supervisor.failures().iter().map(ToString::to_string).collect();
+        assert_eq!(failures, ["the liquidity manager has stopped: it ended unexpectedly"]);
+    }
+}

@@ -138,6 +138,37 @@ impl ClnPayer {
         Ok(channels)
     }
 
+    async fn with_own_channels(&self, halves: &[HalfEdge]) -> Result<Vec<Edge>> {
+        let (info, own) = tokio::join!(self.around.get_info(), self.own_channels());
+        let mut edges = edges(halves);
+        // The graph has announced channels only.
+        let (info, own) = (info?, own?);
+        let me: Option<Key> = bytes(&info.node);
+        for (channel, _, last) in own {
+            let (Some(me), Some(peer)) = (me, bytes(&channel.peer)) else { continue };
+            let announced = edges.get(&channel.channel_id).and_then(|edge| {
+                let at = edge.ends.iter().position(|end| *end == peer)?;
+                *edge.policies.get(at)?
+            });
+            let theirs = announced.or(channel.peer_policy.map(|asked| policy(&asked, true)));
+            let theirs = theirs.map(|asked| Policy {
+                max_msat: asked.max_msat.min(last.max_in_flight_msat),
+                ..asked
+            });
+            // Our own `htlc_maximum_msat` limits forwards only.
+            let max_msat = channel.max_in_flight_msat;
+            let ours = Policy { max_msat, ..policy(&channel.our_policy, true) };
+            let edge = Edge {
+                id: channel.channel_id,
+                capacity_sat: channel.capacity_msat / 1_000,
+                ends: [me, peer],
+                policies: [Some(ours), theirs],
+            };
+            edges.insert(edge.id, edge);
+        }
+        Ok(edges.into_values().collect())
+    }
+
     /// What both holding programs say of a hash.
     async fn held(&self, hash: [u8; 32]) -> Result<[HeldState; 2]> {
         let name = hex(&hash);
@@ -218,36 +249,21 @@ impl Node for ClnPayer {
 
     async fn graph(&self) -> Result<Graph> {
         let (halves, names) = tokio::join!(self.around.graph(), self.around.names());
-        let (info, own) = tokio::join!(self.around.get_info(), self.own_channels());
-        let mut edges = edges(&halves?);
-        // The graph has announced channels only.
-        let (info, own) = (info?, own?);
-        let me: Option<Key> = bytes(&info.node);
-        for (channel, _, last) in own {
-            let (Some(me), Some(peer)) = (me, bytes(&channel.peer)) else { continue };
-            let announced = edges.get(&channel.channel_id).and_then(|edge| {
-                let at = edge.ends.iter().position(|end| *end == peer)?;
-                *edge.policies.get(at)?
-            });
-            let theirs = announced.or(channel.peer_policy.map(|asked| policy(&asked, true)));
-            let theirs = theirs.map(|asked| Policy {
-                max_msat: asked.max_msat.min(last.max_in_flight_msat),
-                ..asked
-            });
-            // Our own `htlc_maximum_msat` limits forwards only.
-            let max_msat = channel.max_in_flight_msat;
-            let ours = Policy { max_msat, ..policy(&channel.our_policy, true) };
-            let edge = Edge {
-                id: channel.channel_id,
-                capacity_sat: channel.capacity_msat / 1_000,
-                ends: [me, peer],
-                policies: [Some(ours), theirs],
-            };
-            edges.insert(edge.id, edge);
-        }
+        let edges = self.with_own_channels(&halves?).await?;
         let named = names?;
         let names = named.into_iter().filter_map(|(key, name)| Some((bytes(&key)?, name)));
-        Ok(Graph { edges: edges.into_values().collect(), names: names.collect() })
+        Ok(Graph { edges, names: names.collect() })
+    }
+
+    async fn edges(&self, nodes: &[Key], channels: &[u64]) -> Result<Option<Vec<Edge>>> {
+        let mut halves = self.around.halves_of_node(&self.around.get_info().await?.node).await?;
+        for node in nodes {
+            halves.extend(self.around.halves_of_node(&hex(node)).await?);
+        }
+        for id in channels {
+            halves.extend(self.around.halves_of_channel(*id).await?);
+        }
+        self.with_own_channels(&halves).await.map(Some)
     }
 
     fn sees_inbound_fees(&self) -> bool {

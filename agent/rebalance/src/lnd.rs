@@ -2,7 +2,7 @@
 //!
 //! It must never let lnd choose a channel, and never take "unknown" for "failed".
 
-use crate::map::{Edge, Policy};
+use crate::map::{Edge, Key, Policy};
 use crate::node::{
     Arrival, Channel, ChannelAliases, End, Error, Graph, HopResult, Info, Node, OpenHtlc, Payment,
     Result, ResultOf, Standing, Why,
@@ -14,7 +14,7 @@ use debal_lnd::payments::{
     PaymentAddress, PaymentHash, PaymentState, Payments, Preimage, Route, RouteFailure,
 };
 use futures::StreamExt;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -36,6 +36,8 @@ pub struct LndPayer {
     may_delete: [AtomicBool; 2],
     /// Cleared once it refuses to show mission control: lnd logs each refusal as an error.
     may_query: AtomicBool,
+    /// The same for single channels of the graph.
+    may_read_edges: AtomicBool,
 }
 
 /// The ids of one of our channels, which differ for private and zero-conf channels.
@@ -62,6 +64,7 @@ impl LndPayer {
             lnd,
             ids: Mutex::default(),
             may_delete: [true, true].map(AtomicBool::new),
+            may_read_edges: AtomicBool::new(true),
             may_query: AtomicBool::new(true),
         }
     }
@@ -151,6 +154,32 @@ fn complete(edge: &mut Edge, open: &OpenChannel) {
         let room_msat = open.in_flight_room_msat(*end == open.channel.peer.0);
         policy.iter_mut().for_each(|policy| policy.max_msat = policy.max_msat.min(room_msat));
     }
+}
+
+fn convert_edges(edges: &[debal_lnd::Edge], channels: &[(OpenChannel, Aliases)]) -> Vec<Edge> {
+    let own = channels
+        .iter()
+        .flat_map(|(open, aliases)| own_ids(open, aliases).into_iter().map(move |id| (id, open)));
+    let own: BTreeMap<u64, &OpenChannel> = own.collect();
+    let edge = |raw: &debal_lnd::Edge| {
+        let policies = [&raw.policy1, &raw.policy2].map(Option::as_ref);
+        // A neutrino node does not know capacities; the largest HTLC is a lower bound.
+        let largest = policies.iter().flatten().map(|policy| policy.max_htlc_msat / 1_000);
+        let mut edge = Edge {
+            id: raw.channel_id,
+            capacity_sat: match raw.capacity_sat {
+                0 => largest.max().unwrap_or(0),
+                sat => sat,
+            },
+            ends: [raw.node1.0, raw.node2.0],
+            policies: policies.map(|asked| asked.map(policy)),
+        };
+        if let Some(open) = own.get(&edge.id) {
+            complete(&mut edge, open);
+        }
+        edge
+    };
+    edges.iter().map(edge).collect()
 }
 
 /// BOLT 4's failures, by what can be done about them.
@@ -246,30 +275,32 @@ impl Node for LndPayer {
     async fn graph(&self) -> Result<Graph> {
         let graph = self.lnd.describe_graph().await?;
         let channels = self.own_channels().await?;
-        let own = channels.iter().flat_map(|(open, aliases)| {
-            own_ids(open, aliases).into_iter().map(move |id| (id, open))
-        });
-        let own: BTreeMap<u64, &OpenChannel> = own.collect();
-        let edge = |raw: &debal_lnd::Edge| {
-            let policies = [&raw.policy1, &raw.policy2].map(Option::as_ref);
-            // A neutrino node does not know capacities; the largest HTLC is a lower bound.
-            let largest = policies.iter().flatten().map(|policy| policy.max_htlc_msat / 1_000);
-            let mut edge = Edge {
-                id: raw.channel_id,
-                capacity_sat: match raw.capacity_sat {
-                    0 => largest.max().unwrap_or(0),
-                    sat => sat,
-                },
-                ends: [raw.node1.0, raw.node2.0],
-                policies: policies.map(|asked| asked.map(policy)),
-            };
-            if let Some(open) = own.get(&edge.id) {
-                complete(&mut edge, open);
-            }
-            edge
-        };
         let names = graph.nodes.iter().map(|node| (node.node.0, node.alias.clone())).collect();
-        Ok(Graph { edges: graph.edges.iter().map(edge).collect(), names })
+        Ok(Graph { edges: convert_edges(&graph.edges, &channels), names })
+    }
+
+    async fn edges(&self, nodes: &[Key], channels: &[u64]) -> Result<Option<Vec<Edge>>> {
+        let own = self.own_channels().await?;
+        let read = async {
+            let mut edges = self.lnd.edges_of(&self.lnd.get_info().await?.node).await?;
+            for node in nodes {
+                edges.extend(self.lnd.edges_of(&debal_lnd::NodeKey(*node)).await?);
+            }
+            let announced: BTreeSet<u64> = edges.iter().map(|edge| edge.channel_id).collect();
+            for (open, _) in own.iter().filter(|(open, _)| !announced.contains(&open.public_id())) {
+                let mut edge = self.lnd.edge(open.public_id()).await?;
+                // The graph has a zero-conf channel under its alias for six confirmations.
+                if edge.is_none() && open.channel.channel_id != open.public_id() {
+                    edge = self.lnd.edge(open.channel.channel_id).await?;
+                }
+                edges.extend(edge);
+            }
+            for id in channels.iter().filter(|id| !announced.contains(id)) {
+                edges.extend(self.lnd.edge(*id).await?);
+            }
+            Ok(Some(convert_edges(&edges, &own)))
+        };
+        unless_refused(&self.may_read_edges, read).await
     }
 
     async fn hold(&self, hash: [u8; 32], msat: u64) -> Result<[u8; 32]> {

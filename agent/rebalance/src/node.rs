@@ -239,6 +239,12 @@ pub trait Node: Send + Sync {
     /// The public graph, our own channels included. Their `max_msat` respects the limits on the
     /// amount in flight.
     async fn graph(&self) -> Result<Graph>;
+    /// A part of [`Self::graph`] that costs the node little: our own channels, those of `nodes`,
+    /// and `channels`. `None` if it can show only the whole graph.
+    #[doc(hidden)]
+    async fn edges(&self, _nodes: &[Key], _channels: &[u64]) -> Result<Option<Vec<Edge>>> {
+        Ok(None)
+    }
     /// What its own payments have found about other channels. It is only advice, so a node that
     /// keeps no such record, or refuses to show it, has none.
     async fn hop_results(&self) -> Vec<HopResult> {

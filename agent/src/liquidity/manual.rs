@@ -344,7 +344,8 @@ impl Manual {
                 tracing::warn!(%error, "failed to record a manual payment");
             }
         };
-        let report = rebalance_with(&*node, ask, &terms, &options, now_s(), &mut log).await;
+        let payer = self.node.graph.payer(&*node, now_s());
+        let report = rebalance_with(&payer, ask, &terms, &options, now_s(), &mut log).await;
         report.map_err(|failure| match failure.code {
             1 => ApiError::failed(failure.message),
             _ => ApiError::invalid(failure.message),

@@ -5,12 +5,12 @@ use async_trait::async_trait;
 use debal_fees::{NodeState, Rules};
 use debal_fees_history::ForwardRow;
 use debal_fees_manager::FeeNode;
+use debal_keeper::graph::PlanningGroup;
 use debal_keeper::{ApprovalQueue, BookError, GroupOffers, GroupTerms};
 use debal_liquidity::{Mode, Need, Proposal, Quote, Reason, Spent};
 use debal_rebalance::node::Graph;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 /// Names a method in quotes and in the budget.
 pub(crate) use debal_liquidity::Method as MethodKind;
@@ -60,7 +60,7 @@ pub(crate) trait Method: Send + Sync {
         None
     }
 
-    /// Takes the offers of a pass that began at `started_ms`, and the graph if it was read anew.
+    /// Takes the offers of a pass that began at `started_ms`, and the graph if it has changed.
     fn offer(&self, _offers: &GroupOffers, _graph: Option<&Graph>, _started_ms: u64) {}
 
     /// The channels whose bids have had their turn since the last call.
@@ -68,8 +68,8 @@ pub(crate) trait Method: Send + Sync {
         BTreeSet::new()
     }
 
-    /// The maximum age of the graph that it accepts from [`Self::offer`].
-    fn max_graph_age(&self) -> Option<Duration> {
+    /// The group that plans on the graph of [`Self::offer`].
+    fn planning_group(&self) -> Option<PlanningGroup> {
         None
     }
 

@@ -47,8 +47,6 @@ pub(super) struct Rounds<'a> {
     history: RebalanceHistory,
     shared: &'a Shared,
     stopping: watch::Receiver<bool>,
-    /// The maximum age of the graph outside a group, in seconds.
-    graph_s: u64,
     /// The proposals of the last pass.
     logged: Vec<Proposal>,
     /// When a budget last held a rebalance up, in Unix seconds.
@@ -66,7 +64,6 @@ impl<'a> Rounds<'a> {
         stopping: watch::Receiver<bool>,
     ) -> Self {
         Self {
-            graph_s: keeper.graph_s,
             keeper,
             inputs,
             history: RebalanceHistory::new(shared.context.store.history.clone()),
@@ -155,8 +152,7 @@ impl<'a> Rounds<'a> {
         }
         let methods = &self.shared.methods;
         self.inputs.planned = methods.iter().flat_map(|method| method.take_planned()).collect();
-        let graph_ages = methods.iter().filter_map(|method| method.max_graph_age());
-        self.keeper.graph_s = graph_ages.map(|age| age.as_secs()).fold(self.graph_s, u64::min);
+        self.keeper.last.graph.set_group(methods.iter().find_map(|method| method.planning_group()));
         let approved: Vec<_> = self.keeper.desk.book(|it| it.read().approved().cloned().collect());
         for proposal in &approved {
             self.execute(proposal).await?;

@@ -53,14 +53,16 @@ async fn manage(
         planned: BTreeSet::new(),
         started_ms: 0,
     };
+    let mut last = Last::default();
+    last.graph = context.node.graph.clone();
     let keeper = Keeper {
         desk: Arc::clone(approvals),
         node,
         state: Some(context.store.directory.path().to_owned()),
         tell: Box::new(|News { kind, text }| report(&context.feed, kind, text)),
-        // Other nodes' fees change slowly, and each payment reads them anew.
+        // Other nodes' fees change slowly, and a failed HTLC corrects them.
         graph_s: config.keeping.every.as_secs().saturating_mul(6),
-        last: Last::default(),
+        last,
     };
     let mut rounds = Rounds::new(keeper, inputs, shared, stopping);
     let watcher = RequestWatcher::new(shared, node);

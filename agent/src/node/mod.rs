@@ -21,6 +21,7 @@ use debal_access::Access;
 use debal_cln::{Cln, Limits};
 use debal_fees_manager::{ClnNode, FeeNode, LndNode};
 use debal_htlc::HtlcNode;
+use debal_keeper::graph::GraphCache;
 use debal_ldk_client::LdkNode;
 use debal_lnd::payments::Payments;
 use debal_lnd::payments::rebates::Rebates;
@@ -43,6 +44,8 @@ const VACATE_MAX: Duration = Duration::from_secs(2);
 #[derive(Clone, Debug)]
 pub(crate) struct NodeClient {
     pub(crate) access: NodeAccess,
+    /// Shared by all clones.
+    pub(crate) graph: GraphCache,
     marker: Arc<marker::Slot>,
     /// Whether the last probe failed.
     offline: Arc<AtomicBool>,
@@ -58,7 +61,12 @@ fn refused(error: impl std::fmt::Display) -> debal_htlc::Error {
 
 impl NodeClient {
     pub(crate) fn new(access: NodeAccess) -> Self {
-        Self { access, marker: Arc::default(), offline: Arc::default() }
+        Self {
+            access,
+            graph: GraphCache::default(),
+            marker: Arc::default(),
+            offline: Arc::default(),
+        }
     }
 
     /// Whether the node did not answer the last [`Probe`] of this client or of a clone.

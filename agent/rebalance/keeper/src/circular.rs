@@ -141,7 +141,8 @@ impl Keeper<'_> {
         // The outgoing amount includes the fee, and the search keeps room for it.
         let fee_sat = sat.saturating_mul(max_ppm) / 1_000_000;
         let most = sat.saturating_add(fee_sat).saturating_add(max_ppm).saturating_add(1);
-        let node = Floored { node: self.node, most: BTreeMap::from([(from, most)]) };
+        let payer = self.last.graph.payer(self.node, now_s);
+        let node = Floored { node: &payer, most: BTreeMap::from([(from, most)]) };
         let budget = Budget { run_msat: Some(held.max_cost_msat), day_msat: None };
         let terms = run::Terms { budget, state: self.state.clone(), ..run::Terms::default() };
         let mut options = search_options(policy);

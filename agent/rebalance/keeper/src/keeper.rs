@@ -2,9 +2,10 @@
 
 use crate::book::{BookError, Pending};
 use crate::desk::ApprovalQueue;
+use crate::graph::{GraphCache, GraphVersion};
 use crate::group::{GroupOffers, GroupTerms};
 use crate::judge::plain;
-use crate::look::{GraphCache, LONG_S, Look};
+use crate::look::{LONG_S, Look};
 use crate::pass::{Advisers, Decision, Fees, Inputs, Memory};
 use async_trait::async_trait;
 use debal_fees::learned::RefillCosts;
@@ -97,7 +98,7 @@ pub trait StateSource {
         None
     }
 
-    /// Takes the offers for that group, and the graph if this pass has read it anew.
+    /// Takes the offers for that group, and the graph if it has changed.
     fn offer(&mut self, _offers: GroupOffers, _graph: Option<&Graph>) {}
 }
 
@@ -146,10 +147,11 @@ pub struct Keeper<'a> {
 /// State carried from one pass to the next.
 #[derive(Debug, Default)]
 pub struct Last {
-    graph: GraphCache,
+    #[doc(hidden)]
+    pub graph: GraphCache,
     memory: Memory,
-    /// The size and the time of the graph that the group was last given.
-    shared_graph: Option<(usize, u64)>,
+    /// The graph that the group was last given.
+    shared_graph: Option<GraphVersion>,
     /// The open channels when their other ids were last read.
     identified: BTreeSet<u64>,
 }
@@ -181,7 +183,9 @@ impl Keeper<'_> {
         source: &mut dyn StateSource,
         now_s: u64,
     ) -> Result<Vec<Proposal>, KeeperError> {
-        let node = self.last.graph.look(self.node, self.graph_s, now_s).await;
+        self.last.graph.set_max_age(self.graph_s);
+        let node = Look::with_cache(self.node, &self.last.graph, now_s).await;
+        let version = self.last.graph.version(now_s);
         let node = node.map_err(|error| KeeperError::Node(error.to_string()))?;
         self.close_interrupted(&node.info.key, now_s)?;
         self.follow_channels(&node.channels.iter().map(|channel| channel.id).collect()).await?;
@@ -209,12 +213,11 @@ impl Keeper<'_> {
             self.desk.run_pass(inputs, &mut self.last.memory, advisers).await?;
 
         events.into_iter().for_each(&mut self.tell);
-        let version = offers.as_ref().map(|_| (node.graph.edges.len(), self.last.graph.read_s));
+        let version = offers.as_ref().map(|_| version);
         let is_new_graph = std::mem::replace(&mut self.last.shared_graph, version) != version;
         if let Some(offers) = offers {
             source.offer(offers, is_new_graph.then_some(&node.graph));
         }
-        self.last.graph.keep(node);
         Ok(proposals)
     }
 

@@ -23,6 +23,8 @@ mod circular;
 mod compat;
 mod demand;
 pub mod desk;
+#[doc(hidden)]
+pub mod graph;
 mod group;
 mod identity;
 pub mod judge;

@@ -2,6 +2,7 @@
 //!
 //! Plans are made over [`Still`]: whatever a plan does, no HTLC can leave by it.
 
+use crate::graph::{GraphCache, Purpose};
 use async_trait::async_trait;
 use debal_rebalance::ask::HANGS_S;
 use debal_rebalance::map::Key;
@@ -31,27 +32,28 @@ impl Look {
     /// # Errors
     /// The node's.
     pub async fn at(node: &dyn Node, known: Option<Graph>, now_s: u64) -> Result<Self> {
-        Ok(Self::reusing(node, known, &BTreeSet::new(), now_s).await?.0)
-    }
-
-    /// The same, and whether the graph was read anew. The `unlisted` channels never cause that.
-    async fn reusing(
-        node: &dyn Node,
-        known: Option<Graph>,
-        unlisted: &BTreeSet<u64>,
-        now_s: u64,
-    ) -> Result<(Self, bool)> {
-        let (info, channels) = (node.info().await?, node.channels().await?);
-        let mut fresh = known.is_none();
+        let info = node.info().await?;
+        let channels = node.channels().await?;
+        let is_known = known.is_some();
         let mut look = Self { info, channels, graph: known.unwrap_or_default(), now_s };
-        fresh = fresh || !look.unlisted().is_subset(unlisted);
-        if fresh {
-            // Two graphs at once would raise the peak of memory.
-            look.graph = Graph::default();
+        if !is_known || !look.unlisted().is_empty() {
             look.graph = node.graph().await?;
         }
         look.name_peers();
-        Ok((look, fresh))
+        Ok(look)
+    }
+
+    pub(crate) async fn with_cache(
+        node: &dyn Node,
+        cache: &GraphCache,
+        now_s: u64,
+    ) -> Result<Self> {
+        let info = node.info().await?;
+        let channels = node.channels().await?;
+        let graph = cache.read(node, &info.key, &channels, Purpose::Pass, now_s).await?;
+        let mut look = Self { info, channels, graph, now_s };
+        look.name_peers();
+        Ok(look)
     }
 
     /// Our channels that the graph lacks.
@@ -78,39 +80,6 @@ impl Look {
     #[must_use]
     pub fn channel(&self, id: u64) -> Option<&Channel> {
         self.channels.iter().find(|channel| channel.id == id)
-    }
-}
-
-/// The public graph between passes.
-#[derive(Debug, Default)]
-pub(crate) struct GraphCache {
-    graph: Option<Graph>,
-    /// When it was read, in Unix seconds.
-    pub(crate) read_s: u64,
-    /// Our channels that it lacked then. A node may never list one, such as a pruned channel.
-    unlisted: BTreeSet<u64>,
-}
-
-impl GraphCache {
-    /// Reads the node. The graph is read again after `max_age_s`, and for a new channel.
-    pub(crate) async fn look(
-        &mut self,
-        node: &dyn Node,
-        max_age_s: u64,
-        now_s: u64,
-    ) -> Result<Look> {
-        let is_fresh = (self.read_s..self.read_s.saturating_add(max_age_s)).contains(&now_s);
-        let known = self.graph.take().filter(|_| is_fresh);
-        let (look, fresh) = Look::reusing(node, known, &self.unlisted, now_s).await?;
-        if fresh {
-            *self = Self { read_s: now_s, unlisted: look.unlisted(), graph: None };
-        }
-        Ok(look)
-    }
-
-    /// Takes the graph back at the end of a pass.
-    pub(crate) fn keep(&mut self, look: Look) {
-        self.graph = Some(look.graph);
     }
 }
 

@@ -7,13 +7,13 @@ use crate::liquidity::{Method, MethodError, MethodKind, reserve_for_cycles};
 use async_trait::async_trait;
 use debal_cycles::Attempt;
 use debal_fees_manager::FeeNode;
+use debal_keeper::graph::PlanningGroup;
 use debal_keeper::{GroupOffers, GroupTerms, note_cycle_purchases};
 use debal_liquidity::{Mode, Proposal, Reason, Spent};
 use debal_rebalance::node::Graph;
 use debal_types::ChannelId;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 #[async_trait]
 impl Method for Handle {
@@ -97,9 +97,11 @@ impl Method for Handle {
         }
     }
 
-    /// Plans are checked against the graph, so it must not be much older than they are.
-    fn max_graph_age(&self) -> Option<Duration> {
-        self.view().map(|view| 2 * Duration::from_millis(view.epoch_ms))
+    fn planning_group(&self) -> Option<PlanningGroup> {
+        let view = self.view()?;
+        let others = view.members.iter().filter(|member| member.online && member.key != view.me);
+        let members = others.map(|member| member.key.into()).collect();
+        Some(PlanningGroup { members, epoch_s: view.epoch_ms / 1_000 })
     }
 
     fn spent(&self) -> Spent {

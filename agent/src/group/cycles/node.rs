@@ -8,6 +8,7 @@ use debal_cycles::{
     ChannelState, CycleId, FeePolicy, Forward, HopFailure, Input, InvoiceTerms, NodeKey, NodeState,
     Outcome, PaymentHash, Refusal, Statement, Task,
 };
+use debal_keeper::graph::GraphCache;
 use debal_rebalance::Stop;
 use debal_rebalance::node::{Error, Node, Result, Standing, Why};
 use debal_rebalance::pay::{self, Order};
@@ -29,6 +30,7 @@ const UNKNOWN_FAILURE: Outcome = Outcome::RolledBack { hop: 0, failure: HopFailu
 #[derive(Clone, Copy)]
 pub(super) struct Lightning<'a> {
     pub(super) payer: &'a dyn Node,
+    pub(super) graph: &'a GraphCache,
     pub(super) rebates: &'a dyn RebateNode,
     pub(super) refusals: &'a Refusals,
 }
@@ -80,8 +82,9 @@ impl Lightning<'_> {
             stop.request();
             std::future::pending().await
         };
+        let payer = self.graph.payer(self.payer, clock::unix_ms() / 1_000);
         let ended = tokio::select! {
-            ended = pay::pay_with(self.payer, &order, &stop) => ended,
+            ended = pay::pay_with(&payer, &order, &stop) => ended,
             never = watch => never,
         };
         match &ended {

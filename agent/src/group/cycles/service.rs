@@ -107,10 +107,16 @@ pub(super) async fn run(parts: Parts, mut commands: mpsc::Receiver<Command>) {
     // Tasks that the journal holds may have been begun by an earlier process.
     let resumed = |task| (task, Runs { next: Some(Instant::now()), pause: RETRY[0] });
     let tasks = handle.state().member.tasks().into_iter().map(resumed).collect();
+    let graph = node.graph.clone();
     let refusals = Refusals::new(feed.clone(), node);
     let mut service = Service {
         handle: &handle,
-        node: Lightning { payer: &*payer, rebates: &*handle.rebates, refusals: &refusals },
+        node: Lightning {
+            payer: &*payer,
+            graph: &graph,
+            rebates: &*handle.rebates,
+            refusals: &refusals,
+        },
         directory,
         journal,
         books,
@@ -271,6 +277,8 @@ impl<'a> Service<'a> {
     }
 
     fn learn_refused(&self, opener: NodeKey, refused: RefusedChannels) {
+        // Either graph may be the outdated one.
+        refused.channels().iter().for_each(|channel| self.node.graph.suspect(channel.0));
         if let Some(planning) = &self.planning {
             planning.learn_refused(opener, refused);
         }

@@ -227,7 +227,25 @@ impl Around {
     /// # Errors
     /// Those of any read.
     pub async fn graph(&self) -> Result<Vec<HalfEdge>> {
-        let halves: Halves = self.calls.cln.call(LIST_CHANNELS, json!({})).await?;
+        self.halves(json!({})).await
+    }
+
+    /// Both directions of a node's announced channels.
+    #[doc(hidden)]
+    pub async fn halves_of_node(&self, key: &str) -> Result<Vec<HalfEdge>> {
+        let mut halves = self.halves(json!({ "source": key })).await?;
+        halves.extend(self.halves(json!({ "destination": key })).await?);
+        Ok(halves)
+    }
+
+    /// Both directions of an announced channel.
+    #[doc(hidden)]
+    pub async fn halves_of_channel(&self, id: u64) -> Result<Vec<HalfEdge>> {
+        self.halves(json!({ "short_channel_id": channel_text(id) })).await
+    }
+
+    async fn halves(&self, filter: Value) -> Result<Vec<HalfEdge>> {
+        let halves: Halves = self.calls.cln.call(LIST_CHANNELS, filter).await?;
         Ok(halves.channels.into_iter().filter_map(Half::edge).collect())
     }
 

@@ -4,8 +4,8 @@
 //! sends on chain, opens or closes a channel, or lets LND choose a route.
 
 use crate::permission::{
-    AllowList, DESCRIBE_GRAPH, ESTIMATE_FEE, GET_INFO, Kind, LIST_CHANNELS, MIB, Method,
-    Permission, Route, large, read, write,
+    AllowList, DESCRIBE_GRAPH, ESTIMATE_FEE, GET_CHAN_INFO, GET_INFO, GET_NODE_INFO, Kind,
+    LIST_CHANNELS, MIB, Method, Permission, Route, large, read, write,
 };
 
 pub(crate) const LOOKUP_INVOICE: &str = "/lnrpc.Lightning/LookupInvoice";
@@ -42,7 +42,7 @@ use Permission::{InfoRead, InvoicesRead, MessageWrite, OffchainRead, OnchainRead
 use Route::{Get, Post};
 
 /// Every method of [`super::Payments`], in the order of a bake line.
-static METHODS: [Method; 15] = [
+static METHODS: [Method; 17] = [
     read(GET_INFO, Get("/v1/getinfo"), InfoRead, "node key, version, height"),
     large(read(LIST_CHANNELS, Get("/v1/channels"), OffchainRead, "channel balances"), 64 * MIB, 4),
     large(
@@ -80,6 +80,19 @@ static METHODS: [Method; 15] = [
         32 * MIB,
         1,
     ),
+    // Only the agent reads single channels, and its macaroon has these for the fee rules.
+    Method {
+        baked: false,
+        ..read(GET_CHAN_INFO, Get("/v1/graph/edge/{chan_id}"), InfoRead, "a channel's policies")
+    },
+    Method {
+        baked: false,
+        ..large(
+            read(GET_NODE_INFO, Get("/v1/graph/node/{pub_key}"), InfoRead, "a node's channels"),
+            64 * MIB,
+            2,
+        )
+    },
     cleanup(DELETE_PAYMENT, "/v1/payment", Permission::OffchainWrite),
     cleanup(DELETE_INVOICE, "/v1/invoices", Permission::InvoicesWrite),
 ];

@@ -47,7 +47,7 @@ use crate::client::{Lnd, Messages, Switch};
 use crate::config::Config;
 use crate::convert::{Reading, text};
 use crate::error::{Error, Result};
-use crate::graph::Graph;
+use crate::graph::{Edge, Graph};
 use crate::permission::LIST_CHANNELS;
 use crate::proto::lnrpc;
 use crate::types::Identity;
@@ -120,6 +120,24 @@ impl Payments {
     /// [`Error::TooLarge`] over 128 MiB (four times that as JSON); those of any read.
     pub async fn describe_graph(&self) -> Result<Graph> {
         self.lnd.describe_graph().await
+    }
+
+    /// A channel of the graph; `None` if the graph lacks it.
+    #[doc(hidden)]
+    pub async fn edge(&self, channel_id: u64) -> Result<Option<Edge>> {
+        match self.lnd.get_chan_info(channel_id).await {
+            Err(Error::NotFound { .. }) => Ok(None),
+            edge => edge.map(Some),
+        }
+    }
+
+    /// The announced channels of a node.
+    #[doc(hidden)]
+    pub async fn edges_of(&self, node: &crate::NodeKey) -> Result<Vec<Edge>> {
+        match self.lnd.get_node_info(node, true).await {
+            Err(Error::NotFound { .. }) => Ok(Vec::new()),
+            node => Ok(node?.edges),
+        }
     }
 
     /// What a transaction costs now, to confirm within so many blocks.

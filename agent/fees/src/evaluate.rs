@@ -92,7 +92,8 @@ pub(crate) fn decide(
     channel: &Channel,
     adviser: Option<&dyn Adviser>,
 ) -> Decision {
-    let subject = Subject::new(facts, channel);
+    let splices = rules.splices();
+    let subject = Subject::new(facts, channel, &splices);
     let mut decision = Decision::untouched(channel.chan_id);
     let selection = select(rules, &subject, &mut decision.warnings);
     let Selection { chosen, collected, trail, failure } = selection;

@@ -23,7 +23,9 @@ impl Rules {
 
     /// The decision without its policy update, if the channel is held.
     pub(crate) fn unless_held(&self, channel: &Channel, mut decision: Decision) -> Decision {
-        if self.held.contains(&channel.switches.confirmed_id.unwrap_or(channel.chan_id)) {
+        if self.held.contains(&channel.switches.confirmed_id.unwrap_or(channel.chan_id))
+            || self.splices().had_any(channel, &self.held)
+        {
             decision.update = None;
             decision.target = Some(Target::default());
             decision.learned = false;

@@ -19,6 +19,8 @@ mod facts;
 mod fault;
 mod flags;
 mod held;
+#[doc(hidden)]
+pub mod ids;
 mod ini;
 mod interpolate;
 #[doc(hidden)]
@@ -31,6 +33,7 @@ mod number;
 mod rules;
 pub mod scid;
 mod select;
+mod splices;
 pub mod state;
 mod strategy;
 pub mod worth;

@@ -5,8 +5,9 @@
 
 mod compile;
 
+use crate::splices::Splices;
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, RwLock};
 
 use crate::criteria::{Dialect, ReadFile, Test};
 use crate::fault::{Fault, Place};
@@ -31,6 +32,8 @@ pub struct Rules {
     pub(crate) passed_over: Vec<Fault>,
     /// The channels whose fees are set by hand.
     pub(crate) held: BTreeSet<u64>,
+    /// As of the last reading of the node.
+    pub(crate) splices: RwLock<Arc<Splices>>,
 }
 
 /// A compiled section.

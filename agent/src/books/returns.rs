@@ -95,6 +95,8 @@ struct Tally {
     inflow_msat_ms: i128,
     /// The inflow since the end of the period.
     later_inflow_msat: i128,
+    /// By this much its balance may once have exceeded its last capacity.
+    spliced_out_msat: u64,
     inventory: Inventory,
     result: ChannelReturn,
 }
@@ -107,6 +109,15 @@ impl Tally {
         Self { life_ms: start..end.max(start), ..Self::default() }
     }
 
+    fn add_inflow(&mut self, at_ms: u64, inflow_msat: i128, period: &Range<u64>) {
+        let Range { start, end } = self.life_ms;
+        let before_ms = i128::from(at_ms.clamp(start, end) - start);
+        self.inflow_msat_ms = self.inflow_msat_ms.saturating_add(inflow_msat * before_ms);
+        if at_ms >= period.end {
+            self.later_inflow_msat += inflow_msat;
+        }
+    }
+
     fn finish(mut self, row: Option<&ChannelRow>, period: &Range<u64>) -> ChannelReturn {
         let mut balance_msat = u64::MAX;
         if let Some(row) = row {
@@ -114,7 +125,9 @@ impl Tally {
             let over_life = |msat: u64| i128::from(msat) * i128::from(length_ms);
             // Payments that the node has deleted could put it outside the channel.
             let msat_ms = over_life(row.local_msat).saturating_sub(self.inflow_msat_ms);
-            let msat_ms = msat_ms.clamp(0, over_life(row.capacity_msat)).unsigned_abs();
+            let msat_ms = msat_ms
+                .clamp(0, over_life(row.capacity_msat.saturating_add(self.spliced_out_msat)))
+                .unsigned_abs();
             self.result.capital = Capital { msat_ms, length_ms };
             let is_closed = row.closed_s.is_some_and(|at_s| at_s < period.end / 1_000);
             let at_end_msat = i128::from(row.local_msat) - self.later_inflow_msat;
@@ -173,13 +186,9 @@ impl Tallies {
         for (channel, inflow_msat) in sides {
             let Some(channel) = channel else { continue };
             let tally = self.channels.entry(channel).or_default();
-            let Range { start, end } = tally.life_ms;
-            let before_ms = i128::from(transfer.at_ms.clamp(start, end) - start);
-            tally.inflow_msat_ms = tally.inflow_msat_ms.saturating_add(inflow_msat * before_ms);
+            tally.add_inflow(transfer.at_ms, inflow_msat, &self.period);
             if transfer.at_ms < self.period.end {
                 *counter(&mut tally.result) += 1;
-            } else {
-                tally.later_inflow_msat += inflow_msat;
             }
         }
     }
@@ -231,6 +240,18 @@ impl Books {
         let known = self.channels.iter().map(|(id, row)| (*id, Tally::new(row, &period, now_ms)));
         let mut tallies = Tallies { channels: known.collect(), period: period.clone() };
         self.tally(&mut tallies)?;
+        for (id, fundings) in self.reader.channel_ids().splices() {
+            let Some(tally) = tallies.channels.get_mut(&id) else { continue };
+            for funding in fundings {
+                tally.add_inflow(
+                    funding.at_s.saturating_mul(1_000),
+                    funding.added_msat.into(),
+                    &period,
+                );
+                let out_msat = funding.added_msat.min(0).unsigned_abs();
+                tally.spliced_out_msat = tally.spliced_out_msat.saturating_add(out_msat);
+            }
+        }
 
         let mut returns = Returns { start_ms: period.start, ..Returns::default() };
         let lives = tallies.channels.values().map(|tally| &tally.life_ms);

@@ -168,7 +168,7 @@ impl Location<'_> {
             Ok(history) => {
                 let now_s = clock::unix_ms() / 1_000;
                 let update = Update { node, records, identity, history, now_s, progress: &show };
-                update.run(Some(new_forwards)).await
+                update.run(new_forwards).await
             }
             Err(error) => Err(error.into()),
         };

@@ -228,9 +228,8 @@ impl<'a> FeeRules<'a> {
         let mut manager = Manager::new(self.node, FeeHistory::open(&self.history)?, Pace::DAEMON);
         *manager.recent_forwards() = std::mem::take(&mut self.recent);
         manager.recent_forwards().demand_model().set_window(options.window_days);
-        manager.set_aliases(
-            self.shared.approvals.book(|book| book.channel_ids().by_former_id().clone()),
-        );
+        let seen = self.shared.approvals.book(|book| book.channel_ids().clone());
+        manager.history().update_channel_ids(|ids| ids.merge(seen.map()))?;
         let messages = self.listener.take(&mut manager, now_s, true);
         let messages = messages
             .unwrap_or_else(|error| vec![format!("failed forwards were not recorded: {error}")]);
@@ -255,6 +254,10 @@ impl<'a> FeeRules<'a> {
                 NodeReading::StateOnly(state)
             }
         };
+        self.shared
+            .approvals
+            .use_channel_ids(manager.channel_ids())
+            .map_err(|error| error.to_string())?;
         let demand = match &node {
             NodeReading::ForRules(Reading { demand: Some(demand), .. }) => Arc::clone(demand),
             NodeReading::ForRules(Reading { state, .. }) | NodeReading::StateOnly(state) => {
@@ -297,7 +300,9 @@ impl<'a> FeeRules<'a> {
     pub(super) async fn apply(&mut self, mut reading: FeeReading<'_>) {
         let held_fees = &self.shared.context.store.held_fees;
         let _sending = held_fees.lock().await;
-        if !held_fees.channels().is_ok_and(|held| held == *reading.rules.held()) {
+        let ids = reading.manager.channel_ids();
+        let decided = reading.rules.held().iter().map(|id| ids.current(*id)).collect();
+        if !held_fees.channels().is_ok_and(|held| held == decided) {
             // A fee was set by hand during this pass, and that starts another.
             return;
         }

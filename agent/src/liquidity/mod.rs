@@ -38,7 +38,7 @@ use crate::node::{MissingPermissions, NodeClient, Requirements};
 use crate::store::Store;
 use crate::supervisor::{Supervisor, Task};
 use debal_fees_manager::FeeMetrics;
-use debal_keeper::{ApprovalQueue, Mode};
+use debal_keeper::{ApprovalQueue, ChannelIds, Mode};
 use debal_rebalance::node::Node;
 use debal_types::ChannelId;
 use manual::Manual;
@@ -126,6 +126,12 @@ impl ManagerBuilder {
         let budget = directory.open_budget().map_err(invalid)?;
         let approvals = Arc::new(ApprovalQueue::new(config.keeping.terms, budget));
         approvals.set_policy(config.liquidity.policy(&config.keeping, config.method_mode));
+        // A manual rebalance can come before the first pass, which also reports a damaged history.
+        if approvals.book(|book| *book.channel_ids() == ChannelIds::default())
+            && let Ok(Some(ids)) = directory.stored_channel_ids()
+        {
+            approvals.use_channel_ids(&ids).map_err(invalid)?;
+        }
         approvals.set_advisor(policy::advisor(&config.liquidity, &context.feed));
         let fee_approvals =
             Approvals::open(directory, Arc::clone(&approvals), config.rules.is_some());

@@ -9,13 +9,18 @@ use tokio::sync::{Mutex, MutexGuard};
 
 /// A file with one channel id per line.
 pub(crate) struct HeldFees {
+    directory: DataDir,
     file: PathBuf,
     sending: Mutex<()>,
 }
 
 impl HeldFees {
     pub(super) fn new(directory: &DataDir) -> Self {
-        Self { file: directory.0.join("held-fees"), sending: Mutex::new(()) }
+        Self {
+            directory: directory.clone(),
+            file: directory.0.join("held-fees"),
+            sending: Mutex::new(()),
+        }
     }
 
     /// Held while fees are sent, so that a pass that has decided earlier cannot undo a manual fee.
@@ -23,6 +28,7 @@ impl HeldFees {
         self.sending.lock().await
     }
 
+    /// Under their current ids.
     pub(crate) fn channels(&self) -> io::Result<BTreeSet<u64>> {
         let named = |error: &dyn std::fmt::Display| {
             io::Error::other(format!("{}: {error}", self.file.display()))
@@ -31,8 +37,13 @@ impl HeldFees {
             Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
             read => read.map_err(|error| named(&error))?,
         };
+        if text.is_empty() {
+            return Ok(BTreeSet::new());
+        }
+        let map =
+            self.directory.stored_channel_ids().map_err(io::Error::other)?.unwrap_or_default();
         let ids = text.split_whitespace().map(str::parse::<ChannelId>);
-        ids.map(|id| id.map(|id| id.0).map_err(|error| named(&error))).collect()
+        ids.map(|id| id.map(|id| map.current(id.0)).map_err(|error| named(&error))).collect()
     }
 
     /// Returns whether the channel was held before. The caller has [`Self::lock`].

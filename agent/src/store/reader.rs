@@ -4,9 +4,9 @@
 //! else in the agent's history. Commands and the dashboard both read them here, so that they agree.
 
 use super::DataDir;
+use debal_fees::ids::IdMap;
 use debal_fees_history::books::{Forwards, Tables};
 use debal_fees_history::{FeeHistory, ForwardRow};
-use debal_keeper::ChannelIds;
 use debal_store::history::{ChannelPeerRow, MoveKind, MoveRow};
 use debal_store::{History, HistoryError};
 use debal_types::ChannelId;
@@ -98,9 +98,7 @@ pub(crate) struct HistoryReader {
     /// Manual payments, oldest first, and then the forwards that are in no store.
     manual: Vec<MoveRow>,
     /// Every row is shown under the current ids of its channels.
-    ids: ChannelIds,
-    /// The node's own aliases of its channels, also of those that no agent has seen.
-    aliases: BTreeMap<u64, u64>,
+    ids: IdMap,
 }
 
 impl HistoryReader {
@@ -111,33 +109,41 @@ impl HistoryReader {
             return Err(ReadError::Missing(path));
         }
         let history = Some(History::open_read_only(&path)?);
-        // The books do not depend on the budget's file, which may be damaged.
-        let budget = DataDir::new(directory).open_budget();
-        let ids = budget.map(|budget| budget.channel_ids().clone()).unwrap_or_default();
-        Ok(Self { history, ids, ..Self::without_agent(directory)? })
+        let mut reader = Self { history, ..Self::without_agent(directory)? };
+        // An agent of an earlier release has ids in the budget's file, which may be damaged.
+        if let Ok(budget) = DataDir::new(directory).open_budget() {
+            reader.ids.merge(budget.channel_ids().map());
+        }
+        Ok(reader)
     }
 
     /// Opens only the node's own records in a directory.
     pub(crate) fn without_agent(directory: &Path) -> Result<Self> {
         let mut reader = Self { forwards: node_forwards(directory)?, ..Self::default() };
-        reader.aliases = reader.tables()?.map(Tables::aliases).transpose()?.unwrap_or_default();
+        reader.ids =
+            reader.fee_history().map(FeeHistory::channel_ids).transpose()?.unwrap_or_default();
         Ok(reader)
     }
 
     /// Adds forwards that are newer than the stored ones to the totals, except those of cycles.
     pub(crate) fn with_unstored(mut self, forwards: &[ForwardRow]) -> Result<Self> {
+        let cycles = if forwards.is_empty() { BTreeSet::new() } else { self.cycles_msat()? };
+        let rows = forwards.iter().map(row).filter(|row| !cycles.contains(&row.in_msat));
+        let rows: Vec<MoveRow> = rows.map(|row| self.with_current_ids(row)).collect();
+        self.manual.extend(rows);
+        Ok(self)
+    }
+
+    /// The incoming amounts of all cycles. Its tag makes a cycle's amount rare.
+    pub(crate) fn cycles_msat(&self) -> Result<BTreeSet<u64>> {
         let mut cycles = BTreeSet::new();
-        if let Some(history) = self.history.as_ref().filter(|_| !forwards.is_empty()) {
+        if let Some(history) = &self.history {
             history.visit_rebalances(0..u64::MAX, &mut |row| {
                 cycles.extend((row.kind == MoveKind::Cycle).then_some(row.in_msat));
                 ControlFlow::Continue(())
             })?;
         }
-        // Its tag makes a cycle's amount rare.
-        let rows = forwards.iter().map(row).filter(|row| !cycles.contains(&row.in_msat));
-        let rows: Vec<MoveRow> = rows.map(|row| self.with_current_ids(row)).collect();
-        self.manual.extend(rows);
-        Ok(self)
+        Ok(cycles)
     }
 
     /// The fee history of a Lightning node.
@@ -156,8 +162,12 @@ impl HistoryReader {
         Self { manual, ..self }
     }
 
+    pub(crate) const fn channel_ids(&self) -> &IdMap {
+        &self.ids
+    }
+
     pub(crate) fn current_id(&self, channel: ChannelId) -> ChannelId {
-        ChannelId(self.ids.current(*self.aliases.get(&channel.0).unwrap_or(&channel.0)))
+        ChannelId(self.ids.current(channel.0))
     }
 
     fn with_current_ids(&self, mut row: MoveRow) -> MoveRow {
@@ -301,6 +311,13 @@ impl HistoryReader {
             })?;
         }
         Ok(())
+    }
+}
+
+impl DataDir {
+    /// `None` until the fee history exists.
+    pub(crate) fn stored_channel_ids(&self) -> Result<Option<IdMap>> {
+        Ok(node_forwards(self.path())?.map(|(history, _)| history.channel_ids()).transpose()?)
     }
 }
 

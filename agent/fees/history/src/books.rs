@@ -26,6 +26,7 @@ CREATE TABLE IF NOT EXISTS book_channels (
     closed_s        INTEGER,
     is_final        INTEGER NOT NULL
 );
+-- No longer written. Release 0.1.2 cannot read the books without it.
 CREATE TABLE IF NOT EXISTS book_aliases (alias INTEGER PRIMARY KEY, channel INTEGER NOT NULL);
 CREATE TABLE IF NOT EXISTS book_entries (
     reference   TEXT NOT NULL,
@@ -195,20 +196,16 @@ impl<'a> Tables<'a> {
         })
     }
 
-    /// The channel of each id that is not its current one.
-    pub fn aliases(self) -> Result<BTreeMap<u64, u64>> {
-        let sql = "SELECT alias, channel FROM book_aliases";
-        self.query(sql, [], |row| Ok((unsigned(row, 0)?, unsigned(row, 1)?)))
+    /// Whether any entry comes from this record.
+    pub fn has_reference(self, reference: &str) -> Result<bool> {
+        let sql = "SELECT 1 FROM book_entries WHERE reference = ?1 LIMIT 1";
+        Ok(!self.query::<(), Vec<()>>(sql, [reference], |_| Ok(()))?.is_empty())
     }
 
-    /// Replaces all channels and their other ids.
-    pub fn set_channels(
-        self,
-        channels: &BTreeMap<u64, ChannelRow>,
-        aliases: &BTreeMap<u64, u64>,
-    ) -> Result<()> {
+    /// Replaces all channels.
+    pub fn set_channels(self, channels: &BTreeMap<u64, ChannelRow>) -> Result<()> {
         self.write(|transaction| {
-            transaction.execute_batch("DELETE FROM book_channels; DELETE FROM book_aliases")?;
+            transaction.execute_batch("DELETE FROM book_channels")?;
             let sql = "INSERT INTO book_channels VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9)";
             for (channel, row) in channels {
                 transaction.prepare_cached(sql)?.execute(params![
@@ -222,10 +219,6 @@ impl<'a> Tables<'a> {
                     row.closed_s.map(signed),
                     row.is_final,
                 ])?;
-            }
-            let sql = "INSERT INTO book_aliases VALUES (?1, ?2)";
-            for (alias, channel) in aliases {
-                transaction.prepare_cached(sql)?.execute([id(*alias), id(*channel)])?;
             }
             Ok(())
         })

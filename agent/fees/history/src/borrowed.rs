@@ -10,7 +10,7 @@ use std::path::Path;
 
 /// Tables that are copied whole, a table before those that point at it. Decisions and daily sums
 /// are not among them: no question needs them.
-const WHOLE: [&str; 11] = [
+const WHOLE: [&str; 10] = [
     "runs",
     "changes",
     "limit_changes",
@@ -21,7 +21,6 @@ const WHOLE: [&str; 11] = [
     "bounds",
     "marks",
     "learning_starts",
-    "channel_fundings",
 ];
 
 impl FeeHistory {
@@ -43,6 +42,8 @@ impl FeeHistory {
         }
         let (kept, name) = Self::connect_read_only(path)?;
         kept.readable()?;
+        let ids = kept.channel_ids()?;
+        history.update_channel_ids(|copy| *copy = ids)?;
         drop(kept);
         history.wrap(history.copy(&name, since_s))?;
         Ok(history)

@@ -18,24 +18,7 @@ CREATE TABLE IF NOT EXISTS learning_starts (
     configured_ppm  INTEGER,
     at_s            INTEGER NOT NULL
 );
-CREATE TABLE IF NOT EXISTS channel_fundings (
-    channel      INTEGER PRIMARY KEY,
-    permanent_id TEXT NOT NULL,
-    point        TEXT NOT NULL,
-    seen_s       INTEGER NOT NULL
-);
 ";
-
-/// One funding output of a channel. Each splice makes a new one, with a new short id.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Funding {
-    /// The short id.
-    pub channel: u64,
-    /// The id that a splice keeps.
-    pub permanent_id: String,
-    /// `txid:index`.
-    pub point: String,
-}
 
 impl FeeHistory {
     /// Where each channel's learning began.
@@ -121,39 +104,5 @@ impl FeeHistory {
     pub(crate) fn limit_start_times(&self, now_s: i64) -> Result<(), HistoryError> {
         let sql = "UPDATE learning_starts SET at_s = ?1 WHERE at_s > ?1";
         self.wrap(self.connection.execute(sql, [now_s])).map(drop)
-    }
-
-    /// The fundings that have been seen, oldest first.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
-    #[doc(hidden)]
-    pub fn fundings(&self) -> Result<Vec<Funding>, HistoryError> {
-        let sql = "SELECT channel, permanent_id, point FROM channel_fundings \
-                   ORDER BY seen_s, channel";
-        let read = |row: &Row<'_>| {
-            let channel = row.get::<_, i64>(0)?.cast_unsigned();
-            Ok(Funding { channel, permanent_id: row.get(1)?, point: row.get(2)? })
-        };
-        let all = || self.connection.prepare_cached(sql)?.query_map([], read)?.collect();
-        self.wrap(all())
-    }
-
-    /// Adds the fundings that are new.
-    ///
-    /// # Errors
-    /// [`HistoryError`] names file and reason.
-    #[doc(hidden)]
-    pub fn add_fundings(&mut self, fundings: &[Funding], now_s: i64) -> Result<(), HistoryError> {
-        let sql = "INSERT OR IGNORE INTO channel_fundings VALUES (?1, ?2, ?3, ?4)";
-        let added = (|| {
-            let transaction = self.connection.transaction()?;
-            for Funding { channel, permanent_id, point } in fundings {
-                let values = params![id(*channel), permanent_id, point, now_s];
-                transaction.prepare_cached(sql)?.execute(values)?;
-            }
-            transaction.commit()
-        })();
-        self.wrap(added)
     }
 }

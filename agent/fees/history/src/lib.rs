@@ -12,6 +12,7 @@
 pub mod books;
 mod borrowed;
 mod changes;
+mod channel_ids;
 mod error;
 mod failed;
 mod flows;
@@ -27,8 +28,6 @@ pub use changes::{DecidedLast, Intent, Part};
 pub use error::HistoryError;
 pub use failed::FAILED_PER_DAY;
 pub use kept::{Bounds, OpeningRow, Owner};
-#[doc(hidden)]
-pub use learning::Funding;
 pub use limits::{LimitChange, PeerLimit};
 pub use reports::Earning;
 pub use rows::{

@@ -207,5 +207,6 @@ pub(crate) fn migrate(connection: &Connection, found: i64) -> rusqlite::Result<(
         transaction.pragma_update(None, "user_version", index as i64 + 1)?;
         transaction.commit()?;
     }
+    connection.execute_batch(crate::channel_ids::TABLE)?;
     connection.execute_batch(crate::learning::TABLES)
 }

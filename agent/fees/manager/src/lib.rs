@@ -34,6 +34,8 @@ mod undo;
 pub use apply::{Applied, ChannelRun, Outcome};
 pub use approval::Proposal;
 pub use cln::ClnNode;
+#[doc(hidden)]
+pub use cln::fundings::fundings_in;
 pub use error::{ManagerError, NodeError};
 pub use failures::{FIRST_PAUSE, Heard, Listener, listen};
 pub use limits::LimitRun;
@@ -71,8 +73,6 @@ pub struct Manager<'a> {
     /// Each channel's reserve in msat, by the last snapshot.
     reserves_msat: BTreeMap<u64, u64>,
     recent: RecentForwards,
-    /// See [`Self::set_aliases`].
-    aliases: BTreeMap<u64, u64>,
     lineage: lineage::Lineage,
 }
 
@@ -98,7 +98,6 @@ impl<'a> Manager<'a> {
             limits: (0, BTreeMap::new()),
             reserves_msat: BTreeMap::new(),
             recent: RecentForwards::EMPTY,
-            aliases: BTreeMap::new(),
             lineage: lineage::Lineage::EMPTY,
         }
     }

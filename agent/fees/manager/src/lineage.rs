@@ -2,12 +2,16 @@
 //! and its history must follow it.
 
 use crate::Manager;
+use crate::error::ManagerError;
+use debal_fees::ids::{Funding, IdMap, ListedChannel};
 use debal_fees::state::{Channel, NodeState};
-use debal_fees_history::{Funding, HistoryError};
-use std::collections::{BTreeMap, BTreeSet};
+use debal_fees_history::HistoryError;
+use std::collections::BTreeMap;
 
+/// The [`IdMap`], indexed by the ids that the node lists.
 #[derive(Debug, Default)]
 pub(crate) struct Lineage {
+    map: IdMap,
     /// By open channel, oldest first.
     former_ids: BTreeMap<u64, Vec<u64>>,
     /// The funding that opened each spliced channel.
@@ -15,7 +19,8 @@ pub(crate) struct Lineage {
 }
 
 impl Lineage {
-    pub(crate) const EMPTY: Self = Self { former_ids: BTreeMap::new(), openings: BTreeMap::new() };
+    pub(crate) const EMPTY: Self =
+        Self { map: IdMap::EMPTY, former_ids: BTreeMap::new(), openings: BTreeMap::new() };
 
     /// Every id of a channel, oldest first. The last is its own.
     pub(crate) fn ids(&self, channel: u64) -> impl DoubleEndedIterator<Item = u64> {
@@ -30,7 +35,7 @@ impl Lineage {
     /// The block in which a channel was opened.
     pub(crate) fn opening_block(&self, channel: &Channel) -> i64 {
         let first = self.openings.get(&channel.chan_id);
-        first.map_or(channel.opening_block(), |first| (first.channel >> 40).cast_signed())
+        first.map_or(channel.opening_block(), |first| first.block.into())
     }
 
     /// Counts a state's forwards for the channels as they are named now.
@@ -49,64 +54,71 @@ impl Lineage {
         }
         state.node.failed_forwards.iter_mut().for_each(|failure| rename(&mut failure.chan_id_out));
     }
+}
 
-    fn link(&mut self, channel: u64, former: u64, open: &BTreeSet<u64>) {
-        if open.contains(&former) {
-            return;
-        }
-        let former_ids = self.former_ids.entry(channel).or_default();
-        if !former_ids.contains(&former) {
-            former_ids.push(former);
-        }
-    }
+fn graph_id(channel: &Channel) -> u64 {
+    channel.switches.confirmed_id.unwrap_or(channel.chan_id)
 }
 
 impl Manager<'_> {
-    /// Names further ids under which the node may report forwards: each with the channel's id in
-    /// the graph.
+    /// The ids of the node's channels, as of the last [`Self::snapshot`].
     #[doc(hidden)]
-    pub fn set_aliases(&mut self, aliases: BTreeMap<u64, u64>) {
-        self.aliases = aliases;
+    #[must_use]
+    pub const fn channel_ids(&self) -> &IdMap {
+        &self.lineage.map
     }
 
-    /// Records the fundings of the open channels, and finds their earlier ids.
-    pub(crate) fn trace_lineage(&mut self, state: &NodeState) -> Result<(), HistoryError> {
+    /// Brings the stored ids up to date. The node's records are read once for each new id.
+    pub(crate) async fn trace_lineage(&mut self, state: &NodeState) -> Result<(), ManagerError> {
         let permanent_ids = self.node.permanent_ids();
-        let known = self.history.fundings()?;
-        let known_ids: BTreeSet<u64> = known.iter().map(|funding| funding.channel).collect();
-        let mut by_permanent_id: BTreeMap<&str, Vec<&Funding>> = BTreeMap::new();
-        for funding in &known {
-            by_permanent_id.entry(&funding.permanent_id).or_default().push(funding);
-        }
-        let mut aliases: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
-        self.aliases.iter().for_each(|(alias, id)| aliases.entry(*id).or_default().push(*alias));
-        let open: BTreeSet<u64> = state.channels.iter().map(|channel| channel.chan_id).collect();
-        let mut lineage = Lineage::default();
-        let mut new = Vec::new();
-        for channel in &state.channels {
-            let id = channel.chan_id;
-            let point = &channel.channel_point;
-            if let Some(permanent_id) = permanent_ids.get(&id) {
-                let earlier = by_permanent_id.get(permanent_id.as_str());
-                let earlier = earlier.map(Vec::as_slice).unwrap_or_default();
-                earlier.iter().for_each(|funding| lineage.link(id, funding.channel, &open));
-                if let Some(first) = earlier.first().filter(|first| first.point != *point) {
-                    lineage.openings.insert(id, Funding::clone(first));
-                }
-                if !known_ids.contains(&id) {
-                    let permanent_id = permanent_id.clone();
-                    new.push(Funding { channel: id, permanent_id, point: point.clone() });
+        let listed = state.channels.iter().map(|channel| ListedChannel {
+            id: graph_id(channel),
+            permanent_id: permanent_ids.get(&channel.chan_id).cloned(),
+            aliases: vec![channel.chan_id],
+        });
+        let mut map = self.history.update_channel_ids(|ids| {
+            ids.observe(&listed.collect::<Vec<_>>());
+            for Channel { chan_id, channel_point, .. } in &state.channels {
+                if let Some(permanent_id) = permanent_ids.get(chan_id) {
+                    ids.add_funding(
+                        permanent_id,
+                        Funding::of_channel(*chan_id, channel_point.clone()),
+                    );
                 }
             }
-            let graph_id = channel.switches.confirmed_id.unwrap_or(id);
-            for other in aliases.get(&graph_id).into_iter().flatten().chain([&graph_id]) {
-                lineage.link(id, *other, &open);
+        })?;
+        if permanent_ids.keys().any(|id| !map.is_traced(*id))
+            && let Some(fundings) = self.node.fundings().await?
+        {
+            map = self.history.update_channel_ids(|ids| {
+                ids.trace(&fundings);
+                ids.set_traced(permanent_ids.keys().copied());
+            })?;
+        }
+        let splices = map.splices().into_iter();
+        let openings = splices.filter_map(|(id, fundings)| Some((id, fundings.first()?.clone())));
+        self.lineage = Lineage { openings: openings.collect(), former_ids: BTreeMap::new(), map };
+        Ok(())
+    }
+
+    /// Lists each channel's earlier ids. Only its forwards show those of an unseen splice in full.
+    pub(crate) fn index_lineage(&mut self, state: &NodeState) -> Result<(), HistoryError> {
+        let Lineage { map, former_ids, .. } = &mut self.lineage;
+        let listed: BTreeMap<u64, u64> =
+            state.channels.iter().map(|channel| (graph_id(channel), channel.chan_id)).collect();
+        let mut ids: Vec<u64> =
+            map.by_former_id().into_keys().chain(listed.keys().copied()).collect();
+        for block in map.partial_blocks() {
+            ids.extend(self.history.forwarding_ids_in(block)?);
+        }
+        // An alias comes before any funding, whatever its number.
+        ids.sort_unstable_by_key(|id| ((id >> 40).cast_signed() <= state.node.block_height, *id));
+        ids.dedup();
+        for id in ids {
+            if let Some(channel) = listed.get(&map.current(id)).filter(|channel| **channel != id) {
+                former_ids.entry(*channel).or_default().push(id);
             }
         }
-        if !new.is_empty() {
-            self.history.add_fundings(&new, state.node.now)?;
-        }
-        self.lineage = lineage;
         Ok(())
     }
 }

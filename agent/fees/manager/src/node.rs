@@ -4,6 +4,7 @@
 
 use crate::error::NodeError;
 use async_trait::async_trait;
+use debal_fees::ids::Fundings;
 use debal_fees::state::{Channel, NodeState, Policy};
 use debal_fees::{Needs, PolicyUpdate, Status};
 use debal_fees_history::{FailedForward, ForwardRow};
@@ -95,6 +96,12 @@ pub trait FeeNode: Send + Sync {
     #[doc(hidden)]
     fn permanent_ids(&self) -> BTreeMap<u64, String> {
         BTreeMap::new()
+    }
+
+    /// The fundings in the node's records; `None` if they cannot be read now.
+    #[doc(hidden)]
+    async fn fundings(&self) -> Result<Option<Fundings>, NodeError> {
+        Ok(None)
     }
 
     /// Whether [`update`](FeeNode::update) puts a channel back that the node's graph has lost.

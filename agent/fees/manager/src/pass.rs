@@ -138,6 +138,7 @@ impl Manager<'_> {
             needs.forwards_s = needs.forwards_s.max(1);
         }
         let mut state = self.snapshot(now_s, &needs).await?;
+        rules.follow_splices(self.channel_ids());
         if !dry_run {
             // Only now is it known that the circuit breaker is this node's.
             resolved += self.recover_limits(now_s).await?;

@@ -52,7 +52,7 @@ impl Manager<'_> {
             (channel.chan_id, reserve_sat.saturating_mul(1_000))
         };
         self.reserves_msat = state.channels.iter().map(reserve_msat).collect();
-        self.trace_lineage(&state)?;
+        self.trace_lineage(&state).await?;
         if needs.transactions {
             state.node.transactions = self.openings(&state.channels, now_s).await?;
         }
@@ -67,6 +67,7 @@ impl Manager<'_> {
             let short = failed.iter().filter(|failed| failed.reason != "HTLC_EXCEEDS_MAX");
             state.node.failed_forwards = short.map(failure_seen_by_rules).collect();
         }
+        self.index_lineage(&state)?;
         self.lineage.rename_forwards(&mut state);
         Ok(state)
     }

@@ -6,6 +6,7 @@ use super::operand::{Level, Operand, day_name};
 use super::{Bound, Criterion, Definition, Quantity, Space, Test, definition, quantity};
 use crate::facts::{Facts, PeerFacts, Side, Traffic, balances, share};
 use crate::fault::Fault;
+use crate::splices::Splices;
 use crate::state::Channel;
 
 /// Seconds that a level looks back unless told otherwise.
@@ -28,6 +29,7 @@ pub(crate) struct Subject<'a> {
     /// The peer.
     pub peer: PeerFacts<'a>,
     ratio: Option<f64>,
+    splices: &'a Splices,
 }
 
 /// How a test went.
@@ -85,10 +87,18 @@ enum End {
 
 impl<'a> Subject<'a> {
     /// A channel and what is known.
-    pub fn new(facts: &'a Facts<'a>, channel: &'a Channel) -> Subject<'a> {
+    pub fn new(facts: &'a Facts<'a>, channel: &'a Channel, splices: &'a Splices) -> Subject<'a> {
         let (local, remote) = balances(channel);
         let peer = facts.peer(&channel.remote_pubkey);
-        Subject { facts, channel, local, remote, peer, ratio: share(local, local + remote) }
+        Subject {
+            facts,
+            channel,
+            local,
+            remote,
+            peer,
+            ratio: share(local, local + remote),
+            splices,
+        }
     }
 
     /// Our share of the channel's balances; nothing where there is nothing on either side.
@@ -98,7 +108,8 @@ impl<'a> Subject<'a> {
 
     /// Blocks since the channel's; below zero for an alias.
     pub fn age_blocks(&self) -> i128 {
-        i128::from(self.facts.state.node.block_height) - i128::from(self.channel.opening_block())
+        i128::from(self.facts.state.node.block_height)
+            - i128::from(self.splices.opening_block(self.channel))
     }
 
     /// Judges one name space. `warned` is set if a list file in it has entries that are none.
@@ -269,6 +280,7 @@ impl<'a> Subject<'a> {
                 *warned |= ignored;
                 ids.contains(&self.channel.chan_id)
                     || self.channel.switches.confirmed_id.is_some_and(|id| ids.contains(&id))
+                    || self.splices.had_any(self.channel, ids)
             }
             (Bound::Is, Operand::Texts(texts, ignored), _) => {
                 *warned |= ignored;

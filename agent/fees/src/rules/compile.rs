@@ -70,7 +70,18 @@ impl Compiler<'_> {
         order.sort_by_key(priority);
         let (file, passed_over) = (Arc::from(file), Vec::new());
         let held = std::collections::BTreeSet::new();
-        Ok(Rules { file, dialect, sections, order, default, refusals, document, passed_over, held })
+        Ok(Rules {
+            file,
+            dialect,
+            sections,
+            order,
+            default,
+            refusals,
+            document,
+            passed_over,
+            held,
+            splices: Default::default(),
+        })
     }
 
     /// Puts back what looks like a comment and belongs to the name of a file that is there, as in

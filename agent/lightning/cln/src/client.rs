@@ -109,6 +109,11 @@ impl Cln {
         Self { socket: self.socket.calling(list) }
     }
 
+    /// Another client of the same node.
+    pub(crate) fn sibling(&self) -> Self {
+        Self::new(self.socket.path.clone(), self.socket.limits)
+    }
+
     pub(crate) async fn call<T: DeserializeOwned>(&self, name: &str, params: Value) -> Result<T> {
         self.socket.call(name, params).await
     }

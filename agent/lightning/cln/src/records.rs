@@ -2,6 +2,10 @@
 //!
 //! This client only reads.
 
+mod events;
+
+pub use events::{Event, EventQuery, MoveList, Tag};
+
 use crate::client::{ALIAS, Cln, Identity};
 use crate::error::Result;
 use crate::method::{
@@ -9,23 +13,31 @@ use crate::method::{
 };
 use crate::number::{Msat, channel_number, text};
 use crate::socket::Limits;
+use serde::Deserialize;
 use serde::de::IgnoredAny;
-use serde::{Deserialize, Deserializer};
 use serde_json::{Value, json};
 use std::path::PathBuf;
 
 const LIST_CLOSED_CHANNELS: &str = "listclosedchannels";
 const LIST_ACCOUNT_EVENTS: &str = "bkpr-listaccountevents";
+const LIST_CHAIN_MOVES: &str = "listchainmoves";
+const LIST_CHANNEL_MOVES: &str = "listchannelmoves";
 
-static METHODS: [Method; 6] = [
+static METHODS: [Method; 8] = [
     read(GET_INFO, MIB, 1),
     read(LIST_PEER_CHANNELS, 128 * MIB, 4),
     read(LIST_CLOSED_CHANNELS, 64 * MIB, 4),
     read(LIST_NODES, MIB, 1),
     read(LIST_INCOME, 64 * MIB, 4),
-    // About 190,000 forwards.
     read(LIST_ACCOUNT_EVENTS, 128 * MIB, 12),
+    read(LIST_CHAIN_MOVES, 16 * MIB, 4),
+    read(LIST_CHANNEL_MOVES, 16 * MIB, 4),
 ];
+
+/// The names of the methods that [`Records`] may call.
+pub fn allow_list() -> impl Iterator<Item = &'static str> {
+    METHODS.iter().map(|method| method.name)
+}
 
 /// A channel in any state, or one that the node has forgotten after its close.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,6 +68,16 @@ pub struct ChannelRecord {
     pub is_leased: bool,
     /// Whether HTLCs are pending.
     pub has_htlcs: bool,
+    /// Whether we opened it, and so pay for its close.
+    pub is_opener: bool,
+    /// Whether a splice of it was ever begun.
+    pub was_spliced: bool,
+    /// The transactions of fundings and splices that are not locked yet.
+    pub inflight_txids: Vec<String>,
+    /// Its last commitment transaction, or that of its mutual close.
+    pub last_txid: Option<String>,
+    /// The fee of that transaction.
+    pub last_fee_msat: Option<u64>,
 }
 
 #[derive(Deserialize)]
@@ -80,6 +102,23 @@ struct RawChannel {
     #[serde(alias = "final_to_us_msat")]
     to_us_msat: Option<Msat>,
     htlcs: Vec<IgnoredAny>,
+    opener: String,
+    state_changes: Vec<RawStateChange>,
+    inflight: Vec<RawInflight>,
+    #[serde(alias = "last_commitment_txid")]
+    scratch_txid: Option<String>,
+    #[serde(alias = "last_commitment_fee_msat")]
+    last_tx_fee_msat: Option<Msat>,
+}
+
+#[derive(Deserialize)]
+struct RawStateChange {
+    new_state: String,
+}
+
+#[derive(Deserialize)]
+struct RawInflight {
+    funding_txid: String,
 }
 
 #[derive(Deserialize, Default)]
@@ -111,80 +150,20 @@ impl From<RawChannel> for ChannelRecord {
             is_private: raw.private,
             is_leased: raw.funding.fee_paid_msat.max(raw.funding.fee_rcvd_msat) > Some(Msat(0)),
             has_htlcs: !raw.htlcs.is_empty(),
+            is_opener: raw.opener == "local",
+            was_spliced: raw
+                .state_changes
+                .iter()
+                .any(|change| change.new_state == "CHANNELD_AWAITING_SPLICE"),
+            inflight_txids: raw
+                .inflight
+                .iter()
+                .map(|funding| text(&funding.funding_txid, 64))
+                .collect(),
+            last_txid: raw.scratch_txid,
+            last_fee_msat: raw.last_tx_fee_msat.map(|msat| msat.0),
         }
     }
-}
-
-/// The bookkeeper's tag of an event.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Tag {
-    /// One side of a forward.
-    Routed,
-    /// An HTLC of the node's own payments or invoices.
-    Invoice,
-    /// A change to an account's share of a transaction's fee.
-    OnchainFee,
-    /// The fee of a lease.
-    LeaseFee,
-    /// A funding transaction has confirmed.
-    ChannelOpen,
-    /// A closing transaction has confirmed.
-    ChannelClose,
-    /// A correction for events that the bookkeeper has missed.
-    JournalEntry,
-    /// Any other.
-    #[default]
-    #[serde(other)]
-    Other,
-}
-
-/// An event of the bookkeeper.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
-#[serde(default)]
-pub struct Event {
-    /// A channel's account, `wallet` or `external`.
-    pub account: String,
-    /// Its kind.
-    pub tag: Tag,
-    /// Unix seconds.
-    pub timestamp: u64,
-    /// The amount that the account has gained. In an account's events, a fee that was paid.
-    #[serde(deserialize_with = "msat")]
-    pub credit_msat: u64,
-    /// The amount that it has lost.
-    #[serde(deserialize_with = "msat")]
-    pub debit_msat: u64,
-    /// The part of it that is a routing fee.
-    #[serde(deserialize_with = "msat")]
-    pub fees_msat: u64,
-    /// The payment hash.
-    pub payment_id: Option<String>,
-    /// The transaction of a fee.
-    pub txid: Option<String>,
-    /// The output, as `txid:index`.
-    pub outpoint: Option<String>,
-}
-
-fn msat<'de, D: Deserializer<'de>>(deserializer: D) -> std::result::Result<u64, D::Error> {
-    Msat::deserialize(deserializer).map(|msat| msat.0)
-}
-
-#[derive(Deserialize)]
-struct Events {
-    #[serde(alias = "income_events")]
-    events: Vec<Event>,
-}
-
-/// Which events to list. The node has no pages of them.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum EventQuery<'a> {
-    /// All.
-    All,
-    /// Those of one account.
-    Account(&'a str),
-    /// Those of one payment; since Core Lightning 24.08.
-    Payment(&'a str),
 }
 
 /// A client of one node.
@@ -198,6 +177,12 @@ impl Records {
     #[must_use]
     pub fn new(socket: PathBuf) -> Self {
         Self { cln: Cln::new(socket, Limits::default()).calling(AllowList(&METHODS)) }
+    }
+
+    /// A client of the same node as `cln`.
+    #[must_use]
+    pub fn beside(cln: &Cln) -> Self {
+        Self { cln: cln.sibling().calling(AllowList(&METHODS)) }
     }
 
     /// The node's key, network and height.
@@ -224,22 +209,5 @@ impl Records {
     pub async fn alias(&self, key: &str) -> Result<String> {
         let listed: Value = self.cln.call(LIST_NODES, json!({ "id": key })).await?;
         Ok(text(listed["nodes"][0]["alias"].as_str().unwrap_or_default(), ALIAS))
-    }
-
-    /// The events of the bookkeeper's accounts.
-    pub async fn events(&self, query: EventQuery<'_>) -> Result<Vec<Event>> {
-        let params = match query {
-            EventQuery::All => json!({}),
-            EventQuery::Account(account) => json!({ "account": account }),
-            EventQuery::Payment(hash) => json!({ "payment_id": hash }),
-        };
-        Ok(self.cln.call::<Events>(LIST_ACCOUNT_EVENTS, params).await?.events)
-    }
-
-    /// The income statement since a Unix second. It shows which accounts and payments are new, but
-    /// not the channel through which a circular payment has returned.
-    pub async fn income_since(&self, since_s: u64) -> Result<Vec<Event>> {
-        let params = json!({ "consolidate_fees": false, "start_time": since_s });
-        Ok(self.cln.call::<Events>(LIST_INCOME, params).await?.events)
     }
 }

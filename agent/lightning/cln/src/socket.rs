@@ -38,8 +38,8 @@ impl Default for Limits {
 /// The transport.
 #[derive(Debug)]
 pub(crate) struct Socket {
-    path: PathBuf,
-    limits: Limits,
+    pub(crate) path: PathBuf,
+    pub(crate) limits: Limits,
     calls: AtomicU64,
     list: AllowList,
 }

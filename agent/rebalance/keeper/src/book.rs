@@ -64,6 +64,7 @@ struct Stored {
     #[serde(flatten)]
     book: debal_liquidity::Book,
     pending: Vec<Pending>,
+    /// Empty once the fee history has them. A [`crate::Keeper`] alone has no such history.
     #[serde(skip_serializing_if = "ChannelIds::is_empty")]
     channel_ids: ChannelIds,
     /// The approval queue of the first format, which knew only circular payments.
@@ -76,6 +77,8 @@ struct Stored {
 pub struct Book {
     path: Option<PathBuf>,
     stored: Stored,
+    /// The ids, if the fee history stores them.
+    history_ids: Option<ChannelIds>,
     /// The file's content.
     written: String,
     /// Whether the pending HTLCs may differ from those in the file.
@@ -107,13 +110,18 @@ impl Book {
         }
         let written = serde_json::to_string(&stored).unwrap_or_default();
         let refills = Refill::queue(&stored.book);
-        Ok(Self { path: Some(path), refills, stored, written, unsaved: false })
+        Ok(Self { path: Some(path), refills, stored, history_ids: None, written, unsaved: false })
     }
 
     /// A copy that is kept in memory only.
     #[must_use]
     pub fn copy(&self) -> Self {
-        Self { stored: self.stored.clone(), refills: self.refills.clone(), ..Self::default() }
+        Self {
+            stored: self.stored.clone(),
+            history_ids: self.history_ids.clone(),
+            refills: self.refills.clone(),
+            ..Self::default()
+        }
     }
 
     /// Its content.
@@ -157,11 +165,25 @@ impl Book {
     /// The ids that the node's channels have had.
     #[must_use]
     pub const fn channel_ids(&self) -> &ChannelIds {
-        &self.stored.channel_ids
+        match &self.history_ids {
+            Some(ids) => ids,
+            None => &self.stored.channel_ids,
+        }
+    }
+
+    pub(crate) fn use_channel_ids(&mut self, ids: ChannelIds) -> Result<(), BookError> {
+        if self.history_ids.as_ref() == Some(&ids) {
+            return Ok(());
+        }
+        self.stored.book.follow_channels(|id| ids.current(id));
+        self.stored.channel_ids = ChannelIds::default();
+        self.history_ids = Some(ids);
+        self.save()
     }
 
     pub(crate) fn observe_channels(&mut self, open: &[ChannelAliases]) -> Result<(), BookError> {
         let Stored { book, channel_ids, .. } = &mut self.stored;
+        let channel_ids = self.history_ids.as_mut().unwrap_or(channel_ids);
         channel_ids.observe(open);
         book.follow_channels(|id| channel_ids.current(id));
         self.save()

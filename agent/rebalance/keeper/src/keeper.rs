@@ -231,11 +231,7 @@ impl Keeper<'_> {
         // An id that has changed since the channels were listed belongs to the next pass.
         aliases.retain(|channel| open_ids.contains(&channel.id));
         self.desk.book(|book| book.observe_channels(&aliases))?;
-        let policy = self.desk.policy();
-        let has_moved = |id| self.desk.book(|book| book.channel_ids().current(id) != id);
-        if policy.settings.channel_ids().any(has_moved) {
-            self.desk.update_policy(|_| {});
-        }
+        self.desk.move_settings();
         self.last.identified.clone_from(open_ids);
         Ok(())
     }

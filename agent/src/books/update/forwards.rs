@@ -7,7 +7,7 @@ use debal_fees_history::ForwardRow;
 use debal_fees_history::books::Forwards;
 use debal_fees_manager::{FeeNode, NodeError, Place};
 
-const SECOND_NS: i64 = 1_000_000_000;
+pub(super) const SECOND_NS: i64 = 1_000_000_000;
 /// The agent's first pass reads this far back.
 const FIRST_PASS_S: u64 = 90 * DAY_S;
 /// The agent's mark of the second from which it has read forwards.
@@ -21,26 +21,26 @@ const OLD_UNTIL: &str = "books_old_forwards_until_s";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NewForwards {
     Store,
-    /// The member's agent is running.
+    /// The agent is running, and its passes store them.
     Skip,
     /// The member's agent is stopped.
     Return,
 }
 
 /// The forwards of a time, page by page.
-struct Pages<'a> {
+pub(super) struct Pages<'a> {
     node: &'a dyn FeeNode,
     next: Option<Place>,
     until_s: i64,
 }
 
 impl<'a> Pages<'a> {
-    fn new(node: &'a dyn FeeNode, from_s: u64, until_s: u64) -> Self {
+    pub(super) fn new(node: &'a dyn FeeNode, from_s: u64, until_s: u64) -> Self {
         let next = (from_s < until_s).then_some(Place { from_s: signed(from_s), after: None });
         Self { node, next, until_s: signed(until_s) }
     }
 
-    async fn next(&mut self) -> Result<Option<Vec<ForwardRow>>> {
+    pub(super) async fn next(&mut self) -> Result<Option<Vec<ForwardRow>>> {
         let Some(place) = self.next else { return Ok(None) };
         let mut page = self.node.forwards_page(place, self.until_s).await?;
         let listed = page.forwards.len();

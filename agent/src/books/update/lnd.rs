@@ -223,7 +223,7 @@ impl Update<'_> {
     fn inflows_msat(&self, channels: &Channels) -> Result<BTreeMap<u64, i128>> {
         let mut sums = BTreeMap::<u64, i128>::new();
         let mut add = |channel: u64, msat: i128| {
-            *sums.entry(*channels.aliases.get(&channel).unwrap_or(&channel)).or_default() += msat;
+            *sums.entry(channels.ids.current(channel)).or_default() += msat;
         };
         for earning in self.history.earnings(0, i64::MAX)? {
             add(earning.channel, i128::from(earning.in_msat) - i128::from(earning.out_msat));

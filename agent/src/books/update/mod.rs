@@ -13,9 +13,10 @@ pub(crate) use forwards::NewForwards;
 use super::Part;
 use crate::node::{Identity, NodeClient, RecordError, Records};
 use crate::store::DataDir;
-use crate::store::reader::signed;
+use crate::store::reader::{ReadError, signed};
 use crate::supervisor::{Supervisor, Task};
 use crate::{clock, task};
+use debal_fees::ids::IdMap;
 use debal_fees_history::books::{ChannelRow, Tables};
 use debal_fees_history::{FeeHistory, ForwardRow, HistoryError, Owner};
 use debal_fees_manager::NodeError;
@@ -40,6 +41,22 @@ pub(crate) enum UpdateError {
     Forwards(#[from] NodeError),
     #[error(transparent)]
     Store(#[from] HistoryError),
+    #[error(transparent)]
+    History(#[from] ReadError),
+    #[error("the bookkeeper has too many events for one response; upgrade Core Lightning")]
+    TooManyEvents,
+}
+
+impl UpdateError {
+    /// Whether the failed call may have cost the node much, unlike a missing permission.
+    const fn may_strain_node(&self) -> bool {
+        matches!(
+            self,
+            Self::Records(RecordError::Lnd(_) | RecordError::Cln(_))
+                | Self::Forwards(NodeError::Unavailable(_) | NodeError::Broken(_))
+                | Self::TooManyEvents
+        )
+    }
 }
 
 impl From<debal_lnd::Error> for UpdateError {
@@ -77,6 +94,8 @@ pub(crate) struct Updated {
     pub(crate) failures: BTreeMap<Part, String>,
     /// See [`NewForwards::Return`].
     pub(crate) unstored: Vec<ForwardRow>,
+    /// Whether the next update should wait longer.
+    pub(crate) needs_backoff: bool,
 }
 
 /// One update of one node's books.
@@ -93,20 +112,32 @@ pub(crate) struct Update<'a> {
 /// The stored channels while they are brought up to date.
 struct Channels {
     rows: BTreeMap<u64, ChannelRow>,
-    aliases: BTreeMap<u64, u64>,
+    ids: IdMap,
 }
 
 impl Channels {
     /// The row of a channel, which takes the place of any under its other ids.
     fn row(&mut self, id: u64, aliases: &[u64]) -> &mut ChannelRow {
-        self.aliases.remove(&id);
         for alias in aliases.iter().filter(|alias| ![0, id].contains(alias)) {
-            self.aliases.insert(*alias, id);
+            self.ids.add_alias(*alias, id);
             if let Some(row) = self.rows.remove(alias) {
                 self.rows.entry(id).or_insert(row);
             }
         }
         self.rows.entry(id).or_default()
+    }
+
+    /// Joins the rows of earlier ids with those of the current ones.
+    fn follow_ids(&mut self, ids: IdMap) {
+        for (id, row) in std::mem::take(&mut self.rows) {
+            let current = self.rows.entry(ids.current(id)).or_insert_with(|| row.clone());
+            let opened_s = [current.opened_s, row.opened_s].into_iter().flatten().min();
+            if ids.current(id) == id {
+                *current = row;
+            }
+            current.opened_s = opened_s;
+        }
+        self.ids = ids;
     }
 
     /// Ends the life of the channels that are no longer open. The node gives the time later.
@@ -125,16 +156,14 @@ impl Channels {
 }
 
 impl Update<'_> {
-    /// Reads everything. `forwards` is `None` in the agent, whose passes read them.
-    pub(crate) async fn run(mut self, forwards: Option<NewForwards>) -> Result<Updated> {
+    /// Reads everything.
+    pub(crate) async fn run(mut self, new: NewForwards) -> Result<Updated> {
         let Identity { key, alias, .. } = self.identity.clone();
         self.history.belongs_to(&Owner { pubkey: key, alias })?;
         Tables::create(&self.history)?;
         let mut updated = Updated::default();
-        if let Some(new) = forwards {
-            let result = self.forwards(new, &mut updated.unstored).await;
-            self.finish(Part::Forwards, &result, &mut updated)?;
-        }
+        let result = self.forwards(new, &mut updated.unstored).await;
+        self.finish(Part::Forwards, &result, &mut updated)?;
         match self.records {
             Records::Lnd(lnd) => self.lnd(lnd, &mut updated).await?,
             Records::Cln(cln) => self.cln(cln, &mut updated).await?,
@@ -147,12 +176,12 @@ impl Update<'_> {
     }
 
     fn stored_channels(&self) -> Result<Channels> {
-        let tables = self.tables()?;
-        Ok(Channels { rows: tables.channels()?, aliases: tables.aliases()? })
+        Ok(Channels { rows: self.tables()?.channels()?, ids: self.history.channel_ids()? })
     }
 
     fn store_channels(&self, channels: &Channels) -> Result {
-        Ok(self.tables()?.set_channels(&channels.rows, &channels.aliases)?)
+        self.history.update_channel_ids(|ids| ids.merge(&channels.ids))?;
+        Ok(self.tables()?.set_channels(&channels.rows)?)
     }
 
     fn mark(&self, name: &str) -> Result<Option<u64>> {
@@ -166,7 +195,10 @@ impl Update<'_> {
     fn finish(&self, part: Part, result: &Result, updated: &mut Updated) -> Result {
         match result {
             Ok(()) => self.set_mark(part.mark(), self.now_s)?,
-            Err(error) => drop(updated.failures.insert(part, error.to_string())),
+            Err(error) => {
+                updated.failures.insert(part, error.to_string());
+                updated.needs_backoff |= error.may_strain_node();
+            }
         }
         Ok(())
     }
@@ -247,5 +279,5 @@ async fn update_once(node: &NodeClient, directory: &DataDir) -> Result<Updated> 
         now_s: clock::unix_ms() / 1_000,
         progress: &|_, _| {},
     };
-    update.run(None).await
+    update.run(NewForwards::Skip).await
 }

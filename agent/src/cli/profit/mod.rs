@@ -194,7 +194,9 @@ impl Report {
         let ids: Vec<&str> = incomplete.map(|(channel, _)| channel.as_str()).collect();
         if !ids.is_empty() {
             let ids = ids.join(", ");
-            gaps.push(format!("Not counted: a fee of closing {ids}: lnd has no full record of it"));
+            gaps.push(format!(
+                "Not counted: a fee of closing {ids}: the node has no full record of it"
+            ));
         }
         if self.returns.start_ms > self.period.start {
             let day = clock::date(self.returns.start_ms);

@@ -4,6 +4,7 @@
 use super::Handle;
 use async_trait::async_trait;
 use debal_cycles::{Effect, Event, Forward};
+use debal_fees::ids::Fundings;
 use debal_fees::state::{Channel, Policy};
 use debal_fees::{Needs, NodeState, PolicyUpdate, Status};
 use debal_fees_history::ForwardRow;
@@ -78,6 +79,12 @@ impl FeeNode for CustomerForwards {
     }
     async fn opening_fee(&self, channel: &Channel) -> Result<Option<i64>, NodeError> {
         self.node.opening_fee(channel).await
+    }
+    fn permanent_ids(&self) -> std::collections::BTreeMap<u64, String> {
+        self.node.permanent_ids()
+    }
+    async fn fundings(&self) -> Result<Option<Fundings>, NodeError> {
+        self.node.fundings().await
     }
     async fn look_again(&self) {
         self.node.look_again().await;

@@ -3,12 +3,14 @@
 //! It has no inbound fees, no switch and no time lock per channel: its state says so, and rules
 //! that ask for these are told. It must never turn a lost answer into a refusal.
 
+pub(crate) mod fundings;
 mod missed;
 
 use crate::error::NodeError;
 use crate::node::{FeeNode, Page, Place, Target};
 use async_trait::async_trait;
 use debal_cln::{Cln, Error, ForwardStatus, HalfChannel, Identity, Version};
+use debal_fees::ids::Fundings;
 use debal_fees::state::{
     Alternative, Channel, Constraints, FailedForward, Funds, Lack, Node, NodeState, Peer,
     PendingHtlc, Policy, Switches,
@@ -346,6 +348,10 @@ impl FeeNode for ClnNode {
 
     fn permanent_ids(&self) -> BTreeMap<u64, String> {
         self.permanent_ids.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    async fn fundings(&self) -> Result<Option<Fundings>, NodeError> {
+        self.of_one("the record of splices", fundings::read(&self.cln).await).await
     }
 
     fn key(&self) -> Option<String> {

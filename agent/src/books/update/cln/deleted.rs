@@ -1,0 +1,196 @@
+//! Restores the forwards that `autoclean` or `delforward` has deleted before they were read.
+//!
+//! The node keeps both balance changes of each forward. They share no id with its entry in
+//! `listforwards`, so the two are matched by fee and time.
+
+use super::{Node, Result, Update};
+use crate::books::DAY_S;
+use crate::books::update::forwards::{Pages, SECOND_NS};
+use crate::store::reader::{HistoryReader, ReadError, signed};
+use debal_cln::records::{Event, Tag};
+use debal_fees_history::ForwardRow;
+use debal_fees_history::books::Forwards;
+use debal_fees_manager::NodeError;
+use std::collections::BTreeMap;
+use std::ops::{ControlFlow, RangeInclusive};
+
+/// A balance changes within this time of the settlement, while the peer is online.
+const SLACK_S: u64 = 60;
+
+/// The settlement times of the known forwards that no balance change has claimed, by fee.
+#[derive(Default)]
+struct KnownForwards(BTreeMap<i64, BTreeMap<u64, usize>>);
+
+impl KnownForwards {
+    fn add(&mut self, forward: &ForwardRow) {
+        let at_s = (forward.timestamp_ns / SECOND_NS).unsigned_abs();
+        *self.0.entry(forward.fee_msat).or_default().entry(at_s).or_default() += 1;
+    }
+
+    fn missing(mut self, forwards: &[Routed]) -> Vec<ForwardRow> {
+        let is_missing = |forward: &&Routed| {
+            !self.claim(forward.row.fee_msat.unsigned_abs(), forward.at_s, forward.from_s)
+        };
+        forwards.iter().filter(is_missing).map(|forward| forward.row).collect()
+    }
+
+    /// Removes a forward with this fee that settled about `at_s`, or else since `from_s`.
+    fn claim(&mut self, fee_msat: u64, at_s: u64, from_s: u64) -> bool {
+        let Some(times) = self.0.get_mut(&signed(fee_msat)) else { return false };
+        // In the order of time, taking the earliest leaves a match for each later change.
+        let near = times.range(at_s.saturating_sub(SLACK_S)..=at_s.saturating_add(SLACK_S)).next();
+        let found = near.or_else(|| times.range(from_s.min(at_s)..at_s).next_back());
+        let Some((&time_s, &count)) = found else { return false };
+        if count > 1 {
+            times.insert(time_s, count - 1);
+        } else {
+            times.remove(&time_s);
+        }
+        true
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Source {
+    History,
+    /// With the forwards that are not stored yet, and those of cycles, which never are.
+    HistoryAndNode,
+}
+
+/// A forward as its balance changes show it.
+struct Routed {
+    row: ForwardRow,
+    at_s: u64,
+    /// The earliest time at which it can have settled.
+    from_s: u64,
+}
+
+pub(super) struct DeletedForwards {
+    /// Earlier forwards belong to events that were read before.
+    after_s: u64,
+    /// The incoming sides that the previous page has left over.
+    credits: Vec<Event>,
+}
+
+impl DeletedForwards {
+    pub(super) const fn after(after_s: u64) -> Self {
+        Self { after_s, credits: Vec::new() }
+    }
+
+    /// Stores the forwards among `events` that neither the history nor the node lists.
+    pub(super) async fn restore(
+        &mut self,
+        update: &mut Update<'_>,
+        node: &Node<'_>,
+        events: &[Event],
+    ) -> Result {
+        let Some(time_s) = routed_span(events) else { return Ok(()) };
+        let routed =
+            events.iter().filter(|event| event.tag == Tag::Routed && event.payment_id.is_some());
+        let (debits, credits): (Vec<&Event>, Vec<&Event>) =
+            routed.partition(|event| event.debit_msat > 0);
+        let mut by_hash = BTreeMap::<_, Vec<&Event>>::new();
+        for credit in self.credits.iter().chain(credits) {
+            by_hash.entry((&credit.payment_id, credit.credit_msat)).or_default().push(credit);
+        }
+        let channel = |event: &Event| node.ids.get(event.account.as_str()).copied().unwrap_or(0);
+        let after_s = self.after_s.min(*time_s.start());
+        let mut forwards = Vec::new();
+        for (position, debit) in (0..).zip(debits) {
+            let in_msat = debit.debit_msat.saturating_add(debit.fees_msat);
+            let credit = by_hash.get_mut(&(&debit.payment_id, in_msat)).and_then(Vec::pop);
+            // A peer that is offline delays only its own side.
+            let at_s =
+                credit.map_or(debit.timestamp, |credit| credit.timestamp.min(debit.timestamp));
+            let from_s = if credit.is_some() { after_s.saturating_add(1) } else { 0 };
+            // The number tells equal forwards of one second apart.
+            let number = if debit.created_index > 0 { debit.created_index } else { position };
+            let row = ForwardRow {
+                timestamp_ns: signed(at_s)
+                    .saturating_mul(SECOND_NS)
+                    .saturating_add(signed(number) % 1_000_000),
+                channel_in: credit.map_or(0, channel),
+                channel_out: channel(debit),
+                in_msat: signed(in_msat),
+                out_msat: signed(debit.debit_msat),
+                fee_msat: signed(debit.fees_msat),
+            };
+            forwards.push(Routed { row, at_s, from_s });
+        }
+        let unpaired = by_hash.into_values().flatten();
+        self.credits =
+            unpaired.filter(|credit| time_s.contains(&credit.timestamp)).cloned().collect();
+        self.after_s = *time_s.end();
+        forwards.sort_by_key(|forward| forward.at_s);
+        if update.known_forwards(&time_s, Source::History).await?.missing(&forwards).is_empty() {
+            return Ok(());
+        }
+        let known = update.known_forwards(&time_s, Source::HistoryAndNode).await?;
+        update.store_restored(known.missing(&forwards))
+    }
+}
+
+fn routed_span(events: &[Event]) -> Option<RangeInclusive<u64>> {
+    let routed = events.iter().filter(|event| event.tag == Tag::Routed);
+    let times_s = routed.map(|event| event.timestamp);
+    Some(times_s.clone().min()?..=times_s.max()?)
+}
+
+impl Update<'_> {
+    /// The hashes of the forwards in an income statement that seem to be deleted.
+    pub(super) async fn unknown_forwards(&self, lines: &[Event]) -> Result<Vec<String>> {
+        let Some(time_s) = routed_span(lines) else { return Ok(Vec::new()) };
+        let mut known = self.known_forwards(&time_s, Source::HistoryAndNode).await?;
+        let routed = lines.iter().filter(|line| line.tag == Tag::Routed);
+        let unknown =
+            routed.filter(|line| !known.claim(line.credit_msat, line.timestamp, u64::MAX));
+        Ok(unknown.filter_map(|line| line.payment_id.clone()).collect())
+    }
+
+    /// The forwards of a time, and of the day before it.
+    async fn known_forwards(
+        &self,
+        time_s: &RangeInclusive<u64>,
+        source: Source,
+    ) -> Result<KnownForwards> {
+        let ns = |at_s: u64| signed(at_s).saturating_mul(SECOND_NS);
+        let from_s = time_s.start().saturating_sub(DAY_S);
+        let until_s = time_s.end().saturating_add(SLACK_S + 1);
+        let mut rows = BTreeMap::new();
+        let mut add = |row: ForwardRow| rows.insert((row.timestamp_ns, row.in_msat), row);
+        self.history.visit_forwards(ns(from_s)..ns(until_s), &mut |row| {
+            add(row);
+            ControlFlow::Continue(())
+        })?;
+        if source == Source::HistoryAndNode {
+            let node = self.node.fees().await.map_err(NodeError::Refused)?;
+            let mut pages = Pages::new(node.as_ref(), from_s, until_s);
+            while let Some(page) = pages.next().await? {
+                page.into_iter().for_each(|row| _ = add(row));
+            }
+        }
+        let mut known = KnownForwards::default();
+        rows.values().for_each(|row| known.add(row));
+        Ok(known)
+    }
+
+    fn store_restored(&mut self, mut forwards: Vec<ForwardRow>) -> Result {
+        if forwards.is_empty() {
+            return Ok(());
+        }
+        // Pruned forwards are still in the daily sums.
+        if Forwards(&self.history).are_pruned()? {
+            let summed_ns = signed(Forwards(&self.history).days()?.end * DAY_S) * SECOND_NS;
+            let kept_from_ns = self.history.oldest_forward_ns()?.unwrap_or(summed_ns);
+            forwards.retain(|forward| forward.timestamp_ns >= kept_from_ns);
+        }
+        // The forwards of a group's cycles are left out on purpose.
+        let cycles_msat = match HistoryReader::open(&self.history.path().with_file_name("")) {
+            Err(ReadError::Missing(_)) => Default::default(),
+            reader => reader?.cycles_msat()?,
+        };
+        forwards.retain(|forward| !cycles_msat.contains(&forward.in_msat.unsigned_abs()));
+        self.history.add_forwards(&forwards)?;
+        Ok(())
+    }
+}

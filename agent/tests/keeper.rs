@@ -12,6 +12,10 @@ mod books;
 mod common;
 #[path = "keeper/fee_pass.rs"]
 mod fee_pass;
+#[path = "keeper/health.rs"]
+mod health;
+#[path = "keeper/moves.rs"]
+mod moves;
 #[path = "keeper/real.rs"]
 mod real;
 #[path = "keeper/todo.rs"]

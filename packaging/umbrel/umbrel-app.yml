@@ -16,14 +16,12 @@ description: >-
   DEBAL has not run with real funds yet.
 dependencies:
   - lightning
-port: 8088
+port: 8473
 path: ""
 defaultUsername: ""
 deterministicPassword: true
-gallery:
-  - 1.png
-  - 2.png
-  - 3.png
+# The store adds the gallery; attach the screenshots of this directory to the submission.
+gallery: []
 releaseNotes: ""
 # These are for the submitter to fill in.
 developer: ""

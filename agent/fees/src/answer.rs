@@ -3,6 +3,7 @@
 //! The node's own rules (what it refuses, what it keeps) live here and nowhere else. It must never
 //! change a decision.
 
+use crate::ids::IdMap;
 use std::collections::BTreeMap;
 
 use serde::ser::{Serialize, SerializeMap, Serializer};
@@ -116,6 +117,20 @@ pub fn answer(
     flags: &Flags,
     options: Options,
 ) -> Run {
+    answer_with_ids(config, file, read, state, &IdMap::EMPTY, flags, options)
+}
+
+/// [`answer`] for a node whose channels may have been spliced.
+#[doc(hidden)]
+pub fn answer_with_ids(
+    config: Option<&str>,
+    file: &str,
+    read: &mut ReadFile<'_>,
+    state: &NodeState,
+    ids: &IdMap,
+    flags: &Flags,
+    options: Options,
+) -> Run {
     let ended = |error: RunError, fault| {
         let answer = Answer::ended(error, Vec::new(), state);
         Run { answer, decided: None, fault }
@@ -143,6 +158,7 @@ pub fn answer(
             return Run { answer, decided: None, fault: None };
         }
     }
+    rules.follow_splices(ids);
     let evaluation = evaluate(&rules, state);
     let refused = evaluation.refused.first().cloned();
     let pairs = evaluation.decisions.iter().zip(&state.channels);

@@ -41,6 +41,8 @@ pub mod worth;
 #[doc(hidden)]
 pub use advice::SectionTerms;
 pub use advice::{Advice, Adviser, Ask};
+#[doc(hidden)]
+pub use answer::answer_with_ids;
 pub use answer::{Answer, ChannelAnswer, Run, RunError, answer};
 pub use breaker::BreakerChange;
 pub use criteria::{Dialect, ReadFile};

@@ -3,15 +3,15 @@
 //! The log goes to standard error and never holds a secret.
 
 use super::log::Log;
-use super::{DATA_DIR, Failure, SYSTEM_DIR, Shown};
+use super::{DATA_DIR, Failure, Shown, locate};
 use crate::api::PAUSED;
+use crate::config::volume;
 use crate::config::{AgentConfig, ConfigError, LiquidityConfig, NodeAccess, Sources};
 use crate::daemon::{Daemon, configured_node};
 use crate::error::StartError;
 use crate::fees::keys_not_in_force;
 use crate::store::{CONFIG_NAME, DataDir};
 use serde_json::json;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ const WORKERS: usize = 2;
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// The configuration file [default: debal.toml here or in debal-data].
+    /// The configuration file [default: debal.toml here or in the data directory].
     #[arg(long, value_name = "FILE")]
     #[arg(value_parser = super::args::home_path())]
     config: Option<PathBuf>,
@@ -40,8 +40,8 @@ pub struct Args {
 
 /// The named configuration file or the usual one, with the environment and `--set` on top.
 pub(super) fn sources(config: Option<PathBuf>, flags: Vec<String>) -> Sources {
-    let usual = ["", DATA_DIR].map(|directory| Path::new(directory).join(CONFIG_NAME));
-    let file = config.or_else(|| usual.into_iter().find(|path| path.exists()));
+    // With `--set`, a command can describe an agent that has no file.
+    let file = config.or_else(if flags.is_empty() { locate::config } else { locate::agent_config });
     Sources { file, environment: std::env::vars().collect(), flags }
 }
 
@@ -50,11 +50,13 @@ pub(super) fn existing_config(
     config: Option<PathBuf>,
     data_dir: Option<PathBuf>,
 ) -> Result<PathBuf, Failure> {
-    let usual = || {
-        let files = ["", DATA_DIR, SYSTEM_DIR].map(|name| Path::new(name).join(CONFIG_NAME));
-        files.into_iter().find(|path| path.exists())
+    let in_directory = |directory: PathBuf| {
+        let is_inherited = super::args::data_dir_from_environment().as_ref() == Some(&directory);
+        let found = locate::config_in(directory.clone())
+            .or_else(|| locate::agent_config().filter(|_| is_inherited));
+        found.unwrap_or_else(|| directory.join(CONFIG_NAME))
     };
-    let found = config.or(data_dir.map(|directory| directory.join(CONFIG_NAME))).or_else(usual);
+    let found = config.or_else(|| data_dir.map(in_directory)).or_else(locate::config);
     let text = "there is no debal.toml here; pass --config FILE, or run `debal init`";
     found.ok_or_else(|| Failure::usage(text))
 }
@@ -63,22 +65,28 @@ pub(super) fn existing_config(
 fn initialize(args: &Args) -> Result<PathBuf, Failure> {
     let flag = args.set.iter().rev().find_map(|flag| flag.strip_prefix("data_dir="));
     let named = flag.map(PathBuf::from).or_else(super::args::data_dir_from_environment);
-    let usual = named.as_deref().unwrap_or(Path::new(DATA_DIR)).join(CONFIG_NAME);
-    let config = sources(args.config.clone(), Vec::new()).file.unwrap_or(usual);
-    let directory = match config.exists() {
-        true => AgentConfig::load(sources(Some(config.clone()), args.set.clone()))?.data_dir,
-        false => named.unwrap_or_else(|| config.with_file_name("")),
+    let config = args
+        .config
+        .clone()
+        .or_else(locate::agent_config)
+        .or_else(|| locate::config_in(named.clone()?));
+    let mut directory = match &config {
+        Some(file) if file.exists() => {
+            AgentConfig::load(sources(config.clone(), args.set.clone()))?.data_dir
+        }
+        Some(file) => named.unwrap_or_else(|| file.with_file_name("")),
+        None => named.unwrap_or_else(|| DATA_DIR.into()),
     };
-    // Only its owner can make the directory private.
-    let user = rustix::process::geteuid();
-    let owner = std::fs::metadata(&directory).map(|metadata| metadata.uid());
-    if !user.is_root() && owner.is_ok_and(|owner| owner != user.as_raw()) {
+    if volume::is_foreign(&directory) && !DataDir::new(&directory).has_identity() {
+        directory.push(volume::SUBDIRECTORY);
+    }
+    if volume::is_foreign(&directory) {
         return Err(Failure::invalid(format!(
-            "{} belongs to another user; name a new directory inside it, as in DEBAL_DATA_DIR={}",
-            directory.display(),
-            directory.join("data").display()
+            "{} belongs to another user; run the agent as that user, or change the owner",
+            directory.display()
         )));
     }
+    let config = config.unwrap_or_else(|| directory.join(CONFIG_NAME));
     crate::init::create_if_new(&directory, &config)
         .map_err(|error| Failure::failed(error.to_string()))?;
     Ok(config)
@@ -107,7 +115,13 @@ impl From<StartError> for Failure {
 impl Launch {
     pub(super) fn load(args: Args) -> Result<Self, Failure> {
         let file = if args.init { Some(initialize(&args)?) } else { args.config };
-        let mut sources = sources(file, args.set);
+        let mut sources = sources(file.clone(), args.set);
+        if !args.check {
+            sources.file = file.clone().or_else(locate::agent_config);
+        }
+        if file.is_none() {
+            warn_of_second_config(sources.file.as_deref());
+        }
         if args.web && !sources.flags.iter().any(|flag| flag.starts_with("web.listen=")) {
             sources.flags.push(format!("web.listen={}", page_address(sources.file.as_deref())));
         }
@@ -190,6 +204,18 @@ impl Launch {
         }
         let daemon = Daemon::start_with(self.config.clone(), self.liquidity.clone()).await?;
         daemon.run().await.map_err(|error| Failure::failed(error.to_string()))
+    }
+}
+
+/// `debal set` would change the other file, without any effect.
+fn warn_of_second_config(used: Option<&Path>) {
+    let other = super::args::data_dir_from_environment().and_then(locate::config_in);
+    if let Some((used, other)) = used.zip(other)
+        && used.canonicalize().ok() != other.canonicalize().ok()
+    {
+        let text =
+            format!("using {}, not {}; choose one with --config", used.display(), other.display());
+        let _ = writeln!(debal_text::stderr(), "warning: {text}");
     }
 }
 

@@ -3,9 +3,10 @@
 //! It must never try again by itself: a payment asked for twice could be paid twice.
 
 use super::args::Target;
-use super::{DATA_DIR, Failure, SYSTEM_DIR};
+use super::{Failure, locate};
+use crate::config::volume::data_dir_in;
 use crate::config::{AgentConfig, Sources};
-use crate::store::{CONFIG_NAME, DataDir, SOCKET_NAME};
+use crate::store::SOCKET_NAME;
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::io::{ErrorKind, IsTerminal, Read, Write};
@@ -115,25 +116,13 @@ fn read_line(stream: &mut UnixStream, timeout: Duration) -> std::io::Result<Vec<
 /// [`Failure`] with the next step.
 pub fn directory_of(target: &Target) -> Result<PathBuf, Failure> {
     if let Some(directory) = &target.data_dir {
-        return Ok(directory.clone());
+        return Ok(data_dir_in(directory.clone()));
     }
     if target.socket.is_none() && target.config.is_none() {
-        let usual = ["", DATA_DIR, SYSTEM_DIR].map(PathBuf::from);
-        let configured = usual.iter().find(|path| path.join(CONFIG_NAME).exists());
-        let used = || usual.iter().find(|path| DataDir::new(path).history().exists());
-        let found = configured.map(|path| configured_directory(path)).or_else(|| used().cloned());
-        return found
+        return locate::data_dir()
             .ok_or_else(|| Failure::failed("specify the data directory with --data-dir DIR"));
     }
     Ok(socket_of(target)?.parent().unwrap_or(Path::new("")).to_owned())
-}
-
-/// The data directory of the configuration file in `directory`, which may name another one.
-fn configured_directory(directory: &Path) -> PathBuf {
-    let file = Some(directory.join(CONFIG_NAME));
-    let config = AgentConfig::load(Sources { file, ..Sources::default() });
-    let named = config.ok().map(|config| config.data_dir);
-    named.filter(|named| DataDir::new(named).history().exists()).unwrap_or_else(|| directory.into())
 }
 
 /// The socket: named, or in the data directory that was named, configured, or worked in.
@@ -150,12 +139,8 @@ pub fn socket_of(target: &Target) -> Result<PathBuf, Failure> {
         let config = AgentConfig::load(sources).map_err(|e| Failure::invalid(e.to_string()))?;
         return Ok(config.data_dir.join(SOCKET_NAME));
     }
-    let named = target.data_dir.clone().map(|directory| directory.join(SOCKET_NAME));
-    let usual = ["", DATA_DIR, SYSTEM_DIR];
-    let usual = usual.map(|directory| Path::new(directory).join(SOCKET_NAME));
-    let configured = || Some(directory_of(target).ok()?.join(SOCKET_NAME));
-    let found = named.or_else(|| usual.into_iter().chain(configured()).find(|path| path.exists()));
-    found.ok_or_else(|| {
+    let named = target.data_dir.clone().map(|directory| data_dir_in(directory).join(SOCKET_NAME));
+    named.or_else(locate::socket).ok_or_else(|| {
         let text =
             "no agent is running in this directory; specify its data directory with --data-dir DIR";
         Failure::failed(text)

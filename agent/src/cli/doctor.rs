@@ -11,7 +11,7 @@ const INDENT: usize = 9;
 
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// The configuration file [default: debal.toml here or in debal-data].
+    /// The configuration file [default: debal.toml here or in the data directory].
     #[arg(long, value_name = "FILE")]
     #[arg(value_parser = super::args::home_path())]
     config: Option<PathBuf>,

@@ -56,11 +56,16 @@ fn subcommand(words: &[String]) -> Option<&str> {
 
 /// The connection options of the running agent, or else of its configuration file.
 fn node_options(target: &Target, directory: &Path) -> Option<Vec<String>> {
-    let request = Extension::BeginRebalance { max_fee_msat: 0, dry_run: true };
-    if let Ok(grant) = client::ask(target, &request) {
-        return serde_json::from_value::<Grant>(grant).ok().map(|grant| grant.options);
+    if let Some(options) = running_node_options(target) {
+        return Some(options);
     }
     let file = Some(directory.join(CONFIG_NAME));
     let sources = Sources { file, environment: std::env::vars().collect(), flags: Vec::new() };
     configured_node(&AgentConfig::load(sources).ok()?).ok()?.options()
+}
+
+pub(super) fn running_node_options(target: &Target) -> Option<Vec<String>> {
+    let request = Extension::BeginRebalance { max_fee_msat: 0, dry_run: true };
+    let grant: Grant = serde_json::from_value(client::ask(target, &request).ok()?).ok()?;
+    Some(grant.options)
 }

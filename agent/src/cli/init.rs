@@ -1,8 +1,8 @@
 //! `debal init`: a new data directory, and with `--lnddir` the connection to that lnd.
 
 use super::{DATA_DIR, Failure, Shown};
-use crate::config::LndConf;
 use crate::init;
+use debal_access::lnd_conf::LndConf;
 use serde_json::json;
 use std::path::{Path, PathBuf};
 
@@ -73,13 +73,8 @@ fn lnd_settings(directory: &Path) -> Result<Vec<Setting>, Failure> {
     std::fs::read_dir(&directory).map_err(|error| invalid(&error))?;
     let in_conf = |error| invalid(&format!("lnd.conf: {error}"));
     let conf = LndConf::in_directory(&directory).map_err(in_conf)?;
-    // If lnd runs in a container, the paths in lnd.conf do not exist here, and the defaults may.
-    let default_cert = directory.join("tls.cert");
-    let named_cert = conf.path("tlscertpath", &directory);
-    let cert = named_cert.unwrap_or_else(|| conf.lnd_directory(&directory).join("tls.cert"));
-    let cert =
-        if may_exist(&cert) || !may_exist(&default_cert) { cert } else { default_cert.clone() };
-    if cert == default_cert && !may_exist(&cert) {
+    let cert = conf.moved_certificate(&directory);
+    if cert.is_none() && !may_exist(&directory.join("tls.cert")) {
         return Err(invalid(&"it has no tls.cert; is it lnd's directory, and has lnd run?"));
     }
     let network = conf.network(&directory).map_err(in_conf)?;
@@ -91,7 +86,7 @@ fn lnd_settings(directory: &Path) -> Result<Vec<Setting>, Failure> {
         ("lnddir", Some(text(&directory))),
         ("network", network.map(str::to_owned)),
         ("grpc", grpc_address(&conf).map_err(|reason| invalid(&reason))?),
-        ("cert_path", (cert != default_cert).then(|| text(&cert))),
+        ("cert_path", cert.as_deref().map(text)),
         ("macaroon_path", macaroon.as_deref().map(text)),
     ];
     let setting = |(key, value): (_, Option<_>)| Some(Setting { key, value: value? });

@@ -21,6 +21,7 @@ pub(crate) mod help;
 mod init;
 pub mod lab;
 mod leaving;
+mod locate;
 mod log;
 mod manual;
 mod node_books;

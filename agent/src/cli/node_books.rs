@@ -4,17 +4,19 @@
 
 use super::args::Target;
 use super::show::thousands;
-use super::{Failure, client, paid};
+use super::{Failure, client, locate, paid};
 use crate::books::update::{NewForwards, Update, Updated};
 use crate::books::{Books, Part};
 use crate::clock;
 use crate::config::{AgentConfig, NodeAccess, Sources};
 use crate::node::{Identity, NodeClient, RecordError, Records};
 use crate::store::reader::{HistoryReader, Selection};
-use crate::store::{CONFIG_NAME, DataDir, manual};
+use crate::store::{DataDir, manual};
 use clap::{Args, FromArgMatches};
 use debal_access::Access;
+use debal_access::lnd_conf::find_macaroon;
 use debal_fees_history::FeeHistory;
+use debal_lnd::Prefer;
 use debal_rebalance::run::usual_state;
 use debal_store::history::MoveKind;
 use std::io::IsTerminal;
@@ -64,29 +66,39 @@ fn named_node(access: &Access) -> Option<NodeAccess> {
         return Some(NodeAccess::Cln { socket });
     }
     let mut place = access.names_lnd().then(|| access.lnd())?;
-    if let (None, Some(directory)) = (&place.macaroon, &place.directory) {
+    if access.macaroon_path.is_none() && access.lnddir.is_some() {
         // It allows all that is read here, and nothing else.
-        let file =
-            directory.join("data/chain/bitcoin").join(&place.network).join("readonly.macaroon");
-        place.macaroon = std::fs::File::open(&file).is_ok().then_some(file);
+        let file = find_macaroon(&place, "readonly");
+        place.macaroon = file.filter(|file| std::fs::File::open(file).is_ok()).or(place.macaroon);
     }
     Some(NodeAccess::Lnd(place))
+}
+
+/// Connection options, with the `LND_*` variables for those that are missing.
+fn parse_access(words: &[String]) -> Option<Access> {
+    let command = Access::augment_args(clap::Command::new("").no_binary_name(true));
+    Access::from_arg_matches(&command.try_get_matches_from(words).ok()?).ok()
+}
+
+/// The node of a running agent, which may have it from `--set`.
+fn running_node(target: &Target) -> Option<NodeAccess> {
+    let words = super::fees::running_node_options(target)?;
+    let mut access = parse_access(&words)?;
+    access.ignore_environment_if_named(&words);
+    named_node(&access)
 }
 
 impl Location<'_> {
     /// The agent's configuration file, which need not exist.
     pub(super) fn config_sources(self) -> Sources {
-        let beside_books = || Some(client::directory_of(self.target).ok()?.join(CONFIG_NAME));
-        let file =
-            self.target.config.clone().or_else(|| beside_books().filter(|file| file.exists()));
+        let beside_books = || locate::config_in(client::directory_of(self.target).ok()?);
+        let file = self.target.config.clone().or_else(beside_books);
         Sources { file, environment: std::env::vars().collect(), flags: Vec::new() }
     }
 
     /// The options that the command line has set, rather than `LND_*` variables.
     fn flags(self) -> Access {
-        let matches = Access::augment_args(clap::Command::new("")).try_get_matches_from([""]);
-        let inherited = matches.and_then(|matches| Access::from_arg_matches(&matches));
-        let inherited = inherited.unwrap_or_default();
+        let inherited = parse_access(&[]).unwrap_or_default();
         let mut flags = self.access.clone();
         flags.lnddir.take_if(|value| Some(&*value) == inherited.lnddir.as_ref());
         flags.grpc.take_if(|value| Some(&*value) == inherited.grpc.as_ref());
@@ -101,15 +113,30 @@ impl Location<'_> {
 
     /// The node of the flags, or else the agent's, or else that of the environment.
     fn node(self) -> Result<NodeClient, RecordError> {
-        if self.flags_name_node() || client::directory_of(self.target).is_err() {
-            return named_node(self.access).map(NodeClient::new).ok_or(RecordError::Unsupported);
-        }
+        let directory = client::directory_of(self.target).ok().filter(|_| !self.flags_name_node());
+        let Some(directory) = directory.map(DataDir::new) else {
+            let access = named_node(self.access).ok_or(RecordError::Unsupported)?;
+            if let NodeAccess::Lnd(place) = &access
+                && let Err(error) = place.config(Prefer::Grpc)
+            {
+                return Err(RecordError::Config(error.see("--cert-path", "--macaroon-path")));
+            }
+            return Ok(NodeClient::new(access));
+        };
         let config = AgentConfig::load(self.config_sources())?;
         // The swaps of version 1 have their on-chain fees in the agent's own records.
-        let lightning = config.lightning.as_ref().filter(|_| !config.is_version_1());
-        let mut access = lightning.ok_or(RecordError::Unsupported)?.node.clone();
-        if let (NodeAccess::Lnd(place), Some(file)) = (&mut access, self.flags().lnd().macaroon) {
-            place.macaroon = Some(file);
+        let is_in_network = directory.network_file().exists() && !directory.has_left_network();
+        if is_in_network || config.lightning.is_some() && config.is_version_1() {
+            return Err(RecordError::Unsupported);
+        }
+        let configured = config.lightning.map(|lightning| lightning.node);
+        let unnamed = || match directory.fee_history_owner() {
+            Some(_) => RecordError::Unnamed,
+            None => RecordError::Unsupported,
+        };
+        let mut access = configured.or_else(|| running_node(self.target)).ok_or_else(unnamed)?;
+        if let (NodeAccess::Lnd(place), Some(file)) = (&mut access, self.flags().macaroon_path) {
+            place.macaroon = Some(debal_access::expand_home(&file));
         }
         Ok(NodeClient::new(access))
     }

@@ -33,7 +33,7 @@ pub struct Args {
     /// The macaroon to bake from [default: admin.macaroon in lnd's directory].
     #[arg(long, value_name = "FILE", requires = "bake", value_parser = super::args::home_path())]
     admin_macaroon: Option<PathBuf>,
-    /// The configuration file [default: debal.toml here or in debal-data].
+    /// The configuration file [default: debal.toml here or in the data directory].
     #[arg(long, value_name = "FILE", conflicts_with = "tasks")]
     #[arg(value_parser = super::args::home_path())]
     config: Option<PathBuf>,
@@ -118,15 +118,23 @@ fn bake(args: Args) -> Result<Shown, Failure> {
 }
 
 fn commands(tasks: &[Task], group: bool, swaps: bool, profit: bool) -> Shown {
-    let (mut lnd, cln) = match (group, swaps) {
+    let (mut lnd, mut cln) = match (group, swaps) {
         (true, _) => with_group(tasks, swaps),
         (false, true) => with_swaps(tasks),
         (false, false) => (bake_macaroon(tasks), create_rune(tasks)),
     };
-    for method in debal_lnd::circular::allow_list().chain([LIST_INVOICES]).filter(|_| profit) {
+    // The agent keeps the books, and protects the liquidity that own payments need.
+    let reads_books = profit || group || tasks.contains(&Task::Observe);
+    for method in debal_lnd::circular::allow_list().chain([LIST_INVOICES]).filter(|_| reads_books) {
         let grant = format!(" uri:{method}");
         if !lnd.contains(&grant) {
             lnd += &grant;
+        }
+    }
+    for method in debal_cln::records::allow_list().filter(|_| reads_books) {
+        let grant = format!("\"method={method}\"");
+        if let Some(end) = cln.find(']').filter(|_| !cln.contains(&grant)) {
+            cln.insert_str(end, &format!(",{grant}"));
         }
     }
     let text = format!(

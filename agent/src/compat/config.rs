@@ -183,7 +183,7 @@ impl AgentConfig {
 }
 
 fn resolve(read: &Reader) -> Result<AgentConfig, ConfigError> {
-    let data_dir = read.path("data_dir");
+    let data_dir = crate::config::volume::data_dir_in(read.path("data_dir"));
     let genesis = match read.values.get("genesis") {
         // The default lies in the data directory, wherever that is.
         Some((Value::Text(name), Place::Default)) => data_dir.join(name),

@@ -1,7 +1,7 @@
 //! `lightning.bake`: the macaroon that the agent bakes for itself, and the one that it bakes from.
 
-use super::lnd_conf::{LndConf, default_admin_macaroon};
 use super::reader::Reader;
+use debal_access::lnd_conf::find_macaroon;
 use debal_lnd::{Place, Prefer};
 use std::path::PathBuf;
 
@@ -19,7 +19,7 @@ pub(crate) struct Baking {
 impl Baking {
     /// `None` also if the operator's macaroon is a restricted one, which is then used as it is.
     pub(super) fn read(read: &Reader, place: &Place) -> Option<Self> {
-        let file = read.path("data_dir").join(BAKED_NAME);
+        let file = super::volume::data_dir_in(read.path("data_dir")).join(BAKED_NAME);
         let baking = read.switch("lightning.bake").then(|| Self { place: place.clone(), file })?;
         (!baking.is_restricted()).then_some(baking)
     }
@@ -33,19 +33,7 @@ impl Baking {
 
     /// The usual search in lnd's directory would find an earlier baked macaroon first.
     pub(crate) fn admin_place(&self) -> Place {
-        let place = self.place.clone();
-        // An lndconnect URI may belong to another node than the directory.
-        let has_uri = place.grpc.iter().chain(&place.rest).any(|address| address.contains('?'));
-        let usual = || debal_access::expand_home("~/.lnd".as_ref());
-        let directory = place.directory.clone().unwrap_or_else(usual);
-        let conf = LndConf::in_directory(&directory).unwrap_or_default();
-        // In a container, the paths in lnd.conf are those of lnd's own container.
-        let moved = conf.moved_admin_macaroon(&directory, &place.network);
-        let moved = moved.filter(|path| path.is_file());
-        let admin = moved.unwrap_or_else(|| default_admin_macaroon(&directory, &place.network));
-        if place.macaroon.is_some() || has_uri || !admin.is_file() {
-            return place;
-        }
-        Place { macaroon: Some(admin), ..place }
+        let macaroon = self.place.macaroon.clone().or_else(|| find_macaroon(&self.place, "admin"));
+        Place { macaroon, ..self.place.clone() }
     }
 }

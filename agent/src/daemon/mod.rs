@@ -129,6 +129,7 @@ impl Daemon {
             context.node,
             context.store.directory,
             &context.supervisor,
+            |_, _| {},
         ));
         services.tasks.extend([group.resume(), group.serve_direct_link()]);
         services.tasks.extend(discovery::start(&config, None, &api.feed, &context.supervisor));

@@ -1,8 +1,8 @@
 //! The checks of an lnd node: version, sync, macaroon and `lnd.conf`.
 
 use super::{Check, Doctor, Finding, Severity};
-use crate::config::LndConf;
 use crate::node::{self, Requirements, missing_lnd_methods};
+use debal_access::lnd_conf::LndConf;
 use debal_lnd::{Error, Grant, Macaroon, Place, Prefer, Version};
 use debal_settle::lnd::hold_expiry_delta;
 use debal_settle::permission::Task;

@@ -54,6 +54,12 @@ impl LiquidityManager {
         self.shared.heartbeat.overdue()
     }
 
+    /// Every pass waits for this lock before it sends fees.
+    #[cfg(test)]
+    pub(crate) async fn block_passes(&self) -> tokio::sync::MutexGuard<'_, ()> {
+        self.shared.context.store.held_fees.lock().await
+    }
+
     /// Whether passes run and no core task has ended, in any state of the node.
     pub(crate) fn is_healthy(&self) -> bool {
         let failures = self.shared.context.supervisor.failures();

@@ -73,10 +73,12 @@ impl Requirements {
     }
 
     pub(crate) fn advice(&self) -> String {
-        format!(
-            "Bake a macaroon with the command that `debal permissions {}` prints",
-            self.arguments()
-        )
+        let by_hand = format!("the command that `debal permissions {}` prints", self.arguments());
+        if self.swaps {
+            return format!("Bake a macaroon with {by_hand}");
+        }
+        let group = if self.in_group { " --group" } else { "" };
+        format!("Bake a macaroon with `debal permissions --bake{group}`, or with {by_hand}")
     }
 
     /// The short names of the needed methods that a macaroon does not allow.

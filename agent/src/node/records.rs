@@ -29,6 +29,8 @@ pub(crate) struct Identity {
 pub(crate) enum RecordError {
     #[error("they are read only from an lnd or Core Lightning outside a version 1 network")]
     Unsupported,
+    #[error("no file names the node; start the agent, or pass --lnddir or --cln-rpc")]
+    Unnamed,
     #[error("the macaroon does not allow {0}; `debal permissions --profit` adds it")]
     Permission(&'static str),
     #[error("the bookkeeper plugin is disabled")]

@@ -27,11 +27,11 @@ fn scid(index: usize) -> String {
 }
 
 /// The name that the scripted node gives to a channel's account.
-fn account(index: usize) -> String {
+pub(crate) fn account(index: usize) -> String {
     format!("{:064x}", 0xc0 + index)
 }
 
-fn event(account: &str, tag: &str, at_s: u64, msat: i64, more: Value) -> Value {
+pub(crate) fn event(account: &str, tag: &str, at_s: u64, msat: i64, more: Value) -> Value {
     let mut event = more;
     event["account"] = json!(account);
     event["tag"] = json!(tag);
@@ -288,6 +288,7 @@ async fn a_new_agent_shows_a_whole_year_and_its_dashboard_has_the_same_net() {
 async fn only_an_idle_channel_without_any_protection_gets_a_closing_command() {
     let history = History::new();
     history.serve(true);
+    history.fake.with(|node| node.block_height = 704_032);
     let user = Agent::new();
     let line = history.line(&format!("advise --exclude {}", scid(EXCLUDED)));
     let advice = user.json(&*line);
@@ -320,9 +321,35 @@ async fn only_an_idle_channel_without_any_protection_gets_a_closing_command() {
     assert!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
     assert_eq!(user.text(&*format!("{line} --csv")).lines().count(), 1 + CHANNELS);
 
+    // The lease ends.
+    history.fake.with(|node| node.block_height += 1);
+    assert!(user.text(&*line).starts_with("Close 2 of 10"));
+    history.fake.with(|node| node.block_height -= 1);
+
     // The agent's settings exclude channels too.
     user.write("own.toml", &format!("[channels.{}]\nmanaged = false\n", scid(IDLE)));
     assert!(user.text(&*format!("{line} --config own.toml")).starts_with("Close none of 10"));
     assert!(user.refusal(&*history.line("advise --exclude nobody")).contains("--exclude"));
     assert!(!history.fake.calls().iter().any(|method| method == "close" || method == "setchannel"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_agent_without_a_configuration_file_has_complete_books() {
+    let history = History::new();
+    let mut agent = Agent::new();
+    let mut command = agent.command();
+    command.args([
+        "agent",
+        "--set",
+        &format!("lightning.cln_rpc={}", history.fake.socket().display()),
+    ]);
+    agent.spawn(command);
+    agent.until("forwards --days 365 --last 1000", |rows| {
+        rows.as_array().is_some_and(|rows| rows.len() == 365)
+    });
+    assert_eq!(agent.json("advise")["missing"], json!([]));
+    agent.stop();
+    let year = &agent.json("profit --by node --days 365")[0];
+    history.assert_sums(year, history.now_s - 365 * DAY_S..u64::MAX);
+    assert!(year["missing"][0].as_str().unwrap().contains("--cln-rpc"), "{year}");
 }

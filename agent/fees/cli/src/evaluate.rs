@@ -2,10 +2,12 @@
 //!
 //! It must never decide anything: it reads, asks, prints.
 
+use crate::live::Reading;
+use debal_fees::ids::IdMap;
 use debal_fees::state::NodeState;
 use debal_fees::{
     Answer, ChannelAnswer, Dialect, Evaluation, Explanation, Flags, Options, Rules, Run, RunError,
-    answer, explain, scid,
+    answer_with_ids, explain, scid,
 };
 use serde_json::Value;
 
@@ -33,7 +35,7 @@ fn recorded(given: &Given) -> Result<NodeState, Failure> {
 }
 
 /// Runs what is given over a state.
-fn run(given: &Given, common: &Common, state: &NodeState) -> Result<Run, Failure> {
+fn run(given: &Given, common: &Common, state: &NodeState, ids: &IdMap) -> Result<Run, Failure> {
     let words = given.args.split_whitespace();
     let usage = |error: String| Failure::of(2, "usage", error);
     let mut flags = Flags::parse(words).map_err(|error| usage(error.to_string()))?;
@@ -43,13 +45,13 @@ fn run(given: &Given, common: &Common, state: &NodeState) -> Result<Run, Failure
     let mut files = read::named(config);
     let file = config.display().to_string();
     let options = options(given.dialect);
-    Ok(answer(rules.as_deref(), &file, &mut files, state, &flags, options))
+    Ok(answer_with_ids(rules.as_deref(), &file, &mut files, state, ids, &flags, options))
 }
 
 /// Prints what a run would do.
 pub fn evaluate(given: &Given, common: &Common, explained: bool) -> Result<Shown, Failure> {
     let state = recorded(given)?;
-    let run = run(given, common, &state)?;
+    let run = run(given, common, &state, &IdMap::EMPTY)?;
     let explained = explained || common.verbose > 1;
     let code = match run.answer.error {
         None => 0,
@@ -233,17 +235,17 @@ pub fn test_channel(
     let chan_id = scid::read(channel).ok_or_else(|| {
         Failure::of(2, "usage", format!("{channel} is not a channel id: a number, BxTxO or B:T:O"))
     })?;
-    let (state, warning) = match given.state {
-        Some(_) => (recorded(given)?, String::new()),
+    let Reading { state, ids, notes: warning } = match given.state {
+        Some(_) => Reading { state: recorded(given)?, ids: IdMap::EMPTY, notes: String::new() },
         None => crate::live::state(access, common, given.dialect)?,
     };
-    let run = run(given, common, &state)?;
+    let run = run(given, common, &state, &ids)?;
     let notes = warning + &complaints(&run);
     let Some((rules, evaluation)) = &run.decided else {
         let code = if run.answer.error.is_none() { 0 } else { 3 };
         return Ok(Shown { text: ended(&run.answer), notes, code });
     };
-    let found = state.channels.iter().position(|channel| channel.is_named(chan_id));
+    let found = state.channels.iter().position(|channel| channel.is_named(ids.current(chan_id)));
     let found = found.and_then(|index| {
         Some((state.channels.get(index)?, evaluation.decisions.get(index)?, index))
     });

@@ -8,6 +8,7 @@ use crate::evaluate::{options, passed_over};
 use crate::failure::Failure;
 use crate::show::Reader;
 use crate::{Shown, read, show};
+use debal_fees::ids::IdMap;
 use debal_fees::{Needs, NodeState, Rules};
 use debal_fees_manager::{Manager, ManagerError, Pace};
 use serde_json::json;
@@ -124,12 +125,19 @@ fn since_s(rules: &Rules) -> i64 {
     }
 }
 
+/// A reading of the node.
+pub struct Reading {
+    pub state: NodeState,
+    pub ids: IdMap,
+    pub notes: String,
+}
+
 /// The node as rules see it: what the given rules look at, or everything.
 pub fn state(
     access: &Access,
     common: &Common,
     dialect: Option<DialectName>,
-) -> Result<(NodeState, String), Failure> {
+) -> Result<Reading, Failure> {
     let (needs, since_s) = match common.config {
         Some(_) => {
             let rules = rule_file(common, dialect)?.rules;
@@ -146,13 +154,13 @@ pub fn state(
         let mut state = manager.snapshot(now_s, &needs).await.map_err(|error| stopped(&error))?;
         manager.add_trials(&mut state, now_s).map_err(|error| stopped(&error))?;
         node.remarks().iter().for_each(|remark| notes += &format!("{remark}\n"));
-        Ok((state, notes))
+        Ok(Reading { state, ids: manager.channel_ids().clone(), notes })
     })
 }
 
 /// `snapshot`.
 pub fn snapshot(access: &Access, common: &Common, output: Option<&Path>) -> Result<Shown, Failure> {
-    let (state, notes) = state(access, common, None)?;
+    let Reading { state, notes, .. } = state(access, common, None)?;
     let channels = state.channels.len();
     let text = format!("{}\n", json!(state));
     let Some(path) = output else { return Ok(Shown { text, notes, code: 0 }) };

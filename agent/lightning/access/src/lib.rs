@@ -5,6 +5,9 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+#[doc(hidden)]
+pub mod lnd_conf;
+
 use clap::{Args, Command};
 use debal_lnd::{LndConfig, Macaroon, redacted};
 use std::path::{Path, PathBuf};
@@ -115,10 +118,10 @@ impl Access {
         self.lnddir.is_some() || self.grpc.is_some() || self.rest.is_some()
     }
 
-    /// The connection settings for lnd.
+    /// The connection settings for lnd, with the files that its `lnd.conf` has moved.
     #[must_use]
     pub fn lnd(&self) -> LndConfig {
-        LndConfig {
+        lnd_conf::with_moved_files(LndConfig {
             directory: self.lnddir.as_deref().map(expand_home),
             network: self.network.clone(),
             grpc: self.grpc.clone(),
@@ -126,7 +129,7 @@ impl Access {
             certificate: self.cert_path.as_deref().map(expand_home),
             public_certificate: self.public_certificate,
             macaroon: self.macaroon_path.as_deref().map(expand_home),
-        }
+        })
     }
 
     /// Core Lightning's socket, if that node is named.

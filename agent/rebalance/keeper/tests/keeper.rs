@@ -28,6 +28,7 @@ use debal_keeper::{
     keeper::{Last, News},
 };
 use debal_liquidity::{ChannelSettings, Method, Need, Policy, Proposal, Quote, Reason};
+use debal_rebalance::map::{Edge, Key};
 use debal_rebalance::model::{Network, read};
 use debal_rebalance::node::{
     Arrival, Channel, End, Graph, Info, Node, OpenHtlc, Payment, Result, Standing,
@@ -73,6 +74,7 @@ struct World {
     /// A channel that the graph lacks.
     unlisted: AtomicU64,
     graph_reads: AtomicU64,
+    gossip: std::sync::Mutex<graph::Gossip>,
     last_state: std::sync::Mutex<Option<NodeState>>,
 }
 
@@ -90,6 +92,7 @@ impl World {
             dies: false,
             unlisted,
             graph_reads,
+            gossip: std::sync::Mutex::default(),
             last_state,
         }
     }
@@ -122,12 +125,22 @@ impl Node for World {
         self.graph_reads.fetch_add(1, Ordering::Relaxed);
         let mut graph = self.network.graph().await?;
         graph.edges.retain(|edge| edge.id != self.unlisted.load(Ordering::Relaxed));
-        Ok(graph)
+        self.gossip.lock().unwrap().whole(graph)
+    }
+    async fn edges(&self, nodes: &[Key], channels: &[u64]) -> Result<Option<Vec<Edge>>> {
+        let me = self.network.info().await?.key;
+        let mut edges = self.network.graph().await?.edges;
+        let is_named = |end: &Key| *end == me || nodes.contains(end);
+        edges.retain(|edge| edge.ends.iter().any(is_named) || channels.contains(&edge.id));
+        Ok(self.gossip.lock().unwrap().single(edges))
     }
     async fn hold(&self, hash: [u8; 32], msat: u64) -> Result<[u8; 32]> {
         self.network.hold(hash, msat).await
     }
     async fn send(&self, payment: &Payment) -> Result<End> {
+        if let Some(end) = self.gossip.lock().unwrap().next_failure.take() {
+            return Ok(end);
+        }
         self.network.send(payment).await
     }
     async fn arrival(&self, hash: [u8; 32]) -> Result<Arrival> {

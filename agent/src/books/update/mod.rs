@@ -29,7 +29,9 @@ use tokio::task::JoinHandle;
 const BLOCK_S: u64 = 600;
 /// The pause between the agent's updates.
 const INTERVAL: Duration = Duration::from_secs(600);
-/// The same before the first one has succeeded.
+/// The pause doubles up to this while the node fails a query.
+const MAX_INTERVAL: Duration = Duration::from_secs(4 * 3_600);
+/// The pause before the first one has succeeded.
 const FIRST_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A failure to update the books.
@@ -229,12 +231,13 @@ pub(crate) fn keep_updated(
     node: NodeClient,
     directory: DataDir,
     supervisor: &Supervisor,
+    on_update: impl Fn(&Updated, &Identity) + Send + 'static,
 ) -> JoinHandle<()> {
     let (running, stopped) = oneshot::channel::<()>();
     // The database is written synchronously, so this has a thread of its own.
     let work = async move || {
         tokio::select! {
-            () = update_for_ever(&node, &directory) => {}
+            () = update_for_ever(&node, &directory, &on_update) => {}
             _ = stopped => {}
         }
     };
@@ -247,18 +250,26 @@ pub(crate) fn keep_updated(
     })
 }
 
-async fn update_for_ever(node: &NodeClient, directory: &DataDir) {
+async fn update_for_ever(
+    node: &NodeClient,
+    directory: &DataDir,
+    on_update: &dyn Fn(&Updated, &Identity),
+) {
     // The first pass creates the fee history, and must not be raced.
     while directory.fee_history_owner().is_none() {
         tokio::time::sleep(Duration::from_millis(500)).await;
     }
     let mut pause = FIRST_INTERVAL;
     loop {
-        pause = match update_once(node, directory).await {
+        pause = match update_once(node, directory, on_update).await {
             Err(UpdateError::Records(RecordError::Unsupported)) => return,
             Err(error) => {
                 tracing::debug!(%error, "failed to update the books");
                 (2 * pause).min(INTERVAL)
+            }
+            Ok(updated) if updated.needs_backoff && !node.is_offline() => {
+                tracing::warn!(failures = ?updated.failures, "a part of the books was not updated");
+                (2 * pause).clamp(INTERVAL, MAX_INTERVAL)
             }
             Ok(updated) => {
                 tracing::debug!(failures = ?updated.failures, "updated the books");
@@ -269,15 +280,22 @@ async fn update_for_ever(node: &NodeClient, directory: &DataDir) {
     }
 }
 
-async fn update_once(node: &NodeClient, directory: &DataDir) -> Result<Updated> {
+async fn update_once(
+    node: &NodeClient,
+    directory: &DataDir,
+    on_update: &dyn Fn(&Updated, &Identity),
+) -> Result<Updated> {
     let records = node.records()?;
+    let identity = records.identity().await?;
     let update = Update {
         node,
         records: &records,
-        identity: &records.identity().await?,
+        identity: &identity,
         history: FeeHistory::open(&directory.fee_history())?,
         now_s: clock::unix_ms() / 1_000,
         progress: &|_, _| {},
     };
-    update.run(NewForwards::Skip).await
+    let updated = update.run(NewForwards::Skip).await?;
+    on_update(&updated, &identity);
+    Ok(updated)
 }

@@ -14,6 +14,7 @@ mod answer;
 mod around;
 mod fault;
 mod model;
+mod moves;
 mod pay;
 mod server;
 mod setchannel;
@@ -21,6 +22,8 @@ mod setchannel;
 pub use around::{BETWEEN, circle};
 pub use fault::{Door, Fault};
 pub use model::{Node, OWN_KEY, OpenChannel, PEERS, chan_id, sample};
+#[doc(hidden)]
+pub use moves::Accounts;
 pub use pay::{Network, Plugin, pair};
 
 use fault::{Faults, Injected};
@@ -39,6 +42,9 @@ pub(crate) struct Inner {
     interceptor: Mutex<Option<Interceptor>>,
     network: Network,
     layers: Mutex<Vec<serde_json::Value>>,
+    accounts: Mutex<Option<Accounts>>,
+    /// Further fields of `listpeerchannels`, by short id.
+    channel_fields: Mutex<Value>,
 }
 
 /// A running scripted node. It stops when dropped.
@@ -63,6 +69,8 @@ impl Fake {
             interceptor: Mutex::default(),
             network: network.clone(),
             layers: Mutex::default(),
+            accounts: Mutex::default(),
+            channel_fields: Mutex::default(),
         };
         let directory = tempfile::tempdir().unwrap();
         let fake = Self { inner: Arc::new(inner), directory, listening: Mutex::new(None) };
@@ -74,6 +82,18 @@ impl Fake {
     /// Adds a layer to the answer of `askrene-listlayers`.
     pub fn add_layer(&self, layer: serde_json::Value) {
         self.inner.layers.lock().unwrap().push(layer);
+    }
+
+    /// Reads or changes its records of balance changes, which then replace [`Node::income`].
+    #[doc(hidden)]
+    pub fn accounts<T>(&self, change: impl FnOnce(&mut Accounts) -> T) -> T {
+        change(self.inner.accounts.lock().unwrap().get_or_insert_default())
+    }
+
+    /// Adds fields to a channel in `listpeerchannels`, such as `inflight` during a splice.
+    #[doc(hidden)]
+    pub fn set_channel_fields(&self, scid: &str, fields: Value) {
+        self.inner.channel_fields.lock().unwrap()[scid] = fields;
     }
 
     /// Where its socket is.

@@ -48,10 +48,24 @@ async fn dispatch(inner: &Inner, method: &str, params: &Value) -> answer::Answer
             return Ok(result);
         }
     }
-    match pay::answer(inner, method, params).await {
+    if let Some(accounts) = inner.accounts.lock().unwrap().as_mut()
+        && let Some(answer) = accounts.answer(method, params)
+    {
+        return answer;
+    }
+    let mut result = match pay::answer(inner, method, params).await {
         Some(answer) => answer,
         None => answer::answer(&mut inner.node.lock().unwrap(), method, params),
+    }?;
+    if method == "listpeerchannels" {
+        let fields = inner.channel_fields.lock().unwrap();
+        for channel in result["channels"].as_array_mut().unwrap() {
+            if let Some(more) = fields[channel["short_channel_id"].as_str().unwrap()].as_object() {
+                channel.as_object_mut().unwrap().extend(more.clone());
+            }
+        }
     }
+    Ok(result)
 }
 
 /// Answers one request; whether the connection lives on.

@@ -1,7 +1,102 @@
 //! The public graph, and the route search on it, between passes.
 
 use super::{Mode, NOW, World, keeper, pass, terms};
+use debal_keeper::graph::PlanningGroup;
+use debal_rebalance::map::{Edge, Hop, Policy};
+use debal_rebalance::node::{End, Error, Graph, Node as _, Payment, Result, Why};
 use std::sync::atomic::Ordering;
+
+/// How the node shows its graph.
+#[derive(Default)]
+pub(super) struct Gossip {
+    reads_singly: bool,
+    fails_whole: bool,
+    /// The rate that single reads show for every channel.
+    new_ppm: Option<u64>,
+    pub(super) next_failure: Option<End>,
+}
+
+impl Gossip {
+    pub(super) fn whole(&self, graph: Graph) -> Result<Graph> {
+        if self.fails_whole { Err(Error::Lost("timeout".to_owned())) } else { Ok(graph) }
+    }
+
+    pub(super) fn single(&self, mut edges: Vec<Edge>) -> Option<Vec<Edge>> {
+        for policy in edges.iter_mut().flat_map(|edge| &mut edge.policies).flatten() {
+            policy.ppm = self.new_ppm.unwrap_or(policy.ppm);
+        }
+        self.reads_singly.then_some(edges)
+    }
+}
+
+fn world() -> World {
+    let world = World::new(&[("cyd", 100_000)]);
+    world.gossip.lock().unwrap().reads_singly = true;
+    world
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_member_with_ten_rebalances_a_day_reads_the_whole_graph_hourly() {
+    let world = world();
+    let directory = tempfile::tempdir().unwrap();
+    let (mut keeper, _) = keeper(&world, terms(Mode::Act), directory.path());
+    keeper.graph_s = 3_600;
+    let members = vec![world.with("cyd").await.peer];
+    keeper.last.graph.set_group(Some(PlanningGroup { members, epoch_s: 600 }));
+    for epoch in 0..144 {
+        let now_s = NOW + epoch * 600;
+        let mut proposals = pass(&mut keeper, &world, now_s).await;
+        if epoch % 15 == 1 {
+            proposals[0].sat = 10_000;
+            assert!(keeper.refill(&proposals[0], now_s).await.unwrap().moved_msat > 0);
+        }
+    }
+    assert_eq!(world.graph_reads.load(Ordering::Relaxed), 24);
+}
+
+#[tokio::test(start_paused = true)]
+async fn failures_and_single_reads_correct_the_cached_graph() {
+    let world = world();
+    let directory = tempfile::tempdir().unwrap();
+    let (mut keeper, _) = keeper(&world, terms(Mode::Observe), directory.path());
+    keeper.graph_s = 3_600;
+    pass(&mut keeper, &world, NOW).await;
+    let payer = keeper.last.graph.payer(&world, NOW);
+    let known = [world.info().await.unwrap().key, world.with("cyd").await.peer];
+    let is_known = |edge: &Edge| edge.ends.iter().any(|end| known.contains(end));
+    let edges = async || payer.graph().await.unwrap().edges;
+    let index = edges().await.iter().position(|edge| !is_known(edge)).unwrap();
+    let failed = edges().await[index];
+    let update = Policy { ppm: 4_321, ..failed.policies[0].unwrap() };
+    world.gossip.lock().unwrap().next_failure =
+        Some(End::Failed { at: 1, why: Why::Policy(Some(update)) });
+    let hop = |id, to| Hop { id, to, amount_msat: 1, delta: 1 };
+    let hops = vec![hop(u64::MAX, failed.ends[0]), hop(failed.id, failed.ends[1])];
+    payer.send(&Payment { hash: [0; 32], secret: [0; 32], hops, height: 0 }).await.unwrap();
+    assert_eq!(edges().await[index].policies[0], Some(update), "the node has the old policy");
+
+    world.gossip.lock().unwrap().new_ppm = Some(7_777);
+    keeper.last.graph.set_group(Some(PlanningGroup { members: vec![known[1]], epoch_s: 600 }));
+    for edge in edges().await {
+        assert_eq!(edge.policies[0].unwrap().ppm == 7_777, is_known(&edge) || edge.id == failed.id);
+    }
+    assert_eq!(world.graph_reads.load(Ordering::Relaxed), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_refresh_is_retried_after_growing_pauses_until_the_graph_is_too_old() {
+    let world = world();
+    let directory = tempfile::tempdir().unwrap();
+    let (mut keeper, _) = keeper(&world, terms(Mode::Observe), directory.path());
+    keeper.graph_s = 3_600;
+    pass(&mut keeper, &world, NOW).await;
+    world.gossip.lock().unwrap().fails_whole = true;
+    for (after_s, reads) in [(3_600, 2), (3_659, 2), (3_660, 3), (3_779, 3), (3_780, 4)] {
+        assert!(!pass(&mut keeper, &world, NOW + after_s).await.is_empty());
+        assert_eq!(world.graph_reads.load(Ordering::Relaxed), reads, "after {after_s} s");
+    }
+    assert!(keeper.last.graph.payer(&world, NOW + 3 * 3_600).graph().await.is_err());
+}
 
 #[tokio::test(start_paused = true)]
 async fn a_channel_that_the_graph_lacks_does_not_have_it_read_in_every_pass() {

@@ -2,16 +2,18 @@
 //!
 //! litd's `lit.conf` has the same options, with the prefix `lnd.`.
 
+use debal_lnd::{LndConfig, PlaceError, Prefer};
 use debal_text::TextError;
 use std::path::{Path, PathBuf};
 
 const MAX_BYTES: u64 = 1 << 20;
 const NETWORKS: [&str; 6] = ["mainnet", "testnet", "testnet4", "signet", "regtest", "simnet"];
 /// go-flags also accepts the name of an option's Go field. Those that differ in more than case.
-const FIELD_NAMES: [(&str, &str); 4] = [
+const FIELD_NAMES: [(&str, &str); 5] = [
     ("HoldExpiryDelta", "invoices.holdexpirydelta"),
     ("NoMacaroons", "no-macaroons"),
     ("AdminMacPath", "adminmacaroonpath"),
+    ("ReadMacPath", "readonlymacaroonpath"),
     ("RawRPCListeners", "rpclisten"),
 ];
 
@@ -32,22 +34,22 @@ impl Entry {
 
 /// The options of one file. Values never appear in errors, because some are passwords.
 #[derive(Debug, Default)]
-pub(crate) struct LndConf {
+pub struct LndConf {
     entries: Vec<Entry>,
 }
 
 impl LndConf {
-    pub(crate) fn read(path: &Path) -> Result<Self, TextError> {
+    pub fn read(path: &Path) -> Result<Self, TextError> {
         Self::parse(&debal_text::read(path, MAX_BYTES)?)
     }
 
     /// The file in lnd's directory. lnd runs without one, so a missing file is an empty one.
-    pub(crate) fn in_directory(directory: &Path) -> Result<Self, TextError> {
+    pub fn in_directory(directory: &Path) -> Result<Self, TextError> {
         let path = directory.join("lnd.conf");
         if matches!(path.try_exists(), Ok(false)) { Ok(Self::default()) } else { Self::read(&path) }
     }
 
-    pub(crate) fn parse(text: &str) -> Result<Self, TextError> {
+    pub fn parse(text: &str) -> Result<Self, TextError> {
         let mut entries = Vec::new();
         for (line, content) in (1..).zip(text.lines().map(str::trim)) {
             if content.is_empty() || content.starts_with([';', '#', '[']) {
@@ -93,17 +95,17 @@ impl LndConf {
     }
 
     /// The value in force. An empty one stands for the default.
-    pub(crate) fn text(&self, name: &str) -> Option<&str> {
+    pub fn text(&self, name: &str) -> Option<&str> {
         self.last(name).map(|entry| entry.value.as_str()).filter(|value| !value.is_empty())
     }
 
     /// All values of an option that can be repeated.
-    pub(crate) fn list<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
+    pub fn list<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a str> {
         let entries = self.entries.iter().filter(move |entry| entry.name == name);
         entries.map(|entry| entry.value.as_str())
     }
 
-    pub(crate) fn switch(&self, name: &str) -> Result<bool, TextError> {
+    pub fn switch(&self, name: &str) -> Result<bool, TextError> {
         let Some(entry) = self.last(name) else { return Ok(false) };
         match entry.value.to_ascii_lowercase().as_str() {
             "" | "1" | "t" | "true" => Ok(true),
@@ -112,55 +114,114 @@ impl LndConf {
         }
     }
 
-    pub(crate) fn number(&self, name: &str) -> Result<Option<u32>, TextError> {
+    pub fn number(&self, name: &str) -> Result<Option<u32>, TextError> {
         let parse = |entry: &Entry| entry.value.parse().map_err(|_| entry.invalid("a number"));
         self.last(name).map(parse).transpose()
     }
 
     /// A path, with `~` and `$HOME` expanded. lnd resolves a relative one from its working
     /// directory, which is unknown here; `base` stands for it.
-    pub(crate) fn path(&self, name: &str, base: &Path) -> Option<PathBuf> {
+    pub fn path(&self, name: &str, base: &Path) -> Option<PathBuf> {
         let text = self.text(name)?;
         let in_home = ["$HOME/", "${HOME}/"].iter().find_map(|home| text.strip_prefix(home));
         let path = in_home.map_or(PathBuf::from(text), |rest| Path::new("~").join(rest));
-        Some(base.join(debal_access::expand_home(&path)))
+        Some(base.join(crate::expand_home(&path)))
     }
 
     /// The network that the file selects or, as lnd may have it from a flag, the one that has data.
-    pub(crate) fn network(&self, directory: &Path) -> Result<Option<&'static str>, TextError> {
+    pub fn network(&self, directory: &Path) -> Result<Option<&'static str>, TextError> {
         for network in NETWORKS {
             if self.switch(&format!("bitcoin.{network}"))? {
                 return Ok(Some(network));
             }
         }
-        let chain = self.chain_directory(directory);
+        let chain = first_existing(self.chain_directories(directory));
         let is_possible = |network: &&str| self.last(&format!("bitcoin.{network}")).is_none();
         Ok(NETWORKS.into_iter().filter(is_possible).find(|network| chain.join(network).exists()))
     }
 
+    /// The certificate's file, if the options move it out of its default place.
+    pub fn moved_certificate(&self, directory: &Path) -> Option<PathBuf> {
+        let path = first_existing(self.places("tlscertpath", "tls.cert", directory));
+        (path != directory.join("tls.cert")).then_some(path)
+    }
+
+    /// The file of the `admin` or `readonly` macaroon. It need not exist.
+    pub fn macaroon(&self, name: &str, directory: &Path, network: &str) -> PathBuf {
+        let in_data = self
+            .chain_directories(directory)
+            .map(|chain| chain.join(network).join(format!("{name}.macaroon")));
+        first_existing(
+            self.path(&format!("{name}macaroonpath"), directory).into_iter().chain(in_data),
+        )
+    }
+
     /// The admin macaroon's file, if the options move it out of its default place.
-    pub(crate) fn moved_admin_macaroon(&self, directory: &Path, network: &str) -> Option<PathBuf> {
-        let in_data = || self.chain_directory(directory).join(network).join("admin.macaroon");
-        let path = self.path("adminmacaroonpath", directory).unwrap_or_else(in_data);
-        (path != default_admin_macaroon(directory, network)).then_some(path)
+    pub fn moved_admin_macaroon(&self, directory: &Path, network: &str) -> Option<PathBuf> {
+        let path = self.macaroon("admin", directory, network);
+        (path != Self::default().macaroon("admin", directory, network)).then_some(path)
     }
 
-    /// The file's own `lnddir`, which moves all default paths.
-    pub(crate) fn lnd_directory(&self, directory: &Path) -> PathBuf {
-        self.path("lnddir", directory).unwrap_or_else(|| directory.to_owned())
+    fn chain_directories(&self, directory: &Path) -> impl Iterator<Item = PathBuf> {
+        self.places("datadir", "data", directory).map(|data| data.join("chain/bitcoin"))
     }
 
-    fn chain_directory(&self, directory: &Path) -> PathBuf {
-        let default = || self.lnd_directory(directory).join("data");
-        self.path("datadir", directory).unwrap_or_else(default).join("chain/bitcoin")
+    /// The possible places of a path, the likeliest first. lnd ignores `option` unless it runs in its
+    /// default directory, and in a container it sees other paths than we do.
+    fn places(&self, option: &str, name: &str, directory: &Path) -> impl Iterator<Item = PathBuf> {
+        let own = self.path("lnddir", directory).unwrap_or_else(|| directory.to_owned());
+        let mut places = [Some(own.join(name)), self.path(option, directory)];
+        if own.ends_with(".lnd") || own.ends_with("Application Support/Lnd") {
+            places.reverse();
+        }
+        places.into_iter().flatten().chain([directory.join(name)])
     }
 }
 
-pub(crate) fn default_admin_macaroon(directory: &Path, network: &str) -> PathBuf {
-    directory.join("data/chain/bitcoin").join(network).join("admin.macaroon")
+/// The first path that exists, or else one that we may not look at, or else the first.
+fn first_existing(paths: impl Iterator<Item = PathBuf>) -> PathBuf {
+    let rank = |path: &PathBuf| match path.try_exists() {
+        Ok(true) => 0,
+        Err(_) => 1,
+        Ok(false) => 2,
+    };
+    paths.min_by_key(rank).unwrap_or_default()
+}
+
+/// The directory with a node's files. An lndconnect URI brings its own, perhaps of another node.
+pub fn directory_of(lnd: &LndConfig) -> Option<PathBuf> {
+    let has_uri = lnd.grpc.iter().chain(&lnd.rest).any(|address| address.contains('?'));
+    (!has_uri)
+        .then(|| lnd.directory.clone().unwrap_or_else(|| crate::expand_home("~/.lnd".as_ref())))
+}
+
+/// The file of lnd's `admin` or `readonly` macaroon, if it exists.
+pub fn find_macaroon(lnd: &LndConfig, name: &str) -> Option<PathBuf> {
+    let directory = directory_of(lnd)?;
+    let conf = LndConf::in_directory(&directory).unwrap_or_default();
+    Some(conf.macaroon(name, &directory, &lnd.network)).filter(|file| file.is_file())
+}
+
+/// Adds the files that `lnd.conf` has moved. `debal doctor` reports one that cannot be read.
+pub(crate) fn with_moved_files(mut lnd: LndConfig) -> LndConfig {
+    let Some(directory) = directory_of(&lnd) else { return lnd };
+    let Ok(conf) = LndConf::in_directory(&directory) else { return lnd };
+    if lnd.certificate.is_none() && !lnd.public_certificate {
+        lnd.certificate = conf.moved_certificate(&directory).filter(|file| file.is_file());
+    }
+    // A restricted macaroon in a usual place comes first.
+    if lnd.macaroon.is_none()
+        && let Some(moved) = conf.moved_admin_macaroon(&directory, &lnd.network)
+        && moved.is_file()
+        && matches!(lnd.config(Prefer::Grpc), Err(PlaceError::Macaroon(_)))
+    {
+        lnd.macaroon = Some(moved);
+    }
+    lnd
 }
 
 #[cfg(test)]
+#[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
 
@@ -204,10 +265,24 @@ mod tests {
     }
 
     #[test]
+    fn a_named_certificate_comes_first_only_in_lnds_default_directory() {
+        let root = tempfile::tempdir().unwrap();
+        let conf = LndConf::parse("tlscertpath=other.cert").unwrap();
+        for (name, is_default) in [(".lnd", true), ("node", false)] {
+            let directory = root.path().join(name);
+            std::fs::create_dir(&directory).unwrap();
+            std::fs::write(directory.join("other.cert"), "").unwrap();
+            assert_eq!(conf.moved_certificate(&directory), Some(directory.join("other.cert")));
+            std::fs::write(directory.join("tls.cert"), "").unwrap();
+            assert_eq!(conf.moved_certificate(&directory).is_some(), is_default);
+        }
+    }
+
+    #[test]
     fn the_admin_macaroon_follows_the_options_that_move_it() {
         let moved =
-            |text| LndConf::parse(text).unwrap().moved_admin_macaroon(Path::new("/lnd"), "signet");
-        assert_eq!(moved("datadir=/lnd/data"), None);
+            |text| LndConf::parse(text).unwrap().moved_admin_macaroon(Path::new("/.lnd"), "signet");
+        assert_eq!(moved("datadir=/.lnd/data"), None);
         assert_eq!(moved("datadir=/d"), Some("/d/chain/bitcoin/signet/admin.macaroon".into()));
         assert_eq!(moved("lnddir=/d"), Some("/d/data/chain/bitcoin/signet/admin.macaroon".into()));
         assert_eq!(moved("datadir=/d\nadminmacaroonpath=/keys/a"), Some("/keys/a".into()));

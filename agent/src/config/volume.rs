@@ -1,0 +1,27 @@
+//! The data directory inside a container's volume.
+//!
+//! Only its owner can make a directory private, so an agent whose volume belongs to another user
+//! lives in a subdirectory. The operator names the volume either way.
+
+use debal_crypto::SeedFile;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+
+pub(crate) const SUBDIRECTORY: &str = "data";
+
+fn owner(path: &Path) -> Option<u32> {
+    std::fs::metadata(path).ok().map(|metadata| metadata.uid())
+}
+
+/// Whether it exists, and we cannot make it private.
+pub(crate) fn is_foreign(directory: &Path) -> bool {
+    let user = rustix::process::geteuid();
+    !user.is_root() && owner(directory).is_some_and(|owner| owner != user.as_raw())
+}
+
+/// The subdirectory if an agent lives there and not in `named`, and otherwise `named`.
+pub(crate) fn data_dir_in(named: PathBuf) -> PathBuf {
+    let inner = named.join(SUBDIRECTORY);
+    let has_identity = |directory: &Path| directory.join(SeedFile::NAME).exists();
+    if has_identity(&inner) && !has_identity(&named) && !is_foreign(&inner) { inner } else { named }
+}

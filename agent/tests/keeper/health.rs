@@ -1,0 +1,65 @@
+//! The process without a log, without a response, and in a container's volume.
+
+use crate::common::Agent;
+use crate::{start, wait_for_polls};
+use debal_cln_fake::{Door, Fake, sample};
+use rustix::process::Signal;
+use std::process::Stdio;
+
+fn table(fake: &Fake) -> String {
+    format!("cln_rpc = {:?}", fake.socket())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_agent_without_a_log_works_and_is_healthy_while_its_node_is_offline() {
+    let fake = Fake::start(sample());
+    let agent = Agent::new();
+    agent.write(
+        "debal.toml",
+        &format!("[lightning]\n{}\n[rebalancing]\ninterval_s = 1\n", table(&fake)),
+    );
+    let mut process = agent.command().arg("agent").stderr(Stdio::piped()).spawn().unwrap();
+    drop(process.stderr.take());
+    let checked = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
+        agent.until("status", |status| status["looked_unix_ms"].is_u64());
+        agent.text("pause");
+        wait_for_polls(&agent, 2);
+        fake.door(Door::Absent);
+        agent.until("status", |status| status["trouble"].is_string());
+        agent.text("status --check");
+    }));
+    process.kill().unwrap();
+    process.wait().unwrap();
+    checked.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_pause_is_stored_even_if_the_agent_does_not_respond() {
+    let fake = Fake::start(sample());
+    let mut agent = start(&table(&fake), "");
+    agent.signal(Signal::STOP);
+    assert!(agent.refusal("pause").contains("The pause is stored"));
+    agent.kill();
+    agent.start();
+    assert_eq!(agent.json("status")["rebalancing"], false);
+}
+
+#[test]
+fn commands_find_the_configuration_in_a_volume_and_in_the_home_directory() {
+    for (directory, named) in [("volume/data", Some("volume")), ("debal", None)] {
+        let user = Agent::new();
+        let run = |line: &str| {
+            let mut command = user.command();
+            command.env_remove("DEBAL_DATA_DIR").env("HOME", user.directory());
+            command.envs(named.map(|name| ("DEBAL_DATA_DIR", user.path(name))));
+            let output = command.args(line.split(' ')).output().unwrap();
+            assert!(output.status.success(), "{line}: {output:?}");
+            String::from_utf8(output.stdout).unwrap()
+        };
+        run(&format!("init --data-dir {directory}"));
+        run("set lightning.cln_rpc socket rebalancing.mode act");
+        assert!(run("agent --check").contains("act mode"));
+        let permissions = run("permissions");
+        assert!(permissions.contains("observe settle") && permissions.contains("listchainmoves"));
+    }
+}

@@ -30,6 +30,8 @@ const DAY_S: u64 = 86_400;
 const COSTS_FROM: &str = "books_costs_from_s";
 /// The mark of the node's first forward, if it has deleted earlier ones.
 const FORWARDS_FROM: &str = "books_forwards_from_s";
+/// The agent's mark of the second from which it has read forwards.
+const AGENT_FROM: &str = "forwards_from_s";
 
 type Result<T> = std::result::Result<T, ReadError>;
 
@@ -78,6 +80,8 @@ pub(crate) enum LateStart {
     Costs,
     #[error("the node no longer lists earlier forwards")]
     Forwards,
+    #[error("earlier forwards have not been read from the node yet")]
+    Unread,
 }
 
 /// The books of one node, open for reading.
@@ -103,6 +107,9 @@ impl Books {
             }
             starts_ms.extend(mark_ms(COSTS_FROM)?.map(|at_ms| (LateStart::Costs, at_ms)));
             starts_ms.extend(mark_ms(FORWARDS_FROM)?.map(|at_ms| (LateStart::Forwards, at_ms)));
+            starts_ms.extend(
+                forwards_unread_before_ms(&reader)?.map(|at_ms| (LateStart::Unread, at_ms)),
+            );
         }
         Ok(Self { reader, channels, read_ms, starts_ms })
     }
@@ -148,6 +155,14 @@ impl Books {
         }
         Ok(entries)
     }
+}
+
+/// The start of the agent's first pass, until an update has read the forwards before it.
+pub(crate) fn forwards_unread_before_ms(reader: &HistoryReader) -> Result<Option<u64>> {
+    let Some(history) = reader.fee_history() else { return Ok(None) };
+    let is_unread = history.mark(Part::Forwards.mark())?.is_none();
+    let from_s = history.mark(AGENT_FROM)?.filter(|_| is_unread);
+    Ok(from_s.map(|from_s| from_s.max(0).unsigned_abs().saturating_mul(1_000)))
 }
 
 /// The id in a row of the history; `None` for the rows of swaps and rebates.

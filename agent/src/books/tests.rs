@@ -40,7 +40,7 @@ impl Node {
             ..ChannelRow::default()
         };
         let rows = (1..).map(id).zip(balances_msat.iter().map(row)).collect();
-        Tables::create(&history).unwrap().set_channels(&rows, &BTreeMap::new()).unwrap();
+        Tables::create(&history).unwrap().set_channels(&rows).unwrap();
         Self { directory, history, own: Vec::new(), entries: Vec::new() }
     }
 
@@ -187,6 +187,7 @@ fn verdicts(million_sat: &[u64], history_days: u64, failed: Option<Part>) -> Vec
     };
     let books = node.books();
     let updated = Updated {
+        needs_backoff: false,
         open: books.channels().keys().copied().map(open).collect(),
         failures: failed.map(|part| (part, String::new())).into_iter().collect(),
         unstored: Vec::new(),

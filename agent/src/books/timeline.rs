@@ -1,15 +1,12 @@
 //! One channel's balance, fee rate and sales over time.
 
-use super::{Books, DAY_MS, Part, Result, at_ms};
+use super::{Books, DAY_MS, Result, at_ms};
 use crate::store::reader::{Selection, net_msat};
 use debal_fees_history::books::EntryKind;
 use debal_store::history::MoveKind;
 use debal_types::ChannelId;
 use serde::Serialize;
 use std::ops::Range;
-
-/// The agent's mark of the second from which it has read forwards.
-const AGENT_FROM: &str = "forwards_from_s";
 
 /// An hour, a day or a week of a channel.
 #[derive(Clone, Debug, Default, Serialize)]
@@ -26,12 +23,9 @@ pub(crate) struct Step {
 }
 
 impl Books {
-    /// The last days, as far as both forwards and costs are on record. Only a command reads the
-    /// forwards before the agent's first pass.
+    /// The last days, as far as both forwards and costs are on record.
     pub(crate) fn last_days(&self, days: u64, now_ms: u64) -> Result<Range<u64>> {
-        let history = self.reader.fee_history().filter(|_| self.read_ms(Part::Forwards).is_none());
-        let from_s = history.map(|history| history.mark(AGENT_FROM)).transpose()?.flatten();
-        let known_ms = u64::try_from(from_s.unwrap_or(0)).unwrap_or(0).saturating_mul(1_000);
+        let known_ms = super::forwards_unread_before_ms(&self.reader)?.unwrap_or(0);
         let start_ms = now_ms.saturating_sub(days.saturating_mul(DAY_MS)).max(known_ms.min(now_ms));
         Ok(self.covered(start_ms..u64::MAX).0)
     }

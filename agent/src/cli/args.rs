@@ -107,6 +107,9 @@ pub enum Command {
     Permissions(super::permissions::Args),
     /// Show the node, its to-do list and its channels.
     Status {
+        /// Exit with 1 if the agent is unhealthy. An offline node does not count.
+        #[arg(long)]
+        check: bool,
         /// Show every item and request, and the estimator's record.
         #[arg(short, long)]
         verbose: bool,

@@ -62,6 +62,12 @@ pub fn run(what: Books) -> Result<Shown, Failure> {
         }
         Books::Forwards(asked) => {
             let (records, selection) = select(&asked)?;
+            let first_ms = crate::books::forwards_unread_before_ms(&records)?;
+            if let Some(first_ms) = first_ms.filter(|first_ms| *first_ms > selection.time_ms.start)
+            {
+                let day = crate::clock::date(first_ms);
+                eprintln!("debal: forwards before {day} have not been read from the node yet");
+            }
             moves(&asked.rows, &records, records.forwards(&selection)?)
         }
         Books::Cycles { id: Some(id), moves, .. } => super::plan::cycle(&id, &moves.rows),

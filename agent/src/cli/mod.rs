@@ -223,7 +223,10 @@ fn dispatch(command: Command) -> Result<Shown, Failure> {
         Command::Agent(args) => run_agent(args),
         Command::Doctor(args) => doctor::run(args),
         Command::Verify { file } => verify(&file),
-        Command::Status { verbose, target } => show_status(&target, verbose),
+        Command::Status { check, verbose, target } => {
+            let shown = show_status(&target, verbose)?;
+            Ok(Shown { code: u8::from(check && shown.json["unhealthy"].is_string()), ..shown })
+        }
         Command::Why { channel, verbose, target } => {
             let answer = client::ask(&target, &Op::Why { channel })?;
             let text = match answer.get("next") {

@@ -27,6 +27,7 @@ pub use todo::Earnings;
 
 use crate::api::{self, Admin, DaemonApi};
 use crate::config::{AgentConfig, ConfigError, LiquidityConfig};
+use crate::discovery;
 use crate::error::StartError;
 use crate::events::{EVENTS_KEPT, Feed};
 use crate::group::{self, GroupLink, Membership, cycles};
@@ -35,7 +36,6 @@ use crate::node::NodeClient;
 use crate::shutdown::{self, PATIENCE, Signals};
 use crate::store::{DataDir, Store};
 use crate::supervisor::Task;
-use crate::{books, discovery};
 use debal_store::DirLock;
 use services::{Services, bind_metrics, serve_metrics};
 use std::sync::Arc;
@@ -115,7 +115,7 @@ impl Daemon {
             manager,
             cycles: Some(cycles),
             group: Some(Arc::clone(&group)),
-            feed: context.feed,
+            feed: context.feed.clone(),
             earlier_events,
             directory: config.data_dir.clone(),
             door,
@@ -125,12 +125,7 @@ impl Daemon {
         });
         let failure_handled = services.start_watchdog(&api, &context.metrics);
         services.spawn(Task::ControlSocket, Arc::clone(&api).serve(listener));
-        services.tasks.push(books::update::keep_updated(
-            context.node,
-            context.store.directory,
-            &context.supervisor,
-            |_, _| {},
-        ));
+        services.start_books(&context, Arc::clone(&api.manager));
         services.tasks.extend([group.resume(), group.serve_direct_link()]);
         services.tasks.extend(discovery::start(&config, None, &api.feed, &context.supervisor));
         if let Some(listener) = metrics_listener {

@@ -5,12 +5,12 @@ use crate::api::DaemonApi;
 use crate::config::{AgentConfig, ConfigError, LiquidityConfig};
 use crate::error::StartError;
 use crate::events::Feed;
-use crate::liquidity::wait_for_queue;
+use crate::liquidity::{Context, LiquidityManager, wait_for_queue};
 use crate::metrics::{self, Metrics};
 use crate::node::{Requirements, bake_when_ready};
 use crate::store::{DataDir, Store};
 use crate::supervisor::{Supervisor, Task};
-use crate::{task, web};
+use crate::{books, task, web};
 use debal_crypto::SeedFile;
 use debal_web::tell::Teller;
 use debal_web::{Door, Options, Web};
@@ -45,6 +45,15 @@ impl Services {
             entries.iter().for_each(|(_, entry)| history.insert_event(entry));
         });
         self.tasks.push(store.prune_daily(&self.supervisor, keep_days));
+    }
+
+    pub(super) fn start_books(&mut self, context: &Context, manager: Arc<LiquidityManager>) {
+        self.tasks.push(books::update::keep_updated(
+            context.node.clone(),
+            context.store.directory.clone(),
+            &self.supervisor,
+            move |updated, identity| manager.update_advice(updated, identity),
+        ));
     }
 
     /// The returned channel closes once a core task has failed and the operator is notified.

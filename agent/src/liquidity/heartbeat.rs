@@ -62,8 +62,15 @@ impl LiquidityManager {
 
     /// Whether passes run and no core task has ended, in any state of the node.
     pub(crate) fn is_healthy(&self) -> bool {
-        let failures = self.shared.context.supervisor.failures();
-        self.overdue().is_none() && !failures.iter().any(|failure| failure.task.is_core())
+        self.health_problem().is_none()
+    }
+
+    pub(super) fn health_problem(&self) -> Option<String> {
+        let supervisor = &self.shared.context.supervisor;
+        match supervisor.failures().iter().find(|failure| failure.task.is_core()) {
+            Some(failure) => Some(supervisor.describe(failure)),
+            None => self.overdue().map(overdue_message),
+        }
     }
 }
 

@@ -26,6 +26,10 @@ impl LiquidityManager {
         status.stale = fault.as_ref().is_some_and(|fault| fault.cause != Cause::Unsynced);
         status.trouble = fault.map(|fault| fault.text);
         status.warnings = self.shared.warnings.list();
+        let supervisor = &self.shared.context.supervisor;
+        let failures = supervisor.failures().into_iter().filter(|failure| !failure.task.is_core());
+        status.warnings.extend(failures.map(|failure| supervisor.describe(&failure)));
+        status.unhealthy = self.health_problem();
         status.missing_permissions = self.missing_permissions().warnings().collect();
         status.pending_htlcs = self.shared.htlcs.list();
         status

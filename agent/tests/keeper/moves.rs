@@ -66,8 +66,6 @@ impl Node {
         self.fake.with(|node| {
             node.splice(SINK, NEW_ID);
             node.channels[SINK].to_us_msat += added_msat.unsigned_abs();
-            let change = json!({ "timestamp": "2020-10-01T00:00:00.000Z", "new_state": "CHANNELD_AWAITING_SPLICE" });
-            node.channels[SINK].changes.push(change);
         });
         self.close(&self.txid(SINK), &spent, at_s);
         let funding =

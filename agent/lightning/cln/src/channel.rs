@@ -71,6 +71,15 @@ pub struct Channel {
     pub in_use_s: Option<u64>,
 }
 
+/// The channels, with what identifies them across splices.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct ListedChannels {
+    pub channels: Vec<Channel>,
+    pub permanent_ids: BTreeMap<u64, String>,
+    pub may_have_splices: bool,
+}
+
 #[derive(Deserialize)]
 struct Listed {
     channels: Vec<Raw>,
@@ -261,7 +270,7 @@ impl Cln {
     /// # Errors
     /// Those of any read.
     pub async fn list_channels(&self) -> Result<Vec<Channel>> {
-        Ok(self.list_channels_with_permanent_ids().await?.0)
+        Ok(self.list_channels_with_permanent_ids().await?.channels)
     }
 
     /// The same, and by short id the `channel_id` that a splice keeps.
@@ -269,9 +278,7 @@ impl Cln {
     /// # Errors
     /// Those of any read.
     #[doc(hidden)]
-    pub async fn list_channels_with_permanent_ids(
-        &self,
-    ) -> Result<(Vec<Channel>, BTreeMap<u64, String>)> {
+    pub async fn list_channels_with_permanent_ids(&self) -> Result<ListedChannels> {
         let listed: Listed = self.call(LIST_PEER_CHANNELS, json!({})).await?;
         let mut channels = Vec::new();
         let mut permanent_ids = BTreeMap::new();
@@ -282,7 +289,13 @@ impl Cln {
             }
             channels.push(channel);
         }
-        Ok((channels, permanent_ids))
+        // A splice stays among the changes of state for good.
+        let may_have_splices = listed.channels.iter().any(|raw| {
+            let is_splice = |state: &str| state == "CHANNELD_AWAITING_SPLICE";
+            raw.state_changes.is_empty()
+                || raw.state_changes.iter().any(|change| is_splice(&change.new_state))
+        });
+        Ok(ListedChannels { channels, permanent_ids, may_have_splices })
     }
 
     /// Sets a channel's policy, all its members together.

@@ -45,6 +45,8 @@ pub mod records;
 mod socket;
 mod version;
 
+#[doc(hidden)]
+pub use channel::ListedChannels;
 pub use channel::{Applied, Channel, PendingHtlc, Policy, PolicyUpdate};
 pub use client::{Cln, Identity, Opening};
 pub use error::{Error, Result};

@@ -59,6 +59,8 @@ pub struct Status {
     pub trouble: Option<String>,
     /// Whether the channels predate that.
     pub stale: bool,
+    /// Why the agent itself does not work: a pass is overdue, or a core task has ended.
+    pub unhealthy: Option<String>,
     /// Lasting problems.
     pub warnings: Vec<String>,
     /// The operations that the settings need and the macaroon does not allow.

@@ -1,7 +1,7 @@
 //! Reads the forwards that the fee history lacks: those before its first, and the new ones.
 
 use super::{Result, Update};
-use crate::books::DAY_S;
+use crate::books::{AGENT_FROM, DAY_S};
 use crate::store::reader::signed;
 use debal_fees_history::ForwardRow;
 use debal_fees_history::books::Forwards;
@@ -10,8 +10,6 @@ use debal_fees_manager::{FeeNode, NodeError, Place};
 pub(super) const SECOND_NS: i64 = 1_000_000_000;
 /// The agent's first pass reads this far back.
 const FIRST_PASS_S: u64 = 90 * DAY_S;
-/// The agent's mark of the second from which it has read forwards.
-const AGENT_FROM: &str = "forwards_from_s";
 /// The marks of the old forwards that remain to be read.
 const OLD_FROM: &str = "books_old_forwards_from_s";
 const OLD_UNTIL: &str = "books_old_forwards_until_s";

@@ -101,6 +101,8 @@ impl Node {
         let channel = &mut self.channels[index];
         let spent = std::mem::replace(&mut channel.scid, scid.to_owned());
         channel.funding_txid = channel.funding_txid.chars().rev().collect();
+        let state = "CHANNELD_AWAITING_SPLICE";
+        channel.changes.push(json!({ "timestamp": "2020-10-01T00:00:00Z", "new_state": state }));
         let halves = self.halves.iter().filter(|half| half["short_channel_id"] == spent.as_str());
         let mut halves: Vec<Value> = halves.cloned().collect();
         halves.iter_mut().for_each(|half| half["short_channel_id"] = scid.into());

@@ -9,6 +9,7 @@ mod missed;
 use crate::error::NodeError;
 use crate::node::{FeeNode, Page, Place, Target};
 use async_trait::async_trait;
+use debal_cln::ListedChannels;
 use debal_cln::{Cln, Error, ForwardStatus, HalfChannel, Identity, Version};
 use debal_fees::ids::Fundings;
 use debal_fees::state::{
@@ -18,6 +19,7 @@ use debal_fees::state::{
 use debal_fees::{Needs, PolicyUpdate, Status};
 use debal_fees_history::ForwardRow;
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 /// The bookkeeper writes an opening down when it is confirmed: so long before the channel comes
@@ -36,6 +38,7 @@ pub struct ClnNode {
     /// When each channel came into use, by the last look.
     in_use_s: Mutex<BTreeMap<u64, u64>>,
     permanent_ids: Mutex<BTreeMap<u64, String>>,
+    may_have_splices: AtomicBool,
     remarks: Mutex<Vec<String>>,
     missed: tokio::sync::Mutex<missed::Missed>,
 }
@@ -52,6 +55,7 @@ impl ClnNode {
             own,
             in_use_s: Mutex::default(),
             permanent_ids: Mutex::default(),
+            may_have_splices: AtomicBool::new(true),
             remarks: Mutex::default(),
             missed: Default::default(),
         })
@@ -284,7 +288,9 @@ impl FeeNode for ClnNode {
 
     async fn state(&self, now_s: i64, needs: &Needs) -> Result<NodeState, NodeError> {
         let identity = self.cln.get_info().await?;
-        let (listed, permanent_ids) = self.cln.list_channels_with_permanent_ids().await?;
+        let ListedChannels { channels: listed, permanent_ids, may_have_splices } =
+            self.cln.list_channels_with_permanent_ids().await?;
+        self.may_have_splices.store(may_have_splices, Ordering::Relaxed);
         *self.permanent_ids.lock().unwrap_or_else(PoisonError::into_inner) = permanent_ids;
         let version = identity.version;
         let node = self.node(identity, &listed, needs, now_s).await?;
@@ -351,6 +357,9 @@ impl FeeNode for ClnNode {
     }
 
     async fn fundings(&self) -> Result<Option<Fundings>, NodeError> {
+        if !self.may_have_splices.load(Ordering::Relaxed) {
+            return Ok(Some(Fundings::new()));
+        }
         self.of_one("the record of splices", fundings::read(&self.cln).await).await
     }
 

@@ -13,6 +13,14 @@ impl Rules<'_> {
     pub(super) fn alerts(&self) -> Vec<TodoItem> {
         let status = self.status;
         let mut alerts = Vec::new();
+        if let Some(reason) = &status.unhealthy {
+            alerts.push(alert(
+                TodoKind::Warning,
+                "unhealthy",
+                "The agent does not work",
+                reason.clone(),
+            ));
+        }
         if let Some(trouble) = &status.trouble {
             let mut detail = trouble.clone();
             if status.stale && status.looked_unix_ms.is_some() {

@@ -28,6 +28,8 @@ pub(crate) struct Totals {
     pub(crate) closing: i64,
     /// The fees of the wallet's other transactions.
     pub(crate) wallet: i64,
+    /// The routing fees of payments to other nodes. They are no part of the net.
+    pub(crate) payment_fees: i64,
     /// Whether `closing` lacks a fee that may be ours.
     pub(crate) is_closing_incomplete: bool,
 }
@@ -70,6 +72,7 @@ impl Totals {
             opening: sum([self.opening, other.opening]),
             closing: sum([self.closing, other.closing]),
             wallet: sum([self.wallet, other.wallet]),
+            payment_fees: sum([self.payment_fees, other.payment_fees]),
             is_closing_incomplete: self.is_closing_incomplete || other.is_closing_incomplete,
         };
     }
@@ -97,8 +100,9 @@ impl Totals {
                 totals.leases_earned = entry.fee_msat.saturating_neg();
             }
             EntryKind::Lease => totals.leases_paid = entry.fee_msat,
-            // The operator's purchases and sales are no part of routing.
-            EntryKind::Sent | EntryKind::Received => {}
+            EntryKind::Sent => totals.payment_fees = entry.fee_msat,
+            // The operator's sales are no part of routing.
+            EntryKind::Received => {}
         }
         totals
     }

@@ -54,6 +54,10 @@ impl Report {
         ]
     }
 
+    fn payment_fees_record(&self, totals: &Totals) -> Record {
+        vec![("payment fees msat", self.known(Part::Payments, totals.payment_fees))]
+    }
+
     fn paybacks_record(&self, paybacks: &Paybacks) -> Record {
         let mut record = payback(paybacks);
         for (_, value) in record.iter_mut().filter(|(name, _)| name.starts_with("other")) {
@@ -72,12 +76,14 @@ impl Report {
         ];
         let channel = vec![("channel", json!(line.channel))];
         let paybacks = self.paybacks_record(&line.returns.paybacks);
-        [channel, self.totals_record(&line.totals), returns, paybacks].concat()
+        let payment_fees = self.payment_fees_record(&line.totals);
+        [channel, self.totals_record(&line.totals), returns, paybacks, payment_fees].concat()
     }
 
     pub(super) fn month_record(&self, month: &str, totals: &Totals) -> Record {
         let mut record = [vec![("month", json!(month))], self.totals_record(totals)].concat();
         record.retain(|(name, _)| *name != "paid back in days");
+        record.extend(self.payment_fees_record(totals));
         record
     }
 
@@ -93,6 +99,8 @@ impl Report {
         ];
         let totals = self.totals_record(&self.statement.node);
         let paybacks = self.paybacks_record(&self.returns.paybacks);
-        [period, totals, returns, paybacks, vec![("missing", json!(self.gaps()))]].concat()
+        let missing = vec![("missing", json!(self.gaps()))];
+        let payment_fees = self.payment_fees_record(&self.statement.node);
+        [period, totals, returns, paybacks, missing, payment_fees].concat()
     }
 }

@@ -76,8 +76,14 @@ impl Report {
         let shown = parts.into_iter().filter(|(.., is_shown)| *is_shown);
         let rows: Vec<Vec<Entry>> =
             shown.map(|(name, msat, _)| vec![Entry::Text(name.to_owned()), amount(msat)]).collect();
-        table(&["item", "sat"], &rows)
-            + "Never counted: payments to and from other nodes, and pending transactions.\n"
+        let mut text = table(&["item", "sat"], &rows);
+        if node.payment_fees > 0 {
+            let fees = whole_sat(node.payment_fees);
+            text += &format!(
+                "Beside the net: {fees} sat in routing fees for payments to other nodes.\n"
+            );
+        }
+        text + "Never counted: payments to and from other nodes, and pending transactions.\n"
     }
 
     fn payback(&self) -> String {

@@ -6,6 +6,7 @@
 
 pub(crate) mod advice;
 pub(crate) mod commands;
+mod entries;
 pub(crate) mod payback;
 pub(crate) mod peers;
 mod rebalances;
@@ -141,19 +142,6 @@ impl Books {
             Some((cause, start_ms)) => ((*start_ms).min(period.end)..period.end, Some(*cause)),
             None => (period, None),
         }
-    }
-
-    /// The node's payments and fees in a period, under the current ids of their channels.
-    fn entries(&self, period: &Range<u64>) -> Result<Vec<Entry>> {
-        let time_s = period.start.div_ceil(1_000)..period.end.div_ceil(1_000);
-        let tables = self.reader.tables()?;
-        let mut entries =
-            tables.map(|tables| tables.entries(time_s)).transpose()?.unwrap_or_default();
-        for entry in &mut entries {
-            entry.channel = self.reader.current_id(ChannelId(entry.channel)).0;
-            entry.source = self.reader.current_id(ChannelId(entry.source)).0;
-        }
-        Ok(entries)
     }
 }
 

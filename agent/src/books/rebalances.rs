@@ -24,7 +24,7 @@ impl Books {
         self.reader.other_moves(&around, &mut |row| {
             own.extend((row.kind != MoveKind::Forward).then_some(row));
         })?;
-        let mut entries = self.entries(&around)?;
+        let mut entries = self.entries(period, &around)?;
         remove_own(&mut entries, &own);
         entries.retain(|entry| period.contains(&at_ms(entry)));
         Ok(entries)

@@ -49,6 +49,7 @@ pub(crate) struct NodeClient {
     marker: Arc<marker::Slot>,
     /// Whether the last probe failed.
     offline: Arc<AtomicBool>,
+    payments_lock: Arc<tokio::sync::Mutex<()>>,
 }
 
 fn invalid(error: impl std::fmt::Display) -> ConfigError {
@@ -66,6 +67,7 @@ impl NodeClient {
             graph: GraphCache::default(),
             marker: Arc::default(),
             offline: Arc::default(),
+            payments_lock: Arc::default(),
         }
     }
 

@@ -125,6 +125,11 @@ impl NodeClient {
         }
     }
 
+    /// Keeps a pass and the books' own thread from reading the same long list at once.
+    pub(crate) async fn lock_payments(&self) -> tokio::sync::MutexGuard<'_, ()> {
+        self.payments_lock.lock().await
+    }
+
     /// Refuses a method that lnd's macaroon lacks, so that lnd does not log each attempt.
     pub(crate) fn check_permission(&self, method: &'static str) -> Result<(), RecordError> {
         match self.grants() {

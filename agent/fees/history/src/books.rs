@@ -3,13 +3,17 @@
 //! These tables are outside the schema's versions, and are created when first needed. A command
 //! can therefore add them beside a running agent of an earlier release, which ignores them.
 
+mod payments;
+
+pub use payments::{Cursor, LabelledRebalance, List, ListedRecord};
+
 use crate::flows::{FORWARD_COLUMNS, SECOND_NS, forward_row};
 use crate::rows::id;
 use crate::{FeeHistory, ForwardRow, HistoryError};
 use debal_fees_learn::DAY_S;
 use rusqlite::types::{FromSql, FromSqlError, FromSqlResult, ValueRef};
 use rusqlite::{Params, Row, Transaction, TransactionBehavior, params};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 type Result<T> = std::result::Result<T, HistoryError>;
@@ -150,6 +154,7 @@ impl<'a> Tables<'a> {
         if Self::existing(history)?.is_none() {
             tables.write(|transaction| transaction.execute_batch(TABLES))?;
         }
+        tables.create_payment_tables()?;
         Ok(tables)
     }
 
@@ -225,56 +230,73 @@ impl<'a> Tables<'a> {
     }
 
     /// Stores entries in place of the earlier ones with the same references. Those of a record that
-    /// the node has deleted stay. A payment that is stored as a rebalance is not also received.
+    /// the node has deleted stay. A payment that is stored as a rebalance is not also received. One
+    /// that is sent to another node can be, as when the node wraps an invoice.
     pub fn add_entries(self, entries: &[Entry]) -> Result<()> {
         if entries.is_empty() {
             return Ok(());
         }
-        self.write(|transaction| {
-            let sql = "SELECT 1 FROM book_entries WHERE reference = ?1 AND kind = 'rebalance'";
-            let mut is_rebalance = transaction.prepare_cached(sql)?;
-            let sql = "DELETE FROM book_entries WHERE reference = ?1";
-            let mut delete = transaction.prepare_cached(sql)?;
-            let sql = "INSERT INTO book_entries VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)";
-            let mut insert = transaction.prepare_cached(sql)?;
-            let mut replaced = BTreeSet::new();
-            for entry in entries {
-                if entry.kind == EntryKind::Received && is_rebalance.exists([&entry.reference])? {
-                    continue;
-                }
-                if replaced.insert(&entry.reference) {
-                    delete.execute([&entry.reference])?;
-                }
-                insert.execute(params![
-                    entry.reference,
-                    entry.kind.name(),
-                    signed(entry.at_s),
-                    id(entry.channel),
-                    id(entry.source),
-                    signed(entry.amount_msat),
-                    entry.fee_msat,
-                ])?;
-            }
-            Ok(())
-        })
+        self.write(|transaction| replace_entries(transaction, entries))
     }
 
     /// The entries of a time in Unix seconds, oldest first, without their references.
     pub fn entries(self, time_s: Range<u64>) -> Result<Vec<Entry>> {
-        let sql = "SELECT kind, at_s, channel, source, amount_msat, fee_msat FROM book_entries \
-                   WHERE at_s >= ?1 AND at_s < ?2 ORDER BY at_s";
-        self.query(sql, [signed(time_s.start), signed(time_s.end)], |row| {
-            Ok(Entry {
-                reference: String::new(),
-                kind: row.get(0)?,
-                at_s: unsigned(row, 1)?,
-                channel: unsigned(row, 2)?,
-                source: unsigned(row, 3)?,
-                amount_msat: unsigned(row, 4)?,
-                fee_msat: row.get(5)?,
-            })
-        })
+        let mut entries = Vec::new();
+        self.visit_entries(time_s, &mut |entry| entries.push(entry))?;
+        Ok(entries)
     }
+
+    /// Passes the same to `visit`, without holding them in memory.
+    pub fn visit_entries(self, time_s: Range<u64>, visit: &mut dyn FnMut(Entry)) -> Result<()> {
+        let sql = "SELECT '', kind, at_s, channel, source, amount_msat, fee_msat FROM book_entries \
+                   WHERE at_s >= ?1 AND at_s < ?2 ORDER BY at_s";
+        let bounds = [signed(time_s.start), signed(time_s.end)];
+        self.query(sql, bounds, |row| entry(row).map(&mut *visit))
+    }
+}
+
+fn entry(row: &Row<'_>) -> rusqlite::Result<Entry> {
+    Ok(Entry {
+        reference: row.get(0)?,
+        kind: row.get(1)?,
+        at_s: unsigned(row, 2)?,
+        channel: unsigned(row, 3)?,
+        source: unsigned(row, 4)?,
+        amount_msat: unsigned(row, 5)?,
+        fee_msat: row.get(6)?,
+    })
+}
+
+fn replace_entries(transaction: &Transaction<'_>, entries: &[Entry]) -> rusqlite::Result<()> {
+    let sql = "SELECT 1 FROM book_entries WHERE reference = ?1 AND kind = 'rebalance'";
+    let mut is_rebalance = transaction.prepare_cached(sql)?;
+    let sql = "DELETE FROM book_entries WHERE reference = ?1 AND kind IS NOT ?2";
+    let mut delete = transaction.prepare_cached(sql)?;
+    let sql = "INSERT INTO book_entries VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7)";
+    let mut insert = transaction.prepare_cached(sql)?;
+    let mut added = Vec::with_capacity(entries.len());
+    for entry in entries {
+        let kept = match entry.kind {
+            EntryKind::Received if is_rebalance.exists([&entry.reference])? => continue,
+            EntryKind::Received => Some(EntryKind::Sent),
+            EntryKind::Sent => Some(EntryKind::Received),
+            _ => None,
+        };
+        delete.execute(params![entry.reference, kept.map(EntryKind::name)])?;
+        added.push(entry);
+    }
+    for entry in added {
+        insert.execute(params![
+            entry.reference,
+            entry.kind.name(),
+            signed(entry.at_s),
+            id(entry.channel),
+            id(entry.source),
+            signed(entry.amount_msat),
+            entry.fee_msat,
+        ])?;
+    }
+    Ok(())
 }
 
 /// The forwards of a fee history, as the books read them.
@@ -300,6 +322,16 @@ impl Forwards<'_> {
         self.0.wrap(self.0.connection.query_row(sql, [day, end_ns], |row| row.get(0)))
     }
 
+    /// Sets the fees of all forwards out of a channel to zero.
+    pub fn clear_fees(self, channel: u64) -> Result<()> {
+        Tables(self.0).write(|transaction| {
+            let sql = "UPDATE forwards SET fee_msat = 0 WHERE channel_out = ?1 AND fee_msat != 0";
+            transaction.execute(sql, [id(channel)])?;
+            let sql = "UPDATE daily SET fee_msat = 0 WHERE channel = ?1 AND fee_msat != 0";
+            transaction.execute(sql, [id(channel)]).map(drop)
+        })
+    }
+
     /// The last day since 1970 on which each channel has forwarded, in either direction.
     pub fn last_days(self) -> Result<BTreeMap<u64, u64>> {
         let sql = "SELECT channel, max(day) FROM daily GROUP BY channel";
@@ -322,6 +354,19 @@ mod tests {
     fn entry(reference: &str, kind: EntryKind, fee_msat: i64) -> Entry {
         let reference = reference.to_owned();
         Entry { reference, kind, at_s: 5, channel: u64::MAX, source: 0, amount_msat: 9, fee_msat }
+    }
+
+    #[test]
+    fn a_wrapped_invoice_and_its_payment_are_both_kept() {
+        let directory = tempfile::tempdir().unwrap();
+        let history = FeeHistory::open(&directory.path().join("fees.sqlite")).unwrap();
+        let tables = Tables::create(&history).unwrap();
+        let both = [EntryKind::Sent, EntryKind::Received];
+        for kind in both.repeat(2) {
+            tables.add_entries(&[entry("a", kind, 0)]).unwrap();
+        }
+        let stored = tables.entries(0..6).unwrap();
+        assert_eq!(stored.iter().map(|entry| entry.kind).collect::<Vec<_>>(), both);
     }
 
     #[test]

@@ -4,6 +4,7 @@ pub struct Channels {
     #[prost(message, repeated, tag = "11")]
     pub channels: ::prost::alloc::vec::Vec<Channel>,
 }
+/// A superset of `lnrpc.Channel`, which is decoded from the same response.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Channel {
     #[prost(bool, tag = "1")]
@@ -20,24 +21,50 @@ pub struct Channel {
     pub local_balance: i64,
     #[prost(int64, tag = "7")]
     pub remote_balance: i64,
+    #[prost(int64, tag = "8")]
+    pub commit_fee: i64,
+    #[prost(int64, tag = "9")]
+    pub commit_weight: i64,
+    #[prost(int64, tag = "10")]
+    pub fee_per_kw: i64,
     #[prost(int64, tag = "11")]
     pub unsettled_balance: i64,
+    #[prost(int64, tag = "12")]
+    pub total_satoshis_sent: i64,
+    #[prost(int64, tag = "13")]
+    pub total_satoshis_received: i64,
+    #[prost(uint64, tag = "14")]
+    pub num_updates: u64,
     #[prost(message, repeated, tag = "15")]
     pub pending_htlcs: ::prost::alloc::vec::Vec<super::lnrpc::Htlc>,
     #[prost(bool, tag = "17")]
     pub private: bool,
     #[prost(bool, tag = "18")]
     pub initiator: bool,
+    #[prost(string, tag = "19")]
+    pub chan_status_flags: ::prost::alloc::string::String,
+    #[prost(int64, tag = "23")]
+    pub lifetime: i64,
+    #[prost(int64, tag = "24")]
+    pub uptime: i64,
     #[prost(uint32, tag = "28")]
     pub thaw_height: u32,
+    #[prost(message, optional, tag = "29")]
+    pub local_constraints: ::core::option::Option<super::lnrpc::ChannelConstraints>,
+    #[prost(message, optional, tag = "30")]
+    pub remote_constraints: ::core::option::Option<super::lnrpc::ChannelConstraints>,
     #[prost(uint64, repeated, tag = "31")]
     pub alias_scids: ::prost::alloc::vec::Vec<u64>,
+    #[prost(bool, tag = "32")]
+    pub zero_conf: bool,
     #[prost(uint64, tag = "33")]
     pub zero_conf_confirmed_scid: u64,
     #[prost(string, tag = "34")]
     pub peer_alias: ::prost::alloc::string::String,
     #[prost(uint64, tag = "35")]
     pub peer_scid_alias: u64,
+    #[prost(bytes = "vec", tag = "37")]
+    pub custom_channel_data: ::prost::alloc::vec::Vec<u8>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Closes {
@@ -71,6 +98,8 @@ pub struct Close {
     pub alias_scids: ::prost::alloc::vec::Vec<u64>,
     #[prost(uint64, tag = "15")]
     pub zero_conf_confirmed_scid: u64,
+    #[prost(bytes = "vec", tag = "16")]
+    pub custom_channel_data: ::prost::alloc::vec::Vec<u8>,
 }
 /// Nested message and enum types in `Close`.
 pub mod close {
@@ -233,10 +262,14 @@ pub struct Attempt {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct InvoicesRequest {
+    #[prost(bool, tag = "1")]
+    pub pending_only: bool,
     #[prost(uint64, tag = "4")]
     pub index_offset: u64,
     #[prost(uint64, tag = "5")]
     pub num_max_invoices: u64,
+    #[prost(bool, tag = "6")]
+    pub reversed: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Invoices {
@@ -247,16 +280,26 @@ pub struct Invoices {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Invoice {
+    #[prost(string, tag = "1")]
+    pub memo: ::prost::alloc::string::String,
     #[prost(bytes = "vec", tag = "4")]
     pub r_hash: ::prost::alloc::vec::Vec<u8>,
+    #[prost(int64, tag = "7")]
+    pub creation_date: i64,
+    #[prost(string, tag = "9")]
+    pub payment_request: ::prost::alloc::string::String,
+    #[prost(int64, tag = "11")]
+    pub expiry: i64,
     #[prost(uint64, tag = "16")]
     pub add_index: u64,
     #[prost(enumeration = "super::lnrpc::invoice::InvoiceState", tag = "21")]
     pub state: i32,
     #[prost(message, repeated, tag = "22")]
     pub htlcs: ::prost::alloc::vec::Vec<InvoiceHtlc>,
+    #[prost(bool, tag = "27")]
+    pub is_amp: bool,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct InvoiceHtlc {
     #[prost(uint64, tag = "1")]
     pub chan_id: u64,
@@ -264,6 +307,15 @@ pub struct InvoiceHtlc {
     pub amt_msat: u64,
     #[prost(int64, tag = "6")]
     pub resolve_time: i64,
+    #[prost(int32, tag = "7")]
+    pub expiry_height: i32,
     #[prost(enumeration = "super::lnrpc::InvoiceHtlcState", tag = "8")]
     pub state: i32,
+    #[prost(message, optional, tag = "11")]
+    pub amp: ::core::option::Option<Amp>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Amp {
+    #[prost(bytes = "vec", tag = "2")]
+    pub set_id: ::prost::alloc::vec::Vec<u8>,
 }

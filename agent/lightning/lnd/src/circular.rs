@@ -8,7 +8,7 @@ use crate::permission::Permission::InvoicesRead;
 use crate::permission::Route::Get;
 use crate::permission::{AllowList, Method, read};
 use crate::proto::lnrpc;
-use crate::records::{LIST_PAYMENTS, PAYMENTS, PaymentQuery};
+use crate::records::{LIST_PAYMENTS, ListQuery, PAYMENTS, Selection};
 use crate::types::NodeKey;
 
 /// A million payments.
@@ -57,7 +57,8 @@ impl CircularPayments {
     /// Those of any read; [`Error::TooLarge`] after a million payments.
     pub async fn since(&self, own_key: &NodeKey, since_s: u64) -> Result<Vec<CircularPayment>> {
         let mut found = Vec::new();
-        let mut query = PaymentQuery { since_s, ..PaymentQuery::default() };
+        let mut query =
+            ListQuery { since_s, selection: Selection::SucceededPayments, ..ListQuery::default() };
         for _ in 0..PAGES_MAX {
             let page = self.lnd.payments(query).await?;
             for payment in &page.items {
@@ -70,7 +71,7 @@ impl CircularPayments {
                 }
             }
             let Some(next) = page.next else { return Ok(found) };
-            query.after = next;
+            query.offset = next;
         }
         Err(Error::TooLarge { method: LIST_PAYMENTS, limit: 1_000_000 })
     }

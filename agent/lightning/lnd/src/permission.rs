@@ -150,11 +150,11 @@ use Route::{Get, Post};
 /// Every method DEBAL may call. The order is the order of the printed permissions.
 pub(crate) static METHODS: [Method; 16] = [
     read(GET_INFO, Get("/v1/getinfo"), InfoRead, "node key, version, height"),
-    large(
+    recorded(large(
         read(LIST_CHANNELS, Get("/v1/channels"), OffchainRead, "balances and limits of channels"),
         64 * MIB,
         4,
-    ),
+    )),
     large(read(FEE_REPORT, Get("/v1/fees"), OffchainRead, "this node's fee policies"), 32 * MIB, 2),
     read(GET_CHAN_INFO, Get("/v1/graph/edge/{chan_id}"), InfoRead, "both policies of a channel"),
     large(

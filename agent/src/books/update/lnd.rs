@@ -3,19 +3,13 @@
 use super::closes::LastBalance;
 use super::{Channels, OpenChannel, Result, Update, Updated, funding_height};
 use crate::books::{DAY_S, Part};
-use crate::store::reader::signed;
-use debal_fees_history::books::{Entry, EntryKind};
+use debal_fees_history::books::{Entry, EntryKind, Forwards, List};
 use debal_lnd::onchain::Purpose;
-use debal_lnd::records::{
-    Chain, Fee, LIST_INVOICES, LIST_PAYMENTS, OpenRecord, Payment, PaymentQuery, Records, Settled,
-};
+use debal_lnd::records::{Chain, Fee, Records};
 use std::collections::BTreeMap;
 
-/// The marks of the indexes up to which every payment and invoice has ended and is stored.
-const PAYMENTS_AFTER: &str = "books_payments_after";
-const INVOICES_AFTER: &str = "books_invoices_after";
-/// The longest time for which a payment can be pending: 2,016 blocks.
-const PENDING_MAX_S: u64 = 14 * DAY_S;
+/// The mark of the second at which the stored forwards were checked for sales of assets.
+const ASSETS_CHECKED: &str = "books_assets_checked_s";
 
 const fn msat(sat: u64) -> u64 {
     sat.saturating_mul(1_000)
@@ -40,13 +34,13 @@ impl Update<'_> {
                 close_id: channel.point.to_string(),
                 is_active: channel.is_active,
                 is_private: channel.is_private,
-                is_leased: channel.is_leased,
+                is_leased: channel.is_leased(self.identity.height),
                 has_htlcs: channel.has_htlcs,
             });
         }
         channels.close_all_but(&updated.open, self.now_s);
-        self.finish(Part::Payments, &self.lnd_payments(lnd, &open).await, updated)?;
-        self.finish(Part::Invoices, &self.lnd_invoices(lnd).await, updated)?;
+        self.finish(Part::Payments, &self.lnd_list(lnd, List::Payments).await.map(drop), updated)?;
+        self.finish(Part::Invoices, &self.lnd_list(lnd, List::Invoices).await.map(drop), updated)?;
 
         let mut block_times_s = BTreeMap::new();
         let result = match lnd.chain(&open).await {
@@ -64,96 +58,20 @@ impl Update<'_> {
         self.finish(Part::Chain, &result, updated)
     }
 
-    async fn lnd_payments(&self, lnd: &Records, open: &[OpenRecord]) -> Result {
-        self.node.check_permission(LIST_PAYMENTS)?;
-        let mut after = self.mark(PAYMENTS_AFTER)?.unwrap_or(0);
-        // A migration of lnd's database can number the payments anew.
-        if after > 0 && lnd.last_payment_index().await? < after {
-            after = 0;
+    /// Corrects the sales of Taproot Assets that were stored as fees: by 0.1.2, or while their
+    /// channel was closing and therefore in neither of lnd's lists.
+    async fn clear_asset_sales(&self, lnd: &Records) -> Result {
+        if self.mark(ASSETS_CHECKED)?.is_some_and(|at_s| at_s.abs_diff(self.now_s) < DAY_S) {
+            return Ok(());
         }
-        // A node may have millions of failed payments, so the first reading leaves them out. It
-        // then misses the pending ones too, and the next begins where one might have been.
-        let mut query = PaymentQuery { after, since_s: 0, with_incomplete: after > 0 };
-        let mut is_complete = true;
-        let mut count = 0;
-        loop {
-            let page = lnd.payments(query).await?;
-            let mut entries = Vec::new();
-            for payment in &page.items {
-                entries.extend(payment.htlcs.iter().map(|htlc| self.sent(payment, htlc, open)));
-                let is_old = payment.created_s.saturating_add(PENDING_MAX_S) < self.now_s;
-                is_complete &= is_old || (query.with_incomplete && !payment.is_pending);
-                if is_complete {
-                    after = payment.index;
-                }
-            }
-            self.tables()?.add_entries(&entries)?;
-            self.set_mark(PAYMENTS_AFTER, after)?;
-            count += page.items.len() as u64;
-            (self.progress)("payments", count);
-            let Some(next) = page.next else { return Ok(()) };
-            query.after = next;
+        for channel in lnd.asset_channels().await? {
+            Forwards(&self.history).clear_fees(channel)?;
         }
-    }
-
-    fn sent(&self, payment: &Payment, htlc: &Settled, open: &[OpenRecord]) -> Entry {
-        let mut entry = Entry {
-            reference: payment.hash.clone(),
-            kind: EntryKind::Sent,
-            at_s: htlc.at_s,
-            channel: htlc.first_channel,
-            source: 0,
-            amount_msat: htlc.amount_msat,
-            fee_msat: signed(htlc.fee_msat),
-        };
-        if htlc.payee.is_some_and(|payee| payee.to_string() == self.identity.key) {
-            let has_peers_id = |channel: &&OpenRecord| {
-                channel.peers_id == htlc.last_channel && Some(channel.peer) == htlc.last_forwarder
-            };
-            entry.kind = EntryKind::Rebalance;
-            entry.source = htlc.first_channel;
-            entry.channel =
-                open.iter().find(has_peers_id).map_or(htlc.last_channel, |open| open.id);
-        }
-        entry
-    }
-
-    async fn lnd_invoices(&self, lnd: &Records) -> Result {
-        // Without the payments, a rebalance would be taken for a received payment.
-        self.node.check_permission(LIST_PAYMENTS)?;
-        self.node.check_permission(LIST_INVOICES)?;
-        let mut after = self.mark(INVOICES_AFTER)?.unwrap_or(0);
-        let mut offset = after;
-        let mut is_complete = true;
-        let mut count = 0;
-        loop {
-            let page = lnd.invoices(offset).await?;
-            let mut entries = Vec::new();
-            for invoice in &page.items {
-                entries.extend(invoice.htlcs.iter().map(|htlc| Entry {
-                    reference: invoice.hash.clone(),
-                    kind: EntryKind::Received,
-                    at_s: htlc.at_s,
-                    channel: htlc.channel,
-                    source: 0,
-                    amount_msat: htlc.amount_msat,
-                    fee_msat: 0,
-                }));
-                is_complete &= !invoice.is_pending;
-                if is_complete {
-                    after = invoice.index;
-                }
-            }
-            self.tables()?.add_entries(&entries)?;
-            self.set_mark(INVOICES_AFTER, after)?;
-            count += page.items.len() as u64;
-            (self.progress)("invoices", count);
-            let Some(next) = page.next else { return Ok(()) };
-            offset = next;
-        }
+        self.set_mark(ASSETS_CHECKED, self.now_s)
     }
 
     async fn lnd_chain(&self, lnd: &Records, chain: &Chain, channels: &mut Channels) -> Result {
+        self.clear_asset_sales(lnd).await?;
         for closed in &chain.closed {
             channels.row(closed.id, &closed.aliases);
         }
@@ -228,7 +146,7 @@ impl Update<'_> {
         for earning in self.history.earnings(0, i64::MAX)? {
             add(earning.channel, i128::from(earning.in_msat) - i128::from(earning.out_msat));
         }
-        for entry in self.tables()?.entries(0..u64::MAX)? {
+        self.tables()?.visit_entries(0..u64::MAX, &mut |entry| {
             let amount_msat = i128::from(entry.amount_msat);
             let sent_msat = amount_msat + i128::from(entry.fee_msat);
             match entry.kind {
@@ -240,7 +158,7 @@ impl Update<'_> {
                 }
                 _ => {}
             }
-        }
+        })?;
         Ok(sums)
     }
 }

@@ -6,7 +6,9 @@
 mod cln;
 mod closes;
 mod forwards;
+mod lists;
 mod lnd;
+mod lnd_payments;
 
 pub(crate) use forwards::NewForwards;
 

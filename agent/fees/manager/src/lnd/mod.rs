@@ -18,7 +18,7 @@ use debal_lnd::{
     Edge, Error, Feature, HistoryQuery, Identity, InboundFee, Lnd, NodeKey, StatusAction, Version,
 };
 use futures::StreamExt;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -49,6 +49,8 @@ struct Seen {
     channels: BTreeMap<u64, Listed>,
     names: BTreeMap<String, String>,
     remarks: Vec<String>,
+    /// Whether a channel carries Taproot Assets, where that has been checked.
+    has_assets: BTreeMap<u64, bool>,
 }
 
 /// How the graph has a channel.
@@ -171,7 +173,7 @@ impl LndNode {
             peers: BTreeMap::new(),
             forwards: Vec::new(),
             failed_forwards: Vec::new(),
-            lacks: std::collections::BTreeSet::new(),
+            lacks: BTreeSet::new(),
         })
     }
 
@@ -243,6 +245,27 @@ impl LndNode {
         }
     }
 
+    /// The forwards, without a fee for those that have sold Taproot Assets.
+    async fn rows(&self, forwards: &[debal_lnd::Forward]) -> Result<Vec<ForwardRow>, NodeError> {
+        let mut rows: Vec<ForwardRow> = forwards.iter().map(row).collect();
+        // Such a sale has a tiny outgoing HTLC, so other nodes are hardly ever queried.
+        let suspects = rows.iter().filter(|row| row.fee_msat > row.out_msat / 10);
+        let mut unchecked: BTreeSet<u64> = suspects.map(|row| row.channel_out).collect();
+        unchecked.retain(|id| !self.seen().has_assets.contains_key(id));
+        if !unchecked.is_empty() {
+            let assets = self.lnd.asset_channels().await?;
+            let checked = unchecked.union(&assets).map(|id| (*id, assets.contains(id)));
+            self.seen().has_assets.extend(checked);
+        }
+        let seen = self.seen();
+        for row in &mut rows {
+            if seen.has_assets.get(&row.channel_out) == Some(&true) {
+                row.fee_msat = 0;
+            }
+        }
+        Ok(rows)
+    }
+
     /// How the graph has a channel; the node is asked for its channels if it never was.
     async fn listed(&self, chan_id: u64) -> Result<Option<Listed>, NodeError> {
         let known = {
@@ -302,7 +325,7 @@ impl FeeNode for LndNode {
     async fn forwards(&self, from_s: i64, to_s: i64) -> Result<Vec<ForwardRow>, NodeError> {
         let query = HistoryQuery::between(from_s.unsigned_abs(), to_s.unsigned_abs());
         let forwards = self.lnd.forwarding_history(query).collect().await?;
-        Ok(forwards.iter().map(row).collect())
+        self.rows(&forwards).await
     }
 
     /// By time, not by the node's offset: it would walk over all that is skipped. The last second
@@ -318,7 +341,7 @@ impl FeeNode for LndNode {
         // A second that fills a page by itself is passed, or the reading would never end.
         let next_s = if more && last_s <= start_s { start_s + 1 } else { last_s };
         let next = Place { from_s: signed(next_s), after: None };
-        Ok(Page { forwards: page.iter().map(row).collect(), next, more })
+        Ok(Page { forwards: self.rows(&page).await?, next, more })
     }
 
     /// Only the block of the opening is asked for: an old wallet's transactions are many.

@@ -2,11 +2,12 @@
 //!
 //! This client only reads.
 
+mod assets;
 mod chain;
 mod payments;
 
 pub use chain::{Chain, ChainFee, ClosedRecord, Fee};
-pub use payments::{Page, Payment, PaymentQuery, Receipt, Received, Settled};
+pub use payments::{Held, ListQuery, Page, Payment, Receipt, Received, Selection, Settled};
 
 use crate::client::Lnd;
 use crate::config::Config;
@@ -69,13 +70,22 @@ pub struct OpenRecord {
     pub is_active: bool,
     /// Whether it is unannounced.
     pub is_private: bool,
-    /// Whether it was opened with a thaw height, as a lease is.
-    pub is_leased: bool,
+    /// The end of a lease, as lnd lists it; see [`Self::is_leased`].
+    pub thaw_height: u32,
     /// Whether HTLCs are pending.
     pub has_htlcs: bool,
 }
 
 impl OpenRecord {
+    /// Whether a lease lasts beyond the block `height`.
+    #[must_use]
+    pub fn is_leased(&self, height: u32) -> bool {
+        /// A lower thaw height counts from the funding block.
+        const ABSOLUTE_FROM: u32 = 500_000;
+        let start = if self.thaw_height < ABSOLUTE_FROM { self.id >> 40 } else { 0 };
+        self.thaw_height > 0 && start + u64::from(self.thaw_height) > u64::from(height)
+    }
+
     fn read(raw: records::Channel) -> Result<Self> {
         let reading = Reading(LIST_CHANNELS);
         let capacity_sat = reading.unsigned(raw.capacity, "capacity")?;
@@ -97,7 +107,7 @@ impl OpenRecord {
             commitment_sat: if raw.initiator { rest_sat } else { 0 },
             is_active: raw.active,
             is_private: raw.private,
-            is_leased: raw.thaw_height > 0,
+            thaw_height: raw.thaw_height,
             has_htlcs: !raw.pending_htlcs.is_empty(),
         })
     }

@@ -13,6 +13,7 @@ use crate::types::NodeKey;
 
 const PAYMENTS_PER_PAGE: u64 = 250;
 const INVOICES_PER_PAGE: u64 = 1_000;
+const MEMO_MAX_CHARS: usize = 300;
 const SECOND_NS: u64 = 1_000_000_000;
 
 /// A part of a list.
@@ -24,15 +25,37 @@ pub struct Page<T> {
     pub next: Option<u64>,
 }
 
-/// Which payments to list.
+/// The states of the records to list.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct PaymentQuery {
+pub enum Selection {
+    /// Any state.
+    #[default]
+    All,
+    /// Only the payments that have succeeded. Invoices are not filtered.
+    SucceededPayments,
+    /// Only open and accepted invoices. Payments are not filtered.
+    PendingInvoices,
+}
+
+/// Which payments or invoices to list.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ListQuery {
     /// Those after this index.
-    pub after: u64,
-    /// Those begun since this Unix second.
+    pub offset: u64,
+    /// Those before it instead, or the newest if it is 0.
+    pub is_reversed: bool,
+    /// A smaller page than the usual one.
+    pub limit: Option<u64>,
+    /// Only the payments begun since this Unix second.
     pub since_s: u64,
-    /// Also pending and failed ones.
-    pub with_incomplete: bool,
+    /// Their states.
+    pub selection: Selection,
+}
+
+impl ListQuery {
+    fn page_size(&self, usual: u64) -> u64 {
+        self.limit.map_or(usual, |limit| limit.clamp(1, usual))
+    }
 }
 
 /// A payment that the node has sent.
@@ -95,15 +118,36 @@ pub struct Receipt {
     pub index: u64,
     /// Its hash, in hex.
     pub hash: String,
-    /// Whether more HTLCs may settle.
+    /// The beginning of its memo.
+    pub memo: String,
+    /// When it was created, Unix seconds.
+    pub created_s: u64,
+    /// Whether it is open or accepted.
     pub is_pending: bool,
+    /// The expiry of an AMP invoice. lnd lists it as settled, although it can be paid again.
+    pub reusable_until_s: Option<u64>,
     /// Its settled HTLCs.
     pub htlcs: Vec<Received>,
+    /// The HTLCs that it has accepted, and neither settled nor cancelled.
+    pub held: Vec<Held>,
+}
+
+/// An HTLC that a hold invoice has accepted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Held {
+    /// The incoming channel.
+    pub channel: u64,
+    /// Its amount.
+    pub amount_msat: u64,
+    /// The block at which it expires.
+    pub expiry: u32,
 }
 
 /// A settled HTLC of an invoice.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Received {
+    /// The id of an AMP payment, in hex. Its sender lists it in place of the payment hash.
+    pub set_id: Option<String>,
     /// Unix seconds.
     pub at_s: u64,
     /// The incoming channel.
@@ -128,9 +172,14 @@ fn payment(raw: records::Payment) -> Payment {
     }
 }
 
+fn hash_text(hash: &[u8]) -> String {
+    hash.iter().take(32).map(|byte| format!("{byte:02x}")).collect()
+}
+
 fn receipt(raw: records::Invoice) -> Receipt {
     let settled = raw.htlcs.iter().filter(|htlc| htlc.state() == InvoiceHtlcState::Settled);
     let read = |htlc: &records::InvoiceHtlc| Received {
+        set_id: htlc.amp.as_ref().map(|amp| hash_text(&amp.set_id)).filter(|id| !id.is_empty()),
         at_s: htlc.resolve_time.unsigned_abs(),
         channel: htlc.chan_id,
         amount_msat: htlc.amt_msat,
@@ -138,60 +187,79 @@ fn receipt(raw: records::Invoice) -> Receipt {
     let mut htlcs: Vec<Received> = settled.map(read).collect();
     // lnd lists them in the random order of a map.
     htlcs.sort_by_key(|htlc| (htlc.at_s, htlc.channel, htlc.amount_msat));
+    let accepted = raw.htlcs.iter().filter(|htlc| htlc.state() == InvoiceHtlcState::Accepted);
+    let held = accepted.map(|htlc| Held {
+        channel: htlc.chan_id,
+        amount_msat: htlc.amt_msat,
+        expiry: htlc.expiry_height.unsigned_abs(),
+    });
+    let created_s = raw.creation_date.unsigned_abs();
+    // The invoice of a spontaneous AMP payment has no payment request.
+    let is_reusable =
+        raw.is_amp && !raw.payment_request.is_empty() && raw.state() != InvoiceState::Canceled;
     Receipt {
         index: raw.add_index,
-        hash: raw.r_hash.iter().take(32).map(|byte| format!("{byte:02x}")).collect(),
+        hash: hash_text(&raw.r_hash),
+        memo: text(&raw.memo, MEMO_MAX_CHARS),
+        created_s,
         is_pending: matches!(raw.state(), InvoiceState::Open | InvoiceState::Accepted),
+        reusable_until_s: is_reusable.then(|| created_s.saturating_add(raw.expiry.unsigned_abs())),
         htlcs,
+        held: held.collect(),
     }
 }
 
-fn page<T>(method: &'static str, items: Vec<T>, after: u64, last: u64) -> Result<Page<T>> {
-    if !items.is_empty() && last <= after {
+fn page<T>(
+    method: &'static str,
+    query: ListQuery,
+    items: Vec<T>,
+    index: fn(&T) -> u64,
+) -> Result<Page<T>> {
+    let next = if query.is_reversed { items.first() } else { items.last() }.map(index);
+    let advances = |next: u64| {
+        if query.is_reversed {
+            next > 0 && (query.offset == 0 || next < query.offset)
+        } else {
+            next > query.offset
+        }
+    };
+    if !next.is_none_or(advances) {
         return Err(Reading(method).wrong("pagination did not advance"));
     }
-    Ok(Page { next: (!items.is_empty()).then_some(last), items })
+    Ok(Page { next, items })
 }
 
 impl Lnd {
-    pub(crate) async fn payments(&self, query: PaymentQuery) -> Result<Page<Payment>> {
+    pub(crate) async fn payments(&self, query: ListQuery) -> Result<Page<Payment>> {
         let request = records::PaymentsRequest {
-            include_incomplete: query.with_incomplete,
-            index_offset: query.after,
-            max_payments: PAYMENTS_PER_PAGE,
-            reversed: false,
+            include_incomplete: query.selection != Selection::SucceededPayments,
+            index_offset: query.offset,
+            max_payments: query.page_size(PAYMENTS_PER_PAGE),
+            reversed: query.is_reversed,
             creation_date_start: query.since_s,
         };
         let listed: records::Payments = self.call(LIST_PAYMENTS, &request).await?;
-        let items = listed.payments.into_iter().map(payment).collect();
-        page(LIST_PAYMENTS, items, query.after, listed.last_index_offset)
+        let items: Vec<Payment> = listed.payments.into_iter().map(payment).collect();
+        page(LIST_PAYMENTS, query, items, |payment| payment.index)
     }
 }
 
 impl Records {
     /// A page of payments.
-    pub async fn payments(&self, query: PaymentQuery) -> Result<Page<Payment>> {
+    pub async fn payments(&self, query: ListQuery) -> Result<Page<Payment>> {
         self.lnd.payments(query).await
     }
 
-    /// The index of the newest payment; 0 if there is none.
-    pub async fn last_payment_index(&self) -> Result<u64> {
-        let request = records::PaymentsRequest {
-            include_incomplete: true,
-            max_payments: 1,
-            reversed: true,
-            ..Default::default()
+    /// A page of invoices.
+    pub async fn invoices(&self, query: ListQuery) -> Result<Page<Receipt>> {
+        let request = records::InvoicesRequest {
+            pending_only: query.selection == Selection::PendingInvoices,
+            index_offset: query.offset,
+            num_max_invoices: query.page_size(INVOICES_PER_PAGE),
+            reversed: query.is_reversed,
         };
-        let listed: records::Payments = self.lnd.call(LIST_PAYMENTS, &request).await?;
-        Ok(listed.last_index_offset)
-    }
-
-    /// A page of the invoices after an index.
-    pub async fn invoices(&self, after: u64) -> Result<Page<Receipt>> {
-        let request =
-            records::InvoicesRequest { index_offset: after, num_max_invoices: INVOICES_PER_PAGE };
         let listed: records::Invoices = self.lnd.call(LIST_INVOICES, &request).await?;
-        let items = listed.invoices.into_iter().map(receipt).collect();
-        page(LIST_INVOICES, items, after, listed.last_index_offset)
+        let items: Vec<Receipt> = listed.invoices.into_iter().map(receipt).collect();
+        page(LIST_INVOICES, query, items, |invoice| invoice.index)
     }
 }

@@ -1,0 +1,84 @@
+//! Reads the stored entries of a period, in memory that does not grow with a shop's sales.
+
+use super::{Books, DAY_MS, DAY_S, Result, at_ms};
+use debal_fees_history::books::{Entry, EntryKind};
+use debal_types::ChannelId;
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+/// Beyond this many entries, a channel's payments and its receipts are each summed by the hour.
+const SINGLE_ENTRIES: usize = 20_000;
+/// In a longer period they are summed by the day.
+const HOURLY_PERIOD_MS: u64 = 31 * DAY_MS;
+
+/// Entries in the order of time.
+struct Collector {
+    entries: Vec<Entry>,
+    step_s: u64,
+    /// The position of the newest entry of each channel and kind.
+    newest: BTreeMap<(u64, EntryKind), usize>,
+}
+
+impl Collector {
+    fn add(&mut self, entry: Entry) {
+        let is_payment = matches!(entry.kind, EntryKind::Sent | EntryKind::Received);
+        if is_payment && self.entries.len() >= SINGLE_ENTRIES {
+            let key = (entry.channel, entry.kind);
+            if let Some(sum) = self.newest.get(&key).and_then(|index| self.entries.get_mut(*index))
+                && sum.at_s / self.step_s == entry.at_s / self.step_s
+            {
+                sum.amount_msat = sum.amount_msat.saturating_add(entry.amount_msat);
+                sum.fee_msat = sum.fee_msat.saturating_add(entry.fee_msat);
+                return;
+            }
+            self.newest.insert(key, self.entries.len());
+        }
+        self.entries.push(entry);
+    }
+}
+
+impl Books {
+    /// The node's payments and fees in `period`, and its circular payments in the longer `around`,
+    /// under the current ids of their channels.
+    pub(super) fn entries(&self, period: &Range<u64>, around: &Range<u64>) -> Result<Vec<Entry>> {
+        let Some(tables) = self.reader.tables()? else { return Ok(Vec::new()) };
+        let is_long = period.end.saturating_sub(period.start) > HOURLY_PERIOD_MS;
+        let step_s = if is_long { DAY_S } else { 3_600 };
+        let mut collector = Collector { entries: Vec::new(), step_s, newest: BTreeMap::new() };
+        let time_s = around.start.div_ceil(1_000)..around.end.div_ceil(1_000);
+        tables.visit_entries(time_s, &mut |mut entry| {
+            if entry.kind == EntryKind::Rebalance || period.contains(&at_ms(&entry)) {
+                entry.channel = self.reader.current_id(ChannelId(entry.channel)).0;
+                entry.source = self.reader.current_id(ChannelId(entry.source)).0;
+                collector.add(entry);
+            }
+        })?;
+        Ok(collector.entries)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn many_payments_are_summed_without_losing_an_amount_or_a_fee() {
+        let mut collector =
+            Collector { entries: Vec::new(), step_s: DAY_S, newest: BTreeMap::new() };
+        for at_s in 0..2 * DAY_S {
+            collector.add(Entry {
+                reference: String::new(),
+                kind: EntryKind::Sent,
+                at_s,
+                channel: at_s % 3,
+                source: 0,
+                amount_msat: 5,
+                fee_msat: 1,
+            });
+        }
+        let entries = collector.entries;
+        assert_eq!(entries.len(), SINGLE_ENTRIES + 2 * 3);
+        assert_eq!(entries.iter().map(|entry| entry.amount_msat).sum::<u64>(), 10 * DAY_S);
+        assert_eq!(entries.iter().map(|entry| entry.fee_msat).sum::<i64>(), 172_800);
+    }
+}

@@ -372,7 +372,8 @@ impl Book {
         let Some([from, to]) = entry.open.take() else { return };
         if entry.is_purchase() {
             let at_s = entry.time.at_s;
-            let purchase = Purchase { peer: &entry.peer, origin: entry.origin(), bought, at_s };
+            let id = entry.reference.as_deref().filter(|_| entry.method == Method::Circular);
+            let purchase = Purchase { id, peer: &entry.peer, origin: entry.origin(), bought, at_s };
             self.payback.buy(&purchase, now_s);
         }
         entry.time.advance(now_s);

@@ -34,6 +34,8 @@ pub struct ClnPayer {
     holds: Payments,
     /// What each payment that is held has shown: the holding programs take no other.
     secrets: Mutex<BTreeMap<[u8; 32], [u8; 32]>>,
+    /// The labels of the payments that are expected, and not sent yet.
+    labels: Mutex<BTreeMap<[u8; 32], String>>,
     /// By channel: the id by which its peer forwards to us.
     last_hops: Mutex<BTreeMap<u64, u64>>,
     /// Blocks added to every expiry, so that the last one is at least the node's `cltv-delta` away.
@@ -125,6 +127,7 @@ impl ClnPayer {
             around,
             holds,
             secrets: Mutex::default(),
+            labels: Mutex::default(),
             last_hops: Mutex::default(),
             extra_blocks: AtomicU32::new(0),
         }
@@ -300,6 +303,13 @@ impl Node for ClnPayer {
         Ok(secret)
     }
 
+    async fn expect_labelled(&self, due: &Due, channels: &[u64], label: &str) -> Result<[u8; 32]> {
+        let secret = self.expect_on_any(due, channels).await?;
+        let mut labels = self.labels.lock().unwrap_or_else(PoisonError::into_inner);
+        labels.insert(due.hash, label.to_owned());
+        Ok(secret)
+    }
+
     async fn send(&self, payment: &Payment) -> Result<End> {
         let hop = |hop: &crate::map::Hop| Hop {
             channel_id: hop.id,
@@ -313,7 +323,10 @@ impl Node for ClnPayer {
             last.channel_id = ids.get(&last.channel_id).copied().unwrap_or(last.channel_id);
         }
         let (hash, last) = (hex(&payment.hash), hops.len());
-        match self.around.send(&hops, &hash, &hex(&payment.secret)).await {
+        let label =
+            self.labels.lock().unwrap_or_else(PoisonError::into_inner).remove(&payment.hash);
+        let secret = hex(&payment.secret);
+        match self.around.send_labelled(&hops, &hash, &secret, label.as_deref()).await {
             Ok(Course::Failed { at, code }) => return Ok(ended(at, &code, None, last)),
             Ok(_) | Err(debal_cln::Error::Ambiguous { .. }) => {}
             Err(error) => return Err(Error::Refused(error.to_string())),

@@ -4,8 +4,8 @@
 
 use crate::map::{Edge, Key, Policy};
 use crate::node::{
-    Arrival, Channel, ChannelAliases, End, Error, Graph, HopResult, Info, Node, OpenHtlc, Payment,
-    Result, ResultOf, Standing, Why,
+    Arrival, Channel, ChannelAliases, Due, End, Error, Graph, HopResult, Info, Node, OpenHtlc,
+    Payment, Result, ResultOf, Standing, Why,
 };
 use async_trait::async_trait;
 use debal_lnd::NodeKey;
@@ -19,7 +19,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// The memo by which our circular payments and cycles are told from those of other tools.
+/// The start of the memo by which our circular payments and cycles are told from other tools'.
 pub const INVOICE_MEMO: &str = "debal rebalance";
 /// Seconds after which lnd forgets an invoice that nothing came for.
 const EXPIRY_S: u32 = 3_600;
@@ -67,6 +67,17 @@ impl LndPayer {
             may_read_edges: AtomicBool::new(true),
             may_query: AtomicBool::new(true),
         }
+    }
+
+    async fn add_hold_invoice(&self, hash: [u8; 32], msat: u64, memo: &str) -> Result<[u8; 32]> {
+        let invoice = HoldInvoice {
+            hash: PaymentHash(hash),
+            value_msat: msat,
+            cltv_expiry: crate::guard::LEFT_BLOCKS,
+            expiry_s: EXPIRY_S,
+            memo: memo.to_owned(),
+        };
+        Ok(*self.lnd.add_hold_invoice(&invoice).await?.expose())
     }
 
     fn ids(&self) -> MutexGuard<'_, BTreeMap<u64, ChannelIds>> {
@@ -304,18 +315,11 @@ impl Node for LndPayer {
     }
 
     async fn hold(&self, hash: [u8; 32], msat: u64) -> Result<[u8; 32]> {
-        let invoice = HoldInvoice {
-            hash: PaymentHash(hash),
-            value_msat: msat,
-            cltv_expiry: crate::guard::LEFT_BLOCKS,
-            expiry_s: EXPIRY_S,
-            memo: INVOICE_MEMO.to_owned(),
-        };
-        self.lnd
-            .add_hold_invoice(&invoice)
-            .await
-            .map(|address| *address.expose())
-            .map_err(Error::from)
+        self.add_hold_invoice(hash, msat, INVOICE_MEMO).await
+    }
+
+    async fn expect_labelled(&self, due: &Due, _channels: &[u64], label: &str) -> Result<[u8; 32]> {
+        self.add_hold_invoice(due.hash, due.msat, label).await
     }
 
     async fn send(&self, payment: &Payment) -> Result<End> {

@@ -265,6 +265,12 @@ pub trait Node: Send + Sync {
     async fn expect_on_any(&self, due: &Due, _channels: &[u64]) -> Result<[u8; 32]> {
         self.expect(due).await
     }
+    /// [`Self::expect_on_any`] for a payment that gets `label` in the node's records. The label
+    /// never leaves the node.
+    #[doc(hidden)]
+    async fn expect_labelled(&self, due: &Due, channels: &[u64], _label: &str) -> Result<[u8; 32]> {
+        self.expect_on_any(due, channels).await
+    }
     /// Sends a payment and waits for its end. Never sends a hash twice.
     async fn send(&self, payment: &Payment) -> Result<End>;
     /// Waits until a payment is held.

@@ -41,6 +41,9 @@ pub struct Options {
     /// The caller records each payment that succeeds. One that is found to be paid only after a
     /// crash or an outage is then written to [`crate::moves`].
     pub records_moves: bool,
+    /// The label of each payment in the node's records.
+    #[doc(hidden)]
+    pub label: Option<String>,
 }
 
 impl Options {

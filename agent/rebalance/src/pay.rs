@@ -93,18 +93,34 @@ pub(crate) struct Ended {
 
 /// Pays, and waits for the end.
 pub async fn pay(node: &dyn Node, order: &Order) -> Outcome {
-    pay_until(node, order, &Stop::new()).await.outcome
+    pay_until(node, order, &Stop::new(), None).await.outcome
 }
 
 /// As [`pay`], but leaves nothing that could be held once `stop` is requested.
 pub async fn pay_with(node: &dyn Node, order: &Order, stop: &Stop) -> Outcome {
-    pay_until(node, order, stop).await.outcome
+    pay_until(node, order, stop, None).await.outcome
+}
+
+/// As [`pay_with`], with a label for the node's records.
+#[doc(hidden)]
+pub async fn pay_labelled(
+    node: &dyn Node,
+    order: &Order,
+    stop: &Stop,
+    label: Option<&str>,
+) -> Outcome {
+    pay_until(node, order, stop, label).await.outcome
 }
 
 /// The same, and tells whether the preimage was revealed.
-pub(crate) async fn pay_until(node: &dyn Node, order: &Order, stop: &Stop) -> Ended {
+pub(crate) async fn pay_until(
+    node: &dyn Node,
+    order: &Order,
+    stop: &Stop,
+    label: Option<&str>,
+) -> Ended {
     let unrevealed = |outcome| Ended { outcome, revealed: false };
-    let payment = match prepare(node, order).await {
+    let payment = match prepare(node, order, label).await {
         Ok(payment) => payment,
         Err(error) => return unrevealed(Outcome::NotSent(error.to_string())),
     };
@@ -144,7 +160,11 @@ pub(crate) async fn pay_until(node: &dyn Node, order: &Order, stop: &Stop) -> En
 }
 
 /// Has the node expect the payment.
-async fn prepare(node: &dyn Node, order: &Order) -> crate::node::Result<Payment> {
+async fn prepare(
+    node: &dyn Node,
+    order: &Order,
+    label: Option<&str>,
+) -> crate::node::Result<Payment> {
     node.ready().await?;
     // A run can outlast many blocks, so each payment counts its expiries from the current one.
     let height = node.info().await?.height.max(order.height);
@@ -155,7 +175,10 @@ async fn prepare(node: &dyn Node, order: &Order) -> crate::node::Result<Payment>
         channel: last.map_or(0, |hop| hop.id),
         expiry: height.saturating_add(last.map_or(0, |hop| hop.delta)),
     };
-    let secret = node.expect_on_any(&due, &order.channels).await?;
+    let secret = match label {
+        Some(label) => node.expect_labelled(&due, &order.channels, label).await?,
+        None => node.expect_on_any(&due, &order.channels).await?,
+    };
     Ok(Payment { hash, secret, hops: order.hops.clone(), height })
 }
 

@@ -385,6 +385,7 @@ pub(crate) async fn search(
         stop: options.stop.clone(),
         keep_failed: options.keep_failed,
         records_moves: options.records_moves,
+        label: options.label.clone(),
     };
     let mut each = |map: &Map, one: &Try| tell(map, &read.names, one);
     let mut session = Session::new(node, journal, &mut each, start).with_rules(rules.clone());

@@ -3,8 +3,11 @@
 use super::{Book, Entry};
 use crate::amount::hex;
 use crate::need::{Need, Origin};
-use crate::payback::{Account, CyclePurchase, PaybackLimits, Sale, Scope};
+use crate::payback::{
+    Account, Activity, CyclePurchase, Mark, MarkedPayment, PaybackLimits, RebateFee, Scope,
+};
 use crate::quote::Method;
+use std::collections::BTreeMap;
 
 impl Entry {
     /// Whether it is the price of one automatic rebalance. A reservation for cycles is only an
@@ -19,16 +22,64 @@ impl Entry {
 }
 
 impl Book {
-    /// Credits the sales that are new to it. `income_msat` are all of the node's fees in the last
-    /// [`crate::payback::INCOME_DAYS`].
+    /// Brings the payback accounts up to date with the node's records. Returns the purchases that
+    /// only those records had, as after a restore of the data directory.
     #[doc(hidden)]
-    pub fn credit_sales<'a>(
-        &mut self,
-        sales: impl Iterator<Item = Sale<'a>>,
-        income_msat: u64,
-        now_s: u64,
-    ) {
-        self.payback.credit(sales, income_msat, now_s);
+    pub fn reconcile_payback(&mut self, activity: &Activity<'_>, now_s: u64) -> Vec<MarkedPayment> {
+        let missing = self.missing_purchases(activity.marked, now_s);
+        self.payback.replay(activity, &missing, now_s);
+        let open = self.entries.iter().filter(|entry| entry.open.is_some() && entry.is_purchase());
+        let cycles = self.payback.cycles_in_flight.iter().map(|cycle| hex(&cycle.peer));
+        let buying = open.map(|entry| entry.peer.clone()).chain(cycles).collect();
+        self.payback.check_stock(activity, &buying, now_s);
+        missing
+    }
+
+    /// The purchases that are neither booked nor in flight, each with the sum of its payments,
+    /// oldest first.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn missing_purchases(&self, marked: &[MarkedPayment], now_s: u64) -> Vec<MarkedPayment> {
+        let mut by_id = BTreeMap::<&str, MarkedPayment>::new();
+        for payment in marked.iter().filter(|payment| self.payback.lacks(payment, now_s)) {
+            let add = |MarkedPayment { bought, .. }: &mut MarkedPayment| {
+                bought.amount_sat = bought.amount_sat.saturating_add(payment.bought.amount_sat);
+                bought.cost_msat = bought.cost_msat.saturating_add(payment.bought.cost_msat);
+            };
+            by_id.entry(&payment.mark.id).and_modify(add).or_insert_with(|| payment.clone());
+        }
+        let open = self.entries.iter().filter(|entry| entry.open.is_some());
+        let cycles = self.payback.cycles_in_flight.iter().map(|cycle| cycle.id.as_str());
+        for id in open.filter_map(|entry| entry.reference.as_deref()).chain(cycles) {
+            by_id.remove(id);
+        }
+        let mut missing: Vec<MarkedPayment> = by_id.into_values().collect();
+        missing.sort_by_key(|payment| payment.mark.at_s);
+        missing
+    }
+
+    /// The time from which [`Activity::outflows`] must have the node's own payments; `None` if no
+    /// bought balance is left.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn payments_needed_since_s(&self, now_s: u64) -> Option<u64> {
+        self.payback.payments_needed_since_s(now_s)
+    }
+
+    /// Gives a reservation the mark that its payments are to carry.
+    #[doc(hidden)]
+    pub fn mark_purchase(&mut self, reservation: u64) -> Option<Mark> {
+        let entry = self.entries.iter_mut().find(|entry| entry.id == reservation)?;
+        let at_s = entry.time.at_s;
+        // Another data directory uses the same numbers, but not in the same second.
+        let id = entry.reference.insert(format!("{at_s}-{reservation}")).clone();
+        Some(Mark { id, at_s, peer: entry.peer.clone(), origin: entry.origin(), share_msat: None })
+    }
+
+    /// Takes all routing fees of rebates that the cycle journal lists, and books the new ones.
+    #[doc(hidden)]
+    pub fn mirror_rebate_fees(&mut self, fees: Vec<RebateFee>, now_s: u64) {
+        self.payback.mirror_rebate_fees(fees, now_s);
     }
 
     /// Takes all cycles that the cycle journal lists, and books those that have newly committed.

@@ -1,8 +1,10 @@
 //! The stored record of purchases and of the sales that recover them.
 
-use super::{Account, Bought, CyclePurchase, DAY_S, INCOME_DAYS, Level, PaybackLimits, Sale};
-use super::{Scope, TRIAL_S};
-use crate::amount::{hex, scale};
+use super::rebates::RebateCosts;
+use super::trial::{READING_SKEW_S, Trial};
+use super::{Account, Activity, Bought, CyclePurchase, DAY_S, INCOME_DAYS, Level, MarkedPayment};
+use super::{Outflow, PaybackLimits, RebateFee, TRIAL_S};
+use crate::amount::hex;
 use crate::budget::Spent;
 use crate::need::Origin;
 use crate::record_time::{RecordTime, is_future};
@@ -19,6 +21,8 @@ const PROFIT_DIVISOR: u64 = 2;
 /// A clock that is behind by less than this is waited for. Starting over at its time would credit
 /// the same forwards twice.
 const CLOCK_WAIT_S: u64 = 7 * DAY_S;
+/// The ids of this many purchases are kept. Any older purchase counts as booked.
+const PURCHASE_IDS_KEPT: usize = 256;
 
 fn sum(amounts: impl Iterator<Item = u64>) -> u64 {
     amounts.fold(0, u64::saturating_add)
@@ -26,6 +30,8 @@ fn sum(amounts: impl Iterator<Item = u64>) -> u64 {
 
 /// A completed automatic rebalance.
 pub(crate) struct Purchase<'a> {
+    /// See [`super::Mark::id`].
+    pub(crate) id: Option<&'a str>,
     /// The peer's public key, in hex.
     pub(crate) peer: &'a str,
     pub(crate) origin: Origin,
@@ -34,61 +40,33 @@ pub(crate) struct Purchase<'a> {
     pub(crate) at_s: u64,
 }
 
-/// The purchases from one peer that followed each other within [`TRIAL_S`].
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-struct Trial {
-    unrecovered_msat: u64,
-    /// Only sales of this amount count. Otherwise a channel's other income would pay for losing
-    /// rebalances without end.
-    unsold_sat: u64,
-    /// The fees of those sales beyond the cost.
-    profit_msat: u64,
-    /// Whether the last purchase was for a target or a threshold.
-    for_target: bool,
-    /// When `unsold_sat` last rose from zero. Earlier forwards did not use that balance.
-    stocked_s: u64,
-    last_purchase: RecordTime,
-    /// The unrecovered cost of which the operator was last notified.
-    notified_msat: u64,
-}
-
-impl Trial {
-    fn is_open(&self, now_s: u64) -> bool {
-        self.last_purchase.is_within(TRIAL_S, now_s)
-    }
-
-    /// A loss that the operator has accepted must not stop the other peers' rebalancing.
-    fn counts_for_node(&self, scope: Scope) -> bool {
-        scope == Scope::All || !self.for_target
-    }
-
-    /// Credits the part of a sale that was bought, and returns the cost that it recovers.
-    fn credit(&mut self, sale: &mut Sale<'_>) -> u64 {
-        if sale.at_s <= self.stocked_s.min(self.last_purchase.at_s) {
-            return 0;
-        }
-        let sold_sat = sale.amount_sat.min(self.unsold_sat);
-        let fee_msat = scale(sale.fee_msat, sold_sat, sale.amount_sat.max(1));
-        sale.amount_sat -= sold_sat;
-        sale.fee_msat -= fee_msat;
-        let recovered_msat = fee_msat.min(self.unrecovered_msat);
-        self.unsold_sat -= sold_sat;
-        self.unrecovered_msat -= recovered_msat;
-        self.profit_msat = self.profit_msat.saturating_add(fee_msat - recovered_msat);
-        if self.unrecovered_msat == 0 {
-            self.notified_msat = 0;
-        }
-        recovered_msat
-    }
-}
-
-/// The newest forwards that were credited. Passes read overlapping periods.
+/// The newest records of one kind that were booked. Passes read overlapping periods.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 struct Cursor {
     time: RecordTime,
-    /// The number of forwards in that second.
+    /// The number of records in that second.
     count: usize,
+}
+
+impl Cursor {
+    /// Removes the records that are known, and advances past the others.
+    fn retain_new(&mut self, records: &mut Vec<Outflow<'_>>, now_s: u64) {
+        let known_s = self.time.get(now_s);
+        records.retain(|record| record.at_s >= known_s && !is_future(record.at_s, now_s));
+        records.sort_by_key(|record| record.at_s);
+        let known = records.partition_point(|record| record.at_s == known_s).min(self.count);
+        let Some(newest_s) = records.last().map(|record| record.at_s) else { return };
+        let newest = records.len() - records.partition_point(|record| record.at_s < newest_s);
+        self.time.advance(newest_s);
+        self.count = newest.max(if newest_s == known_s { self.count } else { 0 });
+        records.drain(..known);
+    }
+
+    fn follow_clock(&mut self, now_s: u64) {
+        if self.time.original_s.is_some() || self.time.at_s > now_s.saturating_add(CLOCK_WAIT_S) {
+            self.time.follow_clock(now_s);
+        }
+    }
 }
 
 /// A committed cycle that was booked, so that it is booked once.
@@ -104,7 +82,15 @@ pub(crate) struct Ledger {
     /// By peer, oldest first. The last closed trial is kept: it opens again if it was closed by a
     /// clock that was ahead.
     trials: BTreeMap<String, Vec<Trial>>,
+    /// Of forwards.
     credited: Cursor,
+    /// Of the node's own payments.
+    withdrawn: Cursor,
+    /// When each of the newest purchases began, by its id.
+    purchase_ids: BTreeMap<String, u64>,
+    /// When the newest purchase began whose id is no longer kept.
+    forgotten_until_s: u64,
+    rebates: RebateCosts,
     /// The fees that have recovered costs, by Unix day.
     recovered: Vec<DayTotal>,
     cycles: BTreeMap<String, BookedCycle>,
@@ -128,12 +114,15 @@ struct DayTotal {
 /// Bookings.
 impl Ledger {
     pub(crate) fn is_empty(&self) -> bool {
-        self.trials.is_empty()
+        self.trials.is_empty() && self.rebates.is_empty()
     }
 
     pub(crate) fn buy(&mut self, purchase: &Purchase<'_>, now_s: u64) {
-        let Purchase { peer, origin, bought, at_s } = *purchase;
+        let Purchase { id, peer, origin, bought, at_s } = *purchase;
         if bought.cost_msat == 0 || peer.is_empty() {
+            return;
+        }
+        if id.is_some_and(|id| !self.remember(id, at_s)) {
             return;
         }
         let trials = self.trials.entry(peer.to_owned()).or_default();
@@ -143,45 +132,129 @@ impl Ledger {
             trials.extend(newest);
             trials.push(Trial::default());
         }
-        let Some(trial) = trials.last_mut() else { return };
-        if trial.unsold_sat == 0 {
-            trial.stocked_s = at_s;
+        if let Some(trial) = trials.last_mut() {
+            trial.buy(bought, origin, at_s, now_s);
         }
-        trial.unrecovered_msat = trial.unrecovered_msat.saturating_add(bought.cost_msat);
-        trial.unsold_sat = trial.unsold_sat.saturating_add(bought.amount_sat);
-        trial.for_target = origin == Origin::Target;
-        trial.last_purchase.advance(now_s);
     }
 
-    pub(crate) fn credit<'a>(
+    /// Whether the id is new.
+    fn remember(&mut self, id: &str, at_s: u64) -> bool {
+        if self.purchase_ids.insert(id.to_owned(), at_s).is_some() {
+            return false;
+        }
+        if self.purchase_ids.len() > PURCHASE_IDS_KEPT
+            && let Some(oldest_s) = self.purchase_ids.values().copied().min()
+        {
+            self.forgotten_until_s = self.forgotten_until_s.max(oldest_s);
+            self.purchase_ids.retain(|_, at_s| *at_s > oldest_s);
+        }
+        true
+    }
+
+    /// Whether a payment in the node's records has a cost that counts, and is not booked.
+    pub(crate) fn lacks(&self, payment: &MarkedPayment, now_s: u64) -> bool {
+        let mark = &payment.mark;
+        payment.bought.cost_msat > 0
+            && mark.at_s > self.forgotten_until_s.max(now_s.saturating_sub(TRIAL_S))
+            && !self.purchase_ids.contains_key(&mark.id)
+    }
+
+    /// The time from which the node's payments can have taken stock; `None` if there is none.
+    pub(crate) fn payments_needed_since_s(&self, now_s: u64) -> Option<u64> {
+        let stocked_s = self.open_trials(now_s).filter_map(Trial::stocked_since_s).min()?;
+        Some(stocked_s.max(self.withdrawn.time.get(now_s)))
+    }
+
+    /// Books the `missing` purchases, which are sorted by time, and the outflows that are new.
+    pub(crate) fn replay(
         &mut self,
-        sales: impl Iterator<Item = Sale<'a>>,
-        income_msat: u64,
+        activity: &Activity<'_>,
+        missing: &[MarkedPayment],
         now_s: u64,
     ) {
-        self.income_msat = income_msat;
-        if !self.open_trials(now_s).any(|trial| trial.unsold_sat > 0) {
+        self.income_msat = activity.income_msat;
+        if missing.is_empty() && self.payments_needed_since_s(now_s).is_none() {
             return;
         }
-        let Cursor { time, count } = self.credited;
-        let credited_s = time.get(now_s);
-        let mut sales: Vec<Sale<'_>> =
-            sales.filter(|sale| sale.at_s >= credited_s && !is_future(sale.at_s, now_s)).collect();
-        sales.sort_by_key(|sale| sale.at_s);
-        let known = sales.partition_point(|sale| sale.at_s == credited_s).min(count);
-        let Some(newest_s) = sales.last().map(|sale| sale.at_s) else { return };
-        let in_newest_second = sales.len() - sales.partition_point(|sale| sale.at_s < newest_s);
-        self.credited.time.advance(newest_s);
-        self.credited.count = in_newest_second.max(if newest_s == credited_s { count } else { 0 });
+        let (mut sales, mut outflows): (Vec<Outflow<'_>>, Vec<Outflow<'_>>) =
+            activity.outflows.iter().partition(|outflow| outflow.fee_msat.is_some());
+        self.credited.retain_new(&mut sales, now_s);
+        self.withdrawn.retain_new(&mut outflows, now_s);
+        // Within one second, payments stay ahead of sales.
+        outflows.append(&mut sales);
+        outflows.sort_by_key(|outflow| outflow.at_s);
 
+        let mut missing = missing.iter().peekable();
         let mut recovered_msat = 0_u64;
-        for mut sale in sales.into_iter().skip(known) {
-            let Some(trials) = self.trials.get_mut(&hex(sale.peer)) else { continue };
-            for trial in trials.iter_mut().filter(|trial| trial.is_open(now_s)) {
-                recovered_msat = recovered_msat.saturating_add(trial.credit(&mut sale));
+        for outflow in outflows {
+            while let Some(payment) = missing.next_if(|payment| payment.mark.at_s < outflow.at_s) {
+                self.restore(payment, now_s);
+            }
+            recovered_msat = recovered_msat.saturating_add(self.book_outflow(outflow, now_s));
+        }
+        missing.for_each(|payment| self.restore(payment, now_s));
+        self.note_recovered(recovered_msat, now_s);
+    }
+
+    fn restore(&mut self, MarkedPayment { mark, bought }: &MarkedPayment, now_s: u64) {
+        let purchase = Purchase {
+            id: Some(&mark.id),
+            peer: &mark.peer,
+            origin: mark.origin,
+            bought: *bought,
+            at_s: mark.at_s,
+        };
+        self.buy(&purchase, mark.at_s.min(now_s));
+        // An earlier pass may have taken this amount for the peer's other balance.
+        if let Some(trial) = self.trials.get_mut(&mark.peer).and_then(|trials| trials.last_mut()) {
+            trial.base_sat = 0;
+        }
+    }
+
+    /// Returns the cost that it recovers.
+    fn book_outflow(&mut self, mut outflow: Outflow<'_>, now_s: u64) -> u64 {
+        let Some(trials) = self.trials.get_mut(&hex(outflow.peer)) else { return 0 };
+        let mut recovered_msat = 0;
+        for trial in trials.iter_mut().filter(|trial| trial.is_open(now_s)) {
+            let fee_msat = trial.take(&mut outflow);
+            let profit_msat = self.rebates.recover(trial.recover(fee_msat), now_s);
+            trial.profit_msat = trial.profit_msat.saturating_add(profit_msat);
+            recovered_msat += fee_msat - profit_msat;
+        }
+        recovered_msat
+    }
+
+    /// Limits each stock to what the balances leave of it. The balances of the `buying` peers may
+    /// include a purchase that is not booked yet.
+    pub(crate) fn check_stock(
+        &mut self,
+        activity: &Activity<'_>,
+        buying: &BTreeSet<String>,
+        now_s: u64,
+    ) {
+        let mut recent_sat = BTreeMap::<String, u64>::new();
+        for outflow in &activity.outflows {
+            if outflow.at_s.saturating_add(READING_SKEW_S) >= now_s {
+                let sat = recent_sat.entry(hex(outflow.peer)).or_default();
+                *sat = sat.saturating_add(outflow.amount_sat);
             }
         }
-        self.note_recovered(recovered_msat, now_s);
+        for (peer, trials) in &mut self.trials {
+            let mut balance = activity.balances.get(peer).copied().unwrap_or_default();
+            let recent_sat = recent_sat.get(peer).copied().unwrap_or(0);
+            // Only a clock that was ahead leaves several open.
+            for trial in trials.iter_mut().rev().filter(|trial| trial.is_open(now_s)) {
+                trial.limit_to(balance, now_s);
+                if !buying.contains(peer) {
+                    trial.raise_base(balance.spendable_sat.saturating_sub(recent_sat));
+                }
+                balance.spendable_sat = balance.spendable_sat.saturating_sub(trial.unsold_sat);
+            }
+        }
+    }
+
+    pub(crate) fn mirror_rebate_fees(&mut self, listed: Vec<RebateFee>, now_s: u64) {
+        self.rebates.mirror(listed, now_s);
     }
 
     fn note_recovered(&mut self, msat: u64, now_s: u64) {
@@ -209,7 +282,10 @@ impl Ledger {
             let CyclePurchase { origin, bought, .. } = *cycle;
             let booked = BookedCycle { time: RecordTime::new(at_s), cost_msat: bought.cost_msat };
             self.cycles.insert(cycle.id.clone(), booked);
-            self.buy(&Purchase { peer: &hex(&cycle.peer), origin, bought, at_s }, now_s);
+            self.buy(
+                &Purchase { id: Some(&cycle.id), peer: &hex(&cycle.peer), origin, bought, at_s },
+                now_s,
+            );
         }
         let misdated_msat = |period_s: u64| {
             let booked = self.cycles.values().filter(|cycle| cycle.time.is_within(period_s, now_s));
@@ -229,10 +305,8 @@ impl Ledger {
         for trial in self.trials.values_mut().flatten() {
             trial.last_purchase.follow_clock(now_s);
         }
-        let time = &mut self.credited.time;
-        if time.original_s.is_some() || time.at_s > now_s.saturating_add(CLOCK_WAIT_S) {
-            time.follow_clock(now_s);
-        }
+        self.credited.follow_clock(now_s);
+        self.withdrawn.follow_clock(now_s);
     }
 }
 
@@ -272,6 +346,9 @@ impl Ledger {
             reserved_msat: 0,
             limit_msat: start_msat.saturating_add(profit_msat / PROFIT_DIVISOR),
             unsold_sat: sum(indebted.clone().map(|trial| trial.unsold_sat)),
+            withdrawn_sat: sum(indebted.clone().map(|trial| trial.withdrawn_sat)),
+            rebate_fees_msat: 0,
+            is_for_target: indebted.clone().any(|trial| trial.for_target),
             new_trial_in_s: indebted
                 .map(|trial| trial.last_purchase.remaining_s(TRIAL_S, now_s))
                 .min(),
@@ -288,7 +365,11 @@ impl Ledger {
     /// The node's account, without reservations.
     pub(crate) fn node_account(&self, limits: &PaybackLimits, now_s: u64) -> Account {
         let counted = self.open_trials(now_s).filter(|trial| trial.counts_for_node(limits.scope));
-        self.account(Level::Node, counted, limits, now_s)
+        let mut account = self.account(Level::Node, counted, limits, now_s);
+        account.rebate_fees_msat = self.rebates.unrecovered_msat(now_s);
+        account.unrecovered_msat =
+            account.unrecovered_msat.saturating_add(account.rebate_fees_msat);
+        account
     }
 }
 

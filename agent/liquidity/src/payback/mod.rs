@@ -4,13 +4,19 @@
 //! a loss whatever its cause. `docs/dev/decisions/040-the-payback-limit.md` gives the reasons.
 
 mod ledger;
+mod mark;
+mod rebates;
 #[cfg(test)]
 mod tests;
+mod trial;
 
 pub(crate) use ledger::{Ledger, Purchase};
+pub use mark::{Mark, MarkedPayment};
+pub use rebates::RebateFee;
 
 use crate::amount::{fee_text, thousands};
 use crate::need::Origin;
+use std::collections::BTreeMap;
 use std::fmt;
 
 const DAY_S: u64 = 86_400;
@@ -77,26 +83,40 @@ impl PaybackLimits {
     }
 }
 
-/// A customer's settled forward, out of a channel with `peer`.
+/// A settled HTLC out of a channel with `peer`.
 #[derive(Clone, Copy, Debug)]
-#[non_exhaustive]
-pub struct Sale<'a> {
+pub struct Outflow<'a> {
     /// The peer's public key.
     pub peer: &'a [u8; 33],
     /// When it settled, in Unix seconds by the node's clock.
     pub at_s: u64,
     /// The amount that left.
     pub amount_sat: u64,
-    /// The fee that it really paid, after inbound discounts.
-    pub fee_msat: u64,
+    /// The fee that a customer's forward really paid, after inbound discounts. `None` for a payment
+    /// of the node, to itself or to another.
+    pub fee_msat: Option<u64>,
 }
 
-impl<'a> Sale<'a> {
-    /// A sale.
-    #[must_use]
-    pub const fn new(peer: &'a [u8; 33], at_s: u64, amount_sat: u64, fee_msat: u64) -> Self {
-        Self { peer, at_s, amount_sat, fee_msat }
-    }
+/// The local balance of all channels with one peer.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct PeerBalance {
+    /// The part above the reserves.
+    pub spendable_sat: u64,
+    /// Pending HTLCs in both directions, any of which may end on our side.
+    pub pending_sat: u64,
+}
+
+/// The node's records and balances, as a pass has read them. Passes read overlapping periods.
+#[derive(Clone, Debug, Default)]
+pub struct Activity<'a> {
+    /// Forwards and payments, in any order.
+    pub outflows: Vec<Outflow<'a>>,
+    /// The automatic rebalances that the node has on record.
+    pub marked: &'a [MarkedPayment],
+    /// By the peer's public key, in hex.
+    pub balances: BTreeMap<String, PeerBalance>,
+    /// All of the node's fees in the last [`INCOME_DAYS`].
+    pub income_msat: u64,
 }
 
 /// The local balance that a rebalance has bought, and its price.
@@ -165,6 +185,12 @@ pub struct Account {
     pub limit_msat: u64,
     /// The bought local balance that forwards have not used yet.
     pub unsold_sat: u64,
+    /// The bought local balance that has left by anything but a forward.
+    pub withdrawn_sat: u64,
+    /// The part of the unrecovered cost that is routing fees of rebates.
+    pub rebate_fees_msat: u64,
+    /// Whether a part of that cost was for a target or a threshold.
+    pub is_for_target: bool,
     /// Seconds until an unrecovered cost is written off, if nothing more is bought.
     pub new_trial_in_s: Option<u64>,
 }
@@ -174,6 +200,13 @@ impl Account {
     #[must_use]
     pub const fn remaining_msat(&self) -> u64 {
         self.limit_msat.saturating_sub(self.unrecovered_msat.saturating_add(self.reserved_msat))
+    }
+
+    /// Whether rebates have taken the cost over the limit. A debt has to be paid, so only staying
+    /// out of cycles ends their fees.
+    #[must_use]
+    pub const fn is_overdrawn_by_rebates(&self) -> bool {
+        self.rebate_fees_msat > 0 && self.unrecovered_msat > self.limit_msat
     }
 
     /// Stable name, for JSON.
@@ -193,6 +226,21 @@ impl Account {
             (0, _) => {
                 let key = if self.level == Level::Peer { "peer" } else { "node" };
                 format!("a higher rebalancing.payback_{key}_sat, which you could lose")
+            }
+            (msat, 0) if msat == self.rebate_fees_msat => {
+                "a higher rebalancing.payback_node_sat, for the routing fees of rebates".to_owned()
+            }
+            (_, sat) if self.withdrawn_sat > sat => {
+                let exemption = if self.is_for_target {
+                    "; rebalancing.payback = \"demand\" exempts targets from the limit"
+                } else {
+                    ""
+                };
+                format!(
+                    "{} sat of the bought balance left by payments, rebalances or closes, which \
+                     earn no fee{exemption}",
+                    thousands(self.withdrawn_sat)
+                )
             }
             (_, 0) => {
                 "the bought balance was sold at a loss; check fee rates and inbound discounts"

@@ -1,5 +1,7 @@
 //! The payback limit, through the book's reservations.
 
+mod stock;
+
 use super::*;
 use crate::{Book, ChannelState, Limits, Method, Mode, Need, Outcome, Policy, Quote, Reason};
 use crate::{Source, choose};
@@ -77,11 +79,18 @@ impl Node {
     fn pass(&mut self) {
         let recent = self.forwards.iter().filter(|forward| forward.1 + 30 * DAY_S > self.now_s);
         let income_msat = self.other_income_msat + recent.map(|forward| forward.3).sum::<u64>();
-        let sales = self.forwards.iter();
-        let sales =
-            sales.map(|(peer, at_s, sat, fee_msat)| Sale::new(peer, *at_s, *sat, *fee_msat));
+        let sales = self.forwards.iter().map(|(peer, at_s, sat, fee_msat)| Outflow {
+            peer,
+            at_s: *at_s,
+            amount_sat: *sat,
+            fee_msat: Some(*fee_msat),
+        });
+        // Balances limit nothing here; `stock` has those tests.
+        let ample = PeerBalance { spendable_sat: 0, pending_sat: u64::MAX };
+        let balances = (0..5).map(|peer| (crate::amount::hex(&key(peer)), ample)).collect();
+        let activity = Activity { outflows: sales.collect(), marked: &[], balances, income_msat };
         self.book.limit_times(self.now_s);
-        self.book.credit_sales(sales, income_msat, self.now_s);
+        self.book.reconcile_payback(&activity, self.now_s);
     }
 
     fn restart(&mut self) {
@@ -268,6 +277,27 @@ fn a_notice_is_due_once_until_the_cost_is_recovered() {
     node.sell(1, 1_000_000, 500);
     node.buy(1, 500).unwrap();
     assert!(is_due(&mut node));
+}
+
+#[test]
+fn the_routing_fees_of_rebates_count_once_for_the_node_until_a_profit_recovers_them() {
+    let mut node = Node::new(Scope::All);
+    let fee = RebateFee { at_ms: NOW_S * 1_000, msat: 600_000 };
+    for count in [1, 2, 2] {
+        node.book.mirror_rebate_fees(vec![fee; count], NOW_S);
+        node.restart();
+    }
+    assert_eq!([1, 2].map(|peer| node.buy(peer, 500)), [Ok(300_000), Err("payback_node")]);
+    let account = |node: &Node| node.book.node_payback(&node.policy.payback, node.now_s);
+    assert!(!account(&node).is_overdrawn_by_rebates());
+    node.book.mirror_rebate_fees(vec![RebateFee { msat: 1_000, ..fee }], NOW_S);
+    assert!(account(&node).is_overdrawn_by_rebates());
+
+    node.sell(1, 600_000, 1_000);
+    node.pass();
+    assert_eq!([account(&node).unrecovered_msat, account(&node).limit_msat], [901_000, 1_500_000]);
+    node.now_s += TRIAL_S;
+    assert_eq!(account(&node).unrecovered_msat, 0);
 }
 
 proptest! {

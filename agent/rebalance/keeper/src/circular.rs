@@ -149,6 +149,8 @@ impl Keeper<'_> {
         options.stop = Some(self.desk.stop_signal());
         // A payment that turns out to be paid after an outage must reach the books.
         options.records_moves = true;
+        let mark = self.desk.update(|book| book.mark_purchase(held.id))?;
+        options.label = mark.map(|mark| mark.to_string());
         let result = match run::execute(&node, &request, &terms, &options, now_s).await {
             Ok(result) => result,
             Err(error) => {

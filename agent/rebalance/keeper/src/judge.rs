@@ -209,6 +209,8 @@ pub(crate) struct Survey<'a> {
     pub(crate) requests: BTreeSet<Request>,
     /// See [`crate::StateSource::sales_sat`].
     pub(crate) sales_sat: BTreeMap<u64, u64>,
+    /// See [`crate::pass::OwnRecords::is_pending`].
+    pub(crate) awaits_records: bool,
     /// Computed on first use, after the advisor is set.
     values: BTreeMap<u64, OnceCell<Result<ChannelValue, String>>>,
 }
@@ -244,6 +246,7 @@ impl<'a> Survey<'a> {
             inbound,
             requests,
             sales_sat: BTreeMap::new(),
+            awaits_records: false,
             values,
         }
     }

@@ -6,7 +6,7 @@ use crate::graph::{GraphCache, GraphVersion};
 use crate::group::{GroupOffers, GroupTerms};
 use crate::judge::plain;
 use crate::look::{LONG_S, Look};
-use crate::pass::{Advisers, Decision, Fees, Inputs, Memory};
+use crate::pass::{Advisers, Decision, Fees, Inputs, Memory, OwnRecords};
 use async_trait::async_trait;
 use debal_fees::learned::RefillCosts;
 use debal_fees::{NodeState, Rules};
@@ -70,6 +70,12 @@ pub trait StateSource {
     #[doc(hidden)]
     fn income_msat(&mut self, _now_s: u64) -> Option<u64> {
         None
+    }
+
+    /// The node's own payments and invoices. It follows [`Self::state`].
+    #[doc(hidden)]
+    fn own_records(&mut self) -> OwnRecords {
+        OwnRecords::default()
     }
 
     /// See [`Advisers::fees`]. The source keeps its decisions, and its owner executes them.
@@ -191,7 +197,8 @@ impl Keeper<'_> {
         self.follow_channels(&node.channels.iter().map(|channel| channel.id).collect()).await?;
         let (rules, state) = source.state(now_s).await.map_err(KeeperError::Eyes)?;
         let [hour_msat, day_msat] = source.elsewhere().await;
-        let stuck_htlcs = self.watch(&node)?;
+        let own_records = source.own_records();
+        let stuck_htlcs = self.watch(&node, &own_records)?;
         let inputs = Inputs {
             node: &node,
             rules: &rules,
@@ -200,6 +207,7 @@ impl Keeper<'_> {
             times_to_depletion: source.times_to_depletion(&node.channels),
             sales_sat: source.sales_sat(),
             income_msat: source.income_msat(now_s),
+            own_records,
             cycle_fees: Spent::new(hour_msat, day_msat),
             group: source.group().await,
             free_cycles: source.provided().await,
@@ -237,7 +245,7 @@ impl Keeper<'_> {
     }
 
     /// Finds HTLCs that hang, and says each once.
-    fn watch(&mut self, look: &Look) -> Result<Vec<Pending>, BookError> {
+    fn watch(&mut self, look: &Look, own: &OwnRecords) -> Result<Vec<Pending>, BookError> {
         let since_s = look.now_s;
         let open = look.channels.iter().flat_map(|channel| {
             let pending = move |htlc: &debal_rebalance::node::OpenHtlc| Pending {
@@ -248,7 +256,10 @@ impl Keeper<'_> {
                 since_s,
                 told: false,
             };
-            channel.open.iter().map(pending)
+            // lnd cancels a hold invoice before its HTLC expires.
+            let held = own.held.get(&channel.id);
+            let open = channel.open.iter();
+            open.filter(move |htlc| held.is_none_or(|held| !held.contains(htlc))).map(pending)
         });
         let open = open.collect();
         let (new, all) = self.desk.book(|book| {

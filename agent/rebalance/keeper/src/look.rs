@@ -184,6 +184,9 @@ impl Node for Floored<'_> {
     async fn expect_on_any(&self, due: &Due, channels: &[u64]) -> Result<[u8; 32]> {
         self.node.expect_on_any(due, channels).await
     }
+    async fn expect_labelled(&self, due: &Due, channels: &[u64], label: &str) -> Result<[u8; 32]> {
+        self.node.expect_labelled(due, channels, label).await
+    }
     fn sees_inbound_fees(&self) -> bool {
         self.node.sees_inbound_fees()
     }

@@ -7,7 +7,7 @@ use crate::advice::Advice;
 use crate::judge::{Survey, Verdict, Wish, signed};
 use debal_fees::worth::{Demand, Worth};
 use debal_learn::needs::{NeedModel, Observation};
-use debal_liquidity::{ChannelState, Need, Origin, Reason};
+use debal_liquidity::{ChannelState, Method, Need, Origin, Reason};
 
 /// A request of the learned policy.
 pub(crate) struct LearnedRequest {
@@ -32,6 +32,10 @@ impl Survey<'_> {
         advice: &mut Option<Advice>,
     ) -> Result<Need, Reason> {
         let deficit = self.policy.deficit(channel)?;
+        if self.awaits_records {
+            let text = "the node's payments and invoices are still being read".to_owned();
+            return Err(Reason::Unavailable { method: Method::Circular, text });
+        }
         let most_sat = deficit.amount_sat;
         let whole = match self.fee_rate_ppm(channel.id) {
             Some(_) => self.worth(channel.id, signed(most_sat)).map_err(Reason::BadRules),

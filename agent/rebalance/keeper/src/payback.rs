@@ -7,7 +7,10 @@ use crate::pass::Inputs;
 use crate::{Event, PassSummary};
 use debal_cycles::{Attempt, Member, NodeKey, Offer, PaybackRoom, Tier};
 use debal_fees::state::Forward;
-use debal_liquidity::payback::{Account, Bought, CyclePurchase, INCOME_DAYS, Level, Sale};
+use debal_liquidity::payback::{
+    Account, Activity, Bought, CyclePurchase, INCOME_DAYS, Level, Mark, Outflow, PeerBalance,
+    RebateFee, Scope,
+};
 use debal_liquidity::{Book, Need, Policy, fee_text, thousands};
 use debal_rebalance::map::Key;
 use debal_rebalance::names::hex;
@@ -25,8 +28,32 @@ fn settled_s(forward: &Forward) -> u64 {
     u64::try_from(forward.timestamp).unwrap_or(0)
 }
 
-/// Credits the customers' forwards that a pass has read.
-pub(crate) fn credit_sales(book: &mut Book, inputs: &Inputs<'_>, ids: &ChannelIds) {
+fn peer_balances(inputs: &Inputs<'_>) -> BTreeMap<String, PeerBalance> {
+    let reserve = |channel: &debal_fees::state::Channel| {
+        let id = channel.switches.confirmed_id.unwrap_or(channel.chan_id);
+        (id, channel.local_constraints.chan_reserve_sat.unsigned_abs())
+    };
+    let reserves_sat: BTreeMap<u64, u64> = inputs.state.channels.iter().map(reserve).collect();
+    let mut balances = BTreeMap::<String, PeerBalance>::new();
+    for channel in &inputs.node.channels {
+        let reserve_sat = reserves_sat.get(&channel.id).copied().unwrap_or(0);
+        let spendable_sat = channel.local_sat.saturating_sub(reserve_sat);
+        let pending = channel.open.iter().map(|htlc| htlc.sat);
+        let balance = balances.entry(hex(&channel.peer)).or_default();
+        balance.spendable_sat = balance.spendable_sat.saturating_add(spendable_sat);
+        balance.pending_sat = pending.fold(balance.pending_sat, u64::saturating_add);
+    }
+    balances
+}
+
+/// Books the forwards, payments and balances that a pass has read. The event reports purchases that
+/// the book did not have.
+pub(crate) fn reconcile(book: &mut Book, inputs: &Inputs<'_>, ids: &ChannelIds) -> Option<Event> {
+    let own = &inputs.own_records;
+    // Sales must not be passed over before the purchases that they recover are known.
+    if own.is_pending {
+        return None;
+    }
     let now_s = inputs.node.now_s;
     let forwards = &inputs.state.node.forwards;
     let income_msat = inputs.income_msat.unwrap_or_else(|| {
@@ -41,12 +68,33 @@ pub(crate) fn credit_sales(book: &mut Book, inputs: &Inputs<'_>, ids: &ChannelId
             peers.entry(channel.chan_id).or_insert(peer);
         }
     }
-    let sales = forwards.iter().filter_map(|forward| {
-        let peer = peers.get(&ids.current(forward.chan_id_out))?;
-        let amount_sat = u64::try_from(forward.amt_out_sat).ok()?;
-        Some(Sale::new(peer, settled_s(forward), amount_sat, fee_msat(forward)))
+    let peer_of = |channel: u64| peers.get(&ids.current(channel)).copied();
+    let sales = own.forwards.as_ref().unwrap_or(forwards).iter().filter_map(|forward| {
+        Some(Outflow {
+            peer: peer_of(forward.chan_id_out)?,
+            at_s: settled_s(forward),
+            amount_sat: u64::try_from(forward.amt_out_sat).ok()?,
+            fee_msat: Some(fee_msat(forward)),
+        })
     });
-    book.credit_sales(sales, income_msat, now_s);
+    let payments = own.sent.iter().filter_map(|htlc| {
+        let peer = peer_of(htlc.channel)?;
+        Some(Outflow { peer, at_s: htlc.at_s, amount_sat: htlc.amount_sat, fee_msat: None })
+    });
+    let activity = Activity {
+        outflows: sales.chain(payments).collect(),
+        marked: &own.marked,
+        balances: peer_balances(inputs),
+        income_msat,
+    };
+    let restored = book.reconcile_payback(&activity, now_s);
+    let costs = restored.iter().map(|payment| payment.bought.cost_msat);
+    let text = format!(
+        "The node has paid {} for automatic rebalances that this data directory had no record of. \
+         They count towards the payback limit",
+        fee_text(costs.reduce(u64::saturating_add)?)
+    );
+    Some(Event { kind: "payback_restored", text })
 }
 
 /// Books the member's newly committed cycles, and reserves the cost of those in flight.
@@ -66,6 +114,29 @@ pub fn mirror_cycles(book: &mut Book, member: &Member, policy: &Policy, now_s: u
     let committed = member.commits().filter_map(|(at_ms, attempt)| purchase(attempt, Some(at_ms)));
     let in_flight = member.in_flight().filter_map(|attempt| purchase(attempt, None));
     book.mirror_cycles(committed.chain(in_flight).collect(), now_s);
+    let fees = member.rebate_fees().map(|(at_ms, msat)| RebateFee { at_ms, msat });
+    book.mirror_rebate_fees(fees.collect(), now_s);
+}
+
+/// The mark of a cycle that this node opens.
+#[must_use]
+pub fn cycle_mark(attempt: &Attempt, policy: &Policy) -> Mark {
+    let [channel, _] = attempt.channels;
+    let [peer, _] = attempt.peers;
+    let peer = Key::from(peer);
+    Mark {
+        id: attempt.id.to_string(),
+        at_s: attempt.started_ms / 1_000,
+        peer: hex(&peer),
+        origin: policy.origin(channel.0, &peer),
+        share_msat: Some(u64::try_from(attempt.cost_msat()).unwrap_or(0)),
+    }
+}
+
+/// Whether the node stays out of all cycles, because of the routing fees of their rebates.
+pub(crate) fn stops_cycles(book: &Book, policy: &Policy, now_s: u64) -> bool {
+    policy.payback.scope != Scope::Off
+        && book.node_payback(&policy.payback, now_s).is_overdrawn_by_rebates()
 }
 
 /// The most that further cycles may cost under the payback limit, for the peers that `offers` bid
@@ -123,7 +194,7 @@ pub(crate) fn take_events(
 ) -> Vec<Event> {
     let now_s = snapshot.at_s;
     let mut events = Vec::new();
-    let mut is_node_blocking = false;
+    let mut is_node_blocking = stops_cycles(book, policy, now_s);
     for (channel, _) in &snapshot.channels {
         let blocked_by = grounds.get(&channel.id).and_then(|grounds| grounds.payback.as_ref());
         let peer = hex(&channel.peer);
@@ -160,7 +231,7 @@ fn unlimited_loss(book: &Book, policy: &Policy, channel: &Channel, now_s: u64) -
         return None;
     }
     let unsold = match account.unsold_sat {
-        0 => "all that it bought is sold".to_owned(),
+        0 => "nothing that it bought is left".to_owned(),
         sat => format!("{} sat of what it bought is unsold", thousands(sat)),
     };
     let cause = setting.map_or_else(String::new, |setting| format!(" because of {setting}"));

@@ -102,6 +102,7 @@ pub(crate) struct Rules {
     pub(crate) stop: Option<Stop>,
     pub(crate) keep_failed: bool,
     pub(crate) records_moves: bool,
+    pub(crate) label: Option<String>,
 }
 
 /// A run under way.
@@ -384,11 +385,12 @@ impl<'a> Session<'a> {
         let order = Order { preimage, hops, msat, channels, height: self.now.height };
         let (node, under) = (self.node, Under { choice, hash, fee_msat });
         let (stop, pause) = (self.stop.clone(), std::mem::take(&mut self.pause));
+        let label = self.rules.label.clone();
         self.running.push(Box::pin(async move {
             if pause {
                 tokio::time::sleep(SETTLING).await;
             }
-            (under, pay_until(node, &order, &stop).await)
+            (under, pay_until(node, &order, &stop, label.as_deref()).await)
         }));
         Ok(true)
     }

@@ -72,6 +72,7 @@ impl Lightning<'_> {
         self,
         (id, me): (CycleId, NodeKey),
         order: Order,
+        label: Option<String>,
         deadline_ms: u64,
         shutdown: impl Future<Output = ()>,
     ) -> Input {
@@ -84,7 +85,7 @@ impl Lightning<'_> {
         };
         let payer = self.graph.payer(self.payer, clock::unix_ms() / 1_000);
         let ended = tokio::select! {
-            ended = pay::pay_with(&payer, &order, &stop) => ended,
+            ended = pay::pay_labelled(&payer, &order, &stop, label.as_deref()) => ended,
             never = watch => never,
         };
         match &ended {

@@ -427,7 +427,11 @@ impl<'a> Service<'a> {
         self.paying.insert(id, order.preimage.hash());
         let mut stop = self.handle.stop.subscribe();
         let shutdown = async move { _ = stop.wait_for(|stop| *stop).await.is_ok() };
-        let paid = self.node.pay((id, view.me), order, deadline_ms, shutdown);
+        let policy = self.handle.desk.policy();
+        let label = (self.handle.state().member.in_flight())
+            .find(|attempt| attempt.id == id)
+            .map(|attempt| debal_keeper::payback::cycle_mark(attempt, &policy).to_string());
+        let paid = self.node.pay((id, view.me), order, label, deadline_ms, shutdown);
         self.spawn(async move { Done::Paid(id, paid.await) });
     }
 

@@ -41,6 +41,12 @@ impl Member {
         self.state.committed.iter().map(|(at_ms, attempt)| (*at_ms, attempt))
     }
 
+    /// The time in Unix milliseconds and the routing fee of each rebate payment of the last day.
+    #[doc(hidden)]
+    pub fn rebate_fees(&self) -> impl Iterator<Item = (u64, u64)> {
+        self.state.rebate_fees.iter().copied()
+    }
+
     pub(super) fn knows(&self, id: CycleId) -> bool {
         self.planned.contains_key(&id) || self.state.open.contains_key(&id)
     }

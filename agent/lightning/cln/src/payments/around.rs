@@ -268,16 +268,39 @@ impl Around {
     /// [`crate::Error::Ambiguous`] when it is not certain that nothing was sent. After every other
     /// error that is certain.
     pub async fn send(&self, hops: &[Hop], payment_hash: &str, secret: &str) -> Result<Course> {
+        self.send_labelled(hops, payment_hash, secret, None).await
+    }
+
+    /// The label of a payment; empty if it has none, or has been deleted.
+    #[doc(hidden)]
+    pub async fn label(&self, payment_hash: &str) -> Result<String> {
+        let params = json!({ "payment_hash": payment_hash });
+        let listed: Value = self.calls.cln.call(LIST_SEND_PAYS, params).await?;
+        Ok(crate::number::text(listed["payments"][0]["label"].as_str().unwrap_or_default(), 300))
+    }
+
+    /// As [`Self::send`], with a label that the node keeps with the payment.
+    #[doc(hidden)]
+    pub async fn send_labelled(
+        &self,
+        hops: &[Hop],
+        payment_hash: &str,
+        secret: &str,
+        label: Option<&str>,
+    ) -> Result<Course> {
         let hop = |hop: &Hop| {
             json!({
                 "id": hop.to, "channel": channel_text(hop.channel_id),
                 "amount_msat": hop.amount_msat, "delay": hop.delay,
             })
         };
-        let params = json!({
+        let mut params = json!({
             "route": hops.iter().map(hop).collect::<Vec<_>>(), "payment_hash": payment_hash,
             "payment_secret": secret, "groupid": GROUP,
         });
+        if let Some(label) = label {
+            params["label"] = json!(label);
+        }
         match self.calls.cln.ask::<Value>(SEND_PAY, params).await? {
             Ok(_) => Ok(Course::InFlight),
             Err(refusal) if refusal.code == KNOWN => Ok(Course::InFlight),

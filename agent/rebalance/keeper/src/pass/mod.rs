@@ -4,8 +4,10 @@
 //! caller then executes it. The daemon and the benchmarks differ only in how they read and execute.
 
 mod choice;
+mod own_records;
 mod round;
 
+pub use own_records::{OwnRecords, SentHtlc};
 pub use round::{Round, run_round};
 
 use crate::advice::Advisor;
@@ -51,6 +53,8 @@ pub struct Inputs<'a> {
     pub sales_sat: BTreeMap<u64, u64>,
     /// See [`crate::StateSource::income_msat`].
     pub income_msat: Option<u64>,
+    /// The node's own payments.
+    pub own_records: OwnRecords,
     /// The recent cost of group cycles.
     pub cycle_fees: Spent,
     /// The terms of the node's group.
@@ -77,6 +81,7 @@ impl<'a> Inputs<'a> {
             times_to_depletion: BTreeMap::new(),
             sales_sat: BTreeMap::new(),
             income_msat: None,
+            own_records: OwnRecords::default(),
             cycle_fees: Spent::default(),
             group: None,
             free_cycles: BTreeSet::new(),
@@ -174,10 +179,11 @@ impl ApprovalQueue {
         let now_s = *now_s;
         let hanging = inputs.stuck_htlcs.clone();
         let channel_ids = self.book(|book| book.channel_ids().clone());
+        let mut events = Vec::new();
         let book = self.update(|book| {
             book.limit_times(now_s);
             book.mirror_cycle_fees(inputs.cycle_fees);
-            payback::credit_sales(book, &inputs, &channel_ids);
+            events.extend(payback::reconcile(book, &inputs, &channel_ids));
             book.clone()
         })?;
         let policy = self.policy();
@@ -194,8 +200,9 @@ impl ApprovalQueue {
         let Explanation { verdicts, grounds, requests, cycles_expected } = explanation;
         self.update(|book| release_cycles(book, &cycles_expected, now_s))?;
         let snapshot = PassSummary { info: info.clone(), channels: verdicts, hanging, at_s: now_s };
-        decision.events =
-            self.update(|book| payback::take_events(book, &policy, &snapshot, &grounds))?;
+        events
+            .extend(self.update(|book| payback::take_events(book, &policy, &snapshot, &grounds))?);
+        decision.events = events;
         self.publish(snapshot, decision.proposals.clone(), grounds, requests)?;
         Ok(decision)
     }
@@ -226,10 +233,16 @@ async fn decide(
     }
 
     use_current_ids(&mut inputs, &mut curves, &channel_ids);
+    if let Some(group) = &mut inputs.group
+        && (inputs.own_records.is_pending || payback::stops_cycles(&book, &policy, node.now_s))
+    {
+        group.public.clear();
+    }
     let stuck = inputs.stuck_htlcs.iter().map(|htlc| htlc.channel).collect();
     let mut survey = Survey::new(terms, policy, node, (rules, &inputs.state), book, stuck)
         .with_history(inputs.demand, &curves);
     survey.advisor = advisor;
+    survey.awaits_records = inputs.own_records.is_pending;
     survey.sales_sat = inputs.sales_sat;
     survey.find_requests(&inputs.times_to_depletion);
     let assess = |channel| {

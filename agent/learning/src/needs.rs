@@ -23,6 +23,8 @@ const LEAST_PAYMENTS: f64 = 2.0 - 1e-9;
 const WEEKS_MAX: f32 = 4.0;
 /// A lower share of the fee rate buys too little to be worth a route search.
 const VALUE_MIN: f32 = 0.15;
+/// The ratios of inflow to outflow at which [`NeedModel::decide_monotone`] evaluates the network.
+const INFLOW_RATIOS: [f64; 9] = [0.125, 0.25, 0.375, 0.5, 0.75, 1.0, 1.25, 1.5, 2.0];
 
 /// The payments through a channel in some days. A payment's retries count once.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -196,6 +198,32 @@ impl NeedModel {
         &self.name
     }
 
+    /// The request that the agent makes: the least of those for any inflow up to the channel's.
+    ///
+    /// The network by itself can request more when more flows back, although that refills the
+    /// channel for free. Here it sees the inflow only as a share of the outflow.
+    #[doc(hidden)]
+    pub fn decide_monotone(&self, channel: &Observation) -> Option<Request> {
+        let with_inflow = |ratio: f64| {
+            let mut assumed = *channel;
+            for flow in [&mut assumed.flow, &mut assumed.recent] {
+                flow.in_sat = ratio * flow.out_sat;
+                flow.in_squares = ratio * flow.out_squares;
+            }
+            self.decide(&assumed)
+        };
+        let mut least = with_inflow(0.0)?;
+        for ratio in INFLOW_RATIOS {
+            if ratio * channel.flow.out_sat > channel.flow.in_sat {
+                break;
+            }
+            let request = with_inflow(ratio)?;
+            least.amount_sat = least.amount_sat.min(request.amount_sat);
+            least.value_ppm = least.value_ppm.min(request.value_ppm);
+        }
+        Some(least)
+    }
+
     /// The channel's current request, if any.
     pub fn decide(&self, channel: &Observation) -> Option<Request> {
         if channel.flow.effective_count() < LEAST_PAYMENTS {
@@ -253,6 +281,22 @@ mod tests {
         assert_eq!(model.decide(&stocked), None);
         assert_eq!(model.decide(&channel(&[], &[])), None);
         assert_eq!(model.decide(&channel(&[2_000_000.0, 1_000.0], &[])), None);
+    }
+
+    #[test]
+    fn more_inflow_raises_neither_the_amount_nor_the_value() {
+        let model = NeedModel::read(MODEL).unwrap();
+        for local_sat in [0, 300_000, 700_000] {
+            let requests = (0..40).map(|count| {
+                let seen = channel(&[180_000.0; 14], &vec![210_000.0; count]);
+                let request = model.decide_monotone(&Observation { local_sat, ..seen });
+                request.unwrap_or(Request { amount_sat: 0, value_ppm: 0 })
+            });
+            let requests: Vec<Request> = requests.rev().collect();
+            assert!(requests.is_sorted_by_key(|request| request.amount_sat), "{requests:?}");
+            assert!(requests.is_sorted_by_key(|request| request.value_ppm), "{requests:?}");
+            assert_ne!(requests.first(), requests.last());
+        }
     }
 
     #[test]

@@ -146,17 +146,39 @@ impl Post {
         let Some(refusal) = other.transpose() else {
             return Ok(Occupied::Ours(Box::pin(watchman.stand(own))));
         };
-        self.leave(&watchman.calls).await;
+        self.withdraw(&watchman.calls).await;
         refusal.map(Occupied::Taken)
     }
 
-    pub(super) async fn leave(&self, calls: &Payments) {
+    /// Frees the node, and deletes the ended marks, which shop software may show as sales.
+    pub(super) async fn leave(&self, calls: &Arc<Payments>) {
+        self.withdraw(calls).await;
+        if let Err(error) = delete_ended_marks(Arc::clone(calls)).await {
+            tracing::debug!(%error, "ended marker invoices stay in lnd's list");
+        }
+    }
+
+    async fn withdraw(&self, calls: &Payments) {
         if let Some(hash) = keep(&self.0, None)
             && let Err(error) = calls.cancel_invoice(hash).await
         {
             tracing::debug!(%error, "the next agent's start will be delayed by a few seconds");
         }
     }
+}
+
+/// The highest goes first, so that no gap can hide a mark.
+async fn delete_ended_marks(calls: Arc<Payments>) -> Result<()> {
+    let node = calls.get_info().await.map_err(port_error)?.node.0;
+    let watchman = Watchman { calls, node, agent: String::new(), mark: Arc::default() };
+    let Marks { free, open } = watchman.marks(Series::Current).await?;
+    if open.is_empty() {
+        for number in (0..free).rev() {
+            let hash = watchman.hash(Series::Current, number);
+            watchman.calls.delete_cancelled_invoice(hash).await.map_err(port_error)?;
+        }
+    }
+    Ok(())
 }
 
 impl Watchman {

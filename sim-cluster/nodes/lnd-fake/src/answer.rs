@@ -104,6 +104,15 @@ pub(crate) fn unhex(text: &[u8]) -> Option<Vec<u8>> {
     digits.map(|at| u8::from_str_radix(text.get(at..at + 2)?, 16).ok()).collect()
 }
 
+/// The released message types lack `custom_channel_data`, so it is encoded by its field number.
+fn closed_asset_channel(chan_id: u64) -> Vec<u8> {
+    let mut channel = lnrpc::ChannelCloseSummary { chan_id, ..Default::default() }.encode_to_vec();
+    prost::encoding::bytes::encode(16, &b"{}".to_vec(), &mut channel);
+    let mut response = Vec::new();
+    prost::encoding::bytes::encode(1, &channel, &mut response);
+    response
+}
+
 /// One unary call.
 pub(crate) async fn unary(
     inner: &Inner,
@@ -127,6 +136,11 @@ pub(crate) async fn unary(
     }
     let answer = authorised(inner, method, macaroon).and_then(|()| {
         let credentials = || inner.credentials.lock().unwrap();
+        if let Some(id) = *inner.closed_asset_channel.lock().unwrap()
+            && method == "/lnrpc.Lightning/ClosedChannels"
+        {
+            return Ok(closed_asset_channel(id));
+        }
         match method {
             "/lnrpc.Lightning/CheckMacaroonPermissions" => {
                 let request: lnrpc::CheckMacPermRequest = read(request)?;

@@ -58,6 +58,7 @@ pub(crate) struct Inner {
     node: Mutex<Node>,
     credentials: Mutex<Credentials>,
     faults: Mutex<Faults>,
+    closed_asset_channel: Mutex<Option<u64>>,
     calls: Mutex<Vec<Recorded>>,
     doors: [watch::Sender<Door>; 2],
     live: broadcast::Sender<proto::routerrpc::HtlcEvent>,
@@ -83,6 +84,12 @@ impl Fake {
         Self::start_as(network, node, Shape::default()).await
     }
 
+    /// Lists a Taproot Assets channel with this id as the only closed one, over gRPC.
+    #[doc(hidden)]
+    pub fn close_asset_channel(&self, id: u64) {
+        *self.inner.closed_asset_channel.lock().unwrap() = Some(id);
+    }
+
     /// Starts a node with a certificate of another shape.
     pub async fn start_with(node: Node, shape: Shape) -> Self {
         Self::start_as(&Network::default(), node, shape).await
@@ -95,6 +102,7 @@ impl Fake {
             credentials: Mutex::default(),
             faults: Mutex::default(),
             calls: Mutex::default(),
+            closed_asset_channel: Mutex::default(),
             doors: [watch::Sender::new(Door::Open), watch::Sender::new(Door::Open)],
             live: broadcast::Sender::new(1_000),
             network: network.clone(),

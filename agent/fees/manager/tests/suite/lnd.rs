@@ -297,3 +297,23 @@ async fn records_from_a_clock_that_was_ahead_hold_up_no_change_and_hide_no_forwa
     let next_day = manager.apply(&rules, "other", false, NOW_S + 86_400).await.unwrap();
     assert_eq!(outcomes(&next_day), vec![Outcome::Changed; 3]);
 }
+
+#[tokio::test]
+async fn the_price_of_taproot_assets_is_no_fee() {
+    use debal_fees_manager::FeeNode as _;
+    let world = World::new().await;
+    let forward = |chan_id_out| debal_lnd_fake::proto::lnrpc::ForwardingEvent {
+        timestamp: NOW_S.unsigned_abs(),
+        timestamp_ns: NOW_S.unsigned_abs() * 1_000_000_000,
+        chan_id_in: chan_id(0),
+        chan_id_out,
+        amt_in_msat: 300_000_000,
+        amt_out_msat: 354_000,
+        fee_msat: 299_646_000,
+        ..Default::default()
+    };
+    world.fake.with(|node| node.forwards = vec![forward(chan_id(9)), forward(chan_id(1))]);
+    world.fake.close_asset_channel(chan_id(9));
+    let rows = world.node.forwards(1, NOW_S + 1).await.unwrap();
+    assert_eq!(rows.iter().map(|row| row.fee_msat).collect::<Vec<_>>(), [0, 299_646_000]);
+}

@@ -10,6 +10,7 @@ mod refills;
 pub use approvals::{FeeChange, FeeChangeState};
 
 use crate::budget::{Limit, Limits, Remaining, Spent};
+use crate::capacity::CapacityWatch;
 use crate::need::Origin;
 use crate::payback::{Bought, Ledger, Purchase};
 use crate::policy::{Mode, Policy};
@@ -140,6 +141,10 @@ pub struct Book {
     paid_rates: Vec<refills::PaidRate>,
     #[serde(skip_serializing_if = "Ledger::is_empty")]
     payback: Ledger,
+    /// The warnings on the node's totals.
+    #[doc(hidden)]
+    #[serde(skip_serializing_if = "CapacityWatch::is_empty")]
+    pub capacity: CapacityWatch,
     #[serde(skip)]
     cycle_fees: Spent,
     #[serde(skip)]

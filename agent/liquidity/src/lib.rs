@@ -17,6 +17,8 @@
 mod amount;
 mod book;
 mod budget;
+#[doc(hidden)]
+pub mod capacity;
 mod choice;
 mod need;
 #[doc(hidden)]

@@ -1,6 +1,7 @@
 //! The operator's modes, targets and limits.
 
 use crate::budget::Limits;
+use crate::capacity::ByDirection;
 use crate::payback::PaybackLimits;
 use crate::quote::{Method, Quote};
 use crate::request::Thresholds;
@@ -76,6 +77,9 @@ pub struct Policy {
     /// The limit on costs that forwards have not recovered.
     #[doc(hidden)]
     pub payback: PaybackLimits,
+    /// The totals below which the operator is warned, where the operator has set them.
+    #[doc(hidden)]
+    pub least_capacity_sat: ByDirection<Option<u64>>,
     /// Values per channel and peer, which override the ones above.
     pub settings: Settings,
 }

@@ -47,6 +47,10 @@ pub enum Reason {
     #[doc(hidden)]
     #[error("the channel is disabled, so it has no demand")]
     Disabled,
+    /// The node's own receipts need the inbound capacity.
+    #[doc(hidden)]
+    #[error("payments to this node are filling the channel, and need its inbound capacity")]
+    FilledByReceipts,
     /// The forwards may have been chance.
     #[error("local balance is {local_percent} %, but there are too few forwards to predict demand")]
     IrregularDemand {
@@ -176,6 +180,7 @@ impl Reason {
             Self::Balanced { .. } => "balanced",
             Self::NoForwards { .. }
             | Self::Disabled
+            | Self::FilledByReceipts
             | Self::IrregularDemand { .. }
             | Self::Sufficient { .. }
             | Self::NotRequested { .. } => "no_demand",

@@ -12,6 +12,9 @@ pub enum PassCause {
     Request(Request),
     /// A forward failed because this channel lacked local balance.
     FailedForward(ChannelId),
+    /// The node's total balance has moved far enough to change a warning.
+    #[doc(hidden)]
+    TotalMoved,
 }
 
 /// Allows `burst` events at once, and then one per interval.
@@ -49,6 +52,7 @@ pub struct PassTrigger {
     failed: Option<ChannelId>,
     request_limit: RateLimit,
     failure_limit: RateLimit,
+    total_limit: RateLimit,
 }
 
 impl Default for PassTrigger {
@@ -58,6 +62,7 @@ impl Default for PassTrigger {
             failed: None,
             request_limit: RateLimit::new(5, 60_000),
             failure_limit: RateLimit::new(2, 300_000),
+            total_limit: RateLimit::new(20, 15_000),
         }
     }
 }
@@ -72,6 +77,13 @@ impl PassTrigger {
     /// Notes a forward that failed because `channel` lacked local balance.
     pub const fn forward_failed(&mut self, channel: ChannelId) {
         self.failed = Some(channel);
+    }
+
+    /// The cause, if a move of the node's total may start a pass at `now_ms`. Only settled payments
+    /// move it, so its limit is the highest.
+    #[doc(hidden)]
+    pub fn total_moved(&mut self, now_ms: u64) -> Option<PassCause> {
+        self.total_limit.admit(now_ms).then_some(PassCause::TotalMoved)
     }
 
     /// The cause, if the node's current `requests` or a failed forward start a pass at `now_ms` of

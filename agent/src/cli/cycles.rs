@@ -90,6 +90,8 @@ pub(super) fn privacy(privacy: &Value) -> String {
     let (group, epoch) = (words::plain(text(privacy, "group")), number(privacy, "epoch"));
     let mut out = format!("Published to the members of {group} in epoch {epoch}:\n{shared}\n");
     out += "Each further line of a bid or ask is an additional amount at its own price.\n";
+    out += "Liquidity that your own payments need is withheld in tenths of a channel, so\n\
+            members can roughly infer their direction and volume.\n";
     out += &format!("Fee budget left: {} sat\n", thousands(number(privacy, "budget_sat")));
     let urgent: Vec<&str> = list(privacy, "urgent").iter().filter_map(Value::as_str).collect();
     if !urgent.is_empty() {

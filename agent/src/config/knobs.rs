@@ -128,6 +128,21 @@ const AGENT: &[Knob] = &[
          time.",
     ),
     knob(
+        "policy.min_send_sat",
+        SAT,
+        "sat",
+        "",
+        "Warn when the node can send less than this; 0 never warns. Not set: the threshold follows \
+         the node's own payments.",
+    ),
+    knob(
+        "policy.min_receive_sat",
+        SAT,
+        "sat",
+        "",
+        "The same for the amount that the node can receive.",
+    ),
+    knob(
         "policy.target",
         SHARE,
         "share",

@@ -138,6 +138,9 @@ impl LiquidityConfig {
             self.read.sat("rebalancing.payback_peer_sat").0,
             self.read.sat("rebalancing.payback_node_sat").0,
         );
+        let least_sat = |key| self.read.is_set(key).then(|| self.read.sat(key).0 / 1_000);
+        policy.least_capacity_sat.send = least_sat("policy.min_send_sat");
+        policy.least_capacity_sat.receive = least_sat("policy.min_receive_sat");
         let limits = &mut policy.limits;
         limits.swap_day_msat = self.swaps.day_msat;
         limits.total_day_msat = match "rebalancing.budget_day_sat" {

@@ -226,6 +226,8 @@ const RELOADED_KEYS: &[&str] = &[
     "policy.kappa",
     "policy.theta",
     "policy.tau_s",
+    "policy.min_send_sat",
+    "policy.min_receive_sat",
     "policy.target",
     "policy.dead_band",
     "policy.lend_band",

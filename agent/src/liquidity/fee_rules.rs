@@ -59,6 +59,15 @@ fn describe(error: &ManagerError) -> String {
     }
 }
 
+fn private_rates_warning(state: &NodeState, plan: &Plan) -> Option<String> {
+    let mut private = state.channels.iter().filter(|channel| channel.private);
+    private.any(|channel| plan.curves().contains_key(&channel.chan_id)).then(|| {
+        "Fee rules: the rates of private channels are learned, and a change breaks their peers' \
+         open invoices. Add a first section with `chan.private = true` and `strategy = ignore`"
+            .to_owned()
+    })
+}
+
 /// Why the node's fees and forwards are unknown.
 pub(super) struct ReadError {
     pub(super) text: String,
@@ -190,6 +199,10 @@ impl<'a> FeeRules<'a> {
         std::mem::take(&mut self.sales_sat)
     }
 
+    pub(super) fn rejects_forwards(&self) -> bool {
+        self.node.rejects_forwards()
+    }
+
     /// The rules in force. A file that cannot be read leaves the last ones in force.
     fn read_rules(&mut self) -> Result<(Arc<Rules>, String), String> {
         let file = self.shared.rules();
@@ -285,6 +298,10 @@ impl<'a> FeeRules<'a> {
         }
         let plan = reading.plan.as_ref();
         let runs = plan.map(|plan| plan.channels.as_slice()).unwrap_or_default();
+        if plan.is_some() || self.rules.is_none() {
+            let warning = plan.and_then(|plan| private_rates_warning(state, plan));
+            self.shared.warnings.set(Topic::PrivateRates, warning);
+        }
         // The pass's channels are shown before its fees are sent.
         self.fee_rates.update(state, runs);
         let changes = runs.iter().filter(|run| run.outcome == Outcome::WouldChange);

@@ -73,6 +73,7 @@ struct ChannelForecast {
     balances: Balances,
     /// The settled and failed amount, as a sign of new traffic.
     asked_sat: u64,
+    has_own_payments: bool,
     made_s: u64,
 }
 
@@ -87,16 +88,29 @@ impl Forecasts {
     /// Forecasts the channels that have had any traffic.
     pub fn update(&mut self, demand: &NodeDemand, channels: &[Channel], now_s: u64) {
         let forecast = |channel: &Channel| {
-            let own = demand.channel(channel.id).filter(|own| own.has_traffic())?;
+            let traffic = demand.channel(channel.id)?;
+            let has_own_payments = traffic.own.has_traffic();
+            if !traffic.has_traffic() && !has_own_payments {
+                return None;
+            }
             let balances = Balances::new(channel);
-            let asked_sat = own.sold_sat.saturating_add(own.failed_sat);
+            let asked_sat = traffic.sold_sat.saturating_add(traffic.failed_sat);
             let kept = self.channels.get(&channel.id).filter(|kept| {
                 let is_recent = now_s.checked_sub(kept.made_s).is_some_and(|age_s| age_s < KEPT_S);
-                is_recent && kept.balances == balances && kept.asked_sat == asked_sat
+                is_recent
+                    && kept.balances == balances
+                    && kept.asked_sat == asked_sat
+                    && kept.has_own_payments == has_own_payments
             });
             let renewed = || {
-                let outlook = demand.outlook(own, balances.send_sat, balances.receive_sat);
-                Arc::new(ChannelForecast { outlook, balances, asked_sat, made_s: now_s })
+                let outlook = demand.outlook(traffic, balances.send_sat, balances.receive_sat);
+                Arc::new(ChannelForecast {
+                    outlook,
+                    balances,
+                    asked_sat,
+                    has_own_payments,
+                    made_s: now_s,
+                })
             };
             Some((channel.id, kept.map_or_else(renewed, Arc::clone)))
         };

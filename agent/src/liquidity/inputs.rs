@@ -3,12 +3,14 @@
 use super::Shared;
 use super::fee_rules::{FeeReading, FeeRules, no_rules};
 use super::method::Methods;
+use super::own_payments::OwnPayments;
+use super::warnings::Topic;
 use async_trait::async_trait;
 use debal_fees::learned::RefillCosts;
 use debal_fees::{NodeState, Rules};
 use debal_fees_history::ForwardRow;
 use debal_fees_learn::traffic::NodeDemand;
-use debal_keeper::pass::Fees;
+use debal_keeper::pass::{Fees, OwnRecords};
 use debal_keeper::{GroupOffers, GroupTerms, StateSource};
 use debal_liquidity::{Need, Quote, Reason};
 use debal_rebalance::node::{Channel, Graph};
@@ -24,6 +26,9 @@ pub(super) struct Inputs<'a> {
     pub(super) fees_failed: bool,
     /// The fees of this pass, from their reading until [`Inputs::apply_fees`].
     pub(super) fee_reading: Option<FeeReading<'a>>,
+    pub(super) own_payments: OwnPayments,
+    /// Their records for this pass.
+    pub(super) own_records: OwnRecords,
     pub(super) methods: &'a Methods,
     pub(super) shared: &'a Shared,
     /// The forwards that this pass has read.
@@ -42,6 +47,33 @@ fn without_fees(now_s: u64) -> Result<(Arc<Rules>, NodeState), String> {
 }
 
 impl Inputs<'_> {
+    async fn read_own_payments(&mut self, now_s: u64) -> Result<(), String> {
+        // The legs of version 1 would look like payments and receipts.
+        if let Some(reading) = &mut self.fee_reading
+            && self.shared.config.watches_requests
+        {
+            let read = self.own_payments.read(self.shared, &mut reading.demand, now_s).await;
+            self.own_records = read.map_err(|error| error.to_string())?;
+        }
+        Ok(())
+    }
+
+    /// The leader chooses who opens a cycle, so a node that cannot forward offers nothing.
+    fn withhold_if_not_forwarding(&self, terms: Option<&mut GroupTerms>) {
+        let mut warning = None;
+        if let Some(terms) = terms
+            && (self.shared.context.node.is_configured_to_reject_forwards()
+                || self.fees.as_ref().is_some_and(FeeRules::rejects_forwards))
+        {
+            terms.public.clear();
+            warning = Some(
+                "lnd runs with rejecthtlc and cannot forward cycles, so nothing is offered to the \
+                 group. The node's own circular payments continue",
+            );
+        }
+        self.shared.warnings.set(Topic::CannotForward, warning.map(str::to_owned));
+    }
+
     /// Executes the fee changes that the pass has decided.
     pub(super) async fn apply_fees(&mut self) {
         if let Some((fees, reading)) = self.fees.as_mut().zip(self.fee_reading.take()) {
@@ -69,6 +101,7 @@ impl StateSource for Inputs<'_> {
         match read {
             Ok((rules, state)) => {
                 self.methods.iter().for_each(|method| method.observe_state(&rules, &state));
+                self.read_own_payments(now_s).await?;
                 Ok((rules, state))
             }
             Err(why) if self.fees_optional => {
@@ -107,6 +140,10 @@ impl StateSource for Inputs<'_> {
         self.fees.as_ref()?.income_msat
     }
 
+    fn own_records(&mut self) -> OwnRecords {
+        std::mem::take(&mut self.own_records)
+    }
+
     fn decide_fees(&mut self, _rules: &Rules, state: &NodeState, costs: &RefillCosts) -> Fees {
         let pass = self.fees.as_ref().zip(self.fee_reading.as_mut());
         pass.map(|(fees, reading)| fees.decide(reading, state, costs)).unwrap_or_default()
@@ -126,9 +163,11 @@ impl StateSource for Inputs<'_> {
         for method in self.methods.iter() {
             if let Some(mut terms) = method.terms().await {
                 terms.planned.clone_from(&self.planned);
+                self.withhold_if_not_forwarding(Some(&mut terms));
                 return Some(terms);
             }
         }
+        self.withhold_if_not_forwarding(None);
         None
     }
 

@@ -73,6 +73,11 @@ pub(crate) trait Method: Send + Sync {
         None
     }
 
+    /// The hashes of the rebates that it has billed or paid since the last call.
+    fn take_rebate_hashes(&self) -> BTreeSet<[u8; 32]> {
+        BTreeSet::new()
+    }
+
     /// Fees that it has spent or committed without a reservation.
     fn spent(&self) -> Spent {
         Spent::default()

@@ -15,6 +15,7 @@ mod inputs;
 pub(crate) mod manual;
 mod method;
 mod outage;
+mod own_payments;
 mod policy;
 mod reload;
 mod requests;
@@ -174,6 +175,7 @@ impl ManagerBuilder {
             idle_capital: Mutex::default(),
             fee_metrics: FeeMetrics::default(),
             last_round: watch::Sender::new(None),
+            unread_payments: watch::Sender::new(None),
         });
         shared.warn_of_permissions();
         let (stop, stopping) = watch::channel(false);
@@ -203,6 +205,7 @@ struct Shared {
     idle_capital: Mutex<Option<idle::IdleCapital>>,
     fee_metrics: FeeMetrics,
     last_round: watch::Sender<Option<RoundEnd>>,
+    unread_payments: watch::Sender<Option<String>>,
     reloaded: watch::Sender<Reloaded>,
     fee_metrics_registered: Once,
     heartbeat: heartbeat::Heartbeat,

@@ -84,6 +84,8 @@ impl<'a> RequestWatcher<'a> {
         let channels = self.shared.approvals.picture(|picture| picture.channels.len());
         let mut pause = read_pause(channels.unwrap_or(0), Duration::ZERO);
         let mut next_read = Instant::now() + pause;
+        let capacity = self.shared.approvals.capacity();
+        let mut has_total_moved = false;
         loop {
             // Failed forwards need no reading, so they are answered as quickly on any node.
             tokio::time::sleep_until(next_read.min(Instant::now() + READ_EVERY)).await;
@@ -98,9 +100,14 @@ impl<'a> RequestWatcher<'a> {
                 let Ok(channels) = read else { continue };
                 self.shared.htlcs.update(&channels);
                 requests = self.requests(&channels);
+                has_total_moved =
+                    capacity.as_ref().is_some_and(|last| last.is_outdated_by(&channels));
             }
             let now_ms = u64::try_from(self.started.elapsed().as_millis()).unwrap_or(u64::MAX);
             if let Some(cause) = self.trigger.borrow_mut().poll(&requests, now_ms) {
+                return cause;
+            }
+            if has_total_moved && let Some(cause) = self.trigger.borrow_mut().total_moved(now_ms) {
                 return cause;
             }
         }

@@ -13,6 +13,13 @@ pub(super) enum Topic {
     UnknownChannels,
     /// Keys of the fee rules that have no effect.
     FeeKeys,
+    /// The fee rules learn the rates of private channels.
+    PrivateRates,
+    /// The node's own payments cannot be read.
+    OwnPayments,
+    UnmarkedPayments,
+    /// A member's node rejects all forwards.
+    CannotForward,
     /// The status has a field of its own for these.
     Permissions,
 }
@@ -22,7 +29,9 @@ impl Topic {
         match self {
             Self::OtherAgent => "other_agent",
             Self::ConfigFile | Self::UnknownChannels => "settings_problem",
-            Self::FeeKeys => "fee_fault",
+            Self::FeeKeys | Self::PrivateRates => "fee_fault",
+            Self::OwnPayments | Self::UnmarkedPayments => "payments_unknown",
+            Self::CannotForward => "cannot_forward",
             Self::Permissions => "permission_missing",
         }
     }

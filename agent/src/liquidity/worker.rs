@@ -2,6 +2,7 @@
 
 use super::fee_rules::FeeRules;
 use super::inputs::Inputs;
+use super::own_payments::OwnPayments;
 use super::requests::RequestWatcher;
 use super::rounds::Rounds;
 use super::{FeeAccess, RoundEnd, Shared, outage, reload};
@@ -10,6 +11,7 @@ use crate::node::Probe;
 use debal_fees_manager::{FIRST_PAUSE, FeeNode, Listener, listen};
 use debal_keeper::Keeper;
 use debal_keeper::keeper::{Last, News};
+use debal_keeper::pass::OwnRecords;
 use debal_rebalance::node::Node;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -47,6 +49,8 @@ async fn manage(
         fees_optional: config.fee_access != FeeAccess::Required,
         fees_failed: false,
         fee_reading: None,
+        own_payments: OwnPayments::default(),
+        own_records: OwnRecords::default(),
         methods: &shared.methods,
         shared,
         forwards: Vec::new(),

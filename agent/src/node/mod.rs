@@ -18,6 +18,7 @@ pub(crate) use records::{Identity, RecordError, Records};
 
 use crate::config::{ConfigError, NodeAccess};
 use debal_access::Access;
+use debal_access::lnd_conf::{self, LndConf};
 use debal_cln::{Cln, Limits};
 use debal_fees_manager::{ClnNode, FeeNode, LndNode};
 use debal_htlc::HtlcNode;
@@ -74,6 +75,14 @@ impl NodeClient {
     /// Whether the node did not answer the last [`Probe`] of this client or of a clone.
     pub(crate) fn is_offline(&self) -> bool {
         self.offline.load(Ordering::Relaxed)
+    }
+
+    /// Whether lnd's configuration file can be read, and has `rejecthtlc`.
+    pub(crate) fn is_configured_to_reject_forwards(&self) -> bool {
+        let NodeAccess::Lnd(place) = &self.access else { return false };
+        let Some(directory) = lnd_conf::directory_of(place) else { return false };
+        let conf = LndConf::in_directory(&directory);
+        conf.and_then(|conf| conf.switch("rejecthtlc")).unwrap_or(false)
     }
 
     /// Reads and sets fees. Unlike the others, this client queries the node at once.

@@ -2,6 +2,7 @@
 
 use super::{NodeClient, lnd_config, lnd_reader};
 use crate::config::{ConfigError, NodeAccess};
+use debal_cln::payments::around::Around;
 use debal_cln::{Cln, Limits};
 
 /// The confirmation target of the nodes' own commands for opening and closing, in blocks.
@@ -123,6 +124,12 @@ impl NodeClient {
             }
             NodeAccess::Ldk { .. } => Err(RecordError::Unsupported),
         }
+    }
+
+    /// The label of a payment of Core Lightning; empty if it has none.
+    pub(crate) async fn payment_label(&self, hash: &str) -> Result<String, RecordError> {
+        let NodeAccess::Cln { socket } = &self.access else { return Err(RecordError::Unsupported) };
+        Ok(Around::new(socket.clone(), Limits::default()).label(hash).await?)
     }
 
     /// Keeps a pass and the books' own thread from reading the same long list at once.

@@ -132,6 +132,12 @@ pub trait FeeNode: Send + Sync {
         Vec::new()
     }
 
+    /// Whether its failed forwards show that it is set to forward nothing.
+    #[doc(hidden)]
+    fn rejects_forwards(&self) -> bool {
+        false
+    }
+
     /// Whether the node keeps failed forwards itself, so that nobody has to listen for them.
     fn keeps_failures(&self) -> bool {
         false

@@ -107,9 +107,14 @@ impl Keeper<'_> {
                 book.read().cooldown_left_s(Method::Circular, pair, policy.cooldown_s, now_s);
             (book.stuck(LONG_S, now_s), left_s)
         });
+        let capacity = self.desk.capacity().unwrap_or_default();
         let state = |id: u64| {
             let channel = channels.iter().find(|channel| channel.id == id);
-            channel.map(|it| channel_state(it, height, &stuck)).ok_or(Reason::PeerOffline)
+            let mut state = channel_state(channel.ok_or(Reason::PeerOffline)?, height, &stuck);
+            if let Some(flows) = capacity.flows.get(&id) {
+                flows.withhold(&mut state);
+            }
+            Ok::<_, Reason>(state)
         };
         let (source, target) = (state(pair.0)?, state(pair.1)?);
         let quoted_sat = proposal.quote.amount_sat;

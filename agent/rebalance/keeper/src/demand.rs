@@ -82,7 +82,14 @@ impl Survey<'_> {
         })
     }
 
-    /// The same, less what may be chance.
+    /// The amount by which the node's own receipts fill a channel, beyond its own payments. It
+    /// lowers a need; a net outflow raises none.
+    pub(crate) fn net_receipts_sat_per_day(&self, id: u64) -> f64 {
+        let own = self.own_demand(id);
+        (own.received.sat_per_day - own.sent.sat_per_day).max(0.0)
+    }
+
+    /// The demand that may pay for a rebalance: the mean less what may be chance.
     pub(crate) fn dependable_demand(&self, id: u64) -> Demand {
         let Some(demand) = self.channel_demand(id).filter(|demand| is_established(demand)) else {
             return Demand::default();
@@ -100,7 +107,7 @@ impl Survey<'_> {
         let proven_sat = outgoing.proven_sat_per_day * (1.0 - 0.5 / demand.effective_payments);
         Demand {
             out_msat_per_day: msat(cautious_sat.min(proven_sat)),
-            in_msat_per_day: msat(incoming.proven_sat_per_day),
+            in_msat_per_day: msat(incoming.proven_sat_per_day + self.net_receipts_sat_per_day(id)),
         }
     }
 
@@ -133,12 +140,14 @@ impl Survey<'_> {
         flow.out_sat = sold_sat.saturating_add(*failed_sat) as f64;
         flow.failed_sat = *failed_sat as f64;
         flow.out_squares = flow.out_sat * outgoing.payment_sat;
-        flow.in_sat = WEEK_DAYS * incoming.proven_sat_per_day;
+        let in_sat_per_day =
+            incoming.proven_sat_per_day + self.net_receipts_sat_per_day(channel.id);
+        flow.in_sat = WEEK_DAYS * in_sat_per_day;
         flow.in_squares = flow.in_sat * incoming.payment_sat;
         seen.expect(&ExpectedFlow {
             seen: flow,
             out_sat_per_day: outgoing.proven_sat_per_day,
-            in_sat_per_day: incoming.proven_sat_per_day,
+            in_sat_per_day,
         });
         seen.recent = self.recent_flow(channel.id);
         seen

@@ -5,6 +5,7 @@
 
 use crate::advice::Advisor;
 use crate::book::{Book, BookError, Pending};
+use crate::capacity::CapacityReport;
 use crate::judge::{Grounds, Verdict};
 use crate::requests::AnsweredRequest;
 use crate::terms::Terms;
@@ -48,6 +49,7 @@ pub(crate) struct State {
     pub(crate) policy: Arc<Policy>,
     pub(crate) chosen: Vec<Proposal>,
     pub(crate) advisor: Arc<Advisor>,
+    capacity: Option<Arc<CapacityReport>>,
     pub(crate) grounds: BTreeMap<u64, Grounds>,
     requests: Vec<AnsweredRequest>,
     pub(crate) trouble: Option<String>,
@@ -147,6 +149,17 @@ impl ApprovalQueue {
     #[must_use]
     pub fn stop_signal(&self) -> Stop {
         self.stop.clone()
+    }
+
+    /// The node's totals and own flows at the last pass.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn capacity(&self) -> Option<Arc<CapacityReport>> {
+        self.state().capacity.clone()
+    }
+
+    pub(crate) fn set_capacity(&self, report: CapacityReport) {
+        self.state().capacity = Some(Arc::new(report));
     }
 
     /// Stores the result of a pass.

@@ -104,6 +104,7 @@ impl Assessment {
             Reason::Balanced { .. }
                 | Reason::NoForwards { .. }
                 | Reason::Disabled
+                | Reason::FilledByReceipts
                 | Reason::IrregularDemand { .. }
                 | Reason::Sufficient { .. }
                 | Reason::NotRequested { .. }
@@ -207,6 +208,8 @@ pub(crate) struct Survey<'a> {
     pub(crate) advisor: Arc<Advisor>,
     pub(crate) inbound: InboundRates,
     pub(crate) requests: BTreeSet<Request>,
+    /// Those that only the node's own payments cause. They are reported, and pay for nothing.
+    pub(crate) own_requests: BTreeSet<Request>,
     /// See [`crate::StateSource::sales_sat`].
     pub(crate) sales_sat: BTreeMap<u64, u64>,
     /// See [`crate::pass::OwnRecords::is_pending`].
@@ -245,6 +248,7 @@ impl<'a> Survey<'a> {
             advisor,
             inbound,
             requests,
+            own_requests: BTreeSet::new(),
             sales_sat: BTreeMap::new(),
             awaits_records: false,
             values,
@@ -301,9 +305,15 @@ impl<'a> Survey<'a> {
         self.fee_channels.get(&id).map(|channel| channel.local_policy.fee_ppm)
     }
 
+    pub(crate) fn peer_policy(&self, id: u64) -> Option<state::Policy> {
+        self.fee_channels.get(&id)?.remote_policy
+    }
+
+    /// A channel without the liquidity that is kept for the node's own payments.
     pub(crate) fn state_of(&self, channel: &Channel) -> ChannelState {
         let mut state = channel_state(channel, self.node.info.height, &self.stuck);
         state.fee_rate_ppm = self.fee_rate_ppm(channel.id).unwrap_or(0).unsigned_abs();
+        self.own_flows(&state).withhold(&mut state);
         state
     }
 

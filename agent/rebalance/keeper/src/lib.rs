@@ -19,6 +19,8 @@
 
 mod advice;
 pub mod book;
+#[doc(hidden)]
+pub mod capacity;
 mod circular;
 mod compat;
 mod demand;

@@ -7,7 +7,7 @@ use crate::advice::Advice;
 use crate::judge::{Survey, Verdict, Wish, signed};
 use debal_fees::worth::{Demand, Worth};
 use debal_learn::needs::{NeedModel, Observation};
-use debal_liquidity::{ChannelState, Method, Need, Origin, Reason};
+use debal_liquidity::{ChannelState, Deficit, Method, Need, Origin, Reason};
 
 /// A request of the learned policy.
 pub(crate) struct LearnedRequest {
@@ -31,7 +31,7 @@ impl Survey<'_> {
         verdict: &mut Verdict,
         advice: &mut Option<Advice>,
     ) -> Result<Need, Reason> {
-        let deficit = self.policy.deficit(channel)?;
+        let deficit = self.deficit(channel)?;
         if self.awaits_records {
             let text = "the node's payments and invoices are still being read".to_owned();
             return Err(Reason::Unavailable { method: Method::Circular, text });
@@ -72,6 +72,14 @@ impl Survey<'_> {
             0 => Err(Reason::NoGain),
             gain_msat => Ok(self.policy.need(channel, deficit.origin, wish.sat, gain_msat)),
         }
+    }
+
+    fn deficit(&self, channel: &ChannelState) -> Result<Deficit, Reason> {
+        self.policy.deficit(channel).map_err(|reason| {
+            let mut unreserved = channel.clone();
+            unreserved.can_receive_sat += self.own_flows(channel).reserved_receive_sat;
+            self.policy.deficit(&unreserved).map_or(reason, |_| Reason::FilledByReceipts)
+        })
     }
 
     /// Requests the amount that dependable demand will use within the horizon. `whole` is the worth
@@ -126,7 +134,7 @@ impl Survey<'_> {
         seen.local_sat = local_sat;
         seen.deficit_sat = deficit_sat;
         seen.fee_ppm = [fee_after(0)?, fee_after(deficit_sat)?];
-        let Some(request) = model.decide(&seen) else { return Ok(None) };
+        let Some(request) = model.decide_monotone(&seen) else { return Ok(None) };
         // Rules may cut the fee once the channel is rebalanced. That is the rate at which it sells.
         let ppm = request.value_ppm.min(fee_after(request.amount_sat)?);
         Ok(Some(LearnedRequest { sat: request.amount_sat, ppm }))
@@ -139,6 +147,8 @@ impl Survey<'_> {
             Reason::Disabled
         } else if demand.out_msat_per_day == 0 {
             Reason::NoForwards { local_percent, days: self.demand().window_days() }
+        } else if self.net_receipts_sat_per_day(channel.id) > daily_sat as f64 / 2.0 {
+            Reason::FilledByReceipts
         } else if daily_sat.saturating_mul(horizon_h.into()) / 24 > channel.local_sat {
             Reason::IrregularDemand { local_percent }
         } else {

@@ -3,6 +3,7 @@
 
 use crate::judge::{Survey, Verdict, percent};
 use debal_fees::worth::Demand;
+use debal_fees_learn::traffic::OwnDemand;
 use debal_liquidity::{ChannelState, Proposal, Reason, Request};
 use debal_rebalance::node::Channel;
 use debal_types::ChannelId;
@@ -99,7 +100,34 @@ impl Survey<'_> {
         let thresholds = self.policy.thresholds;
         let requests =
             thresholds.requests(&channels, |channel| depletion.get(&channel.id).copied());
-        self.requests = requests.into_iter().collect();
+        let is_own = |request: &Request| self.is_caused_by_own_payments(*request);
+        (self.own_requests, self.requests) = requests.into_iter().partition(is_own);
+    }
+
+    /// Whether a channel would not make a request without the node's own payments and receipts.
+    fn is_caused_by_own_payments(&self, request: Request) -> bool {
+        let channel = request.channel().and_then(|id| self.node.channel(id.0));
+        let Some(channel) = channel else { return false };
+        let Some(demand) = self.demand().channel(channel.id) else { return false };
+        if !demand.own.has_traffic() {
+            return false;
+        }
+        let OwnDemand { sent, received } = demand.own;
+        let mut undone = self.state_of(channel);
+        let local_sat = channel.local_sat as f64 + sent.volume_sat - received.volume_sat;
+        undone.local_sat = (local_sat as u64).min(channel.capacity_sat);
+        let mut forwards = demand.clone();
+        forwards.own = OwnDemand::default();
+        let time_to_depletion = |undone: &ChannelState| {
+            let remote_sat = undone.capacity_sat - undone.local_sat;
+            let spendable_sat = undone.local_sat.saturating_sub(demand.state.reserve_sat);
+            let outlook = self.demand().outlook(&forwards, spendable_sat, remote_sat);
+            outlook.depletion.quantile_s(0.5).map(Duration::from_secs)
+        };
+        let is_inbound = |request: &Request| matches!(request, Request::Inbound(_));
+        let without = self.policy.thresholds.requests(&[undone], time_to_depletion);
+        let mut of_channel = without.iter().filter(|other| other.channel().is_some());
+        !of_channel.any(|other| is_inbound(other) == is_inbound(&request))
     }
 
     pub(crate) fn requests_outbound(&self, channel: u64) -> bool {
@@ -149,7 +177,8 @@ impl Survey<'_> {
             Some(id) => self.answer_channel(*request, self.node.channel(id.0)?, decisions),
             None => Some(self.answer_node()),
         };
-        let mut answered: Vec<AnsweredRequest> = self.requests.iter().filter_map(answer).collect();
+        let requests = self.requests.union(&self.own_requests);
+        let mut answered: Vec<AnsweredRequest> = requests.filter_map(answer).collect();
         answered.sort_by_key(|request| Reverse((request.needs_action, request.stake_msat)));
         answered
     }
@@ -202,17 +231,26 @@ impl Survey<'_> {
     ) -> Option<AnsweredRequest> {
         let state = self.state_of(channel);
         let verdict = decisions.verdict(channel.id)?;
-        let (condition, answer) = match request {
+        let (condition, mut answer) = match request {
             Request::Inbound(_) => ("is nearly full", self.answer_full(&state, decisions)),
             Request::Depletion(_) => ("will soon be depleted", outcome(verdict)),
             _ => ("is nearly empty", outcome(verdict)),
         };
         let statement = format!("The channel with {} {condition}", state.alias);
         let stake_msat = self.stake_msat(request, channel);
+        let is_own = self.own_requests.contains(&request) && verdict.wish.is_none();
+        if is_own && decisions.drains(channel.id).is_none() && !self.has_target(&state) {
+            answer = "the node's own payments use it, and they pay for no rebalance; a swap or a \
+                      target would restore it"
+                .to_owned();
+        }
+        // Going offline gives a channel no demand.
+        let is_idle = verdict.code == "no_demand" || !(state.online || self.has_target(&state));
         let needs_action = stake_msat > 0
+            || is_own
             || match request {
                 Request::Inbound(_) => decisions.drains(channel.id).is_some(),
-                _ => verdict.code != "no_demand",
+                _ => !is_idle,
             };
         Some(AnsweredRequest { request, stake_msat, needs_action, statement, answer })
     }

@@ -5,7 +5,7 @@ mod chain;
 mod deleted;
 mod moves;
 
-use super::{Channels, OpenChannel, Result, Update, Updated, funding_height};
+use super::{Channels, OpenChannel, Result, Update, UpdateError, Updated, funding_height};
 use crate::books::{COSTS_FROM, DAY_S, FORWARDS_FROM, Part};
 use crate::store::reader::signed;
 use debal_cln::Error;
@@ -34,19 +34,46 @@ struct Node<'a> {
     ids: BTreeMap<&'a str, u64>,
 }
 
-impl Update<'_> {
-    pub(super) async fn cln(&mut self, cln: &Records, updated: &mut Updated) -> Result {
-        let mut listed = cln.channels().await?;
-        match cln.closed_channels().await {
-            Err(Error::Unimplemented { .. }) => {}
-            closed => listed.extend(closed?),
-        }
+impl<'a> Node<'a> {
+    fn new(cln: &'a Records, listed: &'a [ChannelRecord]) -> Self {
         let ids = listed.iter().filter_map(|channel| Some((channel.account.as_str(), channel.id?)));
-        let node = Node { cln, listed: &listed, ids: ids.collect() };
+        Self { cln, listed, ids: ids.collect() }
+    }
+}
+
+async fn all_channels(cln: &Records) -> Result<Vec<ChannelRecord>> {
+    let mut listed = cln.channels().await?;
+    match cln.closed_channels().await {
+        Err(Error::Unimplemented { .. }) => {}
+        closed => listed.extend(closed?),
+    }
+    Ok(listed)
+}
+
+/// Whether the node is older than v25.09.
+async fn lacks_moves(cln: &Records) -> bool {
+    matches!(cln.moves(MoveList::Channel, u32::MAX.into()).await, Err(Error::Unimplemented { .. }))
+}
+
+impl Update<'_> {
+    /// Reads new payments and receipts. An older node lists them only with all its other events.
+    pub(super) async fn cln_payments(&mut self, cln: &Records) -> Result {
+        if lacks_moves(cln).await {
+            let mut updated = Updated::default();
+            self.cln(cln, &mut updated).await?;
+            let failure = updated.failures.remove(&Part::Payments);
+            return failure.map_or(Ok(()), |text| Err(UpdateError::Bookkeeper(text)));
+        }
+        let _reading = self.node.lock_payments().await;
+        self.read_channel_moves(&Node::new(cln, &all_channels(cln).await?)).await
+    }
+
+    pub(super) async fn cln(&mut self, cln: &Records, updated: &mut Updated) -> Result {
+        let _reading = self.node.lock_payments().await;
+        let listed = all_channels(cln).await?;
+        let node = Node::new(cln, &listed);
         let mut channels = self.cln_channels(&node, updated).await?;
-        let chain = if let Err(Error::Unimplemented { .. }) =
-            cln.moves(MoveList::Channel, u32::MAX.into()).await
-        {
+        let chain = if lacks_moves(cln).await {
             let result = self.read_bookkeeper(&node, &mut channels).await;
             self.finish(Part::Payments, &result, updated)?;
             self.finish(Part::Invoices, &result, updated)?;

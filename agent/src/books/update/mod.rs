@@ -9,6 +9,7 @@ mod forwards;
 mod lists;
 mod lnd;
 mod lnd_payments;
+mod payments;
 
 pub(crate) use forwards::NewForwards;
 
@@ -49,6 +50,9 @@ pub(crate) enum UpdateError {
     History(#[from] ReadError),
     #[error("the bookkeeper has too many events for one response; upgrade Core Lightning")]
     TooManyEvents,
+    /// One of [`Updated::failures`].
+    #[error("{0}")]
+    Bookkeeper(String),
 }
 
 impl UpdateError {

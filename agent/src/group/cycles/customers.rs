@@ -110,6 +110,9 @@ impl FeeNode for CustomerForwards {
     fn remarks(&self) -> Vec<String> {
         self.node.remarks()
     }
+    fn rejects_forwards(&self) -> bool {
+        self.node.rejects_forwards()
+    }
     fn keeps_failures(&self) -> bool {
         self.node.keeps_failures()
     }

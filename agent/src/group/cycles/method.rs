@@ -104,6 +104,10 @@ impl Method for Handle {
         Some(PlanningGroup { members, epoch_s: view.epoch_ms / 1_000 })
     }
 
+    fn take_rebate_hashes(&self) -> BTreeSet<[u8; 32]> {
+        std::mem::take(&mut self.state().rebate_hashes)
+    }
+
     fn spent(&self) -> Spent {
         Self::spent(self)
     }

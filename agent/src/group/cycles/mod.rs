@@ -73,6 +73,8 @@ struct State {
     failed: customers::FailedCycles,
     /// The creditors that our node has failed to pay since the operator last settled.
     unroutable: BTreeSet<NodeKey>,
+    /// The rebates that the books do not know as such yet.
+    rebate_hashes: BTreeSet<[u8; 32]>,
     log: log::Log,
     calibration: Option<debal_joint::Calibration>,
     /// The error that stopped the service, if any.
@@ -94,6 +96,7 @@ impl State {
             bids: Vec::new(),
             failed: customers::FailedCycles::default(),
             unroutable: BTreeSet::new(),
+            rebate_hashes: BTreeSet::new(),
             log,
             calibration: None,
             failure: None,

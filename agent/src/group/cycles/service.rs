@@ -372,6 +372,9 @@ impl<'a> Service<'a> {
             if stale {
                 state.member.set_offers(debal_cycles::Offers::default());
             }
+            if let Input::InvoicePaid(hash) | Input::RebatePaid(hash, _) = input {
+                state.rebate_hashes.insert(hash);
+            }
             let step = state.member.handle(input, clock::unix_ms());
             state.failed.remember(&step.effects);
             step

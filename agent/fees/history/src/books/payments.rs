@@ -149,6 +149,12 @@ impl Tables<'_> {
         })
     }
 
+    /// Passes all HTLCs that the node has sent since a Unix second to `visit`.
+    pub fn visit_sent(self, since_s: u64, visit: &mut dyn FnMut(Entry)) -> Result<()> {
+        let sql = "SELECT * FROM book_entries WHERE at_s >= ?1 AND kind IN ('sent', 'rebalance')";
+        self.query(sql, [signed(since_s)], |row| entry(row).map(&mut *visit))
+    }
+
     /// Passes the HTLCs of the operator's own payments and receipts since a Unix second to `visit`,
     /// oldest first. Rebalances and rebates are left out.
     pub fn visit_own_payments(self, since_s: u64, visit: &mut dyn FnMut(Entry)) -> Result<()> {

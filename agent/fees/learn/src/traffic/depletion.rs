@@ -5,6 +5,7 @@
 
 use super::estimate::{ChannelDemand, Expectation, NodeDemand};
 use super::flow::Burst;
+use super::own::OwnFlow;
 use crate::market::normal;
 use crate::{DAY_S, WEEK_S};
 use rand::{Rng, SeedableRng};
@@ -27,6 +28,8 @@ const MIN_WEEKS: f64 = 20.0;
 const MAX_WEEKS: f64 = 300.0;
 /// A side that has this many standard deviations to spare is not simulated.
 const SAFE_DEVIATIONS: f64 = 6.0;
+/// The node's own payments are simulated in at most this many parts a day.
+const OWN_BURSTS_MAX: f64 = 48.0;
 
 /// The times at which one side of a channel runs out, within a week.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -67,13 +70,17 @@ struct Side<'a> {
     payments: &'a Expectation,
     spendable_sat: f64,
     depleted_sat: f64,
+    /// Of forwards and own payments together.
     bursts_per_day: f64,
+    own: OwnFlow,
+    own_bursts_per_day: f64,
     depleted_after_s: Option<u32>,
 }
 
 impl<'a> Side<'a> {
     fn new(
         payments: &'a Expectation,
+        own: OwnFlow,
         pooled: &[Burst],
         spendable_sat: u64,
         capacity_sat: u64,
@@ -89,37 +96,60 @@ impl<'a> Side<'a> {
             .max(own_sat.min(smallest(pooled)) * payments.own_share);
         let depleted_sat = DEPLETED_SAT.min(DEPLETED_SHARE * capacity_sat as f64).max(smallest_sat);
         let spendable_sat = spendable_sat as f64;
+        let own_bursts_per_day = (own.sat_per_day / own.payment_sat.max(1.0)).min(OWN_BURSTS_MAX);
         Self {
             payments,
             spendable_sat,
             depleted_sat,
-            bursts_per_day: payments.bursts_per_day,
+            bursts_per_day: payments.bursts_per_day + own_bursts_per_day,
+            own,
+            own_bursts_per_day,
             depleted_after_s: (spendable_sat < depleted_sat).then_some(0),
         }
     }
 
+    fn variance(&self) -> f64 {
+        self.payments.variance(DAYS) + DAYS * self.own.sat_per_day * self.own.payment_sat
+    }
+
     fn is_safe(&self, other: &Self) -> bool {
-        let deviation_sat = (self.payments.variance(DAYS) + other.payments.variance(DAYS)).sqrt();
-        let outflow_sat = DAYS * self.payments.sat_per_day();
+        let deviation_sat = (self.variance() + other.variance()).sqrt();
+        let outflow_sat = DAYS * (self.payments.sat_per_day() + self.own.sat_per_day);
         self.spendable_sat - self.depleted_sat > outflow_sat + SAFE_DEVIATIONS * deviation_sat
     }
 
     fn with_drawn_rate(mut self, rng: &mut ChaCha8Rng) -> Self {
         let variance = self.payments.uncertainty.powi(2).ln_1p() + WEEKLY_SPREAD * WEEKLY_SPREAD;
-        self.bursts_per_day *= (variance.sqrt() * normal(rng) - variance / 2.0).exp();
+        let factor = (variance.sqrt() * normal(rng) - variance / 2.0).exp();
+        self.bursts_per_day = factor * self.payments.bursts_per_day + self.own_bursts_per_day;
         self
     }
 
     /// Sends a burst as far as the balance allows, and returns the amount that left.
     fn send(&mut self, pooled: &[Burst], day: f64, rng: &mut ChaCha8Rng) -> f64 {
+        let before_sat = self.spendable_sat;
+        let own_share = self.own_bursts_per_day / self.bursts_per_day;
+        if own_share > 0.0 && rng.random::<f64>() < own_share {
+            // One that does not fit is split, and takes the rest.
+            self.spendable_sat -= (self.own.sat_per_day / self.own_bursts_per_day).min(before_sat);
+        } else {
+            self.forward(pooled, rng);
+        }
+        if self.spendable_sat < self.depleted_sat {
+            self.depleted_after_s.get_or_insert((day * DAY_S as f64) as u32);
+        }
+        before_sat - self.spendable_sat
+    }
+
+    fn forward(&mut self, pooled: &[Burst], rng: &mut ChaCha8Rng) {
         let is_own = pooled.is_empty() || rng.random::<f64>() < self.payments.own_share;
         let sizes = if is_own { self.payments.latest.as_slice() } else { pooled };
         let usual = Burst { sat: self.payments.burst_sat, payments: 1 };
         let burst = sizes.get(rng.random_range(0..sizes.len().max(1))).unwrap_or(&usual);
         let mean_sat = burst.sat / f64::from(burst.payments);
-        let before_sat = self.spendable_sat;
         let single = burst.payments.min(SINGLE_PAYMENTS);
-        let together = f64::from(burst.payments - single).min((before_sat / mean_sat).floor());
+        let together =
+            f64::from(burst.payments - single).min((self.spendable_sat / mean_sat).floor());
         self.spendable_sat -= together * mean_sat;
         for _ in 0..single {
             let sat = mean_sat * (1.0 + PAYMENT_SPREAD * (2.0 * rng.random::<f64>() - 1.0));
@@ -127,10 +157,6 @@ impl<'a> Side<'a> {
                 self.spendable_sat -= sat;
             }
         }
-        if self.spendable_sat < self.depleted_sat {
-            self.depleted_after_s.get_or_insert((day * DAY_S as f64) as u32);
-        }
-        before_sat - self.spendable_sat
     }
 }
 
@@ -140,8 +166,15 @@ impl NodeDemand {
     #[must_use]
     pub fn outlook(&self, channel: &ChannelDemand, send_sat: u64, receive_sat: u64) -> Outlook {
         let capacity_sat = channel.state.capacity_sat;
-        let local = Side::new(&channel.outgoing, &self.pooled, send_sat, capacity_sat);
-        let remote = Side::new(&channel.incoming, &self.pooled, receive_sat, capacity_sat);
+        let local =
+            Side::new(&channel.outgoing, channel.own.sent, &self.pooled, send_sat, capacity_sat);
+        let remote = Side::new(
+            &channel.incoming,
+            channel.own.received,
+            &self.pooled,
+            receive_sat,
+            capacity_sat,
+        );
         if local.is_safe(&remote) && remote.is_safe(&local) {
             return Outlook::default();
         }

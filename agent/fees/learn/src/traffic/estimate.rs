@@ -2,6 +2,7 @@
 
 use super::ChannelState;
 use super::flow::{Burst, Flow};
+use super::own::{OwnDemand, OwnTally};
 use super::tally::{RateTrial, Tally};
 use std::collections::BTreeMap;
 
@@ -70,10 +71,12 @@ impl Expectation {
 pub struct ChannelDemand {
     /// The channel, when the estimate was made.
     pub state: ChannelState,
-    /// Payments that leave through it.
+    /// Forwards that leave through it.
     pub outgoing: Expectation,
-    /// Payments that arrive through it.
+    /// Forwards that arrive through it.
     pub incoming: Expectation,
+    /// The node's own payments and receipts.
+    pub own: OwnDemand,
     /// The number of settled outgoing forwards in the window.
     pub forwards: u32,
     /// Their amount.
@@ -107,6 +110,8 @@ pub struct NodeDemand {
     channels: BTreeMap<u64, ChannelDemand>,
     by_alias: BTreeMap<u64, u64>,
     window_days: u32,
+    /// The own payments and receipts of the whole node.
+    pub own: OwnDemand,
     /// The outgoing bursts a day of a typical channel.
     pub(crate) typical_bursts: f64,
     pub(super) pooled: Vec<Burst>,
@@ -268,6 +273,7 @@ impl NodeDemand {
                     received,
                     state.capacity_sat,
                 ),
+                own: OwnDemand::default(),
                 forwards: totals.forwards,
                 sold_sat: sales.total_sat as u64,
                 failed_sat: totals.failed_sat as u64,
@@ -290,11 +296,21 @@ impl NodeDemand {
                 .filter_map(|(state, _)| Some((state.alias?, state.id)))
                 .collect(),
             window_days,
+            own: OwnDemand::default(),
             typical_bursts: median_bursts(tallies.iter().map(|(_, tally)| Count {
                 bursts: tally.outgoing.telling_bursts,
                 days: tally.outgoing.days,
             })),
             pooled: latest.flatten().copied().collect(),
+        }
+    }
+
+    /// Adds the node's own payments and receipts. They change no estimate of forwards.
+    pub fn add_own_payments(&mut self, tally: &OwnTally, now_s: i64) {
+        self.own = tally.of_node(now_s);
+        for (id, channel) in &mut self.channels {
+            let by_alias = channel.state.alias.and_then(|alias| tally.of_channel(alias, now_s));
+            channel.own = by_alias.or_else(|| tally.of_channel(*id, now_s)).unwrap_or_default();
         }
     }
 

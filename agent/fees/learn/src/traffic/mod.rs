@@ -7,6 +7,7 @@
 mod depletion;
 mod estimate;
 mod flow;
+mod own;
 mod tally;
 #[cfg(test)]
 mod tests;
@@ -14,6 +15,7 @@ mod tests;
 pub use depletion::{Outlook, Passage};
 pub use estimate::{ChannelDemand, Expectation, NodeDemand};
 pub(crate) use flow::is_same_burst;
+pub use own::{OwnDemand, OwnFlow, OwnPayment, OwnTally};
 pub(crate) use tally::{RATE_CLASSES, RateTrial, class_ppm};
 
 use crate::DAY_S;

@@ -90,6 +90,12 @@ pub(super) fn missed(event: HtlcEvent) -> Option<FailedForward> {
     })
 }
 
+/// Whether lnd has failed a forward because it runs with `rejecthtlc`.
+pub(super) fn is_rejected_forward(event: &HtlcEvent) -> bool {
+    let HtlcEventKind::LinkFailed(failure) = &event.event else { return false };
+    failure.detail == "FORWARDS_DISABLED"
+}
+
 impl From<Error> for NodeError {
     fn from(error: Error) -> Self {
         let why = error.to_string();

@@ -9,7 +9,10 @@ use crate::behind::Behind;
 use crate::error::NodeError;
 use crate::node::{Failures, FeeNode, Page, Place, Target};
 use async_trait::async_trait;
-use convert::{constraints, cut, funds, graph_id, missed, policy, row, signed, time_lock_range};
+use convert::{
+    constraints, cut, funds, graph_id, is_rejected_forward, missed, policy, row, signed,
+    time_lock_range,
+};
 use debal_fees::scid;
 use debal_fees::state::{Alternative, Channel, Node, NodeState, Peer, Policy, Switches};
 use debal_fees::{Needs, PolicyUpdate, Status};
@@ -19,7 +22,8 @@ use debal_lnd::{
 };
 use futures::StreamExt;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// Forwards of one page: as many as LND allows. It walks over all that a page skips.
@@ -40,6 +44,7 @@ pub struct LndNode {
     accepts_positive_inbound: bool,
     behind: Behind,
     seen: Mutex<Seen>,
+    rejects_forwards: Arc<AtomicBool>,
 }
 
 /// What the last look at the node told, for calls that name a channel or a peer.
@@ -70,7 +75,14 @@ impl LndNode {
     pub async fn connect(lnd: Lnd, accepts_positive_inbound: bool) -> Result<Self, NodeError> {
         let own = lnd.get_info().await?.node;
         let (behind, seen) = (Behind::default(), Mutex::default());
-        Ok(Self { lnd, own, accepts_positive_inbound, behind, seen })
+        Ok(Self {
+            lnd,
+            own,
+            accepts_positive_inbound,
+            behind,
+            seen,
+            rejects_forwards: Arc::default(),
+        })
     }
 
     /// For a single pass: where rules look at whether the node follows the chain and it says no, it
@@ -451,9 +463,19 @@ impl FeeNode for LndNode {
         switches.map(said).chain(passed_over).collect()
     }
 
+    fn rejects_forwards(&self) -> bool {
+        self.rejects_forwards.load(Ordering::Relaxed)
+    }
+
     async fn failures(&self) -> Result<Failures, NodeError> {
         let events = self.lnd.subscribe_htlc_events().await.map_err(cut)?;
-        let failed = events.filter_map(|event| {
+        // The option can only change with a restart of lnd, which ends the stream.
+        let rejects_forwards = Arc::clone(&self.rejects_forwards);
+        rejects_forwards.store(false, Ordering::Relaxed);
+        let failed = events.filter_map(move |event| {
+            if event.as_ref().is_ok_and(is_rejected_forward) {
+                rejects_forwards.store(true, Ordering::Relaxed);
+            }
             let failed = event.map(missed).map_err(cut).transpose();
             std::future::ready(failed)
         });

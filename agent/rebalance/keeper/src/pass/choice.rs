@@ -34,7 +34,7 @@ impl Chooser<'_, '_, '_> {
     ) -> Result<Vec<Proposal>, KeeperError> {
         let needy = assessed.iter_mut().filter_map(|entry| Some((entry.need.take()?, entry)));
         let mut needy: Vec<(Need, &mut Assessed<'_>)> = needy.collect();
-        let Memory { misses, bidding } = &mut *self.memory;
+        let Memory { misses, bidding, .. } = &mut *self.memory;
         // Needs that the group has left unserved, and that have a route, go first.
         let falls_back = |id: &u64| self.group.is_some_and(|group| group.planned.contains(id));
         misses.retain(|id, _| !(falls_back(id) && bidding.has_route(*id)));
@@ -108,7 +108,7 @@ impl Chooser<'_, '_, '_> {
     ) -> Vec<Proposal> {
         let survey = self.survey;
         let now_s = survey.node.now_s;
-        let Memory { misses, bidding } = &mut *self.memory;
+        let Memory { misses, bidding, .. } = &mut *self.memory;
         if let Some(group) = self.group.filter(|group| group.takes_need(survey, channel)) {
             bidding.searched(need.channel, &answers, now_s);
             let Some(turn) = bidding.answers((survey, group), (channel, need), answers) else {

@@ -12,6 +12,7 @@ pub use round::{Round, run_round};
 
 use crate::advice::Advisor;
 use crate::book::Pending;
+use crate::capacity::CapacityReading;
 use crate::group::{Bidding, GroupOffers, GroupTerms};
 use crate::identity::ChannelIds;
 use crate::judge::{Assessment, Grounds, Survey, Verdict, rename};
@@ -123,6 +124,8 @@ pub struct Memory {
     /// When a channel was last priced and no rebalance was found.
     misses: BTreeMap<u64, u64>,
     bidding: Bidding,
+    /// When each channel that is offline was first seen so.
+    offline_since_s: BTreeMap<u64, u64>,
 }
 
 /// The result of a pass. Nothing of it has been executed.
@@ -152,6 +155,7 @@ struct Explanation {
     verdicts: Vec<(Channel, Verdict)>,
     grounds: BTreeMap<u64, Grounds>,
     requests: Vec<AnsweredRequest>,
+    capacity: CapacityReading,
     /// The channels whose approved prices for cycles are still needed.
     cycles_expected: BTreeSet<u64>,
 }
@@ -197,11 +201,12 @@ impl ApprovalQueue {
 
         let (mut decision, explanation) = decide(inputs, context, memory, advisers).await?;
 
-        let Explanation { verdicts, grounds, requests, cycles_expected } = explanation;
+        let Explanation { verdicts, grounds, requests, capacity, cycles_expected } = explanation;
         self.update(|book| release_cycles(book, &cycles_expected, now_s))?;
         let snapshot = PassSummary { info: info.clone(), channels: verdicts, hanging, at_s: now_s };
         events
             .extend(self.update(|book| payback::take_events(book, &policy, &snapshot, &grounds))?);
+        self.set_capacity(self.update(|book| capacity.record(book, &policy, now_s, &mut events))?);
         decision.events = events;
         self.publish(snapshot, decision.proposals.clone(), grounds, requests)?;
         Ok(decision)
@@ -223,15 +228,7 @@ async fn decide(
     let since_s = purchases_since_s(terms, &policy, node.now_s);
     let costs = refill_costs(&inputs.state, &book, &channel_ids, since_s);
     let Fees { policies: fees, mut curves } = advisers.fees(rules, &inputs.state, &costs);
-    // Liquidity is sold after this pass, and so at the new policies.
-    for channel in &mut inputs.state.channels {
-        if let Some(policy) = fees.get(&channel.chan_id) {
-            channel.local_policy = *policy;
-        }
-        // With these, `revenue_max` would value a channel at an earlier rate instead of its own.
-        channel.fee_trials.clear();
-    }
-
+    use_new_policies(&mut inputs.state, &fees);
     use_current_ids(&mut inputs, &mut curves, &channel_ids);
     if let Some(group) = &mut inputs.group
         && (inputs.own_records.is_pending || payback::stops_cycles(&book, &policy, node.now_s))
@@ -283,7 +280,19 @@ async fn decide(
     let requests =
         survey.answer_requests(&Decisions { channels: &verdicts, proposals: &proposals, asks_ppm });
     let decision = Decision { fees, proposals, offers, events: Vec::new() };
-    Ok((decision, Explanation { verdicts, grounds, requests, cycles_expected }))
+    let capacity = survey.read_capacity(&mut memory.offline_since_s);
+    Ok((decision, Explanation { verdicts, grounds, requests, capacity, cycles_expected }))
+}
+
+/// Liquidity is sold after this pass, and so at the new policies.
+fn use_new_policies(state: &mut NodeState, fees: &FeePolicies) {
+    for channel in &mut state.channels {
+        if let Some(policy) = fees.get(&channel.chan_id) {
+            channel.local_policy = *policy;
+        }
+        // With these, `revenue_max` would value a channel at an earlier rate instead of its own.
+        channel.fee_trials.clear();
+    }
 }
 
 /// The fee learner's view of the book, under the node's own ids.

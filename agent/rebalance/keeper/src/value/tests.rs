@@ -1,11 +1,13 @@
 //! The prices that follow from the valuation.
 
 mod loops;
+mod own_payments;
 
 use crate::advice::Advisor;
 use crate::group::{Bidding, GroupTerms};
 use crate::judge::Survey;
 use crate::look::Look;
+use crate::requests::{AnsweredRequest, Decisions};
 use crate::terms::{Mode, Terms};
 use debal_cycles::{Offer, Tiers};
 use debal_fees::{NodeState, Options, Rules};
@@ -66,6 +68,7 @@ struct TestNode {
     rules: &'static str,
     policy: Policy,
     learned: bool,
+    online: bool,
     /// Whether all channels have the same peer.
     parallel: bool,
     /// The number of forwards of 100,000 sat that have failed on each channel.
@@ -84,6 +87,8 @@ struct TestNode {
 /// The decisions of one pass, by channel index.
 struct Pass {
     offers: Vec<Offer>,
+    urgent: BTreeSet<u64>,
+    requests: Vec<AnsweredRequest>,
     /// The most that an own payment of one step may cost, by source and target.
     payments: BTreeMap<[usize; 2], u64>,
 }
@@ -96,6 +101,7 @@ impl TestNode {
             rules: FIXED_FEES,
             policy,
             learned: false,
+            online: true,
             parallel: false,
             failures: 0,
             earlier_sales_sat: 0,
@@ -162,7 +168,7 @@ impl TestNode {
             local_sat: channel.local_sat,
             can_send_sat: channel.local_sat,
             can_receive_sat: CAPACITY_SAT - channel.local_sat,
-            usable: true,
+            usable: self.online,
             open: Vec::new(),
         };
         Look {
@@ -211,7 +217,12 @@ impl TestNode {
             exposure_sat: u64::MAX,
             ..GroupTerms::default()
         };
-        let offers = bidding.offers(&survey, &terms, &needs).peers.into_values().collect();
+        let offers = bidding.offers(&survey, &terms, &needs);
+        let verdict = |channel: &Channel| (channel.clone(), survey.assess(channel).0.verdict);
+        let channels: Vec<_> = look.channels.iter().map(verdict).collect();
+        let decisions =
+            Decisions { channels: &channels, proposals: &[], asks_ppm: BTreeMap::new() };
+        let requests = survey.answer_requests(&decisions);
         let mut payments = BTreeMap::new();
         for (to, target) in look.channels.iter().enumerate() {
             let Some(need) = needs.get(&target.id).filter(|need| need.amount_sat >= STEP_SAT)
@@ -224,7 +235,12 @@ impl TestNode {
                 }
             }
         }
-        Pass { offers, payments }
+        Pass {
+            offers: offers.peers.into_values().collect(),
+            urgent: offers.urgent,
+            requests,
+            payments,
+        }
     }
 
     fn first_offer(&self) -> Offer {

@@ -1,0 +1,149 @@
+//! Totals and warnings of small nodes.
+
+use super::*;
+
+const BUSY: Usage = Usage { volume_sat: 2_000_000, payment_sat: 50_000, payments: 40 };
+const IDLE: Usage = Usage { volume_sat: 0, payment_sat: 0, payments: 0 };
+const SHOP: ByDirection<Usage> = ByDirection { send: IDLE, receive: BUSY };
+
+/// A channel of 10,000,000 sat with a well-connected peer.
+fn access(id: u8, local_sat: u64) -> Access {
+    Access {
+        channel: ChannelState::new(id.into(), [id; 33], 10_000_000, local_sat),
+        pending_sat: ByDirection::default(),
+        is_long_offline: false,
+        peer_fee_ppm: 100,
+        peer_max_htlc_sat: None,
+        onward_sat: 1_000_000_000,
+        is_used: ByDirection::default(),
+    }
+}
+
+#[derive(Default)]
+struct Node {
+    watch: CapacityWatch,
+    usage: ByDirection<Usage>,
+    least_sat: ByDirection<Option<u64>>,
+    now_s: u64,
+}
+
+impl Node {
+    fn new(usage: ByDirection<Usage>) -> Self {
+        Self { usage, ..Self::default() }
+    }
+
+    /// A pass after a restart.
+    fn read(&mut self, channel: Access) -> Option<CapacityWarning> {
+        self.now_s += 600;
+        self.watch = serde_json::from_str(&serde_json::to_string(&self.watch).unwrap()).unwrap();
+        self.watch.update(&[channel], &self.usage, &self.least_sat, self.now_s);
+        self.watch.warnings().next().cloned()
+    }
+
+    fn at(&mut self, local_sat: u64) -> Option<CapacityWarning> {
+        self.read(access(1, local_sat))
+    }
+}
+
+#[test]
+fn capacity_behind_a_high_rate_a_small_htlc_or_a_dead_end_is_named_and_left_out() {
+    let mut offline = access(5, 5_000_000);
+    offline.channel.online = false;
+    let channels = [
+        access(1, 1_000_000),
+        Access { peer_fee_ppm: 4_000, ..access(2, 0) },
+        Access { peer_max_htlc_sat: Some(20_000), ..access(3, 1_000_000) },
+        Access { onward_sat: 4_000_000, ..access(4, 1_000_000) },
+        offline,
+    ];
+    let capacity = NodeCapacity::new(&channels, &SHOP);
+    assert_eq!([capacity.can_send_sat, capacity.can_receive_sat], [3_000_000, 11_000_000]);
+    let causes: Vec<UnusableCause> = capacity.unusable.iter().map(|part| part.cause).collect();
+    let expected = [
+        UnusableCause::FeeRate { fee_ppm: 4_000 },
+        UnusableCause::MaxHtlc { max_htlc_sat: 20_000 },
+        UnusableCause::DeadEnd { onward_sat: 4_000_000 },
+        UnusableCause::Offline,
+        UnusableCause::Offline,
+    ];
+    assert_eq!(causes, expected);
+}
+
+#[test]
+fn a_provider_outside_the_graph_is_usable_if_it_is_the_only_one_or_payments_use_it() {
+    let mut provider = Access { onward_sat: 0, ..access(2, 0) };
+    let can_receive_sat = |channels: &[Access]| NodeCapacity::new(channels, &SHOP).can_receive_sat;
+    assert_eq!(can_receive_sat(&[provider.clone()]), 10_000_000);
+    assert_eq!(can_receive_sat(&[access(1, 0), provider.clone()]), 10_000_000);
+    provider.is_used.receive = true;
+    assert_eq!(can_receive_sat(&[access(1, 0), provider]), 20_000_000);
+}
+
+#[test]
+fn a_shop_is_warned_at_half_its_target_and_keeps_the_id_until_the_all_clear() {
+    let mut shop = Node::new(SHOP);
+    assert_eq!(shop.at(5_750_000), None);
+    let first = shop.at(5_800_000).unwrap();
+    assert_eq!(first.to_string(), "The node can receive only 4,200,000 sat");
+    assert_eq!(first.remedy(), "Swap out 4,300,000 sat, or get an inbound channel");
+    assert_eq!(first.channels, [1]);
+    assert_eq!(shop.at(5_500_000).unwrap().id, first.id);
+    let full = shop.at(9_960_000).unwrap();
+    assert!(full.is_exhausted && full.id == first.id);
+    assert_eq!(shop.at(0), None, "a shop is not warned that it cannot send");
+    assert_ne!(shop.at(6_000_000).unwrap().id, first.id);
+}
+
+#[test]
+fn a_router_gets_no_warning_for_dust_or_for_a_few_small_purchases() {
+    let dust = Usage { volume_sat: 50_000, payment_sat: 10, payments: 5_000 };
+    for receive in [IDLE, dust] {
+        assert_eq!(Node::new(ByDirection { send: IDLE, receive }).at(10_000_000), None);
+    }
+    let coffee = Usage { volume_sat: 50_000, payment_sat: 5_000, payments: 10 };
+    let mut router = Node::new(ByDirection { send: coffee, receive: IDLE });
+    assert_eq!(router.at(1_000_000), None);
+    assert_eq!(router.at(100_000).unwrap().direction, Direction::Send);
+}
+
+#[test]
+fn an_answer_is_recognised_and_triggers_no_opposite_warning_even_if_it_is_too_large() {
+    let mut wallet = Node::new(ByDirection { send: BUSY, receive: BUSY });
+    let warning = wallet.at(8_000_000).unwrap();
+    assert_eq!(warning.amount_sat, 3_000_000);
+    assert_eq!([2_000_000, 1_500_000].map(|sat| wallet.at(sat)), [None, None]);
+    assert_eq!(wallet.at(900_000).unwrap().direction, Direction::Send);
+
+    let answer = wallet.watch.answers().get(&warning.id).unwrap();
+    assert!(answer.fits(Direction::Send, 700, 1_000_000));
+    assert!(!answer.fits(Direction::Send, 700, 50_000));
+    assert!(!answer.fits(Direction::Send, 500, 3_000_000));
+    assert!(!answer.fits(Direction::Receive, 700, 3_000_000));
+    assert_eq!([2_000_000, 3_000_000].map(|sat| answer.is_complete(sat)), [false, true]);
+}
+
+#[test]
+fn a_least_amount_replaces_the_threshold_and_zero_disables_it() {
+    let mut node = Node::new(SHOP);
+    node.least_sat = ByDirection { send: Some(1_000_000), receive: Some(0) };
+    assert_eq!([10_000_000, 1_000_000].map(|sat| node.at(sat)), [None, None]);
+    assert_eq!(node.at(900_000).unwrap().amount_sat, 1_100_000);
+    node.least_sat.send = Some(20_000_000);
+    assert_eq!(node.at(0).unwrap().remedy(), "Open a channel of 40,000,000 sat");
+}
+
+#[test]
+fn a_held_htlc_or_a_short_outage_neither_raises_nor_ends_a_warning() {
+    let mut shop = Node::new(SHOP);
+    let mut jammed = access(1, 1_000_000);
+    jammed.pending_sat.receive = std::mem::take(&mut jammed.channel.can_receive_sat);
+    jammed.channel.pending_sat = jammed.pending_sat.receive;
+    assert_eq!(shop.read(jammed), None);
+
+    let mut offline = access(1, 1_000_000);
+    offline.channel.online = false;
+    assert_eq!(shop.read(offline.clone()), None);
+    let warning = shop.read(Access { is_long_offline: true, ..offline.clone() }).unwrap();
+    assert!(warning.is_exhausted && warning.channels.is_empty());
+    assert_eq!(shop.read(offline), Some(warning));
+}

@@ -1,0 +1,229 @@
+//! The node's own payments and receipts. Each pass has the books read the new ones, and takes them
+//! from there for the demand model and the payback limit.
+
+mod purchases;
+mod traffic;
+
+use super::warnings::Topic;
+use super::{LiquidityManager, Shared};
+use crate::books::Books;
+use crate::books::update::{Update, UpdateError};
+use crate::node::RecordError;
+use crate::store::reader::{HistoryReader, ReadError};
+use debal_fees_history::FeeHistory;
+use debal_fees_history::books::Tables;
+use debal_fees_learn::traffic::NodeDemand;
+use debal_keeper::pass::OwnRecords;
+use debal_liquidity::capacity::{CapacityWarning, NodeCapacity, OwnFlows};
+use debal_liquidity::payback::{Scope, TRIAL_S};
+use debal_liquidity::{Mode, fee_text};
+use debal_lnd::payments::PaymentHash;
+use debal_lnd::records::Held;
+use debal_rebalance::node::OpenHtlc;
+use debal_types::ChannelId;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use traffic::TrafficReader;
+
+/// A longer reading is left to the books' own thread, so that fees are still set meanwhile.
+const READ_WITHIN: Duration = Duration::from_secs(30);
+/// After a failure, the node is left alone for this many times as long as the attempt took.
+const PAUSE_PER_FAILURE: u32 = 20;
+const REBATE_LABEL: &str = "rebate";
+/// The mark of the second at which this data directory was first allowed to pay.
+const PAYING_FROM: &str = "payback_paying_from_s";
+/// The warning of unmarked payments stands for this long.
+const UNMARKED_WARNING_S: u64 = 86_400;
+
+/// Why a pass lacks the newest payments.
+#[derive(Debug, thiserror::Error)]
+enum Unread {
+    #[error("they are still being read")]
+    Slow,
+    #[error(transparent)]
+    Failed(#[from] UpdateError),
+}
+
+struct Failure {
+    cause: Unread,
+    retry_at: Instant,
+}
+
+#[derive(Default)]
+pub(super) struct OwnPayments {
+    /// That of the last reading.
+    failure: Option<Failure>,
+    traffic: TrafficReader,
+    /// Whether a reading has been completed since the start.
+    has_been_read: bool,
+    unmarked_fees_msat: Option<u64>,
+}
+
+async fn update_books(shared: &Shared, now_s: u64) -> Result<Vec<Held>, UpdateError> {
+    let node = &shared.context.node;
+    let records = node.records()?;
+    let mut update = Update {
+        node,
+        records: &records,
+        identity: &records.identity().await?,
+        history: FeeHistory::open(&shared.context.store.directory.fee_history())?,
+        now_s,
+        progress: &|_, _| {},
+    };
+    update.payments().await
+}
+
+impl OwnPayments {
+    /// Has the books read the news. Returns the held HTLCs, unless that fails or is not due.
+    async fn update(&mut self, shared: &Shared, now_s: u64) -> Option<Vec<Held>> {
+        let started = Instant::now();
+        if self.failure.as_ref().is_some_and(|failure| started < failure.retry_at) {
+            return None;
+        }
+        self.failure = None;
+        let cause = match tokio::time::timeout(READ_WITHIN, update_books(shared, now_s)).await {
+            Ok(Ok(held)) => return Some(held),
+            Ok(Err(error)) => Unread::Failed(error),
+            Err(_) => Unread::Slow,
+        };
+        let retry_at = started + started.elapsed() * PAUSE_PER_FAILURE;
+        self.failure = Some(Failure { cause, retry_at });
+        None
+    }
+
+    /// Adds them to `demand`. If the node cannot be read, the books' earlier ones still count.
+    pub(super) async fn read(
+        &mut self,
+        shared: &Shared,
+        demand: &mut Arc<NodeDemand>,
+        now_s: u64,
+    ) -> Result<OwnRecords, ReadError> {
+        let rebates: Vec<[u8; 32]> =
+            shared.methods.iter().flat_map(|method| method.take_rebate_hashes()).collect();
+        let held = self.update(shared, now_s).await;
+        let unread = self.failure.as_ref().map(|failure| &failure.cause);
+        if let Some(Unread::Failed(UpdateError::Records(RecordError::Unsupported))) = unread {
+            return Ok(OwnRecords::default());
+        }
+        self.report(shared, unread);
+        let history = FeeHistory::open(&shared.context.store.directory.fee_history())?;
+        let tables = Tables::create(&history)?;
+        for hash in rebates {
+            tables.add_label(&PaymentHash(hash).to_string(), REBATE_LABEL)?;
+        }
+        if matches!(unread, Some(Unread::Slow)) && !self.has_been_read {
+            return Ok(OwnRecords { is_pending: true, ..OwnRecords::default() });
+        }
+
+        let ids = shared.approvals.book(|book| book.channel_ids().clone());
+        let answers = shared.approvals.book(|book| book.read().capacity.answers().clone());
+        let tally = self.traffic.read(tables, &ids, &answers, demand.window_days(), now_s)?;
+        // The fee learner keeps its own reference, and so never sees them.
+        Arc::make_mut(demand).add_own_payments(&tally, now_s.cast_signed());
+
+        let mut records = purchases::read(&history, &shared.approvals, now_s)?;
+        let Some(held) = held else {
+            // The missing payments will be older than those that it has read.
+            self.traffic = TrafficReader::default();
+            return Ok(records);
+        };
+        self.has_been_read = true;
+        self.warn_of_unmarked(shared, &history, now_s)?;
+        for Held { channel, amount_msat, expiry } in held {
+            let htlc = OpenHtlc { incoming: true, sat: amount_msat / 1_000, expiry };
+            records.held.entry(ids.current(channel)).or_default().insert(htlc);
+        }
+        Ok(records)
+    }
+
+    fn report(&self, shared: &Shared, unread: Option<&Unread>) {
+        let note = unread
+            .map(|cause| format!("The node's own payments and receipts are unknown: {cause}"));
+        // An observer that has never seen them loses nothing that it had, so a note is enough.
+        let is_lasting = matches!(
+            unread,
+            Some(Unread::Failed(UpdateError::Records(RecordError::Permission(_))))
+        );
+        let is_due = self.has_been_read || (is_lasting && may_pay(shared));
+        let warning = note.as_ref().filter(|_| is_due).map(|note| {
+            format!("{note}. Until then, rebalances may take liquidity that they need")
+        });
+        shared.warnings.set(Topic::OwnPayments, warning);
+        shared.unread_payments.send_replace(note);
+    }
+
+    /// They may be an earlier release's, from a data directory that is lost.
+    fn warn_of_unmarked(
+        &mut self,
+        shared: &Shared,
+        history: &FeeHistory,
+        now_s: u64,
+    ) -> Result<(), ReadError> {
+        if history.mark(PAYING_FROM)?.is_none() && may_pay(shared) {
+            history.set_mark(PAYING_FROM, now_s.cast_signed())?;
+        }
+        let from_s = history.mark(PAYING_FROM)?.map(i64::unsigned_abs);
+        let is_limited = shared.approvals.policy().payback.scope != Scope::Off;
+        let mut fees_msat = 0;
+        if let Some(from_s) = from_s
+            && from_s.abs_diff(now_s) < UNMARKED_WARNING_S
+            && is_limited
+        {
+            fees_msat = match self.unmarked_fees_msat {
+                Some(msat) => msat,
+                None => unknown_fees_msat(shared, history, from_s)?,
+            };
+            self.unmarked_fees_msat = Some(fees_msat);
+        }
+        let warning = (fees_msat >= 1_000).then(|| {
+            format!(
+                "The node recently paid {} for circular payments that the payback limit does not \
+                 count: those of another tool, or of an earlier DEBAL whose records are lost",
+                fee_text(fees_msat)
+            )
+        });
+        shared.warnings.set(Topic::UnmarkedPayments, warning);
+        Ok(())
+    }
+}
+
+fn may_pay(shared: &Shared) -> bool {
+    let policy = shared.approvals.policy();
+    policy.mode != Mode::Observe || policy.group_mode != Mode::Observe
+}
+
+/// The fees of the circular payments that have neither a mark nor a record in the data directory.
+fn unknown_fees_msat(
+    shared: &Shared,
+    history: &FeeHistory,
+    until_s: u64,
+) -> Result<u64, ReadError> {
+    let unmarked_msat = purchases::unmarked_fees_msat(Tables::create(history)?, until_s)?;
+    if unmarked_msat == 0 {
+        return Ok(0);
+    }
+    let books = Books::new(HistoryReader::open(shared.context.store.directory.path())?)?;
+    let period_ms = until_s.saturating_sub(TRIAL_S) * 1_000..until_s.saturating_mul(1_000);
+    Ok(unmarked_msat.min(books.statement(&period_ms)?.node.other_rebalances.unsigned_abs()))
+}
+
+impl LiquidityManager {
+    /// The amounts that the node could send and receive at the last pass.
+    pub(crate) fn capacity(&self) -> Option<NodeCapacity> {
+        Some(self.approvals().capacity()?.totals.clone())
+    }
+
+    pub(crate) fn capacity_warnings(&self) -> Vec<CapacityWarning> {
+        self.approvals().book(|book| book.read().capacity.warnings().cloned().collect())
+    }
+
+    /// A sentence on why the last pass could not read the node's own payments.
+    pub(crate) fn unread_payments(&self) -> Option<String> {
+        self.shared.unread_payments.borrow().clone()
+    }
+
+    pub(crate) fn own_flows(&self, channel: ChannelId) -> OwnFlows {
+        let report = self.approvals().capacity();
+        report.and_then(|report| report.flows.get(&channel.0).copied()).unwrap_or_default()
+    }
+}

@@ -1,0 +1,74 @@
+//! Reads from the books what the payback limit needs of the node's own payments.
+
+use debal_fees::state::Forward;
+use debal_fees_history::books::{Entry, EntryKind, Forwards, LabelledRebalance, Tables};
+use debal_fees_history::{FeeHistory, HistoryError};
+use debal_keeper::ApprovalQueue;
+use debal_keeper::pass::{OwnRecords, SentHtlc};
+use debal_liquidity::payback::{Mark, MarkedPayment, TRIAL_S};
+
+const DAY_S: u64 = 86_400;
+const SECOND_NS: i64 = 1_000_000_000;
+
+fn marked(LabelledRebalance { entry, label }: &LabelledRebalance) -> Option<MarkedPayment> {
+    let mark = Mark::parse(label.as_deref()?)?;
+    Some(MarkedPayment::new(mark, entry.amount_msat / 1_000, entry.fee_msat.unsigned_abs()))
+}
+
+fn sent(entry: &Entry) -> Option<SentHtlc> {
+    let channel = match entry.kind {
+        EntryKind::Sent => entry.channel,
+        EntryKind::Rebalance => entry.source,
+        _ => return None,
+    };
+    let amount_sat = entry.amount_msat.saturating_add_signed(entry.fee_msat) / 1_000;
+    Some(SentHtlc { channel, at_s: entry.at_s, amount_sat })
+}
+
+pub(super) fn read(
+    history: &FeeHistory,
+    approvals: &ApprovalQueue,
+    now_s: u64,
+) -> Result<OwnRecords, HistoryError> {
+    let tables = Tables::create(history)?;
+    let rebalances = tables.rebalances_since(now_s.saturating_sub(TRIAL_S))?;
+    let marked = rebalances.iter().filter_map(marked).collect();
+    let mut records = OwnRecords { marked, ..OwnRecords::default() };
+
+    let mut since_s = approvals.book(|book| book.read().payments_needed_since_s(now_s));
+    let missing = approvals.book(|book| book.read().missing_purchases(&records.marked, now_s));
+    if let Some(oldest) = missing.first() {
+        let usual_s = now_s.saturating_sub(u64::from(approvals.terms().demand_days) * DAY_S);
+        let from_s = oldest.mark.at_s.min(usual_s).min(since_s.unwrap_or(u64::MAX));
+        records.forwards = Some(forwards_since(history, from_s)?);
+        since_s = Some(from_s);
+    }
+    if let Some(since_s) = since_s {
+        tables.visit_sent(since_s, &mut |entry| records.sent.extend(sent(&entry)))?;
+    }
+    Ok(records)
+}
+
+fn forwards_since(history: &FeeHistory, since_s: u64) -> Result<Vec<Forward>, HistoryError> {
+    let mut forwards = Vec::new();
+    let since_ns = since_s.cast_signed().saturating_mul(SECOND_NS);
+    Forwards(history).visit_since(since_ns, &mut |row| {
+        forwards.push(Forward {
+            timestamp: row.timestamp_ns / SECOND_NS,
+            chan_id_in: row.channel_in,
+            chan_id_out: row.channel_out,
+            amt_in_sat: row.in_msat / 1_000,
+            amt_out_sat: row.out_msat / 1_000,
+            fee_msat: Some(row.fee_msat),
+        });
+    })?;
+    Ok(forwards)
+}
+
+/// The fees of the recent circular payments without a mark that were made before `until_s`.
+pub(super) fn unmarked_fees_msat(tables: Tables<'_>, until_s: u64) -> Result<u64, HistoryError> {
+    let mut rebalances = tables.rebalances_since(until_s.saturating_sub(TRIAL_S))?;
+    rebalances.retain(|rebalance| rebalance.entry.at_s < until_s && marked(rebalance).is_none());
+    let fees = rebalances.iter().map(|rebalance| rebalance.entry.fee_msat.unsigned_abs());
+    Ok(fees.fold(0, u64::saturating_add))
+}

@@ -62,6 +62,29 @@ impl Harness {
         self.network.ground(|ground| ground.cli(node, words)).unwrap()
     }
 
+    /// Pays an invoice of `to`, and waits until both nodes' balances show it.
+    #[track_caller]
+    pub fn pay(&self, from: usize, to: usize, sat: u64) {
+        let rest = |node: usize| &self.network.members[node].rest;
+        let invoice = self.runtime.block_on(rest(to).invoice(sat * 1_000)).unwrap();
+        let paid =
+            self.runtime.block_on(rest(from).pay(&invoice.request, LIMIT, sat * 10)).unwrap();
+        assert!(paid.succeeded, "{sat} sat from {from} to {to}: {paid:?}");
+        for node in [from, to] {
+            self.until("the HTLC to be resolved", || {
+                let listed = self.runtime.block_on(rest(node).get("/v1/channels")).unwrap();
+                let mut channels = listed["channels"].as_array().unwrap().iter();
+                channels.all(|channel| channel["pending_htlcs"][0].is_null())
+            });
+        }
+    }
+
+    /// Returns the status after a pass that has begun since this call.
+    pub fn next_pass(&self, node: usize) -> Value {
+        let now_ms = u64::try_from(crate::common::unix_time().as_millis()).unwrap();
+        self.agents[node].until("status", |status| status["looked_unix_ms"].as_u64() > Some(now_ms))
+    }
+
     /// Writes a node's configuration, with a macaroon for `task`. `more` is TOML, and begins
     /// within the `[lightning]` table.
     pub fn configure(&self, node: usize, task: &str, more: &str) {

@@ -178,3 +178,23 @@ async fn peer_limits_are_set_in_act_mode_and_a_wrong_circuit_breaker_stops_only_
     wait_for_polls(agent, 2);
     assert!(other.limits().is_empty());
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_shipped_rules_leave_a_private_channel_alone_and_earlier_ones_cause_a_warning() {
+    let mut node = lopsided(now_s());
+    node.channels[2].channel.private = true;
+    let lnd = Fake::start(node).await;
+    let place = tempfile::tempdir().unwrap();
+    let rules = place.path().join("learned-fees.conf");
+    let shipped = include_str!("../../fees/examples/learned.conf");
+    std::fs::write(&rules, shipped.split("[private]").next().unwrap()).unwrap();
+    let lightning = found(&lnd, place.path(), &Task::ALL);
+    let agent = super::start_with(&lightning, "", &[&format!("fees.rules={}", rules.display())]);
+    let warns = |status: &serde_json::Value| status["warnings"].to_string().contains("private");
+    agent.until("status", warns);
+    std::fs::write(&rules, shipped).unwrap();
+    let status = agent.until("status", |status| {
+        !warns(status) && status["channels"].to_string().contains("\"fee_rule\":\"private\"")
+    });
+    assert_eq!(status["warnings"], json!([]));
+}

@@ -60,7 +60,7 @@ pub(super) fn pause(target: &Target, off: bool) -> Result<Shown, Failure> {
     let text = if off {
         "rebalancing resumed\n".to_owned()
     } else {
-        format!("{PAUSED}\nThe pause lasts until `debal pause --off`{end}.\n")
+        format!("{PAUSED}\nThe pause lasts until `debal resume`{end}.\n")
     };
     Ok(Shown::new(json!({ "rebalancing": off }), text))
 }
@@ -81,7 +81,7 @@ pub fn drain(target: &Target, off: bool) -> Result<Shown, Failure> {
     let answer = client::ask(target, &Op::Drain { on: !off })?;
     if off {
         let text = if answer["paused"] == true {
-            "no longer draining, but still paused; `debal pause --off` resumes rebalancing\n"
+            "no longer draining, but still paused; `debal resume` ends that\n"
         } else {
             "cycles and payments resumed\n"
         };

@@ -353,3 +353,29 @@ async fn an_agent_without_a_configuration_file_has_complete_books() {
     history.assert_sums(year, history.now_s - 365 * DAY_S..u64::MAX);
     assert!(year["missing"][0].as_str().unwrap().contains("--cln-rpc"), "{year}");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_agent_lists_the_advice_until_it_is_dismissed_or_the_channel_is_excluded() {
+    let history = History::new();
+    let socket = format!("cln_rpc = \"{}\"", history.fake.socket().display());
+    let mut agent = crate::start(&socket, "mode = \"observe\"");
+    let item = |status: &Value, index: usize| {
+        let mut items = status["todo"].as_array().unwrap().iter();
+        items.find(|item| item["peer"]["channel"] == scid(index)).cloned()
+    };
+    let status = agent.until("status", |status| item(status, IDLE).is_some());
+    let advice = agent.json("advise");
+    for row in advice["channels"].as_array().unwrap() {
+        let index = (0..CHANNELS).find(|index| row["channel"] == scid(*index)).unwrap();
+        let listed = item(&status, index).unwrap_or_else(|| json!({ "kind": "keep" }));
+        assert_eq!([&listed["kind"], &listed["command"]], [&row["advice"], &row["command"]]);
+    }
+    let id = format!("idle-{}", scid(IDLE));
+    assert!(agent.refusal(&["approve", &id]).contains("not awaiting approval"));
+    agent.text(&["decline", &id]);
+    agent.text(&["set", &format!("channels.{}.managed", scid(EXCLUDED)), "false"]);
+    agent.until("status", |status| item(status, EXCLUDED).is_none());
+    agent.kill();
+    agent.start();
+    assert_eq!(item(&agent.until("status", |status| item(status, SLOW).is_some()), IDLE), None);
+}

@@ -315,8 +315,9 @@ document.addEventListener("changed", async () => {
   returnsAt = 0;
   aside();
   // A decided item must not keep its buttons until the next live update.
+  const before = status?.todo;
   const fresh = await tryAsk({ op: "status" });
-  if (status && fresh) status.todo = fresh.todo;
+  if (status && fresh && status.todo === before) status.todo = fresh.todo;
   render();
 });
 for (const select of document.querySelectorAll(".period")) {

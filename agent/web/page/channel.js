@@ -21,7 +21,7 @@ function facts(channel, why, earned) {
     ["Capacity", sat(channel.capacity_msat)],
     earned && ["Earned in the period", `${sat(income(earned))}; spent ${sat(costs(earned))}`],
     channel.target_msat != null && !decision && ["Target", `${sat(channel.target_msat)} (${percent(channel.target_msat, channel.capacity_msat)} %)`],
-    why.learned_fee ? ["Fee", capitalized(why.learned_fee)] : channel.fee_rule && ["Fee rule", `[${channel.fee_rule}]`],
+    why.learned_fee ? ["Fee rule", capitalized(why.learned_fee)] : channel.fee_rule && ["Fee rule", `[${channel.fee_rule}]`],
     channel.fee_ppm != null && ["Our fee", `${ppm(channel.fee_ppm)} + ${number(channel.base_fee_msat)} msat`],
     channel.peer_fee_ppm != null && ["Peer's fee", `${ppm(channel.peer_fee_ppm)} + ${number(channel.peer_base_fee_msat)} msat`],
     channel.locked_msat > 0 && ["In flight", sat(channel.locked_msat)],

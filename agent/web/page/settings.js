@@ -127,6 +127,14 @@ function buildLimits() {
   limits.querySelector(".buttons").hidden = !isEditable;
 }
 
+/** Shows the field of a key, also if it is folded away. */
+export function openSetting(key) {
+  go("#/settings");
+  const field = limits.querySelector(`[name="${key === DAY_CAP ? BUDGET : key}"]`);
+  field.closest("details")?.setAttribute("open", "");
+  field.focus();
+}
+
 function showStep(next) {
   step = next;
   setup.querySelectorAll(".step").forEach((place, index) => { place.hidden = index !== step; });

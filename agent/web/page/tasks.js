@@ -6,7 +6,7 @@ import { standing } from "./channels.js";
 import { openFee } from "./fees.js";
 import { settle } from "./group.js";
 import { changed, decide, say, sure } from "./panels.js";
-import { canSet } from "./settings.js";
+import { canSet, openSetting } from "./settings.js";
 import { go } from "./views.js";
 import { byId, counted, el, keep, number, price, put, withCode } from "./words.js";
 
@@ -41,7 +41,7 @@ function remedies({ id, kind, peer, remedy }) {
       return [["Resume", sending({ op: "set_rebalancing", enabled: true }, "Rebalancing resumed.")]];
     case "change_setting":
       if (!canSet(remedy.key)) return [];
-      return [kind === "setup" ? ["Set up", () => go("#/setup")] : ["Change…", () => go("#/settings")]];
+      return [kind === "setup" ? ["Set up", () => go("#/setup")] : ["Change…", () => openSetting(remedy.key)]];
     case "set_fee":
       return isAdmin() ? [["Set fee…", () => openFee(peer.channel, remedy.fee_ppm)]] : [];
     case "settle_rebates":

@@ -15,7 +15,7 @@ impl Rules<'_> {
         let mut alerts = Vec::new();
         if let Some(reason) = &status.unhealthy {
             alerts.push(alert(
-                TodoKind::Warning,
+                TodoKind::Unhealthy,
                 "unhealthy",
                 "The agent does not work",
                 reason.clone(),
@@ -33,15 +33,16 @@ impl Rules<'_> {
             alerts.extend(self.group_problem());
         }
         // One new macaroon ends all of them.
-        if let Some(missing) = status.missing_permissions.first() {
+        if let Some((first, others)) = status.missing_permissions.split_first() {
             let title = "The macaroon lacks permissions";
-            alerts.push(alert(TodoKind::MissingPermission, "permissions", title, missing.clone()));
+            let item = alert(TodoKind::MissingPermission, "permissions", title, first.clone());
+            alerts.push(TodoItem { reason: others.join(". "), ..item });
         }
         for warning in &status.warnings {
             let digest =
                 warning.bytes().fold(0_u32, |sum, byte| sum.wrapping_mul(31) ^ u32::from(byte));
             let id = format!("warning-{digest:08x}");
-            alerts.push(alert(TodoKind::Warning, &id, "Check the setup", warning.clone()));
+            alerts.push(alert(TodoKind::Warning, &id, "Warning", warning.clone()));
         }
         alerts.extend(self.stuck_htlcs());
         if let Some(disputed_msat @ 1..) = status.cycles.as_ref().map(|cycles| cycles.disputed_msat)

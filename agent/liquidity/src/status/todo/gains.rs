@@ -76,12 +76,15 @@ impl Rules<'_> {
             let old = change.old.others.get(name).filter(|old| *old != new)?;
             Some(format!("{} from {old} to {new}", name.replace('_', " ")))
         });
-        let others = others.collect::<Vec<_>>().join(", ");
+        let mut details: Vec<String> = others.collect();
+        if change.stake_msat >= 1_000 {
+            details.insert(0, format!("Up to {} a week at stake", sat(change.stake_msat)));
+        }
         TodoItem {
             peer,
             stake_msat: change.stake_msat,
             remedy: Remedy::ApproveFee { old_ppm, new_ppm },
-            detail: if others.is_empty() { others } else { format!("Changes {others}") },
+            detail: details.join("; "),
             ..TodoItem::new(TodoKind::FeeChange, &proposed.id, title)
         }
     }

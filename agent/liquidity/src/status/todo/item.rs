@@ -37,6 +37,8 @@ pub struct TodoItem {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum TodoKind {
+    /// A pass is overdue, or a core task has ended.
+    Unhealthy,
     /// The node cannot be managed.
     Outage,
     /// The macaroon does not allow something that the settings need.

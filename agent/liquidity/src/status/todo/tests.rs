@@ -76,6 +76,7 @@ fn one_cause_gives_one_alert() {
         "since_unix_ms": 0 });
     let outage = json!({ "trouble": "down", "stale": true, "group": group, "cycles": cycles });
     for (fields, kind) in [
+        (json!({ "unhealthy": "overdue" }), TodoKind::Unhealthy),
         (outage, TodoKind::Outage),
         (json!({ "group": group, "cycles": cycles }), TodoKind::GroupProblem),
         (json!({ "cycles": { "disputed_msat": 5 } }), TodoKind::GroupProblem),
@@ -109,11 +110,12 @@ fn a_rebalance_states_bounds_and_a_time() {
 #[test]
 fn a_fee_change_names_its_peer_and_every_changed_value() {
     let change = json!({ "id": "f1", "kind": "fee", "what": "", "channel": "0x0x0",
+        "stake_msat": 9_000,
         "old": { "fee_ppm": 1_983, "base_fee_msat": 1_000, "disabled": false },
         "new": { "fee_ppm": 2_780, "base_fee_msat": 0, "disabled": false } });
     let item = only(json!({}), &proposing(json!({ "approvals": [change] })));
     assert_eq!(item.title, "Raise the fee for ada from 1,983 to 2,780 ppm");
-    assert_eq!(item.detail, "Changes base fee msat from 1000 to 0");
+    assert_eq!(item.detail, "Up to 9 sat a week at stake; base fee msat from 1000 to 0");
     assert_eq!(item.remedy, Remedy::ApproveFee { old_ppm: 1_983, new_ppm: 2_780 });
 }
 

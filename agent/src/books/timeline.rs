@@ -18,6 +18,9 @@ pub(crate) struct Step {
     fee_ppm: Option<u64>,
     sold_msat: u64,
     earned_msat: u64,
+    /// The node's own payments.
+    sent_msat: u64,
+    received_msat: u64,
     #[serde(skip)]
     inflow_msat: i128,
 }
@@ -98,6 +101,11 @@ impl Books {
                 EntryKind::Sent => (0, entry.channel),
                 _ => continue,
             };
+            if entry.channel == channel.0 && entry.kind != EntryKind::Rebalance {
+                let is_sent = entry.kind == EntryKind::Sent;
+                let sum = if is_sent { &mut step.sent_msat } else { &mut step.received_msat };
+                *sum = sum.saturating_add(entry.amount_msat);
+            }
             if into == channel.0 {
                 step.inflow_msat += i128::from(entry.amount_msat);
             }

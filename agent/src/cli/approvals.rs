@@ -4,7 +4,7 @@ use super::args::Target;
 use super::show::{indented, text};
 use super::{Failure, Shown, client, typed};
 use crate::api::Op;
-use debal_liquidity::status::todo::{DISMISSED_DAYS, Findings, TodoKind};
+use debal_liquidity::status::todo::{DISMISSED_DAYS, TodoKind};
 use debal_liquidity::status::{Proposals, Status};
 use debal_web::words::line;
 use serde_json::Value;
@@ -13,8 +13,11 @@ use serde_json::Value;
 pub fn list(target: &Target) -> Result<Shown, Failure> {
     let answer = client::ask(target, &Op::Approvals)?;
     let proposals: Proposals = typed(&answer)?;
-    let mut status: Status = typed(&client::ask(target, &Op::Status)?)?;
-    status.build_todo(&Findings { proposals: proposals.clone(), ..Findings::default() });
+    let mut status = client::ask(target, &Op::Status)?;
+    if debal_web::lacks_todo(&status) {
+        debal_web::add_todo(&mut status, &answer);
+    }
+    let status: Status = typed(&status)?;
     let mut out = String::new();
     for item in status.todo.iter().filter(|item| item.needs_approval()).chain(&status.observed) {
         out += &indented(6, &item.id, &line(&item.title));

@@ -10,6 +10,7 @@ use debal_web::words::{group_lines, line, plain};
 
 /// The length of the to-do list without `--verbose`.
 const ITEMS_SHOWN: usize = 10;
+const UNUSABLE_SHOWN: usize = 3;
 
 fn row(label: &str, text: &str) -> String {
     indented(12, label, text)
@@ -22,6 +23,7 @@ pub(super) fn text(status: &Status, verbose: bool) -> String {
     }
     out += &mode_line(status);
     out += &stale_line(status);
+    out += &capacity_lines(status, verbose);
     out += &cost_lines(status);
     out += &request_lines(status, verbose);
     for (label, text) in group_lines(status, verbose) {
@@ -49,6 +51,25 @@ pub(super) fn stale_line(status: &Status) -> String {
         return String::new();
     };
     row("stale", &format!("the channels are shown as of {} UTC", crate::clock::date_time(read_ms)))
+}
+
+fn capacity_lines(status: &Status, verbose: bool) -> String {
+    let Some((send_msat, receive_msat)) = status.can_send_msat.zip(status.can_receive_msat) else {
+        return String::new();
+    };
+    let mut out = row("can receive", &format!("{} sat", sat(receive_msat)));
+    out += &row("can send", &format!("{} sat", sat(send_msat)));
+    let shown = if verbose { usize::MAX } else { UNUSABLE_SHOWN };
+    for part in status.unusable.iter().take(shown) {
+        out += &row("unusable", &line(&part.text));
+    }
+    if let more @ 1.. = status.unusable.len().saturating_sub(shown) {
+        out += &row("", &format!("and {more} more; -v lists them"));
+    }
+    if let Some(why) = &status.unread_payments {
+        out += &row("note", &line(why));
+    }
+    out
 }
 
 pub(super) fn cost_lines(status: &Status) -> String {

@@ -3,7 +3,7 @@
 use super::show::{indented, percent, sat};
 use super::status::payback;
 use debal_liquidity::status::{Explanation, PolicyAdvice, PolicyRequest};
-use debal_web::words::{channel_outlook, line, percentiles, plain};
+use debal_web::words::{channel_outlook, line, own_payments, percentiles, plain};
 
 fn row(label: &str, text: &str) -> String {
     indented(10, label, text)
@@ -22,7 +22,11 @@ pub(super) fn text(why: &Explanation, verbose: bool) -> String {
     }
     let outgoing = sat(fees.demand_out_msat_per_day);
     let incoming = sat(fees.demand_in_msat_per_day);
-    out += &row("demand", &format!("{outgoing} sat out and {incoming} sat in per day, on average"));
+    out +=
+        &row("demand", &format!("{outgoing} sat out and {incoming} sat in per day, by forwards"));
+    if let Some(text) = own_payments(&why.own) {
+        out += &row("payments", &text);
+    }
     out += &forecast_lines(why, verbose);
     if let Some(request) = &why.request {
         out += &row("request", &line(&request.text));
@@ -98,6 +102,8 @@ mod tests {
             "channel": { "channel": "800000x1x0", "alias": "ada", "fee_ppm": 1_294 },
             "needs_msat": 700_000_000, "reason": "fee", "value_ppm": 70, "ask_ppm": 80,
             "explanation": "needs 672 ppm, you allow 300", "next": "caps.fee_max_ppm = 672",
+            "own": { "sent_sat_per_day": 0, "received_sat_per_day": 9_000, "reserved_send_sat": 0,
+                "reserved_receive_sat": 70_000 },
             "learned_fee": "a sentence of words ".repeat(9), "advice": { "decided_by": "rule" },
             "fees": { "worth_ppm": 900, "fee_before_ppm": 2_293, "fee_after_ppm": 1_000 },
         });
@@ -106,6 +112,7 @@ mod tests {
             let shown = text(&why, verbose);
             assert!(shown.contains("fee        1294 ppm now; a sentence"), "{shown}");
             assert!(shown.contains("reason     fee: needs 672 ppm, you allow 300\n"), "{shown}");
+            assert!(shown.contains("9,000 sat received") && shown.contains("70,000"), "{shown}");
             assert!(shown.ends_with("next       caps.fee_max_ppm = 672\n"), "{shown}");
             assert!(!shown.contains("members") && shown.lines().all(|line| line.len() <= 80));
             assert_eq!(["\nvalue ", "\nrule "].map(|label| shown.contains(label)), [verbose; 2]);

@@ -56,6 +56,9 @@ pub enum EventKind {
     TaskFailed,
     /// A pass of the liquidity manager has not ended in time.
     PassOverdue,
+    /// A warning that the node can send or receive too little has begun, worsened or ended.
+    /// [`super::Daemon::todo`] has those in force.
+    CapacityChanged,
 }
 
 impl From<Entry> for Event {
@@ -86,6 +89,7 @@ impl EventKind {
             "refill" => Self::Rebalanced,
             "refill_failed" => Self::RebalanceFailed,
             "budget_spent" => Self::BudgetExhausted,
+            "capacity_changed" => Self::CapacityChanged,
             "fee_changed" => Self::FeeChanged,
             "node_away" => Self::NodeUnavailable,
             AGENT_FAILED | TASK_FAILED => Self::TaskFailed,

@@ -2,7 +2,6 @@
 
 use super::{ChannelId, Daemon, NodeKey, Request};
 use crate::group::cycles::Handle;
-use crate::liquidity::now_s;
 use std::time::Duration;
 
 /// The node as of the liquidity manager's last pass, and its group as of now.
@@ -13,6 +12,10 @@ pub struct Status {
     pub node: Option<NodeKey>,
     /// Whether automatic rebalancing is paused. The fee rules still change fees.
     pub paused: bool,
+    /// The amount that the node can pay over its usable channels; `None` before the first pass.
+    pub can_send_sat: Option<u64>,
+    /// The amount that it can be paid. [`Daemon::todo`] warns when either is low.
+    pub can_receive_sat: Option<u64>,
     /// The open channels.
     pub channels: Vec<ChannelStatus>,
     /// The thresholds that are crossed.
@@ -43,6 +46,12 @@ pub struct ChannelStatus {
     pub active: bool,
     /// The median forecast; `None` beyond a week, or without forwards to learn from.
     pub time_to_depletion: Option<Duration>,
+    /// The node's own payments over it, as the demand model expects them.
+    pub sent_sat_per_day: u64,
+    /// The node's own receipts over it.
+    pub received_sat_per_day: u64,
+    /// The capacity that the node's totals leave out and why, for people.
+    pub unusable: Vec<String>,
     /// Why it is or is not being rebalanced, for people.
     pub explanation: String,
 }
@@ -83,7 +92,11 @@ impl Daemon {
     pub fn status(&self) -> Status {
         let manager = &self.api.manager;
         let approvals = manager.approvals();
-        manager.manual().refresh();
+        let node = self.api.node_status();
+        let unusable = |id: u64| {
+            let parts = node.unusable.iter().filter(|part| part.channel.0 == id);
+            parts.map(|part| part.text.clone()).collect()
+        };
         let channels = approvals.picture(|picture| picture.channels.clone()).unwrap_or_default();
         let channels = channels.into_iter().map(|(channel, verdict)| ChannelStatus {
             id: ChannelId(channel.id),
@@ -93,18 +106,21 @@ impl Daemon {
             local_sat: channel.local_sat,
             active: channel.usable,
             time_to_depletion: manager.time_to_depletion(ChannelId(channel.id)),
+            sent_sat_per_day: manager.own_flows(ChannelId(channel.id)).sent_sat_per_day,
+            received_sat_per_day: manager.own_flows(ChannelId(channel.id)).received_sat_per_day,
+            unusable: unusable(channel.id),
             explanation: verdict.text,
         });
         let cycles = self.api.cycles.as_deref();
-        let cycles_msat = cycles.map_or(0, |cycles| cycles.spent().day_msat);
-        let [_, others_msat] = approvals.book(|book| book.spent_msat(now_s()));
         Status {
             node: approvals.picture(|picture| picture.info.key.into()),
             paused: approvals.is_paused(),
+            can_send_sat: node.can_send_msat.map(|msat| msat / 1_000),
+            can_receive_sat: node.can_receive_msat.map(|msat| msat / 1_000),
             channels: channels.collect(),
             requests: approvals.requests().iter().map(|answered| answered.request).collect(),
-            spent_day_msat: others_msat.saturating_add(cycles_msat),
-            budget_day_msat: approvals.policy().limits.ceiling().day_msat,
+            spent_day_msat: node.fees_day_msat,
+            budget_day_msat: node.budget_day_msat,
             group: cycles.and_then(group_status),
         }
     }

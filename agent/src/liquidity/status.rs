@@ -31,6 +31,12 @@ impl LiquidityManager {
         status.warnings.extend(failures.map(|failure| supervisor.describe(&failure)));
         status.unhealthy = self.health_problem();
         status.missing_permissions = self.missing_permissions().warnings().collect();
+        if let Some(capacity) = self.capacity() {
+            status.set_capacity(&capacity);
+        }
+        status.capacity_warnings = self.capacity_warnings().iter().map(Into::into).collect();
+        status.unread_payments =
+            self.unread_payments().filter(|why| !status.warnings.contains(why));
         status.pending_htlcs = self.shared.htlcs.list();
         status
     }
@@ -64,6 +70,7 @@ impl LiquidityManager {
     pub(crate) fn explain(&self, channel: ChannelId) -> Option<Explanation> {
         let mut explained = self.approvals().explain(channel)?;
         self.complete(&mut explained.channel);
+        explained.own = self.own_flows(channel);
         explained.learned_fee = self.shared.fee_rates.learner_note(channel);
         let Some(forecast) = self.forecast(channel) else { return Some(explained) };
         if explained.channel.depletion_ms > Some(0) && explained.reason == "no_demand" {

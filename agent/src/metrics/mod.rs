@@ -6,6 +6,7 @@
 mod group;
 mod window;
 
+use debal_liquidity::capacity::Direction;
 use debal_liquidity::status::Status;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -77,6 +78,10 @@ pub(crate) struct Gauges {
     pub(crate) price_ppm: Gauge,
     pub(crate) price_rounds: Gauge,
     pub(crate) price_neighbours: Gauge,
+    /// These have no sample before the first pass, because a zero would raise an alarm.
+    can_send_msat: Family<Labels, Gauge>,
+    can_receive_msat: Family<Labels, Gauge>,
+    capacity_shortfall_msat: Family<Labels, Gauge>,
     backend_up: Family<Labels, Gauge>,
     pub(crate) legs_open: Gauge,
     pub(crate) legs_incoming_msat: Gauge,
@@ -84,7 +89,35 @@ pub(crate) struct Gauges {
 }
 
 impl Gauges {
+    fn register_capacity(&self, registry: &mut Registry) {
+        for (name, help, family) in [
+            ("can_send_msat", "Amount that the node can pay", &self.can_send_msat),
+            ("can_receive_msat", "Amount that the node can be paid", &self.can_receive_msat),
+            (
+                "capacity_shortfall_msat",
+                "Amount that a capacity warning asks for; 0 without one",
+                &self.capacity_shortfall_msat,
+            ),
+        ] {
+            registry.register(name, help, family.clone());
+        }
+    }
+
+    fn observe_capacity(&self, status: &Status) {
+        for (direction, total) in
+            [(Direction::Send, &self.can_send_msat), (Direction::Receive, &self.can_receive_msat)]
+        {
+            let Some(msat) = status.available_msat(direction) else { continue };
+            total.get_or_create(&Labels::new()).set(signed(msat));
+            let warning = status.capacity_warnings.iter().find(|low| low.direction == direction);
+            let shortfall_msat = warning.map_or(0, |low| low.amount_sat.saturating_mul(1_000));
+            let labels = vec![("direction", direction.name().to_owned())];
+            self.capacity_shortfall_msat.get_or_create(&labels).set(signed(shortfall_msat));
+        }
+    }
+
     fn register(&self, registry: &mut Registry) {
+        self.register_capacity(registry);
         registry.register(
             "budget_remaining_msat",
             "Remaining fee budget",
@@ -287,6 +320,7 @@ impl Metrics {
             let labels = vec![("scid", channel.channel.to_string())];
             gauges.channel_local_msat.get_or_create(&labels).set(signed(channel.local_msat));
         }
+        gauges.observe_capacity(status);
         let oldest_ms = status.hanging.iter().map(|htlc| htlc.since_unix_ms).min();
         let age_ms =
             oldest_ms.map_or(0, |since_ms| crate::clock::unix_ms().saturating_sub(since_ms));

@@ -47,7 +47,9 @@ async fn page_terminal_and_library_give_the_same_list() {
     }
     let titles: Vec<&str> = items.iter().map(|item| item.title.as_str()).collect();
 
-    assert_eq!(user.json("status")["todo"], json!(items));
+    let listed: Vec<TodoItem> = serde_json::from_value(user.json("status")["todo"].take()).unwrap();
+    let action = |item: &TodoItem| (item.id.clone(), item.peer.clone(), item.remedy.clone());
+    assert!(listed.iter().map(action).eq(items.iter().map(action)), "{listed:?}");
     let text = user.text("status -v");
     let lines = text.lines().filter_map(|line| line.strip_prefix("- ").or(line.strip_prefix("! ")));
     assert_eq!(lines.collect::<Vec<_>>(), titles);
@@ -71,6 +73,8 @@ async fn a_program_runs_a_node_in_suggest_mode() {
     let user = Agent::new();
     let fake = Fake::start(lopsided(now_s())).await;
     let daemon = start(&user, &fake).await;
+    let status = daemon.status();
+    assert!((4_000_000..4_800_000).contains(&status.can_send_sat.unwrap()), "{status:?}");
     let change = first(&daemon, TodoKind::FeeChange).await.unwrap();
     assert!(matches!(change.remedy, Remedy::ApproveFee { new_ppm: 2_345, .. }), "{change:?}");
     daemon.decline(&change.id).unwrap();

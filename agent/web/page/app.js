@@ -3,6 +3,7 @@
 import * as activity from "./activity.js";
 import { allow, isAdmin } from "./admin.js";
 import { ask, door, enter, follow, leave, member, tryAsk } from "./agent.js";
+import * as capacity from "./capacity.js";
 import * as channelView from "./channel.js";
 import * as channels from "./channels.js";
 import * as cluster from "./cluster.js";
@@ -105,6 +106,7 @@ function render() {
   if (!status) return;
   head();
   if (status.cluster) return cluster.show(status.cluster);
+  capacity.show(status);
   earnings.show(known, status, all, names);
   panels.requests(status);
   panels.htlcs(status, names);

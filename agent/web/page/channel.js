@@ -15,7 +15,7 @@ const share = value => `${Math.round(value / 10_000)} %`;
 
 /** Everything that is known of a channel, as pairs. */
 function facts(channel, why, earned) {
-  const { forecast, decision, fees, carries } = why;
+  const { forecast, decision, fees, carries, own } = why;
   const pairs = [
     ["Local balance", `${sat(channel.local_msat)} (${percent(channel.local_msat, channel.capacity_msat)} %)`],
     ["Capacity", sat(channel.capacity_msat)],
@@ -37,6 +37,9 @@ function facts(channel, why, earned) {
     fees && !fees.fault && (fees.worth_ppm || !why.reason) && ["A rebalance earns", `up to ${ppm(fees.worth_ppm)}`],
     fees?.fault && ["Fee rules", fees.fault],
     fees && ["Demand per day", `${sat(fees.demand_out_msat_per_day)} out, ${sat(fees.demand_in_msat_per_day)} in`],
+    (own?.sent_sat_per_day || own?.received_sat_per_day) && ["Own payments per day", `${number(own.sent_sat_per_day)} sat sent, ${number(own.received_sat_per_day)} sat received`],
+    own?.reserved_send_sat && ["Kept for payments", `up to ${number(own.reserved_send_sat)} sat of local balance`],
+    own?.reserved_receive_sat && ["Kept for receipts", `up to ${number(own.reserved_receive_sat)} sat of inbound capacity`],
   ];
   for (const [part, out, into] of carries?.chances_ppm ?? []) {
     pairs.push([`Success probability of ${sat((channel.capacity_msat / 1e6) * part)}`, `${share(out)} out, ${share(into)} in`]);
@@ -49,12 +52,16 @@ function charts(steps, channel, width) {
   const each = hours > 24 ? "per week" : hours < 24 ? `per ${hours} hours` : "per day";
   const one = (heading, options, value, text) => [el("h2", {}, heading), chart({
     ...options, width, height: 150, label: heading,
-    points: steps.map(step => ({ at: step.at_unix_ms, value: value(step), title: `${dayName(step.at_unix_ms)}: ${text(step)}` })),
+    points: steps.map(step => ({ at: step.at_unix_ms, value: value(step), below: options.below?.(step), title: `${dayName(step.at_unix_ms)}: ${text(step)}` })),
   })];
   return [
     ...one("Local balance, % of the capacity", { kind: "area", top: 100 }, step => (100 * step.local_msat) / channel.capacity_msat, step => sat(step.local_msat)),
     ...one("Fee rate, ppm", { kind: "line" }, step => step.fee_ppm, step => (step.fee_ppm == null ? "unknown" : ppm(step.fee_ppm))),
     ...one(`Forwarded out, sat ${each}`, { kind: "bars" }, step => step.sold_msat / 1000, step => `${sat(step.sold_msat)} for ${sat(step.earned_msat)}`),
+    ...(steps.some(step => step.sent_msat || step.received_msat)
+      ? one(`Own payments received (up) and sent (down), sat ${each}`, { kind: "bars", below: step => step.sent_msat / 1000 },
+        step => step.received_msat / 1000, step => `received ${sat(step.received_msat)}, sent ${sat(step.sent_msat)}`)
+      : []),
     el("p", { class: "soft" }, "Earlier balances are worked out backwards from the recorded transfers."),
   ];
 }

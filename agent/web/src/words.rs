@@ -8,6 +8,7 @@ mod group;
 pub use group::group_lines;
 pub use group::group_summary;
 
+use debal_liquidity::capacity::OwnFlows;
 use debal_liquidity::status::{ChannelStatus, Forecast};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -194,6 +195,25 @@ pub fn percentiles(forecast: &Forecast) -> Option<String> {
     let (_, early, late, end) = known.min().filter(|(median, ..)| *median > 0)?;
     let late = late.map_or_else(|| "over a week".to_owned(), span);
     Some(format!("80 % likely to be {end} in {} to {late}", span(early)))
+}
+
+/// A channel's own payments and receipts, and the liquidity that is kept for them.
+#[doc(hidden)]
+#[must_use]
+pub fn own_payments(own: &OwnFlows) -> Option<String> {
+    if *own == OwnFlows::default() {
+        return None;
+    }
+    let [sent, received] = [own.sent_sat_per_day, own.received_sat_per_day].map(thousands);
+    let mut text = format!("{sent} sat sent and {received} sat received per day");
+    for (sat, side) in
+        [(own.reserved_send_sat, "local balance"), (own.reserved_receive_sat, "inbound capacity")]
+    {
+        if sat > 0 {
+            text += &format!("; up to {} sat of {side} is kept for them", thousands(sat));
+        }
+    }
+    Some(text)
 }
 
 /// `no_route` as `no route`.

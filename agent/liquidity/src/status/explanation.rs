@@ -2,6 +2,7 @@
 
 use super::{BidSummary, ChannelStatus, PaybackStatus, RequestStatus};
 use crate::amount::scale;
+use crate::capacity::OwnFlows;
 use crate::payback::Level;
 use crate::{Method, Reason, Remaining};
 use serde::{Deserialize, Serialize};
@@ -49,6 +50,8 @@ pub struct Explanation {
     pub payback: PaybackStatus,
     /// Its demand, and the gain of a rebalance.
     pub fees: Option<FeeValue>,
+    /// The node's own payments and receipts over it.
+    pub own: OwnFlows,
     /// The fee learner's reason for its rate.
     pub learned_fee: Option<String>,
     /// Set only by version 1, like the remaining fields.

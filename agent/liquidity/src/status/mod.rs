@@ -3,12 +3,14 @@
 //! Their serialisation is the JSON of the control socket, so a released field keeps its name.
 //! Missing fields are read as defaults, because a command may talk to an older agent.
 
+mod capacity;
 mod explanation;
 mod group;
 mod proposals;
 mod scid;
 pub mod todo;
 
+pub use capacity::{Shortage, Unusable};
 pub use explanation::{Explanation, FeeValue, Forecast, Obstacle, PolicyAdvice, PolicyRequest};
 pub use group::{
     BidSummary, CycleStatus, CycleSummary, CycleTotals, EstimatorScores, GroupMember, GroupState,
@@ -65,6 +67,18 @@ pub struct Status {
     pub warnings: Vec<String>,
     /// The operations that the settings need and the macaroon does not allow.
     pub missing_permissions: Vec<String>,
+    /// The amount that the node can pay over its usable channels; `None` before the first pass.
+    pub can_send_msat: Option<u64>,
+    /// The amount that it can be paid.
+    pub can_receive_msat: Option<u64>,
+    /// The capacity that these leave out, the largest first.
+    pub unusable: Vec<Unusable>,
+    /// The totals that are low.
+    pub capacity_warnings: Vec<Shortage>,
+    /// Whether the node pays or receives more than dust.
+    pub has_own_payments: bool,
+    /// Why the agent cannot see those payments, unless a warning says so.
+    pub unread_payments: Option<String>,
     /// The open channels.
     pub channels: Vec<ChannelStatus>,
     /// The HTLCs that expire first.

@@ -87,7 +87,9 @@ pub struct FeeProposal {
     pub old: FeePolicy,
     /// The proposed policy.
     pub new: FeePolicy,
-    /// The difference that the rate makes to a week of the channel's demand.
+    /// The difference that the rate makes to a week of the channel's demand. Only the to-do list
+    /// has it, because it drifts, and a proposal does not.
+    #[serde(skip_serializing)]
     pub stake_msat: u64,
 }
 

@@ -34,3 +34,16 @@ pub(super) fn serialize<S: Serializer>(id: &ChannelId, serializer: S) -> Result<
 pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<ChannelId, D::Error> {
     String::deserialize(from)?.parse().map_err(de::Error::custom)
 }
+
+/// The same for a list of them.
+pub(super) mod list {
+    use super::{ChannelId, Deserialize, Deserializer, Scid, Serializer};
+
+    pub fn serialize<S: Serializer>(ids: &[ChannelId], serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(ids.iter().map(|id| Scid(id.0)))
+    }
+
+    pub fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<ChannelId>, D::Error> {
+        Ok(Vec::<Scid>::deserialize(from)?.into_iter().map(|id| ChannelId(id.0)).collect())
+    }
+}

@@ -31,6 +31,7 @@ pub fn file(name: &str) -> Option<File> {
         "cycle.js" => (SCRIPT, include_str!("../../page/cycle.js")),
         "cluster.js" => (SCRIPT, include_str!("../../page/cluster.js")),
         "admin.js" => (SCRIPT, include_str!("../../page/admin.js")),
+        "capacity.js" => (SCRIPT, include_str!("../../page/capacity.js")),
         "channel.js" => (SCRIPT, include_str!("../../page/channel.js")),
         "chart.js" => (SCRIPT, include_str!("../../page/chart.js")),
         "fees.js" => (SCRIPT, include_str!("../../page/fees.js")),

@@ -3,6 +3,7 @@
 //! One event stream feeds all services, above a minimum severity and outside quiet hours. Nothing
 //! is sent unless a service is configured, and a notification reveals no more than the dashboard.
 
+mod capacity;
 mod config;
 mod format;
 mod mail;
@@ -16,6 +17,7 @@ pub use config::{Mail, Ntfy, Quiet, Security, Telegram, Telling, Webhook};
 
 use crate::source::{Ask, Source};
 use crate::words::{self, Names, Weight};
+use capacity::Announcement;
 use debal_liquidity::status::Status;
 use outbox::Outbox;
 use retry::Pauses;
@@ -25,7 +27,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::Semaphore;
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::sleep;
 use watch::Watch;
 
@@ -78,6 +80,12 @@ pub struct Notifier {
     state_file: Option<PathBuf>,
     /// `None` until the node has responded for the first time.
     node: Arc<Mutex<Option<Node>>>,
+}
+
+/// An [`Announcement`] on its way to one service.
+struct Delivery {
+    id: String,
+    task: AbortHandle,
 }
 
 /// The node that every notification names.
@@ -234,15 +242,20 @@ impl Notifier {
         let mut week = watch::week(now_s());
         let queue = |service| (service, Arc::new(Semaphore::new(QUEUED)));
         let queues: Vec<_> = self.services().into_iter().map(queue).collect();
+        let mut deliveries = Vec::new();
         loop {
             if let Ok(page) = source.ask(Ask::Events { after: cursor }).await {
                 cursor = page["cursor"].as_u64().unwrap_or(cursor);
                 for event in page["events"].as_array().into_iter().flatten() {
                     let is_new =
                         event["at_unix_ms"].as_u64().is_some_and(|at_ms| at_ms >= since_ms);
-                    // A failing agent uses `send_alarm`.
-                    if is_new && event["kind"] != "agent_failed" {
-                        outbox.hear(words::event(event, &names), now_s());
+                    match event["kind"].as_str() {
+                        // The status has its figures.
+                        Some("capacity_changed") => looked_s = 0,
+                        // A failing agent uses `send_alarm`.
+                        Some("agent_failed") => {}
+                        _ if is_new => outbox.hear(words::event(event, &names), now_s()),
+                        _ => {}
                     }
                 }
             }
@@ -257,6 +270,9 @@ impl Notifier {
                     status.as_ref().ok().and_then(|answer| Status::deserialize(answer).ok());
                 if let Some(Status { node: Some(key), alias, .. }) = &typed {
                     self.set_node(key, alias.as_deref().unwrap_or_default());
+                }
+                for news in typed.map(|status| watch.capacity(&status)).unwrap_or_default() {
+                    self.announce(news, &mut outbox, &mut deliveries);
                 }
                 names = status.as_ref().map(Names::of).unwrap_or(names);
                 let changes = source.ask(Ask::FeeChanges).await;
@@ -279,6 +295,34 @@ impl Notifier {
         }
     }
 
+    /// Sends at once. In quiet hours only the webhook does, unless payments are failing.
+    fn announce(&self, news: Announcement, outbox: &mut Outbox, deliveries: &mut Vec<Delivery>) {
+        // A late retry of an outdated warning could set off a needless swap.
+        for delivery in deliveries.iter().filter(|delivery| delivery.id == news.id) {
+            delivery.task.abort();
+        }
+        deliveries.retain(|delivery| !delivery.task.is_finished());
+        if news.reach < self.telling.floor {
+            return;
+        }
+        let mut services = self.services();
+        let is_quiet = self.telling.quiet.is_some_and(|quiet| quiet.is_at(now_s()));
+        if is_quiet && news.reach < Weight::Alarm && services != ["webhook"] {
+            services.retain(|service| *service == "webhook");
+            outbox.hear(news.said.clone(), now_s());
+        }
+        let words::Said { weight, text } = news.said;
+        let message = Message { weight, title: format!("DEBAL: {}", weight.name()), text };
+        for service in services {
+            let notifier = self.clone();
+            let message = message.clone();
+            let data = news.data.clone();
+            let task =
+                tokio::spawn(async move { notifier.deliver(service, &message, &data).await });
+            deliveries.push(Delivery { id: news.id.clone(), task: task.abort_handle() });
+        }
+    }
+
     /// Sends to one service in the background.
     fn send(&self, service: &'static str, queue: &Arc<Semaphore>, message: &Message) {
         let Ok(place) = Arc::clone(queue).try_acquire_owned() else {
@@ -286,18 +330,18 @@ impl Notifier {
         };
         let (notifier, message) = (self.clone(), message.clone());
         tokio::spawn(async move {
-            notifier.deliver(service, &message).await;
+            notifier.deliver(service, &message, &Data::new()).await;
             drop(place);
         });
     }
 
-    async fn deliver(&self, service: &'static str, message: &Message) {
+    async fn deliver(&self, service: &'static str, message: &Message, data: &Data) {
         let mut waits = AGAIN.into_iter();
         loop {
             while let Some(left) = self.pauses.left(service) {
                 sleep(left).await;
             }
-            let Err(fault) = self.send_by(service, message, &Map::new()).await else { return };
+            let Err(fault) = self.send_by(service, message, data).await else { return };
             let Some(wait) = waits.next() else {
                 return tracing::warn!(service, %fault, "notification dropped after all retries");
             };

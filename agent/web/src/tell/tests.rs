@@ -68,6 +68,28 @@ async fn telegram_ntfy_and_webhooks_get_what_their_interfaces_want() {
     assert_eq!((&body["weight"], &body["text"]), (&json!("notice"), &body["content"]));
 }
 
+struct FullShop;
+
+#[async_trait::async_trait]
+impl Source for FullShop {
+    async fn ask(&self, _: Ask) -> crate::Answer {
+        Ok(json!({ "node": "02ab", "alias": "shop\r\n", "capacity_warnings": [{ "id": "w1",
+            "direction": "receive", "available_sat": 1, "amount_sat": 7, "channels": ["1x2x3"],
+            "exhausted": false, "state": "Low", "remedy": "Swap" }] }))
+    }
+}
+
+#[tokio::test]
+async fn a_webhook_gets_the_node_and_a_warnings_fields_also_in_quiet_hours() {
+    let (url, heard) = server("200 OK").await;
+    let settings = telling(json!({ "quiet": "00:00-23:59", "webhook": { "url": url } }));
+    tokio::spawn(Notifier::new(settings).unwrap().run(Arc::new(FullShop)));
+    let (_, body) = heard.await.unwrap();
+    let fields = ["title", "node", "id", "direction", "amount_sat", "channels"];
+    let expected = json!(["DEBAL: warning from shop", "02ab", "w1", "receive", 7, ["1x2x3"]]);
+    assert_eq!(json!(fields.map(|name| &body[name])), expected);
+}
+
 #[tokio::test]
 async fn a_refusal_names_its_cause_and_no_secret() {
     let (url, _heard) = server("401 Unauthorized").await;

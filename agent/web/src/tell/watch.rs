@@ -4,9 +4,11 @@
 //!
 //! Each is told once, also across restarts.
 
+use super::capacity::{self, Announcement};
 use crate::money::Sums;
 use crate::source::Refusal;
 use crate::words::{Said, Weight, line, plain, sat, span};
+use debal_liquidity::capacity::Direction;
 use debal_liquidity::status::todo::TodoKind;
 use debal_liquidity::status::{Status, TodoItem};
 use serde::Deserialize;
@@ -75,7 +77,9 @@ impl Watch {
         // A status from before the first poll of the node does not show that a channel is well,
         // and advice takes longer still, so a close is announced only once.
         let is_unknown = |key: &&String| {
-            key.starts_with(CLOSE_KEY) || (key.starts_with(DRY_KEY) && status.channels.is_empty())
+            key.starts_with(CLOSE_KEY)
+                || key.starts_with(capacity::KEY)
+                || (key.starts_with(DRY_KEY) && status.channels.is_empty())
         };
         keys.extend(self.told.iter().filter(is_unknown).cloned());
         let told = std::mem::replace(&mut self.told, keys);
@@ -83,6 +87,15 @@ impl Watch {
             self.save();
         }
         found.into_iter().filter(|(key, _)| !told.contains(key)).map(|(_, said)| said).collect()
+    }
+
+    /// The warnings on the node's totals that have begun, worsened or ended.
+    pub(super) fn capacity(&mut self, status: &Status) -> Vec<Announcement> {
+        let news = capacity::changes(status, &mut self.told);
+        if !news.is_empty() {
+            self.save();
+        }
+        news
     }
 
     /// Fees that were set back since the last look, by the guard or by hand.
@@ -105,6 +118,9 @@ impl Watch {
     }
 
     fn dry(&self, status: &Status, found: &mut Vec<(String, Said)>) {
+        // That warning has the same cause, and the remedy.
+        let is_total_low =
+            status.capacity_warnings.iter().any(|low| low.direction == Direction::Send);
         for channel in &status.channels {
             let Some(lasts_ms) = channel.depletion_ms else { continue };
             let id = channel.channel;
@@ -115,7 +131,7 @@ impl Watch {
             if lasts_ms >= limit_ms || (lasts_ms == 0 && !warned) {
                 continue;
             }
-            if channel.left_alone && !warned {
+            if (channel.left_alone || is_total_low) && !warned {
                 continue;
             }
             let with = channel.alias.as_ref().map(|alias| format!(" with {}", plain(alias)));

@@ -37,10 +37,12 @@ const HELP: [(&str, &str); 11] = [
 
 /// Draws everything.
 pub fn draw(frame: &mut Frame<'_>, model: &mut Model) {
+    let header = header(model);
+    let height = u16::try_from(header.len()).unwrap_or(u16::MAX);
     let areas =
-        Layout::vertical([Constraint::Length(3), Constraint::Min(1), Constraint::Length(1)]);
+        Layout::vertical([Constraint::Length(height), Constraint::Min(1), Constraint::Length(1)]);
     let [head, body, foot] = areas.areas(frame.area());
-    frame.render_widget(Paragraph::new(header(model)), head);
+    frame.render_widget(Paragraph::new(header), head);
     model.page = usize::from(body.height.saturating_sub(1));
     match model.view {
         View::Channels => channels(frame, body, model),
@@ -94,11 +96,19 @@ fn header(model: &Model) -> Vec<Line<'static>> {
     let saved_msat =
         status.cycles.as_ref().map(|cycles| cycles.totals.saved_msat).filter(|msat| *msat > 0);
     third.extend(saved_msat.map(|msat| format!("group saved {}", sat(msat.unsigned_abs()))));
-    vec![
+    let mut lines = vec![
         Line::from(vec![Span::styled("DEBAL ", NAME), Span::raw(format!("{node}{mode}{moves}"))]),
         second,
         Line::from(third.join("   ")),
-    ]
+    ];
+    if let Some((send_msat, receive_msat)) = status.can_send_msat.zip(status.can_receive_msat) {
+        let text = format!("can receive {}   can send {}", sat(receive_msat), sat(send_msat));
+        lines.push(Line::styled(
+            text,
+            if status.capacity_warnings.is_empty() { Style::new() } else { BAD },
+        ));
+    }
+    lines
 }
 
 fn group_line(status: &Status) -> Line<'static> {

@@ -381,6 +381,9 @@ fn explanation_lines(why: &Explanation) -> Vec<(&'static str, String)> {
     if let Some(range) = why.forecast.as_ref().and_then(words::percentiles) {
         lines.push(("Range", range));
     }
+    if let Some(text) = words::own_payments(&why.own) {
+        lines.push(("Own payments", text));
+    }
     let plan = match (why.want.as_str(), why.receive_msat, why.send_msat) {
         ("receive", 0, _) => "needs local balance, but no rebalance is possible now".to_owned(),
         ("send", _, 0) => "has surplus local balance that cannot be moved now".to_owned(),

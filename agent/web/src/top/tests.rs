@@ -17,7 +17,7 @@ fn model() -> Model {
     let mut model = Model::default();
     let mut status = json!({ "node": "ab".repeat(32), "alias": "mine", "mode": "suggest",
             "rebalancing": true, "members": 4, "peers": 3, "height": 900, "fees_day_msat": 82_000,
-            "legs": [{ "back_by": 936 }],
+            "legs": [{ "back_by": 936 }], "can_send_msat": 5_000, "can_receive_msat": 7_000,
             "channels": [channel("1x1x1", "carol", 10, 100), channel("2x2x2", "alice", 90, 100),
                 channel("3x3x3", "bob\u{1b}[31m", 1_234_567, 5_000_000)] });
     let change = json!({ "id": "7", "kind": "fee", "what": "Raise a fee", "why": "it sells out" });
@@ -55,6 +55,7 @@ fn channels_show_bars_names_and_when_they_run_dry_in_eighty_columns() {
         ),
         "{shown}"
     );
+    assert!(shown.contains("can receive 7 sat   can send 5 sat"), "{shown}");
     assert!(shown.contains("1,234,567"), "{shown}");
     assert!(!shown.contains('\u{1b}') && shown.contains("bob[31m"), "{shown}");
     model.press(Key::Char('\n'));

@@ -75,6 +75,7 @@ fn the_page_works_in_a_real_browser() {
     member(&mut browser, &runtime);
     daily_look(&mut browser, &runtime);
     phone(&mut browser, &runtime);
+    shop(&mut browser, &runtime);
     whole_network(&mut browser, &runtime);
     elsewhere(&mut browser, &runtime);
     many_channels(&mut browser, &runtime);
@@ -399,6 +400,29 @@ fn phone(browser: &mut Browser, runtime: &Runtime) {
     browser.visit(&page, "channels");
     browser.click(&page, "#rebalance-open");
     fits(browser, &page, "phone-rebalance");
+    is_clean(browser, &page, &door);
+}
+
+fn shop(browser: &mut Browser, runtime: &Runtime) {
+    let fake = Arc::new(Fake::with_channels(3));
+    let shortage = json!({ "id": "w", "direction": "receive", "available_sat": 9_000,
+        "amount_sat": 7, "channels": [], "exhausted": false, "state": "Low", "remedy": "Swap out" });
+    let unusable = json!({ "channel": "1x2x3", "direction": "send", "amount_msat": 1,
+        "cause": { "kind": "offline" }, "text": HOSTILE });
+    fake.set("can_receive_msat", json!(9_000_000));
+    fake.set("can_send_msat", json!(2_000_000_000));
+    fake.set("capacity_warnings", json!([shortage]));
+    fake.set("unusable", json!([unusable]));
+    let door = serve(runtime, &fake);
+    let page = enter(browser, &door, PHONE, false);
+    browser.shows(&page, "#capacity", "Can receive\n9,000 sat");
+    browser.shows(&page, "#todo li", "Swap out");
+    browser.click(&page, "#capacity summary");
+    browser.shows(&page, "#capacity", HOSTILE);
+    fits(browser, &page, "phone-shop");
+    browser.visit(&page, "channels");
+    browser.click(&page, ".name");
+    browser.shows(&page, "#channel .charts", "Own payments received");
     is_clean(browser, &page, &door);
 }
 

@@ -1,8 +1,10 @@
 //! The items about things that are broken or that cannot wait.
 
 use super::{MODE_KEY, Priority, Remedy, Rules, TodoItem, TodoKind, counted, sat};
+use crate::capacity::Direction;
 use crate::fee_text;
-use crate::status::{Htlc, Scid};
+use crate::status::{Htlc, Scid, Shortage};
+use debal_types::ChannelId;
 use std::collections::BTreeMap;
 
 fn alert(kind: TodoKind, id: &str, title: &str, detail: String) -> TodoItem {
@@ -92,8 +94,34 @@ impl Rules<'_> {
         by_channel.into_iter().map(item).collect()
     }
 
+    fn shortage(&self, shortage: &Shortage) -> TodoItem {
+        let amount_sat = shortage.amount_sat;
+        let channels = shortage.channels.iter().map(|id| ChannelId(id.0)).collect();
+        let peer = shortage.channels.first().and_then(|id| self.peer(*id));
+        let mut detail = shortage.remedy.clone();
+        if let Some(peer) = &peer {
+            detail += &format!(". A swap helps most in the channel with {}", peer.alias);
+        }
+        let kind =
+            if shortage.exhausted { TodoKind::CapacityExhausted } else { TodoKind::LowCapacity };
+        TodoItem {
+            priority: Priority::Urgent,
+            peer,
+            remedy: match shortage.direction {
+                Direction::Receive => Remedy::AddInbound { amount_sat, channels },
+                Direction::Send => Remedy::AddOutbound { amount_sat, channels },
+            },
+            detail,
+            reason: "No rebalance changes the node's total, and the agent makes no swap; \
+                     docs/guide/payments.md has the commands"
+                .to_owned(),
+            ..TodoItem::new(kind, &shortage.id, &shortage.state)
+        }
+    }
+
     pub(super) fn urgent(&self) -> Vec<TodoItem> {
-        let mut items = Vec::new();
+        let shortages = self.status.capacity_warnings.iter();
+        let mut items: Vec<TodoItem> = shortages.map(|shortage| self.shortage(shortage)).collect();
         if self.status.is_paused() {
             items.push(TodoItem {
                 priority: Priority::Urgent,

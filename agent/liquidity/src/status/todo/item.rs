@@ -47,6 +47,10 @@ pub enum TodoKind {
     StuckHtlc,
     /// The group has no leader, cycles cannot run, or rebates are disputed.
     GroupProblem,
+    /// The node will soon be unable to send or to receive its own payments.
+    LowCapacity,
+    /// Its own payments may be failing for that reason.
+    CapacityExhausted,
     /// Rebalancing is paused.
     Paused,
     /// No mode has been chosen yet.
@@ -122,6 +126,24 @@ pub enum Remedy {
         old_ppm: u64,
         /// The proposed rate.
         new_ppm: u64,
+    },
+    /// Swap out, or get an inbound channel.
+    #[non_exhaustive]
+    AddInbound {
+        /// The amount that restores the target.
+        amount_sat: u64,
+        /// The channels for a swap, best first. Without any, only a new channel helps.
+        #[serde(with = "scid::list")]
+        channels: Vec<ChannelId>,
+    },
+    /// Open a channel, or swap in.
+    #[non_exhaustive]
+    AddOutbound {
+        /// The amount that restores the target.
+        amount_sat: u64,
+        /// The channels for a swap, best first. Without any, only a new channel helps.
+        #[serde(with = "scid::list")]
+        channels: Vec<ChannelId>,
     },
     /// Resume rebalancing.
     Resume,

@@ -99,6 +99,25 @@ fn a_pause_and_overdue_rebates_have_their_remedies() {
 }
 
 #[test]
+fn a_low_total_comes_before_any_gain_with_its_amount_and_channels() {
+    let findings = proposing(json!({ "approvals": [rebalance("r1", "0x0x1", 90_000)] }));
+    let channels = || vec![debal_types::ChannelId(2)];
+    let inbound = Remedy::AddInbound { amount_sat: 7, channels: channels() };
+    let outbound = Remedy::AddOutbound { amount_sat: 7, channels: channels() };
+    for (direction, kind, remedy) in [
+        ("receive", TodoKind::LowCapacity, inbound),
+        ("send", TodoKind::CapacityExhausted, outbound),
+    ] {
+        let shortage = json!({ "id": "w", "direction": direction, "available_sat": 1,
+            "amount_sat": 7, "channels": ["0x0x2"], "exhausted": direction == "send",
+            "state": "Low", "remedy": "Swap" });
+        let item = list(json!({ "capacity_warnings": [shortage] }), &findings).remove(0);
+        assert_eq!((item.kind, item.remedy), (kind, remedy));
+        assert!(item.detail.ends_with("the channel with cy"), "{}", item.detail);
+    }
+}
+
+#[test]
 fn a_rebalance_states_bounds_and_a_time() {
     let item = only(json!({}), &proposing(json!({ "approvals": [rebalance("r1", "0x0x1", 30)] })));
     assert_eq!(item.remedy, Remedy::ApproveRebalance { amount_sat: 50_000, max_cost_msat: 9_000 });

@@ -127,7 +127,8 @@ pub(super) fn answer(state: &mut State, request: Request) -> Answer {
         Request::ChannelTimeline { .. } => {
             let step = |day: u64| {
                 json!({ "at_unix_ms": day * 86_400_000, "local_msat": day * 20_000_000,
-                    "fee_ppm": (day > 3).then_some(100 + day), "sold_msat": day, "earned_msat": 0 })
+                    "fee_ppm": (day > 3).then_some(100 + day), "sold_msat": day, "earned_msat": 0,
+                    "sent_msat": 0, "received_msat": day * 1_000_000 })
             };
             json!({ "steps": (0..30).map(step).collect::<Value>() })
         }

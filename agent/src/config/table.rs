@@ -330,9 +330,9 @@ A channel's value overrides its peer's, which overrides `[rebalancing]`. As a fl
 `--set channels.800000x4x0.managed=false`. They apply to cycles, circular payments and
 `debal rebalance`, not to fee rules.
 
-A table follows its channel: one under the alias of a zero-conf channel, or under an id that a
-running agent saw before a splice, applies to the current id. `debal status` names each table that
-matches no open channel.
+A table follows its channel: one under the alias of a zero-conf channel, or under an id from
+before a splice, applies to the current id. `debal status` names each table that matches no open
+channel.
 The [dashboard](guide/dashboard.md#channel-settings) can edit a channel's table.
 
 | Key | Range | Unit | Description |

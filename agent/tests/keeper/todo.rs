@@ -113,3 +113,23 @@ async fn a_limit_that_holds_a_gain_back_is_listed_with_a_command_that_lifts_it()
     }
     agent.until("status", |status| status["todo"][0]["kind"] == "rebalance");
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_channel_that_sold_only_on_one_day_long_ago_gets_one_small_trial() {
+    let mut node = lopsided(now_s());
+    for (hour, forward) in (0..).zip(&mut node.forwards) {
+        forward.timestamp = now_s() - 88 * 86_400 + hour * 3 * 3_600;
+        forward.timestamp_ns = forward.timestamp * 1_000_000_000;
+    }
+    node.channel(chan_id(2)).channel.local_balance = 55_000;
+    let fake = Fake::start(node).await;
+    let place = tempfile::tempdir().unwrap();
+    let agent = crate::start(&found(&fake, place.path(), &Task::ALL), "mode = \"suggest\"");
+    let status = agent.until("status", |status| status["todo"][0]["kind"] == "rebalance");
+    let trial = &status["todo"][0];
+    assert_eq!(trial["remedy"]["amount_sat"], 100_000);
+    assert!(trial["reason"].as_str().unwrap().ends_with("this is a trial"), "{trial}");
+    agent.text(&["approve", trial["id"].as_str().unwrap()]);
+    let why = agent.until("why alias-peer2", |why| why["channel"]["local_msat"] == 155_000_000);
+    assert_eq!(why["reason"], "no_demand");
+}

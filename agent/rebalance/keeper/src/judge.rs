@@ -406,6 +406,11 @@ impl<'a> Survey<'a> {
                 thousands(proposal.need.amount_sat)
             );
         }
+        if self.needs_trial(channel.id) {
+            return format!(
+                "{balance}. All its sales fell on one day long ago, so this is a trial"
+            );
+        }
         let demand = thousands(verdict.demand.out_msat_per_day / 1_000);
         let gain = fee_text(proposal.gain_msat);
         let value = if self.advisor.decides() {

@@ -9,6 +9,9 @@ use debal_fees::worth::{Demand, Worth};
 use debal_learn::needs::{NeedModel, Observation};
 use debal_liquidity::{ChannelState, Deficit, Method, Need, Origin, Reason};
 
+/// Three quarters of a real node's forwards were smaller.
+const TRIAL_SAT: u64 = 100_000;
+
 /// A request of the learned policy.
 pub(crate) struct LearnedRequest {
     pub(crate) sat: u64,
@@ -36,7 +39,7 @@ impl Survey<'_> {
             let text = "the node's payments and invoices are still being read".to_owned();
             return Err(Reason::Unavailable { method: Method::Circular, text });
         }
-        let most_sat = deficit.amount_sat;
+        let mut most_sat = deficit.amount_sat;
         let whole = match self.fee_rate_ppm(channel.id) {
             Some(_) => self.worth(channel.id, signed(most_sat)).map_err(Reason::BadRules),
             None => Err(Reason::PolicyUnknown),
@@ -52,7 +55,11 @@ impl Survey<'_> {
             let value_msat = worth.as_ref().map_or(0, gain_msat);
             return Ok(self.policy.need(channel, Origin::Target, amount_sat, value_msat));
         }
-        let whole = whole?;
+        let mut whole = whole?;
+        if self.needs_trial(channel.id) {
+            most_sat = most_sat.min(self.trial_sat(channel)?);
+            whole = self.worth(channel.id, signed(most_sat)).map_err(Reason::BadRules)?;
+        }
         let mut chosen = self.by_rule(channel, (most_sat, &whole), verdict.demand);
         if let Some(model) = self.advisor.model() {
             let learned = self.by_model(model, channel, most_sat);
@@ -80,6 +87,23 @@ impl Survey<'_> {
             unreserved.can_receive_sat += self.own_flows(channel).reserved_receive_sat;
             self.policy.deficit(&unreserved).map_or(reason, |_| Reason::FilledByReceipts)
         })
+    }
+
+    /// One drain long ago is weak evidence: on a real node, restocked channels sold a fifth of
+    /// their estimated demand.
+    pub(crate) fn needs_trial(&self, channel: u64) -> bool {
+        self.demand().channel(channel).is_some_and(|demand| demand.sold_once_long_ago)
+    }
+
+    /// The amount of a trial, unless the channel still has the balance for one.
+    fn trial_sat(&self, channel: &ChannelState) -> Result<u64, Reason> {
+        // Forwards can also use the balance that is reserved for the node's own payments.
+        let can_send_sat = self.node.channel(channel.id).map_or(0, |it| it.can_send_sat);
+        let stock_sat = can_send_sat.saturating_add(channel.pending_sat);
+        if stock_sat >= TRIAL_SAT / 2 {
+            return Err(Reason::IrregularDemand { local_percent: channel.local_percent() });
+        }
+        Ok(TRIAL_SAT.max(self.policy.min_payment_sat()))
     }
 
     /// Requests the amount that dependable demand will use within the horizon. `whole` is the worth

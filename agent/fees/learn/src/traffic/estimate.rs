@@ -89,6 +89,8 @@ pub struct ChannelDemand {
     pub stocked_days: f64,
     /// The mean rate that its latest customers have paid, after inbound discounts.
     pub paid_ppm: Option<u64>,
+    /// Whether all its sales fell on one day, at least two weeks ago.
+    pub sold_once_long_ago: bool,
     /// The faded amounts of its last days in stock.
     pub(crate) recent_out_sat: f64,
     pub(crate) recent_in_sat: f64,
@@ -280,6 +282,7 @@ impl NodeDemand {
                 effective_payments: asked.sat * asked.sat / asked.squares.max(1.0),
                 stocked_days: totals.stocked_days,
                 paid_ppm: (tally.paid_sat > 0.0).then_some(paid_ppm.round() as u64),
+                sold_once_long_ago: tally.sold_once_long_ago(),
                 recent_out_sat: tally.recent_out_sat,
                 recent_in_sat: tally.recent_in_sat,
                 payments_per_burst: (sales.payments + 2.0) / (sales.bursts + 1.0),

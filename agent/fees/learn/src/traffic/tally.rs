@@ -24,6 +24,7 @@ const COMMITMENT_SAT: f64 = 10_000.0;
 /// over the stock plus [`SCANT_SAT`]. A channel that sells whatever arrives is sold out too.
 const SCARCE_SALE_POWER: f64 = 0.6;
 const SCANT_SAT: f64 = 300_000.0;
+const LONG_AGO_S: i64 = 14 * DAY_S;
 /// Retries within this time are one payment.
 const RETRY_S: i64 = 60;
 
@@ -65,6 +66,8 @@ pub(super) struct Totals {
     pub(super) failed_sat: f64,
     pub(super) failed_squares: f64,
     pub(super) stocked_days: f64,
+    /// From the first to the last sale that was more than dust.
+    pub(super) sales: Option<Span>,
 }
 
 #[derive(Clone, Debug)]
@@ -236,6 +239,13 @@ impl Tally {
         self.until_s
     }
 
+    /// See [`super::ChannelDemand::sold_once_long_ago`].
+    pub(super) fn sold_once_long_ago(&self) -> bool {
+        self.totals.sales.is_some_and(|sales| {
+            sales.to_s - sales.from_s <= DAY_S && self.until_s - sales.to_s >= LONG_AGO_S
+        })
+    }
+
     pub(super) const fn window_from_s(&self) -> i64 {
         self.window_from_s
     }
@@ -339,6 +349,10 @@ impl Tally {
     fn sell(&mut self, channel: &ChannelState, amount_sat: f64, fee_sat: f64) {
         self.outgoing.add(self.until_s, amount_sat);
         self.totals.forwards = self.totals.forwards.saturating_add(1);
+        if amount_sat >= TELLING_SAT {
+            let now = Span { from_s: self.until_s, to_s: self.until_s };
+            self.totals.sales.get_or_insert(now).to_s = self.until_s;
+        }
         let kept = (-amount_sat / (PAID_MEMORY_SHARE * channel.capacity_sat.max(1) as f64)).exp();
         self.paid_sat = kept * self.paid_sat + amount_sat;
         self.paid_fees_sat = kept * self.paid_fees_sat + fee_sat;

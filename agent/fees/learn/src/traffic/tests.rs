@@ -47,6 +47,17 @@ fn a_channel_that_has_sold_out_to_its_reserve_keeps_its_demand() {
 }
 
 #[test]
+fn one_old_day_of_sales_stays_doubtful_until_more_than_dust_is_sold() {
+    let is_doubtful = |days, later_sat| {
+        let mut outgoing = steady(days);
+        outgoing.push(sale(NOW_S - HOUR_S, later_sat, 500));
+        estimate(state(101_000, 60), Records { outgoing, ..Records::default() }).sold_once_long_ago
+    };
+    assert!(is_doubtful(60..61, 10));
+    assert!(!is_doubtful(60..61, 50_000) && !is_doubtful(60..62, 10) && !is_doubtful(95..96, 10));
+}
+
+#[test]
 fn time_in_stock_without_sales_lowers_demand_unless_the_channel_was_unusable() {
     let demand = |active| {
         let samples = vec![sample(80 * DAY_S, 1_500_000, active)];

@@ -24,7 +24,10 @@ const WEEKS_MAX: f32 = 4.0;
 /// A lower share of the fee rate buys too little to be worth a route search.
 const VALUE_MIN: f32 = 0.15;
 /// The ratios of inflow to outflow at which [`NeedModel::decide_monotone`] evaluates the network.
-const INFLOW_RATIOS: [f64; 9] = [0.125, 0.25, 0.375, 0.5, 0.75, 1.0, 1.25, 1.5, 2.0];
+const INFLOW_RATIOS: [f64; 7] = [0.125, 0.25, 0.375, 0.5, 0.75, 1.0, 1.25];
+/// At this ratio a channel refills itself. Its request shrinks from a ratio of one half on; a
+/// channel with equal flows still runs empty by chance.
+const SELF_REFILLING_RATIO: f64 = 1.5;
 
 /// The payments through a channel in some days. A payment's retries count once.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -213,15 +216,16 @@ impl NeedModel {
             self.decide(&assumed)
         };
         let mut least = with_inflow(0.0)?;
-        for ratio in INFLOW_RATIOS {
-            if ratio * channel.flow.out_sat > channel.flow.in_sat {
-                break;
-            }
+        let inflow_ratio = channel.flow.in_sat / channel.flow.out_sat.max(1.0);
+        for ratio in INFLOW_RATIOS.into_iter().take_while(|ratio| *ratio <= inflow_ratio) {
             let request = with_inflow(ratio)?;
             least.amount_sat = least.amount_sat.min(request.amount_sat);
             least.value_ppm = least.value_ppm.min(request.value_ppm);
         }
-        Some(least)
+        let share = (SELF_REFILLING_RATIO - inflow_ratio).clamp(0.0, 1.0);
+        let smallest_sat = channel.min_payment_sat.min(least.amount_sat);
+        least.amount_sat = ((share * least.amount_sat as f64) as u64).max(smallest_sat);
+        (share > 0.0).then_some(least)
     }
 
     /// The channel's current request, if any.

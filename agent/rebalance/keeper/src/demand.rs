@@ -89,6 +89,12 @@ impl Survey<'_> {
         (own.received.sat_per_day - own.sent.sat_per_day).max(0.0)
     }
 
+    /// The share of a channel's outflow that the node's own receipts do not replace.
+    pub(crate) fn unreplaced_share(&self, id: u64) -> f64 {
+        let outflow_sat = self.expected_demand(id).out_msat_per_day as f64 / 1e3;
+        (1.0 - self.net_receipts_sat_per_day(id) / outflow_sat.max(1.0)).max(0.0)
+    }
+
     /// The demand that may pay for a rebalance: the mean less what may be chance.
     pub(crate) fn dependable_demand(&self, id: u64) -> Demand {
         let Some(demand) = self.channel_demand(id).filter(|demand| is_established(demand)) else {
@@ -140,14 +146,12 @@ impl Survey<'_> {
         flow.out_sat = sold_sat.saturating_add(*failed_sat) as f64;
         flow.failed_sat = *failed_sat as f64;
         flow.out_squares = flow.out_sat * outgoing.payment_sat;
-        let in_sat_per_day =
-            incoming.proven_sat_per_day + self.net_receipts_sat_per_day(channel.id);
-        flow.in_sat = WEEK_DAYS * in_sat_per_day;
+        flow.in_sat = WEEK_DAYS * incoming.proven_sat_per_day;
         flow.in_squares = flow.in_sat * incoming.payment_sat;
         seen.expect(&ExpectedFlow {
             seen: flow,
             out_sat_per_day: outgoing.proven_sat_per_day,
-            in_sat_per_day,
+            in_sat_per_day: incoming.proven_sat_per_day,
         });
         seen.recent = self.recent_flow(channel.id);
         seen

@@ -140,6 +140,11 @@ impl Survey<'_> {
         let request =
             self.learned_request(model, channel.id, traffic, expected_sat(channel), most_sat);
         let LearnedRequest { sat, ppm } = request.ok()??;
+        let least_sat = self.policy.min_payment_sat().min(sat);
+        let sat = (sat as f64 * self.unreplaced_share(channel.id)) as u64;
+        if sat < least_sat {
+            return None;
+        }
         let worth = self.worth(channel.id, signed(sat)).ok()?;
         let gain_msat = sat.saturating_mul(ppm) / 1_000;
         (gain_msat > 0).then_some((Wish { sat, gain_msat }, worth))

@@ -32,7 +32,7 @@ fn balance_that_payments_need_is_no_source_and_is_withheld_in_tenths() {
     assert!(node().with_own(Direction::Send, 300_000).pass().payments.is_empty());
     let offered_sat = |sat| node().with_own(Direction::Send, sat).first_offer().send.total_sat();
     assert_eq!(
-        [1, 155_000, 165_000, 300_000].map(offered_sat),
+        [1, 165_000, 175_000, 300_000].map(offered_sat),
         [3_400_000, 1_400_000, 1_400_000, 0]
     );
 }
@@ -53,7 +53,7 @@ fn sales_replace_a_rebalance_and_payments_raise_no_bid() {
         let node = || TestNode { learned, ..TestNode::new(&[DRAINING]) };
         let router = node().first_offer();
         assert!(router.has_bid());
-        assert!(!node().with_own(Direction::Receive, 150_000).first_offer().has_bid(), "{learned}");
+        assert!(!node().with_own(Direction::Receive, 200_000).first_offer().has_bid(), "{learned}");
         assert_eq!(node().with_own(Direction::Send, 150_000).first_offer().receive, router.receive);
     }
 }

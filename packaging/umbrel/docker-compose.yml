@@ -12,7 +12,7 @@ services:
     user: "1000:1000"
     restart: on-failure
     stop_grace_period: 1m
-    command: agent --init
+    command: agent --init --wait-for-config
     volumes:
       - ${APP_DATA_DIR}/data:/var/lib/debal
       - ${APP_LIGHTNING_NODE_DATA_DIR}:/lnd:ro

@@ -33,11 +33,14 @@ pub(super) fn records(directory: &Path) -> Result<HistoryReader> {
     Ok(records.with_manual(manual::payments(Some(directory), &usual_state())))
 }
 
+/// Passes go on adding earnings while the updates of the costs fail.
+const COSTS_MAX_AGE_MS: u64 = 3_600_000;
+
 /// The books of the last days.
 pub(crate) struct Period {
     pub(crate) since_ms: u64,
     pub(crate) statement: Statement,
-    /// The names of the parts that were never read.
+    /// The names of the parts that were never read, or not lately.
     pub(crate) not_counted: Vec<&'static str>,
 }
 
@@ -46,12 +49,18 @@ pub(crate) async fn last_days(directory: &Path, days: u64) -> Result<Period> {
     blocking(move || {
         let books = Books::new(records(&directory)?)?;
         let period = books.last_days(days, clock::unix_ms())?;
-        let missing = Part::COSTS.into_iter().filter(|part| books.read_ms(*part).is_none());
+        let stale_ms = clock::unix_ms().saturating_sub(COSTS_MAX_AGE_MS);
+        let missing = Part::COSTS.into_iter().filter_map(|part| match books.read_ms(part) {
+            None => Some(part.name()),
+            Some(read_ms) if read_ms >= stale_ms => None,
+            Some(_) if part == Part::Chain => Some("recent on-chain fees"),
+            Some(_) => Some("recent rebalances by other tools"),
+        });
         let missing = missing.filter(|_| books.reader().fee_history().is_some());
         Ok(Period {
             since_ms: period.start,
             statement: books.statement(&period)?,
-            not_counted: missing.map(Part::name).collect(),
+            not_counted: missing.collect(),
         })
     })
     .await

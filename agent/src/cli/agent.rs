@@ -18,7 +18,7 @@ use std::time::Duration;
 /// Threads of the agent's runtime beside the driver's: the network and the control socket.
 const WORKERS: usize = 2;
 
-#[derive(Debug, clap::Args)]
+#[derive(Clone, Debug, clap::Args)]
 pub struct Args {
     /// The configuration file [default: debal.toml here or in the data directory].
     #[arg(long, value_name = "FILE")]
@@ -36,6 +36,9 @@ pub struct Args {
     /// At the first start, create the identity and a configuration that bakes a macaroon.
     #[arg(long, conflicts_with = "check")]
     init: bool,
+    /// While the configuration is invalid, show a notice at DEBAL_WEB_LISTEN instead of exiting.
+    #[arg(long, conflicts_with = "check")]
+    wait_for_config: bool,
 }
 
 /// The named configuration file or the usual one, with the environment and `--set` on top.
@@ -114,6 +117,15 @@ impl From<StartError> for Failure {
 
 impl Launch {
     pub(super) fn load(args: Args) -> Result<Self, Failure> {
+        match Self::read(args.clone()) {
+            Err(failure) if args.wait_for_config => {
+                super::config_wait::until_valid(failure, || Self::read(args.clone()))
+            }
+            read => read,
+        }
+    }
+
+    fn read(args: Args) -> Result<Self, Failure> {
         let file = if args.init { Some(initialize(&args)?) } else { args.config };
         let mut sources = sources(file.clone(), args.set);
         if !args.check {

@@ -10,6 +10,7 @@ mod approvals;
 pub(crate) mod args;
 mod books;
 pub(crate) mod client;
+mod config_wait;
 pub(crate) mod csv;
 mod cycles;
 mod doctor;

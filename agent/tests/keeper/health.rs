@@ -1,9 +1,12 @@
 //! The process without a log, without a response, and in a container's volume.
 
-use crate::common::Agent;
+use crate::common::{Agent, free_address};
 use crate::{start, wait_for_polls};
 use debal_cln_fake::{Door, Fake, sample};
+use debal_test_support::wait_for;
 use rustix::process::Signal;
+use std::io::{Read as _, Write as _};
+use std::net::TcpStream;
 use std::process::Stdio;
 
 fn table(fake: &Fake) -> String {
@@ -62,4 +65,27 @@ fn commands_find_the_configuration_in_a_volume_and_in_the_home_directory() {
         let permissions = run("permissions");
         assert!(permissions.contains("observe settle") && permissions.contains("listchainmoves"));
     }
+}
+
+#[test]
+fn an_app_with_an_invalid_file_shows_a_notice_and_starts_once_it_is_corrected() {
+    let mut agent = Agent::new();
+    agent.write("debal.toml", "secret_key = 1\n");
+    assert_eq!(agent.run("agent --init").status.code(), Some(3));
+    let address = free_address();
+    let mut command = agent.command();
+    command
+        .args(["agent", "--init", "--wait-for-config"])
+        .env("DEBAL_WEB_LISTEN", address.to_string());
+    agent.spawn(command);
+    let mut browser = wait_for("the notice", agent.limit, || TcpStream::connect(address).ok());
+    browser.write_all(b"GET / HTTP/1.1\r\n\r\n").unwrap();
+    let mut page = String::new();
+    browser.read_to_string(&mut page).unwrap();
+    assert!(page.starts_with("HTTP/1.1 503") && !page.contains("secret_key"), "{page}");
+    assert!(agent.log().contains("secret_key"));
+    agent.write("corrected", "[lightning]\ncln_rpc = \"socket\"\n");
+    std::fs::rename(agent.path("corrected"), agent.path("debal.toml")).unwrap();
+    agent.until("status", |_| true);
+    agent.stop();
 }

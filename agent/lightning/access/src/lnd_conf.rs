@@ -148,12 +148,10 @@ impl LndConf {
 
     /// The file of the `admin` or `readonly` macaroon. It need not exist.
     pub fn macaroon(&self, name: &str, directory: &Path, network: &str) -> PathBuf {
-        let in_data = self
-            .chain_directories(directory)
-            .map(|chain| chain.join(network).join(format!("{name}.macaroon")));
-        first_existing(
-            self.path(&format!("{name}macaroonpath"), directory).into_iter().chain(in_data),
-        )
+        let data =
+            first_existing(self.chain_directories(directory).map(|chain| chain.join(network)));
+        let named = self.path(&format!("{name}macaroonpath"), directory);
+        first_existing(named.into_iter().chain([data.join(format!("{name}.macaroon"))]))
     }
 
     /// The admin macaroon's file, if the options move it out of its default place.

@@ -219,3 +219,30 @@ async fn a_close_to_another_wallet_has_its_fee_or_is_marked() {
         assert_eq!(row["closing_fee_incomplete"], fee_msat == 0);
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn equal_deleted_forwards_are_told_apart_across_pages_and_reports() {
+    let node = Node::start(true);
+    let first_s = now_s() - DAY_S;
+    for numbers in [1..=2_500, 2_501..=2_501] {
+        numbers.clone().for_each(|number| node.forward(number, first_s + number));
+        node.fake.with(|node| node.forwards.clear());
+        assert_eq!(node.net_msat().unsigned_abs(), numbers.end() * 1_000);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn own_payments_deplete_a_channel_and_a_wrapped_invoice_is_no_rebalance() {
+    for lists_moves in [true, false] {
+        let node = Node::start(lists_moves);
+        for number in (0..240).rev() {
+            let at_s = now_s() - number * DAY_S / 4;
+            let htlc = json!({ "payment_id": number.to_string(), "fees_msat": 70 });
+            node.record(event(&account(0), "invoice", at_s, -50_000_070, htlc.clone()));
+            node.record(event(&account(2), "invoice", at_s, 50_001_000, htlc));
+        }
+        assert_eq!(node.net_msat(), 0);
+        let agent = node.start_agent("[default]\nstrategy = ignore\n");
+        agent.until("status", |status| status["channels"][0]["depletion_ms"].is_u64());
+    }
+}

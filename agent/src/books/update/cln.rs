@@ -5,7 +5,9 @@ mod chain;
 mod deleted;
 mod moves;
 
-use super::{Channels, OpenChannel, Result, Update, UpdateError, Updated, funding_height};
+use super::{
+    Channels, NewForwards, OpenChannel, Result, Update, UpdateError, Updated, funding_height,
+};
 use crate::books::{COSTS_FROM, DAY_S, FORWARDS_FROM, Part};
 use crate::store::reader::signed;
 use debal_cln::Error;
@@ -58,6 +60,10 @@ async fn lacks_moves(cln: &Records) -> bool {
 impl Update<'_> {
     /// Reads new payments and receipts. An older node lists them only with all its other events.
     pub(super) async fn cln_payments(&mut self, cln: &Records) -> Result {
+        // Otherwise each old forward would seem deleted, and be looked up on the node.
+        if self.mark(Part::Forwards.mark())?.is_none() {
+            self.forwards(NewForwards::Skip, &mut Vec::new()).await?;
+        }
         if lacks_moves(cln).await {
             let mut updated = Updated::default();
             self.cln(cln, &mut updated).await?;
@@ -204,7 +210,19 @@ fn entry(reference: String, kind: EntryKind, event: &Event, ids: &BTreeMap<&str,
     }
 }
 
-/// A payment with both debits and credits is a rebalance.
+/// Whether the node has paid an invoice, and received more for its own with the same hash.
+fn is_wrapped(debits: &[&Event], credits: &[&Event]) -> bool {
+    let paid_msat: u128 = debits.iter().map(|debit| u128::from(debit.debit_msat)).sum();
+    let received_msat: u128 = credits.iter().map(|credit| u128::from(credit.credit_msat)).sum();
+    // The last debits of a rebalance in parts may not be recorded yet.
+    let has_returned = |debit: &&Event| {
+        let sent_msat = debit.debit_msat.saturating_sub(debit.fees_msat);
+        credits.iter().any(|credit| credit.credit_msat == sent_msat)
+    };
+    received_msat > paid_msat && !debits.iter().any(has_returned)
+}
+
+/// A payment with both debits and credits is a rebalance, unless it is wrapped.
 fn payments(events: &[Event], ids: &BTreeMap<&str, u64>) -> Vec<Entry> {
     let mut by_hash = BTreeMap::<&String, Vec<&Event>>::new();
     for event in events.iter().filter(|event| event.tag == Tag::Invoice) {
@@ -216,6 +234,12 @@ fn payments(events: &[Event], ids: &BTreeMap<&str, u64>) -> Vec<Entry> {
     for (hash, htlcs) in by_hash {
         let (debits, mut credits): (Vec<&Event>, Vec<&Event>) =
             htlcs.into_iter().partition(|event| event.debit_msat > 0);
+        if debits.is_empty() || is_wrapped(&debits, &credits) {
+            entries.extend(credits.drain(..).map(|credit| Entry {
+                amount_msat: credit.credit_msat,
+                ..entry(hash.clone(), EntryKind::Received, credit, ids)
+            }));
+        }
         for debit in &debits {
             let mut sent = entry(hash.clone(), EntryKind::Sent, debit, ids);
             sent.amount_msat = debit.debit_msat.saturating_sub(debit.fees_msat);
@@ -228,12 +252,6 @@ fn payments(events: &[Event], ids: &BTreeMap<&str, u64>) -> Vec<Entry> {
                 sent.channel = ids.get(credit.account.as_str()).copied().unwrap_or(0);
             }
             entries.push(sent);
-        }
-        if debits.is_empty() {
-            entries.extend(credits.iter().map(|credit| Entry {
-                amount_msat: credit.credit_msat,
-                ..entry(hash.clone(), EntryKind::Received, credit, ids)
-            }));
         }
     }
     entries

@@ -3,7 +3,6 @@
 //! Its income statement can be read in windows of time. That names the payments and transactions,
 //! which are then queried one by one.
 
-use super::deleted::DeletedForwards;
 use super::{Channels, Node, OVERLAP_S, Result, Update, WALLET, payments};
 use crate::books::update::UpdateError;
 use crate::books::{DAY_S, Part};
@@ -76,7 +75,7 @@ impl Update<'_> {
         if read_s.is_none() {
             self.note_first_run(&events)?;
         }
-        DeletedForwards::after(u64::MAX).restore(self, node, &events).await?;
+        self.restore_forwards(node, &events, 0).await?;
         self.set_mark(LINES, lines)
     }
 

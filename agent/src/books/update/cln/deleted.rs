@@ -30,16 +30,18 @@ impl KnownForwards {
     fn missing(mut self, forwards: &[Routed]) -> Vec<ForwardRow> {
         let is_missing = |forward: &&Routed| {
             !self.claim(forward.row.fee_msat.unsigned_abs(), forward.at_s, forward.from_s)
+                && forward.is_new
         };
         forwards.iter().filter(is_missing).map(|forward| forward.row).collect()
     }
 
-    /// Removes a forward with this fee that settled about `at_s`, or else since `from_s`.
+    /// Removes the forward with this fee that is nearest to `at_s`. It may date back to `from_s`.
     fn claim(&mut self, fee_msat: u64, at_s: u64, from_s: u64) -> bool {
         let Some(times) = self.0.get_mut(&signed(fee_msat)) else { return false };
-        // In the order of time, taking the earliest leaves a match for each later change.
-        let near = times.range(at_s.saturating_sub(SLACK_S)..=at_s.saturating_add(SLACK_S)).next();
-        let found = near.or_else(|| times.range(from_s.min(at_s)..at_s).next_back());
+        let since_s = from_s.min(at_s).saturating_sub(SLACK_S);
+        let before = times.range(since_s..at_s).next_back();
+        let after = times.range(at_s..=at_s.saturating_add(SLACK_S)).next();
+        let found = before.into_iter().chain(after).min_by_key(|(time_s, _)| time_s.abs_diff(at_s));
         let Some((&time_s, &count)) = found else { return false };
         if count > 1 {
             times.insert(time_s, count - 1);
@@ -63,26 +65,17 @@ struct Routed {
     at_s: u64,
     /// The earliest time at which it can have settled.
     from_s: u64,
+    is_new: bool,
 }
 
-pub(super) struct DeletedForwards {
-    /// Earlier forwards belong to events that were read before.
-    after_s: u64,
-    /// The incoming sides that the previous page has left over.
-    credits: Vec<Event>,
-}
-
-impl DeletedForwards {
-    pub(super) const fn after(after_s: u64) -> Self {
-        Self { after_s, credits: Vec::new() }
-    }
-
-    /// Stores the forwards among `events` that neither the history nor the node lists.
-    pub(super) async fn restore(
+impl Update<'_> {
+    /// Stores the forwards among `events` that neither the history nor the node lists. Moves before
+    /// `first_index` were read before, and only claim their own forwards.
+    pub(super) async fn restore_forwards(
         &mut self,
-        update: &mut Update<'_>,
         node: &Node<'_>,
         events: &[Event],
+        first_index: u64,
     ) -> Result {
         let Some(time_s) = routed_span(events) else { return Ok(()) };
         let routed =
@@ -90,11 +83,14 @@ impl DeletedForwards {
         let (debits, credits): (Vec<&Event>, Vec<&Event>) =
             routed.partition(|event| event.debit_msat > 0);
         let mut by_hash = BTreeMap::<_, Vec<&Event>>::new();
-        for credit in self.credits.iter().chain(credits) {
+        for credit in credits {
             by_hash.entry((&credit.payment_id, credit.credit_msat)).or_default().push(credit);
         }
         let channel = |event: &Event| node.ids.get(event.account.as_str()).copied().unwrap_or(0);
-        let after_s = self.after_s.min(*time_s.start());
+        let read = events
+            .iter()
+            .rfind(|event| event.tag == Tag::Routed && event.created_index < first_index);
+        let unread_s = read.map_or(*time_s.start(), |event| event.timestamp);
         let mut forwards = Vec::new();
         for (position, debit) in (0..).zip(debits) {
             let in_msat = debit.debit_msat.saturating_add(debit.fees_msat);
@@ -102,7 +98,7 @@ impl DeletedForwards {
             // A peer that is offline delays only its own side.
             let at_s =
                 credit.map_or(debit.timestamp, |credit| credit.timestamp.min(debit.timestamp));
-            let from_s = if credit.is_some() { after_s.saturating_add(1) } else { 0 };
+            let from_s = if credit.is_some() { unread_s } else { 0 };
             // The number tells equal forwards of one second apart.
             let number = if debit.created_index > 0 { debit.created_index } else { position };
             let row = ForwardRow {
@@ -115,28 +111,16 @@ impl DeletedForwards {
                 out_msat: signed(debit.debit_msat),
                 fee_msat: signed(debit.fees_msat),
             };
-            forwards.push(Routed { row, at_s, from_s });
+            forwards.push(Routed { row, at_s, from_s, is_new: debit.created_index >= first_index });
         }
-        let unpaired = by_hash.into_values().flatten();
-        self.credits =
-            unpaired.filter(|credit| time_s.contains(&credit.timestamp)).cloned().collect();
-        self.after_s = *time_s.end();
         forwards.sort_by_key(|forward| forward.at_s);
-        if update.known_forwards(&time_s, Source::History).await?.missing(&forwards).is_empty() {
+        if self.known_forwards(&time_s, Source::History).await?.missing(&forwards).is_empty() {
             return Ok(());
         }
-        let known = update.known_forwards(&time_s, Source::HistoryAndNode).await?;
-        update.store_restored(known.missing(&forwards))
+        let known = self.known_forwards(&time_s, Source::HistoryAndNode).await?;
+        self.store_restored(known.missing(&forwards))
     }
-}
 
-fn routed_span(events: &[Event]) -> Option<RangeInclusive<u64>> {
-    let routed = events.iter().filter(|event| event.tag == Tag::Routed);
-    let times_s = routed.map(|event| event.timestamp);
-    Some(times_s.clone().min()?..=times_s.max()?)
-}
-
-impl Update<'_> {
     /// The hashes of the forwards in an income statement that seem to be deleted.
     pub(super) async fn unknown_forwards(&self, lines: &[Event]) -> Result<Vec<String>> {
         let Some(time_s) = routed_span(lines) else { return Ok(Vec::new()) };
@@ -193,4 +177,10 @@ impl Update<'_> {
         self.history.add_forwards(&forwards)?;
         Ok(())
     }
+}
+
+fn routed_span(events: &[Event]) -> Option<RangeInclusive<u64>> {
+    let routed = events.iter().filter(|event| event.tag == Tag::Routed);
+    let times_s = routed.map(|event| event.timestamp);
+    Some(times_s.clone().min()?..=times_s.max()?)
 }

@@ -1,6 +1,5 @@
 //! Reads a node of v25.09 or later, which lists the changes of its balances in pages.
 
-use super::deleted::DeletedForwards;
 use super::{Channels, Node, OVERLAP_S, Result, Update, WALLET, chain, payments};
 use crate::books::Part;
 use debal_cln::records::{Event, EventQuery, MoveList, Records, Tag};
@@ -8,6 +7,8 @@ use std::collections::BTreeSet;
 
 /// The mark of the second up to which payments were read from the bookkeeper.
 const PAYMENTS_FROM: &str = "books_moves_payments_from_s";
+/// Pages overlap, so that both sides of a forward and its neighbours are seen together.
+const OVERLAP_MOVES: u64 = 200;
 /// The bookkeeper may still revise a fee for this long after a move.
 const SETTLING_S: u64 = 3_600;
 
@@ -45,12 +46,15 @@ impl Update<'_> {
         }
         let from_s = self.mark(PAYMENTS_FROM)?.unwrap_or(0);
         let mut start = self.first_unread(node.cln, &CHANNEL).await?;
-        let mut deleted = DeletedForwards::after(self.mark(CHANNEL.time)?.unwrap_or(0));
         loop {
-            let mut page = node.cln.moves(MoveList::Channel, start).await?;
-            let Some(last) = page.last().cloned() else { return Ok(()) };
+            let mut page =
+                node.cln.moves(MoveList::Channel, start.saturating_sub(OVERLAP_MOVES)).await?;
+            let Some(last) = page.last().filter(|last| last.created_index >= start).cloned() else {
+                return Ok(());
+            };
             self.note_first_routed(&page)?;
-            deleted.restore(self, node, &page).await?;
+            self.restore_forwards(node, &page, start).await?;
+            page.retain(|event| event.created_index >= start);
             self.tables()?.add_entries(&chain::fees(&page, node))?;
             page.retain(|event| event.tag == Tag::Invoice && event.timestamp >= from_s);
             self.add_earlier_parts(node.cln, &mut page).await?;

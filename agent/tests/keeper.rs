@@ -82,15 +82,21 @@ fn now_s() -> u64 {
 fn found(fake: &Fake, place: &Path, tasks: &[Task]) -> String {
     let line = bake_macaroon(tasks);
     let uris = line.split(' ').filter_map(|word| word.strip_prefix("uri:"));
-    let grants: Vec<(&str, &str)> = uris.map(|uri| ("uri", uri)).collect();
+    let grants: Vec<(&str, &str)> = uris.chain(books_methods()).map(|uri| ("uri", uri)).collect();
     std::fs::write(place.join("tls.cert"), fake.certificate_pem()).unwrap();
     std::fs::write(place.join("debal.macaroon"), fake.bake(&grants)).unwrap();
     format!("grpc = \"{}\"\nlnddir = \"{}\"", fake.grpc(), place.display())
 }
 
+/// The reads that `debal permissions` adds to an observer's.
+fn books_methods<'a>() -> Vec<&'a str> {
+    debal_lnd::circular::allow_list().chain([debal_lnd::records::LIST_INVOICES]).collect()
+}
+
 /// Every call that an observer may make. Nothing else is a read.
 fn only_read(fake: &Fake) {
-    let reads: Vec<&str> = Task::Observe.lnd_methods().into_iter().map(|(name, _)| name).collect();
+    let mut reads = books_methods();
+    reads.extend(Task::Observe.lnd_methods().into_iter().map(|(name, _)| name));
     let calls = fake.calls();
     assert!(calls.len() > 5);
     for call in calls {

@@ -150,6 +150,7 @@ fn example(key: &str) -> &'static str {
         "fees.circuitbreaker" => "127.0.0.1:9234",
         "history.keep_days" => "730",
         "loopback" => "true",
+        "policy.min_send_sat" | "policy.min_receive_sat" => "1000000",
         "rebalancing.budget_day_sat" => "5000",
         "rebalancing.fee_ratio" => "0.5",
         "rebalancing.mode" => "suggest",

@@ -13,7 +13,7 @@ use std::time::Duration;
 /// The `[lightning]` table for node 0 of a ring, with exactly the permissions of these tasks.
 fn real(lab: &lab::Lab, place: &Path, tasks: &[Task]) -> String {
     let file = place.join(format!("{}.macaroon", tasks.len()));
-    let line = bake_macaroon(tasks);
+    let line = format!("{} uri:{}", bake_macaroon(tasks), crate::books_methods().join(" uri:"));
     let save = format!("--save_to={}", file.display());
     let rights = line.split(' ').filter(|word| word.starts_with("uri:"));
     let bake: Vec<&str> = ["bakemacaroon", &save].into_iter().chain(rights).collect();

@@ -182,7 +182,7 @@ async fn peer_limits_are_set_in_act_mode_and_a_wrong_circuit_breaker_stops_only_
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_shipped_rules_leave_a_private_channel_alone_and_earlier_ones_cause_a_warning() {
     let mut node = lopsided(now_s());
-    node.channels[2].channel.private = true;
+    node.channels[1].channel.private = true;
     let lnd = Fake::start(node).await;
     let place = tempfile::tempdir().unwrap();
     let rules = place.path().join("learned-fees.conf");

@@ -225,7 +225,7 @@ async fn equal_deleted_forwards_are_told_apart_across_pages_and_reports() {
     let node = Node::start(true);
     let first_s = now_s() - DAY_S;
     for numbers in [1..=2_500, 2_501..=2_501] {
-        numbers.clone().for_each(|number| node.forward(number, first_s + number));
+        numbers.clone().for_each(|number| node.forward(number, first_s + 10 * number));
         node.fake.with(|node| node.forwards.clear());
         assert_eq!(node.net_msat().unsigned_abs(), numbers.end() * 1_000);
     }
@@ -245,4 +245,15 @@ async fn own_payments_deplete_a_channel_and_a_wrapped_invoice_is_no_rebalance() 
         let agent = node.start_agent("[default]\nstrategy = ignore\n");
         agent.until("status", |status| status["channels"][0]["depletion_ms"].is_u64());
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_burst_of_equal_forwards_whose_balances_change_later_counts_once() {
+    let node = Node::start(true);
+    let first_s = now_s() - DAY_S;
+    for number in 1..=2_500 {
+        node.forward(number, first_s + number);
+        node.fake.with(|node| node.settle(number, first_s + number - 1, 1_000, 1_000));
+    }
+    assert_eq!(node.net_msat(), 2_500_000);
 }

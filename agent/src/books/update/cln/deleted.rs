@@ -16,6 +16,7 @@ use std::ops::{ControlFlow, RangeInclusive};
 
 /// A balance changes within this time of the settlement, while the peer is online.
 const SLACK_S: u64 = 60;
+const USUAL_DELAY_S: u64 = 3;
 
 /// The settlement times of the known forwards that no balance change has claimed, by fee.
 #[derive(Default)]
@@ -38,7 +39,7 @@ impl KnownForwards {
     /// Removes the forward with this fee that is nearest to `at_s`. It may date back to `from_s`.
     fn claim(&mut self, fee_msat: u64, at_s: u64, from_s: u64) -> bool {
         let Some(times) = self.0.get_mut(&signed(fee_msat)) else { return false };
-        let since_s = from_s.min(at_s).saturating_sub(SLACK_S);
+        let since_s = from_s.min(at_s.saturating_sub(SLACK_S));
         let before = times.range(since_s..at_s).next_back();
         let after = times.range(at_s..=at_s.saturating_add(SLACK_S)).next();
         let found = before.into_iter().chain(after).min_by_key(|(time_s, _)| time_s.abs_diff(at_s));
@@ -87,10 +88,9 @@ impl Update<'_> {
             by_hash.entry((&credit.payment_id, credit.credit_msat)).or_default().push(credit);
         }
         let channel = |event: &Event| node.ids.get(event.account.as_str()).copied().unwrap_or(0);
-        let read = events
-            .iter()
-            .rfind(|event| event.tag == Tag::Routed && event.created_index < first_index);
-        let unread_s = read.map_or(*time_s.start(), |event| event.timestamp);
+        // In a burst of equal forwards, a change can claim its neighbour's and leave its own over.
+        let first_s =
+            debits.first().map_or(0, |first| first.timestamp.saturating_sub(USUAL_DELAY_S));
         let mut forwards = Vec::new();
         for (position, debit) in (0..).zip(debits) {
             let in_msat = debit.debit_msat.saturating_add(debit.fees_msat);
@@ -98,7 +98,7 @@ impl Update<'_> {
             // A peer that is offline delays only its own side.
             let at_s =
                 credit.map_or(debit.timestamp, |credit| credit.timestamp.min(debit.timestamp));
-            let from_s = if credit.is_some() { unread_s } else { 0 };
+            let from_s = if credit.is_some() { first_s } else { 0 };
             // The number tells equal forwards of one second apart.
             let number = if debit.created_index > 0 { debit.created_index } else { position };
             let row = ForwardRow {

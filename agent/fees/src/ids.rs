@@ -170,7 +170,7 @@ impl IdMap {
         self.by_former_id.insert(former, current);
     }
 
-    /// Adds what only `other` knows. The next [`Self::observe`] settles which id is the current one.
+    /// Adds what only `other` knows. The next [`Self::observe`] settles which id is current.
     pub fn merge(&mut self, other: &Self) {
         for (permanent_id, id) in &other.by_permanent_id {
             let current = *self.by_permanent_id.entry(permanent_id.clone()).or_insert(*id);

@@ -18,6 +18,8 @@ mod fees;
 mod filter;
 mod group;
 pub(crate) mod group_status;
+#[cfg(test)]
+mod health_tests;
 pub(crate) mod help;
 mod init;
 pub mod lab;

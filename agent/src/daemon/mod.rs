@@ -7,7 +7,7 @@ mod operations;
 mod services;
 mod status;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod todo;
 mod watchdog;
 

@@ -1,26 +1,24 @@
-//! A daemon whose tasks panic, and whose pass hangs.
+//! A daemon whose tasks panic.
 
 use super::{Builder, Daemon, EventKind, Mode};
-use crate::store::DataDir;
 use crate::supervisor::Task;
 use debal_cln_fake::{Fake, sample};
 use debal_lnd_lab::Lab;
 use debal_test_support::{needs, wait_for_async};
 use debal_web::{Ask, Socket, Source as _};
-use std::process::ExitCode;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpListener;
 
-const LIMIT: Duration = Duration::from_secs(180);
+pub(crate) const LIMIT: Duration = Duration::from_secs(180);
 
 /// A data directory, and the webhook that its configuration names.
-struct Operator {
-    directory: tempfile::TempDir,
+pub(crate) struct Operator {
+    pub(crate) directory: tempfile::TempDir,
     notifications: Arc<Mutex<String>>,
-    metrics: String,
-    dashboard: String,
+    pub(crate) metrics: String,
+    pub(crate) dashboard: String,
 }
 
 fn free_address() -> String {
@@ -36,17 +34,8 @@ async fn receive_webhooks(listener: TcpListener, received: Arc<Mutex<String>>) {
     }
 }
 
-async fn get(address: &str, path: &str) -> String {
-    let mut stream = TcpStream::connect(address).await.unwrap();
-    let request = format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");
-    stream.write_all(request.as_bytes()).await.unwrap();
-    let mut response = String::new();
-    stream.read_to_string(&mut response).await.unwrap();
-    response
-}
-
 impl Operator {
-    async fn new() -> Self {
+    pub(crate) async fn new() -> Self {
         let directory = tempfile::tempdir().unwrap();
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let config =
@@ -57,27 +46,16 @@ impl Operator {
         Self { directory, notifications, metrics: free_address(), dashboard: free_address() }
     }
 
-    fn builder(&self) -> Builder {
+    pub(crate) fn builder(&self) -> Builder {
         Daemon::builder()
             .config_file(self.directory.path().join("debal.toml"))
             .set("metrics_listen", &self.metrics)
             .set("web.listen", &self.dashboard)
     }
 
-    async fn is_notified(&self, text: &str) {
+    pub(crate) async fn is_notified(&self, text: &str) {
         wait_for_async(text, LIMIT, async || self.notifications.lock().unwrap().contains(text))
             .await;
-    }
-
-    async fn is_healthy(&self) -> bool {
-        get(&self.dashboard, "/health").await.starts_with("HTTP/1.1 200")
-    }
-
-    fn run(&self, command: &str) -> ExitCode {
-        let target = ["--data-dir", self.directory.path().to_str().unwrap()];
-        crate::cli::run(
-            ["debal"].into_iter().chain(command.split(' ')).chain(target).map(Into::into),
-        )
     }
 
     async fn make_panic(&self, daemon: Daemon, task: Task) {
@@ -151,32 +129,4 @@ async fn the_panic_of_each_task_of_a_group_ends_the_daemon() {
         daemon.create_group("test").await.unwrap();
         operator.make_panic(daemon, task).await;
     }
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_pass_that_hangs_shows_everywhere_and_a_pause_is_still_stored() {
-    let fake = Fake::start(sample());
-    let operator = Operator::new().await;
-    let builder = operator.builder().core_lightning(fake.socket());
-    let daemon = builder.set("rebalancing.interval_s", 1).start().await.unwrap();
-    let hang = daemon.api.manager.block_passes().await;
-    wait_for_async("/health to fail", LIMIT, async || !operator.is_healthy().await).await;
-    operator.is_notified("A pass is overdue").await;
-    let metrics = get(&operator.metrics, "/metrics").await;
-    let overdue = metrics.lines().find_map(|line| line.strip_prefix("debal_pass_overdue_seconds "));
-    assert_ne!(overdue.unwrap(), "0");
-    assert_eq!(operator.run("status"), ExitCode::SUCCESS);
-    assert_eq!(operator.run("status --check"), ExitCode::FAILURE);
-    assert!(daemon.request_rebalance().await.unwrap_err().to_string().contains("overdue"));
-
-    // The same while the manager hangs with the budget's lock.
-    daemon.api.manager.approvals().book(|_| {
-        assert_eq!(operator.run("status"), ExitCode::FAILURE);
-        assert_eq!(operator.run("pause"), ExitCode::SUCCESS);
-    });
-    assert!(DataDir::new(operator.directory.path()).is_paused() && daemon.status().paused);
-
-    drop(hang);
-    wait_for_async("/health to pass", LIMIT, async || operator.is_healthy().await).await;
-    daemon.stop().await;
 }

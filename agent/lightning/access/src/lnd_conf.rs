@@ -164,7 +164,7 @@ impl LndConf {
         self.places("datadir", "data", directory).map(|data| data.join("chain/bitcoin"))
     }
 
-    /// The possible places of a path, the likeliest first. lnd ignores `option` unless it runs in its
+    /// The places of a path, the likeliest first. lnd ignores `option` unless it runs in its
     /// default directory, and in a container it sees other paths than we do.
     fn places(&self, option: &str, name: &str, directory: &Path) -> impl Iterator<Item = PathBuf> {
         let own = self.path("lnddir", directory).unwrap_or_else(|| directory.to_owned());

@@ -85,15 +85,21 @@ impl Harness {
         self.agents[node].until("status", |status| status["looked_unix_ms"].as_u64() > Some(now_ms))
     }
 
+    /// Writes a node's macaroon for `task`, less some methods.
+    pub fn bake(&self, node: usize, task: &str, without: &[&str]) {
+        let printed = self.json(node, &["permissions", task]);
+        let line = printed["bake_macaroon"].as_str().unwrap();
+        let save = format!("--save_to={}", self.data_dir(node).join("debal.macaroon").display());
+        let uris = line.split(' ').filter(|word| word.starts_with("uri:"));
+        let uris = uris.filter(|uri| !without.iter().any(|method| uri.ends_with(method)));
+        self.lncli(node, &["bakemacaroon", &save].into_iter().chain(uris).collect::<Vec<_>>());
+    }
+
     /// Writes a node's configuration, with a macaroon for `task`. `more` is TOML, and begins
     /// within the `[lightning]` table.
     pub fn configure(&self, node: usize, task: &str, more: &str) {
         let directory = self.data_dir(node);
-        let printed = self.json(node, &["permissions", task]);
-        let line = printed["bake_macaroon"].as_str().unwrap();
-        let save = format!("--save_to={}", directory.join("debal.macaroon").display());
-        let uris = line.split(' ').filter(|word| word.starts_with("uri:"));
-        self.lncli(node, &["bakemacaroon", &save].into_iter().chain(uris).collect::<Vec<_>>());
+        self.bake(node, task, &[]);
         let (lnd, ports) = self.network.ground(|it| (it.node_directory(node), it.node_ports(node)));
         let text = format!(
             "[lightning]\ngrpc = \"127.0.0.1:{}\"\nlnddir = \"{}\"\nnetwork = \"regtest\"\n\

@@ -17,11 +17,15 @@ fn unbalanced_ring() -> Harness {
     Harness::new(MEMBERS.len(), &ring(MEMBERS.len(), 500))
 }
 
-/// Starts all agents. Only `opener` extends credit, so no other member can open a cycle.
+/// Only `opener` extends credit, so no other member can open a cycle.
+fn configure_with_opener(harness: &Harness, member: usize, opener: usize) {
+    let credit = if member == opener { "" } else { "[group]\ncredit_member_sat = 0\n" };
+    harness.configure(member, "group", &format!("{FREE_CYCLES}{credit}"));
+}
+
 fn start_with_opener(harness: &mut Harness, opener: usize) {
     for member in MEMBERS {
-        let credit = if member == opener { "" } else { "[group]\ncredit_member_sat = 0\n" };
-        harness.configure(member, "group", &format!("{FREE_CYCLES}{credit}"));
+        configure_with_opener(harness, member, opener);
         harness.start(member);
     }
 }
@@ -167,7 +171,12 @@ fn members_of_a_group_keep_their_output() {
     let snapshot = &mut released;
     let mut harness = unbalanced_ring();
     let owned_before_msat = MEMBERS.map(|member| owned_msat(&harness, member));
-    start_with_opener(&mut harness, 0);
+    for member in MEMBERS {
+        configure_with_opener(&harness, member, 0);
+        // The snapshot was made with a macaroon of 0.1.2, and so names costs that are not counted.
+        harness.bake(member, "group", &["/ListPayments", "/ListInvoices"]);
+        harness.start(member);
+    }
     check_joining(&harness, snapshot);
     wait_for_cycle(&harness, 0, 0);
     let [founder, voter, guest] = MEMBERS.map(|member| &harness.agents[member]);

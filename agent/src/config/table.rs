@@ -292,7 +292,8 @@ pub fn document() -> String {
          unknown key is rejected with its place and the nearest valid name. Outside the file, a\n\
          number may have separators and its unit: `20k`, `1,200 ppm`, `30%`, `12h`. One with two\n\
          readings, such as `1.000`, is refused. `debal set budget` also raises\n\
-         `caps.fees_day_sat` if that is lower. `debal set`, `debal agent --check` and the log name\n\
+         `caps.fees_day_sat` if that is lower. `debal set`, `debal agent --check` and \
+         the log name\n\
          each setting that has no effect.\n\n\
          A running agent applies a saved file within seconds: the mode, the budgets and all else\n\
          in `[rebalancing]` except `interval_s`; `[caps]`; `[policy]`; `rules`, `margin`,\n\

@@ -73,7 +73,10 @@ impl LiquidityManager {
         explained.own = self.own_flows(channel);
         explained.learned_fee = self.shared.fee_rates.learner_note(channel);
         let Some(forecast) = self.forecast(channel) else { return Some(explained) };
-        if explained.channel.depletion_ms > Some(0) && explained.reason == "no_demand" {
+        if explained.channel.depletion_ms > Some(0)
+            && explained.reason == "no_demand"
+            && explained.own.sent_sat_per_day == 0
+        {
             explained.explanation += ". Its traffic will probably deplete it, but is not steady \
                                       enough to pay for a rebalance";
         }

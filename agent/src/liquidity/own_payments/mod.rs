@@ -29,6 +29,8 @@ use traffic::TrafficReader;
 const READ_WITHIN: Duration = Duration::from_secs(30);
 /// After a failure, the node is left alone for this many times as long as the attempt took.
 const PAUSE_PER_FAILURE: u32 = 20;
+/// Purchases wait for this many failed first readings, so that a timeout renews no limit.
+const ATTEMPTS_AWAITED: u32 = 3;
 const REBATE_LABEL: &str = "rebate";
 /// The mark of the second at which this data directory was first allowed to pay.
 const PAYING_FROM: &str = "payback_paying_from_s";
@@ -44,7 +46,35 @@ enum Unread {
     Failed(#[from] UpdateError),
 }
 
+impl Unread {
+    /// Whether a later attempt is likely to succeed.
+    const fn is_transient(&self) -> bool {
+        let Self::Failed(UpdateError::Records(error)) = self else { return false };
+        matches!(
+            error,
+            RecordError::Lnd(debal_lnd::Error::Unavailable { .. })
+                | RecordError::Cln(debal_cln::Error::Unavailable { .. })
+        )
+    }
+
+    /// Whether it is the size or the kind of the node, and no fault.
+    const fn is_inherent(&self) -> bool {
+        matches!(
+            self,
+            Self::Slow
+                | Self::Failed(
+                    UpdateError::Bookkeeper(_)
+                        | UpdateError::Records(RecordError::Lnd(
+                            debal_lnd::Error::Unimplemented { .. }
+                        ))
+                )
+        )
+    }
+}
+
 struct Failure {
+    /// The number of attempts that have failed in a row.
+    count: u32,
     cause: Unread,
     retry_at: Instant,
 }
@@ -80,14 +110,16 @@ impl OwnPayments {
         if self.failure.as_ref().is_some_and(|failure| started < failure.retry_at) {
             return None;
         }
-        self.failure = None;
+        let count = self.failure.take().map_or(0, |failure| failure.count).saturating_add(1);
         let cause = match tokio::time::timeout(READ_WITHIN, update_books(shared, now_s)).await {
             Ok(Ok(held)) => return Some(held),
             Ok(Err(error)) => Unread::Failed(error),
             Err(_) => Unread::Slow,
         };
-        let retry_at = started + started.elapsed() * PAUSE_PER_FAILURE;
-        self.failure = Some(Failure { cause, retry_at });
+        // A long first reading goes on in the books' thread, and the next pass only waits for it.
+        let is_first = matches!(cause, Unread::Slow) && !self.has_been_read;
+        let retry_at = started + started.elapsed() * if is_first { 2 } else { PAUSE_PER_FAILURE };
+        self.failure = Some(Failure { count, cause, retry_at });
         None
     }
 
@@ -111,7 +143,12 @@ impl OwnPayments {
         for hash in rebates {
             tables.add_label(&PaymentHash(hash).to_string(), REBATE_LABEL)?;
         }
-        if matches!(unread, Some(Unread::Slow)) && !self.has_been_read {
+        let is_worth_waiting =
+            self.failure.as_ref().is_some_and(|Failure { cause, count, .. }| {
+                matches!(cause, Unread::Slow)
+                    || (cause.is_transient() && *count <= ATTEMPTS_AWAITED)
+            });
+        if is_worth_waiting && !self.has_been_read {
             return Ok(OwnRecords { is_pending: true, ..OwnRecords::default() });
         }
 
@@ -139,15 +176,13 @@ impl OwnPayments {
     fn report(&self, shared: &Shared, unread: Option<&Unread>) {
         let note = unread
             .map(|cause| format!("The node's own payments and receipts are unknown: {cause}"));
-        // An observer that has never seen them loses nothing that it had, so a note is enough.
-        let is_lasting = matches!(
-            unread,
-            Some(Unread::Failed(UpdateError::Records(RecordError::Permission(_))))
-        );
-        let is_due = self.has_been_read || (is_lasting && may_pay(shared));
-        let warning = note.as_ref().filter(|_| is_due).map(|note| {
-            format!("{note}. Until then, rebalances may take liquidity that they need")
-        });
+        // An observer that has never seen them loses nothing, so a note is enough.
+        let is_due =
+            self.has_been_read || (may_pay(shared) && !unread.is_some_and(Unread::is_inherent));
+        let warning = note
+            .as_ref()
+            .filter(|_| is_due)
+            .map(|note| format!("{note}. Rebalances may take liquidity that they need"));
         shared.warnings.set(Topic::OwnPayments, warning);
         shared.unread_payments.send_replace(note);
     }

@@ -68,8 +68,9 @@ fn reusable_and_hold_invoices_are_followed_and_no_marker_stays() {
     let mut harness = Harness::new(2, &[channel(1, 0, 500_000, 100)]);
     harness.configure(0, "group", ACT);
     // Only a macaroon that may delete invoices removes the marker.
-    let agent = &harness.agents[0];
-    agent.write("debal.toml", &agent.read("debal.toml").replace("macaroon_path", "# "));
+    let lnd = harness.network.ground(|ground| ground.node_directory(0));
+    let admin = lnd.join("data/chain/bitcoin/regtest/admin.macaroon");
+    std::fs::copy(admin, harness.agents[0].path("debal.macaroon")).unwrap();
     harness.start(0);
 
     let invoice = harness.lncli(0, &["addinvoice", "--amp", "--amt=20000"]);

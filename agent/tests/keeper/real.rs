@@ -13,7 +13,7 @@ use std::time::Duration;
 /// The `[lightning]` table for node 0 of a ring, with exactly the permissions of these tasks.
 fn real(lab: &lab::Lab, place: &Path, tasks: &[Task]) -> String {
     let file = place.join(format!("{}.macaroon", tasks.len()));
-    let line = format!("{} uri:{}", bake_macaroon(tasks), crate::books_methods().join(" uri:"));
+    let line = bake_macaroon(tasks);
     let save = format!("--save_to={}", file.display());
     let rights = line.split(' ').filter(|word| word.starts_with("uri:"));
     let bake: Vec<&str> = ["bakemacaroon", &save].into_iter().chain(rights).collect();
@@ -185,7 +185,7 @@ fn beside_a_real_node_the_learned_policy_advises_and_then_decides() {
     assert_eq!(advice["decided_by"], "rule");
     assert_ne!(advice["learned"], advice["rule"]);
     assert!((1..=2_000).contains(&advice["learned"]["value_ppm"].as_u64().unwrap()), "{advice}");
-    let text = advised.text(&why);
+    let text = advised.text(&[why[0], why[1], "-v"]);
     println!("{text}");
     assert!(text.contains("\nlearned    requests ") && text.contains("(advice only)"), "{text}");
     drop(advised);

@@ -224,7 +224,7 @@ fn a_rate_set_by_hand_is_held_and_becomes_the_new_start() {
 
 #[test]
 fn trial_keys_hold_learning_up_until_the_channel_sells_out() {
-    let rules = format!("{SHIPPED}fee_ppm = 200\ntrial_min_hours = 100\n");
+    let rules = SHIPPED.replace("[default]\n", "[default]\nfee_ppm = 200\ntrial_min_hours = 100\n");
     let mut node = TestNode::new(&rules, &[TestChannel("a", 4_900_000, 700)]);
     node.pass(|node| node.pay(400_000, 5_000));
     assert!(node.rates() == [200] && node.why.contains("collecting data"), "{}", node.why);

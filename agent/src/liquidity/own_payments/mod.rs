@@ -31,6 +31,8 @@ const READ_WITHIN: Duration = Duration::from_secs(30);
 const PAUSE_PER_FAILURE: u32 = 20;
 /// Purchases wait for this many failed first readings, so that a timeout renews no limit.
 const ATTEMPTS_AWAITED: u32 = 3;
+/// After this many slow readings in a row, the delay is no longer that of a first start.
+const SLOW_ATTEMPTS_EXPECTED: u32 = 6;
 const REBATE_LABEL: &str = "rebate";
 /// The mark of the second at which this data directory was first allowed to pay.
 const PAYING_FROM: &str = "payback_paying_from_s";
@@ -57,17 +59,16 @@ impl Unread {
         )
     }
 
-    /// Whether it is the size or the kind of the node, and no fault.
+    /// Whether it is the kind of the node, and no fault.
     const fn is_inherent(&self) -> bool {
         matches!(
             self,
-            Self::Slow
-                | Self::Failed(
-                    UpdateError::Bookkeeper(_)
-                        | UpdateError::Records(RecordError::Lnd(
-                            debal_lnd::Error::Unimplemented { .. }
-                        ))
-                )
+            Self::Failed(
+                UpdateError::Bookkeeper(_)
+                    | UpdateError::Records(RecordError::Lnd(
+                        debal_lnd::Error::Unimplemented { .. }
+                    ))
+            )
         )
     }
 }
@@ -77,6 +78,12 @@ struct Failure {
     count: u32,
     cause: Unread,
     retry_at: Instant,
+}
+
+impl Failure {
+    fn note(&self) -> String {
+        format!("The node's own payments and receipts are unknown: {}", self.cause)
+    }
 }
 
 #[derive(Default)]
@@ -137,7 +144,8 @@ impl OwnPayments {
         if let Some(Unread::Failed(UpdateError::Records(RecordError::Unsupported))) = unread {
             return Ok(OwnRecords::default());
         }
-        self.report(shared, unread);
+        shared.warnings.set(Topic::OwnPayments, self.warning(may_pay(shared)));
+        shared.unread_payments.send_replace(self.failure.as_ref().map(Failure::note));
         let history = FeeHistory::open(&shared.context.store.directory.fee_history())?;
         let tables = Tables::create(&history)?;
         for hash in rebates {
@@ -173,18 +181,17 @@ impl OwnPayments {
         Ok(records)
     }
 
-    fn report(&self, shared: &Shared, unread: Option<&Unread>) {
-        let note = unread
-            .map(|cause| format!("The node's own payments and receipts are unknown: {cause}"));
+    fn warning(&self, may_pay: bool) -> Option<String> {
+        let failure = self.failure.as_ref()?;
+        let note = failure.note();
+        if matches!(failure.cause, Unread::Slow) && !self.has_been_read {
+            return (failure.count > SLOW_ATTEMPTS_EXPECTED).then(|| {
+                format!("{note}. Until then, the agent neither rebalances nor warns of low totals")
+            });
+        }
         // An observer that has never seen them loses nothing, so a note is enough.
-        let is_due =
-            self.has_been_read || (may_pay(shared) && !unread.is_some_and(Unread::is_inherent));
-        let warning = note
-            .as_ref()
-            .filter(|_| is_due)
-            .map(|note| format!("{note}. Rebalances may take liquidity that they need"));
-        shared.warnings.set(Topic::OwnPayments, warning);
-        shared.unread_payments.send_replace(note);
+        let is_due = self.has_been_read || (may_pay && !failure.cause.is_inherent());
+        is_due.then(|| format!("{note}. Rebalances may take liquidity that they need"))
     }
 
     /// They may be an earlier release's, from a data directory that is lost.
@@ -260,5 +267,22 @@ impl LiquidityManager {
     pub(crate) fn own_flows(&self, channel: ChannelId) -> OwnFlows {
         let report = self.approvals().capacity();
         report.and_then(|report| report.flows.get(&channel.0).copied()).unwrap_or_default()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_first_reading_that_does_not_end_becomes_a_warning_in_every_mode() {
+        for may_pay in [false, true] {
+            let warning_after = |count| {
+                let failure = Failure { count, cause: Unread::Slow, retry_at: Instant::now() };
+                OwnPayments { failure: Some(failure), ..OwnPayments::default() }.warning(may_pay)
+            };
+            assert_eq!(warning_after(6), None);
+            assert!(warning_after(7).is_some_and(|text| text.contains("neither rebalances")));
+        }
     }
 }

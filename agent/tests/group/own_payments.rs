@@ -6,7 +6,7 @@ use debal_fees_history::FeeHistory;
 use debal_fees_history::books::{EntryKind, Tables};
 use debal_test_support::needs;
 use serde_json::{Value, json};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 const ACT: &str = "[rebalancing]\nmode = \"act\"\ninterval_s = 1\n";
 
@@ -54,6 +54,30 @@ fn neither_an_own_payment_nor_a_new_data_directory_renews_the_payback_limit() {
     let fee_msat = routing_fees_msat(&harness) - spent_msat;
     assert!(fee_msat > 0);
     assert_eq!(harness.json(0, &["profit", "--by", "node"])[0]["payment_fees_msat"], fee_msat);
+}
+
+#[needs(lnd)]
+#[test]
+fn an_unmarked_circular_payment_causes_only_a_warning() {
+    let mut harness = Harness::new(3, &ring(3, 400));
+    let invoice = harness.lncli(0, &["addinvoice", "--amt=50000"]);
+    let request = invoice["payment_request"].as_str().unwrap();
+    let listed = harness.lncli(0, &["listchannels", &format!("--peer={}", harness.key(1))]);
+    let source = format!("--outgoing_chan_id={}", listed["channels"][0]["scid"].as_str().unwrap());
+    let last_hop = format!("--last_hop={}", harness.key(2));
+    let pay = ["payinvoice", "--allow_self_payment", "--force", "--json"];
+    harness.lncli(0, &[&pay[..], &[&source, &last_hop, request]].concat());
+    assert!(routing_fees_msat(&harness) >= 1_000);
+    // Only payments from before the agent's first second can be an earlier agent's.
+    let now_s = || UNIX_EPOCH.elapsed().unwrap().as_secs();
+    let paid_s = now_s();
+    harness.until("the next second", || now_s() > paid_s);
+
+    harness.configure(0, "group", ACT);
+    harness.start(0);
+    let is_told = |status: &Value| status["warnings"].to_string().contains("does not count");
+    let status = harness.agents[0].until("status", is_told);
+    assert_eq!(status["payback"]["unrecovered_msat"], 0);
 }
 
 fn receipts(agent: &Agent) -> usize {

@@ -145,7 +145,8 @@ impl ClnPayer {
         let (info, own) = tokio::join!(self.around.get_info(), self.own_channels());
         let mut edges = edges(halves);
         // The graph has announced channels only.
-        let (info, own) = (info?, own?);
+        let info = info?;
+        let own = own?;
         let me: Option<Key> = bytes(&info.node);
         for (channel, _, last) in own {
             let (Some(me), Some(peer)) = (me, bytes(&channel.peer)) else { continue };

@@ -35,12 +35,12 @@ impl Look {
         let info = node.info().await?;
         let channels = node.channels().await?;
         let is_known = known.is_some();
-        let mut look = Self { info, channels, graph: known.unwrap_or_default(), now_s };
-        if !is_known || !look.unlisted().is_empty() {
-            look.graph = node.graph().await?;
+        let mut snapshot = Self { info, channels, graph: known.unwrap_or_default(), now_s };
+        if !is_known || !snapshot.unlisted().is_empty() {
+            snapshot.graph = node.graph().await?;
         }
-        look.name_peers();
-        Ok(look)
+        snapshot.name_peers();
+        Ok(snapshot)
     }
 
     pub(crate) async fn with_cache(
@@ -51,9 +51,9 @@ impl Look {
         let info = node.info().await?;
         let channels = node.channels().await?;
         let graph = cache.read(node, &info.key, &channels, Purpose::Pass, now_s).await?;
-        let mut look = Self { info, channels, graph, now_s };
-        look.name_peers();
-        Ok(look)
+        let mut snapshot = Self { info, channels, graph, now_s };
+        snapshot.name_peers();
+        Ok(snapshot)
     }
 
     /// Our channels that the graph lacks.

@@ -98,7 +98,7 @@ impl Survey<'_> {
     /// The amount of a trial, unless the channel still has the balance for one.
     fn trial_sat(&self, channel: &ChannelState) -> Result<u64, Reason> {
         // Forwards can also use the balance that is reserved for the node's own payments.
-        let can_send_sat = self.node.channel(channel.id).map_or(0, |it| it.can_send_sat);
+        let can_send_sat = self.node.channel(channel.id).map_or(0, |listed| listed.can_send_sat);
         let stock_sat = can_send_sat.saturating_add(channel.pending_sat);
         if stock_sat >= TRIAL_SAT / 2 {
             return Err(Reason::IrregularDemand { local_percent: channel.local_percent() });

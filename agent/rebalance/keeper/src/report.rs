@@ -81,12 +81,12 @@ impl ApprovalQueue {
             return Vec::new();
         };
         let held = pass.channels.iter().filter_map(|(channel, verdict)| {
-            let wish = verdict.wish?;
+            let request = verdict.wish?;
             Some(HeldBack {
                 channel: Scid(channel.id),
                 obstacle: state.grounds.get(&channel.id)?.obstacle?,
-                amount_sat: wish.sat,
-                gain_msat: wish.gain_msat,
+                amount_sat: request.sat,
+                gain_msat: request.gain_msat,
             })
         });
         held.collect()

@@ -23,7 +23,7 @@ pub(super) struct Announcement {
 
 /// The changes since the announcements in `sent`, which it brings up to date.
 pub(super) fn changes(status: &Status, sent: &mut BTreeSet<String>) -> Vec<Announcement> {
-    let mut news = Vec::new();
+    let mut notifications = Vec::new();
     for direction in Direction::ALL {
         let start = |weight: Weight| format!("{KEY}{} {} ", direction.name(), weight.name());
         let shortage = status.capacity_warnings.iter().find(|low| low.direction == direction);
@@ -37,17 +37,17 @@ pub(super) fn changes(status: &Status, sent: &mut BTreeSet<String>) -> Vec<Annou
             } else if let Some(available_msat) = status.available_msat(direction) {
                 let id = id.to_owned();
                 sent.remove(&(start(weight) + &id));
-                news.push(all_clear(id, direction, available_msat, weight));
+                notifications.push(all_clear(id, direction, available_msat, weight));
             }
         }
         let Some(warning) = shortage.map(|shortage| warning(status, shortage)) else { continue };
         if announced < Some(warning.reach) {
             sent.remove(&(start(Weight::Warning) + &warning.id));
             sent.insert(start(warning.reach) + &warning.id);
-            news.push(warning);
+            notifications.push(warning);
         }
     }
-    news
+    notifications
 }
 
 fn data(kind: &str, fields: Value) -> Data {
@@ -110,11 +110,11 @@ mod tests {
         ] {
             let mut watch = Watch::open(Some(directory.path().join("notified.json")));
             assert_eq!(watch.look(&Ok(status.clone())), []);
-            let news = watch.capacity(&serde_json::from_value(status).unwrap());
+            let notifications = watch.capacity(&serde_json::from_value(status).unwrap());
             let fields = |new: &Announcement| {
                 json!(["kind", "id", "amount_sat"].map(|name| &new.data[name]))
             };
-            assert_eq!(news.iter().map(fields).collect::<Value>(), expected);
+            assert_eq!(notifications.iter().map(fields).collect::<Value>(), expected);
         }
     }
 }

@@ -91,11 +91,11 @@ impl Watch {
 
     /// The warnings on the node's totals that have begun, worsened or ended.
     pub(super) fn capacity(&mut self, status: &Status) -> Vec<Announcement> {
-        let news = capacity::changes(status, &mut self.told);
-        if !news.is_empty() {
+        let notifications = capacity::changes(status, &mut self.told);
+        if !notifications.is_empty() {
             self.save();
         }
-        news
+        notifications
     }
 
     /// Fees that were set back since the last look, by the guard or by hand.

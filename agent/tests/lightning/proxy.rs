@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 use tokio_rustls::rustls::client::danger::{
     HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
 };
-use tokio_rustls::rustls::crypto::{self, WebPkiSupportedAlgorithms, ring::default_provider};
+use tokio_rustls::rustls::crypto::{self, WebPkiSupportedAlgorithms, ring};
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use tokio_rustls::rustls::{self, DigitallySignedStruct, SignatureScheme};
@@ -215,7 +215,8 @@ fn tls(lnd_directory: &Path) -> (TlsAcceptor, TlsConnector) {
     let read = |name| std::fs::read(lnd_directory.join(name)).unwrap();
     let certificate = CertificateDer::from_pem_slice(&read("tls.cert")).unwrap();
     let key = PrivateKeyDer::from_pem_slice(&read("tls.key")).unwrap();
-    let provider = Arc::new(default_provider());
+    #[allow(deprecated, reason = "ring stays; see decision 015")]
+    let provider = Arc::new(ring::default_provider());
     let algorithms = provider.signature_verification_algorithms;
 
     let server = rustls::ServerConfig::builder_with_provider(Arc::clone(&provider));

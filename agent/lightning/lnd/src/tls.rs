@@ -116,6 +116,7 @@ pub(crate) struct Dial {
 
 /// A connector that accepts one certificate, or the one that an authority signed for the host.
 fn connector(certificate: &Certificate, protocol: &[u8]) -> Result<TlsConnector, String> {
+    #[allow(deprecated, reason = "ring stays; see decision 015")]
     let provider = Arc::new(tokio_rustls::rustls::crypto::ring::default_provider());
     let verifier: Arc<dyn ServerCertVerifier> = match &certificate.authorities {
         Some(authorities) => {
@@ -284,6 +285,7 @@ mod tests {
         let node = params.signed_by(&KeyPair::generate().unwrap(), &ours, &our_key).unwrap();
         let accepts = |pinned: &rcgen::Certificate, host: &'static str| {
             let certificate = Certificate::from_pem(pinned.pem().as_bytes()).unwrap();
+            #[allow(deprecated, reason = "ring stays; see decision 015")]
             let provider = Arc::new(tokio_rustls::rustls::crypto::ring::default_provider());
             let name = ServerName::try_from(host).unwrap();
             let verifier = Pinned { certificate, provider };

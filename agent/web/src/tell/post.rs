@@ -141,6 +141,7 @@ pub async fn encrypt(host: &str, stream: TcpStream) -> Result<TlsStream<TcpStrea
     if roots.is_empty() {
         return Err(Fault::new("no root certificates were found: install ca-certificates"));
     }
+    #[allow(deprecated, reason = "ring stays; see decision 015")]
     let provider = Arc::new(crypto::ring::default_provider());
     let config =
         ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();

@@ -102,6 +102,7 @@ async fn secrets_go_only_to_servers_whose_certificate_this_machine_trusts() {
     std::fs::write(&trusted, ours.cert.pem()).unwrap();
     std::fs::write(&strange, other.cert.pem()).unwrap();
     let key = PrivateKeyDer::from(PrivatePkcs8KeyDer::from(ours.key_pair.serialize_der()));
+    #[allow(deprecated, reason = "ring stays; see decision 015")]
     let provider = Arc::new(crypto::ring::default_provider());
     let config =
         ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();

@@ -9,7 +9,7 @@ use rcgen::{
 use std::sync::Arc;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::ServerConfig;
-use tokio_rustls::rustls::crypto::ring::default_provider;
+use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -62,7 +62,8 @@ pub(crate) fn make(shape: &Shape) -> (String, [TlsAcceptor; 2]) {
     };
     let acceptor = |protocol: &[u8]| {
         let secret = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key.serialize_der()));
-        let provider = Arc::new(default_provider());
+        #[allow(deprecated, reason = "ring stays; see decision 015")]
+        let provider = Arc::new(ring::default_provider());
         let signer = provider.key_provider.load_private_key(secret).unwrap();
         // Not compared with each other: an impostor's do not belong together.
         let pair = CertifiedKey::new(vec![shown.clone()], signer);

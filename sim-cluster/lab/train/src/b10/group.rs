@@ -1,8 +1,7 @@
 //! The arms in which the members form a group: summaries, plans, consent, cycles and rebates.
 //!
-//! All members receive the same gossip, so one planner and one epoch stand for every leader. A
-//! member's own circular payments use a fork of the planner, and reach the others only as
-//! observations.
+//! Each member has its own planner, which remembers its own failures and receives the gossip. Each
+//! epoch draws the member whose planner leads. No message is lost, so one [`Epoch`] serves for all.
 
 use super::arm::{EPOCH_S, EPOCHS, Lone, START_S, Tally, blank};
 use super::rebates::Router;
@@ -16,7 +15,9 @@ use debal_cycles::{
     Summary, Task,
 };
 use debal_joint::{Planner, Prior};
+use debal_topology::random::stream;
 use debal_types::Bounded;
+use rand::Rng;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Instant;
 
@@ -49,6 +50,9 @@ pub(crate) struct Agent<M> {
     node: usize,
     pub(crate) member: Member,
     pub(crate) lone: M,
+    pub(crate) planner: Planner,
+    /// Whether policies may have changed since the planner read the graph.
+    pub(crate) has_old_graph: bool,
     unpublished: Vec<Observation>,
     /// The forwards that its node has not shown yet.
     forwards: Vec<Forward>,
@@ -59,18 +63,24 @@ impl<M: Manager> Agent<M> {
         self.lone.cycle_budget_msat(&self.member, now_s)
     }
 
+    /// Reading the graph runs the GNN, so a member does that only before it uses its planner.
+    pub(crate) fn update_graph(&mut self, world: &World<'_>, now_s: u64) {
+        if std::mem::take(&mut self.has_old_graph) {
+            self.planner.set_graph(&world.network.graph, now_s);
+        }
+    }
+
     /// Queues the findings of its own circular payments for its next summary.
-    pub(crate) fn take_observations(&mut self, planner: &mut Planner, now_s: u64) {
+    pub(crate) fn take_observations(&mut self, now_s: u64) {
         let next_s = now_s.next_multiple_of(EPOCH_S);
-        let batches = std::iter::repeat_with(|| planner.observations(next_s));
+        let batches = std::iter::repeat_with(|| self.planner.observations(next_s));
         self.unpublished.extend(batches.take_while(|batch| !batch.is_empty()).flatten());
     }
 }
 
 pub(crate) struct Run<'a, M> {
     pub(crate) world: World<'a>,
-    pub(crate) planner: Planner,
-    /// That of the first member, which always leads.
+    /// It runs under the first member's key, whoever plans.
     epoch: Epoch,
     /// In the order of the world's members.
     pub(crate) agents: Vec<Agent<M>>,
@@ -106,15 +116,17 @@ pub(super) fn together(world: World<'_>, prior: Prior) -> Result<Tally, Error> {
 impl<'a, M: Manager> Run<'a, M> {
     /// `managers` are in the order of the world's members.
     pub(crate) fn new(world: World<'a>, prior: Prior, managers: Vec<M>) -> Self {
+        let blank = blank(&world, prior);
         let agent = |(node, lone): (&usize, M)| Agent {
             node: *node,
             member: Member::new(key(*node), CreditLimits::default(), []),
             lone,
+            planner: blank.fork(key(*node)),
+            has_old_graph: false,
             unpublished: Vec::new(),
             forwards: Vec::new(),
         };
         Self {
-            planner: blank(&world, prior),
             epoch: Epoch::new(key(world.members[0])),
             agents: world.members.iter().zip(managers).map(agent).collect(),
             places: world.members.iter().map(|node| key(*node)).zip(0..).collect(),
@@ -136,9 +148,14 @@ impl<'a, M: Manager> Run<'a, M> {
         for place in 0..self.agents.len() {
             self.agents[place].unpublished.clear();
             let summary = self.summary(place, epoch);
-            self.planner.learn_summary(key(self.agents[place].node), &summary, self.now_s);
+            self.gossip_summary(key(self.agents[place].node), &summary);
         }
-        self.planner.set_graph(&self.world.network.graph, self.now_s);
+    }
+
+    fn gossip_summary(&mut self, member: NodeKey, summary: &Summary) {
+        for agent in &mut self.agents {
+            agent.planner.learn_summary(member, summary, self.now_s);
+        }
     }
 
     /// Runs an epoch. Returns whether it has left the unserved needs to the members.
@@ -172,9 +189,7 @@ impl<'a, M: Manager> Run<'a, M> {
                         self.drive(epoch, input)?;
                     }
                 }
-                EpochEffect::Learn(member, summary) => {
-                    self.planner.learn_summary(*member, summary, self.now_s);
-                }
+                EpochEffect::Learn(member, summary) => self.gossip_summary(*member, summary),
                 EpochEffect::Plan(request) => {
                     let plan = self.plan(request);
                     self.drive(epoch, EpochInput::Planned(plan))?;
@@ -193,8 +208,11 @@ impl<'a, M: Manager> Run<'a, M> {
     }
 
     fn plan(&mut self, PlanRequest { epoch, round, offers, avoid, .. }: &PlanRequest) -> Plan {
+        let place = stream(0, "leader", *epoch).random_range(0..self.agents.len());
+        let leader = &mut self.agents[place];
+        leader.update_graph(&self.world, self.now_s);
         let began = Instant::now();
-        let cycles = self.planner.plan(offers, avoid, epoch << 8 | u64::from(*round), self.now_s);
+        let cycles = leader.planner.plan(offers, avoid, epoch << 8 | u64::from(*round), self.now_s);
         self.tally.slowest_plan_s = self.tally.slowest_plan_s.max(began.elapsed().as_secs_f64());
         if *epoch == 1 && *round == 0 {
             let route = |cycle: &Cycle| cycle.hops.iter().map(|hop| hop.channel.0).collect();
@@ -247,7 +265,10 @@ impl<'a, M: Manager> Run<'a, M> {
     fn execute(&mut self, plan: &Plan) -> Result<(), Error> {
         let mut parts: BTreeMap<usize, (Vec<Cycle>, BTreeMap<CycleId, OwnCycle>)> = BTreeMap::new();
         for (id, cycle) in plan.identified() {
-            let route = self
+            let Some(opener) = cycle.opener() else { continue };
+            let opener = &mut self.agents[self.places[&opener.node]];
+            opener.update_graph(&self.world, self.now_s);
+            let route = opener
                 .planner
                 .route(cycle)
                 .map_err(|error| Error::Usage(format!("a planned route is invalid: {error}")))?;
@@ -296,7 +317,9 @@ impl<'a, M: Manager> Run<'a, M> {
                     }
                     Effect::Publish(Message::Report(id, outcome)) => {
                         let cycle = &self.planned[&id];
-                        self.planner.learn_outcome(cycle, &outcome, self.now_s);
+                        for agent in &mut self.agents {
+                            agent.planner.learn_outcome(cycle, &outcome, self.now_s);
+                        }
                         // A report has no effect before the next tick.
                         let _ = self
                             .epoch
@@ -387,15 +410,14 @@ impl Run<'_, Lone> {
             return;
         }
 
-        let mut planner = self.planner.fork(key(agent.node));
         agent.lone.rebalance(
             &mut self.world,
-            &mut planner,
+            &mut agent.planner,
             (&needs, budget_msat),
             &mut self.tally,
             now_s,
         );
-        agent.take_observations(&mut planner, now_s);
+        agent.take_observations(now_s);
         agent.lone.has_routes = Lone::is_short(agent.budget_msat(now_s));
     }
 
@@ -409,7 +431,7 @@ impl Run<'_, Lone> {
         let (node, needs) = (agent.node, agent.lone.needs(&self.world));
         let summary = self.world.lone_summary(node, &needs, agent.budget_msat(self.now_s));
         let offers = BTreeMap::from([(key(node), summary)]);
-        for cycle in self.planner.plan(&offers, &BTreeSet::new(), 0, self.now_s) {
+        for cycle in agent.planner.plan(&offers, &BTreeSet::new(), 0, self.now_s) {
             let Some(last) = self.world.arcs(&cycle, node).pop() else { continue };
             let ppm = (cycle.fee_msat() * 1_000_000).div_ceil(cycle.amount_msat()) as u32;
             // As in the agent, a quote counts as certain: a rebalance tries other routes.

@@ -310,9 +310,14 @@ impl Simulation<'_> {
     ) -> Result<(), Error> {
         let mut epoch = (step_s - START_S) / EPOCH_S;
         run.resume(epoch);
+        for agent in &mut run.agents {
+            agent.has_old_graph = true;
+        }
         for place in due.iter().copied() {
             self.pass(run, place, Quotes::new())?;
-            let quotes = run.agents[place].lone.quotes(&mut run.planner, run.now_s);
+            let agent = &mut run.agents[place];
+            agent.update_graph(&run.world, run.now_s);
+            let quotes = agent.lone.quotes(&mut agent.planner, run.now_s);
             if !quotes.is_empty() {
                 self.pass(run, place, quotes)?;
             }
@@ -330,10 +335,9 @@ impl Simulation<'_> {
             self.pass(run, place, Quotes::new())?;
             let agent = &mut run.agents[place];
             let node = agent.lone.node;
-            let mut planner = run.planner.fork(key(node));
             let send = |cycle: &Cycle| self.send(&mut run.world, node, cycle, step_s);
-            let has_moved = agent.lone.rebalance(&mut planner, send, run.now_s)?;
-            agent.take_observations(&mut planner, run.now_s);
+            let has_moved = agent.lone.rebalance(&mut agent.planner, send, run.now_s)?;
+            agent.take_observations(run.now_s);
             if has_moved {
                 self.pass(run, place, Quotes::new())?;
             }

@@ -12,6 +12,7 @@ use debal_bench::graphs::{Generator, GraphSource};
 use debal_bench::report::{Column, Report, csv, json, jsons, page, plots, table};
 use debal_bench::{BenchError, b1, b2, b3, b4, b5};
 use debal_learn::needs::{self, NeedModel};
+use debal_train::experiment::Experiment;
 use debal_train::{b10, b11};
 use indicatif::{ProgressBar, ProgressStyle};
 use sim_cluster::cli::{
@@ -139,6 +140,8 @@ fn alone(command: &AloneCommand, extras: Extras<'_>) -> Result<(), ClusterError>
                 every_h: or_sparse("every", *every, sparse::EVERY_H),
                 model: &need_model(extras.needs_model)?,
                 has_payback_limit: !added.no_payback,
+                experiment: &Experiment::from_arg_matches(given)
+                    .map_err(|error| usage(error.to_string()))?,
             };
             if is_sparse && *drawn {
                 return Err(usage(
@@ -147,6 +150,9 @@ fn alone(command: &AloneCommand, extras: Extras<'_>) -> Result<(), ClusterError>
             }
             if !is_sparse && !added.variants.is_empty() {
                 return Err(usage("--variants needs --node sparse".to_owned()));
+            }
+            if !is_sparse && options.experiment.no_rebalancing {
+                return Err(usage("--no-rebalancing needs --node sparse".to_owned()));
             }
             let only = match added.node {
                 Some(B9Node::Sparse) => return sparse_node(&added.variants, &options, output),

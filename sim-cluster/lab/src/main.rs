@@ -9,7 +9,8 @@ mod fees;
 mod payers;
 mod tools;
 
-use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use clap::{Args as _, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use debal_train::experiment;
 use sim_cluster::cli::{AddedToB9, BenchCommand};
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -75,7 +76,10 @@ impl Experiment {
 }
 
 fn main() -> ExitCode {
-    let matches = Line::command().mut_subcommand("bench", AddedToB9::augment_bench).get_matches();
+    let add_options = |bench| {
+        AddedToB9::augment_bench(bench).mut_subcommand("b9", experiment::Experiment::augment_args)
+    };
+    let matches = Line::command().mut_subcommand("bench", add_options).get_matches();
     let line = Line::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     match line.command {
         Command::Tool(tool) => tool.run(),

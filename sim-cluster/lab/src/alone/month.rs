@@ -10,6 +10,7 @@ use debal_bench::BenchError;
 use debal_bench::experiment::Watch;
 use debal_bench::report::{Column, Report, Row};
 use debal_learn::needs::NeedModel;
+use debal_train::experiment::Experiment;
 use debal_train::keeper::FIXED_FEES;
 use std::ops::RangeInclusive;
 
@@ -38,6 +39,7 @@ pub struct Options<'a> {
     /// The learned policy.
     pub model: &'a NeedModel,
     pub has_payback_limit: bool,
+    pub experiment: &'a Experiment,
 }
 
 impl Options<'_> {
@@ -48,6 +50,9 @@ impl Options<'_> {
         };
         if !self.has_payback_limit {
             graph.push_str(", no payback limit");
+        }
+        for change in self.experiment.changes() {
+            graph += &format!(", {change}");
         }
         let seeds = self.seeds.clone().count() as u64;
         Report { experiment: "b9".to_owned(), graph, seeds, state: state.to_owned(), rows }
@@ -72,8 +77,8 @@ async fn months(
         let (node, customers) = Steady::new(kind, seed, drawn)?;
         simulate(node, customers, schedule, agent).await
     };
-    let has_payback_limit = options.has_payback_limit;
-    let rule = Agent { model: None, swaps: None, has_payback_limit, kill_seed: Some(seed) };
+    let policy = &options.experiment.policy(options.has_payback_limit);
+    let rule = Agent { model: None, swaps: None, policy, kill_seed: Some(seed) };
     let arms = [
         month(Some(rule)).await?,
         month(Some(Agent { model: Some(options.model), ..rule })).await?,

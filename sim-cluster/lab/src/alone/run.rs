@@ -15,8 +15,8 @@ use debal_keeper::keeper::Last;
 use debal_keeper::pass::{Round, run_round};
 use debal_keeper::{Advisor, ApprovalQueue, Book, Keeper, Terms};
 use debal_learn::needs::NeedModel;
-use debal_liquidity::{Method, Outcome, Proposal};
-use debal_train::keeper::{TERMS, policy};
+use debal_liquidity::{Method, Outcome, Policy, Proposal};
+use debal_train::keeper::TERMS;
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
 use sim_cluster::random::stream;
@@ -61,7 +61,7 @@ pub struct Agent<'a> {
     /// The learned policy; otherwise the rule decides.
     pub model: Option<&'a NeedModel>,
     pub swaps: Option<SwapLimits>,
-    pub has_payback_limit: bool,
+    pub policy: &'a Policy,
     /// With a seed, the agent keeps its book on disk, and is killed in some of its rebalances.
     pub kill_seed: Option<u64>,
 }
@@ -80,7 +80,7 @@ pub struct Run {
     pub circular: Vec<Cost>,
     pub swaps: Vec<Cost>,
     pub kills: u32,
-    /// Empty if an agent has rebalanced.
+    /// Empty if an agent has rebalanced, or fees were learned.
     pub forecasts: ForecastLog,
 }
 
@@ -167,7 +167,7 @@ async fn start<'a>(
     if let Some(model) = agent.model {
         queue.set_advisor(Advisor::deciding(model.clone()));
     }
-    let mut policy = policy(agent.has_payback_limit);
+    let mut policy = agent.policy.clone();
     if let Some(swaps) = agent.swaps {
         swaps.add_to(&mut policy);
     }
@@ -270,6 +270,8 @@ pub async fn simulate(
         kills: 0,
         forecasts: ForecastLog::default(),
     };
+    let is_unmanaged = agent.is_none() && schedule.fees != Fees::TwiceDaily;
+    let mut fees_due_s = 0;
     for hour in 0..end_h {
         let now_s = NOW_S + hour * HOUR_S;
         let is_measured = hour >= first_h;
@@ -282,9 +284,17 @@ pub async fn simulate(
                 run_round(&mut AgentRound { manager, run: &mut run, now_s }).await?;
             }
             _ if is_pass && schedule.fees == Fees::Always => run.node.apply_rules(now_s),
+            None if is_measured
+                && is_pass
+                && schedule.fees == Fees::TwiceDaily
+                && now_s >= fees_due_s =>
+            {
+                fees_due_s = now_s + DAY_S / 2;
+                run.node.apply_rules(now_s);
+            }
             _ => {}
         }
-        if agent.is_none() && is_measured && hour.is_multiple_of(24) {
+        if is_unmanaged && is_measured && hour.is_multiple_of(24) {
             run.forecasts.note(&mut run.node, (hour - first_h) / 24, now_s).await?;
         }
         customers.hour(&mut run.node, now_s + HOUR_S);

@@ -5,6 +5,7 @@
 use super::{forecasts, month, public, small, sparse};
 use debal_bench::report::{Report, table};
 use debal_learn::needs::{self, NeedModel};
+use debal_train::experiment::Experiment;
 use sim_cluster::balances::StartingBalances;
 use sim_cluster::cli::SparseVariant;
 
@@ -53,6 +54,7 @@ fn a_node_whose_payments_flow_one_way_earns_more_with_the_keeper() {
         every_h: 24,
         model: &model,
         has_payback_limit: true,
+        experiment: &Experiment::default(),
     };
     let report = month::run(None, false, &options, &mut |_| {}).unwrap();
     for arm in ["one way", "one way, learned", "one way, swaps"] {
@@ -71,6 +73,7 @@ fn the_sparse_node_has_paired_arms_and_scored_forecasts() {
         every_h: 24,
         model: &model,
         has_payback_limit: true,
+        experiment: &Experiment::default(),
     };
     let report = sparse::run(&[SparseVariant::Base], &options, &mut |_| {}).unwrap();
     let base = |metric: &str| figure(&report, "base", metric);

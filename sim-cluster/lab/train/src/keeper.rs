@@ -3,23 +3,11 @@
 use debal_fees::NodeState;
 use debal_fees::state::StateError;
 use debal_keeper::Terms;
-use debal_liquidity::payback::Scope;
 use debal_rebalance::map::Policy;
 use serde_json::{Value, json};
 
 /// The agent's defaults, but for the mode.
 pub const TERMS: Terms = Terms::DEFAULT;
-
-/// The policy of the configuration that `debal init` writes, in `act` mode.
-#[doc(hidden)]
-#[must_use]
-pub fn policy(has_payback_limit: bool) -> debal_liquidity::Policy {
-    let mut policy = Terms::default_policy();
-    if !has_payback_limit {
-        policy.payback.scope = Scope::Off;
-    }
-    policy
-}
 
 /// The fee rules of an agent without a rule file.
 pub const FIXED_FEES: &str = "[default]\nstrategy = ignore\n";

@@ -13,6 +13,8 @@ pub mod cli;
 pub mod draw;
 pub mod es;
 #[doc(hidden)]
+pub mod experiment;
+#[doc(hidden)]
 pub mod fees;
 pub mod keeper;
 mod needs;

@@ -55,10 +55,17 @@ pub const STATISTICS_COLUMNS: [Column; 2] =
 struct Seed {
     books: Books,
     off: Run,
-    rebalancing: Run,
+    /// `None` in an experiment without it.
+    rebalancing: Option<Run>,
     fees: Run,
     lndg: Earnings,
     proportional: Earnings,
+}
+
+impl Seed {
+    fn rebalancing(&self) -> &Run {
+        self.rebalancing.as_ref().unwrap_or(&self.off)
+    }
 }
 
 async fn run_seed(variant: Variant, seed: u64, options: &Options<'_>) -> Result<Seed, BenchError> {
@@ -75,17 +82,22 @@ async fn run_seed(variant: Variant, seed: u64, options: &Options<'_>) -> Result<
     let agent = Agent {
         model: Some(options.model),
         swaps: None,
-        has_payback_limit: options.has_payback_limit,
+        policy: &options.experiment.policy(options.has_payback_limit),
         kill_seed: None,
+    };
+    let agent = Some(agent).filter(|_| !options.experiment.no_rebalancing);
+    let rival = |mut rival: RivalNode| {
+        rival.rebalances = agent.is_some();
+        rivals::simulate(&world, rival, options.days)
     };
     let off = arm(FIXED_FEES, None).await?;
     Ok(Seed {
         books: Books::new(&world, &off, options.days),
         off,
-        rebalancing: arm(FIXED_FEES, Some(agent)).await?,
-        fees: arm(LEARNED_FEES, Some(agent)).await?,
-        lndg: rivals::simulate(&world, RivalNode::lndg(), options.days)?,
-        proportional: rivals::simulate(&world, RivalNode::proportional(), options.days)?,
+        rebalancing: if agent.is_some() { Some(arm(FIXED_FEES, agent).await?) } else { None },
+        fees: arm(LEARNED_FEES, agent).await?,
+        lndg: rival(RivalNode::lndg())?,
+        proportional: rival(RivalNode::proportional())?,
     })
 }
 
@@ -105,10 +117,10 @@ fn summed(name: &str, seeds: &[Seed]) -> Row {
     };
     let metrics = [
         ("off_sat", mean(seeds, off_sat)),
-        ("rebalancing_sat", mean(seeds, |seed| seed.rebalancing.net_sat())),
-        ("rebalancing_spent_sat", mean(seeds, |seed| seed.rebalancing.spent_sat())),
-        ("rebalancing_over_off", ratio(seeds, |seed| seed.rebalancing.net_sat(), off_sat)),
-        ("rebalancing_seeds_below", below(|seed| &seed.rebalancing)),
+        ("rebalancing_sat", mean(seeds, |seed| seed.rebalancing().net_sat())),
+        ("rebalancing_spent_sat", mean(seeds, |seed| seed.rebalancing().spent_sat())),
+        ("rebalancing_over_off", ratio(seeds, |seed| seed.rebalancing().net_sat(), off_sat)),
+        ("rebalancing_seeds_below", below(Seed::rebalancing)),
         ("fees_sat", mean(seeds, fees_sat)),
         ("fees_spent_sat", mean(seeds, |seed| seed.fees.spent_sat())),
         ("fees_over_off", ratio(seeds, fees_sat, off_sat)),

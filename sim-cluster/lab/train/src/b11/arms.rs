@@ -13,8 +13,7 @@ use crate::Error;
 use crate::b10::arm::{EPOCH_S, START_S, Tally, blank};
 use crate::b10::group::Run;
 use crate::b10::world::{World, channel, key};
-use crate::fees::LEARNED_FEES;
-use crate::keeper::{FIXED_FEES, policy};
+use crate::keeper::FIXED_FEES;
 use debal_cycles::limits::KEPT_TURNS;
 use debal_cycles::{Cycle, Outcome};
 use debal_joint::{Planner, Prior};
@@ -78,7 +77,7 @@ impl Month {
 /// The state that all arms have, besides the balances.
 struct Simulation<'a> {
     scenario: &'a Scenario<'a>,
-    job: Job,
+    job: Job<'a>,
     advisor: Advisor,
     traffic: Traffic,
     /// By place in the group: whether the hourly budget has held the member up.
@@ -100,19 +99,25 @@ fn steps(span_s: Range<u64>) -> impl Iterator<Item = u64> {
     span_s.step_by(STEP_S as usize)
 }
 
-pub(super) fn run(scenario: &Scenario<'_>, job: Job, model: &NeedModel) -> Result<Month, Error> {
+pub(super) fn run(
+    scenario: &Scenario<'_>,
+    job: Job<'_>,
+    model: &NeedModel,
+) -> Result<Month, Error> {
     Ok(simulate(scenario, job, model)?.0)
 }
 
 /// A month, and the world after it.
 pub(super) fn simulate<'a>(
     scenario: &Scenario<'a>,
-    job: Job,
+    job: Job<'_>,
     model: &NeedModel,
 ) -> Result<(Month, World<'a>), Error> {
     let mut world = scenario.world.clone();
     world.members.truncate(job.members);
-    let is_by_rule = matches!(job.arm, Arm::Rule | Arm::RuleTogether);
+    // Without rebalancing, the learned policy would only cost time.
+    let is_by_rule =
+        matches!(job.arm, Arm::Rule | Arm::RuleTogether) || job.experiment.no_rebalancing;
     let is_watching = matches!(job.arm, Arm::Requests | Arm::RequestsTogether);
     let mut simulation = Simulation {
         scenario,
@@ -135,7 +140,7 @@ pub(super) fn simulate<'a>(
         Arm::Together | Arm::RuleTogether | Arm::RequestsTogether | Arm::FeesTogether => {
             cycles = simulation.together(&mut world)?
         }
-        Arm::Rule | Arm::Alone | Arm::Reordered | Arm::Fees | Arm::Requests => {
+        Arm::Rule | Arm::Alone | Arm::Reordered | Arm::Fees | Arm::LargeFees | Arm::Requests => {
             simulation.alone(&mut world)?
         }
     }
@@ -163,26 +168,26 @@ impl Simulation<'_> {
     }
 
     fn managers(&self, world: &World<'_>) -> Result<Vec<LiquidityManager>, Error> {
-        let rules = if self.job.arm.learns_fees() { LEARNED_FEES } else { FIXED_FEES };
-        let manager = |node: &usize| {
-            LiquidityManager::new(
-                world,
-                *node,
-                policy(self.job.has_payback_limit),
-                self.advisor.clone(),
-                rules,
-            )
+        let Job { arm, experiment, small_members, has_payback_limit, .. } = self.job;
+        let manager = |(place, node): (usize, &usize)| {
+            let abstains = arm.is_for_large_members() && small_members.contains(&place);
+            let rules = arm.learning_rules().filter(|_| !abstains).unwrap_or(FIXED_FEES);
+            let policy = experiment.policy(has_payback_limit);
+            LiquidityManager::new(world, *node, policy, self.advisor.clone(), rules)
         };
-        world.members.iter().map(manager).collect()
+        world.members.iter().enumerate().map(manager).collect()
     }
 
     /// Fees change twice a day at most, which is the agent's gossip limit.
     const fn sets_fees(&self, now_s: u64) -> bool {
-        self.job.arm.learns_fees() && is_due(now_s, ROUND_S)
+        self.job.arm.learning_rules().is_some() && is_due(now_s, ROUND_S)
     }
 
-    /// The places of all members, in the order in which they act in this step.
+    /// The places of all members, in the order in which they may rebalance in this step.
     fn order(&self, now_s: u64) -> Vec<usize> {
+        if self.job.experiment.no_rebalancing {
+            return Vec::new();
+        }
         let mut places: Vec<usize> = (0..self.job.members).collect();
         let purpose = if self.job.arm == Arm::Reordered { "b11 other order" } else { "b11 order" };
         places.shuffle(&mut stream(self.scenario.seed, purpose, now_s));

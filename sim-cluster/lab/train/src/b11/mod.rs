@@ -27,6 +27,8 @@ pub use rival_node::{FeeRates, RivalNode};
 
 use crate::b10::report::word;
 use crate::b10::world::{Network, generated};
+use crate::experiment::Experiment;
+use crate::fees::LEARNED_FEES;
 use crate::{Error, Progress, Watch, pool};
 use arms::Month;
 use clap::{Args, ValueEnum, value_parser};
@@ -76,11 +78,29 @@ enum Arm {
     Lndg,
     /// Rates from 100 to 2,000 ppm by balance and a fee-ratio rebalancer, instead of DEBAL
     Proportional,
+    /// Only the large members learn fees: the control for small members in `fees`
+    LargeFees,
 }
 
 impl Arm {
-    const fn learns_fees(self) -> bool {
-        matches!(self, Self::Fees | Self::FeesTogether)
+    /// The rule file of the members that learn fees.
+    const fn learning_rules(self) -> Option<&'static str> {
+        match self {
+            Self::Fees | Self::FeesTogether | Self::LargeFees => Some(LEARNED_FEES),
+            _ => None,
+        }
+    }
+
+    /// The same arm, except that its small members keep their rates.
+    const fn abstaining(self) -> Option<Self> {
+        match self {
+            Self::Fees => Some(Self::LargeFees),
+            _ => None,
+        }
+    }
+
+    const fn is_for_large_members(self) -> bool {
+        matches!(self, Self::LargeFees)
     }
 }
 
@@ -98,7 +118,7 @@ pub struct Options {
     #[arg(long, value_name = "N", value_delimiter = ',', default_value = "5,20,50")]
     #[arg(value_parser = value_parser!(u8).range(2..=50))]
     members: Vec<u8>,
-    /// Arms; `off` always runs, and `alone` with any other
+    /// Arms; `off` always runs, and `alone` with any other that rebalances
     #[arg(long, value_enum, value_delimiter = ',')]
     #[arg(default_value = "rule,reordered,fees,together")]
     arms: Vec<Arm>,
@@ -126,16 +146,21 @@ pub struct Options {
     /// Print JSON instead of the tables
     #[arg(long)]
     pub json: bool,
+    #[command(flatten)]
+    experiment: Experiment,
 }
 
 /// One month of a seed.
 #[derive(Clone, Copy)]
-struct Job {
+struct Job<'a> {
     members: usize,
     arm: Arm,
     /// Selects the payments.
     month: u64,
     has_payback_limit: bool,
+    experiment: &'a Experiment,
+    /// The places of the members that are small in the arm `off`.
+    small_members: &'a [usize],
 }
 
 /// By group size and arm: the months of the first seed, then those of the next.
@@ -146,30 +171,26 @@ impl Options {
         self.members.iter().copied().map(usize::from).collect()
     }
 
-    /// Where no node adapts its fees, `off` is the same month for every group size.
-    fn is_shared(&self, arm: Arm) -> bool {
-        arm == Arm::Off && self.world == WorldKind::Basic
-    }
-
-    fn jobs(&self, scale: Scale) -> Vec<Job> {
+    /// The arms besides `off`.
+    fn compared_arms(&self) -> BTreeSet<Arm> {
         let mut arms: BTreeSet<Arm> = self.arms.iter().copied().collect();
         arms.remove(&Arm::Off);
-        if !arms.is_empty() {
+        if !arms.is_empty() && !self.experiment.no_rebalancing {
             arms.insert(Arm::Alone);
         }
-        arms.insert(Arm::Off);
-        let (shared, arms): (Vec<Arm>, Vec<Arm>) =
-            arms.into_iter().partition(|arm| self.is_shared(*arm));
-        let has_payback_limit = !self.no_payback;
-        let months = |members, arm| {
-            (0..self.months.into()).map(move |month| Job { members, arm, month, has_payback_limit })
+        arms
+    }
+
+    fn jobs<'a>(&'a self, members: usize, arm: Arm, small_members: &'a [usize]) -> Vec<Job<'a>> {
+        let job = |month| Job {
+            members,
+            arm,
+            month,
+            has_payback_limit: !self.no_payback,
+            experiment: &self.experiment,
+            small_members,
         };
-        let mut jobs: Vec<Job> =
-            shared.iter().flat_map(|arm| months(scale.candidates, *arm)).collect();
-        for members in self.sizes() {
-            jobs.extend(arms.iter().flat_map(|arm| months(members, *arm)));
-        }
-        jobs
+        (0..self.months.into()).map(job).collect()
     }
 }
 
@@ -194,27 +215,46 @@ fn measure(
 ) -> Result<Report, Error> {
     let scale = Scale { skipped_days: scale.days * u64::from(options.skip_months), ..scale };
     let threads = options.threads.map_or_else(pool::threads, usize::from);
-    let jobs = options.jobs(scale);
-    let total = jobs.len() * options.seeds as usize;
+    let sizes = options.sizes();
+    let compared_arms = options.compared_arms();
+    // Where no node adapts its fees, `off` is the same month for every group size.
+    let is_off_shared = options.world == WorldKind::Basic;
+    let arms = compared_arms.len() * sizes.len() + if is_off_shared { 1 } else { sizes.len() };
+    let total = arms * usize::from(options.months) * options.seeds as usize;
     let mut results = Results::new();
     let mut done = 0;
     for seed in (u64::from(options.first_seed)..).take(options.seeds as usize) {
         watch(&Progress { stage: "runs", done, total, note: format!("seed {seed}, history") });
         let scenario = Scenario::new(network, options.world, scale, seed);
-        for batch in jobs.chunks(threads) {
-            let Job { members, arm, .. } = batch[0];
-            let note = format!("seed {seed}, {members} members, {}", word(&arm));
-            watch(&Progress { stage: "runs", done, total, note });
-            let run = |index: usize| arms::run(&scenario, batch[index], model);
-            for (job, month) in batch.iter().zip(pool::map(batch.len(), threads, run)) {
-                let month = month?;
-                let is_served = |size: &usize| options.is_shared(job.arm) || *size == job.members;
-                for size in options.sizes().into_iter().filter(is_served) {
-                    let months = results.entry(size).or_default().entry(job.arm).or_default();
-                    months.push(month.of_first(size));
-                }
+        let mut run = |jobs: &[Job<'_>]| -> Result<Vec<Month>, Error> {
+            let mut months = Vec::new();
+            for batch in jobs.chunks(threads) {
+                let Job { members, arm, .. } = batch[0];
+                let note = format!("seed {seed}, {members} members, {}", word(&arm));
+                watch(&Progress { stage: "runs", done, total, note });
+                let month = |index: usize| arms::run(&scenario, batch[index], model);
+                months.extend(pool::map(batch.len(), threads, month));
+                done += batch.len();
             }
-            done += batch.len();
+            months.into_iter().collect()
+        };
+        let shared_off = is_off_shared.then(|| run(&options.jobs(scale.candidates, Arm::Off, &[])));
+        let shared_off = shared_off.transpose()?;
+        for size in sizes.iter().copied() {
+            let off = match &shared_off {
+                Some(months) => months.iter().map(|month| month.of_first(size)).collect(),
+                None => run(&options.jobs(size, Arm::Off, &[]))?,
+            };
+            let small_members = report::small_members(&off);
+            let jobs: Vec<Job<'_>> = compared_arms
+                .iter()
+                .flat_map(|arm| options.jobs(size, *arm, &small_members))
+                .collect();
+            let row = results.entry(size).or_default();
+            row.entry(Arm::Off).or_default().extend(off);
+            for (job, month) in jobs.iter().zip(run(&jobs)?) {
+                row.entry(job.arm).or_default().push(month);
+            }
         }
     }
     Ok(Report::new(network, options, &results))

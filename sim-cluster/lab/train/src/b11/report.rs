@@ -4,6 +4,7 @@ use super::arms::{Earnings, Month};
 use super::{Arm, Options, Results};
 use crate::b10::report::{number, percent, ratio, table, with_interval, word};
 use crate::b10::world::Network;
+use crate::experiment::Experiment;
 use crate::stats::interval;
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -28,6 +29,7 @@ pub struct Report {
     months: u8,
     skipped_months: u8,
     payback_limit: bool,
+    settings: Experiment,
     rows: Vec<Row>,
 }
 
@@ -72,9 +74,14 @@ struct Figures {
     net_sat_by_seed: Vec<f64>,
     net_over_off: f64,
     net_over_off_ci95: f64,
+    net_over_proportional: f64,
+    net_over_proportional_ci95: f64,
     /// The geometric mean of the small members' own ratios.
     small_over_off: f64,
     small_over_off_ci95: f64,
+    /// The same, over keeping their rates while the large members learn theirs.
+    small_over_abstaining: f64,
+    small_over_abstaining_ci95: f64,
     /// The shares of all members and of the small ones that earn less than in `off`.
     below_off: f64,
     small_below_off: f64,
@@ -122,25 +129,35 @@ fn paired_ratio(over: &[f64], under: &[f64]) -> (f64, f64) {
     (ratio, ratio.abs() * interval(&deviations).1)
 }
 
-/// One member's mean net earnings in the months of a seed.
+/// A member's mean net earnings in the months of a seed.
+fn member_net_sat(months: &[Month], place: usize) -> f64 {
+    mean(months.iter().map(|month| month.members[place].net_msat as f64 / 1e3))
+}
+
+fn all_members(off: &[Month]) -> Vec<usize> {
+    (0..off[0].members.len()).collect()
+}
+
+/// The places of the small members, by a seed's months of the arm `off`.
+pub(super) fn small_members(off: &[Month]) -> Vec<usize> {
+    all_members(off).into_iter().filter(|place| member_net_sat(off, *place) < SMALL_SAT).collect()
+}
+
+/// One member's net earnings in two arms.
 #[derive(Clone, Copy)]
 struct Paired {
     own_sat: f64,
-    off_sat: f64,
+    control_sat: f64,
 }
 
 impl Paired {
-    fn is_small(&self) -> bool {
-        self.off_sat < SMALL_SAT
-    }
-
     fn log_ratio(&self) -> f64 {
-        ((self.own_sat.max(0.0) + PADDING_SAT) / (self.off_sat + PADDING_SAT)).ln()
+        ((self.own_sat.max(0.0) + PADDING_SAT) / (self.control_sat.max(0.0) + PADDING_SAT)).ln()
     }
 }
 
 fn share_below_off(seeds: &[Vec<Paired>]) -> f64 {
-    mean(seeds.concat().iter().map(|member| f64::from(member.own_sat < member.off_sat)))
+    mean(seeds.concat().iter().map(|member| f64::from(member.own_sat < member.control_sat)))
 }
 
 /// The geometric mean of the members' ratios, and half of its 95 % interval. The members of a seed
@@ -159,8 +176,10 @@ fn geometric_ratio(seeds: &[Vec<Paired>]) -> (f64, f64) {
 struct Comparison<'a> {
     own: &'a [Month],
     off: &'a [Month],
-    /// Empty if it did not run.
+    /// These three are empty if they did not run.
     alone: &'a [Month],
+    abstaining: &'a [Month],
+    proportional: &'a [Month],
     /// Per seed.
     months: usize,
 }
@@ -195,27 +214,30 @@ impl Comparison<'_> {
         mean(verdicts.into_iter())
     }
 
-    /// By seed: the members that are `included`.
-    fn members(&self, included: fn(&Paired) -> bool) -> Vec<Vec<Paired>> {
-        let of_seed = |(own, off): (&[Month], &[Month])| {
-            let paired = |place: usize| {
-                let net_sat = |month: &Month| month.members[place].net_msat as f64 / 1e3;
-                Paired {
-                    own_sat: mean(own.iter().map(net_sat)),
-                    off_sat: mean(off.iter().map(net_sat)),
-                }
+    /// By seed: the `included` members, beside themselves in the arm `control`.
+    fn members(&self, control: &[Month], included: fn(&[Month]) -> Vec<usize>) -> Vec<Vec<Paired>> {
+        let mut seeds = Vec::new();
+        let arms = self.own.chunks(self.months).zip(control.chunks(self.months));
+        for ((own, control), off) in arms.zip(self.off.chunks(self.months)) {
+            let paired = |place: usize| Paired {
+                own_sat: member_net_sat(own, place),
+                control_sat: member_net_sat(control, place),
             };
-            (0..own[0].members.len()).map(paired).filter(included).collect()
-        };
-        self.own.chunks(self.months).zip(self.off.chunks(self.months)).map(of_seed).collect()
+            seeds.push(included(off).into_iter().map(paired).collect());
+        }
+        seeds
     }
 
     fn figures(&self, arm: Arm) -> Figures {
-        let small = self.members(Paired::is_small);
+        let small = self.members(self.off, small_members);
+        let (small_over_abstaining, small_over_abstaining_ci95) =
+            geometric_ratio(&self.members(self.abstaining, small_members));
         let (small_over_off, small_over_off_ci95) = geometric_ratio(&small);
         let net_sat_by_seed = self.by_seed(self.own, net_sat);
         let (net_over_off, net_over_off_ci95) =
             paired_ratio(&net_sat_by_seed, &self.by_seed(self.off, net_sat));
+        let (net_over_proportional, net_over_proportional_ci95) =
+            paired_ratio(&net_sat_by_seed, &self.by_seed(self.proportional, net_sat));
         let per_member =
             |of: fn(&Month) -> f64| self.figure(|month| of(month) / month.members.len() as f64);
         let per_payment = |of: fn(&Month) -> u64| {
@@ -229,9 +251,13 @@ impl Comparison<'_> {
             net_sat_by_seed,
             net_over_off,
             net_over_off_ci95,
+            net_over_proportional,
+            net_over_proportional_ci95,
             small_over_off,
             small_over_off_ci95,
-            below_off: share_below_off(&self.members(|_| true)),
+            small_over_abstaining,
+            small_over_abstaining_ci95,
+            below_off: share_below_off(&self.members(self.off, all_members)),
             small_below_off: share_below_off(&small),
             tenth_less: self.share_losing(0.0),
             clearly_less: min_t.map_or(f64::NAN, |min_t| self.share_losing(*min_t)),
@@ -266,6 +292,8 @@ impl Row {
             own: of(arm),
             off: of(Arm::Off),
             alone: of(Arm::Alone),
+            abstaining: arm.abstaining().map(of).unwrap_or_default(),
+            proportional: of(Arm::Proportional),
             months,
         };
         let arms: Vec<Figures> = results.keys().map(|arm| comparison(*arm).figures(*arm)).collect();
@@ -299,7 +327,7 @@ impl Row {
             fees_together_over_fees_ci95,
             small_fees_over_off: figures(Arm::Fees).map(|fees| fees.small_over_off),
             small_fees_over_off_ci95: figures(Arm::Fees).map(|fees| fees.small_over_off_ci95),
-            small_members: comparison(Arm::Off).members(Paired::is_small).concat().len(),
+            small_members: of(Arm::Off).chunks(months).flat_map(small_members).count(),
             arms,
         }
     }
@@ -327,6 +355,7 @@ impl Report {
             months: options.months,
             skipped_months: options.skip_months,
             payback_limit: !options.no_payback,
+            settings: options.experiment.clone(),
             rows: results.iter().map(row).collect(),
         }
     }
@@ -348,10 +377,16 @@ impl Report {
                 share(arm.below_off),
                 share(arm.small_below_off),
                 with_interval(arm.small_over_off, arm.small_over_off_ci95),
+                with_interval(arm.small_over_abstaining, arm.small_over_abstaining_ci95),
             ]
         });
         let title = "Members that earn less than off (small: below 100,000 sat in off):";
-        table(f, title, &["members, arm", "of all", "of small", "small / off"], lines)
+        table(
+            f,
+            title,
+            &["members, arm", "of all", "of small", "small / off", "/ abstaining"],
+            lines,
+        )
     }
 
     fn write_learned_fees(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -383,6 +418,9 @@ impl fmt::Display for Report {
         }
         if !self.payback_limit {
             writeln!(f, "without the payback limit")?;
+        }
+        for change in self.settings.changes() {
+            writeln!(f, "{change}")?;
         }
         writeln!(f, "± half of the 95 % interval")?;
         let earnings = self.lines(|arm| {

@@ -21,6 +21,8 @@ pub type FeeRates = BTreeMap<u64, u64>;
 #[non_exhaustive]
 pub struct RivalNode {
     rival: Rival,
+    /// Otherwise it only sets fees.
+    pub rebalances: bool,
 }
 
 /// `network` as B11 represents it. Nothing passes through the peer of a closed channel.
@@ -89,13 +91,13 @@ impl RivalNode {
     /// The model of LNDg.
     #[must_use]
     pub const fn lndg() -> Self {
-        Self { rival: Rival::Lndg { targets: BTreeSet::new() } }
+        Self { rival: Rival::Lndg { targets: BTreeSet::new() }, rebalances: true }
     }
 
     /// The model of proportional fees with a fee-ratio rebalancer.
     #[must_use]
     pub const fn proportional() -> Self {
-        Self { rival: Rival::Proportional }
+        Self { rival: Rival::Proportional, rebalances: true }
     }
 
     /// Changes `rates` and rebalances, if the tool is due. Call it every hour, with the records of
@@ -115,7 +117,9 @@ impl RivalNode {
         let me = map.me() as usize;
         let mut world = world(network, rates);
         self.rival.set_fees(&mut world, me, &history(map, forwards, failed), now_s);
-        self.rival.rebalance(&mut world, me, now_s);
+        if self.rebalances {
+            self.rival.rebalance(&mut world, me, now_s);
+        }
         for arc in world.network.leaving[me].iter().copied() {
             rates.insert(map.arcs()[arc].id, world.network.arcs[arc].policy.ppm);
         }

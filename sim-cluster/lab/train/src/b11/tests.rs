@@ -2,6 +2,7 @@
 
 use super::*;
 use clap::Parser;
+use std::sync::LazyLock;
 
 const SMALL: Scale = Scale { candidates: 12, history_days: 7, skipped_days: 0, days: 3 };
 
@@ -19,6 +20,36 @@ fn model() -> NeedModel {
     NeedModel::read(debal_learn::needs::MODEL).unwrap()
 }
 
+fn job(members: usize, arm: Arm) -> Job<'static> {
+    static DEFAULTS: LazyLock<Experiment> = LazyLock::new(Experiment::default);
+    Job {
+        members,
+        arm,
+        month: 0,
+        has_payback_limit: true,
+        experiment: &DEFAULTS,
+        small_members: &[],
+    }
+}
+
+#[test]
+fn small_members_can_abstain_and_fees_can_run_without_rebalancing() {
+    let network = small_network();
+    let scenario = Scenario::new(&network, WorldKind::Basic, SMALL, 1);
+    let experiment = &Line::parse_from(["b11", "--no-rebalancing"]).options.experiment;
+    for arm in [Arm::Fees, Arm::LargeFees, Arm::Proportional] {
+        let job = Job { experiment, small_members: &[1], ..job(3, arm) };
+        let (month, world) = arms::simulate(&scenario, job, &model()).unwrap();
+        assert!(month.members.iter().all(|member| member.spent_msat() == 0), "{arm:?}");
+        let is_new = |arc: &usize| {
+            world.network.arcs[*arc].policy != scenario.world.network.arcs[*arc].policy
+        };
+        let changed: Vec<bool> =
+            world.members.iter().map(|node| network.leaving[*node].iter().any(is_new)).collect();
+        assert_eq!(changed, [true, arm != Arm::LargeFees, true], "{arm:?}");
+    }
+}
+
 #[test]
 fn every_arm_repeats_and_conserves_funds() {
     let network = small_network();
@@ -26,7 +57,7 @@ fn every_arm_repeats_and_conserves_funds() {
     let again = Scenario::new(&network, WorldKind::Basic, SMALL, 1);
     let mut payments = BTreeSet::new();
     for arm in [Arm::Off, Arm::Alone, Arm::Fees, Arm::Together] {
-        let job = Job { members: 12, arm, month: 0, has_payback_limit: true };
+        let job = job(12, arm);
         let (month, world) = arms::simulate(&scenario, job, &model()).unwrap();
         assert_eq!(arms::run(&again, job, &model()).unwrap(), month, "{arm:?}");
         for (arc, balances) in network.arcs.iter().step_by(2).zip(world.local_msat.chunks(2)) {
@@ -56,7 +87,7 @@ fn in_the_hard_world_other_nodes_react_and_each_arm_sets_only_its_members_fees()
     let fitted: Vec<u64> = rates(&scenario.world.network);
     let mut payments = BTreeSet::new();
     for arm in [Arm::Off, Arm::Lndg, Arm::Proportional, Arm::FeesTogether] {
-        let job = Job { members: 4, arm, month: 0, has_payback_limit: true };
+        let job = job(4, arm);
         let (month, world) = arms::simulate(&scenario, job, &model()).unwrap();
         payments.insert(month.customers.payments);
         for (arc, balances) in network.arcs.iter().step_by(2).zip(world.local_msat.chunks(2)) {
@@ -81,7 +112,7 @@ fn in_the_hard_world_other_nodes_react_and_each_arm_sets_only_its_members_fees()
 #[test]
 fn a_later_period_earns_the_whole_run_less_the_skipped_days() {
     let network = small_network();
-    let job = Job { members: 4, arm: Arm::Fees, month: 0, has_payback_limit: true };
+    let job = job(4, Arm::Fees);
     let month = |skipped_days, days| {
         let scale = Scale { history_days: 2, skipped_days, days, ..SMALL };
         arms::run(&Scenario::new(&network, WorldKind::Hard, scale, 1), job, &model()).unwrap()
@@ -121,7 +152,7 @@ fn a_late_sender_knows_an_old_rate_until_an_error_or_gossip_updates_it() {
 
 #[test]
 fn learned_fees_are_compared_with_the_rivals_and_for_small_members() {
-    let words = "b11 --world hard --members 3 --seeds 2 --first-seed 1 --arms fees,lndg";
+    let words = "b11 --world hard --members 3 --seeds 2 --first-seed 1 --arms fees,lndg,large-fees";
     let options = Line::parse_from(words.split(' ')).options;
     let scale = Scale { days: 1, history_days: 2, ..SMALL };
     let report = measure(&small_network(), scale, &options, &model(), &mut |_| true).unwrap();
@@ -135,6 +166,7 @@ fn learned_fees_are_compared_with_the_rivals_and_for_small_members() {
     assert!(row["fees_over_proportional"].is_null());
     assert_eq!(row["small_members"], 6);
     assert_eq!(row["small_fees_over_off"], fees["small_over_off"]);
+    assert!(fees["small_over_abstaining"].is_f64() && lndg["small_over_abstaining"].is_null());
     assert_eq!(off["small_over_off"], 1.0);
     assert_eq!(off["below_off"], 0.0);
 }

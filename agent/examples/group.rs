@@ -1,4 +1,4 @@
-//! Runs an agent beside lnd, in a group, and prints its events until Ctrl-C.
+//! Runs an agent beside a Lightning node, in a group, and prints its events until Ctrl-C.
 //!
 //! ```text
 //! cargo run -p debal --example group -- debal.toml               # creates a group
@@ -7,9 +7,12 @@
 //!
 //! The configuration file names the node, and its directory is the data directory. The agent runs
 //! in `act` mode, so it spends up to the budget on rebalancing.
+//!
+//! Without a node of your own, run `sim-cluster up --spare`. It starts a group on test nodes, and
+//! prints the command that joins this example to it.
 
 use debal::Daemon;
-use debal::daemon::Mode;
+use debal::daemon::{EventKind, Mode};
 use std::time::Duration;
 
 #[tokio::main]
@@ -50,7 +53,10 @@ async fn main() -> Result<(), Box<dyn std::error::Error>> {
     let mut events = daemon.events();
     loop {
         tokio::select! {
-            Some(event) = events.next() => println!("{}", event.message),
+            Some(event) = events.next() => match event.kind {
+                EventKind::CycleRolledBack => println!("{}. No funds moved", event.message),
+                _ => println!("{}", event.message),
+            },
             _ = tokio::signal::ctrl_c() => break,
         }
     }

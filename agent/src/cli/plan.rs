@@ -131,6 +131,9 @@ pub(super) fn epoch(target: &Target) -> Result<Shown, Failure> {
         (true, true) => "The leader has planned no cycle.\n",
         (true, false) => "No plan has arrived in this epoch yet.\n",
     };
+    if let Some(reason) = plan["empty_reason"].as_str().filter(|_| cycles.is_empty()) {
+        out += &wrapped(&format!("Reason: {reason}."), 2);
+    }
     out += &cycles;
     for bid in list(&plan, "bids") {
         let channels: Vec<&str> = list(bid, "channels").iter().filter_map(Value::as_str).collect();

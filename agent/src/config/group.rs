@@ -3,6 +3,7 @@
 use super::AgentConfig;
 use super::reader::Reader;
 use debal_cycles::CreditLimits;
+use debal_joint::Prior;
 use debal_liquidity::Mode;
 
 #[derive(Clone, Copy, Debug)]
@@ -20,6 +21,8 @@ pub(crate) struct GroupConfig {
     pub(crate) min_cycle_sat: u64,
     pub(crate) max_cycle_sat: u64,
     pub(crate) cycles_per_plan: usize,
+    /// The planner's estimate of channels that nobody has observed.
+    pub(crate) prior: Prior,
 }
 
 impl GroupConfig {
@@ -46,6 +49,7 @@ impl GroupConfig {
             min_cycle_sat: caps.cycle_min_msat.0 / 1_000,
             max_cycle_sat: caps.cycle_max_msat.0 / 1_000,
             cycles_per_plan: caps.cycles_per_plan as usize,
+            prior: if read.switch("group.gnn") { Prior::Model } else { Prior::Fixed },
         }
     }
 }

@@ -59,6 +59,11 @@ pub enum EventKind {
     /// A warning that the node can send or receive too little has begun, worsened or ended.
     /// [`super::Daemon::todo`] has those in force.
     CapacityChanged,
+    /// A cycle to which this node had consented has moved nothing, because a hop failed or another
+    /// member refused. Its budget is released, and [`Event::message`] has the cause.
+    CycleRolledBack,
+    /// The HTLC of such a cycle is still pending. It commits or rolls back later.
+    CycleStuck,
 }
 
 impl From<Entry> for Event {
@@ -84,6 +89,8 @@ impl EventKind {
         match name {
             "group" => Self::GroupChanged,
             "cycle_committed" => Self::CycleCommitted,
+            "cycle_failed" => Self::CycleRolledBack,
+            "cycle_stuck" => Self::CycleStuck,
             "rebate_paid" => Self::RebatePaid,
             "rebate_received" => Self::RebateReceived,
             "refill" => Self::Rebalanced,

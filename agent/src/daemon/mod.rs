@@ -21,7 +21,7 @@ pub use debal_liquidity::{Mode, Request};
 pub use debal_types::ChannelId;
 pub use error::Error;
 pub use events::{Event, EventKind, Events};
-pub use operations::Rebalanced;
+pub use operations::{Rebalanced, Vote};
 pub use status::{ChannelStatus, GroupStatus, MemberStatus, Status};
 pub use todo::Earnings;
 

@@ -1,7 +1,10 @@
 //! The calls that change something: membership and rebalancing.
 
 use super::{ChannelId, Daemon, Error, Invitation, Status};
+use crate::error::ApiError;
+use crate::group::Request;
 use crate::liquidity::manual::Order;
+use serde::Deserialize;
 use std::time::Duration;
 
 /// The result of [`Daemon::rebalance`].
@@ -14,6 +17,31 @@ pub struct Rebalanced {
     pub fee_msat: u64,
     /// Why the rest of the amount was not moved.
     pub shortfall_reason: Option<String>,
+}
+
+/// The result of [`Daemon::promote`] or [`Daemon::remove`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Vote {
+    /// The roster has changed.
+    Passed,
+    /// More voters must agree.
+    #[non_exhaustive]
+    Pending {
+        /// The votes so far, including this node's.
+        votes: usize,
+        /// The votes that it takes.
+        majority: usize,
+    },
+}
+
+/// A member's standing after a vote. One that was removed has no role and no votes.
+#[derive(Deserialize)]
+struct Tally {
+    role: Option<String>,
+    promotion_votes: Option<usize>,
+    removal_votes: Option<usize>,
+    majority: usize,
 }
 
 impl Daemon {
@@ -42,6 +70,37 @@ impl Daemon {
     /// [`Error::Unavailable`] if the inviter does not respond; [`Error::Refused`] if it declines.
     pub async fn join(&self, invitation: Invitation) -> Result<(), Error> {
         Ok(self.group.join(invitation).await?)
+    }
+
+    /// Votes to make a guest a voter, which can lead and invite. `member` is its node key or alias.
+    ///
+    /// # Errors
+    /// This node is not a voter, or `member` does not name exactly one other member.
+    pub async fn promote(&self, member: &str) -> Result<Vote, Error> {
+        let tally = self.vote(Request::Promote { member: member.to_owned() }).await?;
+        Ok(match tally.role.as_deref() {
+            Some("voter") => Vote::Passed,
+            _ => Vote::Pending {
+                votes: tally.promotion_votes.unwrap_or(0),
+                majority: tally.majority,
+            },
+        })
+    }
+
+    /// Votes to remove a member from the group. `member` is its node key or alias.
+    ///
+    /// # Errors
+    /// As for [`Daemon::promote`].
+    pub async fn remove(&self, member: &str) -> Result<Vote, Error> {
+        let tally = self.vote(Request::Remove { member: member.to_owned() }).await?;
+        Ok(match tally.removal_votes {
+            Some(votes) => Vote::Pending { votes, majority: tally.majority },
+            None => Vote::Passed,
+        })
+    }
+
+    async fn vote(&self, request: Request) -> Result<Tally, ApiError> {
+        serde_json::from_value(self.group.answer(request).await?).map_err(ApiError::failed)
     }
 
     /// Settles rebates with the members that are online, and leaves the group.

@@ -8,6 +8,7 @@ mod alerts;
 mod connections;
 pub(crate) mod cycles;
 mod direct;
+mod election;
 mod frames;
 pub(crate) mod link;
 mod membership;

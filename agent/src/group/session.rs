@@ -3,6 +3,7 @@
 use super::addresses::AddressPolicy;
 use super::alerts::{Alerts, PROBLEM};
 use super::connections::{Dialer, Peer};
+use super::election::ElectionReporter;
 use super::frames::{FrameFilter, UNKNOWN_NODE_TIMEOUT};
 use super::link::{GroupView, Inbound, LinkEnd, MemberView, Outbound};
 use super::node::Keys;
@@ -102,6 +103,7 @@ pub(super) struct Session {
     pub(super) group: Group,
     pub(super) net: NetHandle,
     pub(super) clock: Clock,
+    pub(super) election: ElectionReporter,
     pub(super) filter: FrameFilter,
     pub(super) alerts: Alerts,
     /// Peers, members or not, and since when.
@@ -174,6 +176,7 @@ impl Session {
             group,
             net,
             clock: parts.clock,
+            election: ElectionReporter::default(),
             filter,
             alerts: Alerts::new(feed.clone(), parts.own_node),
             connected: BTreeMap::new(),

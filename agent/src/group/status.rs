@@ -158,6 +158,7 @@ impl Session {
             epoch_remaining_ms: group.epoch_remaining_ms(now),
             leader: leader.map(|leader| leader.to_string()),
             leader_alias: members.iter().find(|member| Some(member.node) == leader).map(name_of),
+            election: Some(self.election.status(group, &members)),
             no_leader: no_leader(&members, self.alerts.leaderless).filter(|_| leader.is_none()),
             epochs_without_leader: self.alerts.leaderless,
             majority: group.majority(),

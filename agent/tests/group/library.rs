@@ -3,7 +3,7 @@
 use crate::cycles::has_htlcs;
 use crate::harness::{Harness, ring};
 use debal::Daemon;
-use debal::daemon::{ChannelId, Error, EventKind, Events, Mode, Request, Status};
+use debal::daemon::{ChannelId, Error, EventKind, Events, Mode, Request, Status, Vote};
 use debal_test_support::needs;
 use std::time::Duration;
 
@@ -35,6 +35,7 @@ fn a_program_forms_a_group_follows_its_events_and_rebalances() {
     let harness = Harness::new(3, &ring(3, 100));
     harness.configure(0, "group", "");
     harness.configure(1, "group", "");
+    harness.configure(2, "group", "");
     tokio::runtime::Runtime::new().unwrap().block_on(async {
         let founder = start(&harness, 0).await;
         let guest = start(&harness, 1).await;
@@ -59,6 +60,14 @@ fn a_program_forms_a_group_follows_its_events_and_rebalances() {
         let status = guest.request_rebalance().await.unwrap();
         assert_eq!(status.spent_day_msat, moved.fee_msat);
         assert!(!status.requests.contains(&Request::Outbound(depleted)), "{status:?}");
+
+        let third = start(&harness, 2).await;
+        third.join(founder.invite(Duration::from_secs(600)).await.unwrap()).await.unwrap();
+        assert!(matches!(guest.remove(harness.key(0)).await, Err(Error::Refused(_))));
+        assert!(founder.promote("nobody").await.is_err());
+        assert_eq!(founder.remove(harness.key(2)).await.unwrap(), Vote::Passed);
+        assert_eq!(founder.promote(harness.key(1)).await.unwrap(), Vote::Passed);
+        third.stop().await;
 
         guest.leave_group().await.unwrap();
         assert!(guest.status().group.is_none());

@@ -38,5 +38,7 @@ pub use crypto::{Crypto, VerifyBinding};
 pub use debal_cycles::{Capabilities, Capability, NodeKey};
 pub use error::{GroupError, JoinRefusal};
 pub use invitation::{Invitation, InvitationError};
+#[doc(hidden)]
+pub use machine::ballots::Ballot;
 pub use machine::{Effect, Group, MemberStatus, Standing, Verdict};
 pub use records::{Charter, Profile};

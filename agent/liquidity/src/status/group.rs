@@ -43,7 +43,9 @@ pub struct GroupStatus {
     pub leader: Option<String>,
     /// Its alias.
     pub leader_alias: Option<String>,
-    /// Why there is none, once a whole epoch has had none.
+    /// The claims and votes of this epoch.
+    pub election: Option<super::ElectionStatus>,
+    /// Why there is no leader, once a whole epoch has had none.
     pub no_leader: Option<String>,
     /// The number of such epochs in a row.
     pub epochs_without_leader: u32,

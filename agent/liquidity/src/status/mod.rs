@@ -4,6 +4,7 @@
 //! Missing fields are read as defaults, because a command may talk to an older agent.
 
 mod capacity;
+mod election;
 mod explanation;
 mod group;
 mod proposals;
@@ -11,6 +12,7 @@ mod scid;
 pub mod todo;
 
 pub use capacity::{Shortage, Unusable};
+pub use election::{CertificateCheck, Claim, ElectionStatus};
 pub use explanation::{Explanation, FeeValue, Forecast, Obstacle, PolicyAdvice, PolicyRequest};
 pub use group::{
     BidSummary, CycleStatus, CycleSummary, CycleTotals, EstimatorScores, GroupMember, GroupState,

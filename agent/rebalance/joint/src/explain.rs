@@ -59,6 +59,18 @@ fn cheapest_routes(market: &Market<'_>, start: u32) -> Vec<Option<Reached>> {
     reached
 }
 
+/// By arc into a member: the bid in ppm that its cheapest cycle needs.
+pub(crate) fn needed_bids(market: &Market<'_>, member: u32) -> BTreeMap<u32, u32> {
+    let reached = cheapest_routes(market, member);
+    let needed = |number: &u32| {
+        let arc = market.network.arc(*number);
+        let route = reached[arc.from as usize].filter(|_| arc.to == member)?;
+        let ppm = route.cost_ppm + cost_ppm(market, *number)? - route.bids_ppm;
+        Some((*number, ppm.max(0.0).ceil() as u32))
+    };
+    market.offered.iter().filter_map(needed).collect()
+}
+
 impl Planner {
     /// For each of our channels that can receive: about the bid, in ppm, that its cheapest cycle
     /// needs, given the other members' `offers`. A channel without any cycle is left out.
@@ -71,14 +83,8 @@ impl Planner {
         let market = Market::new(self, &self.network, offers, &BTreeSet::new(), 0, now_s);
         let me = self.network.node(self.me).filter(|node| market.is_member[*node as usize]);
         let Some(me) = me else { return BTreeMap::new() };
-        let reached = cheapest_routes(&market, me);
-        let needed = |number: &u32| {
-            let arc = self.network.arc(*number);
-            let route = reached[arc.from as usize].filter(|_| arc.to == me)?;
-            let ppm = route.cost_ppm + cost_ppm(&market, *number)? - route.bids_ppm;
-            Some((ChannelId(arc.id), ppm.max(0.0).ceil() as u32))
-        };
-        market.offered.iter().filter_map(needed).collect()
+        let needed = needed_bids(&market, me).into_iter();
+        needed.map(|(arc, ppm)| (ChannelId(self.network.arc(arc).id), ppm)).collect()
     }
 
     /// Our own estimate that each hop carries its amount, in ppm. A hop that a party has offered

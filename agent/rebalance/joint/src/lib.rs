@@ -15,11 +15,13 @@
 //! | `check` | the opener's check of a route |
 //! | `refusals` | the routes that failed an opener's check |
 //! | `explain` | for the operator: each hop's probability, and the bid that a need lacked |
+//! | `empty` | for the operator: why a plan has no cycle |
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 
 mod amounts;
 mod check;
+mod empty;
 mod explain;
 mod failures;
 mod flow;
@@ -34,6 +36,8 @@ mod tests;
 
 pub use check::RouteError;
 pub use debal_rebalance::belief::{Calibration, Prior};
+#[doc(hidden)]
+pub use empty::EmptyPlan;
 
 use debal_cycles::limits::PLAN_CYCLES;
 use debal_cycles::{Cycle, NodeKey, Observation, Summary, Urgency};

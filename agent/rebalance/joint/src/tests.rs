@@ -174,6 +174,27 @@ fn channels(cycle: &Cycle) -> BTreeSet<u64> {
 }
 
 #[test]
+fn an_empty_plan_names_the_condition_that_the_offers_miss() {
+    let reason = |channels: &[_], members: &[_]| {
+        let world = World::new(channels, members);
+        let mut planner = world.planner(1, None);
+        assert_eq!(world.plan(&mut planner, &world.offers(1)), []);
+        planner.explain_empty_plan(&world.offers(1), NOW_S)
+    };
+    let ring = |first, last| [(1, 2, first, 0, 0), (2, 3, 50, 300, 300), (1, 3, last, 0, 300)];
+    let bidder = [(1, 100, 0)];
+    assert_eq!(reason(&ring(100, 0), &[]), EmptyPlan::NoOffers);
+    assert_eq!(reason(&ring(50, 50), &bidder), EmptyPlan::NoBids);
+    assert_eq!(reason(&ring(0, 0), &bidder), EmptyPlan::NoSource);
+    assert_eq!(reason(&[(1, 2, 100, 0, 0), (1, 3, 0, 0, 0)], &bidder), EmptyPlan::NoRoute);
+    let dear = reason(&ring(100, 0), &bidder);
+    assert!(
+        matches!(dear, EmptyPlan::TooExpensive { bid_ppm: 100, needed_ppm: 600..650 }),
+        "{dear}"
+    );
+}
+
+#[test]
 fn a_ring_of_members_is_balanced_for_nothing_within_their_credit() {
     let ring = [(1, 2, 90, 60, 60), (2, 3, 90, 2_500, 1), (3, 4, 90, 3_000, 1), (4, 1, 90, 800, 1)];
     let mut world = World::new(&ring, &[1, 2, 3, 4].map(|node| (node, 0, 0)));

@@ -137,6 +137,14 @@ pub(super) const KNOBS: &[Knob] = &[
     ),
     knob("group.credit_total_sat", SAT, "sat", "10000", "Credit limit for all members together."),
     knob(
+        "group.gnn",
+        Kind::Switch,
+        "",
+        "true",
+        "Score the routes of cycles with the GNN. If false, one fixed prior is used for all \
+         channels, for comparison.",
+    ),
+    knob(
         "swaps.enabled",
         Kind::Switch,
         "",

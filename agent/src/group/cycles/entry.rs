@@ -71,6 +71,9 @@ pub(super) enum Role {
 pub(super) struct Entry {
     pub(super) id: String,
     pub(super) epoch: u64,
+    /// The round of its plan, from 0; unknown for a cycle of an earlier process.
+    #[serde(default)]
+    pub(super) round: Option<u8>,
     pub(super) unix_ms: u64,
     pub(super) amount_msat: u64,
     route: Vec<Sender>,
@@ -81,6 +84,9 @@ pub(super) struct Entry {
     scorer: Scorer,
     pub(super) outcome: Stage,
     pub(super) reason: Option<String>,
+    /// The index in `route` of the hop that could not be sent.
+    #[serde(default)]
+    pub(super) failed_hop: Option<u8>,
     pub(super) role: Option<Role>,
     external_fee_msat: u64,
     /// Ours, after rebates; known once it has committed.
@@ -108,6 +114,7 @@ impl Entry {
         Self {
             id: id.to_string(),
             epoch,
+            round: None,
             unix_ms: clock::unix_ms(),
             amount_msat: cycle.amount_msat(),
             route: senders(cycle, None),
@@ -118,6 +125,7 @@ impl Entry {
             scorer: cycle.scorer,
             outcome: Stage::Pending,
             reason: None,
+            failed_hop: None,
             role: party.map(|it| if it.hop == 0 { Role::Opener } else { Role::Forwarder }),
             external_fee_msat: cycle.external_fee_msat(),
             cost_msat: None,

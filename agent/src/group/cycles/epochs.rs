@@ -114,6 +114,7 @@ impl Service<'_> {
                 handle.state().plan_epoch = Some(plan.epoch);
                 if plan.round == 0 {
                     handle.state().plan_was_empty = plan.cycles.is_empty();
+                    self.explain_if_empty(&plan);
                 }
                 if plan.cycles.is_empty() {
                     return self.drive_epoch(EpochInput::Accepted(plan));
@@ -126,6 +127,27 @@ impl Service<'_> {
             EpochEffect::EndTurn => self.end_turn(),
             _ => {}
         }
+    }
+
+    /// A plan carries no reason, but every member has the offers from which it was made.
+    fn explain_if_empty(&self, plan: &Plan) {
+        let handle = self.handle;
+        handle.state().empty_reason = None;
+        let Some(planning) = self.planning.as_ref().filter(|_| plan.cycles.is_empty()) else {
+            return;
+        };
+        let epoch = plan.epoch;
+        let mut offers = handle.state().summaries.clone();
+        offers.retain(|_, summary| summary.epoch == epoch);
+        let reason = planning.explain_empty_plan(offers);
+        self.spawn(async move {
+            let reason = reason.await.ok();
+            let mut state = handle.state();
+            if state.plan_epoch == Some(epoch) {
+                state.empty_reason = reason;
+            }
+            Done::Nothing
+        });
     }
 
     /// Leaves the needs that the plans have not served to the node's own circular payments.

@@ -67,7 +67,8 @@ impl Log {
     ) {
         for (id, cycle) in plan.identified().filter(|(_, cycle)| cycle.check().is_ok()) {
             if self.find(id).is_none() {
-                let entry = Entry::new(id, plan.epoch, cycle, me);
+                let mut entry = Entry::new(id, plan.epoch, cycle, me);
+                entry.round = Some(plan.round);
                 self.push(entry.with_route(cycle, routes.get(&id), height));
             }
         }
@@ -148,6 +149,7 @@ impl Log {
         (entry.outcome, entry.reason) = match outcome {
             Outcome::Committed => (Stage::Committed, None),
             Outcome::RolledBack { hop, failure } => {
+                entry.failed_hop = Some(hop).filter(|hop| usize::from(*hop) < entry.hops);
                 (Stage::RolledBack, Some(entry.failure(hop, failure)))
             }
             Outcome::Refused { node, reason } => {
@@ -261,6 +263,7 @@ mod tests {
         let failed = Outcome::RolledBack { hop: 1, failure: HopFailure::Other };
         let text = format!("{cycle} failed: the payment failed");
         assert_eq!(log.reported(id, failed, true, None).news, Some(("cycle_failed", text)));
+        assert_eq!((log.entries[0].round, log.entries[0].failed_hop), (Some(0), Some(1)));
     }
 
     #[test]

@@ -64,6 +64,8 @@ struct State {
     urgency: Option<Urgency>,
     /// Whether the last plan had a cycle for anybody.
     plan_was_empty: bool,
+    /// Why it had none, by our own graph.
+    empty_reason: Option<debal_joint::EmptyPlan>,
     /// The epoch of the last plan.
     plan_epoch: Option<u64>,
     /// Each member's newest summary, for explanations.
@@ -91,6 +93,7 @@ impl State {
             published: None,
             urgency: None,
             plan_was_empty: false,
+            empty_reason: None,
             plan_epoch: None,
             summaries: BTreeMap::new(),
             bids: Vec::new(),

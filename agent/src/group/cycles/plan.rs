@@ -42,11 +42,13 @@ impl Handle {
             })
         };
         let cycles = state.log.entries.iter().filter(|entry| entry.epoch == view.epoch);
+        let planned = state.plan_epoch == Some(view.epoch);
         Ok(json!({
             "epoch": view.epoch,
             "remaining_s": view.epoch_ends.saturating_duration_since(Instant::now()).as_secs(),
             "leader_alias": view.leader.map(|leader| member_name(Some(&view), leader)),
-            "planned": state.plan_epoch == Some(view.epoch),
+            "planned": planned,
+            "empty_reason": state.empty_reason.filter(|_| planned).map(|reason| reason.to_string()),
             "members": view.members.iter().map(member).collect::<Vec<_>>(),
             "cycles": cycles.collect::<Vec<_>>(),
             "bids": state.bids.iter().map(BidResult::to_json).collect::<Vec<_>>(),

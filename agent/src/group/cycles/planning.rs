@@ -5,7 +5,7 @@ use crate::supervisor::{Supervisor, Task};
 use debal_cycles::{
     Cycle, CycleId, NodeKey, Observation, Outcome, Plan, PlanRequest, RefusedChannels, Summary,
 };
-use debal_joint::{Calibration, Planner};
+use debal_joint::{Calibration, EmptyPlan, Planner};
 use debal_rebalance::map::Hop;
 use debal_rebalance::node::Graph;
 use debal_types::ChannelId;
@@ -117,6 +117,13 @@ impl Planning {
         offers: BTreeMap<NodeKey, Summary>,
     ) -> oneshot::Receiver<BTreeMap<ChannelId, u32>> {
         self.query(move |worker, now_s| worker.planner.needed_bids_ppm(&offers, now_s))
+    }
+
+    pub(super) fn explain_empty_plan(
+        &self,
+        offers: BTreeMap<NodeKey, Summary>,
+    ) -> oneshot::Receiver<EmptyPlan> {
+        self.query(move |worker, now_s| worker.planner.explain_empty_plan(&offers, now_s))
     }
 
     pub(super) fn routes(

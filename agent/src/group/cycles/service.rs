@@ -202,6 +202,7 @@ impl<'a> Service<'a> {
             self.planning = view.as_ref().and_then(|view| {
                 self.handle.state().member.restart_as(view.me);
                 let planner = Planner::new(view.me, Some(&self.directory));
+                let planner = planner.with_prior(self.handle.config().prior);
                 let planner = planner.with_inbound_fees(self.node.payer.sees_inbound_fees());
                 Planning::start(planner, &self.handle.supervisor)
             });

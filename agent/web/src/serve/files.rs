@@ -29,6 +29,7 @@ pub fn file(name: &str) -> Option<File> {
         "forms.js" => (SCRIPT, include_str!("../../page/forms.js")),
         "group.js" => (SCRIPT, include_str!("../../page/group.js")),
         "cycle.js" => (SCRIPT, include_str!("../../page/cycle.js")),
+        "election.js" => (SCRIPT, include_str!("../../page/election.js")),
         "cluster.js" => (SCRIPT, include_str!("../../page/cluster.js")),
         "admin.js" => (SCRIPT, include_str!("../../page/admin.js")),
         "capacity.js" => (SCRIPT, include_str!("../../page/capacity.js")),

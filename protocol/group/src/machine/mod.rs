@@ -1,5 +1,6 @@
 //! One member's state machine: its state, its timers and its status.
 
+pub(crate) mod ballots;
 mod capabilities;
 mod membership;
 mod receive;

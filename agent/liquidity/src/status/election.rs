@@ -1,0 +1,47 @@
+//! The current epoch's election, as one member has counted it.
+
+use serde::{Deserialize, Serialize};
+
+/// The claims, the votes and their result.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct ElectionStatus {
+    /// One for each member that is counted, the lowest rank first.
+    pub claims: Vec<Claim>,
+    /// The votes that elect a leader.
+    pub quorum: usize,
+    /// The leader's key.
+    pub leader: Option<String>,
+    /// The round that elected it, from 0.
+    pub round: Option<u8>,
+    /// The result of verifying its certificate as `debal verify` does.
+    pub certificate: Option<CertificateCheck>,
+}
+
+/// One member's claim to lead, and its vote.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Claim {
+    /// The member's key.
+    pub key: String,
+    /// Its alias.
+    pub alias: String,
+    /// The first four bytes of its VRF output in hex; `None` until that has arrived.
+    pub rank: Option<String>,
+    /// The key of the member that it voted for.
+    pub voted_for: Option<String>,
+}
+
+/// The result of verifying a certificate.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct CertificateCheck {
+    /// Whether the roster, the VRF proof and all signatures verify.
+    pub valid: bool,
+    /// The signed votes in it. It is issued at the first majority, and lacks later votes.
+    pub votes: usize,
+    /// The members that it counts.
+    pub counted: usize,
+    /// Why it is not valid.
+    pub error: Option<String>,
+}

@@ -220,15 +220,16 @@ impl Graph {
 }
 
 /// An alias made safe to print: no control, direction or zero-width characters, bounded length.
-fn printable(alias: &str) -> String {
-    let hostile = |c: char| {
-        c.is_control()
-            || matches!(c, '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}')
-            || matches!(c, '\u{2060}'..='\u{206f}')
-            || matches!(c, '\u{feff}' | '\u{fffd}' | '\u{fff9}'..='\u{fffb}')
-    };
-    let clean: String = alias.chars().filter(|c| !hostile(*c)).collect();
+pub(crate) fn printable(alias: &str) -> String {
+    let clean: String = alias.chars().filter(|c| !is_hidden(*c)).collect();
     clip(clean.trim(), ALIAS_CHARACTERS)
+}
+
+pub(crate) fn is_hidden(c: char) -> bool {
+    c.is_control()
+        || matches!(c, '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}')
+        || matches!(c, '\u{2060}'..='\u{206f}')
+        || matches!(c, '\u{feff}' | '\u{fffd}' | '\u{fff9}'..='\u{fffb}')
 }
 
 fn clip(text: &str, characters: usize) -> String {

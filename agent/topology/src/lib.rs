@@ -8,7 +8,6 @@
 
 pub mod balances;
 mod builder;
-mod capacities;
 mod cut;
 mod describegraph;
 mod error;
@@ -18,14 +17,18 @@ mod listchannels;
 pub mod lngraph;
 pub mod random;
 mod source;
+mod table;
 
 pub use builder::{GraphBuilder, RawPolicy};
-pub use capacities::{FREE, numbered_id, numbered_key};
 pub use cut::cut;
 pub use error::InputError;
+#[doc(hidden)]
+pub use source::load_topology;
 pub use source::{embedded, load, read_bounded, unpack};
+pub use table::{FREE, numbered_id, numbered_key};
 
 use debal_types::ChannelId;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Most nodes a topology file may have.
 pub const MAX_NODES: usize = 200_000;
@@ -109,6 +112,23 @@ pub struct Graph {
     pub channels: Vec<Channel>,
     /// What was read otherwise than it stands in the file, a sentence each.
     pub notes: Vec<String>,
+}
+
+/// A graph with the private facts that a table can add. They stay valid for any piece of it.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Topology {
+    pub graph: Graph,
+    /// The balance of the first end, for the channels that have one.
+    pub first_sat: BTreeMap<ChannelId, u64>,
+    /// The public keys of the nodes that run an agent; `None` if the file does not say.
+    pub members: Option<BTreeSet<String>>,
+}
+
+impl From<Graph> for Topology {
+    fn from(graph: Graph) -> Self {
+        Self { graph, first_sat: BTreeMap::new(), members: None }
+    }
 }
 
 impl Graph {

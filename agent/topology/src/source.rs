@@ -3,7 +3,7 @@
 //! Nothing is parsed before its size is bounded, and a file's name decides nothing.
 
 use crate::InputError;
-use crate::{Graph, capacities, json, lngraph};
+use crate::{Graph, Topology, json, lngraph, table};
 use std::path::Path;
 
 /// Largest content, plain or after unpacking, in bytes.
@@ -17,15 +17,24 @@ static EMBEDDED: &[u8] = include_bytes!("../data/ln-2026-02-03-0012.jsonl.gz");
 /// # Errors
 /// None in a tested build: the file is part of the program.
 pub fn embedded() -> Result<Graph, InputError> {
-    parse("ln-2026-02-03-0012 (shipped)", &unpack("ln-2026-02-03-0012 (shipped)", EMBEDDED)?)
+    let name = "ln-2026-02-03-0012 (shipped)";
+    Ok(parse(name, &unpack(name, EMBEDDED)?)?.graph)
 }
 
-/// Reads a topology file, gzip or plain: lngraph, a table of capacities, or the JSON of lnd, Core
+/// Reads a topology file, gzip or plain: lngraph, a table of channels, or the JSON of lnd, Core
 /// Lightning, ln-service or networkx.
 ///
 /// # Errors
 /// [`InputError`] with file, place and fix for whatever is wrong with it.
 pub fn load(path: &Path) -> Result<Graph, InputError> {
+    Ok(load_topology(path)?.graph)
+}
+
+/// The same with a table's balances and members.
+///
+/// # Errors
+/// As for [`load`].
+pub fn load_topology(path: &Path) -> Result<Topology, InputError> {
     let name = path.display().to_string();
     let text = debal_text::read(path, MAX_CONTENT_BYTES);
     parse(&name, &text.map_err(|error| InputError::of_text(&name, error))?)
@@ -50,16 +59,16 @@ pub fn unpack(name: &str, bytes: &[u8]) -> Result<String, InputError> {
 }
 
 /// Tells the format by the content and parses it.
-fn parse(name: &str, text: &str) -> Result<Graph, InputError> {
+fn parse(name: &str, text: &str) -> Result<Topology, InputError> {
     let first = text.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
     if lngraph::recognises(first) {
-        return lngraph::parse(name, text);
+        return lngraph::parse(name, text).map(Topology::from);
     }
     if first.trim_start().starts_with(['{', '/']) {
-        return json::parse(name, text);
+        return json::parse(name, text).map(Topology::from);
     }
-    if let Some(graph) = capacities::parse(name, text)? {
-        return Ok(graph);
+    if let Some(topology) = table::parse(name, text)? {
+        return Ok(topology);
     }
     let problem = format!("this is not a graph{}", what_else(text.trim_start()));
     let fix = "use lngraph (JSON lines), the output of `lncli describegraph` or of \

@@ -33,6 +33,9 @@ export async function askAll(questions) {
 /** The raw answer to an action that needs `web.admin`. */
 export const postAdmin = (action, password) => post("admin", { action, password });
 
+/** Injects a fault into a test network. */
+export const injectFault = async name => opened(await post("fault", { name }));
+
 /** Whether this window is open, and whether a password would open it. */
 export const door = async () => opened(await (await fetch("api/door")).json());
 

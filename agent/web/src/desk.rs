@@ -110,6 +110,13 @@ impl Desk {
         answer
     }
 
+    /// Passes on a fault for a test network.
+    pub async fn inject_fault(&self, name: &str) -> Answer {
+        let answer = self.source.inject_fault(name).await;
+        self.kept().clear();
+        answer
+    }
+
     /// Passes on an administrator's request.
     pub async fn administer(&self, request: AdminRequest) -> Answer {
         let closed = |_| Refusal::new("stopped", "the agent is stopping");

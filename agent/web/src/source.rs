@@ -179,6 +179,12 @@ pub trait Source: Send + Sync + 'static {
         Err(Refusal::absent())
     }
 
+    /// Injects a fault by name. Only a test network has any.
+    #[doc(hidden)]
+    async fn inject_fault(&self, _name: &str) -> Answer {
+        Err(Refusal::absent())
+    }
+
     /// The agents of a whole network, if this is one. The page shows each under `?node=NUMBER`.
     fn members(&self) -> Vec<Arc<dyn Source>> {
         Vec::new()

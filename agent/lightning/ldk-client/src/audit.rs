@@ -95,9 +95,9 @@ impl LdkNetwork {
                     new.capacity_sat
                 )
             });
-            ends_agree(&mut found, first, second);
             let sum = i128::from(first.local_msat.0) + i128::from(second.local_msat.0);
             if first.open_htlcs == 0 && second.open_htlcs == 0 {
+                ends_agree(&mut found, first, second);
                 lost += i128::from(new.capacity_sat) * 1_000 - sum;
             }
             found.open_htlcs =
@@ -124,7 +124,8 @@ impl LdkNetwork {
             earned = earned.saturating_add(ledger.fees_earned_msat);
             let forced = ledger.closed.iter().filter(|closed| closed.by_force).count();
             found.forced = found.forced.saturating_add(u64::try_from(forced).unwrap_or(u64::MAX));
-            if member.restarted && !free {
+            // An HTLC in flight has left a balance, and is in no record yet.
+            if (member.restarted && !free) || found.open_htlcs > 0 {
                 continue;
             }
             let of = |(_, _, new): &(_, _, crate::NewChannel)| {
@@ -144,7 +145,7 @@ impl LdkNetwork {
             });
         }
         found.fees_msat = paid;
-        if free || self.members.iter().all(|member| !member.restarted) {
+        if found.open_htlcs == 0 && (free || self.members.iter().all(|member| !member.restarted)) {
             found.check(paid == earned, || format!("{paid} msat of fees paid, {earned} earned"));
         }
     }

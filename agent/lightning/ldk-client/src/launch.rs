@@ -5,6 +5,7 @@
 use std::fs::OpenOptions;
 use std::io;
 use std::net::SocketAddr;
+use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
@@ -119,7 +120,8 @@ impl Program {
     pub fn node(&self, place: &NodePlace) -> io::Result<Process> {
         let mut command = self.command();
         command.arg("node").arg("--directory").arg(&place.directory);
-        command.arg("--alias").arg(&place.alias);
+        // An alias may start with a hyphen.
+        command.arg(format!("--alias={}", place.alias));
         command.arg("--listen").arg(place.peers_at.to_string());
         command.arg("--control").arg(place.control.to_string());
         command.arg("--chain").arg(place.chain.to_string());
@@ -142,7 +144,8 @@ impl Process {
     fn start(mut command: Command, directory: &Path) -> io::Result<Self> {
         std::fs::create_dir_all(directory)?;
         let log = OpenOptions::new().create(true).append(true).open(directory.join("log"))?;
-        command.arg("--with-parent");
+        // Ctrl-C reaches only the parent, which may still want to audit the node.
+        command.arg("--with-parent").process_group(0);
         command.stdin(Stdio::piped()).stdout(log.try_clone()?).stderr(log);
         command.spawn().map(|child| Self(Mutex::new(child)))
     }

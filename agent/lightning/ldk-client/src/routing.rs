@@ -114,6 +114,24 @@ impl LdkNode {
         self.0.ask(&RoutingRequest::Disconnect { duration_ms }, LIMIT).await
     }
 
+    /// A fault: while it is enabled, [`Self::send_to_route`] waits for [`Self::resume`].
+    #[doc(hidden)]
+    pub async fn intercept(&self, enabled: bool) -> Result<()> {
+        self.0.ask(&RoutingRequest::Intercept { enabled }, LIMIT).await
+    }
+
+    /// The first HTLC of each payment that waits.
+    #[doc(hidden)]
+    pub async fn intercepted(&self) -> Result<Vec<RouteHtlc>> {
+        self.0.ask(&RoutingRequest::Intercepted {}, LIMIT).await
+    }
+
+    /// Sends the waiting payment whose first HTLC has this amount.
+    #[doc(hidden)]
+    pub async fn resume(&self, amount_msat: u64) -> Result<()> {
+        self.0.ask(&RoutingRequest::Resume { amount_msat }, LIMIT).await
+    }
+
     /// A fault: the node never pays a BOLT 11 invoice again.
     pub async fn refuse_to_pay(&self) -> Result<()> {
         self.0.ask(&RoutingRequest::RefuseToPay {}, LIMIT).await

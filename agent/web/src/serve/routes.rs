@@ -60,6 +60,13 @@ struct AdminBody {
     password: Option<Secret>,
 }
 
+/// The body of `api/fault`, which only the page of a whole network has.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct FaultBody {
+    name: String,
+}
+
 /// One question or several.
 #[derive(Deserialize)]
 #[serde(untagged)]
@@ -127,6 +134,7 @@ impl Shop {
             (&Method::GET, "live", true) => self.live(&request, logout),
             (&Method::POST, "ask", true) => self.ask(request).await,
             (&Method::POST, "admin", true) => self.administer(request).await,
+            (&Method::POST, "fault", true) if !self.members.is_empty() => self.fault(request).await,
             (&Method::POST, "leave", true) => {
                 if !self.gate.is_from_us(request.headers()) {
                     return not_from_us();
@@ -250,6 +258,21 @@ impl Shop {
             _ => self.desk.administer(AdminRequest { action, has_password: checked.is_some() }),
         };
         let answer = match answer.await {
+            Ok(ok) => json!({ "ok": ok }),
+            Err(refusal) => json!({ "error": refusal }),
+        };
+        json_reply(StatusCode::OK, &answer)
+    }
+
+    async fn fault(&self, request: Request<Incoming>) -> Reply {
+        if !self.gate.is_from_us(request.headers()) {
+            return not_from_us();
+        }
+        let FaultBody { name } = match body(request).await {
+            Ok(body) => body,
+            Err(reply) => return reply,
+        };
+        let answer = match self.desk.inject_fault(&name).await {
             Ok(ok) => json!({ "ok": ok }),
             Err(refusal) => json!({ "error": refusal }),
         };

@@ -14,6 +14,8 @@ use std::time::{Duration, Instant};
 const PAUSE: Duration = Duration::from_millis(300);
 /// Weight of a commitment transaction without HTLCs, with anchors (BOLT 3).
 const COMMIT_WEIGHT: u64 = 1_124;
+/// Weight of each HTLC above the dust limit.
+const HTLC_WEIGHT: u64 = 172;
 /// Both anchors.
 const ANCHORS_SAT: u64 = 660;
 /// More than a run has of anything.
@@ -145,15 +147,15 @@ impl LndNetwork {
             lost += i128::from(opened.new.capacity_sat) * 1_000;
             let sides = |end: &Value| (number(end, "local_balance"), number(end, "remote_balance"));
             let ((local, remote), (other_local, other_remote)) = (sides(first), sides(second));
-            found.check((local, remote) == (other_remote, other_local), || {
+            let open = |end: &Value| list(end, "pending_htlcs").count();
+            let open = u64::try_from(open(first).max(open(second))).unwrap_or(u64::MAX);
+            found.check(open > 0 || (local, remote) == (other_remote, other_local), || {
                 format!(
                     "channel {}: its ends report {local} and {remote}, {other_local} and \
                      {other_remote} sat",
                     opened.id
                 )
             });
-            let open = |end: &Value| list(end, "pending_htlcs").count();
-            let open = u64::try_from(open(first).max(open(second))).unwrap_or(u64::MAX);
             found.open_htlcs = found.open_htlcs.saturating_add(open);
             let (txid, output) = opened.point.split_once(':').unwrap_or_default();
             let coin = self.ground(|ground| ground.chain(&["gettxout", txid, output]));
@@ -201,15 +203,18 @@ impl LndNetwork {
             });
         }
         let paid = found.fees_msat;
-        found.check(paid == earned, || format!("{paid} msat of fees paid, {earned} earned"));
+        found.check(paid == earned || found.open_htlcs > 0, || {
+            format!("{paid} msat of fees paid, {earned} earned")
+        });
     }
 }
 
 /// What the opener of a channel has put into its commitment transaction; nothing for the other end.
-fn commitment_msat(channel: &Value) -> u64 {
+pub fn commitment_msat(channel: &Value) -> u64 {
     if channel.get("initiator") != Some(&Value::Bool(true)) {
         return 0;
     }
-    let fee_sat = number(channel, "fee_per_kw").saturating_mul(COMMIT_WEIGHT) / 1_000;
+    let weight = COMMIT_WEIGHT + HTLC_WEIGHT * list(channel, "pending_htlcs").count() as u64;
+    let fee_sat = number(channel, "fee_per_kw").saturating_mul(weight) / 1_000;
     fee_sat.saturating_add(ANCHORS_SAT).saturating_mul(1_000)
 }

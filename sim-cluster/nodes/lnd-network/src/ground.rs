@@ -13,6 +13,8 @@ const MATURE: u32 = 450;
 /// Longest wait for one step, on a busy machine.
 const LIMIT: Duration = Duration::from_secs(300);
 const PAUSE: Duration = Duration::from_millis(200);
+/// The longest alias (BOLT 7).
+const ALIAS_BYTES: usize = 32;
 /// What is looked for.
 const PROGRAMS: [&str; 4] = ["lnd", "lncli", "btcd", "btcctl"];
 
@@ -43,6 +45,8 @@ pub struct Ground {
     ports: Vec<u16>,
     /// What every lnd is told beyond the usual.
     more: Vec<String>,
+    /// By node; an empty one leaves lnd's default.
+    aliases: Vec<String>,
 }
 
 impl Ground {
@@ -64,6 +68,17 @@ impl Ground {
         ports: Vec<u16>,
         more: &[&str],
     ) -> Result<Self> {
+        Self::start_named(programs, directory, vec![String::new(); nodes], ports, more)
+    }
+
+    pub(crate) fn start_named(
+        programs: &Path,
+        directory: &Path,
+        aliases: Vec<String>,
+        ports: Vec<u16>,
+        more: &[&str],
+    ) -> Result<Self> {
+        let nodes = aliases.len();
         if nodes == 0 || ports.len() < Self::ports(nodes) {
             return Err(Failed(format!("{nodes} nodes need {} ports", Self::ports(nodes))));
         }
@@ -73,6 +88,7 @@ impl Ground {
             programs: programs.to_owned(),
             directory: directory.to_owned(),
             ports,
+            aliases,
             more: more.iter().map(|&word| word.to_owned()).collect(),
         };
         // Blocks need an address to pay to, and an lnd can only make one on a running chain.
@@ -151,6 +167,13 @@ impl Ground {
             format!("--restlisten=127.0.0.1:{rest}"),
             format!("--listen=127.0.0.1:{peers}"),
         ]);
+        if let Some(alias) = self.aliases.get(node).filter(|alias| !alias.is_empty()) {
+            let mut alias = alias.trim_start_matches('"').to_owned();
+            while alias.len() > ALIAS_BYTES {
+                alias.pop();
+            }
+            arguments.push(format!("--alias={alias}"));
+        }
         arguments.extend(self.more.iter().cloned());
         let log = self.directory.join(format!("node{node}.log"));
         let started = Process::start(&self.programs.join("lnd"), &arguments, &log);

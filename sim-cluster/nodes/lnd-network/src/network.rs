@@ -104,6 +104,18 @@ impl LndNetwork {
     /// # Errors
     /// The first program that does not do its part.
     pub async fn start(programs: &Path, directory: &Path, nodes: usize) -> Result<Self> {
+        Self::start_named(programs, directory, vec![String::new(); nodes], &[]).await
+    }
+
+    /// The same with a node for each alias, and further options of lnd.
+    #[doc(hidden)]
+    pub async fn start_named(
+        programs: &Path,
+        directory: &Path,
+        aliases: Vec<String>,
+        options: &[&'static str],
+    ) -> Result<Self> {
+        let nodes = aliases.len();
         std::fs::create_dir_all(directory).map_err(failed)?;
         // Others are told of files in it, and may stand elsewhere.
         let directory = directory.canonicalize().map_err(failed)?;
@@ -115,7 +127,8 @@ impl LndNetwork {
             "--protocol.wumbo-channels",
             "--numgraphsyncpeers=100",
         ];
-        let begin = move || Ground::start(&programs, &directory, nodes, ports, &more);
+        let more = [&more, options].concat();
+        let begin = move || Ground::start_named(&programs, &directory, aliases, ports, &more);
         let ground = tokio::task::spawn_blocking(begin).await.map_err(failed)??;
         let mut members = Vec::new();
         for node in 0..nodes {
@@ -160,6 +173,21 @@ impl LndNetwork {
                 }
             }
             Ok(Some(()))
+        })
+        .await
+    }
+
+    /// Connects a node to a peer at this address, now and whenever the connection is lost.
+    #[doc(hidden)]
+    pub async fn keep_connected(&self, node: usize, peer: usize, address: &str) -> Result<()> {
+        let rest = &self.member(node)?.rest;
+        let key = &self.member(peer)?.key;
+        let request = json!({ "addr": { "pubkey": key, "host": address }, "perm": true });
+        until("a node to dial", || async { rest.post("/v1/peers", &request).await.map(Some) })
+            .await?;
+        until("a peer to connect", || async {
+            let peers = rest.get("/v1/peers").await?;
+            Ok(list(&peers, "peers").any(|peer| text(peer, "pub_key") == key).then_some(()))
         })
         .await
     }

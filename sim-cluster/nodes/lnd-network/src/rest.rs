@@ -28,7 +28,7 @@ const PARTS_MAX: u32 = 16;
 /// One node's REST interface.
 #[derive(Clone, Debug)]
 pub struct Rest {
-    address: SocketAddr,
+    pub(crate) address: SocketAddr,
     macaroon: PathBuf,
 }
 
@@ -102,19 +102,23 @@ impl Rest {
         Ok(answer.get("result").cloned().unwrap_or(answer))
     }
 
-    async fn exchange(&self, verb: &str, path: &str, words: Option<&Value>) -> Result<Bytes> {
+    pub(crate) fn macaroon_hex(&self) -> Result<String> {
         let macaroon = std::fs::read(&self.macaroon).map_err(failed)?;
         let mut secret = String::new();
         for byte in macaroon {
             // Writing to a string cannot fail.
             let _ = write!(secret, "{byte:02x}");
         }
+        Ok(secret)
+    }
+
+    async fn exchange(&self, verb: &str, path: &str, words: Option<&Value>) -> Result<Bytes> {
         let text = words.map(Value::to_string).unwrap_or_default();
         let request = Request::builder()
             .method(verb)
             .uri(path)
             .header("host", self.address.to_string())
-            .header("grpc-metadata-macaroon", secret)
+            .header("grpc-metadata-macaroon", self.macaroon_hex()?)
             .body(Full::new(Bytes::from(text)))
             .map_err(failed)?;
         let stream = TcpStream::connect(self.address).await.map_err(failed)?;
@@ -201,19 +205,19 @@ impl Rest {
 }
 
 /// A text of an answer; empty if it has none.
-pub(crate) fn text<'a>(answer: &'a Value, name: &str) -> &'a str {
+pub fn text<'a>(answer: &'a Value, name: &str) -> &'a str {
     answer.get(name).and_then(Value::as_str).unwrap_or_default()
 }
 
 /// A number of an answer, 0 if it has none. lnd writes long ones as texts.
-pub(crate) fn number(answer: &Value, name: &str) -> u64 {
+pub fn number(answer: &Value, name: &str) -> u64 {
     let value = answer.get(name);
     let written = || value.and_then(Value::as_str).and_then(|text| text.parse().ok());
     value.and_then(Value::as_u64).or_else(written).unwrap_or_default()
 }
 
 /// The entries of a list.
-pub(crate) fn list<'a>(answer: &'a Value, name: &str) -> impl Iterator<Item = &'a Value> {
+pub fn list<'a>(answer: &'a Value, name: &str) -> impl Iterator<Item = &'a Value> {
     answer.get(name).and_then(Value::as_array).into_iter().flatten()
 }
 

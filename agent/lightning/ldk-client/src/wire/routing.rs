@@ -60,6 +60,16 @@ pub enum RoutingRequest {
         duration_ms: u64,
     },
     RefuseToPay {},
+    #[doc(hidden)]
+    Intercept {
+        enabled: bool,
+    },
+    #[doc(hidden)]
+    Intercepted {},
+    #[doc(hidden)]
+    Resume {
+        amount_msat: u64,
+    },
 }
 
 /// The node's sent and received rebalancing payments.

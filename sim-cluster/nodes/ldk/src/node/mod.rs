@@ -18,6 +18,7 @@
 mod books;
 mod events;
 mod graph;
+mod intercept;
 mod invoices;
 mod legs;
 mod open;
@@ -114,6 +115,7 @@ pub struct Node {
     dial: Notify,
     /// Until this time since the Unix epoch, no peer is connected.
     offline_until: Mutex<Duration>,
+    interceptor: intercept::Interceptor,
     /// Whether the chain answered last time.
     follows: AtomicBool,
     /// Why the node has to end, once it has to.

@@ -95,6 +95,9 @@ impl NodeService {
             }
             RoutingRequest::HoldFromPeer(hold) => answer(&node.hold(hold, true)?),
             RoutingRequest::SendToRoute { hash, payment_secret, htlcs } => {
+                if let Some(first) = htlcs.first() {
+                    node.interceptor.pass(*first).await;
+                }
                 answer(&node.send_to_route(hash, &payment_secret, &htlcs)?)
             }
             RoutingRequest::RouteFailure { hash } => {
@@ -121,6 +124,9 @@ impl NodeService {
             RoutingRequest::RefuseToPay {} => {
                 answer(&node.written(lock(&node.invoices).refuse_to_pay())?)
             }
+            RoutingRequest::Intercept { enabled } => answer(&node.interceptor.set_enabled(enabled)),
+            RoutingRequest::Intercepted {} => answer(&node.interceptor.held()),
+            RoutingRequest::Resume { amount_msat } => answer(&node.interceptor.resume(amount_msat)),
             _ => Err(refusal("this node is older than its client")),
         }
     }

@@ -124,6 +124,7 @@ impl Node {
             recent: Mutex::default(),
             dial: Notify::new(),
             offline_until: Mutex::default(),
+            interceptor: Default::default(),
             follows: AtomicBool::new(true),
             ended: watch::Sender::new(None),
         });

@@ -25,6 +25,18 @@ pub(crate) struct GroupConfig {
     pub(crate) prior: Prior,
 }
 
+impl super::Sources {
+    /// The value of `group.gnn`, for `sim-cluster`.
+    ///
+    /// # Errors
+    /// Any value of the configuration is invalid.
+    #[doc(hidden)]
+    pub fn plans_with_gnn(&self) -> Result<bool, super::ConfigError> {
+        let group = super::LiquidityConfig::load(self)?.group(&AgentConfig::load(self.clone())?);
+        Ok(group.prior == Prior::Model)
+    }
+}
+
 impl GroupConfig {
     /// Joining without a mode allows cycles, and nothing else.
     pub(crate) fn cycle_mode(&self) -> Mode {

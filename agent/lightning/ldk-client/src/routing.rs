@@ -114,7 +114,8 @@ impl LdkNode {
         self.0.ask(&RoutingRequest::Disconnect { duration_ms }, LIMIT).await
     }
 
-    /// A fault: while it is enabled, [`Self::send_to_route`] waits for [`Self::resume`].
+    /// A fault: while it is enabled, [`Self::send_to_route`] and [`Self::route_failure`] wait for
+    /// [`Self::resume`].
     #[doc(hidden)]
     pub async fn intercept(&self, enabled: bool) -> Result<()> {
         self.0.ask(&RoutingRequest::Intercept { enabled }, LIMIT).await

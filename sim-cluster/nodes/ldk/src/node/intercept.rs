@@ -1,4 +1,5 @@
-//! Holds back payments over a given route, so that a test can break the route first.
+//! Holds back payments over a given route, and their failures, so that a test can break the route
+//! in between.
 
 use debal_ldk_client::wire::routing::RouteHtlc;
 use tokio::sync::watch;
@@ -25,7 +26,7 @@ impl Interceptor {
         });
     }
 
-    /// Returns when the payment may be sent.
+    /// Returns when the payment may proceed.
     pub(super) async fn pass(&self, first: RouteHtlc) {
         self.0.send_modify(|held| {
             if let Some(held) = held {

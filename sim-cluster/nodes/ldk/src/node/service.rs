@@ -101,6 +101,10 @@ impl NodeService {
                 answer(&node.send_to_route(hash, &payment_secret, &htlcs)?)
             }
             RoutingRequest::RouteFailure { hash } => {
+                let first = lock(&node.legs).get(hash).and_then(|leg| leg.route.first().copied());
+                if let Some(first) = first {
+                    node.interceptor.pass(first).await;
+                }
                 answer(&lock(&node.legs).get(hash).and_then(|leg| leg.failure))
             }
             RoutingRequest::CreateInvoice { preimage, amount_msat, description, expiry_s } => {

@@ -4,8 +4,11 @@
 // channels: [{ ends, offset, capacity_msat, first_msat }], cycles: [{ id, path, amount_msat }], the newest last,
 // arms: [{ name, elapsed_ms, total_ms, payments, succeeded, imbalance, drained, cycles, moved_msat }] }.
 // Nodes go by their numbers; `first_msat` is what the first end owns, `side` the size of the picture.
+// A group adds `members`, `spare`, `slowdown`, each finished arm's `earnings_msat`, and the fields of faults.js and timeline.js.
 
+import * as faults from "./faults.js";
 import { line, travel } from "./map.js";
+import * as timeline from "./timeline.js";
 import { byId, draw, el, number, percent, put, sat } from "./words.js";
 
 const NAMED_MAX = 24;
@@ -21,15 +24,24 @@ const ROWS = [
   ["Drained channels", arm => number(arm.drained)],
   ["Imbalance (0 is even)", arm => arm.imbalance.toFixed(3)],
   ["Cycles settled", arm => number(arm.cycles)],
-  ["Moved by cycles", arm => sat(arm.moved_msat)],
+  ["Moved by cycles, sat", arm => number(arm.moved_msat / 1000)],
 ];
+const EARNINGS = ["Members' net earnings, sat", arm => (arm.earnings_msat == null ? "at the end" : number(arm.earnings_msat / 1000))];
+const ARMS = { off: "without rebalancing", on: "with rebalancing", alone: "with each member rebalancing alone", together: "with the members together in a group" };
+
+/** Without a list of members, every node has an agent. */
+const isMember = ({ members }, node) => members?.includes(node) ?? true;
 
 /** Links are made once, so that none loses the focus while figures change. */
-function build({ nodes, side }) {
+function build(cluster) {
+  const { nodes, side } = cluster;
   nodes.forEach(({ alias, at: [x, y] }, index) => {
-    const name = nodes.length <= NAMED_MAX ? [draw("text", { x, y: y - 16, "text-anchor": "middle" }, [...alias].slice(0, 13).join(""))] : [];
-    dots.append(draw("a", { href: `?node=${index}`, tabindex: -1 }, draw("circle", { cx: x, cy: y, r: 10 }, draw("title", {}, alias)), ...name));
-    part(".nodes").append(el("li", {}, el("a", { href: `?node=${index}` }, alias), " ", el("span", { class: "soft" })));
+    const text = (dy, kind, words) => draw("text", { x, y: y + dy, class: kind, "text-anchor": "middle" }, words);
+    const name = nodes.length <= NAMED_MAX ? [...alias].slice(0, 13).join("") : "";
+    const link = isMember(cluster, index) ? { href: `?node=${index}` } : {};
+    const circle = draw("circle", { cx: x, cy: y }, draw("title", {}, alias));
+    dots.append(draw("a", { ...link, tabindex: -1 }, circle, text(7, "star", ""), text(32, "condition", ""), text(-20, "", name)));
+    part(".nodes").append(el("li", {}, el(link.href ? "a" : "span", link, alias), " ", el("span", { class: "soft" })));
   });
   const said = `${nodes.length} nodes and their channels; the node list has the same data`;
   part(".drawing").append(draw("svg", { viewBox: `0 24 ${side} ${side - 64}`, role: "img", "aria-label": said }, lines, trails, dots));
@@ -50,15 +62,28 @@ function channel(one, nodes, largest) {
     line(at(0), at(1), { "stroke-width": 2 + 5 * Math.sqrt(one.capacity_msat / largest) }), draw("circle", { cx, cy, r: 5 }));
 }
 
-function members({ nodes, channels, leader }) {
+/** The fault in force against a node, if any. */
+function condition(cluster, node) {
+  if (!cluster.faults || !isMember(cluster, node)) return "";
+  if (!cluster.faults.running.includes(node)) return "killed";
+  return cluster.faults.minority.includes(node) ? "cut off" : "";
+}
+
+function members(cluster) {
+  const { nodes, channels, leader, spare } = cluster;
   nodes.forEach((_, index) => {
     const own = channels.filter(({ ends }) => ends.includes(index));
     const sum = of => own.reduce((all, one) => all + of(one), 0);
     const ours = sum(one => (one.ends[0] === index ? one.first_msat : one.capacity_msat - one.first_msat));
     const drained = own.filter(isDrained).length;
-    const facts = [`${percent(ours, sum(one => one.capacity_msat))} % outbound`, drained && `${drained} of ${own.length} drained`, index === leader && "leads"];
+    const fault = condition(cluster, index);
+    const facts = [`${percent(ours, sum(one => one.capacity_msat))} % outbound`, drained && `${drained} of ${own.length} drained`, index === leader && "leads", index === spare && "spare", fault];
     put(part(".nodes").children[index].lastChild, facts.filter(Boolean).join(" · "));
-    dots.children[index].firstChild.setAttribute("class", index === leader ? "own" : "node");
+    const [circle, star, caption] = dots.children[index].children;
+    circle.setAttribute("class", ["node", isMember(cluster, index) && "own", index === leader && "leader", fault.replace(" ", "-")].filter(Boolean).join(" "));
+    circle.setAttribute("r", index === leader ? 15 : 10);
+    put(star, index === leader ? "★" : "");
+    put(caption, fault);
   });
 }
 
@@ -69,21 +94,41 @@ function settled({ nodes, cycles }) {
     if (path.length > 1) travel(trails, round(path).map(node => node.at));
   }
   const items = cycles.map(({ path, amount_msat }) => el("li", {}, el("b", {}, sat(amount_msat)), ` ${round(path).map(node => node.alias).join(" → ")}`));
-  part(".cycles").replaceChildren(...(items.length ? items.reverse() : [el("li", { class: "soft" }, "None yet: they begin when rebalancing is on.")]));
+  part(".cycles").replaceChildren(...(items.length ? items.reverse() : [el("li", { class: "soft" }, "None yet.")]));
+}
+
+function about({ arms, slowdown }) {
+  const ways = arms.map(arm => ARMS[arm.name]).join(", then ");
+  const slowed = slowdown > 1 ? ` Everything runs ${slowdown} times slower than normal, so that this machine keeps up.` : "";
+  return `${arms.length > 1 ? "The same payments run over the same channels" : "Customers pay each other over real Lightning nodes,"} ${ways}.${slowed}`;
+}
+
+function leadership(cluster) {
+  const { nodes, leader, epoch } = cluster;
+  if (leader == null) return "No leader yet.";
+  const { alias } = nodes[leader];
+  return condition(cluster, leader) === "killed" ? `${alias} led epoch ${epoch}, and was killed.` : `${alias} leads epoch ${epoch}.`;
 }
 
 /** Shows how the run stands. */
 export function show(cluster) {
-  const { stage, nodes, channels, arms, leader, epoch } = cluster;
+  const { stage, nodes, channels, arms } = cluster;
   if (!dots.childElementCount) build(cluster);
   put(part("h1"), stage[0].toUpperCase() + stage.slice(1));
-  part("progress").value = arms.reduce((sum, arm) => sum + arm.elapsed_ms / arm.total_ms, 0) / arms.length;
-  put(part(".who"), leader == null ? "No leader yet." : `${nodes[leader].alias} leads epoch ${epoch}.`);
+  const isEndless = arms.some(arm => !arm.total_ms);
+  part("progress").hidden = isEndless;
+  if (!isEndless) part("progress").value = arms.reduce((sum, arm) => sum + arm.elapsed_ms / arm.total_ms, 0) / arms.length;
+  put(part(".about"), about(cluster));
+  put(part(".who"), leadership(cluster));
   const largest = Math.max(...channels.map(one => one.capacity_msat));
   lines.replaceChildren(...channels.map(one => channel(one, nodes, largest)));
   part("thead").replaceChildren(el("tr", {}, el("th", { scope: "col" }, "Rebalancing"), ...arms.map(arm => el("th", { scope: "col" }, arm.name))));
-  part("tbody").replaceChildren(...ROWS.map(([name, of]) =>
+  part("tbody").replaceChildren(...(cluster.members ? [...ROWS, EARNINGS] : ROWS).map(([name, of]) =>
     el("tr", {}, el("th", { scope: "row" }, name), ...arms.map(arm => el("td", {}, arm.elapsed_ms ? of(arm) : "–")))));
   members(cluster);
   settled(cluster);
+  // A group's cycles are in its timeline.
+  byId("settled").hidden = Boolean(cluster.members);
+  faults.show(cluster);
+  timeline.show(cluster);
 }

@@ -21,7 +21,7 @@ const chance = ppm => `${Math.round(ppm / 10_000)} %`;
 const point = (angle, radius) => [WIDTH / 2 + radius * Math.sin(angle), HEIGHT / 2 - radius * Math.cos(angle)];
 
 /** The nodes on a circle, clockwise from the opener at the top. */
-export function picture({ route, amount_msat }) {
+export function picture({ route, amount_msat, failed_hop }) {
   const step = (2 * Math.PI) / route.length;
   const parts = route.flatMap((hop, index) => {
     const angle = index * step;
@@ -34,14 +34,16 @@ export function picture({ route, amount_msat }) {
     const label = letters.length > LABEL_MAX ? `${letters.slice(0, LABEL_MAX - 1).join("")}…` : letters.join("");
     const [chanceX, chanceY] = point(angle + step / 2, RADIUS - 22);
     const head = [point(end, RADIUS), point(end - 0.1, RADIUS + 5), point(end - 0.1, RADIUS - 5)];
+    const fate = failed_hop == null || index < failed_hop ? "" : index === failed_hop ? "failed" : "unreached";
     return [
-      draw("path", { class: "hop", d: `M${point(angle + GAP, RADIUS)} A${RADIUS},${RADIUS} 0 0 1 ${point(end - 0.05, RADIUS)}` }),
-      draw("polygon", { class: "runner", points: head.join(" ") }),
+      draw("path", { class: `hop ${fate}`, d: `M${point(angle + GAP, RADIUS)} A${RADIUS},${RADIUS} 0 0 1 ${point(end - 0.05, RADIUS)}` }),
+      draw("polygon", { class: `runner ${fate}`, points: head.join(" ") }),
       draw("circle", { class: hop.member ? "node own" : "node", cx: x, cy: y, r: 9 }),
       draw("text", { x: labelX, y: labelY + 5 - 4 * Math.cos(angle), "text-anchor": anchor }, label),
       draw("text", { x: chanceX, y: chanceY + 5, "text-anchor": "middle" }, hop.probability_ppm == null ? "" : chance(hop.probability_ppm)),
     ];
   });
+  if (failed_hop != null) parts.push(draw("path", { class: "cross", d: `M${point((failed_hop + 0.5) * step, RADIUS)} m-8,-8 l16,16 m0,-16 l-16,16` }));
   const amount = draw("text", { x: WIDTH / 2, y: HEIGHT / 2 + 5, "text-anchor": "middle" }, sat(amount_msat));
   const label = `Route: ${[...route, route[0]].map(nameOf).join(", ")}`;
   return draw("svg", { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, role: "img", "aria-label": label }, ...parts, amount);

@@ -215,7 +215,7 @@ const LAYERS: &[(&str, &str)] = &[
     (
         "sim-cluster",
         "debal crypto htlc ldk ldk-client lnd lnd-network protocol planner settle simulator \
-         swap text topology web ports cycles",
+         swap text topology web ports cycles liquidity",
     ),
 ];
 

@@ -2,16 +2,20 @@
 //! while some members forge messages and one never pays its rebates.
 //!
 //! Faults wait for a cycle to be in flight, and then strike its opener or a node on its route.
+//! Every fourth strikes the leader instead, and outlasts its epoch.
 
 use super::dishonest::MixedStarter;
 use super::proxy::{Link, Proxies};
 use super::report::{ChaosPlan, ChaosReport, Measured, Struck, mean, report};
 use crate::error::ClusterError;
-use crate::group::{self, Accounts, LAPSE_LIMIT, RebalancingFigures, Setup};
+use crate::group::{
+    self, Accounts, LAPSE_LIMIT, Links, Outcome, RebalancingFigures, Setup, Tuning,
+};
 use crate::launch::lightning::failed;
-use crate::launch::{Agent, Cluster, Signal, Starter, free_ports, start_lightning};
+use crate::launch::{Agent, Cluster, Signal, Starter, start_lightning};
+use crate::nodes::audit_at_rest;
 use crate::random;
-use crate::run::{ClusterAudit, Progress, Tally, audit_of_ldk, drive_by, pay_over_ldk};
+use crate::run::{ClusterAudit, Progress, Tally, drive_by, pay_over_ldk};
 use debal_ldk_client::{LdkNetwork, LdkNode, NetworkError};
 use futures::future::join_all;
 use rand::Rng;
@@ -20,7 +24,6 @@ use rand_chacha::ChaCha8Rng;
 use rustix::process::{self, Pid};
 use serde::Serialize;
 use std::collections::BTreeMap;
-use std::net::SocketAddrV4;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
@@ -31,6 +34,10 @@ const POLL: Duration = Duration::from_millis(15);
 const POLL_LIMIT: Duration = Duration::from_millis(200);
 /// Shortest and longest fault.
 const FAULT_MS: (u64, u64) = (100, 4_000);
+/// One in so many faults is aimed at the leader.
+const LEADER_EVERY: u64 = 4;
+/// The longest of those, in epochs. After three, elections no longer wait for a member.
+const LEADER_FAULT_EPOCHS: u64 = 4;
 /// Shortest and longest time between two faults.
 const REST_MS: (u64, u64) = (500, 3_000);
 /// Time after healing for cycles to end and rebates to be paid.
@@ -48,6 +55,8 @@ pub(crate) struct GroupChaos {
     pub(crate) forgeries: BTreeMap<String, u64>,
     /// Faults that began while a circular payment was in flight through their target.
     pub(crate) faults_in_flight: u64,
+    /// Faults that were aimed at the leader, and lasted more than an epoch unless the run ended.
+    pub(crate) faults_on_leader: u64,
     pub(crate) cycles_committed: usize,
     pub(crate) cycles_rolled_back: usize,
     /// The highest cost of rebalancing for a member, beyond the rebates that it is owed.
@@ -73,6 +82,7 @@ enum Fault {
 
 impl Fault {
     const OF_NODES: [Self; 3] = [Self::KillNode, Self::PauseNode, Self::Disconnect];
+    const OF_LEADER: [Self; 3] = [Self::KillAgent, Self::PauseAgent, Self::CutAgents];
     const OF_MEMBERS: [Self; 8] = [
         Self::KillAgent,
         Self::KillAgent,
@@ -108,13 +118,13 @@ pub(crate) async fn chaos(
     let directory = plan.directory.join("lightning");
     let (network, graph) = start_lightning(&plan.graph, &plan.first_msat, &directory).await?;
     let ChaosPlan { seed, epoch_ms, .. } = *plan;
-    let (proxies, listeners) = behind_proxies(members.len()).await?;
-    let listeners = &listeners;
-    let setup = Setup { members, seed, epoch_ms, mode: "act", many_cycles: true, listeners };
+    let links = Links::between_agents(members.len()).await?;
+    let tuning = Tuning::ManyCycles;
+    let setup = Setup { nodes: members, spare: None, seed, epoch_ms, tuning, links: &links };
     let dishonest = &members[members.len() - members.len().div_ceil(4)..];
     let mixed = Arc::new(MixedStarter::new(starter, dishonest)?);
-    let starter: Arc<dyn Starter> = mixed.clone();
-    let cluster = setup.start(&network, &plan.directory.join("agents"), &starter).await?;
+    let specs = setup.prepare(&network, &plan.directory.join("agents"))?;
+    let cluster = Cluster::start(specs, mixed.clone()).await?;
     let (agents, defaulter) = (cluster.agents(), members.last().copied());
     progress.stage(&format!("{} agents form a group", agents.len()));
     group::form(&agents, epoch_ms).await?;
@@ -125,9 +135,7 @@ pub(crate) async fn chaos(
     }
     group::set_rebalancing(&agents, true).await?;
     let peers_whole = mean(&connections(&cluster).await).unwrap_or(0.0);
-    let (rng, active, struck, in_flight) =
-        (random::stream(seed, "group faults", 0), Vec::new(), Struck::default(), 0);
-    let mut faults = Faults { members, cluster, network, proxies, rng, active, struck, in_flight };
+    let mut faults = Faults::new(members, cluster, network, links.proxies, seed);
     let pay = |payment: crate::demand::Payment| {
         let node = |number: usize| nodes.get(number).cloned();
         Some(pay_over_ldk(node(payment.from)?, node(payment.to)?, payment))
@@ -137,11 +145,11 @@ pub(crate) async fn chaos(
     let (payments, ()) = tokio::try_join!(paying, faults.run(plan, progress))?;
     progress.stage("faults ended; waiting for cycles and rebates, then auditing");
     let healed = Instant::now();
-    let Faults { mut cluster, network, struck, in_flight, proxies: _open, .. } = faults;
+    let Faults { mut cluster, network, struck, in_flight, on_leader, proxies: _open, .. } = faults;
     // A run of seconds does not wait minutes for consents to lapse.
     let limit = if plan.duration_ms < MINUTE_MS { HEAL_LIMIT } else { LAPSE_LIMIT };
     let accounts = Accounts::settle(&network, &agents, defaulter, limit).await?;
-    let mut audit = audit_of_ldk(&network.settle(HEAL_LIMIT).await.map_err(failed)?, &graph);
+    let (mut audit, _) = audit_at_rest(&network, &graph, HEAL_LIMIT).await?;
     let summary = audit_members(plan, &agents, &accounts, &mut audit).await?;
     let settled_s = audit.is_clean().then(|| healed.elapsed().as_secs_f64());
     cluster.check_alive()?;
@@ -154,21 +162,10 @@ pub(crate) async fn chaos(
         dishonest_members: dishonest.len(),
         forgeries: mixed.forgeries(),
         faults_in_flight: in_flight,
+        faults_on_leader: on_leader,
         ..summary
     };
     Ok((report(plan, &struck, &measured, audit), summary))
-}
-
-/// Puts a proxy before each member. All its connections come from one outside "node", whose number
-/// follows the members'.
-async fn behind_proxies(
-    members: usize,
-) -> Result<(Proxies, Vec<(u16, SocketAddrV4)>), ClusterError> {
-    let ports = free_ports(members)?;
-    let proxies = Proxies::open((0..members).map(|to| (members, to)), &ports).await?;
-    let addresses = (0..members).filter_map(|to| proxies.address(members, to));
-    let listeners = ports.into_iter().zip(addresses).collect();
-    Ok((proxies, listeners))
 }
 
 /// Checks the members' books, and that rebalancing cost none more than its budget.
@@ -182,8 +179,8 @@ async fn audit_members(
     let count = |outcome| accounts.cycles.values().filter(|it| it.outcome == outcome).count();
     let mut summary = GroupChaos {
         members: agents.len(),
-        cycles_committed: count("committed"),
-        cycles_rolled_back: count("rolled_back"),
+        cycles_committed: count(Outcome::Committed),
+        cycles_rolled_back: count(Outcome::RolledBack),
         rebalancing: accounts.figures(),
         ..GroupChaos::default()
     };
@@ -217,9 +214,34 @@ struct Faults<'a> {
     active: Vec<(Fault, usize, Instant)>,
     struck: Struck,
     in_flight: u64,
+    on_leader: u64,
 }
 
-impl Faults<'_> {
+impl<'a> Faults<'a> {
+    fn new(
+        members: &'a [usize],
+        cluster: Cluster,
+        network: LdkNetwork,
+        proxies: Proxies,
+        seed: u64,
+    ) -> Self {
+        Self {
+            members,
+            cluster,
+            network,
+            proxies,
+            rng: random::stream(seed, "group faults", 0),
+            active: Vec::new(),
+            struck: Struck::default(),
+            in_flight: 0,
+            on_leader: 0,
+        }
+    }
+
+    fn is_struck(&self, node: usize) -> bool {
+        self.active.iter().any(|(_, struck, _)| *struck == node)
+    }
+
     fn between(&mut self, (least_ms, most_ms): (u64, u64)) -> Duration {
         Duration::from_millis(self.rng.random_range(least_ms..=most_ms))
     }
@@ -234,23 +256,12 @@ impl Faults<'_> {
             self.heal(now).await?;
             self.cluster.check_alive()?;
             self.network.check_alive().map_err(failed)?;
-            if now >= due && self.active.len() < most_active {
-                let mut targets = self.in_circular_payments().await;
-                let in_flight = !targets.is_empty();
-                // Elections, consents and rebates need their share of faults too.
-                if !in_flight && now >= due + epoch {
-                    targets = self.members.to_vec();
-                }
-                targets.retain(|node| self.active.iter().all(|(_, busy, _)| busy != node));
-                if let Some(&node) = targets.choose(&mut self.rng) {
-                    self.in_flight += u64::from(in_flight);
-                    let text = self.strike(node).await?;
-                    progress.stage(&format!(
-                        "{text}{}",
-                        if in_flight { ", HTLC in flight" } else { "" }
-                    ));
-                    due = Instant::now() + self.between(REST_MS);
-                }
+            if now >= due
+                && self.active.len() < most_active
+                && let Some(text) = self.strike_next(plan.epoch_ms, now >= due + epoch).await?
+            {
+                progress.stage(&text);
+                due = Instant::now() + self.between(REST_MS);
             }
             if now >= block_due {
                 self.network.chain.mine(1).await.map_err(|error| failed(error.into()))?;
@@ -258,7 +269,9 @@ impl Faults<'_> {
             }
             sleep(POLL).await;
         }
-        self.heal(Instant::now() + Duration::from_millis(FAULT_MS.1)).await?;
+        if let Some(last_end) = self.active.iter().map(|(_, _, until)| *until).max() {
+            self.heal(last_end).await?;
+        }
         for node in 0..self.network.members.len() {
             self.network.ready(node).await.map_err(failed)?;
         }
@@ -268,20 +281,63 @@ impl Faults<'_> {
     /// The nodes on the routes of all circular payments in flight, their senders included.
     async fn in_circular_payments(&self) -> Vec<usize> {
         let nodes = &self.network.members;
-        let up =
-            self.members.iter().filter(|it| self.active.iter().all(|(_, busy, _)| busy != *it));
+        let up = self.members.iter().filter(|node| !self.is_struck(**node));
         let asked = up.map(|node| timeout(POLL_LIMIT, nodes[*node].node.history()));
         let histories = join_all(asked).await.into_iter().flatten().flatten();
         let keys = histories.flat_map(|history| history.pending).flatten().map(|htlc| htlc.to);
         keys.filter_map(|key| nodes.iter().position(|node| node.key == key)).collect()
     }
 
-    /// Begins a fault, and describes it.
-    async fn strike(&mut self, node: usize) -> Result<String, ClusterError> {
+    /// The leader, if no fault is in force against it.
+    async fn leader(&self) -> Option<usize> {
+        let witness =
+            self.cluster.agents().into_iter().find(|agent| !self.is_struck(agent.index()))?;
+        let key = witness.group_status().await.ok()?.leader?;
+        let leader = self.network.members.iter().position(|node| node.key.to_string() == key);
+        leader.filter(|leader| !self.is_struck(*leader))
+    }
+
+    /// Begins a fault if it has a target, and describes it.
+    async fn strike_next(
+        &mut self,
+        epoch_ms: u64,
+        is_overdue: bool,
+    ) -> Result<Option<String>, ClusterError> {
+        let counts = self.struck.counts;
+        let is_leaders_turn =
+            counts.kills + counts.pauses + counts.partitions > self.on_leader * LEADER_EVERY;
+        if is_leaders_turn && let Some(leader) = self.leader().await {
+            self.on_leader += 1;
+            let duration = self.between((epoch_ms + 1, epoch_ms * LEADER_FAULT_EPOCHS));
+            return Ok(Some(
+                self.strike(leader, &Fault::OF_LEADER, duration).await? + ", the leader",
+            ));
+        }
+        let mut targets = self.in_circular_payments().await;
+        let in_flight = !targets.is_empty();
+        // Elections, consents and rebates need their share of faults too.
+        if !in_flight && is_overdue {
+            targets = self.members.to_vec();
+        }
+        targets.retain(|node| !self.is_struck(*node));
+        let Some(&node) = targets.choose(&mut self.rng) else { return Ok(None) };
+        self.in_flight += u64::from(in_flight);
+        let faults: &[Fault] =
+            if self.members.contains(&node) { &Fault::OF_MEMBERS } else { &Fault::OF_NODES };
+        let duration = self.between(FAULT_MS);
+        let text = self.strike(node, faults, duration).await?;
+        Ok(Some(if in_flight { text + ", HTLC in flight" } else { text }))
+    }
+
+    /// Begins one of `faults`, and describes it.
+    async fn strike(
+        &mut self,
+        node: usize,
+        faults: &[Fault],
+        duration: Duration,
+    ) -> Result<String, ClusterError> {
         let agent = self.members.iter().position(|member| *member == node);
-        let faults: &[Fault] = if agent.is_some() { &Fault::OF_MEMBERS } else { &Fault::OF_NODES };
-        let (fault, duration) =
-            (faults[self.rng.random_range(0..faults.len())], self.between(FAULT_MS));
+        let fault = faults[self.rng.random_range(0..faults.len())];
         let duration_ms = u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         match (fault, agent) {
             (Fault::KillAgent | Fault::KillBoth, Some(it)) => {
@@ -297,7 +353,7 @@ impl Faults<'_> {
             Fault::Disconnect => {
                 drop(self.network.members[node].node.disconnect(duration_ms).await)
             }
-            Fault::CutAgents => self.proxies.split(&[self.members.len()], Link::Cut),
+            Fault::CutAgents => self.proxies.split(&[Proxies::ANYONE], Link::Cut),
             Fault::KillAgent | Fault::PauseAgent => {}
         }
         let counts = &mut self.struck.counts;
@@ -323,7 +379,9 @@ impl Faults<'_> {
                     self.struck
                         .fewest_peers
                         .extend(connections(&self.cluster).await.into_iter().min());
-                    self.proxies.heal();
+                    if self.active.iter().all(|(other, ..)| *other != Fault::CutAgents) {
+                        self.proxies.heal();
+                    }
                 }
                 Fault::KillAgent | Fault::PauseAgent | Fault::Disconnect => {}
             }

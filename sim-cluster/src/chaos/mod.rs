@@ -5,6 +5,7 @@
 
 pub(crate) mod dishonest;
 mod group;
+mod owner;
 mod proxy;
 pub(crate) mod report;
 

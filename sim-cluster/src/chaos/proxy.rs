@@ -4,7 +4,11 @@
 //! A proxy never reads what it carries. Agents know each other by proxy addresses only, so a closed
 //! link is closed for everything they say. Every node has its own loopback address on both sides of
 //! its proxies, as it would have its own on a network: agents limit and score peers by address.
+//!
+//! A member of a group announces one address to all, so it has one proxy for all, which can admit
+//! connections by their process.
 
+use super::owner;
 use crate::error::ClusterError;
 use std::collections::BTreeMap;
 use std::io;
@@ -32,13 +36,44 @@ pub enum Link {
     Hole,
 }
 
+#[derive(Clone)]
+struct Gate {
+    link: Link,
+    /// The only processes whose connections pass; `None` for any.
+    admitted: Option<Vec<u32>>,
+}
+
+impl Gate {
+    const OPEN: Self = Self { link: Link::Up, admitted: None };
+
+    fn closes(&self, client_port: u16, proxy_port: u16) -> bool {
+        let excludes = |admitted: &[u32]| !owner::is_among(admitted, client_port, proxy_port);
+        self.link == Link::Cut || self.admitted.as_deref().is_some_and(excludes)
+    }
+}
+
 /// All proxied links of a cluster. Dropping it closes every port.
 pub struct Proxies {
-    links: BTreeMap<(usize, usize), (SocketAddrV4, watch::Sender<Link>)>,
+    links: BTreeMap<(usize, usize), (SocketAddrV4, watch::Sender<Gate>)>,
     _acceptors: JoinSet<()>,
 }
 
 impl Proxies {
+    /// In place of a node: the source of a proxy that all nodes use.
+    pub(crate) const ANYONE: usize = usize::MAX;
+
+    /// Opens one such proxy before each port.
+    pub(crate) async fn before(ports: &[u16]) -> Result<Self, ClusterError> {
+        Self::open((0..ports.len()).map(|to| (Self::ANYONE, to)), ports).await
+    }
+
+    /// Closes the connections of all other processes to such a proxy, until [`Self::heal`].
+    pub(crate) fn admit_only(&self, to: usize, processes: &[u32]) {
+        if let Some((_, gate)) = self.links.get(&(Self::ANYONE, to)) {
+            gate.send_modify(|gate| gate.admitted = Some(processes.to_vec()));
+        }
+    }
+
     /// Opens one port for every directed pair in `pairs` (from, to), forwarding to the far node's
     /// own port in `ports`.
     ///
@@ -54,11 +89,17 @@ impl Proxies {
         for (from, to) in pairs {
             let missing = || ClusterError::Failed(format!("proxy: node {to} has no port"));
             let target = ports.get(to).copied().ok_or_else(missing)?;
-            let listener = TcpListener::bind((address_of(to), 0)).await.map_err(failed)?;
+            // Not every system has more than one loopback address.
+            let [source, host] = if from == Self::ANYONE {
+                [Ipv4Addr::LOCALHOST; 2]
+            } else {
+                [from, to].map(address_of)
+            };
+            let listener = TcpListener::bind((host, 0)).await.map_err(failed)?;
             let port = listener.local_addr().map_err(failed)?.port();
-            let (state, watched) = watch::channel(Link::Up);
-            acceptors.spawn(accept(listener, (address_of(from), target), watched));
-            links.insert((from, to), (SocketAddrV4::new(address_of(to), port), state));
+            let (state, watched) = watch::channel(Gate::OPEN);
+            acceptors.spawn(accept(listener, (source, target), watched));
+            links.insert((from, to), (SocketAddrV4::new(host, port), state));
         }
         Ok(Self { links, _acceptors: acceptors })
     }
@@ -73,7 +114,7 @@ impl Proxies {
     pub fn split(&self, group: &[usize], state: Link) {
         for ((from, to), (_, link)) in &self.links {
             if group.contains(from) != group.contains(to) {
-                link.send_replace(state);
+                link.send_modify(|gate| gate.link = state);
             }
         }
     }
@@ -81,7 +122,7 @@ impl Proxies {
     /// Sets every link up again.
     pub fn heal(&self) {
         for (_, link) in self.links.values() {
-            link.send_replace(Link::Up);
+            link.send_replace(Gate::OPEN);
         }
     }
 }
@@ -100,7 +141,7 @@ async fn connect((from, port): Way) -> io::Result<TcpStream> {
     socket.connect(SocketAddrV4::new(Ipv4Addr::LOCALHOST, port).into()).await
 }
 
-async fn accept(listener: TcpListener, way: Way, state: watch::Receiver<Link>) {
+async fn accept(listener: TcpListener, way: Way, state: watch::Receiver<Gate>) {
     let mut connections = JoinSet::new();
     loop {
         while connections.try_join_next().is_some() {}
@@ -113,9 +154,11 @@ async fn accept(listener: TcpListener, way: Way, state: watch::Receiver<Link>) {
 }
 
 /// Carries one connection until either side closes it or the link is cut.
-async fn carry(near: TcpStream, way: Way, mut state: watch::Receiver<Link>) {
+async fn carry(near: TcpStream, way: Way, mut state: watch::Receiver<Gate>) {
+    let (Ok(client), Ok(proxy)) = (near.peer_addr(), near.local_addr()) else { return };
+    let is_closed = |gate: &Gate| gate.closes(client.port(), proxy.port());
     // A connection made into a hole reaches nobody until the link is up.
-    if !passable(&mut state).await {
+    if !passable(&mut state).await || is_closed(&state.borrow()) {
         return;
     }
     let Ok(far) = connect(way).await else { return };
@@ -128,11 +171,11 @@ async fn carry(near: TcpStream, way: Way, mut state: watch::Receiver<Link>) {
     tokio::select! {
         () = pump(near_read, far_write, state.clone()) => {}
         () = pump(far_read, near_write, state.clone()) => {}
-        () = cut(state) => {}
+        () = cut(state, is_closed) => {}
     }
 }
 
-async fn pump(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut state: watch::Receiver<Link>) {
+async fn pump(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut state: watch::Receiver<Gate>) {
     let mut chunk = vec![0; CHUNK];
     loop {
         let Ok(count @ 1..) = from.read(&mut chunk).await else { return };
@@ -147,16 +190,16 @@ async fn pump(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, mut state: watch:
 }
 
 /// Waits while the link is a hole; whether it is up then.
-async fn passable(state: &mut watch::Receiver<Link>) -> bool {
-    match state.wait_for(|link| *link != Link::Hole).await {
-        Ok(link) => *link == Link::Up,
+async fn passable(state: &mut watch::Receiver<Gate>) -> bool {
+    match state.wait_for(|gate| gate.link != Link::Hole).await {
+        Ok(gate) => gate.link == Link::Up,
         Err(_) => false,
     }
 }
 
-async fn cut(mut state: watch::Receiver<Link>) {
+async fn cut(mut state: watch::Receiver<Gate>, is_closed: impl Fn(&Gate) -> bool) {
     // An error means that the proxies are gone, which ends the connection as well.
-    drop(state.wait_for(|link| *link == Link::Cut).await);
+    drop(state.wait_for(is_closed).await);
 }
 
 #[cfg(test)]
@@ -166,6 +209,10 @@ mod tests {
 
     /// A server that echoes, behind one proxied link 0 -> 1.
     async fn echoing() -> (Proxies, SocketAddrV4) {
+        echoing_from(0).await
+    }
+
+    async fn echoing_from(from: usize) -> (Proxies, SocketAddrV4) {
         let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
         let port = listener.local_addr().unwrap().port();
         tokio::spawn(async move {
@@ -176,8 +223,8 @@ mod tests {
                 });
             }
         });
-        let proxies = Proxies::open([(0, 1)], &[0, port]).await.unwrap();
-        let near = proxies.address(0, 1).unwrap();
+        let proxies = Proxies::open([(from, 1)], &[0, port]).await.unwrap();
+        let near = proxies.address(from, 1).unwrap();
         (proxies, near)
     }
 
@@ -186,6 +233,20 @@ mod tests {
         let mut byte = [0];
         stream.read_exact(&mut byte).await?;
         Ok(byte)
+    }
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn a_shared_proxy_carries_only_the_admitted_processes() {
+        let (proxies, near) = echoing_from(Proxies::ANYONE).await;
+        proxies.admit_only(1, &[std::process::id()]);
+        let mut stream = TcpStream::connect(near).await.unwrap();
+        assert_eq!(echoed(&mut stream).await.unwrap(), *b"x");
+        proxies.admit_only(1, &[]);
+        assert_eq!(stream.read(&mut [0]).await.unwrap(), 0);
+        assert!(echoed(&mut TcpStream::connect(near).await.unwrap()).await.is_err());
+        proxies.heal();
+        assert!(echoed(&mut TcpStream::connect(near).await.unwrap()).await.is_ok());
     }
 
     #[tokio::test]

@@ -1,14 +1,16 @@
-//! Options of `run` and `chaos`, and experiments of `bench`, that the released types cannot hold.
+//! Commands, options and benchmarks that the released types cannot hold.
 
-use super::options::Command;
-use crate::error::ClusterError;
-use crate::group::{default_count, draw_members};
+use super::experiment::{
+    self, ComparisonOptions, ExperimentOptions, GroupCommand, Purpose, UpOptions,
+};
+use super::options::{ChaosOptions, Command, RunOptions};
+use super::remote::{RemoteCommand, UP_DIRECTORY};
+use super::topology::Overrides;
 use crate::scenario::Scenario;
-use crate::topology::Graph;
 use crate::v1;
 use clap::builder::RangedU64ValueParser;
 use clap::parser::ValueSource;
-use clap::{ArgMatches, Args, CommandFactory as _, FromArgMatches as _};
+use clap::{ArgMatches, Args, CommandFactory as _, FromArgMatches as _, Subcommand as _};
 
 /// Options of `run` that describe a network or a workload. The economy has its own.
 const MAINNET_OPTIONS: [&str; 9] = [
@@ -31,7 +33,7 @@ struct AddedToRun {
     /// Run a version 1 network, whose members also swap on-chain
     #[arg(long, conflicts_with = "no_swaps")]
     swaps: bool,
-    /// Nodes that run an agent [default: two thirds]
+    /// Nodes that run an agent [default: those that the topology marks, or two thirds]
     #[arg(long, value_name = "N", value_parser = members(), conflicts_with_all = v1::cli::RUN_OPTIONS)]
     members: Option<usize>,
 }
@@ -41,7 +43,7 @@ struct AddedToChaos {
     /// Inject faults into a group and its LDK nodes, instead of a version 1 network
     #[arg(long, conflicts_with_all = ["backend", "plan_mode", "plan_rounds"])]
     group: bool,
-    /// Nodes that run an agent [default: two thirds]
+    /// Nodes that run an agent [default: those that the topology marks, or two thirds]
     #[arg(long, value_name = "N", value_parser = members(), requires = "group")]
     members: Option<usize>,
 }
@@ -50,15 +52,20 @@ fn members() -> RangedU64ValueParser<usize> {
     RangedU64ValueParser::new().range(2..=100)
 }
 
-/// The kind of network that a command starts.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Network {
-    /// Every node is a member, and cycles settle on the ledger or as legs.
-    Version1 { swaps: bool },
-    /// Some nodes form a group that forwards its cycles.
-    Group { members: Option<usize> },
-    /// The group of [`Scenario::Economy`].
-    Economy,
+/// A parsed command line.
+#[derive(Debug)]
+pub(super) enum Invocation {
+    /// Here `run` and `chaos` start a version 1 network.
+    Released {
+        command: Command,
+        swaps: bool,
+    },
+    Group(GroupCommand),
+    GroupChaos {
+        options: ChaosOptions,
+        overrides: Overrides,
+    },
+    Remote(RemoteCommand),
 }
 
 /// The benchmarks whose options the laboratory parses, with their help.
@@ -73,12 +80,38 @@ pub(super) fn is_for_laboratory(words: impl IntoIterator<Item = std::ffi::OsStri
     LABORATORY.iter().any(|(name, _)| words == ["bench", name])
 }
 
+/// `up` takes the network and workload options of `run`.
+fn up_parser() -> clap::Command {
+    let up = AddedToRun::augment_args(RunOptions::augment_args(clap::Command::new("up")));
+    let mut up = ExperimentOptions::augment_args(UpOptions::augment_args(up));
+    for id in v1::cli::RUN_OPTIONS.into_iter().chain(["no_swaps"]) {
+        up = up.mut_arg(id, |option| option.hide(true));
+    }
+    up.about("Leave a group running, with customers, until Ctrl-C")
+        .display_order(0)
+        .mut_arg("out", |out| {
+            out.default_value(UP_DIRECTORY)
+                .help("Directory for the nodes, the agents and the report")
+        })
+        .mut_arg("duration", |duration| duration.help("Stop after this time [default: never]"))
+        .mut_arg("dag_share", |share| {
+            share.help("Share of one-directional payments, which cycles cannot sustain")
+        })
+        .mut_arg("backend", |backend| {
+            let help = "The embedded LDK nodes, or lnd as built by tests/lnd/build.sh";
+            backend.value_parser(["ldk", "lnd"]).default_value("ldk").help(help)
+        })
+}
+
 /// Parses a command line.
 pub(super) fn parse(
     words: impl IntoIterator<Item = std::ffi::OsString>,
-) -> Result<(Command, Network), clap::Error> {
-    let parser = super::Arguments::command()
+) -> Result<Invocation, clap::Error> {
+    let parser = RemoteCommand::augment_subcommands(super::Arguments::command())
+        .subcommand(up_parser())
         .mut_subcommand("run", AddedToRun::augment_args)
+        .mut_subcommand("run", ComparisonOptions::augment_args)
+        .mut_subcommand("run", ExperimentOptions::augment_args)
         .mut_subcommand("chaos", AddedToChaos::augment_args)
         .mut_subcommand("bench", |bench| {
             super::AddedToB9::augment_bench(bench)
@@ -86,92 +119,161 @@ pub(super) fn parse(
         });
     let mut parser = v1::cli::set_aside_in_help(parser);
     let matches = parser.try_get_matches_from_mut(words)?;
-    let command = super::Arguments::from_arg_matches(&matches)?.command;
-    let network = match (&command, matches.subcommand()) {
-        (Command::Run(run), Some((_, given))) => {
-            let added = AddedToRun::from_arg_matches(given)?;
-            network_of_run(&added, &run.network.backend, given)
-                .map_err(|text| parser.error(clap::error::ErrorKind::ArgumentConflict, text))?
-        }
-        (Command::Chaos(_), Some((_, given))) => match AddedToChaos::from_arg_matches(given)? {
-            AddedToChaos { group: true, members } => Network::Group { members },
-            AddedToChaos { group: false, .. } => Network::Version1 { swaps: true },
-        },
-        _ => Network::Version1 { swaps: false },
-    };
-    Ok((command, network))
+    invocation(&matches).map_err(|error| error.format(&mut parser))
 }
 
-fn network_of_run(
-    added: &AddedToRun,
-    backend: &str,
-    given: &ArgMatches,
-) -> Result<Network, String> {
-    let AddedToRun { scenario, swaps, members } = *added;
-    let first_given = |ids: &[&'static str]| ids.iter().copied().find(|id| is_given(given, id));
-    let other_backend = (backend != "ldk").then_some("backend");
-    let version_1_option = first_given(&v1::cli::RUN_OPTIONS).or(other_backend);
-    match (scenario, version_1_option.or(first_given(&MAINNET_OPTIONS))) {
-        (None | Some(Scenario::Economy), None) => Ok(Network::Economy),
-        (Some(Scenario::Economy), Some(id)) => Err(format!(
-            "--{} needs --scenario mainnet: the economy has a fixed network and workload",
-            id.replace('_', "-")
-        )),
-        _ if version_1_option.is_none() => Ok(Network::Group { members }),
-        _ if members.is_some() => {
-            Err("--members needs --backend ldk: other backends run version 1".to_owned())
+fn invocation(matches: &ArgMatches) -> Result<Invocation, clap::Error> {
+    match matches.subcommand() {
+        Some(("run", given)) => {
+            network(Purpose::Run(ComparisonOptions::from_arg_matches(given)?), given)
         }
-        _ => Ok(Network::Version1 { swaps }),
+        Some(("up", given)) => network(Purpose::Up(UpOptions::from_arg_matches(given)?), given),
+        Some(("chaos", given)) if AddedToChaos::from_arg_matches(given)?.group => {
+            Ok(Invocation::GroupChaos {
+                options: ChaosOptions::from_arg_matches(given)?,
+                overrides: overrides(given),
+            })
+        }
+        Some((name, _)) if RemoteCommand::has_subcommand(name) => {
+            RemoteCommand::from_arg_matches(matches).map(Invocation::Remote)
+        }
+        _ => {
+            Ok(Invocation::Released { command: Command::from_arg_matches(matches)?, swaps: false })
+        }
     }
+}
+
+/// Chooses between a group and a version 1 network, and a group's scenario.
+fn network(purpose: Purpose, given: &ArgMatches) -> Result<Invocation, clap::Error> {
+    let conflict =
+        |text: String| Err(clap::Error::raw(clap::error::ErrorKind::ArgumentConflict, text));
+    let first_given = |ids: &[&str]| {
+        ids.iter().find(|id| is_given(given, id)).map(|id| format!("--{}", id.replace('_', "-")))
+    };
+    let AddedToRun { scenario, swaps, members } = AddedToRun::from_arg_matches(given)?;
+    let run = RunOptions::from_arg_matches(given)?;
+    let needs_group = match purpose {
+        Purpose::Up(_) => Some("up".to_owned()),
+        Purpose::Run(_) => first_given(&experiment::OPTIONS),
+    };
+    // By itself, `run --backend lnd` has always selected version 1.
+    let other_backend = match run.network.backend.as_str() {
+        "ldk" => None,
+        "lnd" if needs_group.is_some() => None,
+        other => Some(format!("--backend {other}")),
+    };
+    let needs_version_1 = first_given(&v1::cli::RUN_OPTIONS).or(other_backend);
+    let needs_mainnet = needs_version_1.clone().or_else(|| first_given(&MAINNET_OPTIONS));
+    let scenario = match (scenario, needs_mainnet) {
+        (Some(Scenario::Economy), Some(option)) => {
+            return conflict(format!(
+                "{option} needs --scenario mainnet: the economy has a fixed network and workload"
+            ));
+        }
+        (_, Some(_)) => Scenario::Mainnet,
+        (scenario, None) => scenario.unwrap_or(Scenario::Economy),
+    };
+    match (needs_version_1, needs_group.or(members.map(|_| "--members".to_owned()))) {
+        (Some(old), Some(new)) => {
+            conflict(format!("{new} is for a group, but {old} selects a version 1 network"))
+        }
+        (Some(_), None) => Ok(Invocation::Released { command: Command::Run(run), swaps }),
+        (None, _) => {
+            let options = ExperimentOptions::from_arg_matches(given)?;
+            Ok(Invocation::Group(GroupCommand {
+                purpose,
+                scenario,
+                run,
+                overrides: overrides(given),
+                options,
+            }))
+        }
+    }
+}
+
+fn overrides(given: &ArgMatches) -> Overrides {
+    Overrides { members: given.get_one("members").copied(), balances: is_given(given, "balances") }
 }
 
 fn is_given(matches: &ArgMatches, id: &str) -> bool {
     matches.value_source(id) == Some(ValueSource::CommandLine)
 }
 
-/// The members of a group on this graph.
-pub(super) fn members_of(
-    graph: &Graph,
-    count: Option<usize>,
-    seed: u64,
-) -> Result<Vec<usize>, ClusterError> {
-    let nodes = graph.nodes.len();
-    match count.unwrap_or_else(|| default_count(nodes)) {
-        count if count <= nodes => Ok(draw_members(graph, count, seed)),
-        count => Err(ClusterError::Usage(format!("--members {count}: there are {nodes} nodes"))),
-    }
-}
-
 #[cfg(test)]
+#[allow(clippy::unwrap_used, clippy::panic)]
 mod tests {
     use super::*;
+    use crate::run::pace::Pace;
+
+    fn parsed(line: &str) -> Option<Invocation> {
+        parse(["sim-cluster"].into_iter().chain(line.split(' ')).map(Into::into)).ok()
+    }
+
+    fn group(line: &str) -> GroupCommand {
+        let Some(Invocation::Group(command)) = parsed(line) else { panic!("{line}") };
+        command
+    }
 
     #[test]
     fn a_run_is_of_a_group_unless_an_option_needs_version_1() {
-        let network = |line: &str| {
-            let words = ["sim-cluster"].into_iter().chain(line.split(' '));
-            parse(words.map(Into::into)).ok().map(|(_, network)| network)
-        };
-        let group = |members| Some(Network::Group { members });
-        for line in ["run", "run --seed 7 --duration 20", "run --scenario economy"] {
-            assert_eq!(network(line), Some(Network::Economy), "{line}");
+        for line in [
+            "run",
+            "run --seed 7 --duration 20",
+            "run --scenario economy",
+            "run --backend lnd --arms together",
+            "up --backend lnd",
+        ] {
+            assert_eq!(group(line).scenario, Scenario::Economy, "{line}");
         }
         for line in ["run --scenario mainnet", "run --nodes 6", "run --dag-share 0.45"] {
-            assert_eq!(network(line), group(None), "{line}");
+            assert_eq!(group(line).scenario, Scenario::Mainnet, "{line}");
         }
-        for line in ["run --scenario economy --load 2", "run --scenario economy --backend lnd"] {
-            assert_eq!(network(line), None, "{line}");
+        assert_eq!(group("run --no-swaps --members 5").overrides.members, Some(5));
+        assert!(matches!(parsed("chaos --group"), Some(Invocation::GroupChaos { .. })));
+        assert!(matches!(parsed("run --swaps"), Some(Invocation::Released { swaps: true, .. })));
+        for line in [
+            "run --backend ledger",
+            "run --backend lnd",
+            "run --knowing-arm",
+            "run --plan-mode leader",
+            "run --scores prior",
+        ] {
+            assert!(
+                matches!(parsed(line), Some(Invocation::Released { swaps: false, .. })),
+                "{line}"
+            );
         }
-        assert_eq!(network("run --no-swaps --members 5"), group(Some(5)));
-        assert_eq!(network("chaos --group"), group(None));
-        assert_eq!(network("run --swaps"), Some(Network::Version1 { swaps: true }));
-        for line in ["run --backend ledger", "run --knowing-arm", "run --plan-mode leader"] {
-            assert_eq!(network(line), Some(Network::Version1 { swaps: false }), "{line}");
+        for line in [
+            "run --scenario economy --load 2",
+            "run --scenario economy --backend lnd",
+            "run --swaps --members 5",
+            "run --backend lnd --members 3",
+            "chaos --members 3",
+            "run --backend ledger --theta 0.3",
+            "up --scores prior",
+        ] {
+            assert!(parsed(line).is_none(), "{line}");
         }
-        for line in
-            ["run --swaps --members 5", "run --backend lnd --members 3", "chaos --members 3"]
-        {
-            assert_eq!(network(line), None, "{line}");
+    }
+
+    #[test]
+    fn only_the_plain_economy_fails_a_hop_unasked() {
+        let faults = |line| {
+            let faults = group(line).prepare().unwrap().experiment.faults;
+            faults.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ")
+        };
+        assert_eq!(faults("run"), "fail-hop@20");
+        assert_eq!(faults("run --fault heal@9 --fault partition@3"), "partition@3 heal@9");
+        for line in ["run --no-fault", "run --arms off,alone", "run --scenario mainnet", "up"] {
+            assert_eq!(faults(line), "", "{line}");
         }
+    }
+
+    #[test]
+    fn a_given_epoch_length_is_not_stretched_unasked() {
+        let pace = |line| group(line).prepare().unwrap().experiment.pace;
+        assert_eq!(pace("run"), Pace::Automatic);
+        assert_eq!(pace("run --epoch-ms 2000"), Pace::Fixed { slowdown: 1 });
+        assert_eq!(pace("run --epoch-ms 2000 --slowdown 3"), Pace::Fixed { slowdown: 3 });
     }
 }

@@ -1,27 +1,39 @@
 //! Serves the page of a run on this machine, and opens it for whoever sits there.
 
 use crate::run::Page;
-use debal_web::{Setup, Web, WebError};
+use debal_web::{Door, Setup, Web};
 use std::io::IsTerminal as _;
 use std::net::SocketAddr;
 use std::process::Stdio;
 use std::sync::Arc;
 
-/// Serves until the runtime ends, and returns a link that works once.
-///
-/// Unlike an agent's link it may stand in a log: behind it are test coins, and nothing to decide.
-pub async fn serve(page: &Page) -> Result<String, WebError> {
+/// Serves until the runtime ends. A run continues without its page.
+pub async fn serve(page: &Page) -> Option<Door> {
     let setup = Setup { listen: SocketAddr::from(([127, 0, 0, 1], 0)), ..Setup::default() };
-    let web = Web::open(setup, Arc::new(page.clone())).await?;
+    let web = Web::open(setup, Arc::new(page.clone())).await.map_err(warn).ok()?;
     let door = web.door();
     tokio::spawn(web.run());
-    if let Some(browser) = browser() {
+    Some(door)
+}
+
+fn warn(error: impl std::fmt::Display) {
+    eprintln!("warning: the dashboard is not available: {error}");
+}
+
+/// Prints a link that works once, and opens another on a desktop.
+///
+/// Unlike an agent's link it may stand in a log: behind it are only test nodes.
+pub fn open(door: &Door) {
+    match door.link(None) {
+        Ok(link) => eprintln!("watch it live: {link}"),
+        Err(error) => warn(error),
+    }
+    if let Some((browser, link)) = browser().zip(door.link(None).ok()) {
         let mut open = tokio::process::Command::new(browser);
-        open.arg(door.link(None)?).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+        open.arg(link).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         // Ctrl-C is for the run, not for the browser. If none starts, the printed link remains.
         let _ = open.process_group(0).spawn();
     }
-    Ok(door.link(None)?)
 }
 
 /// The program that opens a link, if a person with a screen started the run.

@@ -2,21 +2,23 @@
 //!
 //! Not clean is exit code 1; the agents' directories then stay for reading.
 
-use super::added::{Network, members_of};
 use super::options::ChaosOptions;
-use super::run::{agents_directory, kept, network};
+use super::run::{agents_directory, kept};
+use super::topology::{self, GroupNetwork, Overrides};
 use crate::chaos::{ChaosPlan, ChaosReport, GroupChaos, LegChaos, Outcomes, chaos_of_group};
 use crate::demand::{Amounts, DemandOptions, Pattern, schedule};
 use crate::error::ClusterError;
 use crate::launch::{Backend, ProcessStarter, Starter};
 use crate::run::{Progress, SwapFigures};
+use crate::topology::Graph;
 use crate::v1::chaos::{SwapChaos, chaos, chaos_over_ldk};
 use serde::Serialize;
 use std::sync::Arc;
 
 /// Payments per second while faults are made.
 const PAYMENTS_PER_SECOND: f64 = 4.0;
-/// Most agents: every ordered pair has a port, and processes have about a thousand file handles.
+/// Most agents of version 1: every ordered pair has a port, and processes have about a thousand
+/// file handles.
 const MAX_AGENTS: usize = 20;
 /// Name of the file for programs.
 const JSON_NAME: &str = "chaos.json";
@@ -38,7 +40,7 @@ struct Written<'a> {
 /// Whatever the network options refuse.
 pub fn plan(options: &ChaosOptions) -> Result<ChaosPlan, ClusterError> {
     let net = &options.network;
-    let graph = network(net)?;
+    let graph = topology::load(net)?.graph;
     let backend = Backend::named(&net.backend)?;
     if backend == Backend::Lnd {
         let text = "chaos requires --backend ledger or --backend ldk";
@@ -52,6 +54,15 @@ pub fn plan(options: &ChaosOptions) -> Result<ChaosPlan, ClusterError> {
         );
         return Err(ClusterError::Usage(text));
     }
+    plan_on(options, graph, backend)
+}
+
+fn plan_on(
+    options: &ChaosOptions,
+    graph: Graph,
+    backend: Backend,
+) -> Result<ChaosPlan, ClusterError> {
+    let net = &options.network;
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
     let duration_ms = (options.minutes * 60_000.0) as u64;
     let demand = DemandOptions {
@@ -84,12 +95,21 @@ pub fn plan(options: &ChaosOptions) -> Result<ChaosPlan, ClusterError> {
 ///
 /// # Errors
 /// Anything that fails, and a cluster that is not clean afterwards.
-pub(super) async fn run(options: &ChaosOptions, network: Network) -> Result<(), ClusterError> {
-    let plan = plan(options)?;
+pub(super) async fn run(
+    options: &ChaosOptions,
+    group: Option<Overrides>,
+) -> Result<(), ClusterError> {
+    let (plan, members) = match group {
+        Some(overrides) => {
+            let GroupNetwork { graph, first_msat, members } =
+                topology::for_group(&options.network, overrides)?;
+            (ChaosPlan { first_msat, ..plan_on(options, graph, Backend::Ldk)? }, Some(members))
+        }
+        None => (plan(options)?, None),
+    };
     let starter: Arc<dyn Starter> = Arc::new(ProcessStarter::this_executable()?);
     let progress = Progress::standard();
-    let report = if let Network::Group { members } = network {
-        let members = members_of(&plan.graph, members, plan.seed)?;
+    let report = if let Some(members) = members {
         let report = chaos_of_group(&plan, &members, &starter, &progress).await;
         report.map(|(it, group)| (it, None, Some(group)))
     } else if plan.backend == Backend::Ldk {
@@ -112,6 +132,12 @@ pub(super) async fn run(options: &ChaosOptions, network: Network) -> Result<(), 
             let SwapFigures { done, rolled_back, .. } = figures;
             println!("swaps       {done} done, {rolled_back} rolled back; {kills} kills hit one");
         }
+    }
+    if group.as_ref().is_some_and(|group| group.cycles_committed == 0) {
+        eprintln!(
+            "warning: no cycle committed, so this run tested neither settlement nor rebates; \
+             raise --minutes, or --epoch-ms on a busy machine"
+        );
     }
     if !report.is_clean() {
         let text =
@@ -187,7 +213,8 @@ fn group_lines(chaos: &GroupChaos) -> String {
     let forgeries: String = chaos.forgeries.iter().map(forgery).collect();
     format!(
         "group       {members} members; {in_flight} faults hit a circular payment in flight\n\
-         dishonest   {dishonest} of them, with {forged} forged messages\n{forgeries}\
+         leader      {on_leader} faults were aimed at it\n\
+         dishonest   {dishonest} of the members, with {forged} forged messages\n{forgeries}\
          cycles      {committed} committed, {rolled_back} rolled back\n\
          rebates     {paid} sat paid, {unpaid} sat unpaid\n\
          costs       at most {cost} sat for a member, of a budget of {budget} sat\n",
@@ -195,6 +222,7 @@ fn group_lines(chaos: &GroupChaos) -> String {
         dishonest = chaos.dishonest_members,
         forged = chaos.forgeries.values().sum::<u64>(),
         in_flight = chaos.faults_in_flight,
+        on_leader = chaos.faults_on_leader,
         committed = chaos.cycles_committed,
         rolled_back = chaos.cycles_rolled_back,
         paid = chaos.rebalancing.rebates_paid_msat / 1_000,

@@ -1,4 +1,4 @@
-//! The command line: `run`, `chaos`, `simulate`, `rings`, `fairness`, `models`, `bench`, `report`.
+//! The command line: `run`, `up`, `fault`, `chaos`, `simulate`, `bench`, `report` and others.
 //!
 //! Results go to standard output, everything else to standard error. Exit codes: 0 done, 1 failed,
 //! 2 usage, 3 invalid input.
@@ -7,9 +7,14 @@ mod added;
 mod alone;
 mod browser;
 mod chaos;
+mod experiment;
+mod group;
 pub(crate) mod options;
+mod remote;
 mod report;
 pub(crate) mod run;
+mod topology;
+mod welcome;
 
 pub use alone::AloneCommand;
 #[doc(hidden)]
@@ -24,10 +29,11 @@ pub use run::plan;
 
 use crate::error::ClusterError;
 use crate::v1::cli::{fairness, models, rings};
+use added::Invocation;
 use clap::Parser;
 use std::future::Future;
 use std::process::ExitCode;
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 
 /// Run clusters of DEBAL agents on real Lightning topologies.
 #[derive(Debug, Parser)]
@@ -44,7 +50,7 @@ pub fn main() -> ExitCode {
     if added::is_for_laboratory(std::env::args_os()) {
         return debal::cli::lab::run(std::env::args_os().skip(1));
     }
-    let (command, network) = match added::parse(std::env::args_os()) {
+    let invocation = match added::parse(std::env::args_os()) {
         Ok(parsed) => parsed,
         Err(error) => {
             // Help and version are no errors; clap prints both kinds where they belong.
@@ -52,20 +58,34 @@ pub fn main() -> ExitCode {
             return ExitCode::from(u8::from(error.use_stderr()) * 2);
         }
     };
-    let done = match command {
+    exit_code(match invocation {
+        Invocation::Released { command, swaps } => return run_released(command, swaps),
+        Invocation::Group(command) => block_on(group::run(&command)),
+        Invocation::GroupChaos { options, overrides } => {
+            until_interrupted(chaos::run(&options, Some(overrides)))
+        }
+        Invocation::Remote(command) => block_on(command.run()),
+    })
+}
+
+fn run_released(command: Command, swaps: bool) -> ExitCode {
+    exit_code(match command {
         Command::Simulate { arguments } => {
             let texts = arguments.into_iter().map(|text| text.to_string_lossy().into_owned());
             return debal_simulator::cli::main_with(texts);
         }
-        Command::Run(options) => until_interrupted(run::run(&options, network)),
-        Command::Chaos(options) => until_interrupted(chaos::run(&options, network)),
+        Command::Run(options) => until_interrupted(run::run(&options, swaps)),
+        Command::Chaos(options) => until_interrupted(chaos::run(&options, None)),
         Command::Rings(options) => until_interrupted(rings::run(&options)),
         Command::Models(options) => until_interrupted(models::run(&options)),
         // The words were checked here, so that a slip needs no second program.
         Command::Bench { .. } => return debal::cli::lab::run(std::env::args_os().skip(1)),
         Command::Fairness(options) => fairness::run(&options),
         Command::Report(options) => report::report(&options),
-    };
+    })
+}
+
+fn exit_code(done: Result<(), ClusterError>) -> ExitCode {
     match done {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
@@ -75,25 +95,50 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// Drives `work` on one thread. On Ctrl-C or SIGTERM the work is dropped, which ends every agent.
-///
 /// One thread is enough for a launcher, and it must not change: agents are told to end when the
 /// thread that started them does.
+fn block_on(work: impl Future<Output = Result<(), ClusterError>>) -> Result<(), ClusterError> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.map_err(cannot_start)?.block_on(work)
+}
+
+/// On an interrupt the work is dropped, which ends every agent.
 fn until_interrupted(
     work: impl Future<Output = Result<(), ClusterError>>,
 ) -> Result<(), ClusterError> {
-    let failed = |e: std::io::Error| ClusterError::Failed(format!("cannot start: {e}"));
-    let runtime =
-        tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failed)?;
-    runtime.block_on(async {
-        let mut interrupt = signal(SignalKind::interrupt()).map_err(failed)?;
-        let mut terminate = signal(SignalKind::terminate()).map_err(failed)?;
+    block_on(async {
+        let mut interrupts = Interrupts::listen()?;
         tokio::select! {
             done = work => done,
-            _ = interrupt.recv() => Err(interrupted()),
-            _ = terminate.recv() => Err(interrupted()),
+            () = interrupts.next() => Err(interrupted()),
         }
     })
+}
+
+/// Ctrl-C and SIGTERM.
+struct Interrupts {
+    interrupt: Signal,
+    terminate: Signal,
+}
+
+impl Interrupts {
+    fn listen() -> Result<Self, ClusterError> {
+        Ok(Self {
+            interrupt: signal(SignalKind::interrupt()).map_err(cannot_start)?,
+            terminate: signal(SignalKind::terminate()).map_err(cannot_start)?,
+        })
+    }
+
+    async fn next(&mut self) {
+        tokio::select! {
+            _ = self.interrupt.recv() => {}
+            _ = self.terminate.recv() => {}
+        }
+    }
+}
+
+fn cannot_start(error: std::io::Error) -> ClusterError {
+    ClusterError::Failed(format!("cannot start: {error}"))
 }
 
 fn interrupted() -> ClusterError {

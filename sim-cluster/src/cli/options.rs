@@ -59,8 +59,8 @@ pub enum Command {
 /// Which network, whatever is done with it.
 #[derive(Clone, Debug, Args)]
 pub struct NetworkOptions {
-    /// Topology file: lngraph or lnd describegraph JSON, gzip or plain [default: a shipped 12-node
-    /// subgraph of the mainnet graph of 2026-02-03]
+    /// Topology file: a CSV of channels, lngraph or lnd describegraph JSON, gzip or plain [default:
+    /// a shipped 12-node subgraph of the mainnet graph of 2026-02-03]
     #[arg(long, value_name = "FILE")]
     pub topology: Option<PathBuf>,
     /// Use a connected subgraph of N nodes, chosen by the seed
@@ -468,6 +468,6 @@ fn factor(text: &str) -> Result<f64, String> {
     bounded(text, 0.001, 1_000.0)
 }
 
-fn fraction(text: &str) -> Result<f64, String> {
+pub(super) fn fraction(text: &str) -> Result<f64, String> {
     bounded(text, 0.0, 1.0)
 }

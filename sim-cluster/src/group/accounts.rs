@@ -5,10 +5,10 @@ use super::control::{CycleRow, Rebates};
 use super::{POLL, failed, merge};
 use crate::error::ClusterError;
 use crate::launch::Agent;
+use crate::nodes::Nodes;
 use crate::run::ClusterAudit;
 use debal_htlc::LightningKey;
 use debal_ldk_client::wire::routing::{History, RouteHtlc};
-use debal_ldk_client::{LdkNetwork, NetworkError};
 use futures::future::try_join_all;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -18,6 +18,8 @@ use tokio::time::{Instant, sleep};
 
 /// Time within which every unused consent has lapsed.
 pub(crate) const LAPSE_LIMIT: Duration = Duration::from_secs(180);
+/// The cycles that an agent lists.
+const LISTED_CYCLES: usize = 2_000;
 /// Less than this is never billed.
 const MIN_INVOICE_MSAT: i64 = 1_000;
 
@@ -28,8 +30,8 @@ pub(crate) struct RebalancingFigures {
     pub(crate) circular_payments: u64,
     /// The sum of their amounts.
     pub(crate) rebalanced_msat: u64,
-    /// Circular payments that failed.
-    pub(crate) failed_htlcs: u64,
+    /// Circular payments that failed; `None` if the nodes do not keep them.
+    pub(crate) failed_htlcs: Option<u64>,
     /// The fees that circular payments paid to non-members, and all routing fees of rebates.
     pub(crate) external_fees_msat: u64,
     pub(crate) rebates_paid_msat: u64,
@@ -74,6 +76,7 @@ struct Member {
 /// The records of all members and their nodes.
 pub(crate) struct Accounts {
     members: Vec<Member>,
+    has_failed_payments: bool,
     pub(crate) cycles: BTreeMap<String, CycleRow>,
 }
 
@@ -109,15 +112,15 @@ impl Member {
 
 impl Accounts {
     pub(crate) async fn read(
-        network: &LdkNetwork,
+        network: &dyn Nodes,
         agents: &[Arc<Agent>],
         in_group: bool,
     ) -> Result<Self, ClusterError> {
         let (mut members, mut all_cycles) = (Vec::new(), BTreeMap::new());
-        for agent in agents {
-            let (index, node) = (agent.index(), &network.members[agent.index()]);
-            let history = node.node.history().await.map_err(|it| NetworkError::Node(index, it));
-            let history = history.map_err(crate::launch::lightning::failed)?;
+        let keys = network.keys();
+        let indices: Vec<usize> = agents.iter().map(|agent| agent.index()).collect();
+        for (agent, history) in agents.iter().zip(network.histories(&indices).await?) {
+            let index = agent.index();
             let (mut cycles, mut open_cycles, mut rebates) = Default::default();
             if in_group {
                 open_cycles = agent.lone_status().await.map_err(failed(agent))?.open_cycles();
@@ -125,22 +128,26 @@ impl Accounts {
                 rebates = agent.rebates(false).await.map_err(failed(agent))?;
                 merge(&mut all_cycles, &cycles);
             }
-            members.push(Member { index, key: node.key, history, cycles, open_cycles, rebates });
+            members.push(Member { index, key: keys[index], history, cycles, open_cycles, rebates });
         }
-        Ok(Self { members, cycles: all_cycles })
+        Ok(Self {
+            members,
+            has_failed_payments: network.keeps_failed_payments(),
+            cycles: all_cycles,
+        })
     }
 
     /// Waits for open cycles, has all rebates fall due, and reads the accounts once they are paid
     /// or `limit` has passed. No payment is expected from the `defaulter`. A consent whose opener
     /// was killed lapses only after two minutes, which is awaited if `limit` allows it.
     pub(crate) async fn settle(
-        network: &LdkNetwork,
+        network: &dyn Nodes,
         agents: &[Arc<Agent>],
         defaulter: Option<usize>,
         limit: Duration,
     ) -> Result<Self, ClusterError> {
         let deadline = Instant::now() + limit;
-        let defaulter = defaulter.map(|index| network.members[index].key.to_string());
+        let defaulter = defaulter.map(|index| network.keys()[index].to_string());
         loop {
             let mut accounts = Self::read(network, agents, true).await?;
             if limit < LAPSE_LIMIT {
@@ -154,13 +161,20 @@ impl Accounts {
             });
             let mut audit = ClusterAudit::default();
             accounts.audit(&mut audit);
-            if (!unpaid && audit.is_clean()) || Instant::now() > deadline {
+            if (!unpaid && (audit.is_clean() || accounts.is_truncated()))
+                || Instant::now() > deadline
+            {
                 return Ok(accounts);
             }
             let bill = async |agent: &Arc<Agent>| agent.rebates(true).await.map_err(failed(agent));
             try_join_all(agents.iter().filter(|_| unpaid).map(bill)).await?;
             sleep(POLL * 4).await;
         }
+    }
+
+    /// Whether a member may have dropped its oldest cycles from its list.
+    pub(crate) fn is_truncated(&self) -> bool {
+        self.members.iter().any(|member| member.cycles.len() >= LISTED_CYCLES)
     }
 
     pub(crate) fn figures(&self) -> RebalancingFigures {
@@ -173,7 +187,9 @@ impl Accounts {
                 let external = fees(route).filter(|(node, _)| !is_member(*node));
                 figures.external_fees_msat += external.map(|(_, msat)| msat).sum::<u64>();
             }
-            figures.failed_htlcs += member.history.failed;
+            if self.has_failed_payments {
+                *figures.failed_htlcs.get_or_insert(0) += member.history.failed;
+            }
             figures.external_fees_msat += member.history.invoice_fees_msat;
             figures.rebates_paid_msat += member.history.invoices_paid_msat;
             figures.rebates_unpaid_msat += member.claims_msat();
@@ -306,7 +322,7 @@ mod tests {
             let cycle = json!({
                 "id": "c", "epoch": 7, "amount_msat": 9_000, "route": [], "hops": 3,
                 "members": 2, "through_non_members": true, "scorer": "model",
-                "outcome": "committed", "role": role, "cost_msat": 50,
+                "outcome": "committed", "role": role, "cost_msat": 50, "probability_ppm": 1,
             });
             let rebates = json!({
                 "accounts": [{ "member": "", "net_msat": net_msat, "disputed_msat": 0 }],
@@ -329,7 +345,7 @@ mod tests {
             member(0, "opener", owed_msat, opener),
             member(1, "forwarder", -owed_msat, debtor),
         ];
-        Accounts { members, cycles: BTreeMap::new() }
+        Accounts { members, has_failed_payments: true, cycles: BTreeMap::new() }
     }
 
     fn violations(accounts: &Accounts) -> usize {

@@ -2,20 +2,28 @@
 
 use crate::control::ControlError;
 use crate::launch::{Agent, READ_LIMIT};
-use serde::Deserialize;
+use crate::nodes::{Hop, Htlc};
+use debal_cycles::Scorer;
+use debal_liquidity::status::{ElectionStatus, RequestStatus, Scid};
+use debal_protocol::ChannelId;
 use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::time::Duration;
 
 /// Joining waits for the founder's answer.
 const JOIN_LIMIT: Duration = Duration::from_secs(120);
 /// More cycles than an agent keeps.
-const ALL_CYCLES: u32 = 100_000;
+const ALL_CYCLES: usize = 100_000;
 
 type Result<T> = std::result::Result<T, ControlError>;
 
 #[derive(Deserialize)]
 pub(crate) struct GroupStatus {
+    pub(crate) epoch: u64,
+    /// Its Lightning key.
+    pub(crate) leader: Option<String>,
+    pub(crate) election: Option<ElectionStatus>,
     pub(crate) bytes_sent: u64,
     members: Vec<Member>,
 }
@@ -45,19 +53,40 @@ impl GroupStatus {
     }
 }
 
+/// The leader's plans in the current epoch.
+#[derive(Deserialize)]
+pub(crate) struct EpochPlan {
+    pub(crate) epoch: u64,
+    pub(crate) empty_reason: Option<String>,
+    pub(crate) cycles: Vec<CycleRow>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Outcome {
+    Pending,
+    Committed,
+    RolledBack,
+    Refused,
+    Stuck,
+}
+
 /// A cycle as one member knows it.
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct CycleRow {
     pub(crate) id: String,
     pub(crate) epoch: u64,
+    pub(crate) round: Option<u8>,
     pub(crate) amount_msat: u64,
     /// The sender of each hop, the opener first. Empty if the agent restarted meanwhile.
     pub(crate) route: Vec<RouteNode>,
     pub(crate) hops: u64,
     pub(crate) members: u64,
     pub(crate) through_non_members: bool,
-    pub(crate) scorer: String,
-    pub(crate) outcome: String,
+    pub(crate) scorer: Scorer,
+    pub(crate) probability_ppm: u32,
+    pub(crate) outcome: Outcome,
+    pub(crate) failed_hop: Option<usize>,
     pub(crate) reason: Option<String>,
     pub(crate) duration_ms: Option<u64>,
     /// `None` if the member has no part in it.
@@ -69,15 +98,39 @@ pub(crate) struct CycleRow {
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct RouteNode {
     pub(crate) node: String,
+    channel: Scid,
+    amount_msat: Option<u64>,
+    pub(crate) probability_ppm: Option<u32>,
+}
+
+impl RouteNode {
+    /// The HTLC that it sends.
+    pub(crate) fn htlc(&self) -> Option<Htlc> {
+        Some(Htlc { channel: ChannelId(self.channel.0), amount_msat: self.amount_msat? })
+    }
 }
 
 impl CycleRow {
+    /// The route by node numbers, given every node's key; `None` if the member does not know it.
+    pub(crate) fn hops_among(&self, keys: &[String]) -> Option<Vec<Hop>> {
+        let number = |sender: &RouteNode| keys.iter().position(|key| *key == sender.node);
+        let pairs = self.route.iter().zip(self.route.iter().cycle().skip(1));
+        let hops = pairs.map(|(sender, receiver)| {
+            Some(Hop {
+                channel: ChannelId(sender.channel.0),
+                from: number(sender)?,
+                to: number(receiver)?,
+            })
+        });
+        hops.collect()
+    }
+
     pub(crate) fn is_opener(&self) -> bool {
         self.role.as_deref() == Some("opener")
     }
 
     pub(crate) fn is_committed(&self) -> bool {
-        self.outcome == "committed"
+        self.outcome == Outcome::Committed
     }
 }
 
@@ -101,6 +154,9 @@ pub(crate) struct Rebates {
 /// The part of a lone agent's status that a cluster reads.
 #[derive(Deserialize)]
 pub(crate) struct LoneStatus {
+    pub(crate) pid: u32,
+    #[serde(default)]
+    pub(crate) requests: Vec<RequestStatus>,
     pub(crate) rss_bytes: u64,
     pub(crate) budget_hour_msat: u64,
     cycles: Option<CycleCounts>,
@@ -150,12 +206,28 @@ impl Agent {
         self.call("status", (), READ_LIMIT).await
     }
 
+    pub(crate) async fn group_plan(&self) -> Result<EpochPlan> {
+        self.call("group_plan", (), READ_LIMIT).await
+    }
+
+    pub(crate) async fn web_link(&self) -> Result<String> {
+        #[derive(Deserialize)]
+        struct Login {
+            link: String,
+        }
+        Ok(self.call::<Login>("web_link", (), READ_LIMIT).await?.link)
+    }
+
     pub(crate) async fn group_cycles(&self) -> Result<Vec<CycleRow>> {
+        self.last_cycles(ALL_CYCLES).await
+    }
+
+    pub(crate) async fn last_cycles(&self, count: usize) -> Result<Vec<CycleRow>> {
         #[derive(Deserialize)]
         struct Listed {
             cycles: Vec<CycleRow>,
         }
-        let request = json!({ "last": ALL_CYCLES });
+        let request = json!({ "last": count });
         Ok(self.call::<Listed>("group_cycles", request, READ_LIMIT).await?.cycles)
     }
 

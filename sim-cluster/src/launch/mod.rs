@@ -19,6 +19,7 @@ pub(crate) use agent::{ChannelOffer, READ_LIMIT};
 pub(crate) use files::{free_ports, identify};
 pub use learning::{Decides, Learning, Scores};
 pub use lightning::{Backend, start_lightning};
+pub(crate) use process::is_launcher_key;
 pub use process::{ProcessStarter, Running, Signal, Starter};
 
 use crate::error::ClusterError;
@@ -58,6 +59,14 @@ struct Member {
     spec: NodeSpec,
     agent: Arc<Agent>,
     running: Option<Box<dyn Running>>,
+}
+
+/// An agent that has ended by itself.
+pub(crate) struct Exit {
+    pub(crate) node: usize,
+    pub(crate) status: String,
+    /// The end of its log, to follow a sentence.
+    pub(crate) log: String,
 }
 
 /// A running cluster.
@@ -159,6 +168,15 @@ impl Cluster {
             }
         }
         Ok(())
+    }
+
+    /// Reaps the first such agent, which then counts as killed.
+    pub(crate) fn take_exited(&mut self) -> Option<Exit> {
+        self.members.iter_mut().find_map(|member| {
+            let status = member.running.as_mut()?.exited()?;
+            member.running = None;
+            Some(Exit { node: member.spec.index, status, log: log_tail(&member.spec) })
+        })
     }
 
     /// Asks every agent to stop and waits for them; what has not left in time is killed.

@@ -5,6 +5,7 @@
 
 use super::NodeSpec;
 use crate::error::ClusterError;
+use debal::config::table::KNOBS;
 use rustix::process::{Pid, kill_process_group};
 use std::fs::OpenOptions;
 use std::io;
@@ -66,11 +67,31 @@ impl ProcessStarter {
         Ok(Self::new(program, [command, "agent"].map(str::to_owned).to_vec()))
     }
 
+    pub(crate) fn with_arguments(mut self, more: impl IntoIterator<Item = String>) -> Self {
+        self.arguments.extend(more);
+        self
+    }
+
     /// Agents are `program` with `arguments` and then `--config FILE`.
     #[must_use]
     pub const fn new(program: PathBuf, arguments: Vec<String>) -> Self {
         Self { program, arguments }
     }
+}
+
+/// Whether only the launcher may set a configuration key: it names an agent's node, directory or
+/// ports, or starts it early.
+pub(crate) fn is_launcher_key(key: &str) -> bool {
+    let own = [
+        "data_dir",
+        "genesis",
+        "listen",
+        "announce",
+        "metrics_listen",
+        "web.listen",
+        "rebalancing.enabled",
+    ];
+    own.contains(&key) || key.starts_with("lightning.")
 }
 
 impl Starter for ProcessStarter {
@@ -82,7 +103,12 @@ impl Starter for ProcessStarter {
             .open(&spec.log)
             .map_err(|e| failed("open the log", &spec.log, &e))?;
         let errors = log.try_clone().map_err(|e| failed("open the log", &spec.log, &e))?;
-        let child = Command::new(&self.program)
+        let mut command = Command::new(&self.program);
+        // The user's variables may name a real node and its data.
+        for knob in KNOBS.iter().filter(|knob| is_launcher_key(knob.key)) {
+            command.env_remove(knob.variable());
+        }
+        let child = command
             .args(&self.arguments)
             .arg("--config")
             .arg(&spec.config)

@@ -9,6 +9,13 @@ use debal_protocol::market::PlanMode;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
+/// The fields of an arm that did not run or finish are null, which the released types cannot hold.
+pub(super) fn null_as_default<'de, D: serde::Deserializer<'de>, T: Default + Deserialize<'de>>(
+    field: D,
+) -> Result<T, D::Error> {
+    Ok(Option::deserialize(field)?.unwrap_or_default())
+}
+
 /// The whole report. Elections, gossip, cycles, leaders and memory are of the arm with rebalancing.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Report {
@@ -17,16 +24,19 @@ pub struct Report {
     /// Seed of identities, balances and demand.
     pub seed: u64,
     /// Epochs that ended, with a leader or without.
+    #[serde(deserialize_with = "null_as_default")]
     pub epochs: u64,
     /// Length of an epoch.
     pub epoch_ms: u64,
     /// Epochs led, by node identity.
     pub leaders: BTreeMap<String, u64>,
     /// Elections.
+    #[serde(deserialize_with = "null_as_default")]
     pub elections: ElectionReport,
     /// Gossip.
     pub gossip: GossipReport,
     /// Cycles.
+    #[serde(deserialize_with = "null_as_default")]
     pub cycles: CycleReport,
     /// The two arms.
     pub arms: Arms,
@@ -36,6 +46,7 @@ pub struct Report {
     /// The audits of both arms together.
     pub audit: AuditReport,
     /// Mean resident memory of an agent at the end, MiB.
+    #[serde(deserialize_with = "null_as_default")]
     pub memory_mib_per_agent: f64,
     /// Wall time of the whole run, seconds.
     pub wall_s: f64,
@@ -62,7 +73,7 @@ pub struct TopologyReport {
 }
 
 /// Elections; times run from the epoch's start to the certificate at each agent.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ElectionReport {
     /// Epochs with a certified leader.
     pub certified: u64,
@@ -95,7 +106,7 @@ pub struct GossipReport {
 }
 
 /// Cycles.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CycleReport {
     /// In published plans.
     pub planned: u64,
@@ -129,8 +140,10 @@ impl CycleReport {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Arms {
     /// Without rebalancing.
+    #[serde(deserialize_with = "null_as_default")]
     pub off: ArmReport,
     /// With rebalancing.
+    #[serde(deserialize_with = "null_as_default")]
     pub on: ArmReport,
 }
 
@@ -168,7 +181,7 @@ impl Report {
 }
 
 /// One arm.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct ArmReport {
     /// Payments tried.
     pub payments: u64,
@@ -296,7 +309,9 @@ pub struct ChannelDetail {
     /// What end 0 owned at the start.
     pub before_msat: u64,
     /// At the end without rebalancing.
+    #[serde(deserialize_with = "null_as_default")]
     pub after_off_msat: u64,
     /// At the end with rebalancing.
+    #[serde(deserialize_with = "null_as_default")]
     pub after_on_msat: u64,
 }

@@ -1,13 +1,13 @@
 //! One epoch of a group's run, from the election to the rebates.
 
+use super::comparison::signed_sat;
 use super::data::Report;
 use super::figures::DrawingError;
-use super::group::signed_sat;
 use super::network::route;
 use super::svg::escape;
 use super::table::{number, sat};
 use crate::group::SettledCycle;
-use crate::run::group::GroupArm;
+use crate::run::arm::GroupArm;
 use serde::{Deserialize, Serialize};
 use std::fmt::Write as _;
 

@@ -73,7 +73,8 @@ pub fn imbalance(report: &Report, alone: Option<&ArmReport>) -> Result<String, D
 }
 
 fn curves(chart: &Curves<'_>) -> Result<String, DrawingError> {
-    let end = chart.off.iter().chain(chart.on).map(|(at, _)| *at).fold(1.0, f64::max);
+    let end =
+        chart.off.iter().chain(chart.alone).chain(chart.on).map(|(at, _)| *at).fold(1.0, f64::max);
     let mut svg = String::new();
     {
         let area = SVGBackend::with_string(&mut svg, (WIDTH, HEIGHT)).into_drawing_area();

@@ -3,12 +3,16 @@
 //! Every figure has a sentence that says what it shows and what would be good. All text that comes
 //! from outside (aliases, file names, reasons) is escaped.
 
+use super::comparison::{Explanation, Row};
 use super::data::{ArmReport, GainReport, Report};
 use super::figures::{DrawingError, imbalance, leadership, success};
-use super::group::{Explanation, GroupReport, Row};
+use super::group::{ExperimentSettings, GroupReport};
 use super::network::network;
 use super::svg::{ALONE, BALANCED, OFF, ON, ONE_SIDED, css, escape};
 use super::table::{dash, gini, number, percent, ppm, rounded, sat, share};
+use super::timeline::TimelineWriter;
+use crate::group::RouteScorer;
+use crate::run::experiment::Arm;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 
@@ -33,21 +37,24 @@ pub(super) fn page_with(
     if let Some(group) = group {
         group_summary(&mut page, report, group)?;
         findings(&mut page, report)?;
-        networks(&mut page, report, "together")?;
+        networks(&mut page, report, Some(group))?;
         if let Some(epoch) = &group.group.example_epoch {
             epoch.write_html(&mut page, report)?;
         }
-        group_details(&mut page, report, group)?;
-        curves(&mut page, report, Some(&group.arms.alone))?;
+        TimelineWriter { page: &mut page, report }.write(&group.group.timeline)?;
+        if group.finished_arms().next().is_some() {
+            group_details(&mut page, report, group)?;
+            curves(&mut page, report, Some(group))?;
+        }
     } else {
         verdict(&mut page, report)?;
         numbers(&mut page, report)?;
         findings(&mut page, report)?;
         curves(&mut page, report, None)?;
-        networks(&mut page, report, "rebalancing on")?;
+        networks(&mut page, report, None)?;
         leaders(&mut page, report)?;
     }
-    settings(&mut page, report)?;
+    settings(&mut page, report, group.and_then(|group| group.settings.experiment.as_ref()))?;
     page.push_str("</main></body></html>\n");
     Ok(page)
 }
@@ -78,20 +85,32 @@ fn group_summary(
 ) -> Result<(), DrawingError> {
     let members = group.group.members.iter().filter_map(|node| report.detail.nodes.get(*node));
     let members: Vec<String> = members.map(|node| escape(&node.alias)).collect();
+    for remark in group.remarks(report) {
+        write!(page, "<p class=\"verdict\">{}</p>", escape(&remark))?;
+    }
+    let describe = |arm| match arm {
+        Arm::Off => "with rebalancing off",
+        Arm::Alone => "with each member rebalancing alone",
+        Arm::Together => "with the members together in a group",
+    };
+    let arms: Vec<_> = group.finished_arms().map(describe).collect();
+    if arms.is_empty() {
+        return Ok(());
+    }
     write!(
         page,
-        "<p class=\"verdict\">{introduction}</p><p>{nodes} LDK nodes ran with {channels} channels, \
-         {count} of them with an agent: {members}. The same {payments} payments were sent three \
-         times from the same balances: with rebalancing off, with each member rebalancing alone, \
-         and with the members together in a group.</p>",
+        "<p class=\"verdict\">{introduction}</p><p>{nodes} Lightning nodes ran with {channels} \
+         channels, {count} of them with an agent: {members}. Each arm sent the same {payments} \
+         payments from the same balances: {arms}.</p>",
+        arms = arms.join("; "),
         introduction = group.introduction(),
         nodes = report.topology.nodes,
         channels = report.topology.channels,
         count = members.len(),
         members = members.join(", "),
-        payments = number(report.arms.on.payments),
+        payments = number(group.payments_per_arm(report)),
     )?;
-    comparison(page, group.main_rows(report))?;
+    comparison(page, group, group.main_rows(report))?;
     for Explanation { arm, text } in group.explanations(report) {
         write!(page, "<p><strong>{arm}:</strong> {text}</p>")?;
     }
@@ -104,7 +123,10 @@ fn group_details(
     group: &GroupReport,
 ) -> Result<(), DrawingError> {
     page.push_str("<h2>More figures</h2>");
-    comparison(page, group.detail_rows(report))?;
+    comparison(page, group, group.detail_rows(report))?;
+    if !group.has(Arm::Together) {
+        return Ok(());
+    }
     let refusals = &report.cycles.refusals;
     let refused = if refusals.is_empty() { "none".to_owned() } else { reasons(refusals) };
     write!(
@@ -117,16 +139,21 @@ fn group_details(
     Ok(())
 }
 
-fn comparison(page: &mut String, rows: Vec<Row>) -> Result<(), DrawingError> {
-    page.push_str(
-        "<table><thead><tr><th></th><th class=\"off\">off</th><th class=\"alone\">alone</th><th \
-         class=\"on\">together</th><th class=\"wide\">description</th></tr></thead><tbody>",
-    );
-    for Row { name, values: [off, alone, together], description } in rows {
+const fn class_of(arm: Arm) -> &'static str {
+    if matches!(arm, Arm::Together) { "on" } else { arm.name() }
+}
+
+fn comparison(page: &mut String, group: &GroupReport, rows: Vec<Row>) -> Result<(), DrawingError> {
+    page.push_str("<table><thead><tr><th></th>");
+    for arm in group.finished_arms() {
+        write!(page, "<th class=\"{}\">{}</th>", class_of(arm), arm.name())?;
+    }
+    page.push_str("<th class=\"wide\">description</th></tr></thead><tbody>");
+    for Row { name, values, description } in rows {
+        let cells = values.join("</td><td>");
         write!(
             page,
-            "<tr><th>{name}</th><td>{off}</td><td>{alone}</td><td>{together}</td>\
-             <td class=\"wide\">{description}</td></tr>"
+            "<tr><th>{name}</th><td>{cells}</td><td class=\"wide\">{description}</td></tr>"
         )?;
     }
     page.push_str("</tbody></table>");
@@ -345,16 +372,19 @@ fn working(report: &Report) -> Vec<(&'static str, String, &'static str)> {
 const LEGEND: &str = "<p class=\"legend\"><span class=\"swatch off-fill\"></span> rebalancing off \
                       <span class=\"swatch on-fill\"></span> rebalancing on</p>";
 
-const GROUP_LEGEND: &str = "<p class=\"legend\"><span class=\"swatch off-fill\"></span> off \
-                            <span class=\"swatch alone-fill\"></span> alone \
-                            <span class=\"swatch on-fill\"></span> together</p>";
+fn group_legend(group: &GroupReport) -> String {
+    let key =
+        |arm| format!("<span class=\"swatch {}-fill\"></span> {} ", class_of(arm), arm.name());
+    format!("<p class=\"legend\">{}</p>", group.finished_arms().map(key).collect::<String>())
+}
 
 fn curves(
     page: &mut String,
     report: &Report,
-    alone: Option<&ArmReport>,
+    group: Option<&GroupReport>,
 ) -> Result<(), DrawingError> {
-    let legend = if alone.is_some() { GROUP_LEGEND } else { LEGEND };
+    let legend = group.map_or_else(|| LEGEND.to_owned(), group_legend);
+    let alone = group.map(|group| &group.arms.alone);
     write!(
         page,
         "<h2>Payments over time</h2>{legend}<figure>{}<figcaption>Each point is the share of \
@@ -374,7 +404,11 @@ fn curves(
     Ok(())
 }
 
-fn networks(page: &mut String, report: &Report, arm_on: &str) -> Result<(), DrawingError> {
+fn networks(
+    page: &mut String,
+    report: &Report,
+    group: Option<&GroupReport>,
+) -> Result<(), DrawingError> {
     page.push_str(
         "<h2>The network before and after</h2><p class=\"legend\">\
          <span class=\"swatch balanced-fill\"></span> balanced: both ends can pay \
@@ -384,15 +418,20 @@ fn networks(page: &mut String, report: &Report, arm_on: &str) -> Result<(), Draw
          means that the node there has nothing left to send over this channel.</p>\
          <div class=\"networks\">",
     );
-    let after_on = format!("After, {arm_on}");
-    let drawn = [
-        (
-            "Before: the starting balances",
-            network(report, "Channels at the start", |c| c.before_msat)?,
-        ),
-        ("After, rebalancing off", network(report, "Channels after, off", |c| c.after_off_msat)?),
-        (after_on.as_str(), network(report, "Channels after, on", |c| c.after_on_msat)?),
-    ];
+    let has = |arm| group.is_none_or(|group| group.has(arm));
+    let before = network(report, "Channels at the start", |channel| channel.before_msat)?;
+    let mut drawn = vec![("Before: the starting balances", before)];
+    if has(Arm::Off) {
+        let after = network(report, "Channels after, off", |channel| channel.after_off_msat)?;
+        drawn.push(("After, rebalancing off", after));
+    }
+    if has(Arm::Together) {
+        let after = network(report, "Channels after, on", |channel| channel.after_on_msat)?;
+        drawn.push((
+            if group.is_some() { "After, together" } else { "After, rebalancing on" },
+            after,
+        ));
+    }
     for (title, figure) in drawn {
         write!(page, "<figure>{figure}<figcaption>{title}</figcaption></figure>")?;
     }
@@ -413,13 +452,35 @@ fn leaders(page: &mut String, report: &Report) -> Result<(), DrawingError> {
     Ok(())
 }
 
-fn settings(page: &mut String, report: &Report) -> Result<(), DrawingError> {
+fn experiment_rows(
+    ExperimentSettings { faults, slowdown, agents, .. }: &ExperimentSettings,
+) -> Vec<(&'static str, String)> {
+    let listed =
+        |items: Vec<String>| if items.is_empty() { "none".to_owned() } else { items.join(", ") };
+    let scorer = if agents.scorer == RouteScorer::Gnn { "GNN" } else { "fixed prior" };
+    vec![
+        ("slowdown", slowdown.to_string()),
+        ("kappa, theta, tau", format!("{}, {}, {} s", agents.kappa, agents.theta, agents.tau_s)),
+        ("scorer of cycles", scorer.to_owned()),
+        (
+            "agents' settings",
+            listed(agents.set.iter().map(|(key, value)| format!("{key}={value}")).collect()),
+        ),
+        ("scheduled faults", listed(faults.iter().map(ToString::to_string).collect())),
+    ]
+}
+
+fn settings(
+    page: &mut String,
+    report: &Report,
+    experiment: Option<&ExperimentSettings>,
+) -> Result<(), DrawingError> {
     let set = &report.settings;
     let name = |value: serde_json::Result<serde_json::Value>| {
         value.ok().and_then(|v| v.as_str().map(str::to_owned)).unwrap_or_default()
     };
     page.push_str("<h2>Setup</h2><table><tbody>");
-    for (key, value) in [
+    let mut rows = vec![
         ("network", report.topology.source.clone()),
         ("capacity", format!("{} sat", sat(report.topology.capacity_msat))),
         ("seed", report.seed.to_string()),
@@ -443,7 +504,9 @@ fn settings(page: &mut String, report: &Report) -> Result<(), DrawingError> {
         ),
         ("backend", set.backend.clone()),
         ("wall time", format!("{:.0} s", report.wall_s)),
-    ] {
+    ];
+    rows.extend(experiment.map(experiment_rows).unwrap_or_default());
+    for (key, value) in rows {
         write!(page, "<tr><th>{key}</th><td class=\"wide\">{}</td></tr>", escape(&value))?;
     }
     page.push_str("</tbody></table>");

@@ -4,6 +4,7 @@
 //! exactly as it was. Rendering must never compute a figure that the JSON does not have.
 
 mod build;
+mod comparison;
 mod data;
 mod epoch;
 mod figures;
@@ -13,6 +14,7 @@ mod ideal;
 mod network;
 mod svg;
 mod table;
+mod timeline;
 
 pub use build::build;
 pub(crate) use build::build_with;

@@ -1,19 +1,23 @@
 //! One comparison: the same network, balances and payments with rebalancing off and on. A version
-//! 1 network has these two arms; `group` has a third.
+//! 1 network has these two arms; an `experiment` on a group has a third.
 //!
 //! The arms must never differ in anything but whether DEBAL is used.
 
-pub(crate) mod group;
-pub(crate) mod nodes;
+pub(crate) mod arm;
+pub(crate) mod experiment;
+mod follow;
 mod observe;
 mod outcome;
+pub(crate) mod pace;
 mod page;
 mod payments;
 mod progress;
 mod restored;
+pub(crate) mod testbed;
+pub(crate) mod timeline;
 
+pub(crate) use crate::nodes::ldk::{audit_of_ldk, pay_over_ldk};
 pub use crate::v1::run::{compare, drive, run, run_arm, settle};
-pub(crate) use nodes::{audit_of_ldk, pay_over_ldk};
 pub(crate) use observe::Observer;
 pub use observe::{CycleOutcome, CycleSeen, EpochSeen, Observations};
 pub use outcome::{ArmOutcome, ClusterAudit, LightningFigures, Sample, SwapFigures};

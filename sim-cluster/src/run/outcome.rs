@@ -14,7 +14,7 @@ pub struct Sample {
 }
 
 /// What one arm gave.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct ArmOutcome {
     /// Identities in node order.
     pub nodes: Vec<String>,

@@ -1,22 +1,29 @@
 //! A run as a page in the browser: the whole network, and each agent as its operator would see it.
 //!
-//! The page only looks. A decision made there would spoil the comparison of the arms.
+//! It injects faults, which the report records, but gives the agents no orders: those would spoil
+//! the comparison of the arms unnoticed.
 
 use super::RunPlan;
+use super::experiment::{Arm, Experiment};
 use super::observe::{CycleOutcome, Observations};
 use super::progress::Live;
+use super::testbed::FaultState;
+use super::timeline::Timeline;
+use crate::fault::{FaultError, FaultHandle};
 use crate::launch::Agent;
 use crate::layout::{SIDE, layout, parallel_offsets};
 use crate::measure;
 use crate::topology::Graph;
 use async_trait::async_trait;
-use debal_web::{Answer, Ask, Refusal, Socket, Source};
+use debal_web::{Answer, Ask, Refusal, Request, Socket, Source};
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Cycles that the page lists.
 const CYCLES_SHOWN: usize = 5;
+/// Epochs, and faults, in its timeline.
+const EPOCHS_SHOWN: usize = 12;
 /// An open window asks at least this often.
 const WINDOW_ASKS: Duration = Duration::from_secs(4);
 
@@ -32,6 +39,7 @@ struct State {
     arm: usize,
     names: Vec<String>,
     agents: Vec<Arc<Agent>>,
+    faults: FaultHandle,
     asked: Option<Instant>,
 }
 
@@ -56,7 +64,19 @@ impl Page {
         Self::with_arms(plan, &["off", "on"])
     }
 
-    pub(crate) fn with_arms(plan: &RunPlan, arms: &[&str]) -> Self {
+    pub(crate) fn of_group(plan: &RunPlan, experiment: &Experiment, faults: FaultHandle) -> Self {
+        let arms: Vec<&str> = experiment.arms.iter().map(|arm| arm.name()).collect();
+        let page = Self::with_arms(plan, &arms);
+        let mut state = page.state();
+        state.faults = faults;
+        state.cluster["members"] = json!(experiment.members);
+        state.cluster["spare"] = json!(experiment.spare);
+        state.cluster["scheduled"] = json!(experiment.faults);
+        drop(state);
+        page
+    }
+
+    fn with_arms(plan: &RunPlan, arms: &[&str]) -> Self {
         let graph = plan.graph.clone();
         let ends: Vec<[usize; 2]> = graph.channels.iter().map(|channel| channel.ends).collect();
         let nodes = graph.nodes.iter().zip(layout(graph.nodes.len(), &ends));
@@ -74,7 +94,15 @@ impl Page {
             "nodes": nodes.collect::<Value>(), "channels": channels.collect::<Value>(),
         });
         let (names, agents) = Default::default();
-        let state = State { graph, cluster, arm: 0, names, agents, asked: None };
+        let state = State {
+            graph,
+            cluster,
+            arm: 0,
+            names,
+            agents,
+            faults: FaultHandle::default(),
+            asked: None,
+        };
         Self(Arc::new(Mutex::new(state)))
     }
 
@@ -89,6 +117,15 @@ impl Page {
     pub(crate) fn begin(&self, rebalancing: bool, agents: &[Arc<Agent>]) {
         let names = agents.iter().map(|agent| agent.node().to_owned()).collect();
         self.begin_arm(usize::from(rebalancing), names, agents);
+    }
+
+    /// Clears the figures of an earlier, faster attempt.
+    pub(super) fn begin_session(&self, slowdown: u32) {
+        let cluster = &mut self.state().cluster;
+        cluster["slowdown"] = json!(slowdown);
+        for arm in entries(cluster, "arms") {
+            *arm = json!({ "name": arm["name"], "elapsed_ms": 0, "total_ms": arm["total_ms"] });
+        }
     }
 
     pub(super) fn begin_arm(&self, arm: usize, names: Vec<String>, agents: &[Arc<Agent>]) {
@@ -125,6 +162,27 @@ impl Page {
         cluster["cycles"] = cycles;
     }
 
+    pub(super) fn show_group(&self, timeline: &Timeline, faults: &FaultState) {
+        fn newest<T>(all: &[T]) -> &[T] {
+            &all[all.len().saturating_sub(EPOCHS_SHOWN)..]
+        }
+        let cluster = &mut self.state().cluster;
+        cluster["faults"] = json!(faults);
+        cluster["timeline"] = json!({
+            "epochs": newest(&timeline.epochs),
+            "faults": newest(&timeline.faults),
+            "rollback": timeline.featured_rollback(),
+        });
+    }
+
+    pub(super) fn show_earnings(&self, arm: Arm, msat: i64) {
+        if let Some(shown) =
+            entries(&mut self.state().cluster, "arms").find(|shown| shown["name"] == arm.name())
+        {
+            shown["earnings_msat"] = json!(msat);
+        }
+    }
+
     /// Says how the run ended, and leaves an open window the time to hear it.
     pub async fn finish(&self, text: &str) {
         self.stage(text);
@@ -147,8 +205,15 @@ impl Source for Page {
         }
         let mut state = self.state();
         state.asked = Some(Instant::now());
+        state.cluster["takes_faults"] = json!(state.faults.is_open());
         let alias = format!("{} nodes on this machine", state.graph.nodes.len());
         Ok(json!({ "alias": alias, "read_only": true, "channels": [], "cluster": state.cluster }))
+    }
+
+    async fn inject_fault(&self, name: &str) -> Answer {
+        let refused = |error: FaultError| Refusal::new("refused", error.to_string());
+        let faults = self.state().faults.clone();
+        Ok(json!(faults.inject(name.parse().map_err(refused)?).await.map_err(refused)?))
     }
 
     fn members(&self) -> Vec<Arc<dyn Source>> {
@@ -163,21 +228,34 @@ struct Member {
     number: usize,
 }
 
-#[async_trait]
-impl Source for Member {
-    async fn ask(&self, ask: Ask) -> Answer {
-        if ask.changes() {
+fn not_running() -> Refusal {
+    Refusal::new("no_agent", "the agent is not running")
+}
+
+impl Member {
+    fn socket(&self, is_order: bool) -> Result<Socket, Refusal> {
+        if is_order {
             return Err(Refusal::new("refused", "the dashboard of a run is read-only"));
         }
-        let away = || Refusal::new("no_agent", "the agent is starting");
-        let agents = self.page.state().agents.clone();
-        let agent = match agents.iter().find(|agent| agent.index() == self.number) {
-            Some(agent) => agent,
-            None if agents.is_empty() => return Err(away()),
-            None => return Err(Refusal::new("no_agent", "this node is not a member")),
-        };
-        let answer = Socket::new(agent.socket()).ask(ask.clone()).await;
-        let mut answer = answer.map_err(|no| if no.kind == "no_agent" { away() } else { no })?;
+        let agents = &self.page.state().agents;
+        match agents.iter().find(|agent| agent.index() == self.number) {
+            Some(agent) => Ok(Socket::new(agent.socket())),
+            None if agents.is_empty() => Err(not_running()),
+            None => Err(Refusal::new("no_agent", "this node is not a member")),
+        }
+    }
+}
+
+#[async_trait]
+impl Source for Member {
+    async fn request(&self, request: Request) -> Answer {
+        self.socket(request.is_order())?.request(request).await
+    }
+
+    async fn ask(&self, ask: Ask) -> Answer {
+        let answer = self.socket(ask.changes())?.ask(ask.clone()).await;
+        let mut answer =
+            answer.map_err(|no| if no.kind == "no_agent" { not_running() } else { no })?;
         let state = self.page.state();
         match ask {
             Ask::Status => {

@@ -4,16 +4,19 @@
 //! except when very many are under way at once.
 
 use crate::demand::Payment;
+use std::collections::VecDeque;
 use std::future::Future;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use tokio::sync::Semaphore;
+use tokio::sync::{MutexGuard, Semaphore};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 /// Payments under way at one time.
 const AT_ONCE: usize = 512;
+/// The payments by which the machine's speed is judged.
+const LATENCY_WINDOW: usize = 31;
 
 /// What became of one payment.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,6 +44,9 @@ pub struct PaymentResult {
 pub struct Tally {
     ended: AtomicU64,
     succeeded: AtomicU64,
+    started: AtomicU64,
+    /// Of the last payments that needed one attempt, and so waited only for the machine.
+    latencies_ms: Mutex<VecDeque<u64>>,
 }
 
 impl Tally {
@@ -50,9 +56,24 @@ impl Tally {
         (self.ended.load(Ordering::Relaxed), self.succeeded.load(Ordering::Relaxed))
     }
 
-    fn count(&self, succeeded: bool) {
+    pub(crate) fn in_flight(&self) -> u64 {
+        self.started.load(Ordering::Relaxed).saturating_sub(self.ended.load(Ordering::Relaxed))
+    }
+
+    /// Whether most of the last payments took longer than `limit_ms` at their first attempt.
+    pub(crate) fn is_slower_than(&self, limit_ms: u64) -> bool {
+        let latencies_ms = self.latencies_ms.lock().unwrap_or_else(PoisonError::into_inner);
+        latencies_ms.iter().filter(|ms| **ms > limit_ms).count() > LATENCY_WINDOW * 3 / 4
+    }
+
+    fn count(&self, result: &PaymentResult) {
         self.ended.fetch_add(1, Ordering::Relaxed);
-        self.succeeded.fetch_add(u64::from(succeeded), Ordering::Relaxed);
+        self.succeeded.fetch_add(u64::from(result.succeeded), Ordering::Relaxed);
+        if result.succeeded && result.in_vain == 0 {
+            let mut latencies_ms = self.latencies_ms.lock().unwrap_or_else(PoisonError::into_inner);
+            latencies_ms.push_front(result.duration_ms);
+            latencies_ms.truncate(LATENCY_WINDOW);
+        }
     }
 }
 
@@ -63,26 +84,87 @@ pub(crate) async fn drive_by<F: Future<Output = PaymentResult> + Send + 'static>
     tally: &Arc<Tally>,
     pay: impl Fn(Payment) -> Option<F>,
 ) -> Vec<PaymentResult> {
-    let start = Instant::now();
-    let slots = Arc::new(Semaphore::new(AT_ONCE));
-    let mut under_way = JoinSet::new();
-    for (number, payment) in payments.iter().copied().enumerate() {
-        let Some(paying) = pay(payment) else { continue };
-        tokio::time::sleep_until(start + Duration::from_millis(payment.at_ms)).await;
-        // The semaphore is never closed, so a missing permit cannot happen.
-        let slot = Arc::clone(&slots).acquire_owned().await.ok();
-        let tally = Arc::clone(tally);
-        under_way.spawn(async move {
-            let result = paying.await;
-            tally.count(result.succeeded);
-            drop(slot);
-            (number, result)
-        });
+    let customers = Customers { tally: Arc::clone(tally), ..Customers::default() };
+    customers.pay(payments.iter().copied(), pay, std::future::pending()).await
+}
+
+/// The senders of the scheduled payments.
+#[derive(Default)]
+pub(crate) struct Customers {
+    pub(crate) tally: Arc<Tally>,
+    gate: tokio::sync::Mutex<()>,
+}
+
+impl Customers {
+    /// Payments that fall due while the guard lives are sent afterwards.
+    pub(crate) async fn pause(&self) -> MutexGuard<'_, ()> {
+        self.gate.lock().await
     }
-    let mut results = Vec::with_capacity(payments.len());
-    while let Some(joined) = under_way.join_next().await {
-        results.extend(joined.ok());
+
+    /// As [`drive_by`], but starts no payment after `stop`.
+    pub(crate) async fn pay<F: Future<Output = PaymentResult> + Send + 'static>(
+        &self,
+        payments: impl Iterator<Item = Payment>,
+        pay: impl Fn(Payment) -> Option<F>,
+        stop: impl Future<Output = ()>,
+    ) -> Vec<PaymentResult> {
+        let start = Instant::now();
+        let slots = Arc::new(Semaphore::new(AT_ONCE));
+        let mut under_way = JoinSet::new();
+        let mut results = Vec::new();
+        let mut stop = std::pin::pin!(stop);
+        for (number, payment) in payments.enumerate() {
+            let Some(paying) = pay(payment) else { continue };
+            tokio::select! {
+                () = tokio::time::sleep_until(start + Duration::from_millis(payment.at_ms)) => {}
+                () = &mut stop => break,
+            }
+            drop(self.gate.lock().await);
+            results.extend(std::iter::from_fn(|| under_way.try_join_next()).flatten());
+            // The semaphore is never closed, so a missing permit cannot happen.
+            let slot = Arc::clone(&slots).acquire_owned().await.ok();
+            let tally = Arc::clone(&self.tally);
+            tally.started.fetch_add(1, Ordering::Relaxed);
+            under_way.spawn(async move {
+                let result = paying.await;
+                tally.count(&result);
+                drop(slot);
+                (number, result)
+            });
+        }
+        while let Some(joined) = under_way.join_next().await {
+            results.extend(joined.ok());
+        }
+        results.sort_by_key(|(number, _)| *number);
+        results.into_iter().map(|(_, result)| result).collect()
     }
-    results.sort_by_key(|(number, _)| *number);
-    results.into_iter().map(|(_, result)| result).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_lasting_delays_of_first_attempts_mean_a_slow_machine() {
+        let tally = Tally::default();
+        let is_slow_after = |payments, in_vain, duration_ms| {
+            let payment = Payment { at_ms: 0, from: 0, to: 1, amount_msat: 1 };
+            let result = PaymentResult {
+                payment,
+                succeeded: true,
+                reason: None,
+                fee_msat: 0,
+                hops: 1,
+                in_vain,
+                chance_ppm: 0,
+                duration_ms,
+            };
+            (0..payments).for_each(|_| tally.count(&result));
+            tally.is_slower_than(1_000)
+        };
+        assert!(!is_slow_after(50, 3, 9_000), "retries");
+        assert!(!is_slow_after(15, 0, 2_000), "one burst");
+        assert!(is_slow_after(15, 0, 2_000));
+        assert!(!is_slow_after(15, 0, 50));
+    }
 }

@@ -17,7 +17,7 @@ pub struct Live {
     pub arm: String,
     /// Time since payments started.
     pub elapsed_ms: u64,
-    /// Time payments take.
+    /// Time payments take; 0 if they do not end.
     pub total_ms: u64,
     /// Newest epoch with a leader.
     pub epoch: Option<u64>,
@@ -43,12 +43,13 @@ impl Live {
             0 => "-".to_owned(),
             all => format!("{:.1} %", crate::measure::ratio(self.succeeded, all) * 100.0),
         };
+        let total =
+            if self.total_ms == 0 { String::new() } else { format!("/{}", self.total_ms / 1_000) };
         format!(
-            "{}  {:>3}/{} s  epoch {epoch} leader {leader}  cycles {}  payments {} ok {percent}  \
-             imbalance {:.3}",
+            "{}  {:>3}{total} s  epoch {epoch} leader {leader}  cycles {}  payments {} ok \
+             {percent}  imbalance {:.3}",
             self.arm,
             self.elapsed_ms / 1_000,
-            self.total_ms / 1_000,
             self.cycles,
             self.payments,
             self.imbalance,
@@ -104,6 +105,26 @@ impl Progress {
         if let Some(page) = &self.page {
             page.stage(text);
         }
+        self.print(text);
+    }
+
+    /// Reports an event within a stage.
+    pub(crate) fn notice(&self, text: &str) {
+        match self.mode {
+            Mode::Terminal(_) => self.print(debal_text::wrapped(text, 2).trim_end()),
+            _ => self.print(text),
+        }
+    }
+
+    /// Lets `print` write to the terminal without breaking the live line.
+    pub(crate) fn suspend(&self, print: impl FnOnce()) {
+        match &self.mode {
+            Mode::Terminal(bar) => bar.suspend(print),
+            _ => print(),
+        }
+    }
+
+    fn print(&self, text: &str) {
         match &self.mode {
             Mode::Silent => {}
             Mode::Lines(_) => eprintln!("{text}"),

@@ -28,11 +28,3 @@ impl Scenario {
         }
     }
 }
-
-/// The members of a group's run, and the scenario that they are in.
-#[derive(Clone, Debug)]
-pub(crate) struct GroupPlan {
-    pub(crate) scenario: Scenario,
-    /// Node numbers, the founder first.
-    pub(crate) members: Vec<usize>,
-}

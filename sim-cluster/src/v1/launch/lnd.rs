@@ -5,8 +5,9 @@
 
 use super::beside::{Beside, table};
 use crate::error::ClusterError;
-use crate::launch::lightning::closed_or;
-use crate::topology::{Channel, Graph, Policy};
+pub(crate) use crate::nodes::lnd::failed;
+use crate::nodes::lnd::{NETWORK, macaroon, new_channel, place};
+use crate::topology::Graph;
 use debal_htlc::HtlcNode;
 use debal_lnd::{Config, LndConfig, Prefer};
 use debal_lnd_network::{LndNetwork, NewChannel, programs};
@@ -15,9 +16,6 @@ use debal_settle::LndNode;
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-
-/// The network's name, for lnd and for agents.
-const NETWORK: &str = "regtest";
 
 /// The table `[lightning]` of an agent beside lnd; its caps are those of
 /// [`super::lightning_table`].
@@ -62,19 +60,6 @@ impl Beside for LndNodes {
         });
         each.collect()
     }
-}
-
-/// A node's directory and the address of its gRPC.
-fn place(network: &LndNetwork, number: usize) -> (PathBuf, String) {
-    network.ground(|ground| {
-        let grpc = format!("127.0.0.1:{}", ground.node_ports(number)[0]);
-        (ground.node_directory(number), grpc)
-    })
-}
-
-/// Named, because otherwise a `debal.macaroon` in the working directory is taken: the user's own.
-fn macaroon(directory: &Path) -> PathBuf {
-    directory.join("data/chain/bitcoin").join(NETWORK).join("admin.macaroon")
 }
 
 impl LndNodes {
@@ -129,33 +114,13 @@ pub async fn start_lnd(
 ) -> Result<(LndNodes, Graph), ClusterError> {
     let channels = graph.channels.iter().zip(first_msat);
     let channels: Vec<NewChannel> =
-        channels.map(|(channel, first_msat)| new(channel, *first_msat)).collect();
+        channels.map(|(channel, first_msat)| new_channel(channel, *first_msat)).collect();
     let (nodes, ids) = LndNodes::start(graph.nodes.len(), &channels, directory).await?;
     let mut opened = graph.clone();
     for (channel, id) in opened.channels.iter_mut().zip(ids) {
         channel.id = id;
     }
     Ok((nodes, opened))
-}
-
-fn new(channel: &Channel, first_msat: u64) -> NewChannel {
-    let Channel { ends, capacity_sat, policies, .. } = channel;
-    let policy = |policy: &Policy| debal_lnd_network::Policy {
-        base_msat: closed_or(policy),
-        ppm: policy.ppm,
-        cltv: policy.cltv,
-    };
-    NewChannel {
-        ends: *ends,
-        capacity_sat: *capacity_sat,
-        first_sat: first_msat / 1_000,
-        policies: [policy(&policies[0]), policy(&policies[1])],
-    }
-}
-
-/// An error of the network as a run tells it.
-pub(crate) fn failed(error: debal_lnd_network::Failed) -> ClusterError {
-    wrong(error)
 }
 
 fn wrong(error: impl std::fmt::Display) -> ClusterError {

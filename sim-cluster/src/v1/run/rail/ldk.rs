@@ -1,30 +1,17 @@
 //! An arm over LDK nodes, one `debal-ldk` process beside each agent.
 
 use super::Nodes;
-use crate::demand::Payment;
 use crate::error::ClusterError;
 use crate::launch::lightning::failed;
-use crate::run::nodes::{settle_ldk, start_payment};
-use crate::run::{ClusterAudit, LightningFigures, PaymentResult};
-use crate::topology::Graph;
 use crate::v1::run::knowing::Balance;
 use async_trait::async_trait;
 use debal_ldk_client::{Hint, LdkNetwork, NetworkError};
-use futures::future::BoxFuture;
 use std::time::Duration;
 
 #[async_trait]
 impl Nodes for LdkNetwork {
-    fn pay(&self, payment: Payment) -> Option<BoxFuture<'static, PaymentResult>> {
-        start_payment(self, payment)
-    }
-
-    async fn settle(
-        &self,
-        graph: &Graph,
-        limit: Duration,
-    ) -> Result<(ClusterAudit, LightningFigures), ClusterError> {
-        settle_ldk(self, graph, limit).await
+    fn network(&self) -> &dyn crate::nodes::Nodes {
+        self
     }
 
     async fn inform(&self, payer: usize, balances: Vec<Balance>) -> Result<(), ClusterError> {
@@ -55,9 +42,5 @@ impl Nodes for LdkNetwork {
     async fn next_block(&self) -> Result<(), ClusterError> {
         tokio::time::sleep(Duration::from_secs(1)).await;
         self.mine(1).await.map(drop).map_err(failed)
-    }
-
-    fn check_alive(&self) -> Result<(), ClusterError> {
-        Self::check_alive(self).map_err(failed)
     }
 }

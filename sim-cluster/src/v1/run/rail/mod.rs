@@ -19,7 +19,6 @@ use crate::run::{ClusterAudit, LightningFigures, PaymentResult, Tally, drive_by}
 use crate::topology::Graph;
 use async_trait::async_trait;
 use debal_htlc::LightningChannel;
-use futures::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
@@ -28,16 +27,8 @@ use std::time::{Duration, Instant};
 /// What an arm asks of Lightning nodes beyond their port.
 #[async_trait]
 pub(crate) trait Nodes: Beside + Send + Sync {
-    /// Makes a payment as its payer's own node would; nothing if there is no such node.
-    fn pay(&self, payment: Payment) -> Option<BoxFuture<'static, PaymentResult>>;
-
-    /// Waits until no HTLC is open, or the time is over, and compares all balances with each other,
-    /// with the chain and with the nodes' own accounts.
-    async fn settle(
-        &self,
-        graph: &Graph,
-        limit: Duration,
-    ) -> Result<(ClusterAudit, LightningFigures), ClusterError>;
+    /// The calls that a group needs too.
+    fn network(&self) -> &dyn crate::nodes::Nodes;
 
     /// Hands balances to a node's search for routes.
     async fn inform(&self, payer: usize, balances: Vec<Balance>) -> Result<(), ClusterError>;
@@ -50,9 +41,6 @@ pub(crate) trait Nodes: Beside + Send + Sync {
 
     /// Waits as long as these nodes need between two blocks, and makes one.
     async fn next_block(&self) -> Result<(), ClusterError>;
-
-    /// Names the first process that ended by itself.
-    fn check_alive(&self) -> Result<(), ClusterError>;
 }
 
 /// The nodes of an arm.
@@ -149,7 +137,7 @@ impl Rail {
         match self {
             Self::Ledger => drive(agents, payments, attempts, tally).await,
             Self::Lightning { nodes, .. } => {
-                drive_by(payments, tally, |payment| nodes.pay(payment)).await
+                drive_by(payments, tally, |payment| nodes.network().pay(payment)).await
             }
         }
     }
@@ -165,7 +153,7 @@ impl Rail {
             return Ok((settle(agents, graph, limit).await?, None));
         };
         let rows = self.mining(swaps::ended(agents)).await?;
-        let (mut audit, figures) = nodes.settle(graph, limit).await?;
+        let (mut audit, figures) = nodes.network().audit_within(graph, limit).await?;
         let now = nodes.coins_sat().await?;
         let gained: Vec<i64> =
             now.iter().zip(coins_sat).map(|(now, before)| now - before).collect();
@@ -204,7 +192,7 @@ impl Rail {
     pub(super) fn check_alive(&self) -> Result<(), ClusterError> {
         match self {
             Self::Ledger => Ok(()),
-            Self::Lightning { nodes, .. } => nodes.check_alive(),
+            Self::Lightning { nodes, .. } => nodes.network().check_processes(),
         }
     }
 }

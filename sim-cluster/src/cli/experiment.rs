@@ -1,0 +1,229 @@
+//! The options of `run` and `up` for a group, and the experiment that follows from them.
+
+use super::options::{RunOptions, fraction};
+use super::run::plan_on;
+use super::topology::{self, Overrides};
+use crate::balances::StartingBalances;
+use crate::error::ClusterError;
+use crate::fault::{Fault, ScheduledFault, find_member};
+use crate::group::{AgentSettings, RouteScorer, Tuning};
+use crate::report::SettingsReport;
+use crate::run::RunPlan;
+use crate::run::experiment::{Arm, Experiment};
+use crate::run::pace::{MAX_SLOWDOWN, Pace};
+use crate::scenario::{Scenario, economy};
+use clap::Args;
+
+/// The payments of an endless cluster repeat after this time.
+const LAP_S: f64 = 600.0;
+/// The part of the economy's run after which it fails a hop. Channels have drained by then.
+const DEMONSTRATION_AT: f64 = 0.4;
+
+// A doc comment would replace the command's help.
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Experiments on a group")]
+pub(super) struct ExperimentOptions {
+    /// Inject a fault: kill-leader, kill:NAME, restart:NAME, partition, heal or fail-hop; may be
+    /// repeated
+    #[arg(long, value_name = "NAME@SECONDS")]
+    fault: Vec<ScheduledFault>,
+    /// Set a key of docs/configuration.md for all agents; may be repeated
+    #[arg(long, value_name = "KEY=VALUE", value_parser = assignment)]
+    set: Vec<(String, String)>,
+    /// A node requests liquidity below this outbound share (policy.kappa)
+    #[arg(long, value_name = "SHARE", value_parser = fraction)]
+    kappa: Option<f64>,
+    /// A channel requests liquidity when either side is below this share (policy.theta)
+    #[arg(long, value_name = "SHARE", value_parser = fraction)]
+    theta: Option<f64>,
+    /// A channel requests liquidity this long before its forecast depletion, such as 600 or 2h
+    /// (policy.tau_s)
+    #[arg(long, value_name = "SECONDS", value_parser = seconds)]
+    tau: Option<u64>,
+    /// Score cycles with the GNN, or with one fixed prior (group.gnn) [default: gnn]
+    #[arg(long, value_enum)]
+    scorer: Option<RouteScorer>,
+    /// Run payments and epochs N times slower [default: as this machine needs; 1 with --epoch-ms]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=i64::from(MAX_SLOWDOWN)))]
+    slowdown: Option<u32>,
+}
+
+#[derive(Debug, Args)]
+#[command(next_help_heading = "Experiments on a group")]
+pub(super) struct ComparisonOptions {
+    /// The arms to run, separated by commas [default: all]
+    #[arg(long, value_enum, value_delimiter = ',')]
+    arms: Vec<Arm>,
+    /// Do not fail a hop on purpose, as the economy does unless --fault is given
+    #[arg(long, conflicts_with = "fault")]
+    no_fault: bool,
+}
+
+/// The ids of both sets of options.
+pub(super) const OPTIONS: [&str; 9] =
+    ["fault", "set", "kappa", "theta", "tau", "scorer", "slowdown", "arms", "no_fault"];
+
+#[derive(Debug, Args)]
+pub(super) struct UpOptions {
+    /// Leave one member's node without an agent, and print the command that joins the library's
+    /// example to the group
+    #[arg(long)]
+    spare: bool,
+}
+
+fn assignment(text: &str) -> Result<(String, String), &'static str> {
+    let (key, value) = text.split_once('=').ok_or("write it as KEY=VALUE")?;
+    Ok((key.trim().to_owned(), value.trim().to_owned()))
+}
+
+fn seconds(text: &str) -> Result<u64, String> {
+    debal_text::amount::in_unit(text, "s").map_err(|error| error.to_string())
+}
+
+#[derive(Debug)]
+pub(super) enum Purpose {
+    Run(ComparisonOptions),
+    Up(UpOptions),
+}
+
+/// A command line that starts a group.
+#[derive(Debug)]
+pub(super) struct GroupCommand {
+    pub(super) purpose: Purpose,
+    pub(super) scenario: Scenario,
+    pub(super) run: RunOptions,
+    pub(super) overrides: Overrides,
+    pub(super) options: ExperimentOptions,
+}
+
+pub(super) struct Prepared {
+    pub(super) plan: RunPlan,
+    pub(super) settings: SettingsReport,
+    pub(super) experiment: Experiment,
+}
+
+impl ExperimentOptions {
+    fn assignments(&self) -> Result<Vec<(String, String)>, ClusterError> {
+        let mut all = self.set.clone();
+        for (key, value) in [
+            ("policy.kappa", self.kappa.map(|share| share.to_string())),
+            ("policy.theta", self.theta.map(|share| share.to_string())),
+            ("policy.tau_s", self.tau.map(|seconds| seconds.to_string())),
+            ("group.gnn", self.scorer.map(|scorer| (scorer == RouteScorer::Gnn).to_string())),
+        ] {
+            let Some(value) = value else { continue };
+            if all.iter().any(|(given, _)| given == key) {
+                return Err(ClusterError::Usage(format!(
+                    "--set {key}: another option sets it too"
+                )));
+            }
+            all.push((key.to_owned(), value));
+        }
+        Ok(all)
+    }
+}
+
+impl GroupCommand {
+    /// Checks everything that can be checked before a process starts.
+    pub(super) fn prepare(&self) -> Result<Prepared, ClusterError> {
+        let is_interactive = matches!(self.purpose, Purpose::Up(_));
+        let is_endless = is_interactive && self.run.duration.is_none();
+        let run = RunOptions {
+            duration: if is_endless { Some(LAP_S) } else { self.run.duration },
+            ..self.run.clone()
+        };
+        let ((mut plan, settings), mut members) = match self.scenario {
+            Scenario::Economy => (economy_plan(run)?, economy::MEMBERS.collect()),
+            Scenario::Mainnet => {
+                let network = topology::for_group(&run.network, self.overrides)?;
+                let (plan, settings) = plan_on(&run, network.graph)?;
+                ((RunPlan { first_msat: network.first_msat, ..plan }, settings), network.members)
+            }
+        };
+        plan.swaps = false;
+        let spare = match self.purpose {
+            Purpose::Up(UpOptions { spare: true }) => members.pop(),
+            _ => None,
+        };
+        let tuning = if is_interactive { Tuning::Interactive } else { Tuning::Defaults };
+        let experiment = Experiment {
+            scenario: self.scenario,
+            members,
+            spare,
+            arms: self.arms(),
+            faults: self.faults(settings.duration_s),
+            agents: AgentSettings::new(self.options.assignments()?, tuning)?,
+            pace: match self.options.slowdown.or(self.run.network.epoch_ms.and(Some(1))) {
+                Some(slowdown) => Pace::Fixed { slowdown },
+                None => Pace::Automatic,
+            },
+            is_interactive,
+            is_endless,
+        };
+        let prepared = Prepared { plan, settings, experiment };
+        prepared.check_faults()?;
+        Ok(prepared)
+    }
+
+    fn arms(&self) -> Vec<Arm> {
+        let is_chosen = |arm: &Arm| match &self.purpose {
+            Purpose::Run(run) => run.arms.is_empty() || run.arms.contains(arm),
+            Purpose::Up(_) => *arm == Arm::Together,
+        };
+        Arm::ALL.into_iter().filter(is_chosen).collect()
+    }
+
+    /// Whether it fails a hop unasked, so that everyone sees a rollback.
+    pub(super) fn demonstrates_rollback(&self) -> bool {
+        matches!(self.purpose, Purpose::Run(ComparisonOptions { no_fault: false, .. }))
+            && self.scenario == Scenario::Economy
+            && self.options.fault.is_empty()
+            && self.arms().contains(&Arm::Together)
+    }
+
+    fn faults(&self, duration_s: f64) -> Vec<ScheduledFault> {
+        if self.demonstrates_rollback() {
+            return vec![ScheduledFault {
+                fault: Fault::FailHop,
+                at_s: (duration_s * DEMONSTRATION_AT).floor(),
+            }];
+        }
+        let mut faults = self.options.fault.clone();
+        faults.sort_by(|one, other| one.at_s.total_cmp(&other.at_s));
+        faults
+    }
+}
+
+impl Prepared {
+    fn check_faults(&self) -> Result<(), ClusterError> {
+        let Self { plan, settings, experiment } = self;
+        for scheduled in &experiment.faults {
+            let refuse = |reason| ClusterError::Usage(format!("--fault {scheduled}: {reason}"));
+            if !experiment.arms.contains(&Arm::Together) {
+                return Err(refuse("faults strike the arm together; add it to --arms".to_owned()));
+            }
+            if !experiment.is_endless && scheduled.at_s >= settings.duration_s {
+                return Err(refuse(format!(
+                    "the payments end at {} s; raise --duration",
+                    settings.duration_s
+                )));
+            }
+            if let Fault::Kill(name) | Fault::Restart(name) = &scheduled.fault {
+                find_member(&plan.graph, &experiment.members, name)
+                    .map_err(|error| refuse(error.to_string()))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn economy_plan(mut options: RunOptions) -> Result<(RunPlan, SettingsReport), ClusterError> {
+    options.network.balances = StartingBalances::Half;
+    options.dag_share = 0.0;
+    options.duration = options.duration.or(Some(economy::DURATION_S));
+    let (mut plan, mut settings) = plan_on(&options, economy::graph())?;
+    plan.payments = economy::payments(options.payments_per_second, plan.duration_ms, plan.seed)
+        .map_err(ClusterError::Usage)?;
+    economy::AMOUNTS_NAME.clone_into(&mut settings.amounts);
+    Ok((plan, settings))
+}

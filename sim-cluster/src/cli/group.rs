@@ -1,0 +1,93 @@
+//! `sim-cluster run` and `up` for a group: the live page, the control socket, and the report.
+
+use super::experiment::{GroupCommand, Prepared};
+use super::remote::ControlSocket;
+use super::run::{announce, conclude, kept, publish};
+use super::{Interrupts, browser, interrupted, welcome};
+use crate::error::ClusterError;
+use crate::launch::Backend;
+use crate::report::{self, Shown};
+use crate::run::experiment::{self, ArmError, ArmFailure, Controls};
+use crate::run::{Page, Progress};
+use debal_web::Door;
+use std::time::Instant;
+
+pub(super) async fn run(command: &GroupCommand) -> Result<(), ClusterError> {
+    let started = Instant::now();
+    let mut interrupts = Interrupts::listen()?;
+    let Prepared { plan, settings, experiment } = command.prepare()?;
+    if plan.backend == Backend::Lnd {
+        debal_lnd_network::programs().map_err(|error| ClusterError::Usage(error.0))?;
+    }
+    let controls = Controls::default();
+    let page = Page::of_group(&plan, &experiment, controls.faults.clone());
+    let door = browser::serve(&page).await;
+    let _socket =
+        match ControlSocket::serve(&command.run.out, controls.faults.clone(), door.clone()).await {
+            Err(error) if experiment.is_interactive => return Err(error),
+            served => served.inspect_err(|error| {
+                eprintln!("warning: `sim-cluster fault` cannot reach this run: {error}")
+            }),
+        };
+    door.as_ref().inspect(|door| browser::open(door));
+    let progress = Progress::standard().with_page(page.clone());
+    if !experiment.is_endless {
+        announce(&plan, &progress);
+    }
+    if command.demonstrates_rollback() {
+        progress.notice(
+            "One hop of a cycle will fail on purpose, to show a rollback (see --no-fault).",
+        );
+    }
+    let results = tokio::select! {
+        results = experiment::run(&plan, &experiment, &controls, &progress) => results,
+        () = attend(command, &controls, door.as_ref(), &progress, &mut interrupts) => Err(interrupted()),
+    };
+    progress.finish();
+    let mut results = results?;
+    let failure = match results.failure.take() {
+        Some(ArmFailure { error: ArmError::Cluster(usage @ ClusterError::Usage(_)), .. }) => {
+            return Err(usage);
+        }
+        failure => failure,
+    };
+    let wall_s = started.elapsed().as_secs_f64();
+    let (report, group) =
+        report::group::of_results(&experiment, results, failure.as_ref(), settings, wall_s);
+    let shown = Shown { report: &report, group: Some(&group) };
+    match failure {
+        None | Some(ArmFailure { error: ArmError::Stopped, .. }) => {
+            conclude(&command.run, &plan, &page, shown).await
+        }
+        Some(failure) => {
+            publish(&command.run, &page, shown).await?;
+            Err(kept(ClusterError::Failed(failure.to_string()), &plan.directory))
+        }
+    }
+}
+
+/// Returns when the user aborts. Once an interactive group runs, the first Ctrl-C only ends its
+/// payments, so that it is audited.
+async fn attend(
+    command: &GroupCommand,
+    controls: &Controls,
+    door: Option<&Door>,
+    progress: &Progress,
+    interrupts: &mut Interrupts,
+) {
+    let mut entrances = controls.entrances.subscribe();
+    tokio::select! {
+        () = interrupts.next() => return,
+        _ = entrances.changed() => {}
+    }
+    if let Some(entrances) = &*entrances.borrow() {
+        let link = door.and_then(|door| door.link(None).ok());
+        let text = welcome::text(entrances, link.as_deref(), &command.run.out);
+        progress
+            .suspend(|| if command.run.json { eprintln!("{text}") } else { println!("{text}") });
+    }
+    interrupts.next().await;
+    progress.notice("Stopping, after an audit. Press Ctrl-C again to skip it.");
+    controls.stop.send_replace(true);
+    interrupts.next().await;
+}

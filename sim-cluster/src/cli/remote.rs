@@ -1,0 +1,148 @@
+//! The control socket of a running cluster, and the commands that use it. It speaks the line
+//! protocol of an agent's socket.
+
+use crate::control::{Client, ControlError};
+use crate::error::ClusterError;
+use crate::fault::{Fault, FaultHandle};
+use clap::{Args, Subcommand};
+use debal_web::Door;
+use serde::Deserialize;
+use serde_json::json;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use std::{fs, io};
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
+use tokio::net::{UnixListener, UnixStream};
+
+const SOCKET_NAME: &str = "cluster.sock";
+pub(super) const UP_DIRECTORY: &str = "cluster-up";
+const RUN_DIRECTORY: &str = "cluster-run";
+const REQUEST_MAX_BYTES: u64 = 4_096;
+/// A fault may wait for several elections.
+const ANSWER_LIMIT: Duration = Duration::from_secs(3_600);
+
+#[derive(Debug, Subcommand)]
+pub(super) enum RemoteCommand {
+    /// Inject a fault into a running cluster
+    Fault {
+        /// kill-leader, kill:NAME, restart:NAME, partition, heal or fail-hop
+        #[arg(value_parser = str::parse::<Fault>)]
+        fault: Fault,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Print a new login link for the live page of a running cluster
+    Link {
+        #[command(flatten)]
+        target: Target,
+    },
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Target {
+    /// The --out of that cluster [default: cluster-up, or else cluster-run]
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+}
+
+impl Target {
+    async fn connect(&self) -> Result<Client, ClusterError> {
+        let defaults = || vec![UP_DIRECTORY.into(), RUN_DIRECTORY.into()];
+        let directories = self.out.clone().map_or_else(defaults, |out| vec![out]);
+        for directory in &directories {
+            if let Ok(client) = Client::connect(&directory.join(SOCKET_NAME)).await {
+                return Ok(client);
+            }
+        }
+        Err(ClusterError::Failed(format!(
+            "no cluster is running in {}; start one with `sim-cluster up`, or pass its --out",
+            directories[0].display()
+        )))
+    }
+}
+
+impl RemoteCommand {
+    pub(super) async fn run(&self) -> Result<(), ClusterError> {
+        let (target, op, fields) = match self {
+            Self::Fault { fault, target } => (target, "fault", json!({ "fault": fault })),
+            Self::Link { target } => (target, "link", json!({})),
+        };
+        match target.connect().await?.call::<String>(op, fields, ANSWER_LIMIT).await {
+            Ok(answer) => println!("{answer}"),
+            Err(ControlError::Refused { message, .. }) => {
+                return Err(ClusterError::Failed(message));
+            }
+            Err(error) => return Err(ClusterError::Failed(error.to_string())),
+        }
+        Ok(())
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(tag = "op", rename_all = "snake_case")]
+enum Request {
+    Fault { id: u64, fault: Fault },
+    Link { id: u64 },
+}
+
+/// Dropping it removes the socket.
+pub(super) struct ControlSocket(PathBuf);
+
+impl ControlSocket {
+    pub(super) async fn serve(
+        out: &Path,
+        faults: FaultHandle,
+        door: Option<Door>,
+    ) -> Result<Self, ClusterError> {
+        let path = out.join(SOCKET_NAME);
+        if UnixStream::connect(&path).await.is_ok() {
+            let text = format!("a cluster is running in {}; pass another --out", out.display());
+            return Err(ClusterError::Usage(text));
+        }
+        let listener =
+            listen(out, &path).map_err(|error| ClusterError::io("listen at", &path, &error))?;
+        tokio::spawn(async move {
+            while let Ok((stream, _)) = listener.accept().await {
+                tokio::spawn(answer(stream, faults.clone(), door.clone()));
+            }
+        });
+        Ok(Self(path))
+    }
+}
+
+impl Drop for ControlSocket {
+    fn drop(&mut self) {
+        // The next cluster replaces a socket that is left.
+        drop(fs::remove_file(&self.0));
+    }
+}
+
+fn listen(directory: &Path, path: &Path) -> io::Result<UnixListener> {
+    fs::create_dir_all(directory)?;
+    if path.exists() {
+        fs::remove_file(path)?;
+    }
+    let listener = UnixListener::bind(path)?;
+    fs::set_permissions(path, fs::Permissions::from_mode(0o600))?;
+    Ok(listener)
+}
+
+async fn answer(mut stream: UnixStream, faults: FaultHandle, door: Option<Door>) -> io::Result<()> {
+    let mut line = String::new();
+    BufReader::new((&mut stream).take(REQUEST_MAX_BYTES)).read_line(&mut line).await?;
+    let (id, result) = match serde_json::from_str(&line)? {
+        Request::Fault { id, fault } => {
+            (id, faults.inject(fault).await.map_err(|error| error.to_string()))
+        }
+        Request::Link { id } => {
+            let link = door.and_then(|door| door.link(None).ok());
+            (id, link.ok_or_else(|| "the live page is not available".to_owned()))
+        }
+    };
+    let answer = match result {
+        Ok(text) => json!({ "id": id, "ok": text }),
+        Err(message) => json!({ "id": id, "error": { "kind": "refused", "message": message } }),
+    };
+    stream.write_all(format!("{answer}\n").as_bytes()).await
+}

@@ -1,0 +1,116 @@
+//! The network of a command: its graph, starting balances and members.
+
+use super::options::NetworkOptions;
+use crate::error::{ClusterError, InputError};
+use crate::group::{default_count, draw_members};
+use crate::launch::Backend;
+use crate::topology::{self, Graph, Topology};
+use std::collections::BTreeSet;
+
+/// Most agents one machine is asked to run.
+const MAX_AGENTS: usize = 100;
+/// Pieces of a network looked at for one with a circle.
+const TRIES: u64 = 64;
+/// No node opens a smaller channel.
+const MIN_CAPACITY_SAT: u64 = 1_000;
+
+/// Loads, and if asked cuts, the network.
+///
+/// # Errors
+/// A file that is refused, a piece that cannot be cut, a backend that cannot run a cluster.
+pub(super) fn load(options: &NetworkOptions) -> Result<Topology, ClusterError> {
+    Backend::named(&options.backend)?;
+    let Topology { graph: whole, first_sat, members } = match &options.topology {
+        Some(path) => topology::load_topology(path)?,
+        None => topology::embedded()?.into(),
+    };
+    for note in &whole.notes {
+        eprintln!("warning: {note}");
+    }
+    let graph = match options.nodes {
+        Some(nodes) if nodes != whole.nodes.len() => {
+            let refused = |e| ClusterError::Usage(format!("--nodes: {e}"));
+            piece(&whole, nodes, options.seed).map_err(refused)?
+        }
+        _ => whole,
+    };
+    if graph.nodes.len() > MAX_AGENTS {
+        let text = format!(
+            "the topology has {} nodes and each becomes a process; select a subgraph with --nodes \
+             N (at most {MAX_AGENTS})",
+            graph.nodes.len()
+        );
+        return Err(ClusterError::Usage(text));
+    }
+    Ok(Topology { graph, first_sat, members })
+}
+
+/// Cuts a piece by seed. One without a circle has nothing to rebalance: then other seeds that
+/// follow from this one are tried, and the piece's source names the one that was taken.
+fn piece(whole: &Graph, nodes: usize, seed: u64) -> Result<Graph, String> {
+    let first = topology::cut(whole, nodes, seed)?;
+    let has_circle = |piece: &Graph| {
+        let pairs = piece.channels.iter().map(|channel| {
+            let [one, other] = channel.ends;
+            (one.min(other), one.max(other))
+        });
+        pairs.collect::<BTreeSet<_>>().len() >= nodes
+    };
+    if nodes < 3 || has_circle(&first) {
+        return Ok(first);
+    }
+    let others = (1..=TRIES).map(|more| topology::cut(whole, nodes, seed.wrapping_add(more << 32)));
+    Ok(others.flatten().find(has_circle).unwrap_or(first))
+}
+
+/// The options that take precedence over a table's columns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Overrides {
+    /// `--members`.
+    pub(super) members: Option<usize>,
+    /// Whether `--balances` is given.
+    pub(super) balances: bool,
+}
+
+pub(super) struct GroupNetwork {
+    pub(super) graph: Graph,
+    pub(super) first_msat: Vec<u64>,
+    /// Node numbers, the founder first.
+    pub(super) members: Vec<usize>,
+}
+
+/// Balances and members that the file does not give are drawn from the seed.
+pub(super) fn for_group(
+    options: &NetworkOptions,
+    overrides: Overrides,
+) -> Result<GroupNetwork, ClusterError> {
+    let Topology { graph, first_sat, members: marked } = load(options)?;
+    let invalid = |problem, fix| InputError::new(&graph.source, "the file", problem, fix).into();
+    let mut first_msat = options.balances.draw(&graph, options.seed);
+    for (channel, msat) in graph.channels.iter().zip(&mut first_msat) {
+        if channel.capacity_sat < MIN_CAPACITY_SAT {
+            let [one, other] = channel.ends.map(|end| &graph.nodes[end].alias);
+            let problem =
+                format!("a channel of {one} and {other} has only {} sat", channel.capacity_sat);
+            return Err(invalid(problem, "give capacities in sat, and quote numbers with commas"));
+        }
+        if let Some(sat) = first_sat.get(&channel.id).filter(|_| !overrides.balances) {
+            *msat = sat * 1_000;
+        }
+    }
+    let nodes = graph.nodes.len();
+    let members = match (overrides.members, marked) {
+        (Some(count), _) if count > nodes => {
+            return Err(ClusterError::Usage(format!("--members {count}: there are {nodes} nodes")));
+        }
+        (None, Some(keys)) => {
+            (0..nodes).filter(|node| keys.contains(&graph.nodes[*node].pubkey)).collect()
+        }
+        (count, _) => draw_members(&graph, count.unwrap_or(default_count(nodes)), options.seed),
+    };
+    if members.len() < 2 {
+        let problem = format!("a group needs two members, and it marks {}", members.len());
+        return Err(invalid(problem, "write yes in member1 or member2, or pass --members N"));
+    }
+    Ok(GroupNetwork { graph, first_msat, members })
+}

@@ -1,0 +1,84 @@
+//! The configuration that the user gives to all agents of an experiment.
+
+use crate::error::ClusterError;
+use crate::launch::{ProcessStarter, Starter, is_launcher_key};
+use crate::run::experiment::Arm;
+use clap::ValueEnum;
+use debal::config::table::KNOBS;
+use debal::config::{AgentConfig, Sources};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum RouteScorer {
+    Gnn,
+    Prior,
+}
+
+/// Checked values for keys of `docs/configuration.md`.
+#[derive(Clone, Debug)]
+pub(crate) struct AgentSettings {
+    values: BTreeMap<String, String>,
+    pub(crate) recorded: RecordedSettings,
+}
+
+/// The settings as the report has them.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct RecordedSettings {
+    pub(crate) kappa: f64,
+    pub(crate) theta: f64,
+    pub(crate) tau_s: u64,
+    pub(crate) scorer: RouteScorer,
+    /// Every key that an option or a `DEBAL_*` variable has set, without passwords.
+    pub(crate) set: BTreeMap<String, String>,
+}
+
+impl AgentSettings {
+    /// `given` overrides the variables that the agents inherit.
+    pub(crate) fn new(
+        given: Vec<(String, String)>,
+        tuning: super::Tuning,
+    ) -> Result<Self, ClusterError> {
+        if let Some((key, _)) = given.iter().find(|(key, _)| is_launcher_key(key)) {
+            let text = format!("--set {key}: sim-cluster sets this key for each agent");
+            return Err(ClusterError::Usage(text));
+        }
+        let values: BTreeMap<String, String> = given.into_iter().collect();
+        let knobs = KNOBS.iter().filter(|knob| !is_launcher_key(knob.key));
+        let inherited = knobs
+            .filter_map(|knob| Some((knob.key.to_owned(), std::env::var(knob.variable()).ok()?)));
+        let mut set: BTreeMap<String, String> = inherited.chain(values.clone()).collect();
+
+        // Some keys are valid only beside a node. Checking does not connect to it.
+        let mut flags =
+            ["lightning.ldk=127.0.0.1:1", "lightning.ldk_token=token"].map(str::to_owned).to_vec();
+        flags.extend(tuning.flags());
+        flags.extend(set.iter().map(|(key, value)| format!("{key}={value}")));
+        let sources = Sources { flags, ..Sources::default() };
+        let invalid = |error: debal::config::ConfigError| ClusterError::Usage(error.to_string());
+        let thresholds = AgentConfig::load(sources.clone()).map_err(invalid)?.liquidity;
+        let uses_gnn = sources.plans_with_gnn().map_err(invalid)?;
+
+        set.retain(|key, _| !key.ends_with("password"));
+        let recorded = RecordedSettings {
+            kappa: f64::from(thresholds.kappa_ppm) / 1e6,
+            theta: f64::from(thresholds.theta_ppm) / 1e6,
+            tau_s: thresholds.tau_ms / 1_000,
+            scorer: if uses_gnn { RouteScorer::Gnn } else { RouteScorer::Prior },
+            set,
+        };
+        Ok(Self { values, recorded })
+    }
+
+    /// Starts agents with these settings. Whatever they are, the arm `off` only observes.
+    pub(crate) fn starter(&self, arm: Arm) -> Result<Arc<dyn Starter>, ClusterError> {
+        let mut values = self.values.clone();
+        if arm == Arm::Off {
+            values.insert("rebalancing.mode".to_owned(), "observe".to_owned());
+        }
+        let flags = values.iter().map(|(key, value)| format!("--set={key}={value}"));
+        Ok(Arc::new(ProcessStarter::this_executable()?.with_arguments(flags)))
+    }
+}

@@ -1,0 +1,144 @@
+//! The data directories and configuration files of a group's agents.
+
+use crate::chaos::Proxies;
+use crate::error::ClusterError;
+use crate::launch::{NodeSpec, free_ports, identify};
+use crate::nodes::Nodes;
+use std::net::SocketAddrV4;
+use std::path::Path;
+
+/// A proxy before each member, by which the others reach it.
+pub(crate) struct Links {
+    pub(crate) proxies: Proxies,
+    /// The agents' own ports; `None` if their nodes carry their messages.
+    agent_ports: Option<Vec<u16>>,
+}
+
+impl Links {
+    /// For agents that connect over TCP.
+    pub(crate) async fn between_agents(members: usize) -> Result<Self, ClusterError> {
+        let ports = free_ports(members)?;
+        Ok(Self { proxies: Proxies::before(&ports).await?, agent_ports: Some(ports) })
+    }
+
+    /// For agents that use custom messages. `ports` are those of their nodes.
+    pub(crate) async fn between_nodes(ports: &[u16]) -> Result<Self, ClusterError> {
+        Ok(Self { proxies: Proxies::before(ports).await?, agent_ports: None })
+    }
+
+    pub(crate) fn address(&self, position: usize) -> Result<SocketAddrV4, ClusterError> {
+        let missing = || ClusterError::Failed(format!("member {position} has no proxy"));
+        self.proxies.address(Proxies::ANYONE, position).ok_or_else(missing)
+    }
+
+    fn config(&self, position: usize) -> Result<toml::Table, ClusterError> {
+        let proxy = self.address(position)?;
+        let Some(ports) = &self.agent_ports else {
+            let announce = proxy.to_string();
+            return Ok(toml::toml! { announce = [announce] });
+        };
+        let listen = format!("/ip4/127.0.0.1/tcp/{}", ports[position]);
+        let announce = format!("/ip4/{}/tcp/{}", proxy.ip(), proxy.port());
+        Ok(toml::toml! {
+            listen = [listen]
+            announce = [announce]
+        })
+    }
+}
+
+/// The departures from the shipped defaults.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Tuning {
+    Defaults,
+    /// Dashboards, and budgets that last: the default one is spent in a minute of this traffic.
+    Interactive,
+    /// Many small cycles, and no lone payments.
+    ManyCycles,
+}
+
+impl Tuning {
+    fn rebalancing(self) -> toml::Table {
+        match self {
+            Self::Defaults => toml::Table::new(),
+            Self::Interactive => toml::toml! { fees_peer_sat = 1_000_000 },
+            Self::ManyCycles => toml::toml! {
+                enforce_target = true
+                min_payment_sat = 10_000
+                fees_peer_sat = 0
+                cooldown_h = 0
+            },
+        }
+    }
+
+    fn caps(self) -> toml::Table {
+        match self {
+            Self::Defaults => toml::Table::new(),
+            Self::Interactive => toml::toml! {
+                fees_hour_sat = 120_000
+                fees_day_sat = 2_880_000
+            },
+            Self::ManyCycles => toml::toml! {
+                cycle_max_sat = 30_000
+                pair_cooldown_s = 0
+            },
+        }
+    }
+
+    /// The caps as `KEY=VALUE`. The user's values must be consistent with them.
+    pub(super) fn flags(self) -> impl Iterator<Item = String> {
+        self.caps().into_iter().map(|(key, value)| format!("caps.{key}={value}"))
+    }
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct Setup<'a> {
+    /// The nodes that get a data directory, in the order of their `links`.
+    pub(crate) nodes: &'a [usize],
+    /// The one whose agent the user starts. All others start with rebalancing paused.
+    pub(crate) spare: Option<usize>,
+    pub(crate) seed: u64,
+    pub(crate) epoch_ms: u64,
+    pub(crate) tuning: Tuning,
+    pub(crate) links: &'a Links,
+}
+
+impl Setup<'_> {
+    pub(crate) fn prepare(
+        &self,
+        network: &dyn Nodes,
+        directory: &Path,
+    ) -> Result<Vec<NodeSpec>, ClusterError> {
+        let (specs, _) = identify(self.nodes.iter().copied(), self.seed, directory)?;
+        for (position, spec) in specs.iter().enumerate() {
+            let mut config = self.config(spec, network.agent_table(spec.index));
+            config.extend(self.links.config(position)?);
+            if self.tuning == Tuning::Interactive {
+                let listen = format!("127.0.0.1:{}", free_ports(1)?[0]);
+                config.extend(toml::toml! { web = { listen = listen } });
+            }
+            let written = std::fs::write(&spec.config, config.to_string());
+            written.map_err(|error| ClusterError::io("write", &spec.config, &error))?;
+        }
+        Ok(specs)
+    }
+
+    fn config(&self, spec: &NodeSpec, lightning: toml::Table) -> toml::Table {
+        let data_dir = spec.directory.display().to_string();
+        let interval_s = u32::try_from(self.epoch_ms.div_ceil(1_000)).unwrap_or(u32::MAX);
+        let enabled = self.spare == Some(spec.index);
+        let caps = self.tuning.caps();
+        let mut rebalancing = self.tuning.rebalancing();
+        rebalancing.extend(toml::toml! {
+            enabled = enabled
+            mode = "act"
+            interval_s = interval_s
+        });
+        toml::toml! {
+            rebalancing = rebalancing
+            caps = caps
+            lightning = lightning
+            data_dir = data_dir
+            log = "info,libp2p_gossipsub=error,libp2p_kad=error"
+        }
+    }
+}

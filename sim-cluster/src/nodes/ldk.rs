@@ -1,0 +1,208 @@
+//! The embedded LDK nodes.
+
+use super::{
+    Balances, Hop, Htlc, Interceptor, Nodes, PAY_LIMIT, came_to_nothing, max_fee_msat,
+    millis_since, rss_bytes,
+};
+use crate::demand::Payment;
+use crate::error::ClusterError;
+use crate::launch::lightning::failed;
+use crate::run::{ClusterAudit, LightningFigures, PaymentResult};
+use crate::topology::Graph;
+use async_trait::async_trait;
+use debal_htlc::LightningKey;
+use debal_ldk_client::wire::routing::History;
+use debal_ldk_client::{CallError, LdkNetwork, LdkNode, NetworkAudit, NetworkError};
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+use tokio::time::sleep;
+
+/// The longest time for which a node is offline to fail a hop.
+const OFFLINE_MS: u64 = 20_000;
+const POLL: Duration = Duration::from_millis(20);
+
+fn failed_at(node: usize) -> impl Fn(CallError) -> ClusterError {
+    move |error| failed(NetworkError::Node(node, error))
+}
+
+#[async_trait]
+impl Nodes for LdkNetwork {
+    fn keys(&self) -> Vec<LightningKey> {
+        self.members.iter().map(|member| member.key).collect()
+    }
+
+    fn process_ids(&self) -> Vec<u32> {
+        self.pids().collect()
+    }
+
+    fn agent_table(&self, node: usize) -> toml::Table {
+        let place = &self.members[node].place;
+        let address = place.control.to_string();
+        let token = place.token().display().to_string();
+        toml::toml! {
+            ldk = address
+            ldk_token = token
+        }
+    }
+
+    fn pay(&self, payment: Payment) -> Option<BoxFuture<'static, PaymentResult>> {
+        let node = |number: usize| self.members.get(number).map(|member| member.node.clone());
+        Some(pay_over_ldk(node(payment.from)?, node(payment.to)?, payment).boxed())
+    }
+
+    async fn mine_block(&self) -> Result<(), ClusterError> {
+        self.mine(1).await.map(drop).map_err(failed)
+    }
+
+    async fn balances(&self) -> Result<Balances, ClusterError> {
+        let mut balances = Balances::default();
+        for (node, member) in self.members.iter().enumerate() {
+            for fields in member.node.list().await.map_err(failed_at(node))? {
+                balances.set(node, fields.channel, fields.local_msat.0);
+            }
+        }
+        Ok(balances)
+    }
+
+    async fn histories(&self, members: &[usize]) -> Result<Vec<History>, ClusterError> {
+        let mut histories = Vec::new();
+        for &node in members {
+            histories.push(self.members[node].node.history().await.map_err(failed_at(node))?);
+        }
+        Ok(histories)
+    }
+
+    fn keeps_failed_payments(&self) -> bool {
+        true
+    }
+
+    async fn intercept<'a>(&'a self) -> Result<Box<dyn Interceptor + 'a>, ClusterError> {
+        let interceptor = SenderInterceptor { network: self, senders: BTreeMap::new() };
+        interceptor.set_enabled(true).await?;
+        Ok(Box::new(interceptor))
+    }
+
+    async fn audit_within(
+        &self,
+        graph: &Graph,
+        limit: Duration,
+    ) -> Result<(ClusterAudit, LightningFigures), ClusterError> {
+        let found = self.settle(limit).await.map_err(failed)?;
+        let figures = LightningFigures {
+            fees_msat: found.fees_msat,
+            chain_fees_sat: found.chain_fees_sat,
+            forced_closes: found.forced,
+            rss_bytes: self.pids().filter_map(rss_bytes).collect(),
+            ..LightningFigures::default()
+        };
+        Ok((audit_of_ldk(&found, graph), figures))
+    }
+
+    fn check_processes(&self) -> Result<(), ClusterError> {
+        self.check_alive().map_err(failed)
+    }
+}
+
+/// LDK cannot intercept a forward over a public channel. So a payment waits at its sender, and a
+/// hop fails because its receiver is offline.
+struct SenderInterceptor<'a> {
+    network: &'a LdkNetwork,
+    /// The node at which each payment waits.
+    senders: BTreeMap<Htlc, usize>,
+}
+
+impl SenderInterceptor<'_> {
+    fn node(&self, number: usize) -> &LdkNode {
+        &self.network.members[number].node
+    }
+
+    async fn set_enabled(&self, enabled: bool) -> Result<(), ClusterError> {
+        for (node, member) in self.network.members.iter().enumerate() {
+            member.node.intercept(enabled).await.map_err(failed_at(node))?;
+        }
+        Ok(())
+    }
+
+    async fn is_usable(&self, hop: Hop) -> Result<bool, ClusterError> {
+        let channels = self.node(hop.from).list().await.map_err(failed_at(hop.from))?;
+        Ok(channels.iter().any(|fields| fields.channel == hop.channel && fields.usable))
+    }
+}
+
+#[async_trait]
+impl Interceptor for SenderInterceptor<'_> {
+    async fn poll(&mut self) -> Result<Vec<Htlc>, ClusterError> {
+        for (node, member) in self.network.members.iter().enumerate() {
+            for first in member.node.intercepted().await.map_err(failed_at(node))? {
+                self.senders
+                    .insert(Htlc { channel: first.channel, amount_msat: first.amount_msat }, node);
+            }
+        }
+        Ok(self.senders.keys().copied().collect())
+    }
+
+    async fn resume(&mut self, htlc: Htlc) -> Result<(), ClusterError> {
+        let Some(sender) = self.senders.remove(&htlc) else { return Ok(()) };
+        self.node(sender).resume(htlc.amount_msat).await.map_err(failed_at(sender))
+    }
+
+    async fn fail_at(&mut self, htlc: Htlc, hop: Hop) -> Result<(), ClusterError> {
+        let deadline = Instant::now() + Duration::from_millis(OFFLINE_MS);
+        self.node(hop.to).disconnect(OFFLINE_MS).await.map_err(failed_at(hop.to))?;
+        while self.is_usable(hop).await? && Instant::now() < deadline {
+            sleep(POLL).await;
+        }
+        self.resume(htlc).await?;
+        // The sender holds the failure back too, so that the new plan finds the receiver online.
+        while !self.poll().await?.contains(&htlc) && Instant::now() < deadline {
+            sleep(POLL).await;
+        }
+        self.node(hop.to).disconnect(0).await.map_err(failed_at(hop.to))?;
+        self.network.ready(hop.to).await.map_err(failed)?;
+        self.resume(htlc).await
+    }
+
+    async fn close(&mut self) -> Result<(), ClusterError> {
+        self.set_enabled(false).await
+    }
+}
+
+/// The network's own audit as that of a cluster.
+pub(crate) fn audit_of_ldk(found: &NetworkAudit, graph: &Graph) -> ClusterAudit {
+    let channels = u64::try_from(graph.channels.len()).unwrap_or(u64::MAX);
+    ClusterAudit {
+        lost_msat: found.lost_msat,
+        open_locks: found.open_htlcs,
+        invariants_checked: found.checked,
+        violations: found.violations.clone(),
+        channels_equal: if found.is_clean() { channels } else { 0 },
+    }
+}
+
+/// Asks the payee's node for an invoice and the payer's to pay it.
+pub(crate) async fn pay_over_ldk(
+    payer: LdkNode,
+    payee: LdkNode,
+    payment: Payment,
+) -> PaymentResult {
+    let started = Instant::now();
+    let paid = match payee.invoice(payment.amount_msat).await {
+        Ok(invoice) => payer.pay(invoice, PAY_LIMIT, max_fee_msat(&payment)).await,
+        Err(error) => Err(error),
+    };
+    match paid {
+        Ok(paid) => PaymentResult {
+            payment,
+            succeeded: paid.succeeded,
+            reason: paid.reason,
+            fee_msat: paid.fee_msat,
+            hops: paid.hops,
+            in_vain: paid.attempts.saturating_sub(paid.parts),
+            chance_ppm: paid.chance_ppm,
+            duration_ms: millis_since(started),
+        },
+        Err(error) => came_to_nothing(payment, error.to_string(), started),
+    }
+}

@@ -1,0 +1,341 @@
+//! Real lnd nodes, through their REST interfaces.
+
+use super::{
+    Balances, Hop, Htlc, Interceptor, Nodes, PAY_LIMIT, came_to_nothing, max_fee_msat,
+    millis_since, rss_bytes,
+};
+use crate::demand::Payment;
+use crate::error::ClusterError;
+use crate::group::Links;
+use crate::launch::lightning::closed_or;
+use crate::run::{ClusterAudit, LightningFigures, PaymentResult, RunPlan};
+use crate::topology::{Channel, Graph, Policy};
+use async_trait::async_trait;
+use debal_htlc::LightningKey;
+use debal_ldk_client::wire::routing::{History, RouteHtlc};
+use debal_lnd_network::{
+    ForwardInterceptor, Ground, InterceptedForward, LndAudit, LndNetwork, NewChannel, Rest,
+    commitment_msat, list, number, programs, text,
+};
+use debal_protocol::ChannelId;
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
+use serde_json::Value;
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::pin::pin;
+use std::time::{Duration, Instant};
+
+/// The network's name, for lnd and for agents.
+pub(crate) const NETWORK: &str = "regtest";
+/// The memo of the invoices by which agents bill each other.
+const REBATE_MEMO: &str = "DEBAL rebates";
+/// Time runs faster in a cluster: peers reconnect, and senders forget failures, within epochs.
+const OPTIONS: [&str; 2] = ["--maxbackoff=4s", "--routerrpc.apriori.penaltyhalflife=30s"];
+
+/// Starts the nodes of a group, and opens their channels. The `linked` nodes reach each other only
+/// through proxies, because a direct connection would carry custom messages across a partition.
+pub(crate) async fn start(
+    plan: &RunPlan,
+    linked: &[usize],
+    directory: &Path,
+) -> Result<(LndNetwork, Graph, Links), ClusterError> {
+    let programs = programs().map_err(|error| ClusterError::Usage(error.0))?;
+    let mut graph = plan.graph.clone();
+    let aliases = graph.nodes.iter().map(|node| node.alias.clone()).collect();
+    let mut network =
+        LndNetwork::start_named(&programs, directory, aliases, &OPTIONS).await.map_err(failed)?;
+    let peer_port = |node: &usize| network.ground(|ground| ground.node_ports(*node)[2]);
+    let links = Links::between_nodes(&linked.iter().map(peer_port).collect::<Vec<_>>()).await?;
+    let peers = graph.neighbours(|_| true);
+    for (position, &node) in linked.iter().enumerate() {
+        let proxy = links.address(position)?.to_string();
+        for &peer in linked[..position].iter().filter(|peer| peers[node].contains(peer)) {
+            network.keep_connected(peer, node, &proxy).await.map_err(failed)?;
+        }
+    }
+    let channels = graph.channels.iter().zip(&plan.first_msat);
+    let channels: Vec<_> = channels.map(|(channel, msat)| new_channel(channel, *msat)).collect();
+    let opened = network.open(&channels).await.map_err(failed)?;
+    for (channel, opened) in graph.channels.iter_mut().zip(opened) {
+        channel.id = ChannelId(opened.id);
+    }
+    Ok((network, graph, links))
+}
+
+#[async_trait]
+impl Nodes for LndNetwork {
+    fn keys(&self) -> Vec<LightningKey> {
+        self.members.iter().filter_map(|member| member.key.parse().ok()).collect()
+    }
+
+    fn process_ids(&self) -> Vec<u32> {
+        self.ground(|ground| ground.pids().collect())
+    }
+
+    fn agent_table(&self, node: usize) -> toml::Table {
+        let (directory, grpc) = place(self, node);
+        let macaroon = macaroon(&directory).display().to_string();
+        let directory = directory.display().to_string();
+        toml::toml! {
+            grpc = grpc
+            lnddir = directory
+            macaroon_path = macaroon
+            network = NETWORK
+        }
+    }
+
+    fn pay(&self, payment: Payment) -> Option<BoxFuture<'static, PaymentResult>> {
+        let node = |number: usize| self.members.get(number).map(|member| member.rest.clone());
+        Some(pay(node(payment.from)?, node(payment.to)?, payment).boxed())
+    }
+
+    async fn mine_block(&self) -> Result<(), ClusterError> {
+        self.mine(1).await.map_err(failed)
+    }
+
+    /// lnd rounds to sat, so a balance and its HTLCs in flight do not add up exactly. The capacity
+    /// less the peer's part does, and so stays the same while an intercepted payment waits.
+    async fn balances(&self) -> Result<Balances, ClusterError> {
+        let mut balances = Balances::default();
+        for peer in &self.members {
+            let listed = peer.rest.get("/v1/channels").await.map_err(failed)?;
+            for channel in list(&listed, "channels") {
+                let key = text(channel, "remote_pubkey");
+                let Some(node) = self.members.iter().position(|member| member.key == key) else {
+                    continue;
+                };
+                let sent = list(channel, "pending_htlcs").filter(|htlc| htlc["incoming"] != true);
+                let sent_sat: u64 = sent.map(|htlc| number(htlc, "amount")).sum();
+                let peer_msat = (number(channel, "local_balance") + sent_sat) * 1_000
+                    + commitment_msat(channel);
+                let msat = (number(channel, "capacity") * 1_000).saturating_sub(peer_msat);
+                balances.set(node, ChannelId(number(channel, "chan_id")), msat);
+            }
+        }
+        Ok(balances)
+    }
+
+    async fn histories(&self, members: &[usize]) -> Result<Vec<History>, ClusterError> {
+        let mut histories = vec![History::default(); members.len()];
+        let mut rebate_invoices = BTreeSet::new();
+        for (&node, history) in members.iter().zip(&mut histories) {
+            let listed = self.members[node].rest.get("/v1/invoices?num_max_invoices=1000000").await;
+            for invoice in list(&listed.map_err(failed)?, "invoices") {
+                if text(invoice, "memo") == REBATE_MEMO && text(invoice, "state") == "SETTLED" {
+                    history.invoices_received_msat += number(invoice, "amt_paid_msat");
+                    rebate_invoices.insert(text(invoice, "payment_request").to_owned());
+                }
+            }
+        }
+        for (&node, history) in members.iter().zip(&mut histories) {
+            let member = &self.members[node];
+            let listed =
+                member.rest.get("/v1/payments?include_incomplete=true&max_payments=1000000").await;
+            for payment in list(&listed.map_err(failed)?, "payments") {
+                if rebate_invoices.contains(text(payment, "payment_request")) {
+                    history.invoices_paid_msat += number(payment, "value_msat");
+                    history.invoice_fees_msat += number(payment, "fee_msat");
+                }
+                for attempt in list(payment, "htlcs") {
+                    match (text(attempt, "status"), circular_route(attempt, &member.key)) {
+                        ("SUCCEEDED", Some(route)) => history.succeeded.push(route),
+                        ("IN_FLIGHT", Some(route)) => history.pending.push(route),
+                        _ => {}
+                    }
+                }
+            }
+        }
+        Ok(histories)
+    }
+
+    /// The agents delete them.
+    fn keeps_failed_payments(&self) -> bool {
+        false
+    }
+
+    async fn intercept<'a>(&'a self) -> Result<Box<dyn Interceptor + 'a>, ClusterError> {
+        let mut streams = Vec::new();
+        for member in &self.members {
+            streams.push(ForwardInterceptor::open(&member.rest).await.map_err(failed)?);
+        }
+        Ok(Box::new(NetworkInterceptor { streams, held: Vec::new(), target: None }))
+    }
+
+    async fn audit_within(
+        &self,
+        graph: &Graph,
+        limit: Duration,
+    ) -> Result<(ClusterAudit, LightningFigures), ClusterError> {
+        let found = self.settle(limit).await.map_err(failed)?;
+        let figures = LightningFigures {
+            fees_msat: found.fees_msat,
+            chain_fees_sat: found.chain_fees_sat,
+            forced_closes: found.forced,
+            rss_bytes: self.process_ids().into_iter().filter_map(rss_bytes).collect(),
+            ..LightningFigures::default()
+        };
+        Ok((audit(found, graph), figures))
+    }
+
+    fn check_processes(&self) -> Result<(), ClusterError> {
+        self.ground(Ground::check_alive).map_err(failed)
+    }
+}
+
+/// The HTLCs of an attempt that returns to its sender, without their expiries.
+fn circular_route(attempt: &Value, sender: &str) -> Option<Vec<RouteHtlc>> {
+    let hops = || list(&attempt["route"], "hops");
+    hops().last().filter(|last| text(last, "pub_key") == sender)?;
+    let mut amount_msat = number(&attempt["route"], "total_amt_msat");
+    let htlc = |hop: &Value| {
+        Some(RouteHtlc {
+            channel: ChannelId(number(hop, "chan_id")),
+            to: text(hop, "pub_key").parse().ok()?,
+            amount_msat: std::mem::replace(&mut amount_msat, number(hop, "amt_to_forward_msat")),
+            cltv_delta: 0,
+        })
+    };
+    hops().map(htlc).collect()
+}
+
+/// Holds the forwards of all nodes.
+struct NetworkInterceptor {
+    streams: Vec<ForwardInterceptor>,
+    held: Vec<HeldForward>,
+    target: Option<Target>,
+}
+
+struct HeldForward {
+    node: usize,
+    forward: InterceptedForward,
+}
+
+/// The payment to fail, and the node that fails it.
+struct Target {
+    hash: String,
+    node: usize,
+}
+
+impl HeldForward {
+    const fn htlc(&self) -> Htlc {
+        Htlc { channel: ChannelId(self.forward.channel), amount_msat: self.forward.amount_msat }
+    }
+}
+
+#[async_trait]
+impl Interceptor for NetworkInterceptor {
+    async fn poll(&mut self) -> Result<Vec<Htlc>, ClusterError> {
+        for (node, stream) in self.streams.iter_mut().enumerate() {
+            while let Some(forward) = stream.try_next().await.map_err(failed)? {
+                self.held.push(HeldForward { node, forward });
+            }
+        }
+        if let Some(target) = &self.target {
+            for held in self.held.extract_if(.., |held| held.forward.hash == target.hash) {
+                let stream = &mut self.streams[held.node];
+                match held.node == target.node {
+                    true => stream.fail(&held.forward).await.map_err(failed)?,
+                    false => stream.resume(&held.forward).await.map_err(failed)?,
+                }
+            }
+        }
+        Ok(self.held.iter().map(HeldForward::htlc).collect())
+    }
+
+    async fn resume(&mut self, htlc: Htlc) -> Result<(), ClusterError> {
+        for held in self.held.extract_if(.., |held| held.htlc() == htlc) {
+            self.streams[held.node].resume(&held.forward).await.map_err(failed)?;
+        }
+        Ok(())
+    }
+
+    async fn fail_at(&mut self, htlc: Htlc, hop: Hop) -> Result<(), ClusterError> {
+        let held = self.held.iter().find(|held| held.htlc() == htlc);
+        self.target = held.map(|held| Target { hash: held.forward.hash.clone(), node: hop.from });
+        Ok(())
+    }
+
+    async fn close(&mut self) -> Result<(), ClusterError> {
+        self.held.clear();
+        self.streams.clear();
+        Ok(())
+    }
+}
+
+/// A node's directory and the address of its gRPC.
+pub(crate) fn place(network: &LndNetwork, number: usize) -> (PathBuf, String) {
+    network.ground(|ground| {
+        let grpc = format!("127.0.0.1:{}", ground.node_ports(number)[0]);
+        (ground.node_directory(number), grpc)
+    })
+}
+
+/// Named, because otherwise a `debal.macaroon` in the working directory is taken: the user's own.
+pub(crate) fn macaroon(directory: &Path) -> PathBuf {
+    directory.join("data/chain/bitcoin").join(NETWORK).join("admin.macaroon")
+}
+
+pub(crate) fn new_channel(channel: &Channel, first_msat: u64) -> NewChannel {
+    let Channel { ends, capacity_sat, policies, .. } = channel;
+    let policy = |policy: &Policy| debal_lnd_network::Policy {
+        base_msat: closed_or(policy),
+        ppm: policy.ppm,
+        cltv: policy.cltv,
+    };
+    NewChannel {
+        ends: *ends,
+        capacity_sat: *capacity_sat,
+        first_sat: first_msat / 1_000,
+        policies: [policy(&policies[0]), policy(&policies[1])],
+    }
+}
+
+/// An error of the network as a run tells it.
+pub(crate) fn failed(error: debal_lnd_network::Failed) -> ClusterError {
+    ClusterError::Failed(format!("lnd: {error}"))
+}
+
+fn audit(found: LndAudit, graph: &Graph) -> ClusterAudit {
+    let channels = u64::try_from(graph.channels.len()).unwrap_or(u64::MAX);
+    ClusterAudit {
+        lost_msat: found.lost_msat,
+        open_locks: found.open_htlcs,
+        invariants_checked: found.checked,
+        channels_equal: if found.is_clean() { channels } else { 0 },
+        violations: found.violations,
+    }
+}
+
+/// Asks the payee's node for an invoice and the payer's to pay it.
+async fn pay(payer: Rest, payee: Rest, payment: Payment) -> PaymentResult {
+    let started = Instant::now();
+    let paid = match payee.invoice(payment.amount_msat).await {
+        Ok(invoice) => {
+            let mut paying = pin!(payer.pay(&invoice.request, PAY_LIMIT, max_fee_msat(&payment)));
+            if let Ok(paid) = tokio::time::timeout(PAY_LIMIT, &mut paying).await {
+                paid
+            } else {
+                // lnd would hold the parts that arrived for another minute, when no more can come.
+                // If it refuses, the payment has just arrived, and the payer says so.
+                drop(payee.withdraw(&invoice).await);
+                paying.await
+            }
+        }
+        Err(error) => Err(error),
+    };
+    match paid {
+        Ok(paid) => PaymentResult {
+            payment,
+            succeeded: paid.succeeded,
+            reason: paid.reason,
+            fee_msat: paid.fee_msat,
+            hops: u64::try_from(paid.hops).unwrap_or(u64::MAX),
+            in_vain: u64::try_from(paid.failed_parts).unwrap_or(u64::MAX),
+            // lnd keeps to itself how likely it takes its routes to be.
+            chance_ppm: 0,
+            duration_ms: millis_since(started),
+        },
+        Err(error) => came_to_nothing(payment, error.to_string(), started),
+    }
+}

@@ -1,0 +1,159 @@
+//! The Lightning nodes of a cluster, whether LDK or lnd: payments, balances, records and the audit.
+
+pub(crate) mod ldk;
+pub(crate) mod lnd;
+
+use crate::demand::Payment;
+use crate::error::ClusterError;
+use crate::run::{ClusterAudit, LightningFigures, PaymentResult};
+use crate::topology::Graph;
+use async_trait::async_trait;
+use debal_htlc::LightningKey;
+use debal_ldk_client::wire::routing::History;
+use debal_protocol::ChannelId;
+use futures::future::BoxFuture;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+/// Time a payer looks for new routes, as lnd does.
+const PAY_LIMIT: Duration = Duration::from_secs(60);
+/// Most fee of a payment: a twentieth of its amount, and never less than ten satoshi. The agents'
+/// own payments have the same limit.
+const FEE_MAX_SHARE: u64 = 20;
+const FEE_MAX_FLOOR_MSAT: u64 = 10_000;
+
+/// A network of nodes, numbered as in its graph.
+#[async_trait]
+pub(crate) trait Nodes: Send + Sync {
+    fn keys(&self) -> Vec<LightningKey>;
+
+    fn process_ids(&self) -> Vec<u32>;
+
+    /// The `[lightning]` table of a node's agent.
+    fn agent_table(&self, node: usize) -> toml::Table;
+
+    /// Makes a payment from its payer's node; `None` if there is no such node.
+    fn pay(&self, payment: Payment) -> Option<BoxFuture<'static, PaymentResult>>;
+
+    async fn mine_block(&self) -> Result<(), ClusterError>;
+
+    async fn balances(&self) -> Result<Balances, ClusterError>;
+
+    /// The circular payments and rebates of each of these nodes.
+    async fn histories(&self, members: &[usize]) -> Result<Vec<History>, ClusterError>;
+
+    /// Whether those include the failed payments.
+    fn keeps_failed_payments(&self) -> bool;
+
+    /// Starts to hold HTLCs back, at least those of circular payments.
+    async fn intercept<'a>(&'a self) -> Result<Box<dyn Interceptor + 'a>, ClusterError>;
+
+    /// Waits until no HTLC is pending, or for `limit`, and compares all balances with each other,
+    /// with the chain and with the nodes' own records.
+    async fn audit_within(
+        &self,
+        graph: &Graph,
+        limit: Duration,
+    ) -> Result<(ClusterAudit, LightningFigures), ClusterError>;
+
+    /// Fails with the first process that has exited by itself.
+    fn check_processes(&self) -> Result<(), ClusterError>;
+}
+
+/// Holds a payment back at its first or second hop.
+#[async_trait]
+pub(crate) trait Interceptor: Send {
+    /// The HTLCs that wait. A failure only proceeds while this is polled.
+    async fn poll(&mut self) -> Result<Vec<Htlc>, ClusterError>;
+
+    async fn resume(&mut self, htlc: Htlc) -> Result<(), ClusterError>;
+
+    /// Lets a payment travel up to `hop`, whose sender then fails it back. That hop is neither the
+    /// first nor the last.
+    async fn fail_at(&mut self, htlc: Htlc, hop: Hop) -> Result<(), ClusterError>;
+
+    /// Resumes all payments.
+    async fn close(&mut self) -> Result<(), ClusterError>;
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Htlc {
+    pub(crate) channel: ChannelId,
+    pub(crate) amount_msat: u64,
+}
+
+/// One direction of a channel, between node numbers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub(crate) struct Hop {
+    pub(crate) channel: ChannelId,
+    pub(crate) from: usize,
+    pub(crate) to: usize,
+}
+
+/// Each node's balance in each of its channels, in msat.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Balances(BTreeMap<(usize, ChannelId), u64>);
+
+impl Balances {
+    pub(crate) fn set(&mut self, node: usize, channel: ChannelId, msat: u64) {
+        self.0.insert((node, channel), msat);
+    }
+
+    pub(crate) fn of_sender(&self, hop: Hop) -> Option<u64> {
+        self.0.get(&(hop.from, hop.channel)).copied()
+    }
+
+    /// The balance of end 0 of every channel, in graph order.
+    pub(crate) fn first_ends(&self, graph: &Graph) -> Vec<u64> {
+        let ends = graph.channels.iter().map(|channel| (channel.ends[0], channel.id));
+        ends.map(|end| self.0.get(&end).copied().unwrap_or(0)).collect()
+    }
+}
+
+/// Audits once the last HTLC has ended, or none has moved for `patience`.
+pub(crate) async fn audit_at_rest(
+    nodes: &dyn Nodes,
+    graph: &Graph,
+    patience: Duration,
+) -> Result<(ClusterAudit, LightningFigures), ClusterError> {
+    let mut before = nodes.balances().await?;
+    loop {
+        let (audit, figures) = nodes.audit_within(graph, patience).await?;
+        let after = nodes.balances().await?;
+        if audit.is_clean() || after == before {
+            return Ok((audit, figures));
+        }
+        before = after;
+    }
+}
+
+/// The most fee that a payer takes.
+fn max_fee_msat(payment: &Payment) -> u64 {
+    (payment.amount_msat / FEE_MAX_SHARE).max(FEE_MAX_FLOOR_MSAT)
+}
+
+/// A payment that came to nothing.
+fn came_to_nothing(payment: Payment, why: String, started: Instant) -> PaymentResult {
+    PaymentResult {
+        payment,
+        succeeded: false,
+        reason: Some(why),
+        fee_msat: 0,
+        hops: 0,
+        in_vain: 0,
+        chance_ppm: 0,
+        duration_ms: millis_since(started),
+    }
+}
+
+fn millis_since(started: Instant) -> u64 {
+    u64::try_from(started.elapsed().as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Resident memory of a process, where the system tells it.
+fn rss_bytes(pid: u32) -> Option<u64> {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
+    let kib: u64 = line.split_whitespace().next()?.parse().ok()?;
+    Some(kib.saturating_mul(1_024))
+}

@@ -1,0 +1,254 @@
+//! The arms of a group's run side by side, and the sentences that explain them.
+
+use super::data::{ArmReport, Report};
+use super::group::{GroupReport, MemberFigures};
+use super::table::{dash, number, percent, ppm, sat};
+use crate::run::experiment::Arm;
+use crate::scenario::{Scenario, economy};
+use comfy_table::presets::ASCII_MARKDOWN;
+use comfy_table::{CellAlignment, Table};
+use debal_text::wrapped;
+use std::collections::BTreeMap;
+use std::fmt::Display;
+
+/// A row of the comparison.
+pub(super) struct Row {
+    pub(super) name: &'static str,
+    /// One for each arm that finished.
+    pub(super) values: Vec<String>,
+    pub(super) description: &'static str,
+}
+
+/// What happened in one arm, and why.
+pub(super) struct Explanation {
+    pub(super) arm: &'static str,
+    pub(super) text: String,
+}
+
+pub(super) fn signed_sat(msat: i64) -> String {
+    format!("{}{}", if msat <= -1_000 { "-" } else { "" }, sat(msat.unsigned_abs()))
+}
+
+impl GroupReport {
+    fn each_arm(&self, value: fn(&MemberFigures) -> String) -> Vec<String> {
+        Arm::ALL.into_iter().filter_map(|arm| self.figures(arm)).map(value).collect()
+    }
+
+    fn together_only(&self, first: impl Display, second: impl Display) -> Vec<String> {
+        let value =
+            |arm| if arm == Arm::Together { format!("{first} / {second}") } else { "-".to_owned() };
+        self.finished_arms().map(value).collect()
+    }
+
+    fn customers<'a>(&'a self, report: &'a Report) -> impl Iterator<Item = &'a ArmReport> {
+        self.finished_arms().map(|arm| match arm {
+            Arm::Off => &report.arms.off,
+            Arm::Alone => &self.arms.alone,
+            Arm::Together => &report.arms.on,
+        })
+    }
+
+    pub(super) fn payments_per_arm(&self, report: &Report) -> u64 {
+        self.customers(report).next().map_or(0, |arm| arm.payments)
+    }
+
+    /// The circumstances without which the figures would mislead.
+    pub(super) fn remarks(&self, report: &Report) -> Vec<String> {
+        let mut remarks = Vec::new();
+        if let Some(cause) = self.failure().and_then(|failure| failure.lines().next()) {
+            remarks.push(format!("This report is incomplete: {}.", cause.trim_end_matches(':')));
+        }
+        if let Some(slowdown @ 2..) =
+            self.settings.experiment.as_ref().map(|settings| settings.slowdown)
+        {
+            remarks.push(format!(
+                "Payments and epochs ran {slowdown} times slower than normal, in every arm."
+            ));
+        }
+        let mut reasons = BTreeMap::<&str, usize>::new();
+        for reason in
+            self.group.timeline.epochs.iter().filter_map(|epoch| epoch.empty_reason.as_ref())
+        {
+            *reasons.entry(reason).or_default() += 1;
+        }
+        if self.has(Arm::Together)
+            && report.cycles.planned == 0
+            && let Some((reason, _)) = reasons.into_iter().max_by_key(|(_, epochs)| *epochs)
+        {
+            remarks.push(format!("The leaders planned no cycle. Most often, {reason}."));
+        }
+        remarks
+    }
+
+    /// The rows that both the terminal and the page show.
+    pub(super) fn main_rows(&self, report: &Report) -> Vec<Row> {
+        let rebates =
+            self.figures(Arm::Together).map(|arm| arm.rebalancing.clone()).unwrap_or_default();
+        vec![
+            Row {
+                name: "members' net earnings, sat",
+                values: self.each_arm(|arm| signed_sat(arm.net_earnings_msat)),
+                description: "routing fees earned less all costs of rebalancing, from the nodes' \
+                              balances",
+            },
+            Row {
+                name: "depleted channels",
+                values: self.each_arm(|arm| arm.depleted_ratio.map_or("-".to_owned(), percent)),
+                description: "members' channels below 10 % local balance, averaged over the run",
+            },
+            Row {
+                name: "customers' fees, ppm",
+                values: self.customers(report).map(ppm).collect(),
+                description: "routing fees that senders paid per million delivered",
+            },
+            Row {
+                name: "rebalanced, sat",
+                values: self.each_arm(|arm| sat(arm.rebalancing.rebalanced_msat)),
+                description: "the amounts of all circular payments and cycles, each counted once",
+            },
+            Row {
+                name: "cycles committed / rolled back",
+                values: self.together_only(report.cycles.committed, report.cycles.rolled_back),
+                description: "planned by the leader; a cycle that rolls back moves nothing",
+            },
+            Row {
+                name: "rebates paid / unpaid, sat",
+                values: self.together_only(
+                    sat(rebates.rebates_paid_msat),
+                    sat(rebates.rebates_unpaid_msat),
+                ),
+                description: "rebates that forwarding members paid to openers, and those still \
+                              owed at the end",
+            },
+            Row {
+                name: "lost, msat",
+                values: self.each_arm(|arm| arm.lost_msat.to_string()),
+                description: "missing from the channels at the end; anything but 0 is a bug",
+            },
+        ]
+    }
+
+    /// The rows that only the page shows.
+    pub(super) fn detail_rows(&self, report: &Report) -> Vec<Row> {
+        vec![
+            Row {
+                name: "payments delivered",
+                values: self.customers(report).map(|arm| percent(arm.success_ratio)).collect(),
+                description: "of all payments; rebalancing cannot change which are feasible",
+            },
+            Row {
+                name: "liquidity restored, sat",
+                values: self.each_arm(|arm| arm.restored_msat.map_or("-".to_owned(), signed_sat)),
+                description: "reduction by circular payments and cycles of the members' shortfall \
+                              below 50 % local balance, summed over the run",
+            },
+            Row {
+                name: "fees that left the group, sat",
+                values: self.each_arm(|arm| sat(arm.rebalancing.external_fees_msat)),
+                description: "rebalancing fees paid to non-members, and the routing fees of \
+                              rebates",
+            },
+            Row {
+                name: "failed rebalancing HTLCs",
+                values: self.each_arm(|arm| dash(arm.rebalancing.failed_htlcs)),
+                description: "circular payments and cycles that were failed back",
+            },
+            Row {
+                name: "GNN-scored / via non-members",
+                values: self
+                    .together_only(self.cycles.scored_by_model, self.cycles.through_non_members),
+                description: "of the committed cycles with at least two members",
+            },
+        ]
+    }
+
+    /// The scenario in a sentence or two.
+    pub(super) fn introduction(&self) -> String {
+        match self.group.scenario {
+            Scenario::Economy => format!(
+                "This is a constructed example, not a forecast for a real node. Three businesses \
+                 pay each other in a circle, through six members at {} ppm or a hub at {} ppm.",
+                economy::MEMBER_PPM,
+                number(economy::HUB_PPM),
+            ),
+            Scenario::Mainnet => {
+                "This is one run with an assumed workload. Differences of a tenth \
+                                  or more between the arms occur by chance."
+                    .to_owned()
+            }
+        }
+    }
+
+    /// Why each arm gains or does not. Only the economy is simple enough to say.
+    pub(super) fn explanations(&self, report: &Report) -> Vec<Explanation> {
+        if self.group.scenario != Scenario::Economy {
+            return Vec::new();
+        }
+        let off = "Payments drain the members' channels, and then go through the hub.".to_owned();
+        let sent = match self.figures(Arm::Alone).map_or(0, |arm| arm.rebalancing.circular_payments)
+        {
+            0 => "so the members sent none".to_owned(),
+            count => format!("but the inbound capacity has a value too, and they sent {count}"),
+        };
+        let alone = format!(
+            "A circular payment costs {} ppm and would earn {} ppm, {sent}.",
+            economy::LONE_COST_PPM,
+            economy::MEMBER_PPM,
+        );
+        let effect = match report.cycles.committed {
+            0 => "No cycle committed in this run",
+            _ => "They keep forwarding payments that would go through the hub",
+        };
+        let together = format!(
+            "A shared cycle costs {} ppm and serves three members. {effect}.",
+            economy::SHARED_COST_PPM,
+        );
+        let explained =
+            Arm::ALL.into_iter().zip([off, alone, together]).filter(|(arm, _)| self.has(*arm));
+        explained.map(|(arm, text)| Explanation { arm: arm.name(), text }).collect()
+    }
+
+    /// The table at the end of a run, at most 80 columns wide.
+    pub(super) fn table(&self, report: &Report) -> String {
+        let faults = self
+            .group
+            .timeline
+            .faults
+            .iter()
+            .map(|fault| format!("At {} s: {}", fault.at_s, fault.effect));
+        let remarks: String =
+            faults.chain(self.remarks(report)).map(|remark| wrapped(&remark, 2)).collect();
+        if self.finished_arms().next().is_none() {
+            return remarks.trim_end().to_owned();
+        }
+        let mut table = Table::new();
+        table.load_style(ASCII_MARKDOWN);
+        table.set_header([""].into_iter().chain(self.finished_arms().map(Arm::name)));
+        for row in self.main_rows(report) {
+            table.add_row([row.name.to_owned()].into_iter().chain(row.values));
+        }
+        for column in table.column_iter_mut().skip(1) {
+            column.set_cell_alignment(CellAlignment::Right);
+        }
+        let mut prose = wrapped(&self.introduction(), 0);
+        for Explanation { arm, text } in self.explanations(report) {
+            prose += &wrapped(&format!("{arm:<10}{text}"), 10);
+        }
+        if !remarks.is_empty() {
+            prose += &format!("\n{remarks}");
+        }
+        format!(
+            "{table}\n\n{prose}\n\
+             {members} members among {nodes} nodes, {payments} payments per arm, {epochs} epochs, \
+             {wall_s:.0} s in total\n\
+             {checks} checks, {violations} failed",
+            members = self.group.members.len(),
+            nodes = report.topology.nodes,
+            payments = number(self.payments_per_arm(report)),
+            epochs = report.epochs,
+            wall_s = report.wall_s,
+            checks = number(report.audit.invariants_checked),
+            violations = report.audit.violations,
+        )
+    }
+}

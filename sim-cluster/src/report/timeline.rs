@@ -1,0 +1,182 @@
+//! The faults, the rollback and the epochs of a group's run, as HTML.
+
+use super::data::Report;
+use super::svg::escape;
+use super::table::{number, sat};
+use crate::group::Outcome;
+use crate::run::timeline::{CycleRecord, EpochRecord, RequestRecord, Rollback, Timeline};
+use debal_cycles::Scorer;
+use debal_liquidity::status::ElectionStatus;
+use std::fmt::{Result, Write as _};
+
+pub(super) struct TimelineWriter<'a> {
+    pub(super) page: &'a mut String,
+    pub(super) report: &'a Report,
+}
+
+fn chance(ppm: u32) -> String {
+    format!("{:.0} %", f64::from(ppm) / 1e4)
+}
+
+fn candidate(election: &ElectionStatus, key: Option<&String>) -> Option<String> {
+    election.claims.iter().find(|claim| Some(&claim.key) == key).map(|claim| escape(&claim.alias))
+}
+
+impl TimelineWriter<'_> {
+    pub(super) fn write(&mut self, timeline: &Timeline) -> Result {
+        if !timeline.faults.is_empty() {
+            self.page.push_str("<h2>Faults</h2><ul>");
+            for fault in &timeline.faults {
+                write!(
+                    self.page,
+                    "<li>At {} s, in epoch {}: {}</li>",
+                    fault.at_s,
+                    fault.epoch,
+                    escape(&fault.effect)
+                )?;
+            }
+            self.page.push_str("</ul>");
+        }
+        if let Some(rollback) = timeline.featured_rollback() {
+            self.rollback(&rollback)?;
+        }
+        if !timeline.epochs.is_empty() {
+            self.page.push_str("<h2>Timeline</h2>");
+        }
+        timeline.epochs.iter().try_for_each(|record| self.epoch(record))
+    }
+
+    fn alias(&self, node: usize) -> String {
+        self.report.detail.nodes.get(node).map_or_else(String::new, |node| escape(&node.alias))
+    }
+
+    fn rollback(&mut self, Rollback { epoch, cycle, next_plan }: &Rollback<'_>) -> Result {
+        write!(
+            self.page,
+            "<h2>A rollback</h2><p>A cycle settles on every hop or on none. In epoch {epoch}:</p>"
+        )?;
+        self.cycle(cycle)?;
+        let Some(plan) = next_plan else {
+            return self.page.write_str("<p>No cycle was planned afterwards.</p>");
+        };
+        write!(self.page, "<p>The new plan, in epoch {}:</p>", plan.epoch)?;
+        plan.cycles.iter().try_for_each(|cycle| self.cycle(cycle))
+    }
+
+    fn epoch(&mut self, record: &EpochRecord) -> Result {
+        let count = |outcome| record.cycles.iter().filter(|cycle| cycle.outcome == outcome).count();
+        let leader = record
+            .election
+            .as_ref()
+            .and_then(|election| candidate(election, election.leader.as_ref()));
+        let requests: Vec<_> =
+            record.requests.iter().map(|request| self.request(request)).collect();
+        write!(
+            self.page,
+            "<details><summary>Epoch {}: {}; {} committed, {} rolled back</summary>\
+             <p><strong>Requests:</strong> {}.</p>",
+            record.epoch,
+            leader.map_or_else(|| "no leader".to_owned(), |leader| format!("led by {leader}")),
+            count(Outcome::Committed),
+            count(Outcome::RolledBack),
+            if requests.is_empty() { "none".to_owned() } else { requests.join("; ") },
+        )?;
+        if let Some(election) = &record.election {
+            self.election("Election", election)?;
+        }
+        if let Some(election) = &record.minority_election {
+            self.election("On the side that was cut off", election)?;
+        }
+        if let Some(reason) = record.empty_reason.as_ref().filter(|_| record.cycles.is_empty()) {
+            write!(self.page, "<p><strong>The plan was empty:</strong> {}.</p>", escape(reason))?;
+        }
+        record.cycles.iter().try_for_each(|cycle| self.cycle(cycle))?;
+        self.page.write_str("</details>")
+    }
+
+    fn request(&self, request: &RequestRecord) -> String {
+        let peer =
+            request.peer.map(|peer| format!(" with {}", self.alias(peer))).unwrap_or_default();
+        format!("{}{peer} ({})", self.alias(request.node), escape(&request.cause.replace('_', " ")))
+    }
+
+    fn election(&mut self, title: &str, election: &ElectionStatus) -> Result {
+        let result = match &election.certificate {
+            Some(check) if check.valid => "The certificate was verified",
+            Some(_) => "The certificate was invalid",
+            None => "Nobody had them",
+        };
+        write!(
+            self.page,
+            "<p><strong>{title}:</strong> a leader needed {} votes. {result}.</p><table><thead>\
+             <tr><th></th><th>VRF output</th><th>voted for</th></tr></thead><tbody>",
+            election.quorum
+        )?;
+        for claim in &election.claims {
+            write!(
+                self.page,
+                "<tr><th>{}</th><td>{}</td><td>{}</td></tr>",
+                escape(&claim.alias),
+                escape(claim.rank.as_deref().unwrap_or("no claim")),
+                candidate(election, claim.voted_for.as_ref()).as_deref().unwrap_or("-"),
+            )?;
+        }
+        self.page.write_str("</tbody></table>")
+    }
+
+    fn cycle(&mut self, cycle: &CycleRecord) -> Result {
+        let mut route =
+            cycle.route.first().map(|first| self.alias(first.hop.from)).unwrap_or_default();
+        for record in &cycle.route {
+            let score =
+                record.probability_ppm.map(|ppm| format!(" ({})", chance(ppm))).unwrap_or_default();
+            write!(route, " →{score} {}", self.alias(record.hop.to))?;
+        }
+        let outcome = match cycle.outcome {
+            Outcome::Pending => "Pending",
+            Outcome::Committed => "Committed",
+            Outcome::RolledBack => "Rolled back",
+            Outcome::Refused => "Refused",
+            Outcome::Stuck => "Stuck",
+        };
+        let cause = if cycle.injected {
+            Some("a hop was failed on purpose")
+        } else {
+            cycle.reason.as_deref()
+        };
+        write!(
+            self.page,
+            "<p><strong>{outcome}</strong>{}: {} sat in plan {}, {} score {}. {route}.</p>",
+            cause.map(|cause| format!(" ({})", escape(cause))).unwrap_or_default(),
+            sat(cycle.amount_msat),
+            u32::from(cycle.round) + 1,
+            if cycle.scorer == Scorer::Model { "GNN" } else { "prior" },
+            chance(cycle.probability_ppm),
+        )?;
+        if cycle.outcome == Outcome::RolledBack { self.balances(cycle) } else { Ok(()) }
+    }
+
+    fn balances(&mut self, cycle: &CycleRecord) -> Result {
+        self.page.push_str(
+            "<table><thead><tr><th></th><th>before</th><th>after</th></tr></thead><tbody>",
+        );
+        for (index, record) in cycle.route.iter().enumerate() {
+            let [from, to] = [record.hop.from, record.hop.to].map(|node| self.alias(node));
+            let [before, after] = [record.before_msat, record.after_msat]
+                .map(|msat| msat.map_or("-".to_owned(), number));
+            let mark =
+                if cycle.failed_hop == Some(index) { " <strong>✕ failed</strong>" } else { "" };
+            write!(
+                self.page,
+                "<tr><th>{from} → {to}{mark}</th><td>{before}</td><td>{after}</td></tr>"
+            )?;
+        }
+        write!(
+            self.page,
+            "</tbody></table><p>Each sender's balance in msat, read from the Lightning nodes. \
+             Other payments {} meanwhile.{}</p>",
+            if cycle.injected { "waited" } else { "continued" },
+            if cycle.is_unchanged() { " Every balance is unchanged." } else { "" },
+        )
+    }
+}

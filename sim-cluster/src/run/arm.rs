@@ -1,0 +1,389 @@
+//! One arm of an experiment: its payments and faults, the samples meanwhile, and the audit.
+
+use super::experiment::{Arm, ArmError, Session};
+use super::observe::{CycleOutcome, CycleSeen, EpochSeen, Observations, Observer};
+use super::payments::PaymentResult;
+use super::restored::{RestoredLiquidity, depleted_ratio, ends, shortfall_msat};
+use super::testbed::Testbed;
+use super::{ArmOutcome, ClusterAudit, LightningFigures, Live, Sample, follow};
+use crate::demand::Payment;
+use crate::error::ClusterError;
+use crate::fault::Injector;
+use crate::group::{self, Accounts, CycleRow, Outcome, RebalancingFigures, SettledCycle};
+use crate::measure;
+use crate::nodes::audit_at_rest;
+use crate::topology::Graph;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::sleep;
+
+/// At normal speed: the time for rebates to be paid, and after which HTLCs count as stuck.
+const SETTLE_LIMIT: Duration = Duration::from_secs(45);
+/// A user who stops the cluster waits at most this long for its audit.
+const STOP_LIMIT: Duration = Duration::from_secs(15);
+/// Samples of the balances per epoch. Payments that take longer than one are falling behind.
+const SAMPLES_PER_EPOCH: u32 = 5;
+/// The live page stays current in long epochs too.
+const MAX_SAMPLE_PAUSE: Duration = Duration::from_secs(3);
+/// A process closes its sockets a moment before its exit can be seen.
+const EXIT_DELAY: Duration = Duration::from_millis(300);
+
+/// The results of one arm.
+pub(crate) struct GroupArm {
+    pub(crate) outcome: ArmOutcome,
+    pub(crate) rebalancing: RebalancingFigures,
+    /// The shortfall of the members' channels below half their capacity, averaged over the run.
+    pub(crate) shortfall_msat: u64,
+    /// The share of their channels below a tenth of their capacity, averaged over the run.
+    pub(crate) depleted_ratio: f64,
+    /// The reduction of the shortfall by circular payments and cycles; `None` for an endless arm.
+    pub(crate) restored_msat: Option<i64>,
+    /// The change of the members' balances, less that from their own payments as customers.
+    pub(crate) net_earnings_msat: i64,
+    pub(crate) cycles: Vec<CycleRow>,
+    pub(crate) settled: Vec<SettledCycle>,
+}
+
+/// `sent` is called once the last payment is due.
+pub(super) async fn run(
+    session: &Session<'_>,
+    arm: Arm,
+    sent: impl FnOnce(),
+) -> Result<GroupArm, ArmError> {
+    let testbed = Testbed::start(session, arm).await?;
+    if session.experiment.is_interactive {
+        session.controls.entrances.send_replace(Some(testbed.entrances().await?));
+    }
+    let impatience = async {
+        stopped(session).await;
+        sleep(STOP_LIMIT).await;
+    };
+    let result = tokio::select! {
+        result = pay_and_audit(&testbed, sent) => result,
+        () = impatience => Err(ArmError::Stopped),
+    };
+    match result {
+        Ok(_) => testbed.stop().await,
+        // A call that fails is often only the symptom.
+        Err(_) => {
+            sleep(EXIT_DELAY).await;
+            testbed.check_processes()?;
+        }
+    }
+    result
+}
+
+async fn stopped(session: &Session<'_>) {
+    // The session outlives this, and so does the sender.
+    drop(session.controls.stop.subscribe().wait_for(|stop| *stop).await);
+}
+
+fn schedule<'a>(
+    Session { plan, experiment, .. }: &'a Session<'_>,
+) -> impl Iterator<Item = Payment> + 'a {
+    let laps = if experiment.is_endless && !plan.payments.is_empty() { u64::MAX } else { 1 };
+    (0..laps).flat_map(move |lap| {
+        let offset_ms = lap * plan.duration_ms;
+        plan.payments
+            .iter()
+            .map(move |payment| Payment { at_ms: offset_ms + payment.at_ms, ..*payment })
+    })
+}
+
+async fn pay_and_audit(testbed: &Testbed<'_>, sent: impl FnOnce()) -> Result<GroupArm, ArmError> {
+    let Testbed { session, nodes, agents, arm, .. } = testbed;
+    let mut sampler = Sampler::new(testbed);
+    let paying = async {
+        let pay = |payment| nodes.pay(payment);
+        Ok(testbed.customers.pay(schedule(session), pay, stopped(session)).await)
+    };
+    let faults = async {
+        if *arm == Arm::Together {
+            Injector::new(testbed).run(&session.controls.faults).await?;
+        }
+        Ok(())
+    };
+    let watching = async {
+        tokio::try_join!(faults, sampler.run())?;
+        group::set_rebalancing(agents, false).await?;
+        session.progress.stage(&format!("{}: waiting for the last payments", arm.name()));
+        sent();
+        if *arm == Arm::Together && session.experiment.spare.is_none() {
+            group::await_open_cycles(agents).await?;
+            Accounts::settle(&**nodes, agents, None, SETTLE_LIMIT * session.slowdown).await?;
+        }
+        Ok::<_, ArmError>(())
+    };
+    let (payments, ()) = tokio::try_join!(paying, watching)?;
+    testbed.check_processes()?;
+    Ok(sampler.finish(payments).await?)
+}
+
+/// Audits the nodes, and the members' books if they can be compared with the nodes' records.
+async fn audit(
+    testbed: &Testbed<'_>,
+) -> Result<(ClusterAudit, LightningFigures, Accounts), ClusterError> {
+    let Testbed { session, nodes, graph, agents, arm, .. } = testbed;
+    let (mut audit, figures) =
+        audit_at_rest(&**nodes, graph, SETTLE_LIMIT * session.slowdown).await?;
+    let accounts = Accounts::read(&**nodes, agents, *arm == Arm::Together).await?;
+    let skip =
+        |reason| session.progress.notice(&format!("The members' books are not audited: {reason}."));
+    if audit.open_locks > 0 {
+        skip("HTLCs are stuck");
+    } else if session.experiment.spare.is_some() {
+        skip("those of the spare node are missing");
+    } else if accounts.is_truncated() {
+        skip("the agents no longer list the first cycles");
+    } else {
+        accounts.audit(&mut audit);
+    }
+    Ok((audit, LightningFigures { opened_s: testbed.opened_s, ..figures }, accounts))
+}
+
+/// Collects data while payments run.
+struct Sampler<'a> {
+    testbed: &'a Testbed<'a>,
+    samples: Vec<Sample>,
+    shortfalls_msat: Vec<u64>,
+    depleted_ratios: Vec<f64>,
+    /// It reads each node's whole history, which an endless arm cannot afford.
+    restored: Option<RestoredLiquidity>,
+    seen: Observations,
+    counters: Vec<BTreeMap<String, f64>>,
+    has_warned: bool,
+}
+
+impl<'a> Sampler<'a> {
+    fn new(testbed: &'a Testbed<'a>) -> Self {
+        let mut restored = RestoredLiquidity::default();
+        restored.set_balances(&testbed.session.plan.first_msat);
+        Self {
+            testbed,
+            samples: Vec::new(),
+            shortfalls_msat: Vec::new(),
+            depleted_ratios: Vec::new(),
+            restored: (!testbed.session.experiment.is_endless).then_some(restored),
+            seen: Observations::default(),
+            counters: Vec::new(),
+            has_warned: false,
+        }
+    }
+
+    /// Samples until the arm ends, and mines one block per epoch as mainnet does.
+    async fn run(&mut self) -> Result<(), ArmError> {
+        let testbed = self.testbed;
+        let Session { plan, experiment, controls, .. } = testbed.session;
+        let observer = Observer::start(&testbed.agents);
+        let mut blocks = 0;
+        loop {
+            testbed.check_processes()?;
+            self.check_speed()?;
+            let at_ms = u64::try_from(testbed.began.elapsed().as_millis()).unwrap_or(u64::MAX);
+            self.sample(at_ms, &observer).await?;
+            if *controls.stop.borrow() || (at_ms >= plan.duration_ms && !experiment.is_endless) {
+                break;
+            }
+            if blocks < at_ms / plan.epoch_ms {
+                testbed.nodes.mine_block().await?;
+                blocks += 1;
+            }
+            sleep((testbed.epoch() / SAMPLES_PER_EPOCH).min(MAX_SAMPLE_PAUSE)).await;
+        }
+        for agent in testbed.running_agents() {
+            if let Ok(status) = agent.group_status().await {
+                self.counters
+                    .push([("gossip_bytes_out".to_owned(), status.bytes_sent as f64)].into());
+            }
+        }
+        testbed.end();
+        Ok(())
+    }
+
+    fn check_speed(&mut self) -> Result<(), ArmError> {
+        let Testbed { session, customers, .. } = self.testbed;
+        if !customers.tally.is_slower_than(session.plan.epoch_ms / u64::from(SAMPLES_PER_EPOCH)) {
+            return Ok(());
+        }
+        if session.can_restart_slower() {
+            return Err(ArmError::Overloaded);
+        }
+        if !std::mem::replace(&mut self.has_warned, true) {
+            session.progress.notice(&format!(
+                "warning: this machine cannot keep up with the payments, which distorts the \
+                 results; try --slowdown {}",
+                session.slowdown * 2
+            ));
+        }
+        Ok(())
+    }
+
+    async fn sample(&mut self, at_ms: u64, observer: &Observer) -> Result<(), ClusterError> {
+        let testbed = self.testbed;
+        let graph = &testbed.graph;
+        let balances = testbed.nodes.balances().await?;
+        let first_msat = balances.first_ends(graph);
+        self.count_restored(&first_msat).await?;
+        let sample = Sample { at_ms, imbalance: imbalance(graph, &first_msat) };
+        self.samples.push(sample);
+        self.shortfalls_msat.push(shortfall_msat(graph, testbed.members(), &first_msat));
+        self.depleted_ratios.push(depleted_ratio(graph, testbed.members(), &first_msat));
+        if testbed.arm == Arm::Together {
+            testbed.session.timeline.borrow_mut().record_balances(balances);
+            see_cycles(&mut self.seen, &follow::poll(testbed).await);
+            self.seen.epochs = observer.read(|seen| self.epochs(seen));
+        }
+        self.show(sample, &first_msat);
+        Ok(())
+    }
+
+    async fn count_restored(&mut self, first_msat: &[u64]) -> Result<(), ClusterError> {
+        let Some(restored) = &mut self.restored else { return Ok(()) };
+        let Testbed { nodes, graph, .. } = self.testbed;
+        let members = self.testbed.members();
+        let keys = nodes.keys();
+        let histories = nodes.histories(members).await?;
+        for (sender, history) in members.iter().zip(&histories) {
+            restored.count((graph, &keys, members), *sender, &history.succeeded);
+        }
+        // The sample may already hold a payment in flight, which would then be applied twice.
+        if histories.iter().all(|history| history.pending.is_empty()) {
+            restored.set_balances(first_msat);
+        }
+        Ok(())
+    }
+
+    /// The elections, with leaders named by their Lightning keys as nodes are everywhere else.
+    fn epochs(&self, seen: &Observations) -> BTreeMap<u64, EpochSeen> {
+        let by_key = |(identity, agents): (&String, &u64)| {
+            let leader = self.testbed.agents.iter().find(|agent| agent.node() == identity)?;
+            Some((self.testbed.keys[leader.index()].clone(), *agents))
+        };
+        let renamed = |(number, epoch): (&u64, &EpochSeen)| {
+            let leaders = epoch.leaders.iter().filter_map(by_key).collect();
+            (*number, EpochSeen { leaders, ..epoch.clone() })
+        };
+        seen.epochs.iter().map(renamed).collect()
+    }
+
+    fn show(&self, sample: Sample, first_msat: &[u64]) {
+        let testbed = self.testbed;
+        let Session { plan, slowdown, experiment, progress, timeline, .. } = testbed.session;
+        let (payments, succeeded) = testbed.customers.tally.read();
+        let newest = self.seen.newest_leader();
+        let leader = newest.and_then(|(_, key)| testbed.node_of(key));
+        let total_ms = (!experiment.is_endless).then_some(plan.duration_ms);
+        let live = Live {
+            arm: testbed.arm.name().to_owned(),
+            elapsed_ms: sample.at_ms.min(total_ms.unwrap_or(u64::MAX)) / u64::from(*slowdown),
+            total_ms: total_ms.unwrap_or(0) / u64::from(*slowdown),
+            epoch: newest.map(|(epoch, _)| epoch),
+            leader: leader.map(|node| testbed.alias(node).to_owned()),
+            cycles: self.seen.cycles_with(CycleOutcome::Committed).count() as u64,
+            payments,
+            succeeded,
+            imbalance: sample.imbalance,
+        };
+        progress.show(&live);
+        if let Some(page) = progress.page() {
+            page.show(&live, first_msat, &self.seen);
+            page.show_group(&timeline.borrow(), &testbed.faults.borrow());
+        }
+    }
+
+    async fn finish(mut self, payments: Vec<PaymentResult>) -> Result<GroupArm, ClusterError> {
+        let testbed = self.testbed;
+        let Testbed { session, graph, keys, .. } = testbed;
+        let (audit, lightning, accounts) = audit(testbed).await?;
+        let balances = testbed.nodes.balances().await?;
+        let final_msat = balances.first_ends(graph);
+        self.count_restored(&final_msat).await?;
+        let at_ms = self.samples.last().map_or(0, |sample| sample.at_ms);
+        self.samples.push(Sample { at_ms, imbalance: imbalance(graph, &final_msat) });
+        let cycles: Vec<CycleRow> = accounts.cycles.values().cloned().collect();
+        see_cycles(&mut self.seen, &cycles);
+        self.seen.planned.insert((0, 0), cycles.len().max(self.seen.cycles.len()) as u64);
+        if testbed.arm == Arm::Together {
+            let mut timeline = session.timeline.borrow_mut();
+            for cycle in &cycles {
+                timeline.record_cycle(cycle, keys);
+            }
+            timeline.record_balances(balances);
+            session
+                .progress
+                .page()
+                .inspect(|page| page.show_group(&timeline, &testbed.faults.borrow()));
+        }
+        let mut rss_bytes = Vec::new();
+        for agent in &testbed.agents {
+            rss_bytes.extend(agent.lone_status().await.map(|status| status.rss_bytes));
+        }
+        let owned = |first_msat| owned_msat(graph, testbed.members(), first_msat);
+        let net_earnings_msat = owned(&final_msat)
+            - owned(&session.plan.first_msat)
+            - received_as_customers_msat(testbed.members(), &payments);
+        session.progress.page().inspect(|page| page.show_earnings(testbed.arm, net_earnings_msat));
+        let count = self.shortfalls_msat.len().max(1);
+        Ok(GroupArm {
+            rebalancing: accounts.figures(),
+            shortfall_msat: self.shortfalls_msat.iter().sum::<u64>() / count as u64,
+            depleted_ratio: self.depleted_ratios.iter().sum::<f64>() / count as f64,
+            restored_msat: self.restored.map(|restored| restored.msat),
+            net_earnings_msat,
+            cycles,
+            settled: accounts.settled_cycles(keys),
+            outcome: ArmOutcome {
+                nodes: keys.clone(),
+                payments,
+                samples: self.samples,
+                final_msat,
+                observations: self.seen,
+                counters: self.counters,
+                delivery_us: Vec::new(),
+                rss_bytes,
+                audit,
+                lightning: Some(lightning),
+            },
+        })
+    }
+}
+
+fn see_cycles(seen: &mut Observations, cycles: &[CycleRow]) {
+    for cycle in cycles {
+        let outcome = match cycle.outcome {
+            Outcome::Committed => CycleOutcome::Committed,
+            Outcome::RolledBack => CycleOutcome::RolledBack,
+            Outcome::Refused => CycleOutcome::Refused,
+            Outcome::Pending | Outcome::Stuck => continue,
+        };
+        let CycleRow { amount_msat, hops, duration_ms, .. } = *cycle;
+        let ended =
+            CycleSeen { outcome, amount_msat, hops, duration_ms, reason: cycle.reason.clone() };
+        if seen.cycles.insert(cycle.id.clone(), ended).is_none() && cycle.is_committed() {
+            let path = cycle.route.iter().map(|hop| hop.node.clone()).collect();
+            seen.paths.push((cycle.id.clone(), path));
+        }
+    }
+}
+
+fn imbalance(graph: &Graph, first_msat: &[u64]) -> f64 {
+    let mut ratios = vec![Vec::new(); graph.nodes.len()];
+    for (node, local, capacity) in ends(graph, first_msat) {
+        ratios[node].push(measure::ratio(local, capacity));
+    }
+    measure::imbalance(&ratios)
+}
+
+fn owned_msat(graph: &Graph, members: &[usize], first_msat: &[u64]) -> i64 {
+    let own = ends(graph, first_msat).filter(|(node, ..)| members.contains(node));
+    own.map(|(_, local, _)| local.cast_signed()).sum()
+}
+
+/// The members' received payments, less their sent payments and fees.
+fn received_as_customers_msat(members: &[usize], payments: &[PaymentResult]) -> i64 {
+    let net = |PaymentResult { payment, fee_msat, .. }: &PaymentResult| {
+        let of = |node, msat: u64| if members.contains(&node) { msat.cast_signed() } else { 0 };
+        of(payment.to, payment.amount_msat) - of(payment.from, payment.amount_msat + fee_msat)
+    };
+    payments.iter().filter(|result| result.succeeded).map(net).sum()
+}

@@ -1,0 +1,69 @@
+//! Fills the timeline from the agents' control sockets.
+//!
+//! An agent may be killed at any moment, so a query that fails is skipped. The audit queries again.
+
+use super::testbed::Testbed;
+use super::timeline::RequestRecord;
+use crate::group::CycleRow;
+use crate::launch::Agent;
+use futures::future::join_all;
+
+/// Records the current epoch, and returns the cycles that it has seen.
+pub(super) async fn poll(testbed: &Testbed<'_>) -> Vec<CycleRow> {
+    let timeline = &testbed.session.timeline;
+    let last_epoch = timeline.borrow().current_epoch();
+    let mut cycles = Vec::new();
+    for witness in testbed.witnesses() {
+        record_election(testbed, witness).await;
+        let Ok(plan) = witness.group_plan().await else {
+            testbed.replace_witness(witness.index());
+            continue;
+        };
+        if let Some(reason) = plan.empty_reason {
+            timeline.borrow_mut().epoch_mut(plan.epoch).empty_reason.get_or_insert(reason);
+        }
+        cycles.extend(plan.cycles);
+    }
+    let epoch = timeline.borrow().current_epoch();
+    if let Some(epoch) = epoch.filter(|_| epoch != last_epoch) {
+        let agents = testbed.running_agents().into_iter();
+        let requests = join_all(agents.map(|agent| requests_of(testbed, agent))).await;
+        timeline.borrow_mut().epoch_mut(epoch).requests = requests.into_iter().flatten().collect();
+        // Cycles can end after their epoch.
+        cycles.extend(testbed.recent_cycles().await);
+    }
+    for cycle in &cycles {
+        timeline.borrow_mut().record_cycle(cycle, &testbed.keys);
+    }
+    cycles
+}
+
+async fn record_election(testbed: &Testbed<'_>, witness: &Agent) {
+    let Ok(status) = witness.group_status().await else { return };
+    let Some(election) = status.election else { return };
+    let mut timeline = testbed.session.timeline.borrow_mut();
+    let record = timeline.epoch_mut(status.epoch);
+    let slot = match testbed.faults.borrow().minority.contains(&witness.index()) {
+        true => &mut record.minority_election,
+        false => &mut record.election,
+    };
+    // After a fault, the new witness may have missed the election or seen another.
+    if slot.as_ref().is_none_or(|known| known.leader.is_none() || known.leader == election.leader) {
+        *slot = Some(election);
+    }
+}
+
+async fn requests_of(testbed: &Testbed<'_>, agent: &Agent) -> Vec<RequestRecord> {
+    let node = agent.index();
+    let peer_in = |id: u64| {
+        let channel = testbed.graph.channels.iter().find(|channel| channel.id.0 == id)?;
+        channel.ends.into_iter().find(|end| *end != node)
+    };
+    let requests = agent.lone_status().await.map(|status| status.requests).unwrap_or_default();
+    let records = requests.into_iter().map(|request| RequestRecord {
+        node,
+        peer: request.channel.and_then(|channel| peer_in(channel.0)),
+        cause: request.cause,
+    });
+    records.collect()
+}

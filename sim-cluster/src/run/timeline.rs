@@ -1,0 +1,257 @@
+//! The protocol epoch by epoch, for the live page and the report. Nodes go by their numbers.
+
+use crate::fault::Fault;
+use crate::group::{CycleRow, Outcome};
+use crate::nodes::{Balances, Hop};
+use debal_cycles::Scorer;
+use debal_liquidity::status::ElectionStatus;
+use serde::{Deserialize, Serialize};
+
+/// A cluster that stays up forgets older epochs and their faults.
+const EPOCHS_KEPT: usize = 500;
+
+#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Timeline {
+    /// The oldest first.
+    pub(crate) epochs: Vec<EpochRecord>,
+    pub(crate) faults: Vec<FaultRecord>,
+    /// The last two readings. A cycle that is seen for the first time began after the older one.
+    #[serde(skip)]
+    readings: [Balances; 2],
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct FaultRecord {
+    pub(crate) fault: Fault,
+    pub(crate) at_s: u64,
+    pub(crate) epoch: u64,
+    pub(crate) effect: String,
+}
+
+#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct EpochRecord {
+    pub(crate) epoch: u64,
+    pub(crate) requests: Vec<RequestRecord>,
+    pub(crate) election: Option<ElectionStatus>,
+    /// The election on the smaller side of a partition.
+    pub(crate) minority_election: Option<ElectionStatus>,
+    /// Why the leader's first plan had no cycle.
+    pub(crate) empty_reason: Option<String>,
+    pub(crate) cycles: Vec<CycleRecord>,
+}
+
+/// A threshold that a member has crossed.
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct RequestRecord {
+    pub(crate) node: usize,
+    /// The other end of the channel; `None` for the whole node.
+    pub(crate) peer: Option<usize>,
+    /// As in the agent's status.
+    pub(crate) cause: String,
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct CycleRecord {
+    pub(crate) id: String,
+    pub(crate) round: u8,
+    pub(crate) amount_msat: u64,
+    /// The leader's estimate that it succeeds.
+    pub(crate) probability_ppm: u32,
+    pub(crate) scorer: Scorer,
+    pub(crate) route: Vec<HopRecord>,
+    pub(crate) outcome: Outcome,
+    pub(crate) reason: Option<String>,
+    /// An index into `route`.
+    pub(crate) failed_hop: Option<usize>,
+    /// Whether `fail-hop` failed it. Only then did other payments wait between the two readings.
+    pub(crate) injected: bool,
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub(crate) struct HopRecord {
+    #[serde(flatten)]
+    pub(crate) hop: Hop,
+    /// A hop that a member has offered needs no estimate.
+    pub(crate) probability_ppm: Option<u32>,
+    /// The sender's balance before the cycle.
+    pub(crate) before_msat: Option<u64>,
+    /// The same after a rollback.
+    pub(crate) after_msat: Option<u64>,
+}
+
+/// A rolled-back cycle, and the next plan that had a cycle.
+#[derive(Serialize)]
+pub(crate) struct Rollback<'a> {
+    pub(crate) epoch: u64,
+    pub(crate) cycle: &'a CycleRecord,
+    pub(crate) next_plan: Option<Plan<'a>>,
+}
+
+#[derive(Serialize)]
+pub(crate) struct Plan<'a> {
+    pub(crate) epoch: u64,
+    pub(crate) round: u8,
+    pub(crate) cycles: Vec<&'a CycleRecord>,
+}
+
+impl CycleRecord {
+    fn new(row: &CycleRow, hops: Vec<Hop>, before: &Balances) -> Self {
+        let route = hops.into_iter().zip(&row.route).map(|(hop, planned)| HopRecord {
+            hop,
+            probability_ppm: planned.probability_ppm,
+            before_msat: before.of_sender(hop),
+            after_msat: None,
+        });
+        Self {
+            id: row.id.clone(),
+            round: row.round.unwrap_or(0),
+            amount_msat: row.amount_msat,
+            probability_ppm: row.probability_ppm,
+            scorer: row.scorer,
+            route: route.collect(),
+            outcome: Outcome::Pending,
+            reason: None,
+            failed_hop: None,
+            injected: false,
+        }
+    }
+
+    /// A member that missed the opener's report takes the cycle for refused, so it cannot undo an
+    /// outcome that another has reported.
+    fn update(&mut self, row: &CycleRow) {
+        let is_final = self.outcome == Outcome::Committed || self.failed_hop.is_some();
+        if row.outcome != Outcome::Pending && !is_final {
+            self.outcome = row.outcome;
+            self.reason.clone_from(&row.reason);
+            self.failed_hop = row.failed_hop;
+        }
+    }
+
+    pub(crate) fn is_unchanged(&self) -> bool {
+        self.route.iter().all(|hop| hop.after_msat.is_some() && hop.after_msat == hop.before_msat)
+    }
+}
+
+impl Timeline {
+    pub(crate) fn current_epoch(&self) -> Option<u64> {
+        self.epochs.last().map(|record| record.epoch)
+    }
+
+    pub(crate) fn epoch_mut(&mut self, epoch: u64) -> &mut EpochRecord {
+        let found = self.epochs.binary_search_by_key(&epoch, |record| record.epoch);
+        let index = found.unwrap_or_else(|index| {
+            self.epochs.insert(index, EpochRecord { epoch, ..EpochRecord::default() });
+            index
+        });
+        &mut self.epochs[index]
+    }
+
+    /// Adds or updates a cycle. `keys` has the Lightning key of every node.
+    pub(crate) fn record_cycle(
+        &mut self,
+        row: &CycleRow,
+        keys: &[String],
+    ) -> Option<&mut CycleRecord> {
+        if !self.epoch_mut(row.epoch).cycles.iter().any(|cycle| cycle.id == row.id) {
+            let record = CycleRecord::new(row, row.hops_among(keys)?, &self.readings[0]);
+            self.epoch_mut(row.epoch).cycles.push(record);
+        }
+        let record =
+            self.epoch_mut(row.epoch).cycles.iter_mut().find(|cycle| cycle.id == row.id)?;
+        record.update(row);
+        Some(record)
+    }
+
+    pub(crate) fn record_injected(
+        &mut self,
+        row: &CycleRow,
+        keys: &[String],
+        before: &Balances,
+        after: &Balances,
+    ) -> Option<&CycleRecord> {
+        let cycle = self.record_cycle(row, keys)?;
+        cycle.injected = true;
+        for record in &mut cycle.route {
+            record.before_msat = before.of_sender(record.hop);
+            record.after_msat = after.of_sender(record.hop);
+        }
+        Some(cycle)
+    }
+
+    /// Takes a reading, which is the first after any rollback that was recorded since the last.
+    pub(crate) fn record_balances(&mut self, balances: Balances) {
+        let cycles = self.epochs.iter_mut().flat_map(|record| &mut record.cycles);
+        let rolled_back = cycles.filter(|cycle| cycle.outcome == Outcome::RolledBack);
+        for record in rolled_back.flat_map(|cycle| &mut cycle.route) {
+            record.after_msat = record.after_msat.or(balances.of_sender(record.hop));
+        }
+        self.readings[0] = std::mem::replace(&mut self.readings[1], balances);
+        let excess = self.epochs.len().saturating_sub(EPOCHS_KEPT);
+        if let Some(forgotten) = self.epochs.drain(..excess).next_back() {
+            self.faults.retain(|fault| fault.epoch > forgotten.epoch);
+        }
+    }
+
+    fn cycles(&self) -> impl Iterator<Item = (u64, &CycleRecord)> {
+        self.epochs
+            .iter()
+            .flat_map(|record| record.cycles.iter().map(|cycle| (record.epoch, cycle)))
+    }
+
+    /// The newest injected rollback, or else the newest at a known hop.
+    pub(crate) fn featured_rollback(&self) -> Option<Rollback<'_>> {
+        let failed = self.cycles().filter(|(_, cycle)| cycle.failed_hop.is_some());
+        let (epoch, cycle) = failed.max_by_key(|(_, cycle)| cycle.injected)?;
+        let rounds = self.cycles().map(|(epoch, cycle)| (epoch, cycle.round));
+        let next = rounds.filter(|round| *round > (epoch, cycle.round)).min();
+        let next_plan = next.map(|(epoch, round)| {
+            let planned = self.cycles().filter(|(of, cycle)| *of == epoch && cycle.round == round);
+            Plan { epoch, round, cycles: planned.map(|(_, cycle)| cycle).collect() }
+        });
+        Some(Rollback { epoch, cycle, next_plan })
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+    use debal_protocol::ChannelId;
+    use serde_json::json;
+
+    fn record(timeline: &mut Timeline, round: u8, outcome: &str) {
+        let hop = |node| json!({ "node": node, "channel": "0x0x1" });
+        let row = json!({
+            "id": round.to_string(), "epoch": 7, "round": round, "amount_msat": 9, "hops": 2,
+            "route": [hop("a"), hop("b")], "members": 2, "through_non_members": false,
+            "scorer": "model", "probability_ppm": 1, "outcome": outcome,
+            "failed_hop": (outcome == "rolled_back").then_some(1),
+        });
+        timeline.record_cycle(&serde_json::from_value(row).unwrap(), &["a".into(), "b".into()]);
+    }
+
+    fn read(timeline: &mut Timeline, msat: u64) {
+        let mut balances = Balances::default();
+        balances.set(0, ChannelId(1), msat);
+        timeline.record_balances(balances);
+    }
+
+    #[test]
+    fn a_rollback_has_the_readings_around_it_and_the_next_plan() {
+        let mut timeline = Timeline::default();
+        read(&mut timeline, 10);
+        read(&mut timeline, 20);
+        record(&mut timeline, 0, "rolled_back");
+        read(&mut timeline, 30);
+        record(&mut timeline, 0, "refused");
+        record(&mut timeline, 1, "committed");
+        record(&mut timeline, 2, "pending");
+        read(&mut timeline, 40);
+
+        let Rollback { cycle, next_plan, .. } = timeline.featured_rollback().unwrap();
+        assert_eq!(cycle.outcome, Outcome::RolledBack);
+        assert_eq!([cycle.route[0].before_msat, cycle.route[0].after_msat], [Some(10), Some(30)]);
+        assert!(!cycle.is_unchanged());
+        assert!(next_plan.unwrap().cycles.iter().map(|cycle| cycle.round).eq([1]));
+    }
+}

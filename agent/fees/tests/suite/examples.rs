@@ -34,12 +34,13 @@ fn the_rules_for_learned_fees_pass_lint() {
 
 #[test]
 fn every_rule_file_in_the_documentation_passes_lint_without_a_word() {
-    let text = debal_test_support::manual_page("guide/fees.md");
+    let text =
+        ["guide/fees.md", "guide/fee-rules.md"].map(debal_test_support::manual_page).concat();
     let blocks: Vec<&str> =
         text.split("```").skip(1).step_by(2).filter(|block| block.contains("strategy =")).collect();
-    assert!(blocks.len() >= 2, "{blocks:?}");
+    assert!(blocks.len() >= 3, "{blocks:?}");
     for block in blocks {
-        let found = lint(block, "docs/guide/fees.md", &mut none, Options::default(), None);
+        let found = lint(block, "manual", &mut none, Options::default(), None);
         let found: Vec<String> = found.iter().map(ToString::to_string).collect();
         assert_eq!(found, Vec::<String>::new(), "{block}");
     }
@@ -62,7 +63,7 @@ fn every_example_decides_every_channel_without_an_error() {
 
 #[test]
 fn the_documentation_names_every_key_and_strategy() {
-    let text = debal_test_support::manual_page("guide/fees.md");
+    let text = debal_test_support::manual_page("guide/fee-rules.md");
     let mut missing = Vec::new();
     let properties = Property::ALL.iter().map(|property| property.name());
     let strategies = Strategy::ALL.iter().map(|strategy| strategy.name());

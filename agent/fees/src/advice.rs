@@ -4,6 +4,8 @@
 //! pure: without an adviser `learning_enabled` changes nothing. An adviser must never be asked for
 //! a channel whose section does not set `learning_enabled`.
 
+use crate::learning_start::LearningStart;
+
 /// What the rules ask an adviser.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Ask {
@@ -31,6 +33,7 @@ pub struct SectionTerms {
     pub(crate) rule_ppm: Option<u32>,
     /// `fee_ppm`.
     pub(crate) configured_ppm: Option<u32>,
+    pub(crate) start: LearningStart,
     /// `trial_min_hours` and `trial_min_forwards`; zero unless they are set.
     pub(crate) trial_hours: f64,
     pub(crate) trial_forwards: u32,

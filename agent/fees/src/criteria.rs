@@ -379,10 +379,10 @@ pub(crate) fn meant(key: &str) -> Option<String> {
     if !same.is_empty() {
         return Some(same.join(" or "));
     }
-    if crate::names::Property::of(word).is_some() {
+    if crate::names::is_setting(word) {
         return Some(word.to_owned());
     }
-    let properties = crate::names::Property::ALL.iter().map(|property| property.name());
+    let properties = crate::names::setting_keys();
     let whole = nearest(key, criteria().chain(properties));
     // Without its name space a word is compared with words; within one, a part of a name will do.
     let space = key.split_once('.').map(|(space, _)| space);

@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use crate::criteria::{DEFINITIONS, Have, Unmet};
 use crate::decision::Decision;
+use crate::learning_start::LearningStart;
 use crate::names::Property;
 use crate::rules::{Rules, Section};
 use crate::select::{Trail, Verdict};
@@ -76,6 +77,17 @@ fn along(rules: &Rules, trail: &Trail) -> Explanation {
                 setting.place
             ));
         }
+    }
+    if let Some(section) = trail.origins.learning_start.and_then(|index| rules.section(index))
+        && let Some(setting) = &section.learning_start
+    {
+        explanation.origins.push(format!(
+            "{} = {} (from [{}], {})",
+            LearningStart::KEY,
+            setting.start.name(),
+            section.name,
+            setting.place
+        ));
     }
     if let Some((source, way)) = &trail.inner {
         let included = rules.section(*source).and_then(|section| section.included.as_ref());

@@ -25,6 +25,7 @@ mod ini;
 mod interpolate;
 #[doc(hidden)]
 pub mod learned;
+mod learning_start;
 pub mod limits;
 mod lint;
 mod names;

@@ -3,6 +3,8 @@
 //! A name must never be written in a second place: evaluation, lint and the documentation's test
 //! read these tables.
 
+use crate::learning_start::LearningStart;
+
 macro_rules! properties {
     ($($variant:ident $name:literal $kind:ident $origin:ident),* $(,)?) => {
         /// A plain key that sets something.
@@ -109,6 +111,15 @@ impl Property {
     pub const fn number(self) -> usize {
         self as usize
     }
+}
+
+/// The keys that set something.
+pub(crate) fn setting_keys<'a>() -> impl Iterator<Item = &'a str> {
+    Property::ALL.iter().map(|property| property.name()).chain([LearningStart::KEY])
+}
+
+pub(crate) fn is_setting(key: &str) -> bool {
+    setting_keys().any(|known| known == key)
 }
 
 macro_rules! strategies {

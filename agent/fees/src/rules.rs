@@ -12,6 +12,7 @@ use std::sync::{Arc, RwLock};
 use crate::criteria::{Dialect, ReadFile, Test};
 use crate::fault::{Fault, Place};
 use crate::ini::Document;
+use crate::learning_start::{LearningStart, StartSetting};
 use crate::names::{Kind, Property, Strategy};
 use crate::number;
 
@@ -45,6 +46,7 @@ pub(crate) struct Section {
     pub tests: Vec<Test>,
     /// What it sets, by the number of the property.
     pub settings: Vec<Option<Setting>>,
+    pub learning_start: Option<StartSetting>,
     /// Its strategy, if it names one.
     pub strategy: Option<Named>,
     /// Whether evaluation goes on behind it: what `final` says, or else whether it has a strategy.
@@ -138,6 +140,16 @@ impl Rules {
                 section.setting(Property::LearningEnabled).is_some()
                     || inner.is_some_and(|inner| inner.learns())
             })
+    }
+
+    /// Whether any section, also of an included file, starts learning at market rates.
+    pub(crate) fn has_market_start(&self) -> bool {
+        self.sections.iter().filter(|section| section.enabled).any(|section| {
+            let inner = section.included.as_ref().and_then(|included| included.as_ref().ok());
+            let start = section.learning_start.as_ref().map(|setting| setting.start);
+            start == Some(LearningStart::MarketRates)
+                || inner.is_some_and(|inner| inner.has_market_start())
+        })
     }
 
     /// The first place where an enabled section sets a property, also in an included file. A flag

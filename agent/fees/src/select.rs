@@ -5,6 +5,7 @@
 use crate::criteria::{Outcome, Subject, Unmet};
 use crate::decision::Warning;
 use crate::fault::Fault;
+use crate::learning_start::LearningStart;
 use crate::names::Property;
 use crate::number;
 use crate::rules::{Named, Rules, Section, Setting};
@@ -63,11 +64,14 @@ pub(crate) enum Verdict {
 
 /// Which section set each property.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Origins([u32; Property::COUNT]);
+pub(crate) struct Origins {
+    properties: [u32; Property::COUNT],
+    pub learning_start: Option<usize>,
+}
 
 impl Default for Origins {
     fn default() -> Origins {
-        Origins([0; Property::COUNT])
+        Origins { properties: [0; Property::COUNT], learning_start: None }
     }
 }
 
@@ -75,13 +79,16 @@ impl Origins {
     /// The section that set a property.
     pub fn of(&self, property: Property) -> Option<usize> {
         // Zero is nobody, so sections count from one.
-        let origin = self.0.get(property.number()).copied().unwrap_or_default();
+        let origin = self.properties.get(property.number()).copied().unwrap_or_default();
         usize::try_from(origin).ok()?.checked_sub(1)
     }
 
     fn overlay(&mut self, index: usize, section: &Section) {
         let origin = u32::try_from(index + 1).unwrap_or_default();
-        for (slot, setting) in self.0.iter_mut().zip(&section.settings) {
+        if section.learning_start.is_some() {
+            self.learning_start = Some(index);
+        }
+        for (slot, setting) in self.properties.iter_mut().zip(&section.settings) {
             if setting.is_some() {
                 *slot = origin;
             }
@@ -103,6 +110,11 @@ impl<'a> Collected<'a> {
     pub fn get(&self, property: Property) -> Option<&'a Setting> {
         let section = self.rules.section(self.origins.of(property)?)?;
         section.setting(property)
+    }
+
+    pub fn learning_start(&self) -> Option<LearningStart> {
+        let section = self.rules.section(self.origins.learning_start?)?;
+        Some(section.learning_start.as_ref()?.start)
     }
 
     /// A property as an integer.

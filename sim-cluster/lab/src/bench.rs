@@ -184,7 +184,9 @@ fn sparse_node(
     }
     say("Net earnings are relative to off, which keeps its fees and does not rebalance.");
     let rivals = table(&report, &sparse::RIVAL_COLUMNS);
-    say(&format!("\nModels of other tools on the same node, relative to off:\n{rivals}"));
+    say(&format!(
+        "\nA start at market rates and models of other tools, relative to off:\n{rivals}"
+    ));
     let statistics = sparse::beside_real_node(&report);
     say_forecasts(report);
     if let Some(statistics) = statistics {

@@ -10,7 +10,7 @@ use std::path::Path;
 
 /// Tables that are copied whole, a table before those that point at it. Decisions and daily sums
 /// are not among them: no question needs them.
-const WHOLE: [&str; 10] = [
+const WHOLE: [&str; 11] = [
     "runs",
     "changes",
     "limit_changes",
@@ -21,6 +21,7 @@ const WHOLE: [&str; 10] = [
     "bounds",
     "marks",
     "learning_starts",
+    "market_starts",
 ];
 
 impl FeeHistory {

@@ -4,7 +4,7 @@
 
 use crate::rows::id;
 use crate::{FeeHistory, HistoryError};
-use debal_fees::learned::{OperatorRate, RateOrigin, Start};
+use debal_fees::learned::{MarketStart, OperatorRate, RateOrigin, Start};
 use debal_fees_learn::pricing::Anchor;
 use rusqlite::{OptionalExtension, Row, params};
 use std::collections::BTreeMap;
@@ -18,6 +18,11 @@ CREATE TABLE IF NOT EXISTS learning_starts (
     configured_ppm  INTEGER,
     at_s            INTEGER NOT NULL
 );
+CREATE TABLE IF NOT EXISTS market_starts (
+    channel     INTEGER PRIMARY KEY,
+    market_ppm  INTEGER NOT NULL,
+    market_at_s INTEGER NOT NULL
+);
 ";
 
 impl FeeHistory {
@@ -27,14 +32,19 @@ impl FeeHistory {
     /// [`HistoryError`] names file and reason.
     #[doc(hidden)]
     pub fn learning_starts(&self) -> Result<BTreeMap<u64, Start>, HistoryError> {
-        let sql = "SELECT channel, fee_ppm, local_share_ppm, is_estimated, configured_ppm, at_s \
-                   FROM learning_starts";
+        let sql = "SELECT channel, fee_ppm, local_share_ppm, is_estimated, configured_ppm, at_s, \
+                   market_ppm, market_at_s \
+                   FROM learning_starts LEFT JOIN market_starts USING (channel)";
         let read = |row: &Row<'_>| {
             let start = Start {
                 anchor: Anchor { fee_ppm: row.get(1)?, local_share_ppm: row.get(2)? },
                 is_estimated: row.get(3)?,
                 configured_ppm: row.get(4)?,
                 at_s: row.get(5)?,
+                market: match row.get(6)? {
+                    Some(fee_ppm) => Some(MarketStart { fee_ppm, at_s: row.get(7)? }),
+                    None => None,
+                },
             };
             Ok((row.get::<_, i64>(0)?.cast_unsigned(), start))
         };
@@ -66,6 +76,14 @@ impl FeeHistory {
                     start.configured_ppm,
                     start.at_s,
                 ])?;
+                match start.market {
+                    Some(MarketStart { fee_ppm, at_s }) => transaction
+                        .prepare_cached("INSERT OR REPLACE INTO market_starts VALUES (?1, ?2, ?3)")?
+                        .execute(params![id(*channel), fee_ppm, at_s])?,
+                    None => transaction
+                        .prepare_cached("DELETE FROM market_starts WHERE channel = ?1")?
+                        .execute([id(*channel)])?,
+                };
             }
             transaction.commit()
         })();
@@ -103,6 +121,8 @@ impl FeeHistory {
     /// A start from a clock that was ahead would outrank every later rate of the operator's.
     pub(crate) fn limit_start_times(&self, now_s: i64) -> Result<(), HistoryError> {
         let sql = "UPDATE learning_starts SET at_s = ?1 WHERE at_s > ?1";
+        self.wrap(self.connection.execute(sql, [now_s]))?;
+        let sql = "UPDATE market_starts SET market_at_s = ?1 WHERE market_at_s > ?1";
         self.wrap(self.connection.execute(sql, [now_s])).map(drop)
     }
 }

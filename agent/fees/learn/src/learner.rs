@@ -5,7 +5,7 @@
 
 use crate::choose::{Bounds, Choice, Motive};
 use crate::demand::{Demand, Reading, Reign, grain_msat, trials};
-use crate::pricing::{Anchor, AnchoredChannel, Peer, rate_curves};
+use crate::pricing::{Anchor, AnchorKind, AnchoredChannel, Peer, RateCurve, Tuning, rate_curves};
 use crate::span::{Forward, Sample, Span, usable_s, within};
 use crate::supply::{Inbound, supply_msat_per_day};
 use crate::traffic::{ChannelState, DemandModel, RecordedHistory, Records, Transfer, WINDOW_DAYS};
@@ -145,8 +145,8 @@ impl Learner {
         self.reading.least_msat.max(grain)
     }
 
-    /// The rate on the curve through the first known rate and balance.
-    fn next_ppm(&self, past: &Past<'_>, seen: Span, channel: u64) -> Option<u32> {
+    /// The curve through the first known rate and balance.
+    pub(crate) fn curve(&self, past: &Past<'_>, seen: Span, channel: u64) -> Option<RateCurve> {
         let capacity_sat = past.inbound.capacity_msat / 1_000;
         let local_sat = |sample: Option<&Sample>| {
             sample.map_or(capacity_sat / 2, |sample| sample.outbound_msat / 1_000)
@@ -170,7 +170,12 @@ impl Learner {
             channels: vec![AnchoredChannel { demand: node.channel(channel)?, anchor }],
             min_ppm: self.bounds.min_ppm,
             replacement_ppm: None,
+            anchor_kind: AnchorKind::Operator,
         };
+        rate_curves(&[peer], &node, &Tuning::default()).pop()?.ok()
+    }
+
+    fn next_ppm(&self, past: &Past<'_>, seen: Span, channel: u64) -> Option<u32> {
         let present_ppm = past.reigns.last()?.fee_ppm;
         let Bounds { min_ppm, max_ppm, step, .. } = self.bounds;
         let stepped = |factor: f64| {
@@ -178,7 +183,7 @@ impl Learner {
             ppm.min(max_ppm).max(min_ppm)
         };
         let limits = stepped(1.0 / step)..=stepped(step);
-        Some(rate_curves(&[peer], &node).first()?.next_ppm(present_ppm, &limits))
+        Some(self.curve(past, seen, channel)?.next_ppm(present_ppm, &limits))
     }
 
     fn choose(&self, past: &Past<'_>, seen: Span, channel: u64) -> Choice {

@@ -233,7 +233,12 @@ impl Manager<'_> {
             dry_run: reading.dry_run,
             resolved: reading.resolved,
             foreign: reading.foreign.clone(),
-            faults: evaluation.refused.iter().map(ToString::to_string).collect(),
+            faults: evaluation
+                .refused
+                .iter()
+                .map(ToString::to_string)
+                .chain(learned.fault())
+                .collect(),
             stopped: None,
             remarks: std::mem::take(&mut self.remarks),
             channels,

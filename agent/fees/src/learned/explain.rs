@@ -1,15 +1,28 @@
 //! The learner's decisions in an operator's words.
 
 use crate::advice::SectionTerms;
-use debal_fees_learn::pricing::RateCurve;
+use crate::scid;
+use debal_fees_learn::pricing::{AnchorKind, RateCurve};
 use debal_fees_learn::traffic::ChannelDemand;
 use std::fmt;
 use std::ops::RangeInclusive;
 
 pub(super) const UNKNOWN: &str =
     "learned: inactive, the channel has no history; using the rule's own rate";
+pub(super) const NOT_FINITE: &str = "learned: the estimate is not a finite number; the rate stays";
 /// A part of a rate that changes it by a smaller share is not mentioned.
 const NOTABLE_SHARE: f64 = 0.03;
+
+pub(super) fn not_finite(channels: &[u64]) -> Option<String> {
+    let (first, others) = channels.split_first()?;
+    let more =
+        if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
+    Some(format!(
+        "the learned fee of {}{more} is not a finite number, so the present rate stays; please \
+         report this bug",
+        scid::show(*first)
+    ))
+}
 
 pub(super) fn held(fee_ppm: u32) -> String {
     format!("learned: {fee_ppm} ppm was set outside DEBAL; learning starts from it after a day")
@@ -29,7 +42,8 @@ pub(super) fn too_young(demand: &ChannelDemand, terms: &SectionTerms) -> String 
 /// The steps from the starting rate to the one that is set.
 pub(super) struct Sentence<'a> {
     pub(super) curve: &'a RateCurve,
-    pub(super) is_estimated: bool,
+    pub(super) anchor_kind: AnchorKind,
+    pub(super) present_ppm: u32,
     pub(super) channels: usize,
     pub(super) limits: RangeInclusive<u32>,
     pub(super) fee_ppm: u32,
@@ -47,10 +61,12 @@ impl Sentence<'_> {
             Some("max_fee_ppm applies")
         } else if self.fee_ppm <= self.curve.replacement_ppm && curve_ppm < fee_ppm {
             Some("it does not fall below the cost of a recent rebalance")
-        } else if fee_ppm > 1.2 * curve_ppm {
-            Some("it falls step by step")
-        } else {
+        } else if self.fee_ppm == self.present_ppm {
             Some("so small a change is not sent")
+        } else if self.fee_ppm < self.present_ppm {
+            Some("one change at most halves a rate")
+        } else {
+            Some("one change at most doubles a rate")
         }
     }
 }
@@ -63,7 +79,11 @@ impl fmt::Display for Sentence<'_> {
         if self.channels > 1 {
             write!(f, " for all {} channels with this peer", self.channels)?;
         }
-        let whose = if self.is_estimated { "a usual" } else { "your" };
+        let whose = match self.anchor_kind {
+            AnchorKind::Operator => "your",
+            AnchorKind::Usual => "a usual",
+            AnchorKind::Market => "a market rate of",
+        };
         write!(
             f,
             ", from {whose} {:.0} ppm at {:.0} % local balance",
@@ -80,12 +100,14 @@ impl fmt::Display for Sentence<'_> {
             write!(f, "; {cause} it {ppm:.0}")
         };
         let balance = format!("the balance of {:.0} % makes", percent(curve.local_sat));
-        step(&balance, curve.balance_ppm())?;
+        let balance_ppm = curve.balance_ppm(curve.local_sat);
+        let sales_ppm = curve.sales_ppm(curve.local_sat);
+        step(&balance, balance_ppm)?;
         // Evidence that takes a rise back is one step with it: the rate between them never applies.
         let mut cause = String::new();
         if curve.learned_factor >= 1.0 {
-            step("recent sales make", curve_ppm / curve.learned_factor)?;
-        } else if curve.sell_out_factor > 1.0 + NOTABLE_SHARE {
+            step("recent sales make", sales_ppm)?;
+        } else if sales_ppm / balance_ppm > 1.0 + NOTABLE_SHARE {
             cause += "with recent sales, ";
         }
         cause += &match curve.forwards {
@@ -93,7 +115,8 @@ impl fmt::Display for Sentence<'_> {
             1 => "the evidence of 1 forward makes".to_owned(),
             count => format!("the evidence of {count} forwards makes"),
         };
-        step(&cause, curve_ppm)?;
+        step(&cause, curve.evidence_ppm(curve.local_sat))?;
+        step("the loss of its customers makes", curve_ppm)?;
         match self.deviation(curve_ppm) {
             Some(cause) => write!(f, "; {cause}"),
             None => Ok(()),

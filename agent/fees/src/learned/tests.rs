@@ -4,6 +4,7 @@
 
 use super::*;
 use crate::demand::{channel_state, record_forward};
+use crate::evaluate_advised;
 use crate::rules::Options;
 use crate::state::Forward;
 use debal_fees_learn::demand::Reign;
@@ -17,6 +18,8 @@ const HOUR_S: i64 = 3_600;
 
 struct TestNode {
     rules: Rules,
+    tuning: Tuning,
+    fault: Option<String>,
     state: NodeState,
     history: RecordedHistory,
     memory: Memory,
@@ -27,6 +30,14 @@ struct TestNode {
 
 /// A channel's peer, its local balance and its rate.
 struct TestChannel(&'static str, i64, i64);
+
+fn compile(rules: &str) -> Rules {
+    Rules::compile(rules, "rules", &mut |_| Err(String::new()), Options::default()).unwrap()
+}
+
+fn market_rules() -> String {
+    SHIPPED.replace("= my_rates", "= market_rates")
+}
 
 impl TestNode {
     fn new(rules: &str, channels: &[TestChannel]) -> Self {
@@ -41,9 +52,10 @@ impl TestNode {
         let channels: Vec<_> = channels.iter().enumerate().map(channel).collect();
         let node =
             json!({ "pubkey": "me", "version": "0.20.1", "block_height": 900_000, "now": 0 });
-        let no_files = &mut |_: &str| Err(String::new());
         Self {
-            rules: Rules::compile(rules, "rules", no_files, Options::default()).unwrap(),
+            rules: compile(rules),
+            tuning: Tuning::default(),
+            fault: None,
             state: serde_json::from_value(json!({ "node": node, "channels": channels })).unwrap(),
             history: RecordedHistory::default(),
             memory: Memory::default(),
@@ -80,6 +92,35 @@ impl TestNode {
         record_forward(&mut self.history, &forward);
     }
 
+    /// A payment through the first channel, and then one back that restores its balance.
+    fn pay_and_return(&mut self, sat: i64, max_ppm: i64) {
+        let before_sat = self.state.channels[0].funds.local_balance;
+        self.pay(sat, max_ppm);
+        if std::mem::replace(&mut self.state.channels[0].funds.local_balance, before_sat)
+            < before_sat
+        {
+            let arrival =
+                Transfer { at_s: self.state.node.now + 1, amount_msat: sat.unsigned_abs() * 1_000 };
+            self.history.channels.entry(1).or_default().incoming.push(arrival);
+        }
+    }
+
+    /// Lets days go by before the agent's first pass, with a payment after each `gap_h`.
+    fn trade_unobserved(&mut self, days: i64, gap_h: i64) {
+        for _ in 0..days * 24 / gap_h {
+            self.pay_and_return(400_000, i64::MAX);
+            self.state.node.now += gap_h * HOUR_S;
+        }
+    }
+
+    fn set_by_hand(&mut self, fee_ppm: u32) {
+        self.state.channels[0].local_policy.fee_ppm = fee_ppm.into();
+        let at_s = self.state.node.now;
+        self.memory
+            .operator_rates
+            .insert(1, OperatorRate { fee_ppm, origin: RateOrigin::Foreign, at_s });
+    }
+
     /// Runs a pass, and lets twelve hours go by with `each_hour`.
     fn pass(&mut self, mut each_hour: impl FnMut(&mut Self)) {
         let node = &self.state.node;
@@ -87,8 +128,15 @@ impl TestNode {
         let states: Vec<_> =
             self.state.channels.iter().map(|channel| channel_state(node, channel, 0, 0)).collect();
         let Ok(demand) = DemandModel::default().estimate(&states, &self.history, at_s);
-        let learned =
-            LearnedFees::new(&self.rules, &self.state, &demand, &self.memory, &self.costs);
+        let learned = LearnedFees::tuned(
+            &self.rules,
+            &self.state,
+            &demand,
+            &self.memory,
+            &self.costs,
+            &self.tuning,
+        );
+        self.fault = learned.fault();
         let decisions = evaluate_advised(&self.rules, &self.state, Some(&learned)).decisions;
         self.memory.starts.extend(learned.new_starts);
         self.why = decisions[0].notes.concat();
@@ -146,6 +194,8 @@ fn selling_out_raises_the_rate_and_the_sentence_says_why() {
     let mut node = TestNode::new(SHIPPED, &[TestChannel("a", 4_900_000, 100)]);
     node.pass(|node| node.pay(400_000, 5_000));
     node.pass(|_| {});
+    assert!(node.rates() == [200] && node.why.ends_with("at most doubles a rate"), "{}", node.why);
+    node.idle(2);
     assert!(node.rates()[0] > 1_000, "{}", node.why);
     for part in ["from your 100 ppm at 98 %", "the balance of 2 % makes", "recent sales make"] {
         assert!(node.why.contains(part), "{}", node.why);
@@ -212,10 +262,7 @@ fn a_rebalance_does_not_lower_the_rate_below_its_own_cost() {
 fn a_rate_set_by_hand_is_held_and_becomes_the_new_start() {
     let mut node = TestNode::new(SHIPPED, &[TestChannel("a", 2_500_000, 300)]);
     node.idle(2);
-    node.state.channels[0].local_policy.fee_ppm = 1_200;
-    let at_s = node.state.node.now;
-    let by_hand = OperatorRate { fee_ppm: 1_200, origin: RateOrigin::Foreign, at_s };
-    node.memory.operator_rates.insert(1, by_hand);
+    node.set_by_hand(1_200);
     node.pass(|_| {});
     assert!(node.why.contains("set outside DEBAL"), "{}", node.why);
     node.idle(3);
@@ -243,4 +290,159 @@ fn limits_hold_at_once_and_a_step_below_the_threshold_still_moves() {
         rates.extend(node.rates());
     }
     assert_eq!(rates, [400, 405, 410, 415, 420, 425, 425]);
+}
+
+#[test]
+fn a_peer_that_never_had_stock_does_not_disable_the_evidence_of_others() {
+    let rate = |channels: &[TestChannel]| {
+        let mut node = TestNode::new(SHIPPED, channels);
+        (0..4).for_each(|_| node.pass(|node| node.pay_and_return(50_000, 5_000)));
+        assert!(node.why.contains("the evidence of 36 forwards"), "{}", node.why);
+        node.rates()[0]
+    };
+    let channels = [TestChannel("a", 2_500_000, 100), TestChannel("b", 0, 100)];
+    assert_eq!(rate(&channels), rate(&channels[..1]));
+}
+
+#[test]
+fn outflow_that_returns_sells_out_only_a_channel_that_stays_low() {
+    let first_rate = |local_sat| {
+        let mut node = TestNode::new(SHIPPED, &[TestChannel("a", local_sat, 528)]);
+        node.trade_unobserved(20, 2);
+        node.pass(|_| {});
+        node.rates()[0]
+    };
+    assert_eq!(first_rate(4_300_000), 528);
+    assert!(first_rate(460_000) > 750);
+}
+
+#[test]
+fn a_full_channel_that_has_lost_its_customers_gets_cheaper_but_not_over_a_weekend() {
+    let mut node = TestNode::new(SHIPPED, &[TestChannel("a", 4_900_000, 2_000)]);
+    (0..40).for_each(|_| node.pass(|node| node.pay_and_return(100_000, 5_000)));
+    node.idle(2);
+    assert!(node.rates()[0] >= 2_000, "{}", node.why);
+    (0..12).for_each(|_| node.pass(|node| node.pay(1, 5_000)));
+    assert!((900..1_200).contains(&node.rates()[0]), "{}", node.why);
+    assert!(node.why.contains("the loss of its customers"), "{}", node.why);
+    (0..8).for_each(|_| node.pay_and_return(100_000, 5_000));
+    node.pass(|_| {});
+    assert!(node.why.contains("the loss of its customers"), "one burst: {}", node.why);
+}
+
+#[test]
+fn a_quiet_node_needs_more_than_a_few_sales_to_go_below_the_operators_rate() {
+    let lowest_rate = |cut_bursts| {
+        let mut node = TestNode::new(SHIPPED, &[TestChannel("a", 4_900_000, 3_000)]);
+        node.tuning.cut_bursts = cut_bursts;
+        let week = |_| {
+            node.pay(30_000, 5_000);
+            node.idle(7);
+            node.rates()[0]
+        };
+        (0..8).map(week).min().unwrap()
+    };
+    assert_eq!(lowest_rate(Tuning::default().cut_bursts), 3_000);
+    assert!(lowest_rate(0.0) < 2_500);
+}
+
+#[test]
+fn a_default_rate_counts_as_chosen_after_sales_at_a_higher_one() {
+    let first_rate = |earlier_ppm| {
+        let mut node = TestNode::new(SHIPPED, &[TestChannel("a", 2_500_000, earlier_ppm)]);
+        node.trade_unobserved(5, 24);
+        node.state.channels[0].local_policy.fee_ppm = 1;
+        node.pass(|_| {});
+        node.rates()[0]
+    };
+    assert_eq!(first_rate(200), 50);
+    assert_eq!(first_rate(1), 330);
+}
+
+#[test]
+fn market_rates_follow_the_balance_in_steps_and_the_operators_rates_come_back() {
+    let channels = [
+        TestChannel("a", 2_500_000, 2_000),
+        TestChannel("b", 4_900_000, 600),
+        TestChannel("c", 100_000, 60),
+    ];
+    let mut node = TestNode::new(SHIPPED, &channels);
+    node.idle(1);
+    node.rules = compile(&market_rules());
+    assert!(needs_competitors(&node.rules, &node.state, &node.memory));
+    node.pass(|_| {});
+    assert_eq!(node.rates(), [1_000, 300, 120]);
+    assert!(node.why.contains("from a market rate of 430 ppm at 50 %"), "{}", node.why);
+    assert!(!needs_competitors(&node.rules, &node.state, &node.memory));
+    node.idle(3);
+    assert_eq!(node.rates(), [430, 150, 1_521]);
+    node.rules = compile(SHIPPED);
+    node.idle(3);
+    assert_eq!(node.rates(), [2_000, 600, 60]);
+}
+
+#[test]
+fn a_later_rate_by_hand_or_a_fee_ppm_outranks_market_rates() {
+    let mut node = TestNode::new(&market_rules(), &[TestChannel("a", 2_500_000, 300)]);
+    node.idle(1);
+    node.set_by_hand(1_200);
+    node.idle(3);
+    assert_eq!(node.why, "learned: 1200 ppm, from your 1200 ppm at 50 % local balance");
+
+    let rules = market_rules() + "[mine]\nchan.id = 1\nstrategy = static\nfee_ppm = 700\n";
+    let mut node =
+        TestNode::new(&rules.replace("[default]", "[DEFAULT]"), &[TestChannel("a", 2_500_000, 1)]);
+    node.pass(|_| {});
+    assert_eq!(node.why, "learned: 700 ppm, from your 700 ppm at 50 % local balance");
+}
+
+#[test]
+fn a_start_is_read_as_people_write_it_and_a_wrong_one_changes_nothing() {
+    let rate = |line: &str| {
+        let rules = SHIPPED.replace("learning_start = my_rates", line);
+        let mut node = TestNode::new(&rules, &[TestChannel("a", 2_500_000, 1)]);
+        node.pass(|_| {});
+        node.rates()[0]
+    };
+    assert_eq!(rate(""), 330);
+    assert_eq!(rate("Learning_Start: \"Market rates\""), 430);
+    assert_eq!(rate("learning_start = marked"), 1);
+}
+
+#[test]
+fn a_rate_that_is_not_finite_is_reported_and_the_present_one_stays() {
+    let rules = SHIPPED.replace("[default]\n", "[default]\nfee_ppm = 200\n");
+    let mut node = TestNode::new(&rules, &[TestChannel("a", 2_500_000, 700)]);
+    node.tuning.pooled_weight = f64::NEG_INFINITY;
+    node.pass(|_| {});
+    assert_eq!(node.rates(), [700]);
+    assert!(node.fault.unwrap().starts_with("the learned fee of 0x0x1 is not a finite number"));
+}
+
+#[test]
+fn a_new_parallel_channel_with_a_high_rate_does_not_raise_the_old_one() {
+    let channels = [TestChannel("a", 2_500_000, 100), TestChannel("a", 0, 2_000)];
+    let mut node = TestNode::new(SHIPPED, &channels);
+    let opened_later = node.state.channels.pop().unwrap();
+    node.idle(1);
+    node.state.channels.push(opened_later);
+    node.pass(|_| {});
+    assert_eq!(node.rates(), [100, 100]);
+}
+
+#[test]
+fn a_market_start_waits_for_the_graph_and_outlasts_another_section() {
+    let low = "[low]\nchan.max_local_balance = 99\nstrategy = static\nfee_ppm = 1720\nlearning_enabled = true\n";
+    let mut node = TestNode::new(&(market_rules() + low), &[TestChannel("a", 2_500_000, 300)]);
+    node.memory.lacks_competitors = true;
+    node.idle(1);
+    assert_eq!(node.rates(), [300]);
+    node.memory.lacks_competitors = false;
+    node.idle(1);
+    node.tuning.market_ppm = 900.0;
+    for (local_sat, expected_ppm) in [(0, 1_720), (2_500_000, 430)] {
+        node.state.channels[0].funds.local_balance = local_sat;
+        node.idle(2);
+        assert_eq!(node.rates(), [expected_ppm], "{}", node.why);
+    }
 }

@@ -11,7 +11,8 @@ use crate::criteria::{
 };
 use crate::fault::Fault;
 use crate::ini::{Block, Entry};
-use crate::names::{Property, Strategy};
+use crate::learning_start::LearningStart;
+use crate::names::{Property, Strategy, is_setting};
 use crate::rules::{Rules, Section};
 
 /// Finds the keys of a rule file that nobody reads.
@@ -30,6 +31,7 @@ pub(super) fn lint(rules: &Rules, found: &mut Findings) {
         if let Some(section) = section {
             by_strategy(block, section, found);
             aliases(section, found);
+            unused_start(rules, section, found);
         }
     }
 }
@@ -72,7 +74,7 @@ fn name(entry: &Entry, section: Option<&Section>, gathered: &Read<'_>, found: &m
         }
         return;
     }
-    if Property::of(key).is_some() || gathered.referred.contains(key) {
+    if is_setting(key) || gathered.referred.contains(key) {
         return;
     }
     let near = meant(key);
@@ -97,8 +99,8 @@ fn name(entry: &Entry, section: Option<&Section>, gathered: &Read<'_>, found: &m
 fn swallowed(entry: &Entry, found: &mut Findings) {
     for (line, place) in entry.value.split('\n').skip(1).zip(&entry.further) {
         let key = line.split(['=', ':']).next().unwrap_or_default().trim().to_lowercase();
-        let is_key = key.len() < line.trim().len()
-            && (Property::of(&key).is_some() || Definition::of(&key).is_some());
+        let is_key =
+            key.len() < line.trim().len() && (is_setting(&key) || Definition::of(&key).is_some());
         let is_header = line.starts_with('[') && line.ends_with(']');
         if is_key || is_header {
             let what = if is_header { line } else { &key };
@@ -109,6 +111,19 @@ fn swallowed(entry: &Entry, found: &mut Findings) {
             );
             found.error(Fault::new(place, message));
         }
+    }
+}
+
+/// A start at market rates that has no effect.
+fn unused_start(rules: &Rules, section: &Section, found: &mut Findings) {
+    let Some(setting) = &section.learning_start else { return };
+    if setting.start != LearningStart::MarketRates {
+        return;
+    }
+    if section.setting(Property::Fee).is_some() {
+        found.warn(&setting.place, "learning starts from fee_ppm, and not from market rates");
+    } else if rules.place_of(Property::LearningEnabled).is_none() {
+        found.warn(&setting.place, "learning_start has no effect without learning_enabled");
     }
 }
 

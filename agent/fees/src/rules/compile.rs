@@ -10,6 +10,7 @@ use crate::criteria::{DEFINITIONS, Definition, Dialect, Files, ReadFile, Space, 
 use crate::fault::{Fault, Place};
 use crate::ini::{self, Block, Document, Entry};
 use crate::interpolate::resolve;
+use crate::learning_start::{LearningStart, StartSetting};
 use crate::limits::{INCLUDE_DEPTH_MAX, INCLUDES_MAX, LIST_FILE_MAX_BYTES, RULE_FILE_MAX_BYTES};
 use crate::names::{Kind, Origin, Property, Strategy};
 use crate::number;
@@ -120,6 +121,7 @@ impl Compiler<'_> {
             place: block.place.clone(),
             tests,
             settings: vec![None; Property::COUNT],
+            learning_start: None,
             strategy: None,
             is_final: false,
             enabled: true,
@@ -138,6 +140,11 @@ impl Compiler<'_> {
             };
             if let Some(property) = Property::of(&entry.key) {
                 section.set(property, text, &entry.value_place);
+            } else if entry.key == LearningStart::KEY {
+                match StartSetting::read(&text, &entry.value_place) {
+                    Ok(setting) => section.learning_start = Some(setting),
+                    Err(fault) => _ = section.broken.get_or_insert(fault),
+                }
             }
         }
         section.control();

@@ -56,6 +56,7 @@ impl Work<'_> {
                 proposal.unlimited_fee_ppm().map(rate)
             },
             configured_ppm,
+            start: self.collected.learning_start().unwrap_or_default(),
             trial_hours: self.float_or(Property::TrialMinHours, 0.0)?,
             trial_forwards: self.integer(Property::TrialMinForwards)?.map_or(0, rate),
         };

@@ -62,7 +62,7 @@ pub struct RoutingNode {
     pub are_fees_due: bool,
     decided_fees: FeePolicies,
     history: FeeHistory,
-    fee_manager: FeeManager,
+    pub fee_manager: FeeManager,
     /// That of the last state.
     demand: Arc<NodeDemand>,
     rules: Arc<Rules>,

@@ -299,6 +299,9 @@ pub async fn simulate(
         }
         customers.hour(&mut run.node, now_s + HOUR_S);
     }
+    if let Some(fault) = &run.node.fee_manager.fault {
+        return Err(broken(fault));
+    }
     run.forecasts.close(&run.node, NOW_S + end_h * HOUR_S);
     Ok(run)
 }

@@ -2,11 +2,12 @@
 
 use crate::keeper::TERMS;
 use debal_fees::demand::{channel_state, failures, record_forward};
-use debal_fees::learned::{Curves, LearnedFees, Memory, RefillCosts};
+use debal_fees::learned::{Curves, LearnedFees, LearningStart, Memory, RULE_FILE, RefillCosts};
 use debal_fees::state::{Channel, Forward, Policy};
 use debal_fees::{Fault, NodeState, Options, Rules, evaluate_advised};
 use debal_fees_learn::DAY_S;
 use debal_fees_learn::demand::Reign;
+use debal_fees_learn::pricing::Tuning;
 use debal_fees_learn::span::{Sample, Span};
 use debal_fees_learn::traffic::{DemandModel, History, NodeDemand, RecordedHistory, Records};
 use debal_keeper::pass::Fees;
@@ -14,8 +15,11 @@ use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
 
-/// The file that `debal init` writes as `learned-fees.conf`.
-pub const LEARNED_FEES: &str = include_str!("../../../../agent/fees/examples/learned.conf");
+/// The rules that `debal init` writes as `learned-fees.conf`, with a start.
+#[must_use]
+pub fn learned_rules(start: LearningStart) -> String {
+    RULE_FILE.replace(LearningStart::default().name(), start.name())
+}
 
 /// Compiles a rule file that includes no other.
 ///
@@ -97,6 +101,10 @@ impl History for WithFailures<'_> {
 /// What an agent's fee manager keeps from pass to pass.
 #[derive(Clone, Debug, Default)]
 pub struct FeeManager {
+    /// The learner's constants.
+    pub tuning: Tuning,
+    /// The first estimate that was not finite. It makes a benchmark's result invalid.
+    pub fault: Option<String>,
     model: DemandModel,
     demand: Arc<NodeDemand>,
     memory: Memory,
@@ -132,7 +140,9 @@ impl FeeManager {
     /// Runs the rules on the state that was last read. The simulated customers react to the rate
     /// only.
     pub fn decide(&mut self, rules: &Rules, state: &NodeState, costs: &RefillCosts) -> Fees {
-        let learned = LearnedFees::new(rules, state, &self.demand, &self.memory, costs);
+        let learned =
+            LearnedFees::tuned(rules, state, &self.demand, &self.memory, costs, &self.tuning);
+        self.fault = self.fault.take().or_else(|| learned.fault());
         let decisions = evaluate_advised(rules, state, Some(&learned)).decisions;
         let changed =
             decisions.into_iter().zip(&state.channels).filter_map(|(decision, channel)| {

@@ -91,12 +91,22 @@ impl Posterior {
         }
     }
 
+    pub(crate) fn is_finite(&self) -> bool {
+        let figures = self.logs.iter().chain(&self.response_logs).chain(&self.free_bursts);
+        figures.copied().all(f64::is_finite)
+    }
+
     pub(crate) fn response_log(&self, curve: usize) -> f64 {
         self.response_logs.get(curve).copied().unwrap_or(0.0)
     }
 
-    /// The posterior for an operator's rate, with further log-likelihoods by curve.
-    pub(crate) fn beliefs(&self, anchor_ppm: f64, borrowed: impl Fn(usize) -> f64) -> Beliefs {
+    /// The posterior for an operator's rate, with further log-likelihoods by curve. `None` if one
+    /// of them is not finite.
+    pub(crate) fn beliefs(
+        &self,
+        anchor_ppm: f64,
+        borrowed: impl Fn(usize) -> f64,
+    ) -> Option<Beliefs> {
         let centre = half_position(HALF_PER_ANCHOR * anchor_ppm + HALF_PPM);
         let spread = half_position(HALF_RANGE_PPM.0 * HALF_SPREAD.exp());
         let log = |(curve, own): (usize, &f64)| {
@@ -104,6 +114,9 @@ impl Posterior {
             own + borrowed(curve) - deviation * deviation / 2.0
         };
         let logs: Vec<f64> = self.logs.iter().enumerate().map(log).collect();
+        if !logs.iter().all(|log| log.is_finite()) {
+            return None;
+        }
         let highest = logs.iter().copied().fold(f64::MIN, f64::max);
         let mut beliefs = Vec::new();
         for (curve, (log, free_bursts)) in logs.iter().zip(&self.free_bursts).enumerate() {
@@ -114,7 +127,7 @@ impl Posterior {
         }
         let total: f64 = beliefs.iter().map(|belief| belief.probability).sum();
         beliefs.iter_mut().for_each(|belief| belief.probability /= total);
-        Beliefs(beliefs)
+        Some(Beliefs(beliefs))
     }
 }
 

@@ -3,7 +3,7 @@
 use super::ChannelState;
 use super::flow::{Burst, Flow};
 use super::own::{OwnDemand, OwnTally};
-use super::tally::{RateTrial, Tally};
+use super::tally::{RateTrial, RecentFlow, Silence, Tally};
 use std::collections::BTreeMap;
 
 /// Bursts a day on a channel of a node without data, and the weight of that guess in days.
@@ -81,6 +81,8 @@ pub struct ChannelDemand {
     pub forwards: u32,
     /// Their amount.
     pub sold_sat: u64,
+    /// Their fees.
+    pub fees_msat: u64,
     /// The amount that has failed for lack of balance, without retries.
     pub failed_sat: u64,
     /// The number of equal payments that would say as much as the settled and failed ones.
@@ -91,14 +93,40 @@ pub struct ChannelDemand {
     pub paid_ppm: Option<u64>,
     /// Whether all its sales fell on one day, at least two weeks ago.
     pub sold_once_long_ago: bool,
-    /// The faded amounts of its last days in stock.
-    pub(crate) recent_out_sat: f64,
-    pub(crate) recent_in_sat: f64,
+    /// Whether an estimate that was not finite has been replaced by this empty one.
+    was_discarded: bool,
+    pub(crate) recent: RecentFlow,
+    pub(crate) silence: Silence,
     pub(crate) payments_per_burst: f64,
     pub(crate) trials: BTreeMap<usize, RateTrial>,
 }
 
 impl ChannelDemand {
+    /// Whether the estimate is usable. If not, no fee or bid may follow from it.
+    #[must_use]
+    pub fn is_finite(&self) -> bool {
+        let forwards = [&self.outgoing, &self.incoming]
+            .map(|side| side.variance(1.0) + side.proven_sat_per_day + side.payment_sat);
+        let own = [self.own.sent, self.own.received].map(|side| side.needed_sat(1.0));
+        let RecentFlow { in_sat, out_sat, scarce_out_sat } = self.recent;
+        let Silence { days, missed_bursts } = self.silence;
+        let counts = [self.effective_payments, self.stocked_days, self.payments_per_burst];
+        let mut figures = forwards
+            .into_iter()
+            .chain(own)
+            .chain(counts)
+            .chain([in_sat, out_sat, scarce_out_sat, days, missed_bursts])
+            .chain(self.trials.values().map(|trial| trial.days + trial.payments));
+        !self.was_discarded && figures.all(f64::is_finite)
+    }
+
+    /// Forecasts and reports then see a channel without traffic.
+    fn discard_unless_finite(&mut self) {
+        if !self.is_finite() {
+            *self = Self { state: self.state, was_discarded: true, ..Self::default() };
+        }
+    }
+
     /// Whether any customer has used the channel or tried to.
     #[must_use]
     pub fn has_traffic(&self) -> bool {
@@ -266,7 +294,7 @@ impl NodeDemand {
             let received =
                 Seen { sat: arrivals.total_sat, squares: arrivals.total_squares, spread_days };
             let paid_ppm = 1e6 * tally.paid_fees_sat / tally.paid_sat;
-            let demand = ChannelDemand {
+            let mut demand = ChannelDemand {
                 state: *state,
                 outgoing: outgoing.expect(sales, count, asked, state.capacity_sat),
                 incoming: incoming.expect(
@@ -278,16 +306,19 @@ impl NodeDemand {
                 own: OwnDemand::default(),
                 forwards: totals.forwards,
                 sold_sat: sales.total_sat as u64,
+                fees_msat: (1e3 * totals.fees_sat) as u64,
                 failed_sat: totals.failed_sat as u64,
                 effective_payments: asked.sat * asked.sat / asked.squares.max(1.0),
                 stocked_days: totals.stocked_days,
                 paid_ppm: (tally.paid_sat > 0.0).then_some(paid_ppm.round() as u64),
                 sold_once_long_ago: tally.sold_once_long_ago(),
-                recent_out_sat: tally.recent_out_sat,
-                recent_in_sat: tally.recent_in_sat,
+                was_discarded: false,
+                recent: tally.recent,
+                silence: tally.silence,
                 payments_per_burst: (sales.payments + 2.0) / (sales.bursts + 1.0),
                 trials: tally.trials(),
             };
+            demand.discard_unless_finite();
             (state.id, demand)
         };
         let kept = (POOLED_BURSTS / tallies.len().max(1)).max(1);
@@ -314,6 +345,7 @@ impl NodeDemand {
         for (id, channel) in &mut self.channels {
             let by_alias = channel.state.alias.and_then(|alias| tally.of_channel(alias, now_s));
             channel.own = by_alias.or_else(|| tally.of_channel(*id, now_s)).unwrap_or_default();
+            channel.discard_unless_finite();
         }
     }
 

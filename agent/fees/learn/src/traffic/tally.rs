@@ -49,6 +49,24 @@ pub(crate) struct RateTrial {
     pub(crate) payments: f64,
 }
 
+/// The faded amounts of a channel's last days in stock.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(crate) struct RecentFlow {
+    pub(crate) in_sat: f64,
+    pub(crate) out_sat: f64,
+    /// The outflow, weighted by [`SCARCE_SALE_POWER`].
+    pub(crate) scarce_out_sat: f64,
+}
+
+/// The time in stock without a sale. A burst halves it, so that one customer who comes back at a
+/// lower rate does not restore the higher one.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(crate) struct Silence {
+    pub(crate) days: f64,
+    /// The bursts that the channel's own past predicted for that time.
+    pub(crate) missed_bursts: f64,
+}
+
 /// The payments that a lack of balance has cost.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Shortage {
@@ -63,6 +81,7 @@ pub(super) struct Shortage {
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Totals {
     pub(super) forwards: u32,
+    pub(super) fees_sat: f64,
     pub(super) failed_sat: f64,
     pub(super) failed_squares: f64,
     pub(super) stocked_days: f64,
@@ -89,8 +108,8 @@ pub(super) struct Tally {
     trial_weight: f64,
     pub(super) paid_sat: f64,
     pub(super) paid_fees_sat: f64,
-    pub(super) recent_out_sat: f64,
-    pub(super) recent_in_sat: f64,
+    pub(super) recent: RecentFlow,
+    pub(super) silence: Silence,
 }
 
 /// The order of the variants is that of events in the same second.
@@ -230,8 +249,8 @@ impl Tally {
             trial_weight: 1.0,
             paid_sat: 0.0,
             paid_fees_sat: 0.0,
-            recent_out_sat: 0.0,
-            recent_in_sat: 0.0,
+            recent: RecentFlow::default(),
+            silence: Silence::default(),
         }
     }
 
@@ -288,6 +307,9 @@ impl Tally {
             self.outgoing.wait(days, served);
             self.incoming.wait(days, usable * self.incoming.served_share(room_sat));
             self.totals.stocked_days += served * days;
+            self.silence.days += served * days;
+            self.silence.missed_bursts +=
+                served * days * self.outgoing.telling_bursts / (self.outgoing.days + 1.0);
 
             let kept = kept_after(days, FAILURE_HALF_LIFE_DAYS);
             self.shortage.bursts *= kept;
@@ -304,8 +326,9 @@ impl Tally {
             self.trial_weight = weight;
 
             let kept = kept_after(served * days, OUTFLOW_HALF_LIFE_DAYS);
-            self.recent_out_sat *= kept;
-            self.recent_in_sat *= kept;
+            self.recent.in_sat *= kept;
+            self.recent.out_sat *= kept;
+            self.recent.scarce_out_sat *= kept;
             self.until_s = self.until_s.saturating_add(step_s);
         }
     }
@@ -319,7 +342,7 @@ impl Tally {
             Event::Incoming { amount_msat } => {
                 let amount_sat = sat(amount_msat);
                 self.incoming.add(self.until_s, amount_sat);
-                self.recent_in_sat += amount_sat;
+                self.recent.in_sat += amount_sat;
                 self.local_sat = (self.local_sat + amount_sat).min(channel.capacity_sat as f64);
                 self.is_usable = true;
             }
@@ -347,8 +370,13 @@ impl Tally {
     }
 
     fn sell(&mut self, channel: &ChannelState, amount_sat: f64, fee_sat: f64) {
+        let bursts_before = self.outgoing.telling_bursts;
         self.outgoing.add(self.until_s, amount_sat);
+        let kept = (bursts_before - self.outgoing.telling_bursts).exp2();
+        self.silence.days *= kept;
+        self.silence.missed_bursts *= kept;
         self.totals.forwards = self.totals.forwards.saturating_add(1);
+        self.totals.fees_sat += fee_sat;
         if amount_sat >= TELLING_SAT {
             let now = Span { from_s: self.until_s, to_s: self.until_s };
             self.totals.sales.get_or_insert(now).to_s = self.until_s;
@@ -358,7 +386,8 @@ impl Tally {
         self.paid_fees_sat = kept * self.paid_fees_sat + fee_sat;
         let stock_sat = self.spendable_sat(channel).max(amount_sat) + SCANT_SAT;
         let scarcity = (channel.capacity_sat as f64 / stock_sat).max(1.0);
-        self.recent_out_sat += amount_sat * scarcity.powf(SCARCE_SALE_POWER);
+        self.recent.out_sat += amount_sat;
+        self.recent.scarce_out_sat += amount_sat * scarcity.powf(SCARCE_SALE_POWER);
         // The fee of a smaller forward is mostly its base fee.
         if let Some(highest) = self.unobserved_class.filter(|_| amount_sat >= TELLING_SAT) {
             self.rate_class = Some(rate_class((1e6 * fee_sat / amount_sat) as u32).min(highest));

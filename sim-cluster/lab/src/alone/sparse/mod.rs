@@ -14,8 +14,9 @@ use debal_bench::BenchError;
 use debal_bench::experiment::Watch;
 use debal_bench::figures::Figure;
 use debal_bench::report::{Column, Report, Row};
+use debal_fees::learned::LearningStart;
 use debal_train::b11::RivalNode;
-use debal_train::fees::LEARNED_FEES;
+use debal_train::fees::learned_rules;
 use debal_train::keeper::FIXED_FEES;
 use rivals::Earnings;
 use sim_cluster::cli::SparseVariant as Variant;
@@ -35,7 +36,8 @@ pub const COLUMNS: [Column; 6] = [
     column("fees_seeds_below", "below", 0),
 ];
 
-pub const RIVAL_COLUMNS: [Column; 4] = [
+pub const RIVAL_COLUMNS: [Column; 5] = [
+    with_interval(column("market_over_off", "market rates", 2)),
     with_interval(column("lndg_over_off", "LNDg", 2)),
     column("lndg_spent_sat", "spent", 0),
     with_interval(column("proportional_over_off", "proportional", 2)),
@@ -58,6 +60,7 @@ struct Seed {
     /// `None` in an experiment without it.
     rebalancing: Option<Run>,
     fees: Run,
+    market: Run,
     lndg: Earnings,
     proportional: Earnings,
 }
@@ -75,9 +78,11 @@ async fn run_seed(variant: Variant, seed: u64, options: &Options<'_>) -> Result<
             history_days: HISTORY_DAYS,
             days: options.days,
             every_h: options.every_h,
-            fees: if rules == LEARNED_FEES { Fees::TwiceDaily } else { Fees::Never },
+            fees: if rules == FIXED_FEES { Fees::Never } else { Fees::TwiceDaily },
         };
-        simulate(world.node(rules)?, &world, schedule, agent).await
+        let mut node = world.node(rules)?;
+        node.fee_manager.tuning = options.experiment.tuning();
+        simulate(node, &world, schedule, agent).await
     };
     let agent = Agent {
         model: Some(options.model),
@@ -95,7 +100,8 @@ async fn run_seed(variant: Variant, seed: u64, options: &Options<'_>) -> Result<
         books: Books::new(&world, &off, options.days),
         off,
         rebalancing: if agent.is_some() { Some(arm(FIXED_FEES, agent).await?) } else { None },
-        fees: arm(LEARNED_FEES, agent).await?,
+        fees: arm(&learned_rules(LearningStart::MyRates), agent).await?,
+        market: arm(&learned_rules(LearningStart::MarketRates), agent).await?,
         lndg: rival(RivalNode::lndg())?,
         proportional: rival(RivalNode::proportional())?,
     })
@@ -125,6 +131,8 @@ fn summed(name: &str, seeds: &[Seed]) -> Row {
         ("fees_spent_sat", mean(seeds, |seed| seed.fees.spent_sat())),
         ("fees_over_off", ratio(seeds, fees_sat, off_sat)),
         ("fees_seeds_below", below(|seed| &seed.fees)),
+        ("market_over_off", ratio(seeds, |seed| seed.market.net_sat(), off_sat)),
+        ("market_over_fees", ratio(seeds, |seed| seed.market.net_sat(), fees_sat)),
         ("lndg_over_off", ratio(seeds, |seed| seed.lndg.net_sat, off_sat)),
         ("lndg_spent_sat", mean(seeds, |seed| seed.lndg.spent_sat)),
         ("fees_over_lndg", ratio(seeds, fees_sat, |seed| seed.lndg.net_sat)),

@@ -13,6 +13,7 @@ use crate::Error;
 use crate::b10::arm::{EPOCH_S, START_S, Tally, blank};
 use crate::b10::group::Run;
 use crate::b10::world::{World, channel, key};
+use crate::fees::learned_rules;
 use crate::keeper::FIXED_FEES;
 use debal_cycles::limits::KEPT_TURNS;
 use debal_cycles::{Cycle, Outcome};
@@ -140,9 +141,14 @@ pub(super) fn simulate<'a>(
         Arm::Together | Arm::RuleTogether | Arm::RequestsTogether | Arm::FeesTogether => {
             cycles = simulation.together(&mut world)?
         }
-        Arm::Rule | Arm::Alone | Arm::Reordered | Arm::Fees | Arm::LargeFees | Arm::Requests => {
-            simulation.alone(&mut world)?
-        }
+        Arm::Rule
+        | Arm::Alone
+        | Arm::Reordered
+        | Arm::Fees
+        | Arm::LargeFees
+        | Arm::Market
+        | Arm::LargeMarket
+        | Arm::Requests => simulation.alone(&mut world)?,
     }
     Ok((simulation.finish(&world, &cycles), world))
 }
@@ -171,16 +177,24 @@ impl Simulation<'_> {
         let Job { arm, experiment, small_members, has_payback_limit, .. } = self.job;
         let manager = |(place, node): (usize, &usize)| {
             let abstains = arm.is_for_large_members() && small_members.contains(&place);
-            let rules = arm.learning_rules().filter(|_| !abstains).unwrap_or(FIXED_FEES);
+            let rules = arm.learning_start().filter(|_| !abstains).map(learned_rules);
+            let rules = rules.as_deref().unwrap_or(FIXED_FEES);
             let policy = experiment.policy(has_payback_limit);
-            LiquidityManager::new(world, *node, policy, self.advisor.clone(), rules)
+            LiquidityManager::new(
+                world,
+                *node,
+                policy,
+                self.advisor.clone(),
+                rules,
+                experiment.tuning(),
+            )
         };
         world.members.iter().enumerate().map(manager).collect()
     }
 
     /// Fees change twice a day at most, which is the agent's gossip limit.
     const fn sets_fees(&self, now_s: u64) -> bool {
-        self.job.arm.learning_rules().is_some() && is_due(now_s, ROUND_S)
+        self.job.arm.learning_start().is_some() && is_due(now_s, ROUND_S)
     }
 
     /// The places of all members, in the order in which they may rebalance in this step.

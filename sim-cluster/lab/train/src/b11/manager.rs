@@ -18,6 +18,7 @@ use debal_cycles::{
 use debal_fees::learned::RefillCosts;
 use debal_fees::state::{Alternative, Peer};
 use debal_fees::{NodeState, Rules};
+use debal_fees_learn::pricing::Tuning;
 use debal_joint::Planner;
 use debal_keeper::NodeSnapshot;
 use debal_keeper::pass::{Advisers, FeePolicies, Fees, Inputs, Memory};
@@ -130,6 +131,7 @@ impl LiquidityManager {
         policy: Policy,
         advisor: Advisor,
         rules: &str,
+        tuning: Tuning,
     ) -> Result<Self, Error> {
         let queue = ApprovalQueue::new(TERMS, Book::default());
         queue.set_policy(policy);
@@ -143,12 +145,14 @@ impl LiquidityManager {
         for (channel, arc) in state.channels.iter().zip(&world.network.leaving[node]) {
             state.node.peers.insert(channel.remote_pubkey.clone(), peer(world, *arc));
         }
+        let mut fee_manager = FeeManager::default();
+        fee_manager.tuning = tuning;
         Ok(Self {
             node,
             queue,
             memory: Memory::default(),
             rules: fees::compile(rules).map_err(failure)?,
-            fee_manager: FeeManager::default(),
+            fee_manager,
             state,
             needs: BTreeMap::new(),
             offers: GroupOffers::default(),
@@ -197,6 +201,9 @@ impl LiquidityManager {
         let history = &histories.nodes[self.node];
         let arcs = world.network.leaving[self.node].clone();
         let policies = self.decide(world, history, member, Purpose::Fees, now_s)?;
+        if let Some(fault) = &self.fee_manager.fault {
+            return Err(failure(fault));
+        }
         for arc in arcs {
             if let Some(policy) = policies.get(&channel(arc).0) {
                 world.set_fee(arc, policy.fee_ppm.unsigned_abs());

@@ -28,10 +28,10 @@ pub use rival_node::{FeeRates, RivalNode};
 use crate::b10::report::word;
 use crate::b10::world::{Network, generated};
 use crate::experiment::Experiment;
-use crate::fees::LEARNED_FEES;
 use crate::{Error, Progress, Watch, pool};
 use arms::Month;
 use clap::{Args, ValueEnum, value_parser};
+use debal_fees::learned::LearningStart;
 use debal_learn::needs::NeedModel;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -80,13 +80,18 @@ enum Arm {
     Proportional,
     /// Only the large members learn fees: the control for small members in `fees`
     LargeFees,
+    /// Each member alone, with learned fees that start at market rates
+    Market,
+    /// Only the large members do that: the control for small members in `market`
+    LargeMarket,
 }
 
 impl Arm {
-    /// The rule file of the members that learn fees.
-    const fn learning_rules(self) -> Option<&'static str> {
+    /// `None` unless members learn fees.
+    const fn learning_start(self) -> Option<LearningStart> {
         match self {
-            Self::Fees | Self::FeesTogether | Self::LargeFees => Some(LEARNED_FEES),
+            Self::Fees | Self::FeesTogether | Self::LargeFees => Some(LearningStart::MyRates),
+            Self::Market | Self::LargeMarket => Some(LearningStart::MarketRates),
             _ => None,
         }
     }
@@ -95,12 +100,13 @@ impl Arm {
     const fn abstaining(self) -> Option<Self> {
         match self {
             Self::Fees => Some(Self::LargeFees),
+            Self::Market => Some(Self::LargeMarket),
             _ => None,
         }
     }
 
     const fn is_for_large_members(self) -> bool {
-        matches!(self, Self::LargeFees)
+        matches!(self, Self::LargeFees | Self::LargeMarket)
     }
 }
 

@@ -49,6 +49,8 @@ struct Row {
     fees_over_proportional_ci95: Option<f64>,
     fees_together_over_fees: Option<f64>,
     fees_together_over_fees_ci95: Option<f64>,
+    market_over_fees: Option<f64>,
+    market_over_fees_ci95: Option<f64>,
     /// The `small_over_off` of the arm `fees`.
     small_fees_over_off: Option<f64>,
     small_fees_over_off_ci95: Option<f64>,
@@ -311,6 +313,7 @@ impl Row {
             compare(Arm::Fees, Arm::Proportional);
         let (fees_together_over_fees, fees_together_over_fees_ci95) =
             compare(Arm::FeesTogether, Arm::Fees);
+        let (market_over_fees, market_over_fees_ci95) = compare(Arm::Market, Arm::Fees);
         Self {
             members,
             alone_over_off,
@@ -325,6 +328,8 @@ impl Row {
             fees_over_proportional_ci95,
             fees_together_over_fees,
             fees_together_over_fees_ci95,
+            market_over_fees,
+            market_over_fees_ci95,
             small_fees_over_off: figures(Arm::Fees).map(|fees| fees.small_over_off),
             small_fees_over_off_ci95: figures(Arm::Fees).map(|fees| fees.small_over_off_ci95),
             small_members: of(Arm::Off).chunks(months).flat_map(small_members).count(),
@@ -404,7 +409,17 @@ impl Report {
         };
         let lines = self.rows.iter().filter(|row| row.fees_over_off.is_some()).map(line);
         let head = ["members", "/ off", "/ lndg", "/ proportional", "together / alone"];
-        table(f, "Net earnings with learned fees:", &head, lines.collect())
+        table(f, "Net earnings with learned fees:", &head, lines.collect())?;
+        let market_line = |row: &Row| {
+            let market = row.arms.iter().find(|figures| figures.arm == word(&Arm::Market))?;
+            Some(vec![
+                row.members.to_string(),
+                cell(row.market_over_fees, row.market_over_fees_ci95),
+                with_interval(market.net_over_proportional, market.net_over_proportional_ci95),
+            ])
+        };
+        let lines = self.rows.iter().filter_map(market_line).collect();
+        table(f, "The same from market rates:", &["members", "/ fees", "/ proportional"], lines)
     }
 }
 

@@ -1,0 +1,156 @@
+//! A peer's rate as a function of its local balance, and the size of one change.
+
+use super::{Tuning, USUAL_PPM};
+use std::ops::RangeInclusive;
+
+/// The rate rises further near the end, with this power of the balance plus [`SCARCE_SAT`].
+const SCARCITY: f64 = 0.2;
+const SCARCE_SAT: f64 = 200_000.0;
+/// A rise is measured against a rate between the operator's and [`USUAL_PPM`], which has this
+/// weight. Twice 5 ppm would protect nothing, and twice 2,000 ppm would end all sales.
+const USUAL_WEIGHT: f64 = 0.7;
+/// A smaller change, in the logarithm of the rate, is not worth a gossip message.
+const LEAST_CHANGE: f64 = 0.15;
+/// One change moves a rate by at most this factor, so that customers can react before the next.
+const LARGEST_STEP: f64 = 2.0;
+/// A markdown begins at half of the capacity, and applies in full from this share on.
+const FULL_SHARE: f64 = 0.9;
+
+/// The reduction for a full channel that has lost its customers.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct Markdown {
+    pub(super) halvings: f64,
+    /// It ends at this share of the rate that the balance alone would give.
+    pub(super) lowest_share: f64,
+}
+
+/// A peer's rate at each balance, and its parts. It is not yet within the rules' limits.
+#[derive(Clone, Copy, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct RateCurve {
+    /// The rate at which the curve began.
+    pub anchor_ppm: f64,
+    /// The factor for what other rates have earned.
+    pub learned_factor: f64,
+    /// The present local balance of all the peer's channels.
+    pub local_sat: f64,
+    /// The balance at which the curve began.
+    pub anchor_sat: f64,
+    /// Their capacity.
+    pub capacity_sat: f64,
+    /// Their settled forwards in the window.
+    pub forwards: u32,
+    /// The rate that rebalancing into them has recently cost, or zero.
+    pub replacement_ppm: u32,
+    /// See [`Tuning::slope`].
+    pub(super) slope: f64,
+    pub(super) falling_share: f64,
+    /// The rise of the logarithm for the recent outflow.
+    pub(super) sell_out: f64,
+    /// The share of that outflow which has flowed back.
+    pub(super) returned_share: f64,
+    pub(super) markdown: Markdown,
+}
+
+impl RateCurve {
+    /// A curve that no evidence has moved yet.
+    #[must_use]
+    pub fn new(anchor_ppm: f64, anchor_sat: f64, capacity_sat: f64) -> Self {
+        let Tuning { slope, falling_share, .. } = Tuning::default();
+        Self {
+            anchor_ppm,
+            learned_factor: 1.0,
+            local_sat: anchor_sat,
+            anchor_sat,
+            capacity_sat,
+            forwards: 0,
+            replacement_ppm: 0,
+            slope,
+            falling_share,
+            sell_out: 0.0,
+            returned_share: 0.0,
+            markdown: Markdown { halvings: 0.0, lowest_share: 1.0 },
+        }
+    }
+
+    /// The factor for a balance, relative to the starting one.
+    fn balance_factor(&self, local_sat: f64) -> f64 {
+        let local_sat = local_sat.clamp(0.0, self.capacity_sat);
+        let scarcity = ((self.anchor_sat + SCARCE_SAT) / (local_sat + SCARCE_SAT)).ln();
+        let log =
+            self.slope * (self.anchor_sat - local_sat) / self.capacity_sat + SCARCITY * scarcity;
+        if log < 0.0 { (self.falling_share * log).exp() } else { log.exp() }
+    }
+
+    /// The operator's rate, raised or lowered by a factor.
+    fn scaled_ppm(&self, factor: f64) -> f64 {
+        let unit_ppm = if factor > 1.0 {
+            self.anchor_ppm * (USUAL_PPM / self.anchor_ppm).powf(USUAL_WEIGHT)
+        } else {
+            self.anchor_ppm
+        };
+        self.anchor_ppm + unit_ppm * (factor - 1.0)
+    }
+
+    /// The rate that a balance alone would give.
+    #[must_use]
+    pub fn balance_ppm(&self, local_sat: f64) -> f64 {
+        self.scaled_ppm(self.balance_factor(local_sat))
+    }
+
+    /// The same with the recent outflow. Outflow that returns does not sell a channel out, unless
+    /// it stays low because it sells whatever arrives.
+    #[must_use]
+    pub fn sales_ppm(&self, local_sat: f64) -> f64 {
+        let stock = (2.0 * local_sat / self.capacity_sat).clamp(0.0, 1.0);
+        let sell_out = self.sell_out * (1.0 - self.returned_share * stock);
+        self.scaled_ppm(sell_out.exp() * self.balance_factor(local_sat))
+    }
+
+    /// The same with the evidence of other rates.
+    #[must_use]
+    pub fn evidence_ppm(&self, local_sat: f64) -> f64 {
+        self.learned_factor * self.sales_ppm(local_sat)
+    }
+
+    /// The rate at a balance, after any markdown.
+    #[must_use]
+    pub fn ppm_at(&self, local_sat: f64) -> f64 {
+        let Markdown { halvings, lowest_share } = self.markdown;
+        let ppm = self.evidence_ppm(local_sat);
+        let fullness = ((local_sat / self.capacity_sat - 0.5) / (FULL_SHARE - 0.5)).clamp(0.0, 1.0);
+        let lowest_factor = (lowest_share * self.balance_ppm(local_sat) / ppm).min(1.0);
+        ppm * (-halvings).exp2().max(lowest_factor).powf(fullness)
+    }
+
+    /// The curve is monotone, so its ends stand for all balances.
+    pub(super) fn is_finite(&self) -> bool {
+        [self.ppm_at(0.0), self.ppm_at(self.capacity_sat), self.markdown.halvings]
+            .into_iter()
+            .all(f64::is_finite)
+    }
+
+    /// The rate that replaces a node's default, which must not stay in force for further steps.
+    #[must_use]
+    pub fn first_ppm(&self, limits: &RangeInclusive<u32>) -> u32 {
+        within(self.ppm_at(self.local_sat).round() as u32, limits)
+    }
+
+    /// The rate to set after `present_ppm`. It does not fall below what a rebalance has just cost.
+    /// The operator's limits apply at once.
+    #[must_use]
+    pub fn next_ppm(&self, present_ppm: u32, limits: &RangeInclusive<u32>) -> u32 {
+        let present = f64::from(present_ppm);
+        let lowest = (present / LARGEST_STEP).max(present.min(self.replacement_ppm.into()));
+        let highest = LARGEST_STEP * present.max(1.0);
+        let wanted_ppm =
+            within(self.ppm_at(self.local_sat).max(lowest).min(highest).round() as u32, limits);
+        let change = (f64::from(wanted_ppm.max(1)) / present.max(1.0)).ln().abs();
+        if change > LEAST_CHANGE { wanted_ppm } else { within(present_ppm, limits) }
+    }
+}
+
+/// The limits of parallel channels may conflict, and `clamp` would then panic.
+fn within(ppm: u32, limits: &RangeInclusive<u32>) -> u32 {
+    ppm.min(*limits.end()).max(*limits.start())
+}

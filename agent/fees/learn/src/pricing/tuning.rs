@@ -1,0 +1,67 @@
+//! The learner's main constants.
+
+use serde::{Deserialize, Serialize};
+
+/// The agent always uses the defaults. `debal-lab bench --tune` tries other values.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Tuning {
+    /// The logarithm of the rate rises by this much from a full to an empty channel.
+    pub slope: f64,
+    /// Above the starting balance, the curve has this share of that steepness.
+    pub falling_share: f64,
+    /// The slope after a start at market rates, on both sides.
+    pub market_slope: f64,
+    /// That start at half of the capacity, before the competitors' rates move it.
+    pub market_ppm: f64,
+    /// The rise of the logarithm for a recent outflow of one capacity.
+    pub sell_out_gain: f64,
+    /// The limit of that rise.
+    pub sell_out_max: f64,
+    /// The cost, in the logarithm of revenue, of the squared logarithm of a rise above the curve.
+    pub raising_stiffness: f64,
+    /// The same for a fall below it.
+    pub lowering_stiffness: f64,
+    /// A quiet node goes below the operator's rate only after this many bursts, seen or expected.
+    pub cut_bursts: f64,
+    /// The further bursts for each halving of that rate.
+    pub halving_bursts: f64,
+    /// A node is quiet up to this many bursts a day on its typical channel.
+    pub quiet_bursts_per_day: f64,
+    /// A channel has lost its customers once this many of its expected bursts have not come.
+    pub lost_bursts: f64,
+    /// The weight of another peer's evidence on how demand falls above the operator's rate.
+    pub pooled_weight: f64,
+    /// A forward brings local balance into another channel. This share of the node's mean rate is
+    /// credited for that.
+    pub inflow_credit: f64,
+}
+
+impl Tuning {
+    /// The lowest factor that evidence beyond the required amount allows. With a plain threshold,
+    /// one more or one faded forward would halve or double a rate.
+    pub(super) fn deepest_cut(&self, spare_bursts: f64) -> f64 {
+        if spare_bursts > 0.0 { (-spare_bursts / self.halving_bursts).exp2() } else { 1.0 }
+    }
+}
+
+impl Default for Tuning {
+    fn default() -> Self {
+        Self {
+            slope: 0.7,
+            falling_share: 0.35,
+            market_slope: 2.0,
+            market_ppm: 430.0,
+            sell_out_gain: 1.2,
+            sell_out_max: std::f64::consts::LN_2,
+            raising_stiffness: 0.15,
+            lowering_stiffness: 0.01,
+            cut_bursts: 12.0,
+            halving_bursts: 2.0,
+            quiet_bursts_per_day: 0.1,
+            lost_bursts: 6.0,
+            pooled_weight: 0.2,
+            inflow_credit: 0.65,
+        }
+    }
+}

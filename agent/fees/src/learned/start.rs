@@ -1,0 +1,275 @@
+//! The channels that learn, and the rate at which each begins.
+
+use crate::advice::{Advice, Adviser, Ask, SectionTerms};
+use crate::evaluate::evaluate_advised;
+use crate::learning_start::LearningStart;
+use crate::rules::Rules;
+use crate::state::{Channel, Lack, Node, NodeState};
+use debal_fees_learn::DAY_S;
+use debal_fees_learn::pricing::{Anchor, Tuning};
+use debal_fees_learn::traffic::ChannelDemand;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
+/// The default of lnd and Core Lightning.
+const DEFAULT_BASE_FEE_MSAT: i64 = 1_000;
+/// A rate that other rules have kept for this long replaces the one at which learning once began.
+/// A section that applies only while a channel is empty must not do that.
+const SETTLED_RULE_S: i64 = 14 * DAY_S;
+/// With so many days in stock, `trial_min_forwards` no longer holds learning up.
+const SILENT_DAYS: f64 = 7.0;
+
+/// Where a channel's learning began.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Start {
+    /// The rate and the balance.
+    pub anchor: Anchor,
+    /// Whether the rate replaces the node's default.
+    pub is_estimated: bool,
+    /// The section's `fee_ppm`. Learning begins again when that changes.
+    pub configured_ppm: Option<u32>,
+    /// Unix seconds.
+    pub at_s: i64,
+    /// Kept while any section starts at market rates. `anchor` stays, so the operator can go back.
+    pub market: Option<MarketStart>,
+}
+
+/// The market rate when the operator chose it. It is estimated once, so that competitors cannot
+/// steer it later.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MarketStart {
+    /// The rate at half of the capacity.
+    pub fee_ppm: u32,
+    /// Unix seconds.
+    pub at_s: i64,
+}
+
+impl Start {
+    /// The market's anchor, unless the operator has set a rate since.
+    pub(super) fn market_anchor(&self) -> Option<Anchor> {
+        let market = self.market.filter(|market| market.at_s >= self.at_s)?;
+        Some(Anchor::at_half(market.fee_ppm))
+    }
+
+    /// Among a peer's channels, the operator's latest rate counts.
+    pub(super) fn rank(&self) -> impl Ord + use<> {
+        (!self.is_estimated, self.at_s, self.anchor.fee_ppm)
+    }
+}
+
+/// Who has set a rate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RateOrigin {
+    /// The channel had it when it was first seen.
+    Initial,
+    /// A rule that does not learn.
+    Rule,
+    /// The operator, or another tool.
+    Foreign,
+}
+
+/// A channel's last rate that was not learned.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OperatorRate {
+    /// The rate.
+    pub fee_ppm: u32,
+    /// Who has set it.
+    pub origin: RateOrigin,
+    /// Unix seconds.
+    pub at_s: i64,
+}
+
+/// What the learner needs of the past besides the demand, by channel.
+#[derive(Clone, Debug, Default)]
+pub struct Memory {
+    /// As an earlier pass has left them.
+    pub starts: BTreeMap<u64, Start>,
+    /// Without an entry, the present rate is the initial one.
+    pub operator_rates: BTreeMap<u64, OperatorRate>,
+    /// Whether reading other nodes' rates has failed. No market start is then estimated.
+    pub lacks_competitors: bool,
+}
+
+/// Finds the channels whose sections learn.
+#[derive(Default)]
+struct Enrollment(RefCell<BTreeMap<u64, (Ask, SectionTerms)>>);
+
+impl Adviser for Enrollment {
+    fn advise(&self, _: &Ask) -> Advice {
+        Advice::Fallback { why: String::new() }
+    }
+
+    fn advise_section(&self, ask: &Ask, terms: &SectionTerms) -> Advice {
+        self.0.borrow_mut().insert(ask.chan_id, (*ask, *terms));
+        self.advise(ask)
+    }
+}
+
+/// A channel whose section learns.
+pub(super) struct Enrolled<'a> {
+    pub(super) channel: &'a Channel,
+    pub(super) ask: Ask,
+    pub(super) terms: SectionTerms,
+    pub(super) operator_rate: OperatorRate,
+}
+
+pub(super) fn enrolled<'a>(
+    rules: &Rules,
+    state: &'a NodeState,
+    memory: &Memory,
+) -> Vec<Enrolled<'a>> {
+    let enrollment = Enrollment::default();
+    if rules.learns() {
+        evaluate_advised(rules, state, Some(&enrollment));
+    }
+    let sections = enrollment.0.into_inner();
+    // Such a channel's rate is unknown, not zero.
+    let listed = state.channels.iter().filter(|channel| !channel.switches.absent_from_graph);
+    let enroll = |channel: &'a Channel| {
+        let (ask, terms) = *sections.get(&channel.chan_id)?;
+        let initial = OperatorRate {
+            fee_ppm: ask.present_ppm,
+            origin: RateOrigin::Initial,
+            at_s: state.node.now,
+        };
+        let operator_rate = memory.operator_rates.get(&channel.chan_id).copied().unwrap_or(initial);
+        Some(Enrolled { channel, ask, terms, operator_rate })
+    };
+    listed.filter_map(enroll).collect()
+}
+
+/// Whether the next pass would use other nodes' rates, if the state had them.
+#[must_use]
+pub fn needs_competitors(rules: &Rules, state: &NodeState, memory: &Memory) -> bool {
+    enrolled(rules, state, memory).iter().any(|enrolled| {
+        match memory.starts.get(&enrolled.channel.chan_id) {
+            Some(start) => enrolled.starts_at_market() && start.market.is_none(),
+            None => enrolled.starts_at_market() || enrolled.began_at_default(&state.node),
+        }
+    })
+}
+
+/// The start that counts for each peer with which learning has begun.
+pub(super) fn peer_starts<'a>(state: &'a NodeState, memory: &Memory) -> BTreeMap<&'a str, Start> {
+    let mut starts: BTreeMap<&str, Start> = BTreeMap::new();
+    for channel in &state.channels {
+        let Some(start) = memory.starts.get(&channel.chan_id) else { continue };
+        let best = starts.entry(&channel.remote_pubkey).or_insert(*start);
+        *best = std::cmp::max_by_key(*best, *start, Start::rank);
+    }
+    starts
+}
+
+/// The median by capacity of other nodes' rates towards a peer.
+fn competitors_ppm(node: &Node, peer: &str) -> Option<u32> {
+    let alternatives = node.peers.get(peer)?.alternatives.as_ref()?;
+    let mut open: Vec<_> = alternatives.iter().filter(|other| !other.disabled).collect();
+    open.sort_by_key(|other| other.fee_ppm);
+    let mut rest_sat = open.iter().map(|other| i128::from(other.capacity)).sum::<i128>() / 2;
+    let median = open.into_iter().find(|other| {
+        rest_sat -= i128::from(other.capacity);
+        rest_sat <= 0
+    })?;
+    u32::try_from(median.fee_ppm).ok()
+}
+
+impl Enrolled<'_> {
+    /// lnd's default is 1 ppm, Core Lightning's 10, and LDK's 0.
+    fn began_at_default(&self, node: &Node) -> bool {
+        let is_lnd = !node.lacks.contains(&Lack::InboundFees);
+        let defaults: &[u32] = if is_lnd { &[1] } else { &[0, 10] };
+        self.operator_rate.origin == RateOrigin::Initial
+            && defaults.contains(&self.operator_rate.fee_ppm)
+    }
+
+    /// Whether nobody has chosen its rate. After sales at higher rates, somebody has lowered it.
+    pub(super) fn has_default_rate(&self, node: &Node, demand: &ChannelDemand) -> bool {
+        let base_msat = self.channel.local_policy.base_fee_msat.max(DEFAULT_BASE_FEE_MSAT);
+        let default_fees_msat = f64::from(demand.forwards) * base_msat as f64
+            + demand.sold_sat as f64 * f64::from(self.operator_rate.fee_ppm) / 1e3;
+        // Senders may overpay a little.
+        self.began_at_default(node) && demand.fees_msat as f64 <= 2.0 * default_fees_msat
+    }
+
+    /// Whether neither the node nor the section has a rate to start from.
+    pub(super) fn needs_estimate(&self, node: &Node, demand: &ChannelDemand) -> bool {
+        self.terms.rule_ppm.is_none() && self.has_default_rate(node, demand)
+    }
+
+    /// A `fee_ppm` is the operator's rate, even where the section inherits the market start.
+    pub(super) fn starts_at_market(&self) -> bool {
+        self.terms.start == LearningStart::MarketRates && self.terms.configured_ppm.is_none()
+    }
+
+    pub(super) fn market_start(&self, node: &Node, start: &Start, tuning: &Tuning) -> MarketStart {
+        let competitors_ppm = competitors_ppm(node, &self.channel.remote_pubkey);
+        let Anchor { fee_ppm, .. } = Anchor::estimated(tuning.market_ppm, competitors_ppm);
+        MarketStart { fee_ppm, at_s: node.now.max(start.at_s) }
+    }
+
+    pub(super) fn has_initial_rate(&self) -> bool {
+        self.terms.rule_ppm.is_none() && self.operator_rate.origin == RateOrigin::Initial
+    }
+
+    /// A rate at the present balance.
+    pub(super) fn anchor(&self, fee_ppm: u32) -> Anchor {
+        let local_sat = self.channel.funds.local_balance.max(0).unsigned_abs();
+        Anchor::new(fee_ppm, local_sat, self.ask.capacity_sat)
+    }
+
+    /// Whether the section's `trial_min_*` keys still hold learning up. They never do so for a
+    /// channel that has sold half of its capacity, because it may never be in stock again.
+    pub(super) fn is_too_young(&self, demand: &ChannelDemand) -> bool {
+        let SectionTerms { trial_hours, trial_forwards, .. } = self.terms;
+        let has_few = demand.forwards < trial_forwards && demand.stocked_days < SILENT_DAYS;
+        let has_sold_out = demand.sold_sat >= self.ask.capacity_sat.div_ceil(2);
+        (has_few || 24.0 * demand.stocked_days < trial_hours) && !has_sold_out
+    }
+
+    /// A new start, unless the earlier one still holds.
+    pub(super) fn new_start(
+        &self,
+        node: &Node,
+        demand: &ChannelDemand,
+        earlier: Option<&Start>,
+    ) -> Option<Start> {
+        let OperatorRate { fee_ppm, origin, at_s } = self.operator_rate;
+        let mut start_ppm = self.terms.rule_ppm.unwrap_or(fee_ppm);
+        if let Some(earlier) = earlier
+            && earlier.configured_ppm == self.terms.configured_ppm
+        {
+            let is_settled =
+                fee_ppm == self.ask.present_ppm && node.now.saturating_sub(at_s) >= SETTLED_RULE_S;
+            let replaces =
+                origin == RateOrigin::Foreign || origin == RateOrigin::Rule && is_settled;
+            if !replaces || at_s <= earlier.at_s {
+                return None;
+            }
+            start_ppm = fee_ppm;
+        }
+        // Sales at learned rates do not show that the operator had chosen the first one.
+        let was_replaced =
+            earlier.is_some_and(|earlier| earlier.is_estimated || earlier.configured_ppm.is_some());
+        let is_estimated = self.needs_estimate(node, demand)
+            || was_replaced && self.has_initial_rate() && self.began_at_default(node);
+        let anchor = if is_estimated {
+            Anchor::for_default_rate(competitors_ppm(node, &self.channel.remote_pubkey))
+        } else {
+            self.anchor(start_ppm)
+        };
+        let configured_ppm = self.terms.configured_ppm;
+        let mut market = earlier.and_then(|earlier| earlier.market);
+        let start_s = node.now.max(at_s);
+        // Another `fee_ppm` alone does not replace a market start: the channel may only be passing
+        // through that section.
+        if let Some(market) = &mut market
+            && (origin != RateOrigin::Foreign || at_s <= market.at_s)
+            && earlier.is_some_and(|earlier| {
+                earlier.configured_ppm != configured_ppm && earlier.market_anchor().is_some()
+            })
+        {
+            market.at_s = start_s;
+        }
+        Some(Start { anchor, is_estimated, configured_ppm, at_s: start_s, market })
+    }
+}

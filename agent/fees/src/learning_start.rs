@@ -1,0 +1,58 @@
+//! The key `learning_start`. It is no [`crate::Property`], because that released enum cannot grow.
+
+use crate::fault::{Fault, Place};
+use serde::Serialize;
+
+/// The rates at which a section's learning begins.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LearningStart {
+    /// Each channel's own.
+    #[default]
+    MyRates,
+    /// An estimate from other nodes' rates, on a steeper curve.
+    MarketRates,
+}
+
+impl LearningStart {
+    /// The key in a rule file.
+    pub const KEY: &str = "learning_start";
+    /// The default comes first.
+    pub const ALL: [Self; 2] = [Self::MyRates, Self::MarketRates];
+
+    /// The value in a rule file.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::MyRates => "my_rates",
+            Self::MarketRates => "market_rates",
+        }
+    }
+
+    /// Also accepts the spelling of the dashboard and the manual, such as `"Market rates"`.
+    #[must_use]
+    pub fn named(text: &str) -> Option<Self> {
+        let name = text.trim_matches(['"', '\'']).replace([' ', '-'], "_");
+        Self::ALL.into_iter().find(|start| start.name().eq_ignore_ascii_case(&name))
+    }
+}
+
+/// The key as a section sets it.
+#[derive(Clone, Debug)]
+pub(crate) struct StartSetting {
+    pub(crate) start: LearningStart,
+    pub(crate) place: Place,
+}
+
+impl StartSetting {
+    pub(crate) fn read(text: &str, place: &Place) -> Result<Self, Fault> {
+        let start = LearningStart::named(text).ok_or_else(|| {
+            let key = LearningStart::KEY;
+            Fault::new(
+                place,
+                format!("'{text}' is not a valid value for {key}: my_rates or market_rates"),
+            )
+        })?;
+        Ok(Self { start, place: place.clone() })
+    }
+}

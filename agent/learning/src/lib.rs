@@ -31,3 +31,13 @@ pub fn ppm(share: f64) -> u32 {
     let scaled = (share * f64::from(MILLION)).round();
     if scaled.is_finite() { scaled.clamp(0.0, f64::from(MILLION)) as u32 } else { 0 }
 }
+
+/// An input or output of a network is infinite or not a number.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NotFinite;
+
+/// Inputs are checked too, because a rectifier turns NaN into zero.
+fn check_finite(values: &[f32]) -> Result<(), NotFinite> {
+    values.iter().all(|value| value.is_finite()).then_some(()).ok_or(NotFinite)
+}

@@ -7,6 +7,7 @@
 
 use crate::model::{Kind, ModelFile, Refused};
 use crate::net::{Net, softsign};
+use crate::{NotFinite, check_finite};
 
 /// The model that is built in.
 pub const MODEL: &[u8] = include_bytes!("../models/needs.model");
@@ -206,37 +207,44 @@ impl NeedModel {
     /// The network by itself can request more when more flows back, although that refills the
     /// channel for free. Here it sees the inflow only as a share of the outflow.
     #[doc(hidden)]
-    pub fn decide_monotone(&self, channel: &Observation) -> Option<Request> {
+    pub fn decide_monotone(&self, channel: &Observation) -> Result<Option<Request>, NotFinite> {
         let with_inflow = |ratio: f64| {
             let mut assumed = *channel;
             for flow in [&mut assumed.flow, &mut assumed.recent] {
                 flow.in_sat = ratio * flow.out_sat;
                 flow.in_squares = ratio * flow.out_squares;
             }
-            self.decide(&assumed)
+            self.try_decide(&assumed)
         };
-        let mut least = with_inflow(0.0)?;
+        let Some(mut least) = with_inflow(0.0)? else { return Ok(None) };
         let inflow_ratio = channel.flow.in_sat / channel.flow.out_sat.max(1.0);
         for ratio in INFLOW_RATIOS.into_iter().take_while(|ratio| *ratio <= inflow_ratio) {
-            let request = with_inflow(ratio)?;
+            let Some(request) = with_inflow(ratio)? else { return Ok(None) };
             least.amount_sat = least.amount_sat.min(request.amount_sat);
             least.value_ppm = least.value_ppm.min(request.value_ppm);
         }
         let share = (SELF_REFILLING_RATIO - inflow_ratio).clamp(0.0, 1.0);
         let smallest_sat = channel.min_payment_sat.min(least.amount_sat);
         least.amount_sat = ((share * least.amount_sat as f64) as u64).max(smallest_sat);
-        (share > 0.0).then_some(least)
+        Ok((share > 0.0).then_some(least))
     }
 
     /// The channel's current request, if any.
     pub fn decide(&self, channel: &Observation) -> Option<Request> {
+        self.try_decide(channel).ok()?
+    }
+
+    fn try_decide(&self, channel: &Observation) -> Result<Option<Request>, NotFinite> {
         if channel.flow.effective_count() < LEAST_PAYMENTS {
-            return None;
+            return Ok(None);
         }
-        let [amount, value] = self.net.answer::<OUTPUTS>(&channel.features()).map(softsign);
+        let features = channel.features();
+        check_finite(&features)?;
+        let [amount, value] = self.net.answer::<OUTPUTS>(&features).map(softsign);
+        check_finite(&[amount, value])?;
         let share = 0.5 + 0.75 * value;
-        if amount.is_nan() || share.is_nan() || share < VALUE_MIN {
-            return None;
+        if share < VALUE_MIN {
+            return Ok(None);
         }
         let weeks = (0.25 * (1.0 + amount) / (1.0 - amount).max(1e-6)).min(WEEKS_MAX);
         let wanted_sat = (weeks * channel.weekly(channel.flow.out_sat)) as u64;
@@ -244,7 +252,7 @@ impl NeedModel {
             (wanted_sat / 1_000 * 1_000).max(channel.min_payment_sat).min(channel.deficit_sat);
         let fee_ppm = channel.fee_ppm[0].max(channel.fee_ppm[1]);
         let value_ppm = ((share * fee_ppm as f32) as u64).min(fee_ppm);
-        (amount_sat > 0 && value_ppm > 0).then_some(Request { amount_sat, value_ppm })
+        Ok((amount_sat > 0 && value_ppm > 0).then_some(Request { amount_sat, value_ppm }))
     }
 }
 
@@ -294,13 +302,31 @@ mod tests {
             let requests = (0..40).map(|count| {
                 let seen = channel(&[180_000.0; 14], &vec![210_000.0; count]);
                 let request = model.decide_monotone(&Observation { local_sat, ..seen });
-                request.unwrap_or(Request { amount_sat: 0, value_ppm: 0 })
+                request.unwrap().unwrap_or(Request { amount_sat: 0, value_ppm: 0 })
             });
             let requests: Vec<Request> = requests.rev().collect();
             assert!(requests.is_sorted_by_key(|request| request.amount_sat), "{requests:?}");
             assert!(requests.is_sorted_by_key(|request| request.value_ppm), "{requests:?}");
             assert_ne!(requests.first(), requests.last());
         }
+    }
+
+    #[test]
+    fn the_shipped_model_is_finite_for_any_balance_traffic_and_rate() {
+        let model = NeedModel::read(MODEL).unwrap();
+        let flows: [&[f64]; 4] = [&[], &[0.001; 3], &[50_000.0; 9], &[2.1e15; 40]];
+        let amounts = [0, 1, 3_000_000, u64::MAX];
+        for case in 0..1 << 10 {
+            let choice = |digit: usize| case >> (2 * digit) & 3;
+            let seen = Observation {
+                capacity_sat: amounts[choice(0)],
+                local_sat: amounts[choice(1)],
+                fee_ppm: [amounts[choice(2)], 0],
+                ..channel(flows[choice(3)], flows[choice(4)])
+            };
+            assert!(model.decide_monotone(&seen).is_ok(), "{seen:?}");
+        }
+        assert_eq!(model.decide_monotone(&channel(&[f64::NAN], &[])), Err(NotFinite));
     }
 
     #[test]

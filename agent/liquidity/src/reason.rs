@@ -155,6 +155,10 @@ pub enum Reason {
     #[doc(hidden)]
     #[error("{0}")]
     Payback(Account),
+    /// The demand model or the learned policy has a result that is infinite or not a number.
+    #[doc(hidden)]
+    #[error("the estimate of its demand or value is not a finite number")]
+    NotFinite,
 }
 
 fn spare(sat: Option<u64>) -> String {
@@ -177,6 +181,7 @@ impl Reason {
             Self::StuckHtlc => "hangs",
             Self::PolicyUnknown => "unlisted",
             Self::BadRules(_) => "rules",
+            Self::NotFinite => "not_finite",
             Self::Balanced { .. } => "balanced",
             Self::NoForwards { .. }
             | Self::Disabled

@@ -185,6 +185,7 @@ impl<'a> Rounds<'a> {
         self.log_proposals(&chosen);
         self.warn_of_budget();
         self.warn_of_unknown_channels();
+        self.warn_of_estimates();
         Ok(chosen)
     }
 
@@ -241,6 +242,16 @@ impl<'a> Rounds<'a> {
                 format!("A rebalance is on hold: {}", Reason::Budget(remaining)),
             );
         }
+    }
+
+    fn warn_of_estimates(&self) {
+        let reason = debal_liquidity::Reason::NotFinite;
+        let channel = self.keeper.desk.picture(|pass| {
+            let found = pass.channels.iter().find(|(_, verdict)| verdict.code == reason.code());
+            found.map(|(channel, _)| ChannelId(channel.id))
+        });
+        let warning = |id| format!("{id} is not rebalanced: {reason}. Please report this bug");
+        self.shared.warnings.set(Topic::NotFinite, channel.flatten().map(warning));
     }
 
     /// A mistyped channel id would leave the real channel without its restrictions.

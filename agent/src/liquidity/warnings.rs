@@ -18,6 +18,8 @@ pub(super) enum Topic {
     /// The node's own payments cannot be read.
     OwnPayments,
     UnmarkedPayments,
+    /// An estimate is infinite or not a number.
+    NotFinite,
     /// A member's node rejects all forwards.
     CannotForward,
     /// The status has a field of its own for these.
@@ -29,7 +31,7 @@ impl Topic {
         match self {
             Self::OtherAgent => "other_agent",
             Self::ConfigFile | Self::UnknownChannels => "settings_problem",
-            Self::FeeKeys | Self::PrivateRates => "fee_fault",
+            Self::FeeKeys | Self::PrivateRates | Self::NotFinite => "fee_fault",
             Self::OwnPayments | Self::UnmarkedPayments => "payments_unknown",
             Self::CannotForward => "cannot_forward",
             Self::Permissions => "permission_missing",

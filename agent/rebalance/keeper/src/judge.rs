@@ -215,7 +215,7 @@ pub(crate) struct Survey<'a> {
     /// See [`crate::pass::OwnRecords::is_pending`].
     pub(crate) awaits_records: bool,
     /// Computed on first use, after the advisor is set.
-    values: BTreeMap<u64, OnceCell<Result<ChannelValue, String>>>,
+    values: BTreeMap<u64, OnceCell<Result<ChannelValue, Reason>>>,
 }
 
 impl<'a> Survey<'a> {
@@ -279,14 +279,16 @@ impl<'a> Survey<'a> {
         self.disabled.get(&id).is_some_and(|cell| *cell.get_or_init(is_disabled))
     }
 
-    /// The valuation of a channel, or why the fee rules cannot price it.
-    pub(crate) fn value(&self, channel: &ChannelState) -> Result<&ChannelValue, String> {
-        let cell = self.values.get(&channel.id).ok_or("the node has no such channel")?;
+    /// The valuation of a channel, or why it has none.
+    pub(crate) fn value(&self, channel: &ChannelState) -> Result<&ChannelValue, Reason> {
+        let cell = self.values.get(&channel.id).ok_or(Reason::PolicyUnknown)?;
         cell.get_or_init(|| self.appraise(channel)).as_ref().map_err(Clone::clone)
     }
 
-    pub(crate) fn fee_ppm_at(&self, id: u64, local_sat: u64) -> Result<u64, String> {
-        self.valuation.fee_ppm_at(id, local_sat).map_err(|error| error.to_string())
+    pub(crate) fn fee_ppm_at(&self, id: u64, local_sat: u64) -> Result<u64, Reason> {
+        self.valuation
+            .fee_ppm_at(id, local_sat)
+            .map_err(|error| Reason::BadRules(error.to_string()))
     }
 
     pub(crate) fn target_sat(&self, channel: &ChannelState) -> u64 {

@@ -34,6 +34,9 @@ impl Survey<'_> {
         verdict: &mut Verdict,
         advice: &mut Option<Advice>,
     ) -> Result<Need, Reason> {
+        if matches!(self.value(channel), Err(Reason::NotFinite)) {
+            return Err(Reason::NotFinite);
+        }
         let deficit = self.deficit(channel)?;
         if self.awaits_records {
             let text = "the node's payments and invoices are still being read".to_owned();
@@ -62,7 +65,12 @@ impl Survey<'_> {
         }
         let mut chosen = self.by_rule(channel, (most_sat, &whole), verdict.demand);
         if let Some(model) = self.advisor.model() {
-            let learned = self.by_model(model, channel, most_sat);
+            let traffic = self.traffic(channel);
+            let request =
+                self.learned_request(model, channel.id, traffic, expected_sat(channel), most_sat);
+            // A model that only advises must not hold up the rule.
+            let request = if self.advisor.decides() { request? } else { request.unwrap_or(None) };
+            let learned = request.and_then(|request| self.by_model(channel, request));
             let wish = |(wish, _): &(Wish, Worth)| *wish;
             let rule = chosen.as_ref().ok().map(wish);
             *advice = Some(Advice { rule, learned: learned.as_ref().map(wish) });
@@ -74,7 +82,7 @@ impl Survey<'_> {
         }
         let (wish, worth) = chosen?;
         verdict.fee_ppm = [worth.fee_before_ppm, worth.fee_after_ppm];
-        let value = self.value(channel).map_err(Reason::BadRules)?;
+        let value = self.value(channel)?;
         match wish.gain_msat.min(value.gain_msat(expected_sat(channel), wish.sat)) {
             0 => Err(Reason::NoGain),
             gain_msat => Ok(self.policy.need(channel, deficit.origin, wish.sat, gain_msat)),
@@ -130,16 +138,8 @@ impl Survey<'_> {
         }
     }
 
-    fn by_model(
-        &self,
-        model: &NeedModel,
-        channel: &ChannelState,
-        most_sat: u64,
-    ) -> Option<(Wish, Worth)> {
-        let traffic = self.traffic(channel);
-        let request =
-            self.learned_request(model, channel.id, traffic, expected_sat(channel), most_sat);
-        let LearnedRequest { sat, ppm } = request.ok()??;
+    fn by_model(&self, channel: &ChannelState, request: LearnedRequest) -> Option<(Wish, Worth)> {
+        let LearnedRequest { sat, ppm } = request;
         let least_sat = self.policy.min_payment_sat().min(sat);
         let sat = (sat as f64 * self.unreplaced_share(channel.id)) as u64;
         if sat < least_sat {
@@ -158,12 +158,13 @@ impl Survey<'_> {
         mut seen: Observation,
         local_sat: u64,
         deficit_sat: u64,
-    ) -> Result<Option<LearnedRequest>, String> {
+    ) -> Result<Option<LearnedRequest>, Reason> {
         let fee_after = |sat: u64| self.fee_ppm_at(id, local_sat.saturating_add(sat));
         seen.local_sat = local_sat;
         seen.deficit_sat = deficit_sat;
         seen.fee_ppm = [fee_after(0)?, fee_after(deficit_sat)?];
-        let Some(request) = model.decide_monotone(&seen) else { return Ok(None) };
+        let request = model.decide_monotone(&seen).map_err(|_| Reason::NotFinite)?;
+        let Some(request) = request else { return Ok(None) };
         // Rules may cut the fee once the channel is rebalanced. That is the rate at which it sells.
         let ppm = request.value_ppm.min(fee_after(request.amount_sat)?);
         Ok(Some(LearnedRequest { sat: request.amount_sat, ppm }))

@@ -184,7 +184,7 @@ impl Survey<'_> {
 
     fn quote(&self, part: &Part) -> Result<Quote, Reason> {
         let channel = self.state_of(self.node.channel(part.from).ok_or(Reason::PeerOffline)?);
-        let value = self.value(&channel).map_err(Reason::BadRules)?;
+        let value = self.value(&channel)?;
         let source =
             Source::new(part.from, &channel.alias, value.loss_msat(channel.local_sat, part.sat));
         // The cheapest route may fail, so more expensive ones are allowed, but not by a surprising

@@ -114,7 +114,11 @@ impl Estimates {
                 let known = known.filter_map(|(id, (low, high))| {
                     Some(Known::new(*graph.positions.get(&id)?, low as f32, high as f32))
                 });
-                let mut predicted = MODEL.as_ref()?.predict(topology, &known.collect::<Vec<_>>());
+                let known: Vec<Known> = known.collect();
+                let Ok(mut predicted) = MODEL.as_ref()?.try_predict(topology, &known) else {
+                    tracing::warn!("the GNN's scores are not finite; using the fixed prior");
+                    return None;
+                };
                 temper(&mut predicted, topology.graph().nodes());
                 predicted
             }

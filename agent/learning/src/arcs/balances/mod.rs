@@ -14,6 +14,7 @@ pub use rule::Bimodal;
 
 use super::Network;
 use crate::model::{Kind, ModelFile, Refused};
+use crate::{NotFinite, check_finite};
 
 /// The shipped model.
 pub const MODEL: &[u8] = include_bytes!("../../../models/balances.model");
@@ -47,14 +48,30 @@ impl BalanceModel {
 
     /// For each channel, the distribution of the share that its first end holds.
     pub fn predict(&self, topology: &Topology, known: &[Known]) -> Vec<Distribution> {
-        let raw = self.0.raw(topology.graph(), &topology.features(known));
+        let flat = Distribution::from_weights([1.0; BINS]);
+        self.try_predict(topology, known)
+            .unwrap_or_else(|NotFinite| vec![flat; topology.graph().channels().len()])
+    }
+
+    /// The same for a caller that has a better fallback than equal weights.
+    #[doc(hidden)]
+    pub fn try_predict(
+        &self,
+        topology: &Topology,
+        known: &[Known],
+    ) -> Result<Vec<Distribution>, NotFinite> {
+        let features = topology.features(known);
+        check_finite(features.arcs.as_flattened())?;
+        check_finite(features.nodes.as_flattened())?;
+        let raw = self.0.raw(topology.graph(), &features);
+        check_finite(raw.as_flattened())?;
         let channel = |[there, back]: &[[f32; BINS]; 2]| {
             let mut logits = *there;
             logits.iter_mut().zip(back.iter().rev()).for_each(|(sum, logit)| *sum += logit);
             let top = logits.iter().copied().fold(f32::MIN, f32::max);
             Distribution::from_weights(logits.map(|logit| (logit - top).exp()))
         };
-        raw.as_chunks::<2>().0.iter().map(channel).collect()
+        Ok(raw.as_chunks::<2>().0.iter().map(channel).collect())
     }
 }
 
@@ -62,6 +79,9 @@ impl BalanceModel {
 mod tests {
     use super::*;
     use crate::arcs::{Channel, Fee, Graph, Scorer};
+    use rand::seq::IndexedRandom;
+    use rand::{Rng, SeedableRng};
+    use rand_chacha::ChaCha8Rng;
 
     /// A ring with chords, in which the first end of every channel charges less.
     fn topology() -> Topology {
@@ -84,6 +104,35 @@ mod tests {
         };
         let (empty, full) = (below_half(0.0, 0.05), below_half(0.95, 1.0));
         assert!(empty > 0.7 && full < 0.4, "{empty} {full}");
+    }
+
+    /// Anyone can announce such channels.
+    #[test]
+    fn extreme_policies_and_empty_or_full_channels_have_finite_predictions() {
+        let model = BalanceModel::shipped().unwrap();
+        for seed in 0..200 {
+            let rng = &mut ChaCha8Rng::seed_from_u64(seed);
+            let mut channels = Vec::new();
+            let mut limits = Vec::new();
+            let mut known = Vec::new();
+            for number in 0..rng.random_range(0..20) {
+                let first = rng.random_range(0..8);
+                let ends = [first, (first + rng.random_range(1..8)) % 8];
+                let fees = std::array::from_fn(|_| {
+                    let ppm = [None, Some(0), Some(500), Some(u32::MAX)].choose(rng).copied()??;
+                    Some(Fee { base_msat: ppm, ppm })
+                });
+                let mut amount = || *[0, 1_000, 5_000_000_000, u64::MAX].choose(rng).unwrap();
+                channels.push(Channel { ends, capacity_msat: amount(), fees });
+                limits.push([amount(), amount()]);
+                let share = [None, Some(0.0), Some(0.5), Some(1.0)].choose(rng).unwrap();
+                known.extend(share.map(|share| Known::new(number, share, share)));
+            }
+            let topology = Topology::new(Graph::new(8, channels).unwrap(), &limits);
+            assert!(model.try_predict(&topology, &known).is_ok(), "seed {seed}");
+        }
+        let broken = [Known::new(0, f32::NAN, 1.0)];
+        assert_eq!(model.try_predict(&topology(), &broken), Err(NotFinite));
     }
 
     #[test]

@@ -11,7 +11,7 @@ use crate::judge::{Survey, signed};
 use crate::terms::{Terms, part};
 use curve::{Claim, Claims, Curve};
 use debal_fees::NodeState;
-use debal_liquidity::{ChannelState, Origin, Policy};
+use debal_liquidity::{ChannelState, Origin, Policy, Reason};
 use std::collections::BTreeMap;
 
 /// The share of a channel's fee rate that its local balance is worth without any demand.
@@ -143,8 +143,11 @@ impl InboundRates {
 }
 
 impl Survey<'_> {
-    pub(crate) fn appraise(&self, channel: &ChannelState) -> Result<ChannelValue, String> {
+    pub(crate) fn appraise(&self, channel: &ChannelState) -> Result<ChannelValue, Reason> {
         let ChannelState { id, capacity_sat, .. } = *channel;
+        if self.demand().channel(id).is_some_and(|demand| !demand.is_finite()) {
+            return Err(Reason::NotFinite);
+        }
         let target_sat = self.target_sat(channel);
         let demand = self.expected_demand(id);
         let horizon_h = u64::from(self.terms.horizon_h);
@@ -212,7 +215,7 @@ impl Survey<'_> {
     }
 
     /// The most that a bid may count on for the balance up to `up_to_sat`.
-    fn highest_bid_ppm(&self, id: u64, up_to_sat: u64, least_ppm: u64) -> Result<u64, String> {
+    fn highest_bid_ppm(&self, id: u64, up_to_sat: u64, least_ppm: u64) -> Result<u64, Reason> {
         Ok(match self.proven_rate_ppm(id) {
             None if self.stays_disabled(id) => 0,
             None => least_ppm,
@@ -233,7 +236,7 @@ impl Survey<'_> {
     }
 
     /// The requests that the learned policy would make at each balance, if it decides.
-    fn learned_claims(&self, channel: &ChannelState) -> Result<Vec<Claim>, String> {
+    fn learned_claims(&self, channel: &ChannelState) -> Result<Vec<Claim>, Reason> {
         let Some(model) = self.advisor.model().filter(|_| self.advisor.decides()) else {
             return Ok(Vec::new());
         };

@@ -1,5 +1,6 @@
 //! The prices that follow from the valuation.
 
+mod finite;
 mod loops;
 mod own_payments;
 
@@ -68,6 +69,7 @@ struct TestNode {
     rules: &'static str,
     policy: Policy,
     learned: bool,
+    model: NeedModel,
     online: bool,
     /// Whether all channels have the same peer.
     parallel: bool,
@@ -86,6 +88,8 @@ struct TestNode {
 
 /// The decisions of one pass, by channel index.
 struct Pass {
+    /// The code of each verdict.
+    codes: Vec<&'static str>,
     offers: Vec<Offer>,
     urgent: BTreeSet<u64>,
     requests: Vec<AnsweredRequest>,
@@ -101,6 +105,7 @@ impl TestNode {
             rules: FIXED_FEES,
             policy,
             learned: false,
+            model: NeedModel::read(MODEL).unwrap(),
             online: true,
             parallel: false,
             failures: 0,
@@ -196,7 +201,7 @@ impl TestNode {
         )
         .with_history(self.demand.clone(), &curves);
         if self.learned {
-            survey.advisor = Arc::new(Advisor::deciding(NeedModel::read(MODEL).unwrap()));
+            survey.advisor = Arc::new(Advisor::deciding(self.model.clone()));
         }
         survey.sales_sat =
             look.channels.iter().map(|channel| (channel.id, self.earlier_sales_sat)).collect();
@@ -236,6 +241,7 @@ impl TestNode {
             }
         }
         Pass {
+            codes: channels.iter().map(|(_, verdict)| verdict.code).collect(),
             offers: offers.peers.into_values().collect(),
             urgent: offers.urgent,
             requests,

@@ -8,12 +8,14 @@ use std::collections::BTreeMap;
 
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
+use crate::advice::Adviser;
 use crate::breaker::BreakerChange;
 use crate::criteria::ReadFile;
 use crate::decision::{Decision, ErrorKind, PolicyUpdate, Status, Target, Warning};
-use crate::evaluate::{Evaluation, evaluate};
+use crate::evaluate::{Evaluation, evaluate_advised};
 use crate::fault::Fault;
 use crate::flags::Flags;
+use crate::learned::LearnedFees;
 use crate::names::Property;
 use crate::rules::{Options, Rules};
 use crate::state::{Channel, NodeState, Policy, Refusal};
@@ -117,17 +119,32 @@ pub fn answer(
     flags: &Flags,
     options: Options,
 ) -> Run {
-    answer_with_ids(config, file, read, state, &IdMap::EMPTY, flags, options)
+    answer_with_history(config, file, read, state, &NodeHistory::NONE, flags, options)
 }
 
-/// [`answer`] for a node whose channels may have been spliced.
+/// The parts of a node's past that its state lacks.
 #[doc(hidden)]
-pub fn answer_with_ids(
+#[derive(Debug)]
+pub struct NodeHistory {
+    /// The earlier ids of spliced channels.
+    pub ids: IdMap,
+    /// The learner's decisions, if the rules learn.
+    pub learned: Option<LearnedFees>,
+}
+
+impl NodeHistory {
+    /// That of a recorded state.
+    pub const NONE: Self = Self { ids: IdMap::EMPTY, learned: None };
+}
+
+/// [`answer`] for a node with a history.
+#[doc(hidden)]
+pub fn answer_with_history(
     config: Option<&str>,
     file: &str,
     read: &mut ReadFile<'_>,
     state: &NodeState,
-    ids: &IdMap,
+    history: &NodeHistory,
     flags: &Flags,
     options: Options,
 ) -> Run {
@@ -158,8 +175,9 @@ pub fn answer_with_ids(
             return Run { answer, decided: None, fault: None };
         }
     }
-    rules.follow_splices(ids);
-    let evaluation = evaluate(&rules, state);
+    rules.follow_splices(&history.ids);
+    let adviser = history.learned.as_ref().map(|learned| learned as &dyn Adviser);
+    let evaluation = evaluate_advised(&rules, state, adviser);
     let refused = evaluation.refused.first().cloned();
     let pairs = evaluation.decisions.iter().zip(&state.channels);
     let channels: Vec<ChannelAnswer> =

@@ -42,9 +42,9 @@ pub mod worth;
 #[doc(hidden)]
 pub use advice::SectionTerms;
 pub use advice::{Advice, Adviser, Ask};
-#[doc(hidden)]
-pub use answer::answer_with_ids;
 pub use answer::{Answer, ChannelAnswer, Run, RunError, answer};
+#[doc(hidden)]
+pub use answer::{NodeHistory, answer_with_history};
 pub use breaker::BreakerChange;
 pub use criteria::{Dialect, ReadFile};
 pub use decision::{

@@ -3,12 +3,14 @@
 //! It must never decide anything: it reads, asks, prints.
 
 use crate::live::Reading;
-use debal_fees::ids::IdMap;
+use debal_fees::learned::{LearnedFees, Memory, RefillCosts};
 use debal_fees::state::NodeState;
 use debal_fees::{
-    Answer, ChannelAnswer, Dialect, Evaluation, Explanation, Flags, Options, Rules, Run, RunError,
-    answer_with_ids, explain, scid,
+    Answer, ChannelAnswer, Dialect, Evaluation, Explanation, Flags, NodeHistory, Options, Property,
+    Rules, Run, RunError, answer_with_history, explain, scid,
 };
+use debal_fees_learn::DAY_S;
+use debal_fees_learn::traffic::WINDOW_DAYS;
 use serde_json::Value;
 
 use crate::args::{Access, Common, DialectName, Given};
@@ -34,8 +36,38 @@ fn recorded(given: &Given) -> Result<NodeState, Failure> {
     read::state(path)
 }
 
+/// The recorded state, and what the learner makes of its forwards alone.
+fn recorded_reading(given: &Given, common: &Common) -> Result<Reading, Failure> {
+    let state = recorded(given)?;
+    let mut history = NodeHistory::NONE;
+    let mut notes = String::new();
+    // The run itself reports a faulty file.
+    if let Ok(file) = crate::live::rule_file(common, given.dialect)
+        && file.rules.place_of(Property::LearningEnabled).is_some()
+    {
+        let oldest_s = state.node.forwards.iter().map(|forward| forward.timestamp).min();
+        let days = oldest_s.map_or(0, |at_s| state.node.now.saturating_sub(at_s) / DAY_S + 1);
+        let demand =
+            debal_fees::demand::estimate(&state, u32::try_from(days).unwrap_or(0).min(WINDOW_DAYS));
+        history.learned = Some(LearnedFees::new(
+            &file.rules,
+            &state,
+            &demand,
+            &Memory::default(),
+            &RefillCosts::new(),
+        ));
+        notes += "a recorded state has no fee history: learning is shown as if it began now\n";
+    }
+    Ok(Reading { state, history, notes })
+}
+
 /// Runs what is given over a state.
-fn run(given: &Given, common: &Common, state: &NodeState, ids: &IdMap) -> Result<Run, Failure> {
+fn run(
+    given: &Given,
+    common: &Common,
+    state: &NodeState,
+    history: &NodeHistory,
+) -> Result<Run, Failure> {
     let words = given.args.split_whitespace();
     let usage = |error: String| Failure::of(2, "usage", error);
     let mut flags = Flags::parse(words).map_err(|error| usage(error.to_string()))?;
@@ -45,13 +77,13 @@ fn run(given: &Given, common: &Common, state: &NodeState, ids: &IdMap) -> Result
     let mut files = read::named(config);
     let file = config.display().to_string();
     let options = options(given.dialect);
-    Ok(answer_with_ids(rules.as_deref(), &file, &mut files, state, ids, &flags, options))
+    Ok(answer_with_history(rules.as_deref(), &file, &mut files, state, history, &flags, options))
 }
 
 /// Prints what a run would do.
 pub fn evaluate(given: &Given, common: &Common, explained: bool) -> Result<Shown, Failure> {
     let state = recorded(given)?;
-    let run = run(given, common, &state, &IdMap::EMPTY)?;
+    let run = run(given, common, &state, &NodeHistory::NONE)?;
     let explained = explained || common.verbose > 1;
     let code = match run.answer.error {
         None => 0,
@@ -235,17 +267,18 @@ pub fn test_channel(
     let chan_id = scid::read(channel).ok_or_else(|| {
         Failure::of(2, "usage", format!("{channel} is not a channel id: a number, BxTxO or B:T:O"))
     })?;
-    let Reading { state, ids, notes: warning } = match given.state {
-        Some(_) => Reading { state: recorded(given)?, ids: IdMap::EMPTY, notes: String::new() },
+    let Reading { state, history, notes: warning } = match given.state {
+        Some(_) => recorded_reading(given, common)?,
         None => crate::live::state(access, common, given.dialect)?,
     };
-    let run = run(given, common, &state, &ids)?;
+    let run = run(given, common, &state, &history)?;
     let notes = warning + &complaints(&run);
     let Some((rules, evaluation)) = &run.decided else {
         let code = if run.answer.error.is_none() { 0 } else { 3 };
         return Ok(Shown { text: ended(&run.answer), notes, code });
     };
-    let found = state.channels.iter().position(|channel| channel.is_named(ids.current(chan_id)));
+    let found =
+        state.channels.iter().position(|channel| channel.is_named(history.ids.current(chan_id)));
     let found = found.and_then(|index| {
         Some((state.channels.get(index)?, evaluation.decisions.get(index)?, index))
     });

@@ -22,6 +22,8 @@ mod vectors;
 use std::io::Write;
 
 pub use args::{Access, Args, Command, Common, DialectName, Form, Given, Memory};
+#[doc(hidden)]
+pub use live::compile_rule_file;
 pub use live::{RuleFile, read_rule_file};
 
 /// Runs one command line (without the program's name and the word `fees`), prints to `out` what it

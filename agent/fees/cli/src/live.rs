@@ -8,8 +8,8 @@ use crate::evaluate::{options, passed_over};
 use crate::failure::Failure;
 use crate::show::Reader;
 use crate::{Shown, read, show};
-use debal_fees::ids::IdMap;
-use debal_fees::{Needs, NodeState, Rules};
+use debal_fees::learned::RefillCosts;
+use debal_fees::{Needs, NodeHistory, NodeState, Rules};
 use debal_fees_manager::{Manager, ManagerError, Pace};
 use serde_json::json;
 use sha2::{Digest, Sha256};
@@ -42,8 +42,20 @@ fn rule_file_at(path: &Path, dialect: Option<DialectName>) -> Result<RuleFile, F
     let shown = path.display().to_string();
     let text = read::rules(path)?
         .ok_or_else(|| Failure::invalid("config_missing", format!("{shown} does not exist")))?;
+    compile(path, &text, dialect)
+}
+
+/// [`read_rule_file`] for a file as it would be after an edit.
+///
+/// # Errors
+/// The fault, with file and line.
+pub fn compile_rule_file(path: &Path, text: &str) -> Result<RuleFile, String> {
+    compile(path, text, None).map_err(|failure| failure.message)
+}
+
+pub fn compile(path: &Path, text: &str, dialect: Option<DialectName>) -> Result<RuleFile, Failure> {
     let mut files = read::named(path);
-    let rules = Rules::compile(&text, &shown, &mut files, options(dialect))
+    let rules = Rules::compile(text, &path.display().to_string(), &mut files, options(dialect))
         .map_err(|fault| Failure::invalid("config_syntax", fault.to_string()))?;
     let digest = Sha256::digest(text.as_bytes());
     let digest = digest.iter().map(|byte| format!("{byte:02x}")).collect();
@@ -128,7 +140,7 @@ fn since_s(rules: &Rules) -> i64 {
 /// A reading of the node.
 pub struct Reading {
     pub state: NodeState,
-    pub ids: IdMap,
+    pub history: NodeHistory,
     pub notes: String,
 }
 
@@ -138,11 +150,9 @@ pub fn state(
     common: &Common,
     dialect: Option<DialectName>,
 ) -> Result<Reading, Failure> {
-    let (needs, since_s) = match common.config {
-        Some(_) => {
-            let rules = rule_file(common, dialect)?.rules;
-            (rules.needs(), since_s(&rules))
-        }
+    let file = common.config.as_ref().map(|_| rule_file(common, dialect)).transpose()?;
+    let (needs, since_s) = match &file {
+        Some(RuleFile { rules, .. }) => (rules.needs(), since_s(rules)),
         None => (Needs::everything(), now_s().saturating_sub(LEARNED_S)),
     };
     let history = question(&access.memory, since_s)?;
@@ -151,10 +161,22 @@ pub fn state(
         let breaker = breaker(access, &mut notes)?;
         let mut manager = Manager::new(node.as_ref(), history, Pace::MANUAL).with_breaker(breaker);
         let now_s = now_s();
-        let mut state = manager.snapshot(now_s, &needs).await.map_err(|error| stopped(&error))?;
+        let mut learned = None;
+        let mut state = match file.filter(|file| file.rules.learns()) {
+            Some(RuleFile { rules, .. }) => {
+                let reading = manager
+                    .read_for_preview(&rules, now_s)
+                    .await
+                    .map_err(|error| stopped(&error))?;
+                learned = reading.learn(&rules, &reading.state, &RefillCosts::new());
+                reading.state
+            }
+            None => manager.snapshot(now_s, &needs).await.map_err(|error| stopped(&error))?,
+        };
         manager.add_trials(&mut state, now_s).map_err(|error| stopped(&error))?;
         node.remarks().iter().for_each(|remark| notes += &format!("{remark}\n"));
-        Ok(Reading { state, ids: manager.channel_ids().clone(), notes })
+        let history = NodeHistory { ids: manager.channel_ids().clone(), learned };
+        Ok(Reading { state, history, notes })
     })
 }
 

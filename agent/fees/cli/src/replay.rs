@@ -4,14 +4,15 @@
 //! interval, the share on unknown ground and the channels without evidence are always shown.
 
 use crate::Shown;
-use crate::access::now_s;
+use crate::access::{now_s, question};
 use crate::args::{Common, DialectName, Memory};
 use crate::failure::Failure;
-use crate::live::{RuleFile, rule_file};
+use crate::live::{LEARNED_S, compile, rule_file};
 use crate::memory::{failed, open, right, table};
 use crate::show;
 use comfy_table::Cell;
-use debal_fees::{Advice, Adviser, Ask, NodeState, evaluate_advised};
+use debal_fees::learned::{Curves, RULE_FILE};
+use debal_fees::{Advice, Adviser, Ask, NodeState, Property, Rules, evaluate_advised};
 use debal_fees_history::FeeHistory;
 use debal_fees_learn::DAY_S;
 use debal_fees_learn::demand::Reign;
@@ -19,9 +20,10 @@ use debal_fees_learn::learner::{Learner, Past};
 use debal_fees_learn::replay::{BALANCES, Case, Estimate, Method, replay as compare};
 use debal_fees_learn::span::{Forward, Sample, Span};
 use debal_fees_learn::supply::Inbound;
+use debal_fees_manager::learn_from_history;
 use serde_json::json;
-use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::path::Path;
 
 /// Draws from the posteriors.
 const DRAWS: usize = 1_000;
@@ -34,6 +36,9 @@ const PROPORTIONAL_PPM: [(u32, u32); 3] = [(50, 500), (100, 1_000), (200, 2_000)
 /// Fewer forwards than this say little about a channel.
 const FEW_FORWARDS: usize = 20;
 
+/// By channel: its rate at each class of balance, from empty to full.
+type Rates = BTreeMap<u64, [u32; BALANCES]>;
+
 /// A channel's past as it is read.
 struct Record {
     channel: u64,
@@ -42,12 +47,10 @@ struct Record {
     incoming: Vec<(i64, u64)>,
     samples: Vec<Sample>,
     capacity_msat: u64,
-    limits_ppm: (u32, u32),
-    rules_ppm: Option<[u32; BALANCES]>,
 }
 
 impl Record {
-    fn case(&self, end_s: i64) -> Case<'_> {
+    fn case(&self, end_s: i64, rates: &Rates) -> Case<'_> {
         let inbound = Inbound { capacity_msat: self.capacity_msat, incoming: &self.incoming };
         let past = Past {
             reigns: &self.reigns,
@@ -56,7 +59,7 @@ impl Record {
             samples: &self.samples,
             now_s: end_s,
         };
-        Case { past, limits_ppm: self.limits_ppm, rules_ppm: self.rules_ppm }
+        Case { rules_ppm: rates.get(&self.channel).copied(), ..Case::of(&Learner::default(), past) }
     }
 
     fn fees_tried(&self) -> usize {
@@ -85,21 +88,36 @@ pub fn replay(
 ) -> Result<Shown, Failure> {
     let file = common.config.as_ref().map(|_| rule_file(common, dialect)).transpose()?;
     let history = open(memory)?;
-    let mut records = read(&history, days)?;
+    let records = read(&history, days)?;
+    let state = newest_state(&history)?;
+    let mut rule_rates = Rates::new();
     let mut unruled = 0;
     if let Some(file) = &file {
-        unruled = rule(&history, file, &mut records)?;
+        let text = "the history has no node snapshot; run `debal fees apply` to add one";
+        let state = state.clone().ok_or_else(|| Failure::of(1, "history", text))?;
+        rule_rates = rates_by_balance(&file.rules, state, &Curves::new());
+        unruled = records.iter().filter(|record| !rule_rates.contains_key(&record.channel)).count();
     }
     let end_s = end_of(&records);
-    let cases: Vec<Case<'_>> = records.iter().map(|record| record.case(end_s)).collect();
+    let estimate = |methods: &[Method], rates: &Rates| {
+        let cases: Vec<Case<'_>> = records.iter().map(|record| record.case(end_s, rates)).collect();
+        compare(&Learner::default(), &cases, methods, DRAWS, SEED)
+    };
     let mut methods = vec![Method::Present, Method::Recorded];
     methods.extend(file.as_ref().map(|_| Method::Rules));
     methods.extend(FIXED_PPM.map(Method::Fixed));
     methods.extend(
         PROPORTIONAL_PPM.map(|(full_ppm, empty_ppm)| Method::Proportional { full_ppm, empty_ppm }),
     );
-    methods.push(Method::Learned);
-    let found = compare(&Learner::default(), &cases, &methods, DRAWS, SEED);
+    let mut found = estimate(&methods, &rule_rates);
+    let learned = match state {
+        Some(state) => {
+            estimate(&[Method::Rules], &learned_rates(memory, file.map(|file| file.rules), state)?)
+        }
+        // Without a snapshot of the node, each channel learns by itself.
+        None => estimate(&[Method::Learned], &Rates::new()),
+    };
+    found.extend(learned.into_iter().map(|row| Estimate { method: Method::Learned, ..row }));
     let evidence = evidence(&records, end_s, unruled);
     let text = if common.json {
         format!("{}\n", as_json(&found, &evidence))
@@ -118,7 +136,6 @@ fn read(history: &FeeHistory, days: u32) -> Result<Vec<Record>, Failure> {
     let end_s = samples.iter().map(|sample| sample.at_s).max().unwrap_or(newest).max(newest);
     let span = Span { from_s: end_s.saturating_sub(i64::from(days) * DAY_S), to_s: end_s };
     let mut out = history.out_by_channel(span).map_err(wrong)?;
-    let bounds = Learner::default().bounds;
     let mut records = Vec::new();
     for newest in samples {
         let channel = newest.channel;
@@ -141,8 +158,6 @@ fn read(history: &FeeHistory, days: u32) -> Result<Vec<Record>, Failure> {
             incoming: history.came_into(channel, span).map_err(wrong)?,
             samples: history.samples(channel, span).map_err(wrong)?,
             capacity_msat: newest.capacity_msat.unsigned_abs(),
-            limits_ppm: (bounds.min_ppm, bounds.max_ppm),
-            rules_ppm: None,
         });
     }
     Ok(records)
@@ -153,28 +168,51 @@ fn end_of(records: &[Record]) -> i64 {
     ends.map(|reign| reign.span.to_s).max().unwrap_or(0)
 }
 
-/// Learns the limits that rules set, and otherwise leaves their own rates alone.
-struct Limits(RefCell<BTreeMap<u64, (u32, u32)>>);
+fn newest_state(history: &FeeHistory) -> Result<Option<NodeState>, Failure> {
+    let text = history.newest_state().map_err(|error| failed(&error))?;
+    text.as_deref().map(NodeState::from_json).transpose().map_err(|error| {
+        Failure::of(1, "history", format!("invalid node snapshot in the history: {error}"))
+    })
+}
 
-impl Adviser for Limits {
+/// The learner's rates under the given rules, or under those of `debal init` if they do not learn.
+fn learned_rates(
+    memory: &Memory,
+    rules: Option<Rules>,
+    state: NodeState,
+) -> Result<Rates, Failure> {
+    let rules = match rules.filter(|rules| rules.place_of(Property::LearningEnabled).is_some()) {
+        Some(rules) => rules,
+        None => compile(Path::new("learned-fees.conf"), RULE_FILE, None)?.rules,
+    };
+    // The copy has the tables that a file of an earlier release lacks.
+    let history = question(memory, state.node.now.saturating_sub(LEARNED_S))?;
+    let learned = learn_from_history(&history, &rules, &state).map_err(|error| failed(&error))?;
+    if let Some(fault) = learned.fault() {
+        return Err(Failure::of(1, "failed", fault));
+    }
+    Ok(rates_by_balance(&rules, state, &learned.curves))
+}
+
+/// The learned rates at one share of the capacity.
+struct RatesAt<'a> {
+    curves: &'a Curves,
+    local_share: f64,
+}
+
+impl Adviser for RatesAt<'_> {
     fn advise(&self, ask: &Ask) -> Advice {
-        self.0.borrow_mut().insert(ask.chan_id, (ask.min_fee_ppm, ask.max_fee_ppm));
-        Advice::Fallback { why: String::new() }
+        let local_sat = self.local_share * ask.capacity_sat as f64;
+        match self.curves.get(&ask.chan_id) {
+            Some(curve) => Advice::Fee { fee_ppm: curve.ppm_at(local_sat), why: String::new() },
+            None => Advice::Fallback { why: String::new() },
+        }
     }
 }
 
-/// What the rules set for each channel at every class of balance, on the node as it was last seen.
-/// Returns how many channels they leave alone.
-fn rule(history: &FeeHistory, file: &RuleFile, records: &mut [Record]) -> Result<usize, Failure> {
-    let text = history.newest_state().map_err(|error| failed(&error))?.ok_or_else(|| {
-        let text = "the history has no node snapshot; run `debal fees apply --dry-run` to add one";
-        Failure::of(1, "history", text)
-    })?;
-    let mut state = NodeState::from_json(&text).map_err(|error| {
-        Failure::of(1, "history", format!("invalid node snapshot in the history: {error}"))
-    })?;
-    let limits = Limits(RefCell::default());
-    let mut fees: BTreeMap<u64, [u32; BALANCES]> = BTreeMap::new();
+/// What the rules set at every class of balance. Channels that they leave alone have no entry.
+fn rates_by_balance(rules: &Rules, mut state: NodeState, curves: &Curves) -> Rates {
+    let mut fees = Rates::new();
     for class in 0..BALANCES {
         for channel in &mut state.channels {
             let funds = &mut channel.funds;
@@ -183,7 +221,8 @@ fn rule(history: &FeeHistory, file: &RuleFile, records: &mut [Record]) -> Result
             funds.local_balance = usable / 20 * (2 * class as i64 + 1);
             funds.remote_balance = usable - funds.local_balance;
         }
-        let evaluation = evaluate_advised(&file.rules, &state, Some(&limits));
+        let learned = RatesAt { curves, local_share: (class as f64 + 0.5) / BALANCES as f64 };
+        let evaluation = evaluate_advised(rules, &state, Some(&learned));
         for (decision, channel) in evaluation.decisions.iter().zip(&state.channels) {
             let set = decision.target.as_ref().filter(|_| decision.error.is_none());
             let set = set.and_then(|target| target.fee_ppm);
@@ -197,14 +236,7 @@ fn rule(history: &FeeHistory, file: &RuleFile, records: &mut [Record]) -> Result
             }
         }
     }
-    let limits = limits.0.into_inner();
-    let mut unruled = 0;
-    for record in records {
-        record.rules_ppm = fees.get(&record.channel).copied();
-        unruled += usize::from(record.rules_ppm.is_none());
-        record.limits_ppm = limits.get(&record.channel).copied().unwrap_or(record.limits_ppm);
-    }
-    Ok(unruled)
+    fees
 }
 
 fn evidence(records: &[Record], end_s: i64, unruled: usize) -> Evidence {
@@ -297,6 +329,10 @@ fn shown(found: &[Estimate], evidence: &Evidence) -> String {
     }
     text += &format!("\n{rows}\n\n");
     text += "gain: extra sat per day over the current fees, for the same sampled demand.\n";
+    if found.iter().any(|estimate| estimate.method == Method::Rules) {
+        text += "rules: the strategies' own rates, without learning.\n";
+    }
+    text += "learned: the rates that the learner would now set at the recorded balances.\n";
     text += "unknown: share of fees that are over twice or under half of every fee tried.\n";
     for warning in evidence.warnings() {
         text += &show::wrapped("", &format!("warning: {warning}"));

@@ -5,16 +5,15 @@
 //! machine. It must never decide to send anything: it answers with figures and reasons, and the
 //! caller, who knows budgets and hold times, acts.
 //!
-//! | module | question |
+//! | module | job |
 //! | --- | --- |
-//! | [`span`] | how long could this channel forward at all? |
-//! | [`guard`] | did a change cost revenue, and is it to be taken back? |
-//! | [`demand`] | how much would be sent at which fee? |
-//! | [`supply`] | how much can it send in the long run? |
-//! | [`choose`] | which fee would Thompson sampling try, with bounded regret? |
-//! | [`learner`] | which fee next for one channel, from its recorded past? |
-//! | [`replay`] | what would other fees have earned on a recorded past? |
-//! | [`market`], [`contest`] | does it beat fixed and proportional fees on unseen demand? |
+//! | `traffic` | the demand model, for fees, valuations and forecasts |
+//! | `pricing` | the fee learner |
+//! | [`span`], [`guard`] | the time in which a channel could forward; automatic rollback |
+//! | [`demand`], [`supply`] | demand curves; the amount that a channel can send in the long run |
+//! | [`replay`], [`market`], [`contest`] | comparisons of fees, on recorded or simulated demand |
+//! | [`learner`] | `pricing` for a single channel, without rules |
+//! | [`choose`] | Thompson sampling, which DEBAL itself does not use |
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
 

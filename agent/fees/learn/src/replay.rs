@@ -5,6 +5,7 @@
 //! fees further than a factor of two from any tried one is said. It must never be read as what a
 //! fee will earn: it compares fees on the same past before anything is applied.
 
+use crate::choose::Bounds;
 use crate::demand::{Curve, Demand, grain_msat, trials};
 use crate::learner::{Learner, Past};
 use crate::span::Span;
@@ -37,7 +38,7 @@ pub enum Method {
         /// At an empty channel, ppm.
         empty_ppm: u32,
     },
-    /// The fee the learner believes best in the end.
+    /// What the learner would set in the end, by the channel's balance.
     Learned,
 }
 
@@ -108,7 +109,7 @@ struct Channel {
     balances: [f64; BALANCES],
     /// Fees that were tried, with their share of the time.
     tried: Vec<(f64, f64)>,
-    best_ppm: f64,
+    learned_ppm: Option<[u32; BALANCES]>,
     present_ppm: f64,
     rules_ppm: Option<[u32; BALANCES]>,
 }
@@ -127,14 +128,13 @@ impl Channel {
             (f64::from(fee.fee_ppm), fee.span.length_s() as f64 / length)
         };
         let (low, high) = case.limits_ppm;
-        let (low, high) = (f64::from(low.max(1)), f64::from(high.max(low).max(1)));
-        let steps = (0..80).map(|step| low * 1.15f64.powi(step));
-        let of = |fee: f64| demand.revenue_msat_per_day(fee, supply);
-        let present_ppm = f64::from(last.fee_ppm);
-        let best_ppm =
-            steps.take_while(|fee| *fee <= high).fold(present_ppm.clamp(low, high), |best, fee| {
-                if of(fee) > of(best) { fee } else { best }
-            });
+        let learner = Learner { bounds: Bounds { min_ppm: low, ..learner.bounds }, ..*learner };
+        let learned_ppm = learner.curve(past, span, 0).map(|curve| {
+            std::array::from_fn(|class| {
+                let local_sat = curve.capacity_sat * (class as f64 + 0.5) / BALANCES as f64;
+                (curve.ppm_at(local_sat).round() as u32).min(high).max(low)
+            })
+        });
         Some(Self {
             grain_msat: grain,
             forwards: read.iter().map(|trial| trial.sent_msat / grain.max(1.0)).sum::<f64>() + 0.5,
@@ -144,8 +144,8 @@ impl Channel {
                 + 0.5,
             balances: balances(past, span),
             tried: past.reigns.iter().map(share).collect(),
-            best_ppm,
-            present_ppm,
+            learned_ppm,
+            present_ppm: f64::from(last.fee_ppm),
             rules_ppm: case.rules_ppm,
             demand,
         })
@@ -153,15 +153,16 @@ impl Channel {
 
     /// Fees of a method with their share of the time.
     fn fees(&self, method: Method) -> Vec<(f64, f64)> {
+        let by_balance = |rates: Option<[u32; BALANCES]>| match rates {
+            None => vec![(self.present_ppm, 1.0)],
+            Some(rates) => rates.map(f64::from).into_iter().zip(self.balances).collect(),
+        };
         match method {
             Method::Recorded => self.tried.clone(),
             Method::Fixed(fee_ppm) => vec![(f64::from(fee_ppm), 1.0)],
-            Method::Learned => vec![(self.best_ppm, 1.0)],
-            Method::Present => vec![(self.present_ppm, 1.0)],
-            Method::Rules => match self.rules_ppm {
-                None => vec![(self.present_ppm, 1.0)],
-                Some(fees) => fees.map(f64::from).into_iter().zip(self.balances).collect(),
-            },
+            Method::Learned => by_balance(self.learned_ppm),
+            Method::Present => by_balance(None),
+            Method::Rules => by_balance(self.rules_ppm),
             Method::Proportional { full_ppm, empty_ppm } => {
                 let (full, empty) = (f64::from(full_ppm), f64::from(empty_ppm));
                 let at = |class: usize| {

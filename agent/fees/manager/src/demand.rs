@@ -3,13 +3,15 @@
 use crate::Manager;
 use crate::error::ManagerError;
 use crate::lineage::Lineage;
-use debal_fees::NodeState;
-use debal_fees::learned::{Memory, RateOrigin};
+use debal_fees::learned::{LearnedFees, Memory, RateOrigin, RefillCosts};
+use debal_fees::{NodeState, Rules};
 use debal_fees_history::{FeeHistory, HistoryError};
 use debal_fees_learn::DAY_S;
 use debal_fees_learn::demand::Reign;
 use debal_fees_learn::span::Span;
-use debal_fees_learn::traffic::{History, NodeDemand, RecordedHistory, Records, Transfer};
+use debal_fees_learn::traffic::{
+    DemandModel, History, NodeDemand, RecordedHistory, Records, Transfer,
+};
 
 const SECOND_NS: i64 = 1_000_000_000;
 
@@ -18,6 +20,30 @@ struct StoredHistory<'a> {
     lineage: &'a Lineage,
     /// They come with the state, because some nodes keep them themselves.
     failures: RecordedHistory,
+}
+
+impl StoredHistory<'_> {
+    fn estimate(
+        &self,
+        model: &mut DemandModel,
+        state: &NodeState,
+    ) -> Result<NodeDemand, HistoryError> {
+        let node = &state.node;
+        // Nothing shows that the node was running long before its first forward.
+        let first_forward_s = self.history.oldest_forward_ns()?.map(|ns| ns / SECOND_NS);
+        let running_s = first_forward_s.map_or(node.now, |at_s| at_s.saturating_sub(DAY_S));
+        let mut channels = Vec::with_capacity(state.channels.len());
+        for channel in &state.channels {
+            let mut known_from_s = running_s;
+            for id in self.lineage.ids(channel.chan_id) {
+                let seen_s = self.history.seen_first(id)?.map(|(at_s, _)| at_s);
+                known_from_s = known_from_s.min(seen_s.unwrap_or(node.now));
+            }
+            let block = self.lineage.opening_block(channel);
+            channels.push(debal_fees::demand::channel_state(node, channel, block, known_from_s));
+        }
+        model.estimate(&channels, self, node.now)
+    }
 }
 
 impl History for StoredHistory<'_> {
@@ -69,44 +95,54 @@ impl Manager<'_> {
             let watched = self.history.watched_since(failures_from_s)?;
             failures_from_s = watched.first().map_or(node.now, |span| span.from_s);
         }
-        // Nothing shows that the node was running long before its first forward.
-        let first_forward_s = self.history.oldest_forward_ns()?.map(|ns| ns / SECOND_NS);
-        let running_s = first_forward_s.map_or(node.now, |at_s| at_s.saturating_sub(DAY_S));
-        let mut channels = Vec::with_capacity(state.channels.len());
-        for channel in &state.channels {
-            let mut known_from_s = running_s;
-            for id in self.lineage.ids(channel.chan_id) {
-                let seen_s = self.history.seen_first(id)?.map(|(at_s, _)| at_s);
-                known_from_s = known_from_s.min(seen_s.unwrap_or(node.now));
-            }
-            let block = self.lineage.opening_block(channel);
-            channels.push(debal_fees::demand::channel_state(node, channel, block, known_from_s));
-        }
         let history = StoredHistory {
             history: &self.history,
             lineage: &self.lineage,
             failures: debal_fees::demand::failures(node, failures_from_s),
         };
-        Ok(self.recent.demand_model().estimate(&channels, &history, node.now)?)
+        Ok(history.estimate(self.recent.demand_model(), state)?)
     }
+}
 
-    /// What the learner remembers of the channels of the last [`Self::snapshot`].
-    pub(crate) fn learner_memory(&self, state: &NodeState) -> Result<Memory, HistoryError> {
-        let starts = self.history.learning_starts()?;
-        let mut memory = Memory::default();
-        for channel in state.channels.iter().map(|channel| channel.chan_id) {
-            let start = self.lineage.ids(channel).rev().find_map(|id| starts.get(&id));
-            memory.starts.extend(start.map(|start| (channel, *start)));
-            for id in self.lineage.ids(channel) {
-                let Some(rate) = self.history.operator_rate(id)? else { continue };
-                // The rate that a channel has after a splice may be a learned one.
-                if rate.origin != RateOrigin::Initial
-                    || !memory.operator_rates.contains_key(&channel)
-                {
-                    memory.operator_rates.insert(channel, rate);
-                }
+/// What the learner remembers of the channels of a state.
+pub(crate) fn learner_memory(
+    history: &FeeHistory,
+    lineage: &Lineage,
+    state: &NodeState,
+) -> Result<Memory, HistoryError> {
+    let starts = history.learning_starts()?;
+    let mut memory = Memory::default();
+    for channel in state.channels.iter().map(|channel| channel.chan_id) {
+        let start = lineage.ids(channel).rev().find_map(|id| starts.get(&id));
+        memory.starts.extend(start.map(|start| (channel, *start)));
+        for id in lineage.ids(channel) {
+            let Some(rate) = history.operator_rate(id)? else { continue };
+            // The rate that a channel has after a splice may be a learned one.
+            if rate.origin != RateOrigin::Initial || !memory.operator_rates.contains_key(&channel) {
+                memory.operator_rates.insert(channel, rate);
             }
         }
-        Ok(memory)
     }
+    Ok(memory)
+}
+
+/// The learner's decisions for a state that the history has recorded. It needs no node.
+///
+/// # Errors
+/// The history cannot be read.
+pub fn learn_from_history(
+    history: &FeeHistory,
+    rules: &Rules,
+    state: &NodeState,
+) -> Result<LearnedFees, HistoryError> {
+    let ids = history.channel_ids()?;
+    rules.follow_splices(&ids);
+    let mut lineage = Lineage::new(ids);
+    lineage.index(history, state)?;
+    // Failed forwards move no rate.
+    let failures = RecordedHistory { failures_from_s: i64::MAX, ..RecordedHistory::default() };
+    let stored = StoredHistory { history, lineage: &lineage, failures };
+    let demand = stored.estimate(&mut DemandModel::default(), state)?;
+    let memory = learner_memory(history, &lineage, state)?;
+    Ok(LearnedFees::new(rules, state, &demand, &memory, &RefillCosts::new()))
 }

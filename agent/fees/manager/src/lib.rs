@@ -36,6 +36,8 @@ pub use approval::Proposal;
 pub use cln::ClnNode;
 #[doc(hidden)]
 pub use cln::fundings::fundings_in;
+#[doc(hidden)]
+pub use demand::learn_from_history;
 pub use error::{ManagerError, NodeError};
 pub use failures::{FIRST_PAUSE, Heard, Listener, listen};
 pub use limits::LimitRun;

@@ -5,7 +5,7 @@ use crate::Manager;
 use crate::error::ManagerError;
 use debal_fees::ids::{Funding, IdMap, ListedChannel};
 use debal_fees::state::{Channel, NodeState};
-use debal_fees_history::HistoryError;
+use debal_fees_history::{FeeHistory, HistoryError};
 use std::collections::BTreeMap;
 
 /// The [`IdMap`], indexed by the ids that the node lists.
@@ -21,6 +21,38 @@ pub(crate) struct Lineage {
 impl Lineage {
     pub(crate) const EMPTY: Self =
         Self { map: IdMap::EMPTY, former_ids: BTreeMap::new(), openings: BTreeMap::new() };
+
+    /// [`Self::index`] completes it.
+    pub(crate) fn new(map: IdMap) -> Self {
+        let splices = map.splices().into_iter();
+        let openings = splices.filter_map(|(id, fundings)| Some((id, fundings.first()?.clone())));
+        Self { openings: openings.collect(), former_ids: BTreeMap::new(), map }
+    }
+
+    /// Lists each channel's earlier ids. Only its forwards show those of an unseen splice in full.
+    pub(crate) fn index(
+        &mut self,
+        history: &FeeHistory,
+        state: &NodeState,
+    ) -> Result<(), HistoryError> {
+        let Self { map, former_ids, .. } = self;
+        let listed: BTreeMap<u64, u64> =
+            state.channels.iter().map(|channel| (graph_id(channel), channel.chan_id)).collect();
+        let mut ids: Vec<u64> =
+            map.by_former_id().into_keys().chain(listed.keys().copied()).collect();
+        for block in map.partial_blocks() {
+            ids.extend(history.forwarding_ids_in(block)?);
+        }
+        // An alias comes before any funding, whatever its number.
+        ids.sort_unstable_by_key(|id| ((id >> 40).cast_signed() <= state.node.block_height, *id));
+        ids.dedup();
+        for id in ids {
+            if let Some(channel) = listed.get(&map.current(id)).filter(|channel| **channel != id) {
+                former_ids.entry(*channel).or_default().push(id);
+            }
+        }
+        Ok(())
+    }
 
     /// Every id of a channel, oldest first. The last is its own.
     pub(crate) fn ids(&self, channel: u64) -> impl DoubleEndedIterator<Item = u64> {
@@ -95,30 +127,7 @@ impl Manager<'_> {
                 ids.set_traced(permanent_ids.keys().copied());
             })?;
         }
-        let splices = map.splices().into_iter();
-        let openings = splices.filter_map(|(id, fundings)| Some((id, fundings.first()?.clone())));
-        self.lineage = Lineage { openings: openings.collect(), former_ids: BTreeMap::new(), map };
-        Ok(())
-    }
-
-    /// Lists each channel's earlier ids. Only its forwards show those of an unseen splice in full.
-    pub(crate) fn index_lineage(&mut self, state: &NodeState) -> Result<(), HistoryError> {
-        let Lineage { map, former_ids, .. } = &mut self.lineage;
-        let listed: BTreeMap<u64, u64> =
-            state.channels.iter().map(|channel| (graph_id(channel), channel.chan_id)).collect();
-        let mut ids: Vec<u64> =
-            map.by_former_id().into_keys().chain(listed.keys().copied()).collect();
-        for block in map.partial_blocks() {
-            ids.extend(self.history.forwarding_ids_in(block)?);
-        }
-        // An alias comes before any funding, whatever its number.
-        ids.sort_unstable_by_key(|id| ((id >> 40).cast_signed() <= state.node.block_height, *id));
-        ids.dedup();
-        for id in ids {
-            if let Some(channel) = listed.get(&map.current(id)).filter(|channel| **channel != id) {
-                former_ids.entry(*channel).or_default().push(id);
-            }
-        }
+        self.lineage = Lineage::new(map);
         Ok(())
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! Only [`Manager::execute`] changes anything on the node or the circuit breaker.
 
+use crate::demand::learner_memory;
 use crate::error::ManagerError;
 use crate::past_changes::PastChanges;
 use crate::rollback::{Loss, Rollback};
@@ -34,6 +35,19 @@ pub struct Reading {
     resolved: usize,
     /// Channels that were changed outside DEBAL since the last pass.
     foreign: Vec<u64>,
+}
+
+impl Reading {
+    /// The learner's decisions; `None` unless the rules learn. See [`Manager::decide`] for `state`.
+    #[must_use]
+    pub fn learn(
+        &self,
+        rules: &Rules,
+        state: &NodeState,
+        costs: &RefillCosts,
+    ) -> Option<LearnedFees> {
+        Some(LearnedFees::new(rules, state, self.demand.as_ref()?, &self.memory, costs))
+    }
 }
 
 /// Whether a pass acts on `enable_auto_rollback`.
@@ -123,6 +137,19 @@ impl Manager<'_> {
         Ok(reading)
     }
 
+    /// Reads the node as a dry run does.
+    ///
+    /// # Errors
+    /// As for [`Self::read`].
+    #[doc(hidden)]
+    pub async fn read_for_preview(
+        &mut self,
+        rules: &Rules,
+        now_s: i64,
+    ) -> Result<Reading, ManagerError> {
+        self.read_for_run(rules, "", rules.needs(), true, now_s).await
+    }
+
     async fn read_for_run(
         &mut self,
         rules: &Rules,
@@ -152,9 +179,9 @@ impl Manager<'_> {
         let mut memory = Memory::default();
         if rules.learns() {
             demand = Some(Arc::new(self.estimate_demand(&state, needs.failed_s)?));
-            memory = self.learner_memory(&state)?;
+            memory = learner_memory(&self.history, &self.lineage, &state)?;
             if !needs.alternatives && learned::needs_competitors(rules, &state, &memory) {
-                self.add_competitors(&mut state, now_s).await;
+                memory.lacks_competitors = !self.add_competitors(&mut state, now_s).await;
             }
         }
         let mut past_changes = BTreeMap::new();
@@ -175,12 +202,16 @@ impl Manager<'_> {
         })
     }
 
-    /// Reading them is slow, and only a new channel needs them. It can also do without.
-    async fn add_competitors(&self, state: &mut NodeState, now_s: i64) {
+    /// Reading them is slow, and only a new start needs them. Returns whether it has succeeded.
+    async fn add_competitors(&mut self, state: &mut NodeState, now_s: i64) -> bool {
         let needs = Needs { alternatives: true, ..Needs::default() };
-        if let Ok(read) = self.node.state(now_s, &needs).await {
-            state.node.peers = read.node.peers;
+        let read = self.node.state(now_s, &needs).await;
+        if let Err(error) = &read {
+            self.remarks.push(format!(
+                "cannot read other nodes' rates, so no channel starts at a market rate: {error}"
+            ));
         }
+        read.map(|read| state.node.peers = read.node.peers).is_ok()
     }
 
     /// Decides every change of a pass, without IO or a clock. `state` is that of `reading`; the
@@ -194,9 +225,7 @@ impl Manager<'_> {
         reading: &Reading,
         costs: &RefillCosts,
     ) -> Plan {
-        let Reading { demand, memory, losses, .. } = reading;
-        let learn = |demand| LearnedFees::new(rules, state, demand, memory, costs);
-        let learned = demand.as_deref().map(learn).unwrap_or_default();
+        let learned = reading.learn(rules, state, costs).unwrap_or_default();
         let mut evaluation = evaluate_advised(rules, state, Some(&learned));
         let mut channels = Vec::with_capacity(state.channels.len());
         for (decision, channel) in evaluation.decisions.iter_mut().zip(&state.channels) {
@@ -204,7 +233,7 @@ impl Manager<'_> {
             channels.push(self.as_approved(decision, wanted));
         }
         let limits = Self::limits_to_change(&evaluation.breaker, state.circuitbreaker.as_ref());
-        let rollbacks = self.due_rollbacks(&channels, losses);
+        let rollbacks = self.due_rollbacks(&channels, &reading.losses);
         Plan { channels, evaluation, learned, limits, rollbacks }
     }
 

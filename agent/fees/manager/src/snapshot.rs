@@ -67,7 +67,7 @@ impl Manager<'_> {
             let short = failed.iter().filter(|failed| failed.reason != "HTLC_EXCEEDS_MAX");
             state.node.failed_forwards = short.map(failure_seen_by_rules).collect();
         }
-        self.index_lineage(&state)?;
+        self.lineage.index(&self.history, &state)?;
         self.lineage.rename_forwards(&mut state);
         Ok(state)
     }

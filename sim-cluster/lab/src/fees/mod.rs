@@ -26,14 +26,13 @@ pub enum Command {
 
 /// Carries one out.
 pub fn run(command: &Command) -> ExitCode {
-    match *command {
+    let result = match *command {
         Command::Contest { markets, seed } => contest::print(markets, seed),
-        Command::Year(size) => {
-            if let Err(error) = year::measure(size) {
-                eprintln!("error: {error}");
-                return ExitCode::FAILURE;
-            }
-        }
+        Command::Year(size) => year::measure(size),
+    };
+    if let Err(error) = result {
+        eprintln!("error: {error}");
+        return ExitCode::FAILURE;
     }
     ExitCode::SUCCESS
 }

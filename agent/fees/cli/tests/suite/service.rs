@@ -350,3 +350,46 @@ async fn replay_of_a_recorded_past_prefers_what_earned_more_and_reads_only() {
     assert!(shown.lines().all(|line| line.chars().count() <= 80), "{shown}");
     assert!(shown.contains("Nothing was applied"), "{shown}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn test_channel_and_replay_use_the_learner_that_sets_fees() {
+    let operator = Operator::new().await;
+    sixty_days(&operator);
+    let rules = debal_fees::learned::RULE_FILE;
+    let mut replayed = Vec::new();
+    for start in ["my_rates", "market_rates"] {
+        operator.rules(&rules.replace("my_rates", start));
+        let channel = chan_id(0).to_string();
+        let (_, tested) =
+            operator.json(&["test-channel", &channel, "-c", "rules.conf", "--json"]).await;
+        let (_, dry_run) =
+            operator.json(&["apply", "--dry-run", "-c", "rules.conf", "--json"]).await;
+        let planned = &dry_run["channels"][0];
+        assert_eq!(planned["learned"], true, "{planned}");
+        assert_eq!(tested["explanation"]["notes"], planned["notes"]);
+        assert_eq!(tested["result"]["target"]["fee_ppm"], planned["new"]["fee_ppm"]);
+
+        operator.run(&["apply", "-c", "rules.conf"]).await;
+        let (_, replay) = operator.json(&["replay", "-c", "rules.conf", "--json"]).await;
+        let learned = replay["estimates"].as_array().unwrap().last().unwrap();
+        assert_eq!(learned["fees"], "learned");
+        replayed.push(learned["mean_sat_per_day"].as_i64().unwrap());
+    }
+    assert_ne!(replayed[0], replayed[1]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_history_keeps_the_operators_start_beside_a_market_start() {
+    let operator = Operator::new().await;
+    let apply = async |start: &str| {
+        operator.rules(&debal_fees::learned::RULE_FILE.replace("my_rates", start));
+        operator.run(&["apply", "-c", "rules.conf"]).await;
+        FeeHistory::open(&operator.path("debal-fees.db")).unwrap().learning_starts().unwrap()
+            [&chan_id(0)]
+    };
+    let mine = apply("my_rates").await;
+    let market = apply("market_rates").await;
+    assert!(mine.market.is_none() && market.market.is_some());
+    assert_eq!(apply("market_rates").await, market);
+    assert_eq!(apply("my_rates").await, mine);
+}

@@ -17,7 +17,6 @@ pub(crate) const STARTER_CONFIG: &str = include_str!("config/starter.toml");
 
 /// The rule file that [`STARTER_CONFIG`] names.
 pub(crate) const LEARNED_FEES_NAME: &str = "learned-fees.conf";
-const LEARNED_FEES: &str = include_str!("../fees/examples/learned.conf");
 
 /// The configuration that `debal init` writes. The learned policy and a payback limit on targets
 /// would change what an existing agent does, so they are set in new files, and are not defaults.
@@ -95,7 +94,7 @@ pub(crate) fn create_if_new(directory: &Path, config: &Path) -> Result<(), InitE
 
 /// Puts the rules for learned fees beside the configuration, so that one setting enables them.
 pub(crate) fn write_learned_fees(directory: &Path) -> Result<(), InitError> {
-    write_if_missing(&directory.join(LEARNED_FEES_NAME), LEARNED_FEES)
+    write_if_missing(&directory.join(LEARNED_FEES_NAME), debal_fees::learned::RULE_FILE)
 }
 
 fn write_if_missing(path: &Path, text: &str) -> Result<(), InitError> {

@@ -106,6 +106,7 @@ fn first_visit(operator: &mut Operator, harness: &Harness) {
     operator.click("#setup [value=next]");
     operator.click("#setup [value='learned-fees.conf']");
     operator.sees("#setup .preview", "of 2 channels would change now");
+    operator.sees("#setup .preview table", "market rates");
     operator.click("#setup [value=next]");
     operator.confirm("Mode: observe → suggest.", "not the password");
     operator.sees("#confirm", "Wrong password.");
@@ -243,6 +244,13 @@ fn rules_skip_the_fee_until_it_is_released(operator: &mut Operator, harness: &Ha
     operator.confirm("5,000 → 3,000 ppm", PASSWORD);
     let rules = || harness.agents[0].read("data/learned-fees.conf");
     harness.until("the limit", || rules().contains("max_fee_ppm = 3000\n"));
+    operator.click("#rules [value=market_rates]");
+    operator.sees("#rules .preview", "2 of 2 channels would change now");
+    assert!(rules().contains("learning_start = my_rates\n"));
+    operator.click("#rules .main");
+    operator.confirm("from market rates", PASSWORD);
+    harness.until("the start", || rules().contains("learning_start = market_rates\n"));
+    assert!(rules().contains("max_fee_ppm = 3000\n"));
 }
 
 fn create_a_group_and_invite(operator: &mut Operator) {

@@ -8,6 +8,11 @@ import { byId, counted, el, keep, number, ppm, put } from "./words.js";
 
 const LEARNED = "learned-fees.conf";
 const NONE = "none";
+/** The starts of learned fees, in the order of their choices. */
+const STARTS = {
+  my_rates: { title: "my rates", note: "The default. The agent starts from your present rates, and adjusts them by balances and forwards. Begin in suggest mode." },
+  market_rates: { title: "market rates", note: "Replaces your rates, and follows the balance more steeply. In simulation this earned more on busy nodes, by about as much as the noise, and less on quiet ones, where it can halve the income." },
+};
 const rules = byId("rules").querySelector("form");
 const feeForm = byId("fee").querySelector("form");
 let channels = new Map();
@@ -22,35 +27,53 @@ export const choice = (name, value, title, note, attributes) =>
 
 export const fixedNote = ({ fixed_by }) => (fixed_by ? el("p", { class: "soft fixed" }, `Fixed by ${fixed_by}.`) : null);
 
-async function preview(place, source) {
+/** The rates after the first change, with a column for each start. */
+function startsTable(previews) {
+  const oldRates = new Map(previews.flatMap(({ changes }) => changes.map(change => [change.channel, change.old.fee_ppm])));
+  const cell = (tag, text) => el(tag, { class: "number" }, text);
+  const row = ([channel, oldPpm]) => el("tr", {}, el("td", {}, names(channel)), cell("td", number(oldPpm)),
+    ...previews.map(({ changes }) => cell("td", number(changes.find(change => change.channel === channel)?.new.fee_ppm ?? oldPpm))));
+  const head = el("tr", {}, el("th", {}, "Rate (ppm)"), cell("th", "now"), ...previews.map(({ start }) => cell("th", STARTS[start].title)));
+  return oldRates.size && el("div", { class: "scroll", tabindex: 0, role: "group", "aria-label": "Changes" }, el("table", {}, el("thead", {}, head), el("tbody", {}, ...[...oldRates].map(row))));
+}
+
+function changeList(changes) {
+  const items = changes.map(change => el("li", {}, el("b", {}, names(change.channel)), difference(change.old, change.new)));
+  return items.length && el("ul", { class: "items scroll", tabindex: 0, "aria-label": "Changes" }, ...items);
+}
+
+/** Choosing one of the `starts` previews all of them. */
+async function preview(place, source, starts) {
   place.dataset.source = source;
   place.replaceChildren(...(source === NONE ? [] : [el("p", { class: "soft" }, "Working out a preview…")]));
   if (source === NONE) return;
-  const answer = await administer({ op: "preview_fees", source }).catch(error => ({ errors: [error.message] }));
+  const read = async ({ id, start }) => ({ id, start, ...(await administer({ op: "preview_fees", source: id }).catch(error => ({ errors: [error.message] }))) });
+  const previews = await Promise.all((starts.some(({ id }) => id === source) ? starts : [{ id: source }]).map(read));
   if (place.dataset.source !== source) return;
-  const { changes, errors } = answer;
-  const items = (changes ?? []).map(change => el("li", {}, el("b", {}, names(change.channel)), difference(change.old, change.new)));
+  const { changes, channels: count, start } = previews.find(({ id }) => id === source);
+  const errors = [...new Set(previews.flatMap(answer => answer.errors))];
   place.replaceChildren(...[
-    changes && el("p", {}, `Preview: ${number(changes.length)} of ${counted(answer.channels, "channel")} would change now. Nothing was sent.`),
+    changes && el("p", {}, `Preview: ${number(changes.length)} of ${counted(count, "channel")} would change now. Nothing was sent.`),
     ...errors.slice(0, 3).map(error => el("p", { class: "alarm" }, error)),
-    items.length && el("ul", { class: "items scroll", tabindex: 0, "aria-label": "Changes" }, ...items),
+    changes && (start ? startsTable(previews.filter(answer => answer.changes)) : changeList(changes)),
+    changes && start && el("p", { class: "soft" }, "A rate that you have chosen moves by at most a factor of two at a time, so further steps may follow."),
   ].filter(Boolean));
 }
 
 /** Fills `place` with the radio buttons named `source`, and the preview of the chosen one. */
 export async function fillChooser(place, inForce) {
   const { sources } = await administer({ op: "fee_sources" }).catch(() => ({ sources: [] }));
+  const starts = Object.keys(STARTS).flatMap(key => sources.filter(({ start }) => start === key));
   const chosen = (sources.find(({ id }) => id === "current") ?? sources.find(({ name }) => name === inForce.value))?.id ?? NONE;
   const option = (id, title, note, error) => choice("source", id, title, error ?? note, { checked: id === chosen, disabled: Boolean(error) });
   const result = el("div", { class: "preview", role: "status" });
   const fieldset = el("fieldset", { disabled: Boolean(inForce.fixed_by), "aria-label": "Source of the fees" },
     option(NONE, "Leave my fees alone", "You or another tool set them."),
-    ...sources.map(({ id, name, error }) => (id === LEARNED
-      ? option(id, "Learned fees", "The agent starts from your present rates, and adjusts them by your channels' forwards. In simulation, small nodes could earn less with them, so begin in suggest mode.", error)
-      : option(id, name, "Your rule file.", error))),
+    ...starts.map(({ id, start, error }) => option(id, `Learned fees, from ${STARTS[start].title}`, STARTS[start].note, error)),
+    ...sources.filter(({ start }) => !start).map(({ id, name, error }) => option(id, name, "Your rule file.", error)),
     fixedNote(inForce),
     el("p", { class: "soft" }, "A charge-lnd rule file is listed here once it lies beside debal.toml, and is named *.conf or *.config."));
-  fieldset.addEventListener("change", ({ target }) => preview(result, target.value));
+  fieldset.addEventListener("change", ({ target }) => preview(result, target.value, starts));
   place.replaceChildren(fieldset, result);
 }
 
@@ -60,10 +83,13 @@ export function chosenSource(place) {
   return input && !input.defaultChecked ? input.value : undefined;
 }
 
+/** A source's id in words. */
+export const sourceName = id => (STARTS[id] ? `${LEARNED}, from ${STARTS[id].title}` : id);
+
 onSubmit(rules, async () => {
   const source = chosenSource(rules);
   if (!source) return say("Nothing has changed.");
-  const what = source === NONE ? "Stop changing fees automatically." : `Set fees by ${source}, as the mode allows.`;
+  const what = source === NONE ? "Stop changing fees automatically." : `Set fees by ${sourceName(source)}, as the mode allows.`;
   if (await administer({ op: "save_settings", fees: source }, what)) say("Saved. The agent applies it within a few seconds.");
 });
 
@@ -145,7 +171,8 @@ export function show(settings, open, nameOf) {
   }
   rules.hidden = !isAdmin() || !settings.has_file;
   put(byId("rules").querySelector(".state"), !rules.hidden ? "" : setting.value ? `Fees follow ${setting.value}, as the mode allows.` : "Off: fees.rules names no rule file.");
-  if (rules.hidden || current().view !== "fees" || built === JSON.stringify(setting)) return;
-  built = JSON.stringify(setting);
+  const state = JSON.stringify([setting, settings.learning_start]);
+  if (rules.hidden || current().view !== "fees" || built === state) return;
+  built = state;
   fillChooser(rules.querySelector(".chooser"), setting);
 }

@@ -1,7 +1,7 @@
 // The node-wide settings, the notifications, and the first visit.
 
 import { administer, isAdmin, onSubmit } from "./admin.js";
-import { choice, chosenSource, fillChooser, fixedNote } from "./fees.js";
+import { choice, chosenSource, fillChooser, fixedNote, sourceName } from "./fees.js";
 import { say, sure } from "./panels.js";
 import { changeLine, readNumber } from "./typed.js";
 import { current, go, onChange } from "./views.js";
@@ -98,7 +98,7 @@ const editedLimits = () => inputsOf(limits).filter(input => (input.type === "rad
 async function save(inputs, source) {
   const edited = await Promise.all(inputs.map(readField));
   const changes = Object.fromEntries(edited.map(({ key, value }) => [key, value]));
-  const what = [...edited.map(({ line }) => line), source && `Fees: ${source}.`].filter(Boolean).join("\n");
+  const what = [...edited.map(({ line }) => line), source && `Fees: ${sourceName(source)}.`].filter(Boolean).join("\n");
   // A lower limit needs no password, so nothing else would show a typing error.
   if (edited.some(({ isLargeCut }) => isLargeCut) && !(await sure(what, "Save"))) return false;
   if (what && !(await administer({ op: "save_settings", changes, fees: source }, what))) return false;

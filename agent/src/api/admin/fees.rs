@@ -6,8 +6,9 @@ use crate::api::history::Result;
 use crate::error::ApiError;
 use crate::init::{self, LEARNED_FEES_NAME};
 use crate::liquidity::now_s;
+use debal_fees::learned::LearningStart;
 use debal_fees::{Needs, Options, Rules};
-use debal_fees_cli::read_rule_file;
+use debal_fees_cli::{compile_rule_file, read_rule_file};
 use debal_fees_history::FeeHistory;
 use debal_fees_manager::{ChannelRun, Manager, Outcome, Pace};
 use debal_types::ChannelId;
@@ -29,6 +30,8 @@ pub(super) struct FeeSource {
     path: PathBuf,
     /// The value of `fees.rules`.
     pub(super) value: String,
+    /// The start that choosing it writes into the rules for learned fees.
+    pub(super) new_start: Option<LearningStart>,
 }
 
 pub(super) fn file_name(path: &str) -> Option<String> {
@@ -52,9 +55,22 @@ impl Admin {
         names.truncate(FILES_MAX);
         let current = self.file().node_wide([RULES])?.remove(RULES).and_then(|rules| rules.value);
         let elsewhere = current.filter(|value| !value.is_empty() && !names.contains(value));
-        let source = |id, value: String| FeeSource { id, path: directory.join(&value), value };
-        let beside = names.into_iter().map(|name| source(name.clone(), name));
-        Ok(beside.chain(elsewhere.map(|value| source(CURRENT.to_owned(), value))).collect())
+        let source = |id, value: String| FeeSource {
+            id,
+            path: directory.join(&value),
+            value,
+            new_start: None,
+        };
+        let mut sources: Vec<FeeSource> =
+            names.into_iter().map(|name| source(name.clone(), name)).collect();
+        sources.extend(elsewhere.map(|value| source(CURRENT.to_owned(), value)));
+        if let Some(present) = self.learning_start() {
+            for start in LearningStart::ALL.into_iter().filter(|start| *start != present) {
+                let file = source(start.name().to_owned(), LEARNED_FEES_NAME.to_owned());
+                sources.push(FeeSource { new_start: Some(start), ..file });
+            }
+        }
+        Ok(sources)
     }
 
     /// `None` for the choice of no rules. A file with an error is refused.
@@ -71,7 +87,13 @@ impl Admin {
     pub(super) fn list_fee_sources(&self) -> Result {
         let shown = |source: &FeeSource| {
             let error = read_rule_file(&source.path).err();
-            json!({ "id": source.id, "name": file_name(&source.value), "error": error })
+            let name = file_name(&source.value);
+            let start = if source.id == LEARNED_FEES_NAME {
+                self.learning_start()
+            } else {
+                source.new_start
+            };
+            json!({ "id": source.id, "name": name, "error": error, "start": start })
         };
         Ok(json!({ "sources": self.fee_sources()?.iter().map(shown).collect::<Value>() }))
     }
@@ -79,7 +101,11 @@ impl Admin {
     /// A dry run on a private copy of the history.
     pub(super) async fn preview_fees(&self, id: &str) -> Result {
         let source = self.fee_source(id)?.ok_or_else(|| ApiError::invalid("choose a rule file"))?;
-        let mut file = read_rule_file(&source.path).map_err(ApiError::invalid)?;
+        let file = match source.new_start {
+            Some(start) => compile_rule_file(&source.path, &self.learned_rules_with(start)?),
+            None => read_rule_file(&source.path),
+        };
+        let mut file = file.map_err(ApiError::invalid)?;
         file.rules.hold(self.store.held_fees.channels().map_err(ApiError::failed)?);
         let now_s = now_s().cast_signed();
         let since_s = now_s.saturating_sub(file.rules.needs().forwards_s.max(PREVIEW_S));

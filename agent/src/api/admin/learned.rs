@@ -1,10 +1,12 @@
-//! The lowest and highest learned fee rate, which are two lines of the rule file.
+//! The start and the limits of learned fees, which are three lines of the rule file.
 
 use super::Admin;
 use crate::api::history::Result;
 use crate::config::EditError;
 use crate::error::ApiError;
 use crate::init::LEARNED_FEES_NAME;
+use debal_fees::Property;
+use debal_fees::learned::LearningStart;
 use serde::Serialize;
 use serde_json::json;
 use std::ops::Range;
@@ -19,21 +21,56 @@ pub(super) struct Bounds {
     pub(super) max_ppm: u32,
 }
 
-/// The place of a key's value; `None` unless exactly one line sets the key, to a plain number.
-fn value_span(text: &str, key: &str) -> Option<Range<usize>> {
+/// The places of a key's values.
+fn value_spans(text: &str, key: &str) -> Vec<Range<usize>> {
     let mut spans = Vec::new();
     let mut start = 0;
     for line in text.split_inclusive('\n') {
         if let Some((name, value)) = line.split_once(['=', ':'])
             && name.trim().eq_ignore_ascii_case(key)
         {
-            value.trim().parse::<u32>().ok()?;
             let end = start + line.trim_end().len();
             spans.push(end - value.trim().len()..end);
         }
         start += line.len();
     }
+    spans
+}
+
+/// `None` unless exactly one line sets the key.
+fn value_span(text: &str, key: &str) -> Option<Range<usize>> {
+    let mut spans = value_spans(text, key);
     spans.pop().filter(|_| spans.is_empty())
+}
+
+/// `None` if the file's sections may have different starts.
+fn read_start(text: &str) -> Option<LearningStart> {
+    value_span(text, Property::LearningEnabled.name())?;
+    match value_spans(text, LearningStart::KEY).as_slice() {
+        [] => Some(LearningStart::default()),
+        [span] => LearningStart::named(text.get(span.clone())?),
+        _ => None,
+    }
+}
+
+fn write_start(mut text: String, start: LearningStart) -> Option<String> {
+    read_start(&text)?;
+    if let Some(span) = value_span(&text, LearningStart::KEY) {
+        text.replace_range(span, start.name());
+        return Some(text);
+    }
+    // Another indentation would make one of the two lines continue the other's value.
+    let end = value_span(&text, Property::LearningEnabled.name())?.end;
+    let line = text.get(..end)?.lines().last()?;
+    let indent = line.strip_suffix(line.trim_start())?;
+    let newline = if text.contains("\r\n") { "\r\n" } else { "\n" };
+    let added = format!("{newline}{indent}{} = {}", LearningStart::KEY, start.name());
+    text.insert_str(end, &added);
+    Some(text)
+}
+
+fn other_shape() -> ApiError {
+    ApiError::invalid(format!("{LEARNED_FEES_NAME} has other sections; edit it by hand"))
 }
 
 impl Bounds {
@@ -43,6 +80,7 @@ impl Bounds {
     }
 
     fn write(&self, mut text: String) -> Option<String> {
+        Self::read(&text)?;
         for (key, ppm) in [(MIN_KEY, self.min_ppm), (MAX_KEY, self.max_ppm)] {
             text.replace_range(value_span(&text, key)?, &ppm.to_string());
         }
@@ -61,6 +99,25 @@ impl Admin {
         Bounds::read(&std::fs::read_to_string(self.learned_file().ok()?).ok()?)
     }
 
+    /// `None` if the operator has given the file another shape.
+    pub(super) fn learning_start(&self) -> Option<LearningStart> {
+        read_start(&std::fs::read_to_string(self.learned_file().ok()?).ok()?)
+    }
+
+    /// The text that the file would have with a start.
+    pub(super) fn learned_rules_with(&self, start: LearningStart) -> Result<String> {
+        let text = std::fs::read_to_string(self.learned_file()?).map_err(ApiError::failed)?;
+        write_start(text, start).ok_or_else(other_shape)
+    }
+
+    pub(super) fn set_learning_start(&self, start: LearningStart) -> Result<()> {
+        let text = self.learned_rules_with(start)?;
+        debal_text::replace(&self.learned_file()?, text.as_bytes()).map_err(ApiError::failed)?;
+        self.log(&format!("{} was set to {}", LearningStart::KEY, start.name()));
+        self.manager.approvals().wake();
+        Ok(())
+    }
+
     pub(super) fn bound_learned_fees(&self, bounds: &Bounds) -> Result {
         let Bounds { min_ppm, max_ppm } = *bounds;
         if min_ppm > max_ppm || max_ppm > super::fees::FEE_MAX_PPM {
@@ -69,9 +126,7 @@ impl Admin {
         }
         let path = self.learned_file()?;
         let text = std::fs::read_to_string(&path).map_err(ApiError::failed)?;
-        let text = bounds.write(text).ok_or_else(|| {
-            ApiError::invalid(format!("{LEARNED_FEES_NAME} has other sections; edit it by hand"))
-        })?;
+        let text = bounds.write(text).ok_or_else(other_shape)?;
         debal_text::replace(&path, text.as_bytes()).map_err(ApiError::failed)?;
         self.log(&format!("learned fees were limited to {min_ppm} to {max_ppm} ppm"));
         self.manager.approvals().wake();
@@ -82,6 +137,19 @@ impl Admin {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_file_without_a_start_has_my_rates_and_gains_one_line() {
+        let file = |line: &str| {
+            format!("[default]\r\n  learning_enabled = true\r\n{line}  min_fee_ppm = 9\r\n")
+        };
+        assert_eq!(read_start(&file("")), Some(LearningStart::MyRates));
+        let market = write_start(file(""), LearningStart::MarketRates).unwrap();
+        assert_eq!(market, file("  learning_start = market_rates\r\n"));
+        let mine = write_start(market, LearningStart::MyRates).unwrap();
+        assert_eq!(mine, file("  learning_start = my_rates\r\n"));
+        assert_eq!(write_start(file("").repeat(2), LearningStart::MarketRates), None);
+    }
 
     #[test]
     fn only_the_two_values_change_and_a_file_with_more_is_left_alone() {

@@ -4,6 +4,7 @@ use super::Admin;
 use crate::api::history::Result;
 use crate::config::{BUDGET, Changes, MODE, SettingsFile, telling};
 use crate::error::ApiError;
+use debal_fees::learned::LearningStart;
 use debal_liquidity::Mode;
 use debal_types::ChannelId;
 use serde_json::json;
@@ -69,6 +70,7 @@ impl Admin {
             "held_fees": held,
             "has_file": has_file,
             "learned_bounds": self.learned_bounds(),
+            "learning_start": self.learning_start(),
         }))
     }
 
@@ -95,10 +97,20 @@ impl Admin {
         if changes.get(MODE).is_some_and(|mode| mode.as_deref().and_then(rank).is_none()) {
             return Err(ApiError::invalid("the mode must be observe, suggest or act"));
         }
-        if let Some(source) = fees {
-            changes.insert(RULES.to_owned(), self.fee_source(source)?.map(|source| source.value));
+        let mut new_start = None;
+        if let Some(id) = fees {
+            let source = self.fee_source(id)?;
+            new_start = source.as_ref().and_then(|source| source.new_start);
+            changes.insert(RULES.to_owned(), source.map(|source| source.value));
+        }
+        // In this order, no pass runs at market rates unless the whole choice is saved.
+        if new_start == Some(LearningStart::MyRates) {
+            self.set_learning_start(LearningStart::MyRates)?;
         }
         self.save(&changes)?;
+        if new_start == Some(LearningStart::MarketRates) {
+            self.set_learning_start(LearningStart::MarketRates)?;
+        }
         for (key, value) in &changes {
             self.log(&format!("{key} was set to {}", value.as_deref().unwrap_or("its default")));
         }

@@ -117,6 +117,9 @@ pub struct Options {
     /// generated nodes]
     #[arg(long, value_name = "FILE")]
     graph: Option<PathBuf>,
+    /// Use only this many nodes of the graph, found by a random walk
+    #[arg(long, value_name = "N", requires = "graph")]
+    nodes: Option<usize>,
     /// Behaviour of the customers and of the other nodes
     #[arg(long, value_enum, default_value = "basic")]
     world: WorldKind,
@@ -205,10 +208,13 @@ impl Options {
 /// # Errors
 /// A graph that cannot be read, is too large, or has too few nodes that could be members.
 pub fn run(options: &Options, model: &NeedModel, watch: &mut Watch<'_>) -> Result<Report, Error> {
-    let graph = match &options.graph {
+    let mut graph = match &options.graph {
         Some(path) => debal_topology::load(path).map_err(failure)?,
         None => generated(200)?,
     };
+    if let Some(nodes) = options.nodes {
+        graph = debal_topology::cut(&graph, nodes, 1).map_err(failure)?;
+    }
     measure(&world::network(&graph, Scale::FULL)?, Scale::FULL, options, model, watch)
 }
 

@@ -63,7 +63,7 @@ pub(super) fn network(graph: &Graph, scale: Scale) -> Result<Network, Error> {
     if nodes > MAX_NODES {
         return Err(Error::Usage(format!(
             "the graph has {nodes} nodes, and b11 accepts at most {MAX_NODES}; \
-             use a smaller --graph"
+             add --nodes 200, or use a smaller --graph"
         )));
     }
     let mut usable: Vec<&Channel> =

@@ -3,7 +3,7 @@
 //! Pure: no input or output, no clock, no randomness, no database. It must never apply anything:
 //! a decision is data, and the agent sends it. charge-lnd's files run unchanged; the superset adds
 //! keys and strategies and never changes what an old file means. `DESIGN.md` has the types,
-//! `docs/guide/fees.md` every key.
+//! `docs/guide/fee-rules.md` every key.
 
 mod advice;
 mod answer;

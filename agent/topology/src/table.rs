@@ -20,6 +20,7 @@ const BALANCE: &[&str] = &["balance#sat", "balance#sats", "node#balancesat", "ba
 const MEMBER: &[&str] = &["member#", "node#member"];
 /// Columns that are ignored without a note.
 const REMARKS: &[&str] = &["note", "notes", "comment", "comments"];
+const NAMES_SHOWN: usize = 5;
 
 /// A policy that asks nothing and forbids nothing.
 pub const FREE: RawPolicy =
@@ -44,6 +45,7 @@ enum NodeId {
 struct TableNode {
     alias: String,
     is_member: Option<bool>,
+    channels: usize,
 }
 
 struct TableChannel {
@@ -78,7 +80,8 @@ pub fn parse(file: &str, text: &str) -> Result<Option<Topology>, InputError> {
     // A first row without a digit passes for a row of units, but may be a channel between names.
     if let Some(first) = rows.get(columns.header + 1) {
         let is_known = |end| table.node_id(first, end).is_ok_and(|id| nodes.contains_key(&id));
-        if table.ends.iter().any(is_known) {
+        let is_skipped = channels.first().is_none_or(|channel| channel.line != first.line);
+        if is_skipped && table.ends.iter().any(is_known) {
             table.channel(first, &mut nodes)?;
         }
     }
@@ -166,7 +169,9 @@ impl<'a> Table<'a> {
                 NodeId::Name(_) => printable(row.cell(end.node)),
             },
             is_member: None,
+            channels: 0,
         });
+        node.channels += 1;
         let Some(column) = end.member else { return Ok(id) };
         let is_member = match row.cell(column).to_lowercase().as_str() {
             "" => return Ok(id),
@@ -252,6 +257,9 @@ impl<'a> Table<'a> {
                  base1_msat, balance1_sat and member1, with 2 for the second end"
             ));
         }
+        if let Some(note) = spelling_note(nodes) {
+            builder.note(note);
+        }
         let mut positions = BTreeMap::new();
         let mut members = Vec::new();
         // The keys of named nodes follow all possible numbers.
@@ -288,6 +296,17 @@ impl<'a> Table<'a> {
             graph,
         })
     }
+}
+
+/// A name that is spelled differently in one row would silently be a further node.
+fn spelling_note(nodes: &BTreeMap<NodeId, TableNode>) -> Option<String> {
+    let leaves: Vec<String> = (nodes.iter())
+        .filter(|(id, node)| matches!(id, NodeId::Name(_)) && node.channels == 1)
+        .map(|(_, node)| format!("{:?}", node.alias))
+        .collect();
+    let shown = leaves.chunks(NAMES_SHOWN).next()?.join(", ");
+    let more = if leaves.len() > NAMES_SHOWN { " and others" } else { "" };
+    Some(format!("only one row names {shown}{more}; another spelling makes another node"))
 }
 
 /// A made-up public key for the node with this number.
@@ -340,7 +359,7 @@ mod tests {
         for text in [
             "\u{feff}sep=;\r\nMy network;;\r\nNode 1;Node 2;Capacity (sat);Balance 1 (sat);\
              Fee 1 (ppm);Fee 2 (ppm);Member 1;Member 2\r\nCafé A;b;3.000.000;2 000 000;5;;TRUE;\r\n\
-             ;;;\r\n B ;CAFÉ\u{a0} a;4,00E+06;;7;9;FALSE;\r\n",
+             ;;;\r\n B ;CAFÉ\u{a0} a;4000000,00;;7;9;FALSE;\r\n",
             "member1\tnode2\tnode1\tbalance2\tcapacity\tfee1\tfee2\tnote\n\
              x\tb\t\"Café A\"\t1,000,000\t3M\t5 ppm\t0\tnew\n\tCafé A\tb\u{200b}\t\t4000000 sat\t7\t9",
         ] {
@@ -360,12 +379,19 @@ mod tests {
             ("a,#REF!,100", "column node2: \"#REF!\" is not a node"),
             (",c,100", "column node1"),
             ("a,c,", "line 2, column capacity_sat"),
+            ("a,c,4.00E+06", "may be rounded"),
         ] {
             let error = named(&format!("{row}\na,b,100,50,1,1,yes,yes")).unwrap_err().to_string();
             assert!(error.contains(message), "{row}: {error}");
         }
         let misspelled = parse("f", "node1,node2,capacity,fe1_ppm\na,b,9,9").unwrap().unwrap();
         assert!(misspelled.graph.notes[0].contains("\"fe1_ppm\" is ignored"));
+    }
+
+    #[test]
+    fn a_name_with_another_spelling_is_reported() {
+        let notes = file(&["a,bob,9", "bob,c,9", "c,a,9", "bob.,c,9"]).unwrap().notes;
+        assert_eq!(notes, ["only one row names \"bob.\"; another spelling makes another node"]);
     }
 
     #[test]

@@ -39,9 +39,10 @@ pub(super) async fn run(command: &GroupCommand) -> Result<(), ClusterError> {
             "One hop of a cycle will fail on purpose, to show a rollback (see --no-fault).",
         );
     }
+    let aborted = attend(command, &controls, door.as_ref(), &progress, &mut interrupts);
     let results = tokio::select! {
         results = experiment::run(&plan, &experiment, &controls, &progress) => results,
-        () = attend(command, &controls, door.as_ref(), &progress, &mut interrupts) => Err(interrupted()),
+        () = aborted => Err(interrupted()),
     };
     progress.finish();
     let mut results = results?;

@@ -25,7 +25,9 @@ impl<'a> Injector<'a> {
     /// Injects scheduled and requested faults until the arm ends. It then heals the group, because
     /// the audit needs every member's books.
     pub(crate) async fn run(&self, handle: &FaultHandle) -> Result<(), ClusterError> {
-        tokio::try_join!(biased; self.serve(handle), self.follow_schedule(handle), self.fail_hops())?;
+        let scheduled = self.follow_schedule(handle);
+        // `serve` opens the handle, so it must be polled before a fault at 0 s is sent.
+        tokio::try_join!(biased; self.serve(handle), scheduled, self.fail_hops())?;
         self.heal().await.map(drop)
     }
 

@@ -7,7 +7,7 @@ use crate::group::{Membership, cycles};
 use crate::liquidity::{LiquidityManager, now_s};
 use crate::store::DataDir;
 use async_trait::async_trait;
-use debal_liquidity::status::todo::DISMISSED_DAYS;
+use debal_liquidity::status::todo::{DISMISSED_DAYS, third_voter_item};
 use debal_liquidity::status::{Explanation, GroupStatus, Status};
 use debal_web::Door;
 use debal_web::tell::Teller;
@@ -131,7 +131,9 @@ impl DaemonApi {
 
     /// Approves or declines a proposal. Declining advice dismisses it.
     pub(crate) fn decide(&self, id: &str, approve: bool) -> Result<Value, ApiError> {
-        let item = self.status_in(None).todo.into_iter().find(|item| item.id == id);
+        // The roster cannot be read without waiting, so its one dismissible item is always known.
+        let mut items = self.status_in(None).todo.into_iter().chain([third_voter_item()]);
+        let item = items.find(|item| item.id == id);
         let which = id.to_owned();
         let mut answer = match &item {
             Some(item) if item.dismissible && !approve => {

@@ -31,6 +31,7 @@ pub(super) enum DashboardRequest {
     SetChannelSettings { channel: String, changes: Changes },
     RunRebalance(Order),
     Returns { days: u32 },
+    GroupStatement { days: u32 },
     ChannelTimeline { channel: String, days: u32 },
     HeldBack {},
     Settings {},
@@ -66,6 +67,7 @@ impl DashboardRequest {
             }
             Self::RunRebalance(order) => Ok(json!(manual?.order(order).await?)),
             Self::Returns { days } => history::returns(directory, days).await,
+            Self::GroupStatement { days } => history::recent_group_statement(directory, days).await,
             Self::ChannelTimeline { channel, days } => {
                 let id = channel_id(&channel)?;
                 let why =

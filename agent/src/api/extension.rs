@@ -78,9 +78,12 @@ impl Extensions {
                 cycles()?.rebates(settle, clear.as_deref()).await
             }
             Extension::SettleRebates {} => cycles()?.rebates(true, None).await,
-            Extension::Group(request) => match &self.group {
-                Some(group) => group.answer(request).await,
-                None => Err(ApiError::new(
+            Extension::Group(request) => match (request, &self.group, &self.admin) {
+                (group::Request::Check { invitation }, _, Some(admin)) => {
+                    admin.check_group(invitation.as_deref()).await
+                }
+                (request, Some(group), _) => group.answer(request).await,
+                (_, None, _) => Err(ApiError::new(
                     group::IN_NETWORK,
                     "this agent is in a version 1 network; `debal group create` or `debal group \
                      join` with --leave-network moves it to a group",

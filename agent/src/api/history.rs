@@ -1,5 +1,6 @@
 //! Requests that read the history: earnings, costs and fee changes.
 
+use crate::books::group::GroupStatement;
 use crate::books::payback::Payback;
 use crate::books::returns::ChannelReturn;
 use crate::books::totals::{Statement, Totals};
@@ -12,10 +13,13 @@ use debal_fees_history::FeeHistory;
 use debal_rebalance::run::usual_state;
 use debal_types::ChannelId;
 use serde_json::{Value, json};
+use std::ops::Range;
 use std::path::Path;
 
 /// Changes of fees in one answer.
 const CHANGES_SHOWN: u32 = 200;
+/// Purchases in the dashboard's statement.
+const PURCHASES_SHOWN: usize = 50;
 /// The longest period that is listed day by day.
 const MONEY_DAYS_MAX: u32 = 366;
 
@@ -127,6 +131,21 @@ pub(super) async fn returns(directory: &Path, days: u32) -> Result {
         }))
     })
     .await
+}
+
+/// The statement of the cycles in the books of the agent in `directory`.
+pub(crate) fn group_statement(directory: &Path, period: &Range<u64>) -> Result<GroupStatement> {
+    Ok(Books::new(records(directory)?)?.group_statement(period)?)
+}
+
+/// The same for the last days, with only the newest purchases.
+pub(super) async fn recent_group_statement(directory: &Path, days: u32) -> Result {
+    let directory = directory.to_owned();
+    let start_ms = clock::unix_ms().saturating_sub(u64::from(days) * DAY_MS);
+    let mut statement =
+        blocking(move || group_statement(&directory, &(start_ms..u64::MAX))).await?;
+    statement.purchases.truncate(PURCHASES_SHOWN);
+    Ok(json!(statement))
 }
 
 fn payback(payback: &Payback) -> Value {

@@ -7,6 +7,7 @@
 pub(crate) mod advice;
 pub(crate) mod commands;
 mod entries;
+pub(crate) mod group;
 pub(crate) mod payback;
 pub(crate) mod peers;
 mod rebalances;
@@ -26,6 +27,8 @@ use std::ops::Range;
 
 pub(crate) const DAY_MS: u64 = 86_400_000;
 const DAY_S: u64 = 86_400;
+/// The longest time for which an HTLC can be stuck, between a record and its payment.
+const STUCK_MAX_MS: u64 = 14 * DAY_MS;
 
 /// The mark of the second at which Core Lightning's bookkeeper began, if the node is older.
 const COSTS_FROM: &str = "books_costs_from_s";

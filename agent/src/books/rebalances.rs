@@ -3,14 +3,12 @@
 //! Those records carry no payment hash, and one of them may stand for several payments. A payment
 //! of the node is therefore recognised by its channels, amount and time.
 
-use super::{Books, DAY_MS, Result, at_ms, channel_id};
+use super::{Books, Result, STUCK_MAX_MS, at_ms, channel_id};
 use debal_fees_history::books::{Entry, EntryKind};
 use debal_store::history::{MoveKind, MoveRow};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// The longest time for which an HTLC can be stuck, between a record and its payment.
-const STUCK_MAX_MS: u64 = 14 * DAY_MS;
 /// The payments of one rebalance are taken to lie this close to its record.
 const PARTS_MAX_MS: u64 = 3_600_000;
 

@@ -137,18 +137,17 @@ fn day_ms(text: &str) -> Result<u64, String> {
         .ok_or_else(|| "invalid date; expected a date such as 2026-01-31".to_owned())
 }
 
-impl Since {
-    /// From so many days before `end_ms` on, Unix milliseconds.
-    fn before(&self, end_ms: u64) -> u64 {
-        end_ms.min(clock::unix_ms()).saturating_sub(u64::from(self.days).saturating_mul(DAY_MS))
-    }
-}
-
 impl Days {
     /// The period in Unix milliseconds, which without a first day is as long as `since` says.
     pub fn span(&self, since: &Since) -> Range<u64> {
+        self.span_of(since.days)
+    }
+
+    /// The same for a command without the options of a list.
+    pub fn span_of(&self, days: u32) -> Range<u64> {
         let end_ms = self.last_day_ms.map_or(u64::MAX, |ms| ms.saturating_add(DAY_MS));
-        self.first_day_ms.unwrap_or_else(|| since.before(end_ms))..end_ms
+        let start_ms = end_ms.min(clock::unix_ms()).saturating_sub(u64::from(days) * DAY_MS);
+        self.first_day_ms.unwrap_or(start_ms)..end_ms
     }
 }
 

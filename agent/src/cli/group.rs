@@ -2,8 +2,8 @@
 
 use super::args::Target;
 use super::show::{number, sat, text};
-use super::{Failure, Shown, client, group_status, show};
-use crate::api::{Extension, Op, find_invitation};
+use super::{Failure, Shown, client, group_statement, group_status, show};
+use crate::api::{Extension, Op, Term, find_invitation};
 use crate::group::{DEFAULT_EPOCH_MS, DEFAULT_INVITATION_S, IN_NETWORK, Request};
 use debal_text::wrapped;
 use serde_json::Value;
@@ -56,11 +56,8 @@ enum Action {
         #[command(flatten)]
         entry: Entry,
     },
-    /// Show the members, the leader and the state of cycles.
-    Status {
-        #[command(flatten)]
-        target: Target,
-    },
+    /// Show the members, the leader, and what the cycles have moved and cost.
+    Status(group_statement::Args),
     /// Show the current epoch: the members' offers and the leader's cycles.
     Plan {
         #[command(flatten)]
@@ -121,11 +118,7 @@ pub(super) fn run(args: Args) -> Result<Shown, Failure> {
         }
         Action::Invite { hours, address, target } => invite(&target, hours, address),
         Action::Join { invitation, yes, entry } => join(&invitation.join(" "), yes, &entry),
-        Action::Status { target } => {
-            let status = client::ask(&target, &Request::Status {})?;
-            let text = group_status::text(&status);
-            Ok(Shown::new(status, text))
-        }
+        Action::Status(args) => group_statement::run(&args),
         Action::Plan { target } => super::plan::epoch(&target),
         Action::Promote { member: None, target, .. } => promote_all(&target),
         Action::Promote { member: Some(member), target, .. } => {
@@ -252,11 +245,7 @@ fn join(pasted: &str, yes: bool, entry: &Entry) -> Result<Shown, Failure> {
     let invitation = parsed.encode();
     let terms = check(entry, Some(invitation.clone()))?;
     let name = debal_text::visible(&parsed.charter.name);
-    print_stderr(&format!(
-        "Invitation to group {name} from node\n{}\n\n{}\n",
-        parsed.inviter_node,
-        notice(&terms)
-    ));
+    print_stderr(&format!("Invitation to group {name}\n\n{}\n", notice(&terms)));
     if !yes && !confirm("Join?") {
         return Err(Failure::failed("not joined; the invitation is still valid"));
     }
@@ -266,31 +255,12 @@ fn join(pasted: &str, yes: bool, entry: &Entry) -> Result<Shown, Failure> {
     Ok(Shown::new(status, text))
 }
 
-/// Describes the consequences of membership for this node.
+/// The consequences of membership for this node, as its agent words them.
 fn notice(terms: &Value) -> String {
-    let cycles = match text(terms, "mode") {
-        "observe" => "The mode is observe, so this node does not join cycles. They run after \
-                      `debal set mode suggest` or `debal set mode act`."
-            .to_owned(),
-        "suggest" => "The mode is suggest: free cycles run from the next epoch, and paid cycles \
-                      need your approval."
-            .to_owned(),
-        _ => format!(
-            "Cycles run without approval, within the fee budget of {} sat a day, from the next \
-             epoch. `debal set mode` and `debal set budget` change that.",
-            sat(number(terms, "budget_day_msat"))
-        ),
+    let Ok(notice) = super::typed::<Vec<Term>>(&terms["notice"]) else {
+        return "The running agent is too old to state the terms; see SECURITY.md.\n".to_owned();
     };
-    let shared = "Members will see this node's alias and addresses, the bucketed balances and \
-                  offers of its public channels, what its rebalancing HTLCs reveal about other \
-                  channels, and the outcomes of cycles. `debal privacy` shows what is published.";
-    let liquidity = "Unless the mode is observe, members can buy part of your public channels' \
-                     local balance without your approval, at the prices that `debal why` shows. \
-                     They can also fill a channel for free, using up inbound capacity that has \
-                     no demand. SECURITY.md lists the settings that limit this.";
-    let marker = "On lnd, the agent keeps a 10 BTC invoice open that nobody can pay. It marks the \
-                  node as in use for other DEBAL agents.";
-    wrapped(&format!("{shared}\n\n{liquidity}\n\n{marker}\n\n{cycles}"), 0)
+    notice.iter().map(|term| group_status::line(&term.label.to_lowercase(), &term.text)).collect()
 }
 
 /// Has the agent check its node and its permissions, after moving it out of a network if asked to.

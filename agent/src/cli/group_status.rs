@@ -13,7 +13,7 @@ const INDENT: usize = 9;
 /// Longer aliases are cut, to stay within 80 columns.
 const ALIAS_CHARS: usize = 24;
 
-fn line(label: &str, text: &str) -> String {
+pub(super) fn line(label: &str, text: &str) -> String {
     wrapped(&format!("{label:INDENT$}{text}"), INDENT)
 }
 
@@ -106,6 +106,9 @@ fn members(status: &GroupStatus) -> String {
             "\nGuests take part in cycles but do not vote. To promote them, {majority} voters must run\n\
              `debal group promote MEMBER` or `debal group promote --all`.\n"
         );
+    }
+    if let Some(item) = status.third_voter_todo() {
+        text += &wrapped(&format!("{}. {}.", item.title, item.detail), 0);
     }
     text
 }

@@ -17,6 +17,7 @@ mod doctor;
 mod fees;
 mod filter;
 mod group;
+mod group_statement;
 pub(crate) mod group_status;
 #[cfg(test)]
 mod health_tests;

@@ -4,6 +4,7 @@ use super::Shared;
 use super::fee_rules::{FeeReading, FeeRules, no_rules};
 use super::method::Methods;
 use super::own_payments::OwnPayments;
+use super::preview::prospective_group;
 use super::warnings::Topic;
 use async_trait::async_trait;
 use debal_fees::learned::RefillCosts;
@@ -11,6 +12,7 @@ use debal_fees::{NodeState, Rules};
 use debal_fees_history::ForwardRow;
 use debal_fees_learn::traffic::NodeDemand;
 use debal_keeper::pass::{Fees, OwnRecords};
+use debal_keeper::preview::ProspectiveGroup;
 use debal_keeper::{GroupOffers, GroupTerms, StateSource};
 use debal_liquidity::{Need, Quote, Reason};
 use debal_rebalance::node::{Channel, Graph};
@@ -58,12 +60,16 @@ impl Inputs<'_> {
         Ok(())
     }
 
+    fn rejects_forwards(&self) -> bool {
+        self.shared.context.node.is_configured_to_reject_forwards()
+            || self.fees.as_ref().is_some_and(FeeRules::rejects_forwards)
+    }
+
     /// The leader chooses who opens a cycle, so a node that cannot forward offers nothing.
     fn withhold_if_not_forwarding(&self, terms: Option<&mut GroupTerms>) {
         let mut warning = None;
         if let Some(terms) = terms
-            && (self.shared.context.node.is_configured_to_reject_forwards()
-                || self.fees.as_ref().is_some_and(FeeRules::rejects_forwards))
+            && self.rejects_forwards()
         {
             terms.public.clear();
             warning = Some(
@@ -169,6 +175,14 @@ impl StateSource for Inputs<'_> {
         }
         self.withhold_if_not_forwarding(None);
         None
+    }
+
+    fn prospective_group(&mut self, state: &NodeState) -> Option<ProspectiveGroup> {
+        let mut group = prospective_group(&self.methods.group_config()?, state);
+        if self.rejects_forwards() {
+            group.terms.public.clear();
+        }
+        Some(group)
     }
 
     fn offer(&mut self, offers: GroupOffers, graph: Option<&Graph>) {

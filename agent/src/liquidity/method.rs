@@ -1,6 +1,6 @@
 //! The interface between the liquidity manager and a way to rebalance.
 
-use crate::config::{AgentConfig, LiquidityConfig};
+use crate::config::{AgentConfig, GroupConfig, LiquidityConfig};
 use async_trait::async_trait;
 use debal_fees::{NodeState, Rules};
 use debal_fees_history::ForwardRow;
@@ -57,6 +57,11 @@ pub(crate) trait Method: Send + Sync {
 
     /// The terms of a method that takes bids and asks instead of quoting.
     async fn terms(&self) -> Option<GroupTerms> {
+        None
+    }
+
+    /// The operator's limits for such a method, also while it has no terms.
+    fn group_config(&self) -> Option<GroupConfig> {
         None
     }
 
@@ -130,6 +135,10 @@ impl Methods {
 
     pub(super) fn get(&self, kind: MethodKind) -> Option<&Arc<dyn Method>> {
         self.iter().find(|method| method.kind() == kind)
+    }
+
+    pub(super) fn group_config(&self) -> Option<GroupConfig> {
+        self.iter().find_map(|method| method.group_config())
     }
 
     /// Holds every method, even after one has refused. [`Self::release`] must follow.

@@ -17,6 +17,7 @@ mod method;
 mod outage;
 mod own_payments;
 mod policy;
+mod preview;
 mod reload;
 mod requests;
 mod rounds;
@@ -28,6 +29,7 @@ mod worker;
 pub use forecasts::{DepletionForecast, Forecasts};
 pub(crate) use heartbeat::{overdue_message, wait_for_queue};
 pub(crate) use method::{Method, MethodError, MethodKind, reserve_for_cycles};
+pub(crate) use preview::group_terms;
 
 use crate::clock;
 use crate::config::{AgentConfig, ConfigError, FeeOptions, KeepingConfig, LiquidityConfig};

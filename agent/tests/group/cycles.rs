@@ -1,6 +1,7 @@
 //! Forwarded cycles and their rebates on real lnd nodes.
 
 use crate::harness::{Harness, channel};
+use crate::statement::check_against_lnd;
 use debal_lnd_network::{NewChannel, Policy};
 use debal_protocol::ChannelId;
 use debal_test_support::needs;
@@ -257,8 +258,9 @@ fn two_members_rebalance_through_non_members_whichever_agent_is_killed() {
         let status = harness.json(member, &["status"]);
         assert!(status["cycles"]["saved_msat"].as_i64() > Some(0));
         assert!(number(&status["fees_day_msat"]) >= (-net_msat).max(1), "{status}");
+        check_against_lnd(&harness, member, net_msat);
     }
-    println!("{}{}", harness.text(0, &["cycles"]), harness.text(0, &["group", "status"]));
+    println!("{}", harness.text(0, &["cycles"]));
 }
 
 /// One member's view of a channel with another.
@@ -362,4 +364,7 @@ fn four_members_with_targets_and_no_fees_to_spend_are_balanced_after_two_epochs(
         assert!(channel.is_balanced(), "{channel:?} after epochs {first_two:?}");
     }
     assert_eq!(members.map(|member| total(&harness, member, "cost_msat")), [0; 4]);
+    let statement = &harness.group_status(0)["statement"];
+    assert!(number(&statement["received_free_msat"]) > 0, "{statement}");
+    assert_eq!([&statement["bought"]["amount_msat"], &statement["sold"]["amount_msat"]], [0, 0]);
 }

@@ -65,6 +65,16 @@ impl Operator {
         self.browser.visit(&self.page, view);
     }
 
+    /// Takes pictures on a phone, which must need no sideways scrolling, and on a desktop.
+    fn shoot(&mut self, name: &str) {
+        for width in [360, 1_280] {
+            self.browser.resize(&self.page, width);
+            let fits = format!("document.documentElement.scrollWidth <= {width}");
+            self.browser.until(&self.page, &fits);
+            self.browser.shoot(&self.page, &format!("{name}-{width}"));
+        }
+    }
+
     fn confirm(&mut self, what: &str, password: &str) {
         self.sees("#confirm", what);
         self.fill("#confirm [name=password]", password);
@@ -136,6 +146,7 @@ fn only_a_restriction_goes_without_the_password(operator: &mut Operator) {
         json!({ "op": "leave_group" }),
         json!({ "op": "group_invite" }),
         json!({ "op": "group_promote", "member": "02" }),
+        json!({ "op": "group_remove", "member": "02" }),
         json!({ "op": "bound_learned_fees", "min_ppm": 0, "max_ppm": 0 }),
         json!({ "op": "run_rebalance", "to": "1x1x1", "amount_sat": 1, "max_ppm": 1, "dry_run": false }),
     ] {
@@ -205,18 +216,26 @@ fn join_and_see_a_cycle(operator: &mut Operator, harness: &mut Harness) {
     operator.visit("group");
     operator.fill("#join textarea", &format!("Welcome! {} See you.", harness.invite(1)));
     operator.click("#join button");
-    operator.sees("#sure", "Members can take");
-    operator.browser.shoot(&operator.page, "lnd-terms");
+    let alias = harness.lncli(1, &["getinfo"])["alias"].to_string();
+    for text in [&alias, harness.key(1), "sat of local balance at ", "At most 900 sat a day"] {
+        operator.sees("#sure", text);
+    }
+    operator.shoot("lnd-terms");
     operator.click("#sure [value=yes]");
     operator.confirm("Join the group ring.", PASSWORD);
     operator.sees("#group", "3 of 3 members online. Leader of epoch");
     operator.visit("");
     operator.approve("Let group cycles");
     operator.visit("group");
-    operator.sees("#group .sums", " moved ");
+    // The rebalance that was approved before joining filled the same channel.
+    operator.sees("#statement .items", "last paid ");
+    operator.sees("#election", "Certificate verified");
+    operator.sees("#election", "Next election in 0:0");
     operator.sees("#last-cycle", "Settled");
     operator.sees("#plan", "Bids");
-    operator.browser.shoot(&operator.page, "lnd-group");
+    operator.shoot("lnd-group");
+    let data_dir = harness.agents[0].path("data").display().to_string();
+    println!("{}", harness.text(0, &["group", "status", "--data-dir", &data_dir]));
 }
 
 fn rules_skip_the_fee_until_it_is_released(operator: &mut Operator, harness: &Harness) {
@@ -253,10 +272,11 @@ fn rules_skip_the_fee_until_it_is_released(operator: &mut Operator, harness: &Ha
     assert!(rules().contains("max_fee_ppm = 3000\n"));
 }
 
-fn create_a_group_and_invite(operator: &mut Operator) {
+/// Returns the invitation.
+fn create_a_group_and_invite(operator: &mut Operator) -> String {
     operator.fill("#create [name=group]", "friends");
     operator.click("#create button");
-    operator.sees("#sure", "Members can take");
+    operator.sees("#sure", "or a force close");
     operator.click("#sure [value=yes]");
     operator.confirm("Create the group friends.", PASSWORD);
     operator.sees("#group", "1 of 1 member online");
@@ -264,9 +284,37 @@ fn create_a_group_and_invite(operator: &mut Operator) {
     operator.sees("#sure", "Create an invitation?");
     operator.click("#sure [value=yes]");
     operator.confirm("Create an invitation.", PASSWORD);
-    let has_invitation =
-        "document.querySelector('#invitation textarea').value.startsWith('debal1')";
-    operator.browser.until(&operator.page, has_invitation);
+    let field = "document.querySelector('#invitation textarea').value";
+    operator.browser.until(&operator.page, &format!("{field}.startsWith('debal1')"));
+    let invitation = operator.browser.eval(&operator.page, field);
+    operator.click("#invitation button");
+    invitation.as_str().unwrap().to_owned()
+}
+
+fn two_voters_remove_a_guest(operator: &mut Operator, harness: &Harness, invitation: &str) {
+    for member in [2, 1] {
+        harness.text(member, &["group", "leave"]);
+    }
+    let joined = harness.run(1, &["group", "join", invitation]);
+    println!("{}", String::from_utf8_lossy(&joined.stderr));
+    assert!(joined.status.success());
+    harness.text(2, &["group", "join", &harness.invite(1)]);
+    operator.visit("");
+    operator.click("[data-id=third-voter] .main");
+    operator.sees("#group .advice", "The group needs a third voter");
+    operator.shoot("lnd-voters");
+    assert!(harness.text(1, &["group", "status"]).contains("needs a third voter"));
+    harness.text(1, &["decline", "third-voter"]);
+    assert!(!harness.json(1, &["status"])["todo"].to_string().contains("third-voter"));
+
+    // The other voter has no button, because one vote could not remove it.
+    operator.click("#group [aria-label^=Remove]");
+    operator.sees("#sure", harness.key(2));
+    operator.click("#sure [value=yes]");
+    operator.confirm("Vote to remove", PASSWORD);
+    operator.sees("#group .roster", "removal: 1 of 2 votes");
+    harness.text(1, &["group", "remove", harness.key(2)]);
+    operator.sees("#group", "of 2 members online");
 }
 
 fn notifications_need_no_restart(operator: &mut Operator) {
@@ -323,7 +371,8 @@ fn an_app_store_node_gets_from_an_empty_volume_to_a_group_in_the_browser() {
     operator.click("#group-leave");
     operator.confirm("Leave the group.", PASSWORD);
     operator.sees("#alone", "This node is in no group");
-    create_a_group_and_invite(&mut operator);
+    let invitation = create_a_group_and_invite(&mut operator);
+    two_voters_remove_a_guest(&mut operator, &harness, &invitation);
     let macaroon = harness.agents[0].path("data/debal.macaroon").display().to_string();
     let baked = harness.lncli(0, &["printmacaroon", "--macaroon_file", &macaroon]).to_string();
     assert!(baked.contains("SendToRouteV2") && !baked.contains("onchain"), "{baked}");

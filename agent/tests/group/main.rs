@@ -20,4 +20,5 @@ mod released;
 mod requests;
 mod shop;
 mod soak;
+mod statement;
 mod tutorial;

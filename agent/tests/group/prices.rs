@@ -4,7 +4,7 @@
 use crate::cycles::{has_htlcs, number, owned_msat, total};
 use crate::harness::{Harness, channel};
 use debal_test_support::needs;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 const TAKER: usize = 0;
 const VICTIM: usize = 1;
@@ -27,8 +27,9 @@ fn ring(capacity_sat: u64, local_sat: u64, refill_ppm: u32) -> Harness {
     Harness::new(3, &channels)
 }
 
-/// The taker wants all that it can get from the victim, for at most `max_ppm`.
-fn start_group(harness: &mut Harness, victim_settings: &str, max_ppm: u32) {
+/// The taker wants all that it can get from the victim, for at most `max_ppm`. Returns the offers
+/// that the victim was shown beforehand.
+fn start_group(harness: &mut Harness, victim_settings: &str, max_ppm: u32) -> Value {
     let taker_settings = format!(
         "[caps]\nfee_max_ppm = {max_ppm}\n[peers.\"{}\"]\ntarget = 0.95\n\
          [peers.\"{}\"]\ntarget = 0.05\n",
@@ -39,7 +40,30 @@ fn start_group(harness: &mut Harness, victim_settings: &str, max_ppm: u32) {
     harness.configure(VICTIM, "group", victim_settings);
     harness.start(TAKER);
     harness.start(VICTIM);
+    let preview = harness.until("the victim's valuation", || {
+        let mut terms = harness.agents[VICTIM].request(json!({ "op": "group_check" }));
+        Some(terms["offers"].take()).filter(Value::is_object)
+    });
     harness.form_group(&[VICTIM, TAKER], EPOCH_MS);
+    preview
+}
+
+/// The sums of the offers that the victim has published.
+fn published_offers(harness: &Harness) -> Value {
+    let privacy = harness.json(VICTIM, &["privacy"]);
+    let tiers = |side: &str| -> Vec<Value> {
+        let channels = privacy["shared"].as_array().unwrap().iter();
+        channels.flat_map(|channel| channel[side].as_array().unwrap().clone()).collect()
+    };
+    let asks = tiers("send");
+    let prices_ppm = || asks.iter().map(|tier| number(&tier["price_ppm"]));
+    let free = tiers("receive").into_iter().filter(|tier| tier["price_ppm"] == 0);
+    json!({
+        "sell_sat": asks.iter().map(|tier| number(&tier["amount_sat"])).sum::<i64>(),
+        "lowest_ask_ppm": prices_ppm().min(),
+        "highest_ask_ppm": prices_ppm().max(),
+        "free_inbound_sat": free.map(|tier| number(&tier["amount_sat"])).sum::<i64>(),
+    })
 }
 
 fn shop_channel(harness: &Harness) -> Value {
@@ -88,8 +112,9 @@ fn a_quiet_channel_is_sold_only_at_its_least_ask_and_a_refill_at_its_cost() {
     let mut harness = ring(1_000_000, 900_000, 900);
     let before_msat = owned_msat(&harness, VICTIM);
     let opening_msat = shop_balance_msat(&harness);
-    start_group(&mut harness, "", 1);
+    let preview = start_group(&mut harness, "", 1);
     wait_epochs(&harness, 4);
+    assert_eq!(preview, published_offers(&harness));
     assert_eq!(total(&harness, VICTIM, "committed"), 0, "nothing is free");
     assert_eq!(why_shop(&harness)["ask_ppm"], 300);
 
@@ -110,6 +135,14 @@ fn a_quiet_channel_is_sold_only_at_its_least_ask_and_a_refill_at_its_cost() {
         (is_idle && (sold_msat - moved_msat).abs() < sold_msat / 100).then_some(moved_msat)
     });
     assert!(sold_msat <= 400_000_000, "{sold_msat}");
+    let sold = harness.until("the last cycle in the statement", || {
+        let mut statement = harness.group_status(VICTIM)["statement"].take();
+        let is_complete = statement["cycles"] == total(&harness, VICTIM, "committed")
+            && statement["cycles_without_details"] == 0;
+        is_complete.then(|| statement["sold"].take())
+    });
+    assert!((number(&sold["amount_msat"]) - sold_msat).abs() < sold_msat / 100, "{sold}");
+    assert!((300..=400).contains(&number(&sold["price_ppm"])), "{sold}");
 
     let shop = shop_channel(&harness)["channel"].as_str().unwrap().to_owned();
     let status = harness.json(VICTIM, &["status"]);

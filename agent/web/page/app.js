@@ -140,6 +140,7 @@ function questions({ view }) {
     settings: { op: "settings" },
     roster: inNetwork && { op: "roster" },
     network: inNetwork && { op: "network" },
+    groupStatement: ["overview", "group"].includes(view) && status.cycles && { op: "group_statement", days },
     rebates: inGroup && { op: "rebates" },
     plan: inGroup && status.group && { op: "group_plan" },
     lastCycles: inGroup && { op: "group_cycles", last: 5 },

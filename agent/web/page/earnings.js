@@ -1,6 +1,7 @@
 // Whether the node makes money: net, yield and payback, the chart by day, the budgets and the best channels.
 
 import { chart, dayName } from "./chart.js";
+import { figure as groupFigure } from "./statement.js";
 import { byId, el, fillTable, keep, number, percent, put, sat, yearly } from "./words.js";
 
 const DAY_MS = 86_400_000;
@@ -42,7 +43,7 @@ function meters(status) {
       el("meter", { min: 0, max: most || 1, high: most * 0.8, value: used, "aria-label": `${percent(used, most)} % of the budget spent in the last ${period}` })));
 }
 
-function figures(money, returns, { cycles }) {
+function figures(money, returns, groupStatement) {
   const { payback, net_yield_ppm, capital_msat } = returns ?? {};
   return [
     ["Earned", sat(income(money))],
@@ -51,17 +52,17 @@ function figures(money, returns, { cycles }) {
     payback && (payback.cost_msat
       ? ["Payback", `${number(percent(payback.sold_for_msat, payback.cost_msat))} %`, `of ${sat(payback.cost_msat)} for rebalances; ${percent(payback.sold_msat, payback.bought_msat)} % sold`]
       : ["Payback", "–", "no paid rebalance"]),
-    cycles?.committed > (cycles?.without_quote ?? 0) && ["Saved by the group", sat(cycles.saved_msat), "in all"],
+    groupFigure(groupStatement),
   ].filter(Boolean);
 }
 
-function showNet(money, returns, status) {
+function showNet(money, returns, groupStatement) {
   const { span_days: days, since_unix_ms: since = 0, not_counted: missing = [] } = money;
   const isShorter = since > Date.now() - (days - 1) * DAY_MS;
   put(byId("net").firstChild, isShorter ? `Net since ${dayName(since)}` : `Net in ${days} days`);
   put(byId("net").lastChild, sat(net(money)));
   byId("net").classList.toggle("minus", net(money) < 0);
-  const shown = figures(money, returns, status);
+  const shown = figures(money, returns, groupStatement);
   keep(byId("now").querySelector(".figures"), shown.map(([name, value, note]) =>
     el("div", {}, el("dt", {}, name), el("dd", {}, value, note && el("small", {}, note)))), JSON.stringify(shown));
   put(byId("now").querySelector(".missing"), missing.length ? `Not counted, because the node's records could not be read yet: ${missing.join(", ")}.` : "");
@@ -78,11 +79,11 @@ function showBest(money, returns, open, names) {
 }
 
 /** `money` is null where the agent keeps no books. `open` has the channels by id. */
-export function show({ money, returns }, status, open, names) {
+export function show({ money, returns, groupStatement }, status, open, names) {
   const budgets = meters(status);
   byId("now").hidden = !money;
   byId("money").hidden = !money && budgets.length === 0;
-  if (money) showNet(money, returns, status);
+  if (money) showNet(money, returns, groupStatement);
   showChart(money ?? {});
   byId("money").querySelector(".budgets").replaceChildren(...budgets);
   showBest(money, returns, open, names);

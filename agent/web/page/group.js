@@ -1,14 +1,14 @@
-// The group: members, leader, what its cycles saved, rebates, and the operator's actions.
+// The group: joining and leaving, rebates, the plan and the last cycle.
 
 import { administer, isAdmin, onSubmit, order } from "./admin.js";
 import { ask } from "./agent.js";
 import * as cycle from "./cycle.js";
-import { changed, say, sure } from "./panels.js";
+import { showElection, showMembers } from "./members.js";
+import { confirmed, say, sure } from "./panels.js";
+import * as statement from "./statement.js";
 import { ago, byId, capitalized, counted, el, fillTable, keep, number, put, sat, short } from "./words.js";
 
 const part = name => byId("group").querySelector(name);
-/** The settings in force, for the terms of a membership. */
-let values = {};
 let unsettledMsat = 0;
 const nameOf = ({ alias, key, member }) => alias || short(key ?? member);
 
@@ -25,17 +25,6 @@ function account(one) {
   return el("li", {}, el("div", {}, owed, el("span", { class: disputed_msat || overdue ? "soft alarm" : "soft" }, facts.filter(Boolean).join(" · "))));
 }
 
-function sums({ committed, moved_msat, cost_msat, saved_msat, without_quote, since_unix_ms }) {
-  if (!committed) return "";
-  const cost = cost_msat < 0 ? `earned ${sat(-cost_msat)}` : `cost ${sat(cost_msat)}`;
-  const saved = saved_msat < 0 ? `${sat(-saved_msat)} more` : `${sat(saved_msat)} less`;
-  const since = since_unix_ms ? ` since ${new Date(since_unix_ms).toISOString().slice(0, 10)}` : "";
-  const moved = `${counted(committed, "cycle")}${since} moved ${sat(moved_msat)} and ${cost} after rebates`;
-  if (without_quote === committed) return `${moved}. There was no quote without the group to compare with.`;
-  const unknown = without_quote ? ` ${without_quote} had no quote to compare with.` : "";
-  return `${moved}: ${saved} than the best quotes without the group.${unknown}`;
-}
-
 const RESULTS_TO_JUDGE = 30;
 
 /** How well the GNN has predicted this node's attempts, as `debal status` says it. */
@@ -47,16 +36,6 @@ function record({ results, model_loss, bounds_loss, rule_loss, model_in_use, rul
   const byRule = rule_loss === undefined ? "" : `, the rule that the dearer side is empty ${rule} %`;
   const doubt = results < RESULTS_TO_JUDGE ? " That is too few to judge." : "";
   return `${inUse} Over ${counted(results, "uncertain hop")} of this node, the GNN typically gave the actual result ${model} %${byRule}, and a fixed prior ${fixed} %; a coin toss gives 50 %.${doubt}`;
-}
-
-/** Sends an order once the operator has confirmed it; the answer, or null. */
-async function confirmed(button, question, yes, send) {
-  if (!(await sure(question, yes))) return null;
-  button.disabled = true;
-  const answer = await send().catch(error => say(error.message));
-  button.disabled = false;
-  changed();
-  return answer ?? null;
 }
 
 async function invite({ target }) {
@@ -78,34 +57,13 @@ export async function settle({ target }) {
   say(open.join(" ") || "All rebates are settled.");
 }
 
-function guest(member) {
-  const name = nameOf(member);
-  const promote = async ({ target }) => {
-    const answer = await confirmed(target, `Vote to make ${name} (${member.key}) a voter?`, "Vote",
-      () => order({ op: "group_promote", member: member.key }, `Vote to make ${name} a voter.`));
-    if (answer) say(answer.role === "voter" ? `${name} is now a voter.` : `Voted: ${answer.promotion_votes} of the ${answer.majority} votes needed.`);
-  };
-  return el("li", {}, el("div", {}, `${name} is a guest`), el("button", { type: "button", "aria-label": `Promote ${name}`, onclick: promote }, "Promote…"));
-}
-
-/** The consequences of a membership for this node, as `debal group join` states them. */
-function terms({ mode, budget_day_msat }) {
-  const value = key => values[key]?.value;
-  const points = key => Math.round(100 * value(key));
-  const cycles = { observe: "Nothing yet: in observe mode this node joins no cycle. Cycles run once you choose Suggest or Act in the settings.", suggest: "In suggest mode, paid cycles need your approval. Free ones do not." };
-  return [
-    ["Members can take", `Unless the mode is observe, they can buy part of your public channels' local balance without your approval, at the price that your agent sets for it, which can be zero. They can also fill a channel for free, using up inbound capacity that has no demand. They can move a channel up to ${points("policy.lend_band")} % of its capacity from its target.`],
-    ["Members can owe you", `Up to ${number(value("group.credit_member_sat"))} sat each and ${number(value("group.credit_total_sat"))} sat together. You lose that if they never pay.`],
-    ["Members can see", "This node's alias and addresses, the bucketed balances and offers of its public channels, what its rebalancing HTLCs reveal about other channels, and the outcomes of cycles."],
-    ["You pay", cycles[mode] ?? `Cycles run without approval, within the budget of ${sat(budget_day_msat)} a day.`],
-    ["On lnd", "The agent keeps a 10 BTC invoice open that nobody can pay. It marks the node as in use for other DEBAL agents."],
-  ];
-}
+/** The consequences of a membership for this node, as the agent words them. */
+const terms = ({ notice }) => notice.map(({ label, text }) => [label, text]);
 
 onSubmit(byId("join"), async ({ invitation: field }) => {
   const invitation = field.value;
   const checked = await administer({ op: "check_group", invitation });
-  if (!(await sure(`Join ${checked.name}, at the invitation of node ${checked.inviter}?`, "Join", terms(checked)))) return;
+  if (!(await sure(`Join the group ${checked.name}?`, "Join", terms(checked)))) return;
   if (!(await administer({ op: "join_group", invitation }, `Join the group ${checked.name}.`))) return;
   field.value = "";
   say(`Joined ${checked.name}.`);
@@ -146,13 +104,14 @@ function showLastCycle(cycles) {
 }
 
 /** A node that has left its group may still have rebates to pay or collect. */
-export function show({ group, cycles, read_only }, { rebates, plan, lastCycles, settings }) {
-  values = settings?.values ?? {};
+export function show({ group, cycles, read_only, todo }, { rebates, plan, lastCycles, groupStatement }) {
   unsettledMsat = (cycles?.owed_to_us_msat ?? 0) + (cycles?.owed_by_us_msat ?? 0);
   byId("alone").hidden = group !== null;
   byId("alone").querySelector(".commands").hidden = isAdmin();
   byId("join").hidden = byId("create").hidden = !isAdmin();
   byId("group-leave").hidden = !group || !isAdmin();
+  statement.show(groupStatement, Boolean(group));
+  showElection(group);
   showPlan(group && plan);
   showLastCycle(lastCycles?.cycles);
   const accounts = (rebates?.accounts ?? []).filter(one => one.net_msat || one.disputed_msat);
@@ -165,13 +124,11 @@ export function show({ group, cycles, read_only }, { rebates, plan, lastCycles, 
   put(part(".who"), states[group?.state]?.() ?? group?.problems?.join(" ") ?? "");
   byId("group-certificate").hidden = !group?.leader;
   put(part(".state"), group && cycles?.summary ? capitalized(cycles.summary) : "");
-  part(".chips").replaceChildren(...members.map(member =>
-    el("li", { class: member.online ? "" : "offline", title: `${member.role} ${member.key}` }, nameOf(member), member.online ? null : " (offline)")));
-  put(part(".sums"), sums(cycles ?? {}));
   put(byId("plan").querySelector(".estimator"), group && cycles?.estimator ? record(cycles.estimator) : "");
   const votes = !read_only && members.some(member => member.me && member.role === "voter");
-  const guests = members.filter(member => votes && member.role === "guest");
-  keep(part(".guests"), guests.map(guest), JSON.stringify(guests.map(({ key, alias }) => [key, alias])));
+  showMembers(group, votes);
+  const advice = votes && todo?.find(item => item.kind === "third_voter");
+  put(part(".advice"), advice ? `${advice.title}. ${advice.detail}.` : "");
   byId("invite").hidden = !votes;
   byId("settle").hidden = Boolean(read_only) || accounts.length === 0;
   part(".rebates").replaceChildren(...accounts.map(account));

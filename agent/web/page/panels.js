@@ -20,6 +20,16 @@ export function sure(question, yes, terms = []) {
   return new Promise(done => dialog.addEventListener("close", () => done(dialog.returnValue === "yes"), { once: true }));
 }
 
+/** Sends an order once the operator has confirmed it; the answer, or null. */
+export async function confirmed(button, question, yes, send) {
+  if (!(await sure(question, yes))) return null;
+  button.disabled = true;
+  const answer = await send().catch(error => say(error.message));
+  button.disabled = false;
+  changed();
+  return answer ?? null;
+}
+
 /** Says what became of something. */
 export function say(text) {
   const said = byId("said");

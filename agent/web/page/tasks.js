@@ -46,6 +46,8 @@ function remedies({ id, kind, peer, remedy }) {
       return isAdmin() ? [["Set fee…", () => openFee(peer.channel, remedy.fee_ppm)]] : [];
     case "settle_rebates":
       return [["Settle…", settle]];
+    case "promote_guest":
+      return [["Choose a guest", () => go("#/group")]];
     default:
       return [];
   }

@@ -66,6 +66,11 @@ pub enum AdminAction {
         /// A message with an invitation.
         invitation: String,
     },
+    /// Votes to remove a member.
+    GroupRemove {
+        /// Its node key.
+        member: String,
+    },
     /// Settles rebates, and leaves the group.
     LeaveGroup {},
     /// Sets the limits in `learned-fees.conf`.

@@ -81,6 +81,12 @@ pub enum Request {
     /// The offers and cycles of the current epoch, like `debal group plan --json`.
     #[doc(hidden)]
     GroupPlan {},
+    /// The statement of the group's cycles, like that of `debal group status --json`.
+    #[doc(hidden)]
+    GroupStatement {
+        /// Over so many days up to now.
+        days: u32,
+    },
     /// Capital, yield and payback, of the node and by channel.
     #[doc(hidden)]
     Returns {

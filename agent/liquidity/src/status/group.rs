@@ -166,21 +166,6 @@ pub struct CycleTotals {
     pub since_unix_ms: Option<u64>,
 }
 
-impl CycleTotals {
-    /// What the committed cycles saved, as far as there were quotes to compare them with.
-    #[must_use]
-    pub fn savings(&self) -> String {
-        let saved_sat = self.saved_msat / 1_000;
-        match self.without_quote {
-            0 => format!("Saved {saved_sat} sat against your own circular payments"),
-            count if count == self.committed => {
-                "Savings unknown: no quote of your own to compare with".to_owned()
-            }
-            count => format!("Saved {saved_sat} sat; {count} had no quote to compare with"),
-        }
-    }
-}
-
 /// A cycle in the status.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]

@@ -7,6 +7,7 @@ use crate::advice::Advisor;
 use crate::book::{Book, BookError, Pending};
 use crate::capacity::CapacityReport;
 use crate::judge::{Grounds, Verdict};
+use crate::preview::OfferPreview;
 use crate::requests::AnsweredRequest;
 use crate::terms::Terms;
 use debal_liquidity::{Method, Policy, Proposal, Remaining};
@@ -50,6 +51,7 @@ pub(crate) struct State {
     pub(crate) chosen: Vec<Proposal>,
     pub(crate) advisor: Arc<Advisor>,
     capacity: Option<Arc<CapacityReport>>,
+    offer_preview: Option<OfferPreview>,
     pub(crate) grounds: BTreeMap<u64, Grounds>,
     requests: Vec<AnsweredRequest>,
     pub(crate) trouble: Option<String>,
@@ -160,6 +162,17 @@ impl ApprovalQueue {
 
     pub(crate) fn set_capacity(&self, report: CapacityReport) {
         self.state().capacity = Some(Arc::new(report));
+    }
+
+    /// The offers that the last pass would have made to a group; `None` for a member.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn offer_preview(&self) -> Option<OfferPreview> {
+        self.state().offer_preview
+    }
+
+    pub(crate) fn set_offer_preview(&self, preview: Option<OfferPreview>) {
+        self.state().offer_preview = preview;
     }
 
     /// Stores the result of a pass.

@@ -7,6 +7,7 @@ use crate::group::{GroupOffers, GroupTerms};
 use crate::judge::plain;
 use crate::look::{LONG_S, Look};
 use crate::pass::{Advisers, Decision, Fees, Inputs, Memory, OwnRecords};
+use crate::preview::ProspectiveGroup;
 use async_trait::async_trait;
 use debal_fees::learned::RefillCosts;
 use debal_fees::{NodeState, Rules};
@@ -104,7 +105,13 @@ pub trait StateSource {
         None
     }
 
-    /// Takes the offers for that group, and the graph if it has changed.
+    /// The terms of a membership, for a node that is in no group.
+    #[doc(hidden)]
+    fn prospective_group(&mut self, _state: &NodeState) -> Option<ProspectiveGroup> {
+        None
+    }
+
+    /// Takes the offers for the node's group, and the graph if it has changed.
     fn offer(&mut self, _offers: GroupOffers, _graph: Option<&Graph>) {}
 }
 
@@ -199,7 +206,7 @@ impl Keeper<'_> {
         let [hour_msat, day_msat] = source.elsewhere().await;
         let own_records = source.own_records();
         let stuck_htlcs = self.watch(&node, &own_records)?;
-        let inputs = Inputs {
+        let mut inputs = Inputs {
             node: &node,
             rules: &rules,
             state,
@@ -210,11 +217,15 @@ impl Keeper<'_> {
             own_records,
             cycle_fees: Spent::new(hour_msat, day_msat),
             group: source.group().await,
+            prospective_group: None,
             free_cycles: source.provided().await,
             stuck_htlcs,
             hop_results: self.node.hop_results().await,
             routing_history: RoutingHistory::read(self.state.as_deref(), &node.info),
         };
+        if inputs.group.is_none() {
+            inputs.prospective_group = source.prospective_group(&inputs.state);
+        }
 
         let advisers = &mut SourceAdvisers(&mut *source);
         let Decision { proposals, offers, events, .. } =

@@ -37,6 +37,8 @@ mod need;
 pub mod pass;
 #[doc(hidden)]
 pub mod payback;
+#[doc(hidden)]
+pub mod preview;
 pub mod quote;
 mod report;
 mod requests;

@@ -5,8 +5,11 @@
 
 mod channel;
 mod fees;
+mod group_terms;
 mod learned;
 mod settings;
+
+pub(crate) use group_terms::Term;
 
 use super::history::{Result, blocking};
 use super::{channel_id, find_invitation};
@@ -17,7 +20,6 @@ use crate::liquidity::manual::Order;
 use crate::liquidity::{Context, LiquidityManager};
 use crate::store::Store;
 use debal_web::{Access, AdminAction, NEEDS_PASSWORD};
-use serde_json::json;
 use std::sync::Arc;
 
 /// The parts of the daemon that an administrator can change.
@@ -118,22 +120,16 @@ impl Admin {
                 let voted = self.group.answer(group::Request::Promote { member }).await;
                 voted.inspect(|_| self.log(&text))
             }
+            AdminAction::GroupRemove { member } => {
+                let text = format!("a vote was cast to remove {}", debal_text::visible(&member));
+                let voted = self.group.answer(group::Request::Remove { member }).await;
+                voted.inspect(|_| self.log(&text))
+            }
             AdminAction::LeaveGroup {} => {
                 let left = self.group.answer(group::Request::Leave {}).await;
                 left.inspect(|_| self.log("the group was left"))
             }
         }
-    }
-
-    async fn check_group(&self, pasted: Option<&str>) -> Result {
-        let parsed = pasted.map(find_invitation).transpose()?;
-        let invitation = parsed.as_ref().map(debal_group::Invitation::encode);
-        let mut terms = self.group.answer(group::Request::Check { invitation }).await?;
-        if let Some(parsed) = parsed {
-            terms["name"] = json!(debal_text::visible(&parsed.charter.name));
-            terms["inviter"] = json!(parsed.inviter_node.to_string());
-        }
-        Ok(terms)
     }
 }
 

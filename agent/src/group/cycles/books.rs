@@ -3,14 +3,13 @@
 use super::DAY_MS;
 use super::entry::Entry;
 use super::log::Log;
+use crate::books::group::CYCLE_EVENT;
 use crate::clock;
 use crate::store::HistoryWriter;
 use crate::store::reader::REBATES;
 use debal_cycles::{Attempt, Event, Member};
 use debal_store::history::{EventRow, MoveKind, MoveRow};
 
-/// The kind of the history's rows that hold an [`Entry`].
-const EVENT_KIND: &str = "group_cycle";
 /// The totals begin this long before the agent started.
 const TOTALS_MS: u64 = 30 * DAY_MS;
 
@@ -40,7 +39,7 @@ impl Books {
     pub(super) fn read(&self) -> Log {
         let (mut log, now_ms) = (Log::default(), clock::unix_ms());
         let span = now_ms.saturating_sub(TOTALS_MS)..now_ms.saturating_add(DAY_MS);
-        for row in self.0.events(span).into_iter().filter(|row| row.kind == EVENT_KIND) {
+        for row in self.0.events(span).into_iter().filter(|row| row.kind == CYCLE_EVENT) {
             if let Ok(entry) = serde_json::from_value(row.detail) {
                 log.restore(entry);
             }
@@ -52,7 +51,7 @@ impl Books {
         if let Ok(detail) = serde_json::to_value(entry) {
             self.0.insert(&EventRow {
                 at_ms: clock::unix_ms(),
-                kind: EVENT_KIND.to_owned(),
+                kind: CYCLE_EVENT.to_owned(),
                 detail,
             });
         }

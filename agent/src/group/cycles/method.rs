@@ -3,7 +3,7 @@
 use super::customers::CustomerForwards;
 use super::{Command, Handle, Pass};
 use crate::config::{AgentConfig, GroupConfig, LiquidityConfig};
-use crate::liquidity::{Method, MethodError, MethodKind, reserve_for_cycles};
+use crate::liquidity::{Method, MethodError, MethodKind, group_terms, reserve_for_cycles};
 use async_trait::async_trait;
 use debal_cycles::Attempt;
 use debal_fees_manager::FeeNode;
@@ -40,14 +40,10 @@ impl Method for Handle {
 
     async fn terms(&self) -> Option<GroupTerms> {
         let view = self.view()?;
-        let mut terms = GroupTerms::default();
+        let mut terms = group_terms(&self.config());
         // If the node does not say which channels are public, none is offered.
         terms.public = self.rebates.public_channels().await.unwrap_or_default();
         terms.has_partners = view.members.iter().any(|it| it.online && it.key != view.me);
-        let config = self.config();
-        terms.lend_band_ppm = config.lend_band_ppm;
-        terms.price_ppm = config.price_ppm;
-        terms.exposure_sat = config.exposure_sat;
         let state = self.state();
         // No turn ends once the service has stopped, so needs must not wait for one.
         terms.has_partners &= state.failure.is_none();
@@ -57,6 +53,10 @@ impl Method for Handle {
         };
         terms.costs = recent.map(cost).collect();
         Some(terms)
+    }
+
+    fn group_config(&self) -> Option<GroupConfig> {
+        Some(self.config())
     }
 
     fn take_planned(&self) -> BTreeSet<u64> {

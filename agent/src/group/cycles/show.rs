@@ -7,8 +7,8 @@ use crate::clock;
 use crate::group::link::GroupView;
 use debal_cycles::limits::BUCKETS;
 use debal_cycles::{Balance, ChannelSummary, Tiers};
+use debal_liquidity::Mode;
 use debal_liquidity::status::{CycleStatus, EstimatorScores};
-use debal_liquidity::{Mode, thousands};
 use serde_json::{Value, json};
 
 const NO_NEED: &str = "no public channel needs a rebalance";
@@ -80,20 +80,10 @@ impl Handle {
         let disputed = sum(&balances, |it| it.disputed_msat);
         let situation = situation(&state, view.as_ref(), mode, paused);
         let mut lines = vec![format!("Cycles: {situation}")];
-        if totals.committed > 0 {
-            let (moved, cost) = (thousands(totals.moved_msat / 1_000), totals.cost_msat / 1_000);
-            let since = clock::date_time(totals.since_unix_ms.unwrap_or_default());
-            let day = since.split(' ').next().unwrap_or_default();
-            lines.push(format!(
-                "{} committed since {day}: moved {moved} sat, cost {cost} sat",
-                totals.committed
-            ));
-            lines.push(totals.savings());
-        }
         if !balances.is_empty() {
             let (to_us, by_us, disputed) = (sat(to_us), sat(by_us), sat(disputed));
             lines.push(format!(
-                "Rebates: {to_us} sat owed to you, {by_us} sat owed by you, {disputed} sat disputed"
+                "Open rebates: {to_us} sat owed to you, {by_us} sat by you, {disputed} sat disputed"
             ));
         }
         let epoch = view.as_ref().map_or(u64::MAX, |view| view.epoch);

@@ -28,6 +28,8 @@ pub fn file(name: &str) -> Option<File> {
         "earnings.js" => (SCRIPT, include_str!("../../page/earnings.js")),
         "forms.js" => (SCRIPT, include_str!("../../page/forms.js")),
         "group.js" => (SCRIPT, include_str!("../../page/group.js")),
+        "members.js" => (SCRIPT, include_str!("../../page/members.js")),
+        "statement.js" => (SCRIPT, include_str!("../../page/statement.js")),
         "cycle.js" => (SCRIPT, include_str!("../../page/cycle.js")),
         "election.js" => (SCRIPT, include_str!("../../page/election.js")),
         "faults.js" => (SCRIPT, include_str!("../../page/faults.js")),

@@ -93,9 +93,6 @@ fn header(model: &Model) -> Vec<Line<'static>> {
         ),
         _ => format!("spent {} in 24 h", sat(status.fees_day_msat)),
     });
-    let saved_msat =
-        status.cycles.as_ref().map(|cycles| cycles.totals.saved_msat).filter(|msat| *msat > 0);
-    third.extend(saved_msat.map(|msat| format!("group saved {}", sat(msat.unsigned_abs()))));
     let mut lines = vec![
         Line::from(vec![Span::styled("DEBAL ", NAME), Span::raw(format!("{node}{mode}{moves}"))]),
         second,

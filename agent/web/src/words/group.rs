@@ -26,28 +26,22 @@ fn leader(group: &GroupStatus) -> String {
     }
 }
 
-fn savings(totals: &CycleTotals) -> Option<String> {
+/// `debal group status` has the whole statement.
+fn moved(totals: &CycleTotals) -> Option<String> {
     if totals.committed == 0 {
         return None;
     }
-    let signed =
-        |msat: i64| format!("{}{}", if msat < 0 { "-" } else { "" }, sat(msat.unsigned_abs()));
-    let saved = signed(totals.saved_msat);
-    let saved = match totals.without_quote {
-        0 => saved,
-        all if all == totals.committed => "no quote to compare with".to_owned(),
-        count => format!("{saved}, with no quote for {}", counted(count, "cycle")),
-    };
+    let result = if totals.cost_msat < 0 { "earned" } else { "cost" };
     let since = totals.since_unix_ms.map(|unix_ms| {
         let (year, month, day) = crate::date(unix_ms / 86_400_000);
         format!(" since {year:04}-{month:02}-{day:02}")
     });
     Some(format!(
-        "{saved}; {}{} moved {} for {}",
+        "{} in {}{}, which {result} {}",
+        sat(totals.moved_msat),
         counted(totals.committed, "cycle"),
         since.unwrap_or_default(),
-        sat(totals.moved_msat),
-        signed(totals.cost_msat)
+        sat(totals.cost_msat.unsigned_abs())
     ))
 }
 
@@ -93,7 +87,7 @@ pub fn group_lines(status: &Status, verbose: bool) -> Vec<(&'static str, String)
     let optional = [
         ("last failed", cycles.last_failure.as_ref().and_then(last_failure)),
         ("estimator", cycles.estimator.as_ref().filter(|_| verbose).and_then(estimator)),
-        ("saved", savings(&cycles.totals)),
+        ("moved", moved(&cycles.totals)),
         ("rebates", rebates(cycles)),
     ];
     lines.extend(optional.into_iter().filter_map(|(label, text)| Some((label, text?))));
@@ -171,20 +165,10 @@ mod tests {
             "estimator the rule that the dearer side is empty; over 40 uncertain hops the GNN \
              typically gave the actual result 50 %, the rule that the dearer side is empty 61 %, \
              and a fixed prior 58 %",
-            "saved 340 sat; 22 cycles moved 1,980,000 sat for -2 sat",
+            "moved 1,980,000 sat in 22 cycles, which earned 2 sat",
             "rebates 5 sat disputed",
         ];
         assert_eq!(lines.collect::<Vec<_>>(), expected);
         assert_eq!(group_summary(&json!({ "group": null, "cycles": null })), []);
-    }
-
-    #[test]
-    fn savings_say_when_there_was_no_quote() {
-        let text = |without_quote: u64| {
-            let cycles = CycleTotals { committed: 11, without_quote, ..CycleTotals::default() };
-            savings(&cycles).unwrap().split(';').next().unwrap().to_owned()
-        };
-        assert_eq!(text(11), "no quote to compare with");
-        assert_eq!(text(3), "0 sat, with no quote for 3 cycles");
     }
 }

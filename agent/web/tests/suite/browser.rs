@@ -229,7 +229,13 @@ fn member(browser: &mut Browser, runtime: &Runtime) {
         ("group", "#plan", "250,000 up to 300 ppm"),
         ("group", "#plan", record),
         ("group", "#last-cycle", "120,000 sat"),
-        ("", "#now", "Saved by the group\n340 sat"),
+        ("group", "#statement", "Bought\t1,200,000\t70\t-84"),
+        ("group", "#statement", "Without the group: quote 259 ppm, last paid 410 ppm on Jan 1"),
+        ("group", "#statement", HOSTILE),
+        ("group", "#election", "Next election in 2 h"),
+        ("group", "#election", "dave won with 3 of 3 votes"),
+        ("group", "#election", "Certificate verified"),
+        ("", "#now", "Moved by the group\n1,980,000 sat\n22 cycles cost 61 sat"),
         ("", "#now", "Payback\n75 %"),
         ("", "#todo li:nth-child(2)", "Costs about 14 sat (90 ppm), at most 55 sat"),
     ] {
@@ -281,8 +287,18 @@ fn daily_look(browser: &mut Browser, runtime: &Runtime) {
     browser.click(&page, "[value=failed_forwards]");
     browser.shows(&page, "#activity", "insufficient local balance");
     browser.visit(&page, "group");
+    browser.shows(&page, "#statement", "22 settled cycles");
+    browser.shoot(&page, "member-group");
+    browser.fill(&page, "#statement .period", "90");
+    browser.eval(
+        &page,
+        "document.querySelector('#statement .period').dispatchEvent(new Event('change'))",
+    );
+    browser.shows(&page, "#statement", "82 settled cycles");
+    let remove = browser.eval(&page, "document.querySelector('[aria-label^=Remove]') !== null");
+    assert_eq!(remove, false, "it needs web.admin");
     for (button, question, place, answer) in [
-        ("#group .guests button", "a voter?", "#said", "Voted: 1 of the 2 votes needed."),
+        ("#group [aria-label^=Promote]", "a voter?", "#said", "Voted: 1 of the 2 votes needed."),
         (
             "#settle",
             "open rebates now?",
@@ -397,6 +413,9 @@ fn phone(browser: &mut Browser, runtime: &Runtime) {
     browser.shows(&page, "#activity", "Settled");
     fits(browser, &page, "phone-member");
     cycle_picture(browser, &page, "phone-cycle");
+    browser.visit(&page, "group");
+    browser.shows(&page, "#statement", "Bought");
+    fits(browser, &page, "phone-member-group");
     browser.visit(&page, "channels");
     browser.click(&page, "#rebalance-open");
     fits(browser, &page, "phone-rebalance");

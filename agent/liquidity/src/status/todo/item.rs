@@ -75,6 +75,8 @@ pub enum TodoKind {
     Close,
     /// A channel holds much capital, and earns little with it.
     Review,
+    /// The group has only two voters, and a guest that could be the third.
+    ThirdVoter,
     /// Any other lasting problem, such as an invalid configuration file.
     #[serde(other)]
     Warning,
@@ -165,6 +167,8 @@ pub enum Remedy {
     SettleRebates,
     /// Close the channel with the node's own command. The agent has no permission to do so.
     CloseChannel,
+    /// Vote to make a guest of the group a voter.
+    PromoteGuest,
     /// Look into it; there is no single action.
     #[serde(other)]
     Inspect,

@@ -3,13 +3,15 @@
 mod alerts;
 mod gains;
 mod item;
+mod voters;
 
 #[cfg(test)]
 mod tests;
 
 pub use item::{Priority, Remedy, TodoItem, TodoKind, TodoPeer};
+pub use voters::third_voter_item;
 
-use super::{ChannelStatus, Obstacle, Proposals, Scid, Status};
+use super::{ChannelStatus, GroupStatus, Obstacle, Proposals, Scid, Status};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -85,6 +87,7 @@ impl Status {
         items.extend(rules.mode(&observed));
         items.extend(rules.limits());
         items.extend(rules.overdue_rebates());
+        items.extend(self.group.as_ref().and_then(GroupStatus::third_voter_todo));
         items.extend(rules.idle_capital());
         items.retain(|item| !(item.dismissible && findings.dismissed.contains(&item.id)));
         rank(&mut items);

@@ -205,3 +205,24 @@ fn a_peers_items_follow_its_most_valuable_one() {
     let items = list(fields, &proposing(json!({ "approvals": approvals })));
     assert_eq!(ids(&items), ["outage", "paused", "r3", "r1", "r2"]);
 }
+
+#[test]
+fn one_of_two_voters_is_asked_for_a_third_if_there_is_a_guest() {
+    let group = |roles: &[&str], me: usize| {
+        let member =
+            |(index, role)| json!({ "key": format!("0{index}"), "role": role, "me": index == me });
+        json!({ "group": { "members": roles.iter().enumerate().map(member).collect::<Value>() } })
+    };
+    let item = only(group(&["voter", "voter", "guest"], 0), &Findings::default());
+    assert_eq!((item.kind, item.remedy), (TodoKind::ThirdVoter, Remedy::PromoteGuest));
+    assert_eq!(item.command.as_deref(), Some("debal group promote 02"));
+    let dismissed = Findings { dismissed: [item.id].into(), ..Findings::default() };
+    assert_eq!(list(group(&["voter", "voter", "guest"], 0), &dismissed), []);
+    for fields in [
+        group(&["voter", "voter"], 0),
+        group(&["voter", "voter", "guest"], 2),
+        group(&["voter", "voter", "voter", "guest"], 0),
+    ] {
+        assert_eq!(list(fields, &Findings::default()), []);
+    }
+}

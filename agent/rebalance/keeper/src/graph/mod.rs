@@ -90,6 +90,14 @@ impl GraphCache {
         self.state().group = group;
     }
 
+    /// The alias that a node has announced, as it chose it.
+    #[must_use]
+    pub fn alias_of(&self, node: &Key) -> Option<String> {
+        let state = self.state();
+        let names = &state.cached.as_ref()?.graph.names;
+        names.iter().find(|(key, _)| key == node).map(|(_, alias)| alias.clone())
+    }
+
     pub(crate) fn set_max_age(&self, max_age_s: u64) {
         self.state().max_age_s = max_age_s;
     }

@@ -19,6 +19,7 @@ type Answers = Vec<Result<Quote, Reason>>;
 pub(super) struct Chooser<'a, 's, 'q> {
     pub(super) survey: &'a Survey<'s>,
     pub(super) group: Option<&'a GroupTerms>,
+    pub(super) prospective_group: Option<&'a GroupTerms>,
     pub(super) free_cycles: &'a BTreeSet<u64>,
     pub(super) advisers: &'a mut (dyn Advisers + 'q),
     pub(super) routes: RouteSearch,
@@ -108,7 +109,10 @@ impl Chooser<'_, '_, '_> {
     ) -> Vec<Proposal> {
         let survey = self.survey;
         let now_s = survey.node.now_s;
-        let Memory { misses, bidding, .. } = &mut *self.memory;
+        let Memory { misses, bidding, preview_bidding, .. } = &mut *self.memory;
+        if self.prospective_group.is_some_and(|group| group.takes_need(survey, channel)) {
+            preview_bidding.searched(need.channel, &answers, now_s);
+        }
         if let Some(group) = self.group.filter(|group| group.takes_need(survey, channel)) {
             bidding.searched(need.channel, &answers, now_s);
             let Some(turn) = bidding.answers((survey, group), (channel, need), answers) else {

@@ -17,6 +17,7 @@ use crate::group::{Bidding, GroupOffers, GroupTerms};
 use crate::identity::ChannelIds;
 use crate::judge::{Assessment, Grounds, Survey, Verdict, rename};
 use crate::payback;
+use crate::preview::{OfferPreview, ProspectiveGroup};
 use crate::quote::RouteSearch;
 use crate::requests::{AnsweredRequest, Decisions};
 use crate::terms::Terms;
@@ -60,6 +61,8 @@ pub struct Inputs<'a> {
     pub cycle_fees: Spent,
     /// The terms of the node's group.
     pub group: Option<GroupTerms>,
+    /// See [`crate::StateSource::prospective_group`]. It changes no decision.
+    pub prospective_group: Option<ProspectiveGroup>,
     /// See [`crate::StateSource::provided`].
     pub free_cycles: BTreeSet<u64>,
     /// The HTLCs that are stuck.
@@ -85,6 +88,7 @@ impl<'a> Inputs<'a> {
             own_records: OwnRecords::default(),
             cycle_fees: Spent::default(),
             group: None,
+            prospective_group: None,
             free_cycles: BTreeSet::new(),
             stuck_htlcs: Vec::new(),
             hop_results: Vec::new(),
@@ -124,6 +128,8 @@ pub struct Memory {
     /// When a channel was last priced and no rebalance was found.
     misses: BTreeMap<u64, u64>,
     bidding: Bidding,
+    /// The same for the preview, which must leave no trace in a later membership.
+    preview_bidding: Bidding,
     /// When each channel that is offline was first seen so.
     offline_since_s: BTreeMap<u64, u64>,
 }
@@ -158,6 +164,7 @@ struct Explanation {
     capacity: CapacityReading,
     /// The channels whose approved prices for cycles are still needed.
     cycles_expected: BTreeSet<u64>,
+    preview: Option<OfferPreview>,
 }
 
 /// A channel during a pass.
@@ -201,7 +208,9 @@ impl ApprovalQueue {
 
         let (mut decision, explanation) = decide(inputs, context, memory, advisers).await?;
 
-        let Explanation { verdicts, grounds, requests, capacity, cycles_expected } = explanation;
+        let Explanation { verdicts, grounds, requests, capacity, cycles_expected, preview } =
+            explanation;
+        self.set_offer_preview(preview);
         self.update(|book| release_cycles(book, &cycles_expected, now_s))?;
         let snapshot = PassSummary { info: info.clone(), channels: verdicts, hanging, at_s: now_s };
         events
@@ -255,9 +264,11 @@ async fn decide(
     if let Some(group) = group {
         memory.bidding.begin(group, &needs.keys().copied().collect(), node.now_s);
     }
+    let prospect = inputs.prospective_group.as_ref().filter(|_| !survey.awaits_records);
     let mut chooser = Chooser {
         survey: &survey,
         group,
+        prospective_group: prospect.map(|prospect| &prospect.terms),
         free_cycles: &inputs.free_cycles,
         advisers,
         routes: RouteSearch::new(inputs.routing_history, inputs.hop_results),
@@ -281,7 +292,8 @@ async fn decide(
         survey.answer_requests(&Decisions { channels: &verdicts, proposals: &proposals, asks_ppm });
     let decision = Decision { fees, proposals, offers, events: Vec::new() };
     let capacity = survey.read_capacity(&mut memory.offline_since_s);
-    Ok((decision, Explanation { verdicts, grounds, requests, capacity, cycles_expected }))
+    let preview = prospect.map(|group| group.preview(survey, &mut memory.preview_bidding, &needs));
+    Ok((decision, Explanation { verdicts, grounds, requests, capacity, cycles_expected, preview }))
 }
 
 /// Liquidity is sold after this pass, and so at the new policies.

@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use debal_cycles::{Offer, Tiers};
 use debal_fees::{NodeState, Rules};
 use debal_keeper::payback::cycle_room;
+use debal_keeper::preview::{OfferPreview, ProspectiveGroup};
 use debal_keeper::{GroupOffers, GroupTerms};
 use debal_liquidity::payback::Scope;
 use debal_liquidity::{ChannelSettings, Method, Policy, Proposal};
@@ -17,6 +18,8 @@ struct Member<'a> {
     past: Past<'a>,
     terms: GroupTerms,
     offers: GroupOffers,
+    /// The mode that it would have in a group, if it is in none yet.
+    prospective_mode: Option<Mode>,
 }
 
 #[async_trait(?Send)]
@@ -28,7 +31,10 @@ impl StateSource for Member<'_> {
         self.past.demand()
     }
     async fn group(&mut self) -> Option<GroupTerms> {
-        Some(self.terms.clone())
+        self.prospective_mode.is_none().then(|| self.terms.clone())
+    }
+    fn prospective_group(&mut self, _: &NodeState) -> Option<ProspectiveGroup> {
+        Some(ProspectiveGroup { terms: self.terms.clone(), mode: self.prospective_mode? })
     }
     fn offer(&mut self, offers: GroupOffers, _: Option<&Graph>) {
         self.offers = offers;
@@ -41,7 +47,7 @@ impl<'a> Member<'a> {
         terms.public = world.locals().await.into_keys().collect();
         (terms.has_partners, terms.lend_band_ppm, terms.exposure_sat) = (true, 200_000, u64::MAX);
         let past = Past { world, provided: BTreeSet::new() };
-        Self { past, terms, offers: GroupOffers::default() }
+        Self { past, terms, offers: GroupOffers::default(), prospective_mode: None }
     }
 
     /// One pass; after an epoch's plans if `planned`.
@@ -224,5 +230,26 @@ async fn a_channel_that_is_not_shared_is_not_reported_as_offered() {
         member.pass(&mut keeper, false).await;
         let why = super::why(&keeper, &world, "cyd").await.to_string();
         assert_eq!(why.contains("still offered"), share, "{why}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_observer_outside_a_group_previews_the_offers_that_it_then_makes() {
+    for mode in [Mode::Suggest, Mode::Act] {
+        let world = World::new(&[("cyd", 100_000)]);
+        let directory = tempfile::tempdir().unwrap();
+        let (mut keeper, _) = keeper(&world, terms(Mode::Observe), directory.path());
+        let mut member = Member::new(&world).await;
+        member.prospective_mode = Some(mode);
+        assert_eq!(methods(&member.pass(&mut keeper, false).await), [Method::Circular].into());
+        assert!(member.offers.peers.is_empty(), "nothing is published");
+        let preview = keeper.desk.offer_preview().unwrap();
+        assert!(preview.sell_sat > 0, "{preview:?}");
+
+        member.prospective_mode = None;
+        keeper.desk.set_policy(Policy::from(&terms(mode)));
+        member.pass(&mut keeper, false).await;
+        assert_eq!(OfferPreview::of(&member.offers), preview, "{mode:?}");
+        assert_eq!(keeper.desk.offer_preview(), None);
     }
 }

@@ -93,14 +93,18 @@ impl Browser {
         for domain in ["Page.enable", "Runtime.enable", "Log.enable", "Network.enable"] {
             self.call(Some(&page), domain, json!({}));
         }
-        let size =
-            json!({ "width": width, "height": 900, "deviceScaleFactor": 1, "mobile": width < 500 });
-        self.call(Some(&page), "Emulation.setDeviceMetricsOverride", size);
+        self.resize(&page, width);
         let scheme =
             json!({ "name": "prefers-color-scheme", "value": if dark { "dark" } else { "light" } });
         self.call(Some(&page), "Emulation.setEmulatedMedia", json!({ "features": [scheme] }));
         self.go(&page, url);
         page
+    }
+
+    pub fn resize(&mut self, page: &Page, width: u32) {
+        let size =
+            json!({ "width": width, "height": 900, "deviceScaleFactor": 1, "mobile": width < 500 });
+        self.call(Some(page), "Emulation.setDeviceMetricsOverride", size);
     }
 
     /// Closes a page.

@@ -37,7 +37,8 @@ impl Fake {
         let members = [0, 1, 4, 6].map(member);
         state.status["alias"] = json!("Example data");
         state.status["group"] = json!({ "state": "member", "name": "friends", "epoch": 1_207,
-            "leader": node(4), "leader_alias": "dave", "members": members, "problems": [] });
+            "leader": node(4), "leader_alias": "dave", "members": members, "problems": [],
+            "majority": 2, "epoch_remaining_ms": 7_200_000, "election": election() });
         state.status["cycles"] = json!({ "state": "1 cycle is planned for this epoch", "open": 0,
             "committed": 22, "rolled_back": 3, "moved_msat": 1_980_000_000, "cost_msat": 61_000,
             "saved_msat": 340_000, "owed_to_us_msat": 12_000, "owed_by_us_msat": 4_000,
@@ -58,6 +59,34 @@ impl Fake {
         drop(state);
         fake
     }
+}
+
+fn election() -> Value {
+    let claim = |(at, rank): (usize, &str)| {
+        json!({ "key": node(at), "alias": ALIASES[at], "rank": rank,
+            "voted_for": node(4) })
+    };
+    let claims = [(4, "1f3a0c11"), (0, "7b00e2d4"), (1, "c95d7710")].map(claim);
+    json!({ "claims": claims, "quorum": 2, "leader": node(4), "round": 0,
+        "certificate": { "valid": true, "votes": 2, "counted": 3 } })
+}
+
+fn statement(days: u32) -> Value {
+    let purchase = |(alias, price_ppm, own_quote_ppm): (&str, u64, Option<u64>)| {
+        json!({ "at_unix_ms": now_ms(), "channel": "800000x10x0", "alias": alias,
+            "amount_msat": 120_000_000, "price_msat": 120 * price_ppm, "price_ppm": price_ppm,
+            "own_quote_ppm": own_quote_ppm,
+            "own_last_price": { "at_unix_ms": 0, "price_ppm": 410 } })
+    };
+    let purchases = [("alice", 34, Some(259)), (super::HOSTILE, 0, None)].map(purchase);
+    json!({ "since_unix_ms": now_ms() - u64::from(days) * 86_400_000,
+        "cycles": days.saturating_sub(8), "cycles_without_details": 0,
+        "bought": { "amount_msat": 1_200_000_000, "price_msat": 84_000, "price_ppm": 70 },
+        "received_free_msat": 780_000_000,
+        "sold": { "amount_msat": 878_870_000, "price_msat": 29_000, "price_ppm": 33 },
+        "given_free_msat": 1_101_310_000, "rebate_costs_msat": 6_000, "net_msat": -61_000,
+        "routing_fees_paid_msat": 300_000, "routing_fees_earned_msat": 120_000,
+        "rebates_to_us_msat": 220_000, "rebates_by_us_msat": 95_000, "purchases": purchases })
 }
 
 /// The date of a day before today.
@@ -115,6 +144,7 @@ pub(super) fn answer(state: &mut State, request: Request) -> Answer {
             activity(state, kind, channel.as_deref(), limit)
         }
         Request::GroupCycles { .. } => cycles(),
+        Request::GroupStatement { days } => statement(days),
         Request::GroupPlan {} => {
             json!({ "planned": true, "cycles": cycles()["cycles"], "members": [
                 { "alias": "alice", "offers": { "bid_sat": 250_000, "highest_bid_ppm": 300 } },

@@ -1,0 +1,62 @@
+//! The offers that a node outside a group would make as a member.
+
+use crate::group::{Bidding, GroupOffers, GroupTerms};
+use crate::judge::Survey;
+use debal_cycles::Tier;
+use debal_liquidity::{Mode, Need, Policy};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The terms on which the node would take part in a group.
+#[derive(Clone, Debug)]
+pub struct ProspectiveGroup {
+    /// The channels and limits.
+    pub terms: GroupTerms,
+    /// The mode of its cycles.
+    pub mode: Mode,
+}
+
+/// The sums of the offers that members can take without the operator's approval.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct OfferPreview {
+    /// The local balance that is for sale.
+    pub sell_sat: u64,
+    /// The lowest price of any part of it.
+    pub lowest_ask_ppm: u32,
+    /// The highest.
+    pub highest_ask_ppm: u32,
+    /// The inbound capacity that cycles may use up for free.
+    pub free_inbound_sat: u64,
+}
+
+impl OfferPreview {
+    /// Sums up offers.
+    #[must_use]
+    pub fn of(offers: &GroupOffers) -> Self {
+        let asks = || offers.peers.values().flat_map(|offer| offer.send.iter());
+        let bids = offers.peers.values().flat_map(|offer| offer.receive.iter());
+        let add = |sum: u64, tier: &Tier| sum.saturating_add(tier.amount_sat);
+        Self {
+            sell_sat: asks().fold(0, add),
+            lowest_ask_ppm: asks().map(|tier| tier.price_ppm).min().unwrap_or(0),
+            highest_ask_ppm: asks().map(|tier| tier.price_ppm).max().unwrap_or(0),
+            free_inbound_sat: bids.filter(|tier| tier.price_ppm == 0).fold(0, add),
+        }
+    }
+}
+
+impl ProspectiveGroup {
+    /// Makes a member's offers. It consumes the survey, because it changes its mode.
+    pub(crate) fn preview(
+        &self,
+        mut survey: Survey<'_>,
+        bidding: &mut Bidding,
+        needs: &BTreeMap<u64, Need>,
+    ) -> OfferPreview {
+        let mut policy = Policy::clone(&survey.policy);
+        policy.group_mode = self.mode;
+        survey.policy = Arc::new(policy);
+        bidding.begin(&self.terms, &needs.keys().copied().collect(), survey.node.now_s);
+        OfferPreview::of(&bidding.offers(&survey, &self.terms, needs))
+    }
+}

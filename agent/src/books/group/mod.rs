@@ -1,0 +1,234 @@
+//! The statement of a group's cycles: the liquidity that they moved, and its price.
+//!
+//! Every cycle fills one channel and drains another, so it counts once on each side. Amounts and
+//! the net come from the moves that `debal profit` sums. A cycle's event adds how its net cost
+//! divides into a purchase and a sale.
+
+mod own_prices;
+
+#[cfg(test)]
+mod tests;
+
+use super::{Books, Result, STUCK_MAX_MS};
+use crate::store::reader::{REBATES, Selection, net_msat, signed};
+use debal_store::history::{EventRow, MoveKind, MoveRow};
+pub(crate) use own_prices::OwnPrice;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::ops::{ControlFlow, Range};
+
+/// The kind of the history's events that hold one cycle each.
+pub(crate) const CYCLE_EVENT: &str = "group_cycle";
+
+/// The result of the cycles that began in a period. Rebates count when they arise, paid or not.
+#[derive(Debug, Default, Serialize)]
+pub(crate) struct GroupStatement {
+    pub(crate) since_unix_ms: u64,
+    /// `None` for a period that ends now.
+    pub(crate) until_unix_ms: Option<u64>,
+    pub(crate) cycles: u64,
+    /// Those of which only the net cost is known. It counts as their price and their routing fee.
+    pub(crate) cycles_without_details: u64,
+    pub(crate) bought: Trade,
+    pub(crate) received_free_msat: u64,
+    pub(crate) sold: Trade,
+    pub(crate) given_free_msat: u64,
+    /// The routing fees of paying rebates, and the claims that were written off.
+    pub(crate) rebate_costs_msat: u64,
+    /// The sales, less the purchases and `rebate_costs_msat`.
+    pub(crate) net_msat: i64,
+    /// As the opener, for the whole route.
+    pub(crate) routing_fees_paid_msat: u64,
+    /// As a forwarder.
+    pub(crate) routing_fees_earned_msat: u64,
+    /// The rebates turn the routing fees into the agreed prices.
+    pub(crate) rebates_to_us_msat: u64,
+    pub(crate) rebates_by_us_msat: u64,
+    /// The incoming side of each cycle, also the free ones; the newest first.
+    pub(crate) purchases: Vec<Purchase>,
+}
+
+/// Liquidity that had a price.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub(crate) struct Trade {
+    pub(crate) amount_msat: u64,
+    pub(crate) price_msat: u64,
+    pub(crate) price_ppm: u64,
+}
+
+/// The liquidity that one cycle has brought into a channel.
+#[derive(Debug, Serialize)]
+pub(crate) struct Purchase {
+    pub(crate) id: String,
+    pub(crate) at_unix_ms: u64,
+    pub(crate) channel: String,
+    /// As the peer chose it.
+    pub(crate) alias: Option<String>,
+    #[serde(flatten)]
+    pub(crate) trade: Trade,
+    /// The quote for a circular payment of the node's own at that time.
+    pub(crate) own_quote_ppm: Option<u64>,
+    /// The last such payment into a channel with that peer.
+    pub(crate) own_last_price: Option<OwnPrice>,
+}
+
+/// The fields of a stored cycle that the statement needs.
+#[derive(Deserialize)]
+struct StoredCycle {
+    id: String,
+    route: Vec<StoredHop>,
+    /// Our outgoing channel.
+    from: String,
+    lone_cost_msat: Option<u64>,
+}
+
+/// The first agents stored only the channel.
+#[derive(Deserialize)]
+struct StoredHop {
+    channel: String,
+    amount_msat: Option<u64>,
+    price_msat: Option<u64>,
+    share_msat: Option<u64>,
+}
+
+/// This node's part in a cycle.
+struct Terms {
+    sent_msat: u64,
+    /// For the incoming liquidity.
+    paid_msat: u64,
+    /// For the outgoing liquidity.
+    charged_msat: u64,
+}
+
+impl StoredCycle {
+    fn terms(&self) -> Option<Terms> {
+        let hop = self.route.iter().find(|hop| hop.channel == self.from)?;
+        Some(Terms {
+            sent_msat: hop.amount_msat?,
+            paid_msat: hop.share_msat?,
+            charged_msat: hop.price_msat?,
+        })
+    }
+}
+
+impl Terms {
+    /// For a cycle whose event is missing, as after a crash.
+    const fn of_net_cost(row: &MoveRow) -> Self {
+        Self {
+            sent_msat: row.out_msat,
+            paid_msat: row.out_msat.saturating_sub(row.in_msat),
+            charged_msat: row.in_msat.saturating_sub(row.out_msat),
+        }
+    }
+
+    fn net_msat(&self) -> i64 {
+        signed(self.charged_msat).saturating_sub(signed(self.paid_msat))
+    }
+}
+
+/// Rounded to the nearest, because a price is rounded down from its rate.
+fn rate_ppm(price_msat: u64, amount_msat: u64) -> u64 {
+    let amount = u128::from(amount_msat);
+    let rate = (u128::from(price_msat) * 1_000_000 + amount / 2).checked_div(amount);
+    rate.and_then(|rate| rate.try_into().ok()).unwrap_or(0)
+}
+
+const fn add(sum: &mut u64, msat: u64) {
+    *sum = sum.saturating_add(msat);
+}
+
+impl Trade {
+    fn new(amount_msat: u64, price_msat: u64) -> Self {
+        Self { amount_msat, price_msat, price_ppm: rate_ppm(price_msat, amount_msat) }
+    }
+
+    fn add(&mut self, amount_msat: u64, price_msat: u64) {
+        *self = Self::new(
+            self.amount_msat.saturating_add(amount_msat),
+            self.price_msat.saturating_add(price_msat),
+        );
+    }
+}
+
+impl GroupStatement {
+    /// Whether the group has neither moved nor cost anything.
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.cycles == 0 && self.rebate_costs_msat == 0
+    }
+
+    fn add_cycle(&mut self, received_msat: u64, terms: &Terms) {
+        self.cycles += 1;
+        match terms.paid_msat {
+            0 => add(&mut self.received_free_msat, received_msat),
+            paid_msat => self.bought.add(received_msat, paid_msat),
+        }
+        match terms.charged_msat {
+            0 => add(&mut self.given_free_msat, terms.sent_msat),
+            charged_msat => self.sold.add(terms.sent_msat, charged_msat),
+        }
+        add(&mut self.routing_fees_paid_msat, terms.sent_msat.saturating_sub(received_msat));
+        add(&mut self.routing_fees_earned_msat, received_msat.saturating_sub(terms.sent_msat));
+        let routing_msat = signed(received_msat).saturating_sub(signed(terms.sent_msat));
+        let rebate_msat = terms.net_msat().saturating_sub(routing_msat);
+        add(&mut self.rebates_to_us_msat, rebate_msat.max(0).unsigned_abs());
+        add(&mut self.rebates_by_us_msat, rebate_msat.min(0).unsigned_abs());
+    }
+}
+
+impl Books {
+    pub(crate) fn group_statement(&self, period: &Range<u64>) -> Result<GroupStatement> {
+        let mut statement = GroupStatement {
+            since_unix_ms: period.start,
+            until_unix_ms: Some(period.end).filter(|end_ms| *end_ms < u64::MAX),
+            ..GroupStatement::default()
+        };
+        let selection =
+            Selection { time_ms: period.clone(), limit: usize::MAX, ..Selection::default() };
+        let moves = self.reader.rebalances(&selection, |row| row.kind == MoveKind::Cycle)?;
+        if moves.is_empty() {
+            return Ok(statement);
+        }
+        let stored = self.stored_cycles(period)?;
+        let peers = self.reader.peers();
+        let own_prices = self.own_prices(period, &peers)?;
+        for row in moves.into_iter().rev() {
+            statement.net_msat = statement.net_msat.saturating_add(net_msat(&row));
+            if row.channel_in == REBATES {
+                add(&mut statement.rebate_costs_msat, row.out_msat);
+                continue;
+            }
+            let cycle = stored.get(&row.transfer_id);
+            let terms = cycle.and_then(StoredCycle::terms);
+            statement.cycles_without_details += u64::from(terms.is_none());
+            let terms = terms.unwrap_or_else(|| Terms::of_net_cost(&row));
+            statement.add_cycle(row.in_msat, &terms);
+            let quote_msat = cycle.and_then(|cycle| cycle.lone_cost_msat);
+            statement.purchases.push(Purchase {
+                at_unix_ms: row.done_ms,
+                alias: peers.get(&row.channel_in).map(|peer| peer.alias.clone()),
+                trade: Trade::new(row.in_msat, terms.paid_msat),
+                own_quote_ppm: quote_msat.map(|msat| rate_ppm(msat, row.in_msat)),
+                own_last_price: own_prices.last_before(&row.channel_in, row.done_ms),
+                id: row.transfer_id,
+                channel: row.channel_in,
+            });
+        }
+        Ok(statement)
+    }
+
+    /// The last stored state of each cycle. It is stored when it ends, which can be days later.
+    fn stored_cycles(&self, period: &Range<u64>) -> Result<BTreeMap<String, StoredCycle>> {
+        let mut cycles = BTreeMap::new();
+        let Some(history) = self.reader.history() else { return Ok(cycles) };
+        let time_ms = period.start..period.end.saturating_add(STUCK_MAX_MS);
+        history.visit(time_ms, &mut |row: EventRow| {
+            if row.kind == CYCLE_EVENT
+                && let Ok(cycle) = serde_json::from_value::<StoredCycle>(row.detail)
+            {
+                cycles.entry(cycle.id.clone()).or_insert(cycle);
+            }
+            ControlFlow::Continue(())
+        })?;
+        Ok(cycles)
+    }
+}

@@ -1,0 +1,96 @@
+// A group's members, the votes to promote or remove them, and the current election.
+
+import { administer, isAdmin, order } from "./admin.js";
+import { drawElection } from "./election.js";
+import { confirmed, say } from "./panels.js";
+import { byId, el, keep, put, short, span } from "./words.js";
+
+/**
+ * @typedef {{ key: string, alias: string, role: string, me: boolean, online: boolean, promotion_votes: number, removal_votes: number }} Member
+ * @typedef {object} Group
+ * @property {Member[]} [members]
+ * @property {number} majority The votes that a promotion or removal needs.
+ * @property {number} epoch
+ * @property {number} epoch_remaining_ms
+ * @property {import("./election.js").Election | null} [election]
+ */
+
+const HOUR_S = 3600;
+
+/** @param {string} selector @returns {HTMLElement} */
+const find = selector => /** @type {HTMLElement} */ (document.querySelector(selector));
+
+/** @param {Member} member */
+const nameOf = ({ alias, key }) => alias || short(key);
+
+/** @param {Member} member @param {EventTarget | null} button */
+async function promote(member, button) {
+  const name = nameOf(member);
+  const answer = await confirmed(button, `Vote to make ${name} (${member.key}) a voter?`, "Vote",
+    () => order({ op: "group_promote", member: member.key }, `Vote to make ${name} a voter.`));
+  if (answer) say(answer.role === "voter" ? `${name} is now a voter.` : `Voted: ${answer.promotion_votes} of the ${answer.majority} votes needed.`);
+}
+
+/** @param {Member} member @param {EventTarget | null} button */
+async function remove(member, button) {
+  const name = nameOf(member);
+  const guests = member.role === "voter" ? " The guests that it has invited are removed with it." : "";
+  const answer = await confirmed(button, `Vote to remove ${name} (${member.key}) from the group?${guests}`, "Vote",
+    () => administer({ op: "group_remove", member: member.key }, `Vote to remove ${name}.`));
+  if (answer) say(answer.role ? `Voted: ${answer.removal_votes} of the ${answer.majority} votes needed.` : `${name} has been removed.`);
+}
+
+/**
+ * @param {string} label
+ * @param {Member} member
+ * @param {(member: Member, button: EventTarget | null) => Promise<void>} vote
+ */
+function voteButton(label, member, vote) {
+  const onclick = (/** @type {Event} */ event) => vote(member, event.target);
+  return el("button", { type: "button", "aria-label": `${label} ${nameOf(member)}`, onclick }, `${label}…`);
+}
+
+/** @param {Group | null} group @param {boolean} canVote */
+export function showMembers(group, canVote) {
+  const members = group?.members ?? [];
+  const majority = group?.majority ?? 0;
+  const voters = members.filter(member => member.role === "voter").length;
+  /** A voter has no vote on its own removal. @param {Member} member */
+  const isRemovable = member => !member.me && (member.role !== "voter" || voters > majority);
+  const rows = members.map(member => {
+    const facts = [
+      member.role,
+      member.me ? "this node" : short(member.key),
+      member.promotion_votes && `promotion: ${member.promotion_votes} of ${majority} votes`,
+      member.removal_votes && `removal: ${member.removal_votes} of ${majority} votes`,
+    ];
+    return el("li", { class: !member.online && "offline" },
+      el("div", { title: member.key }, nameOf(member), member.online ? null : " (offline)", el("span", { class: "soft" }, facts.filter(Boolean).join(" · "))),
+      el("p", { class: "buttons" },
+        canVote && member.role === "guest" ? voteButton("Promote", member, promote) : null,
+        canVote && isAdmin() && isRemovable(member) ? voteButton("Remove", member, remove) : null));
+  });
+  keep(find("#group .roster"), rows, rows.map(row => row.outerHTML).join());
+}
+
+/** The agent's last report of the remaining time, and the end of the epoch that follows from it. */
+let clock = { epoch: -1, remainingMs: 0, endsAt: 0 };
+
+function showTimeLeft() {
+  const seconds = Math.max(0, Math.ceil((clock.endsAt - performance.now()) / 1000));
+  const left = seconds < HOUR_S ? `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, "0")}` : span(seconds);
+  put(find("#election .left"), `Next election in ${left}`);
+}
+
+/** @param {Group | null} group */
+export function showElection(group) {
+  find("#election").hidden = !group?.election;
+  if (!group?.election) return;
+  const { epoch, epoch_remaining_ms: remainingMs, election } = group;
+  if (epoch !== clock.epoch || remainingMs !== clock.remainingMs) clock = { epoch, remainingMs, endsAt: performance.now() + remainingMs };
+  showTimeLeft();
+  put(byId("election-head"), `Election of epoch ${epoch}`);
+  keep(find("#election .ballots"), [drawElection(election)], JSON.stringify(election));
+}
+
+setInterval(showTimeLeft, 1000);

@@ -12,6 +12,8 @@ use std::collections::BTreeMap;
 const STRIKES: u8 = 12;
 /// Committed cycles make up for later waste of at most this many times their size.
 const RESERVE_CYCLES: i64 = 4;
+/// A member's outage is excused if it has had none for this long: a day, by default.
+const OUTAGE_EPOCHS: u64 = 144;
 
 /// A member's part in a cycle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -66,6 +68,14 @@ pub(crate) struct Incident {
     pub(crate) round: u8,
 }
 
+/// The last plan in which a member was silent or did not pay.
+#[derive(Clone, Copy, Debug)]
+struct Outage {
+    epoch: u64,
+    round: u8,
+    is_excused: bool,
+}
+
 #[derive(Clone, Debug, Default)]
 struct Standing {
     /// Committed less wasted amounts, so that small cycles cannot make up for large ones.
@@ -74,6 +84,19 @@ struct Standing {
     last: Option<Incident>,
     suspensions: u32,
     until_epoch: u64,
+    outage: Option<Outage>,
+}
+
+impl Standing {
+    /// Notes an outage, and returns whether a single restart of the member's node explains it.
+    fn excuses_outage(&mut self, epoch: u64, round: u8) -> bool {
+        let is_excused = self.outage.is_none_or(|last| {
+            let is_same_plan = last.epoch == epoch && last.round == round;
+            (is_same_plan && last.is_excused) || epoch.saturating_sub(last.epoch) >= OUTAGE_EPOCHS
+        });
+        self.outage = Some(Outage { epoch, round, is_excused });
+        is_excused
+    }
 }
 
 #[derive(Clone, Debug, Default)]
@@ -111,8 +134,9 @@ impl Conduct {
         let wasted_msat = amount_msat.saturating_mul(waste.strikes().into());
         let wasted_msat = wasted_msat.div_ceil(STRIKES.into());
         standing.balance_msat = standing.balance_msat.saturating_sub(signed(wasted_msat));
+        let is_excused = waste != Waste::Failed && standing.excuses_outage(epoch, round);
         // The amount counts even then, or a small cycle would shield the large ones of its plan.
-        if epoch < standing.until_epoch {
+        if is_excused || epoch < standing.until_epoch {
             return None;
         }
         if standing.balance_msat < 0 {
@@ -157,10 +181,25 @@ mod tests {
             round: 0,
         };
         let mut conduct = Conduct::default();
+        conduct.wasted(member, PartyRole::Opener, unpaid(50_000, 0));
         conduct.wasted(member, PartyRole::Opener, unpaid(50_000, 1));
         conduct.wasted(member, PartyRole::Opener, unpaid(2_000_000, 1));
         conduct.committed(member, PartyRole::Opener, 50_000_000);
         let second = conduct.wasted(member, PartyRole::Opener, unpaid(50_000, 6));
         assert_eq!(second.map(|suspension| suspension.until_epoch), Some(15));
+    }
+
+    #[test]
+    fn one_outage_a_day_suspends_nobody_however_many_cycles_it_wastes() {
+        let member = NodeKey::from([2; 33]);
+        let mut conduct = Conduct::default();
+        let mut suspends = |epoch, round| {
+            let incident = Incident { waste: Waste::Unpaid, amount_msat: 1 << 30, epoch, round };
+            conduct.wasted(member, PartyRole::Opener, incident).is_some()
+        };
+        for epoch in [1, 1, 1, 145, 289] {
+            assert!(!suspends(epoch, 0), "epoch {epoch}");
+        }
+        assert!(suspends(289, 1));
     }
 }

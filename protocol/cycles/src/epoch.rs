@@ -42,6 +42,9 @@ pub struct EpochView {
     pub suspended_openers: BTreeSet<NodeKey>,
     /// The age of this member's newest offers; `None` if it has none that are valid.
     pub offers_age_ms: Option<u64>,
+    /// The result of [`crate::Member::cycle_limits`].
+    #[doc(hidden)]
+    pub cycle_limits: BTreeMap<NodeKey, usize>,
 }
 
 /// An input of an [`Epoch`].
@@ -82,6 +85,9 @@ pub struct PlanRequest {
     pub avoid: BTreeSet<ChannelId>,
     /// The channels that each member has marked as urgent in this epoch.
     pub urgent: BTreeMap<NodeKey, Urgency>,
+    /// The most cycles of the members that accept fewer than the default.
+    #[doc(hidden)]
+    pub cycle_limits: BTreeMap<NodeKey, usize>,
 }
 
 /// An action for the caller of an [`Epoch`].
@@ -323,6 +329,7 @@ impl Epoch {
             offers,
             avoid: leader.stuck_channels().clone(),
             urgent,
+            cycle_limits: view.cycle_limits.clone(),
         }));
     }
 

@@ -25,12 +25,24 @@ pub enum Capability {
     RefusedChannels = 2,
     /// Marks bids as urgent, and prefers those as the leader.
     Urgency = 3,
+    /// Lets a node replace its lost identity.
+    #[doc(hidden)]
+    Replacement = 4,
+    /// Publishes a low limit on its cycles in one plan, and keeps such limits as the leader.
+    #[doc(hidden)]
+    CycleLimit = 5,
 }
 
 impl Capability {
     /// Every capability of this build.
-    pub const ALL: &[Self] =
-        &[Self::Announcements, Self::Elections, Self::RefusedChannels, Self::Urgency];
+    pub const ALL: &[Self] = &[
+        Self::Announcements,
+        Self::Elections,
+        Self::RefusedChannels,
+        Self::Urgency,
+        Self::Replacement,
+        Self::CycleLimit,
+    ];
 
     /// Its number on the wire.
     #[must_use]
@@ -46,6 +58,8 @@ impl Capability {
             Self::Elections => "elections",
             Self::RefusedChannels => "refused_channels",
             Self::Urgency => "urgency",
+            Self::Replacement => "replacement",
+            Self::CycleLimit => "cycle_limit",
         }
     }
 

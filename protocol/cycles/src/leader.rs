@@ -182,7 +182,7 @@ impl Leader {
         };
         let Some(summary) = self.offers.get_mut(&node) else { return };
         match reason {
-            Refusal::DuplicateAmount => {}
+            Refusal::DuplicateAmount | Refusal::CycleLimit => {}
             Refusal::Budget => summary.budget_sat = 0,
             Refusal::Silent | Refusal::Unavailable => _ = self.offers.remove(&node),
             // The forwarder has restarted, and has lost the tag of its summary.

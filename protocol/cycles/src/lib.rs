@@ -21,6 +21,7 @@
 
 mod account;
 mod conduct;
+mod cycle_limit;
 mod epoch;
 mod extension;
 mod key;
@@ -44,6 +45,8 @@ mod tests;
 
 pub use account::Balance;
 pub use conduct::{PartyRole, Suspension};
+#[doc(hidden)]
+pub use cycle_limit::CycleLimit;
 pub use epoch::{Epoch, EpochEffect, EpochInput, EpochView, PlanRequest};
 pub use extension::{Capabilities, Capability, Extension};
 pub use key::NodeKey;

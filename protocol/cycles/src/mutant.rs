@@ -1,5 +1,5 @@
-//! Planted bugs in the rebate rules, for the simulator to find. They exist only with the feature
-//! `mutants`.
+//! Planted bugs in the rules of rebates and groups, for the simulator to find. They exist only with
+//! the feature `mutants`.
 
 /// A planted bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,6 +31,9 @@ pub enum Mutant {
     ForgetWaste,
     /// D5: every statement may cost the base fee.
     UnlimitedBaseFees,
+    /// G24: a replaced identity's approval counts beside its node's replacement.
+    #[doc(hidden)]
+    ReplacedIdentityVotes,
 }
 
 /// Whether planted bugs are compiled in.
@@ -48,12 +51,16 @@ pub fn plant(mutant: Option<Mutant>) {
 }
 
 #[cfg(feature = "mutants")]
-pub(crate) fn planted(mutant: Mutant) -> bool {
+#[doc(hidden)]
+#[must_use]
+pub fn planted(mutant: Mutant) -> bool {
     PLANTED.get() == Some(mutant)
 }
 
 #[cfg(not(feature = "mutants"))]
-pub(crate) const fn planted(_: Mutant) -> bool {
+#[doc(hidden)]
+#[must_use]
+pub const fn planted(_: Mutant) -> bool {
     false
 }
 

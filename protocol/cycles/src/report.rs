@@ -99,6 +99,11 @@ pub enum Refusal {
     /// Rebalancing is paused, or its node is not ready.
     #[error("it is paused, or its node is not ready")]
     Unavailable,
+    /// The plan has more of its cycles than it accepts. This is sent as [`Self::Unavailable`],
+    /// because an earlier agent would drop the whole batch.
+    #[doc(hidden)]
+    #[error("the plan has more cycles than its caps.cycles_per_plan")]
+    CycleLimit,
 }
 
 /// The channels at which an opener's graph differs from the routes of a plan (F3). It accompanies

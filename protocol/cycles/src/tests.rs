@@ -4,6 +4,7 @@ mod clock;
 mod dishonest;
 mod epoch;
 mod exposure;
+mod unverified;
 
 use crate::limits::{ARRIVE_WITHIN_MS, DUE_AFTER_MS, QUIET_MS, START_WITHIN_MS};
 use crate::*;
@@ -423,4 +424,15 @@ fn a_released_journal_opens_and_survives_a_snapshot() {
         member.retain_customer_forwards(&mut history, |forward| *forward);
         assert_eq!(history, [customer]);
     }
+}
+
+#[test]
+fn a_cycle_beyond_a_members_limit_is_refused_for_that_reason() {
+    let mut pair = Pair::new();
+    pair.b.set_offers(Offers { max_cycles: 1, ..pair.b.offers().clone() });
+    for member in [&mut pair.a, &mut pair.b] {
+        member.set_cycle_limit(key(B), CycleLimit::new(1, 1).unwrap());
+    }
+    pair.plan(&[cycle(400_000, 100, 60), cycle(410_000, 100, 60)]);
+    assert_eq!((pair.refusals(), pair.paid.len()), (vec![(key(B), Refusal::CycleLimit)], 1));
 }

@@ -40,7 +40,7 @@ pub use debal_rebalance::belief::{Calibration, Prior};
 pub use empty::EmptyPlan;
 
 use debal_cycles::limits::PLAN_CYCLES;
-use debal_cycles::{Cycle, NodeKey, Observation, Summary, Urgency};
+use debal_cycles::{Cycle, NodeKey, Observation, PlanRequest, Summary, Urgency};
 use debal_rebalance::belief::{Beliefs, Way};
 use debal_rebalance::journal::{self, JournalError};
 use debal_rebalance::moves;
@@ -56,6 +56,16 @@ use std::sync::Arc;
 /// The fee, in ppm, that a search pays to make a route e times as likely to succeed. A failure
 /// costs only an HTLC, so bolder searches follow where the cautious one finds little.
 const CAUTION_PPM: [f64; 3] = [100.0, 25.0, 0.002];
+
+/// The members' inputs to one plan.
+#[derive(Clone, Copy)]
+struct Round<'a> {
+    offers: &'a BTreeMap<NodeKey, Summary>,
+    urgent: &'a BTreeMap<NodeKey, Urgency>,
+    avoid: &'a BTreeSet<ChannelId>,
+    cycle_limits: &'a BTreeMap<NodeKey, usize>,
+}
+
 /// One member's knowledge of the network, and the plans that follow from it.
 #[derive(Clone, Debug)]
 pub struct Planner {
@@ -194,6 +204,19 @@ impl Planner {
         entropy: u64,
         now_s: u64,
     ) -> Vec<Cycle> {
+        let round = Round { offers, urgent, avoid, cycle_limits: &BTreeMap::new() };
+        self.plan_round(&round, entropy, now_s)
+    }
+
+    /// The same for everything that a leader knows, including the members' limits on cycles.
+    #[doc(hidden)]
+    pub fn plan_request(&mut self, request: &PlanRequest, entropy: u64, now_s: u64) -> Vec<Cycle> {
+        let PlanRequest { offers, urgent, avoid, cycle_limits, .. } = request;
+        self.plan_round(&Round { offers, urgent, avoid, cycle_limits }, entropy, now_s)
+    }
+
+    fn plan_round(&mut self, round: &Round<'_>, entropy: u64, now_s: u64) -> Vec<Cycle> {
+        let Round { offers, urgent, avoid, cycle_limits } = *round;
         self.refresh_estimates(now_s);
         self.failures.forget(now_s);
         self.refusals.forget(now_s);
@@ -205,6 +228,9 @@ impl Planner {
         let risks = std::mem::take(&mut self.risks);
         let mut market = Market::new(self, &network, offers, avoid, entropy, now_s);
         urgent.iter().for_each(|(member, urgency)| market.mark_urgent(*member, urgency));
+        for (member, max_cycles) in cycle_limits {
+            market.limit_cycles(*member, *max_cycles);
+        }
         let enough = (market.members.len() / 4 + 1).min(PLAN_CYCLES / 2);
         let mut search = search::Search::new(&market, risks);
         'searches: for caution_ppm in CAUTION_PPM {

@@ -4,8 +4,7 @@ use crate::Planner;
 use crate::network::Network;
 use crate::refusals::Refusals;
 use debal_cycles::limits::DEBT_MSAT;
-use debal_cycles::{Cycle, NodeKey, Scorer, Summary, Tiers, Urgency};
-use debal_planner::leader::MemberCaps;
+use debal_cycles::{Cycle, CycleLimit, NodeKey, Scorer, Summary, Tiers, Urgency};
 use debal_rebalance::belief::{Beliefs, Witness};
 use debal_types::ChannelId;
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,8 +22,8 @@ pub(crate) struct Member<'a> {
     owed_msat: BTreeMap<NodeKey, u64>,
     /// Its highest bid for any peer.
     pub(crate) top_bid_ppm: u32,
-    /// Its cycles in this plan.
-    cycles: usize,
+    /// The further cycles that it accepts in this plan.
+    cycles_left: usize,
     /// The probability that its offers hold.
     reliability: f64,
 }
@@ -120,8 +119,13 @@ impl<'a> Market<'a> {
         for (key, summary) in summaries {
             let mut tiers = summary.channels.iter().flat_map(|it| [&it.receive, &it.send]);
             let takes_part = tiers.any(|tiers| tiers.total_sat() > 0);
-            if let Some(node) = network.node(*key).filter(|_| takes_part) {
+            let Some(node) = network.node(*key) else { continue };
+            if takes_part {
                 market.admit(node, summary);
+            } else if summary.channels.is_empty() {
+                // Its node may reject forwards, which the graph does not show (F14).
+                let arcs = network.map.entering(node).iter();
+                market.banned.extend(arcs.flat_map(|arc| [*arc, arc ^ 1]));
             }
         }
         let least = market.members.values().map(|member| member.summary.min_amount_sat).min();
@@ -146,7 +150,7 @@ impl<'a> Market<'a> {
 
             budget_msat: summary.budget_sat.saturating_mul(1_000),
             owed_msat: BTreeMap::new(),
-            cycles: 0,
+            cycles_left: CycleLimit::DEFAULT,
             top_bid_ppm: summary
                 .channels
                 .iter()
@@ -168,6 +172,15 @@ impl<'a> Market<'a> {
             if let Some(offer) = self.offers.get_mut(&(node, network.arc(arc).to)) {
                 offer.is_urgent = true;
             }
+        }
+    }
+
+    pub(crate) fn limit_cycles(&mut self, member: NodeKey, max_cycles: usize) {
+        let Some(node) = self.network.node(member) else { return };
+        let Some(member) = self.members.get_mut(&node) else { return };
+        member.cycles_left = member.cycles_left.min(max_cycles);
+        if member.cycles_left == 0 {
+            self.offers.retain(|(owner, _), _| *owner != node);
         }
     }
 
@@ -262,15 +275,14 @@ impl<'a> Market<'a> {
                 offer.receive.take(hop.amount_msat);
             }
         }
-        let sender = |hop: u8| self.network.arc(arcs[usize::from(hop)]).from;
+        let network = self.network;
+        let sender = |hop: u8| network.arc(arcs[usize::from(hop)]).from;
         for party in &cycle.parties {
             if let Some(member) = self.members.get_mut(&sender(party.hop)) {
                 let cost_msat = party.share_msat.saturating_sub(party.price_msat);
                 member.budget_msat = member.budget_msat.saturating_sub(cost_msat);
-                member.cycles += 1;
-                if member.cycles == MemberCaps::default().cycles as usize {
-                    self.offers.retain(|(node, _), _| *node != sender(party.hop));
-                }
+                let cycles_left = member.cycles_left.saturating_sub(1);
+                self.limit_cycles(party.node, cycles_left);
             }
             if let Some(opener) = self.members.get_mut(&sender(0)) {
                 *opener.owed_msat.entry(party.node).or_default() += cycle.rebate_msat(party);

@@ -587,3 +587,49 @@ fn the_needed_bid_is_the_one_from_which_a_cycle_is_planned() {
     let estimated = cycle.hops.iter().zip(estimates).filter(|(_, ppm)| ppm.is_some());
     assert_eq!(estimated.map(|(hop, _)| hop.channel.0).collect::<Vec<_>>(), [1]);
 }
+
+/// 1 and 2 both need a rebalance, which non-member 3 or the dearer 4 can carry.
+fn two_routes() -> World {
+    let channels = [
+        (1, 2, 90, 100, 100),
+        (2, 3, 90, 100, 10),
+        (3, 1, 90, 10, 100),
+        (2, 4, 90, 100, 50),
+        (4, 1, 90, 50, 100),
+    ];
+    World::new(&channels, &[(1, 500, 0), (2, 500, 0)])
+}
+
+#[test]
+fn a_plan_has_no_more_cycles_of_a_member_than_it_accepts() {
+    let world = two_routes();
+    let mut offers = world.offers(1);
+    offers.values_mut().for_each(|summary| summary.max_amount_sat = 100_000);
+    let planned = |max_cycles| {
+        let round = Round {
+            offers: &offers,
+            urgent: &BTreeMap::new(),
+            avoid: &BTreeSet::new(),
+            cycle_limits: &[(key(2), max_cycles)].into(),
+        };
+        let cycles = world.planner(1, None).plan_round(&round, 7, NOW_S);
+        cycles.iter().filter(|cycle| cycle.party(key(2)).is_some()).count()
+    };
+    assert_eq!([planned(0), planned(2)], [0, 2]);
+    assert!(planned(32) > 2);
+}
+
+#[test]
+fn no_cycle_passes_a_member_that_lists_no_channel() {
+    let world = two_routes();
+    let passes = |offers: &BTreeMap<NodeKey, Summary>| {
+        let mut planner = world.planner(1, None);
+        let cycles = world.plan(&mut planner, offers);
+        assert!(!cycles.is_empty());
+        cycles.iter().any(|cycle| planner.nodes(cycle).unwrap().contains(&key(3)))
+    };
+    let mut offers = world.offers(1);
+    assert!(passes(&offers));
+    offers.insert(key(3), Summary::default());
+    assert!(!passes(&offers));
+}

@@ -253,6 +253,14 @@ impl Turn<'_> {
         let news = planned.outcome.is_none_or(|old| old == Outcome::Stuck && old != outcome);
         if news && planned.cycle.opener().is_some_and(|opener| opener.node == from) {
             planned.outcome = Some(outcome);
+            let outcome = match outcome {
+                Outcome::Refused { node, reason: Refusal::Unavailable }
+                    if planned.beyond_limit.contains(&node) =>
+                {
+                    Outcome::Refused { node, reason: Refusal::CycleLimit }
+                }
+                other => other,
+            };
             let event = Event::Reported(id, planned.cycle.clone(), outcome);
             self.event(event);
         }

@@ -9,13 +9,26 @@ use crate::mutant::{Mutant, planted};
 use crate::plan::{Cycle, CycleId, Hop, Party, Plan};
 use crate::report::{Outcome, Refusal};
 use crate::state::{Attempt, Role};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Cycles remembered of two epochs, each of which may have had two leaders.
 const PLANNED_MAX: usize = 4 * ROUNDS as usize * PLAN_CYCLES;
 
 fn require(holds: bool, refusal: Refusal) -> Result<(), Refusal> {
     if holds { Ok(()) } else { Err(refusal) }
+}
+
+/// Counts a cycle against its parties' remaining limits, and returns those that it exceeds.
+fn take_room(room: &mut BTreeMap<NodeKey, usize>, cycle: &Cycle) -> BTreeSet<NodeKey> {
+    let mut exceeded = BTreeSet::new();
+    for party in &cycle.parties {
+        match room.get_mut(&party.node) {
+            Some(0) => _ = exceeded.insert(party.node),
+            Some(cycles) => *cycles = cycles.saturating_sub(1),
+            None => {}
+        }
+    }
+    exceeded
 }
 
 impl Turn<'_> {
@@ -25,6 +38,8 @@ impl Turn<'_> {
         let (me, epoch) = (self.member.me, plan.epoch);
         self.member.planned.retain(|_, old| old.epoch.saturating_add(1) >= epoch);
         let mut accepted = 0_usize;
+        self.member.cycle_limits.retain(|_, limit| limit.epoch.abs_diff(epoch) <= 1);
+        let mut room = self.member.cycle_limits(epoch);
         for (id, cycle) in plan.identified() {
             let seen =
                 self.member.knows(id) || self.member.committed_since(0).any(|it| it.id == id);
@@ -45,6 +60,7 @@ impl Turn<'_> {
                 outcome: None,
                 is_declined: false,
                 is_wasted: false,
+                beyond_limit: take_room(&mut room, cycle),
             };
             self.member.planned.insert(id, planned);
             match verdict {

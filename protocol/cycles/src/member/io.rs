@@ -45,6 +45,9 @@ pub struct Conditions {
     /// The remainder of the payback limit. The member lowers it as it reserves.
     #[doc(hidden)]
     pub payback: PaybackRoom,
+    /// Whether the node has recently lost an earlier journal (D10).
+    #[doc(hidden)]
+    pub has_lost_records: bool,
 }
 
 /// The most that further cycles may cost before forwards have recovered earlier ones (F4).
@@ -216,6 +219,9 @@ pub enum Event {
     Declined(CycleId, NodeKey),
     /// A member has wasted our offers too often.
     Suspended(Suspension),
+    /// A member bills so many msat from before the journal was lost. The operator must decide.
+    #[doc(hidden)]
+    DebtUnverified(NodeKey, u64),
 }
 
 /// The result of one input.

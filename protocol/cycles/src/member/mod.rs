@@ -7,6 +7,7 @@ mod consent;
 mod customers;
 mod io;
 mod paying;
+mod unverified;
 mod view;
 mod waste;
 
@@ -14,6 +15,7 @@ pub use io::PaybackRoom;
 pub use io::{Conditions, CreditLimits, Effect, Event, Input, InvoiceTerms, OwnCycle, Step, Task};
 
 use crate::conduct::Conduct;
+use crate::cycle_limit::CycleLimit;
 use crate::key::NodeKey;
 use crate::limits::{BATCH, START_WITHIN_MS};
 use crate::message::Message;
@@ -26,6 +28,7 @@ use crate::tag::AmountTag;
 use billing::Billing;
 use paying::Repayment;
 use std::collections::{BTreeMap, BTreeSet};
+use unverified::UnverifiedDebt;
 
 /// A cycle of a recent plan.
 #[derive(Clone, Debug)]
@@ -40,6 +43,8 @@ struct Planned {
     is_declined: bool,
     /// Whether it has counted against a member.
     is_wasted: bool,
+    /// The parties whose limits the earlier cycles of its plan have reached.
+    beyond_limit: BTreeSet<NodeKey>,
 }
 
 /// A cycle that fits our offers and holds its part of them, but is not binding yet.
@@ -78,6 +83,10 @@ pub struct Member {
     repayments: BTreeMap<NodeKey, Repayment>,
     /// Creditors that we have failed to pay, and have warned of.
     warned: BTreeSet<NodeKey>,
+    /// By creditor.
+    unverified: BTreeMap<NodeKey, UnverifiedDebt>,
+    /// Each member's newest.
+    cycle_limits: BTreeMap<NodeKey, CycleLimit>,
 }
 
 /// A member during one input.
@@ -114,6 +123,8 @@ impl Member {
             billing: BTreeMap::new(),
             repayments: BTreeMap::new(),
             warned: BTreeSet::new(),
+            unverified: BTreeMap::new(),
+            cycle_limits: BTreeMap::new(),
         }
     }
 
@@ -143,6 +154,20 @@ impl Member {
     #[must_use]
     pub const fn offers(&self) -> &Offers {
         &self.offers
+    }
+
+    /// Takes the limit that a member has published, which may be our own.
+    #[doc(hidden)]
+    pub fn set_cycle_limit(&mut self, member: NodeKey, limit: CycleLimit) {
+        self.cycle_limits.insert(member, limit);
+    }
+
+    /// The most cycles in one plan of `epoch`, of the members that have published a limit.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn cycle_limits(&self, epoch: u64) -> BTreeMap<NodeKey, usize> {
+        let current = self.cycle_limits.iter().filter(|(_, limit)| limit.epoch == epoch);
+        current.map(|(member, limit)| (*member, limit.max_cycles.into())).collect()
     }
 
     /// Replaces the conditions.
@@ -195,6 +220,7 @@ impl Turn<'_> {
         });
         self.drive_reserved();
         self.expire_accounts();
+        self.request_decided_statements();
         self.drive_billing();
     }
 

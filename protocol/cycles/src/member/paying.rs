@@ -1,6 +1,7 @@
 //! The debtor's side of an account: checking a statement and paying it once.
 
 use super::billing::after;
+use super::unverified::Treatment;
 use super::view::used;
 use super::{Event, InvoiceTerms, Member, Turn};
 use crate::PaymentHash;
@@ -128,7 +129,16 @@ impl Turn<'_> {
                 *msat > 0 && !returned && !planted(Mutant::PayUnknownItems)
             }
         });
-        if wrong.clone().next().is_some() {
+        let treatment = match wrong.clone().next() {
+            Some(_) => {
+                self.treat_mismatch(from, &statement, &account, terms.unused.then_some(terms.hash))
+            }
+            None => Treatment::Pay,
+        };
+        if treatment == Treatment::Hold {
+            return;
+        }
+        if treatment == Treatment::Dispute {
             let msat = wrong.clone().map(|(_, msat)| used(*msat)).fold(0, u64::saturating_add);
             self.send(from, Message::Unpaid(terms.hash, Bounded::first_of(wrong.map(|it| it.0))));
             // A statement that we have just paid comes again until the creditor sees the payment.
@@ -169,6 +179,7 @@ impl Turn<'_> {
     pub(super) fn rebate_paid(&mut self, hash: PaymentHash, fee_msat: u64) {
         let Some((member, msat)) = self.member.paying(hash) else { return };
         self.member.warned.remove(&member);
+        self.member.close_unverified_debt(member);
         self.member.repayments.remove(&member);
         self.record(Change::Paid { member, fee_msat, at_ms: self.now_ms });
         self.event(Event::RebatePaid(member, msat, fee_msat));

@@ -5,9 +5,9 @@ use super::*;
 #[test]
 fn an_opener_that_never_pays_is_suspended_for_twice_as_long_each_time() {
     let mut b = Victim::new(1_000_000, 0);
-    let consented: Vec<u64> = (1..=33).filter(|_| b.stall(500_000)).collect();
-    assert_eq!(consented, [1, 6, 15, 32]);
-    let suspension = Suspension { member: key(A), role: PartyRole::Opener, until_epoch: 65 };
+    let consented: Vec<u64> = (1..=34).filter(|_| b.stall(500_000)).collect();
+    assert_eq!(consented, [1, 2, 7, 16, 33]);
+    let suspension = Suspension { member: key(A), role: PartyRole::Opener, until_epoch: 66 };
     assert_eq!(b.member.suspensions(b.epoch).collect::<Vec<_>>(), [suspension]);
     let (id, effects) = b.plan(0, through_b(key(A), b.tagged_msat(500_000), 0, 0));
     assert_eq!(effects, [declined(id), Effect::Event(Event::Declined(id, key(B)))]);
@@ -15,11 +15,11 @@ fn an_opener_that_never_pays_is_suspended_for_twice_as_long_each_time() {
 }
 
 #[test]
-fn committed_cycles_excuse_a_stalled_one_only_up_to_their_amount() {
-    for (committed_sat, is_excused) in [(50_000, false), (600_000, true)] {
+fn committed_cycles_excuse_stalled_ones_only_up_to_their_amount() {
+    for (committed_sat, is_excused) in [(600_000, false), (1_100_000, true)] {
         let mut b = Victim::new(2_000_000, 0);
         b.owe(key(A), committed_sat, 0);
-        assert!(b.stall(500_000));
+        assert!(b.stall(500_000) && b.stall(500_000));
         assert_eq!(b.member.suspensions(b.epoch).count() == 0, is_excused);
     }
 }
@@ -83,10 +83,10 @@ fn a_forwarder_declines_an_opener_that_is_silent_or_reports_falsely() {
 }
 
 #[test]
-fn an_opener_gives_no_credit_to_a_forwarder_that_is_silent_twice() {
+fn an_opener_gives_no_credit_to_a_forwarder_that_is_silent_three_times() {
     let mut pair = Pair::new();
     let credit_sat = |pair: &Pair| pair.a.summary(1, 0).credit.unwrap().for_member_sat(key(B));
-    for round in 0..2 {
+    for round in 0..3 {
         assert_eq!(credit_sat(&pair), 2_000);
         let plan = Plan::new(1, round, [cycle(500_000, 400, 60)]);
         let route = OwnCycle::new([X, B, Y, A].map(key).into(), [7; 32]);

@@ -5,7 +5,7 @@
 
 use crate::council::is_majority;
 use crate::crypto::{Crypto, Purpose};
-use crate::election::{Tally, Vote};
+use crate::election::{Tally, Vote, barred_voters, candidates};
 use crate::records::Record;
 use crate::roster::{Member, Merged, Roster, StoredRoster};
 use data_encoding::HEXLOWER;
@@ -106,7 +106,9 @@ fn verify_tally(
 ) -> Option<VerifiedCertificate> {
     let election = (&roster.council.group, epoch);
     let distinct: BTreeSet<_> = counted.iter().map(|(member, _)| *member).collect();
-    let winner = roster.member(&leader).filter(|_| distinct.contains(&leader))?;
+    let electorate: Vec<_> = distinct.iter().copied().collect();
+    let is_candidate = candidates(&electorate, &barred_voters(roster, epoch)).contains(&leader);
+    let winner = roster.member(&leader).filter(|_| is_candidate)?;
     ticket.rank(crypto, election, &winner.admitted.admission.profile.vrf)?;
     let (mut nodes, mut votes) = (Vec::new(), Vec::new());
     for (member, signature) in counted {

@@ -2,8 +2,10 @@
 
 use crate::crypto::Crypto;
 use crate::limits::{DECISIONS, MEMBERS};
-use crate::records::{Admission, Change, Charter, Decision, Departure, Motion};
+use crate::records::{Admission, Change, Charter, Decision, Departure, Evidence, Motion};
+use crate::replacement::{Lineage, Replacement};
 use debal_crypto::{Digest, NodeId};
+use debal_cycles::mutant::{Mutant, planted};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// An admission with its ids, which are costly to compute.
@@ -40,18 +42,26 @@ pub(crate) struct Council {
     pub(crate) seats: Vec<Admitted>,
     /// Profiles whose membership was ended, with the chain's length after that decision.
     pub(crate) ended: BTreeMap<Digest, usize>,
-    /// For everybody who ever had a seat, the independent voter that it descends from.
+    /// For everybody who was ever given a seat, the independent voter that it descends from.
     blocs: BTreeMap<NodeId, NodeId>,
+    pub(crate) lineage: Lineage,
 }
 
 pub(crate) const fn is_majority(part: usize, whole: usize) -> bool {
     part > whole / 2
 }
 
+/// G24: whether the replacement is this seat's approval, so that the seat has no other.
+pub(crate) fn has_approved_by(replacement: Option<&Replacement>, seat: &Admitted) -> bool {
+    replacement.is_some_and(|replacement| replacement.replaced() == Some(seat.id))
+        && !planted(Mutant::ReplacedIdentityVotes)
+}
+
 impl Council {
     pub(crate) fn new(charter: Charter) -> Self {
         let (decisions, ids, seats, ended, blocs) = Default::default();
-        Self { group: charter.id(), charter, decisions, ids, seats, ended, blocs }
+        let lineage = Lineage::default();
+        Self { group: charter.id(), charter, decisions, ids, seats, ended, blocs, lineage }
     }
 
     pub(crate) fn head(&self) -> Digest {
@@ -63,14 +73,46 @@ impl Council {
         std::iter::once(&self.group).chain(&self.ids).position(|id| id == base)
     }
 
+    /// The seat that an identity holds, or has passed to a successor.
     pub(crate) fn seat(&self, identity: &NodeId) -> Option<&Admitted> {
-        self.seats.iter().find(|seat| seat.identity() == *identity)
+        let origin = self.lineage.origin(*identity);
+        self.seats.iter().find(|seat| self.lineage.origin(seat.identity()) == origin)
+    }
+
+    pub(crate) fn guest_slots(&self, inviter: &NodeId) -> u8 {
+        self.charter.guest_slots(&self.lineage.origin(*inviter))
+    }
+
+    pub(crate) fn has_had_seat(&self, identity: &NodeId) -> bool {
+        self.bloc_of(identity).is_some()
+    }
+
+    fn replaced_seat(&self, replacement: &Replacement) -> Option<&Admitted> {
+        let replaced = replacement.replaced()?;
+        self.seats.iter().find(|seat| seat.id == replaced)
+    }
+
+    /// G24: the seat that may pass to the member of this admission.
+    pub(crate) fn seat_to_replace(
+        &self,
+        admission: &Admission,
+        replacement: &Replacement,
+    ) -> Option<&Admitted> {
+        let seat = self.replaced_seat(replacement)?;
+        let identity = &admission.profile.identity;
+        let is_allowed = replacement.belongs_to(admission)
+            && self.seat(&admission.inviter).is_some_and(|inviter| inviter.id != seat.id)
+            && !self.has_had_seat(identity)
+            && !self.ended.contains_key(&replacement.successor())
+            && self.lineage.may_replace(&seat.identity());
+        is_allowed.then_some(seat)
     }
 
     pub(crate) fn may_promote(&self, guest: &Admitted) -> bool {
         let profile = &guest.admission.profile;
         self.seats.len() < MEMBERS
             && !self.ended.contains_key(&guest.id)
+            && !self.lineage.is_replaced(&profile.identity)
             && !self.seats.iter().any(|seat| seat.admission.profile.overlaps(profile))
     }
 
@@ -80,15 +122,21 @@ impl Council {
 
     /// G5: a decision needs a majority of all seats, whether their holders are online or not.
     pub(crate) fn verify(&self, crypto: &Crypto, decision: &Decision) -> bool {
-        let Decision { base, change, admission, approvals } = decision;
-        let allowed = match (change, admission) {
-            (Change::Promote(digest), Some(admission)) => {
+        let Decision { base, change, evidence, approvals } = decision;
+        let allowed = match (change, evidence) {
+            (Change::Promote(digest), Evidence::Promotion(admission)) => {
                 let guest = Admitted::new(admission.clone());
                 guest.digest == *digest
                     && self.may_promote(&guest)
                     && admission.verify(crypto, &self.group)
             }
-            (Change::Remove(member), None) => self.may_remove(member),
+            (Change::Remove(member), Evidence::None) => self.may_remove(member),
+            (Change::Replace(_), Evidence::Replacement { admission, replacement }) => {
+                replacement.change(admission) == *change
+                    && self.seat_to_replace(admission, replacement).is_some()
+                    && admission.verify(crypto, &self.group)
+                    && replacement.verify(crypto, &self.group)
+            }
             _ => false,
         };
         if !allowed || *base != self.head() || self.decisions.len() >= DECISIONS {
@@ -98,12 +146,16 @@ impl Council {
             let founder = self.charter.founder;
             let is_founder =
                 |it: &Admission| it.inviter == founder && it.profile.identity == founder;
-            return approvals.is_empty() && admission.as_ref().is_some_and(is_founder);
+            return approvals.is_empty() && decision.admission().is_some_and(is_founder);
         }
-        is_majority(approvals.len(), self.seats.len())
+        let replacement = decision.replacement();
+        self.has_majority(approvals.len(), *change)
             && approvals.is_sorted_by(|earlier, later| earlier.0 < later.0)
             && approvals.iter().all(|&(seat, signature)| {
                 let Some(seat) = self.seats.get(usize::from(seat)) else { return false };
+                if has_approved_by(replacement, seat) {
+                    return false;
+                }
                 let (voter, member) = (seat.identity(), seat.id);
                 // G8: a departure is its author's approval, on every base.
                 Motion { base: *base, change: *change, voter, signature }.verify(crypto)
@@ -112,16 +164,33 @@ impl Council {
             })
     }
 
+    /// Whether so many signed approvals suffice for `change`.
+    pub(crate) fn has_majority(&self, approvals: usize, change: Change) -> bool {
+        let of_replaced_seat = usize::from(matches!(change, Change::Replace(_)));
+        is_majority(approvals.saturating_add(of_replaced_seat), self.seats.len())
+    }
+
+    fn bloc_of(&self, identity: &NodeId) -> Option<&NodeId> {
+        self.blocs.get(&self.lineage.origin(*identity))
+    }
+
     /// Appends a decision that has been verified.
     pub(crate) fn apply(&mut self, decision: Decision) {
         self.ids.push(decision.id());
-        if let Some(admission) = &decision.admission {
-            let identity = admission.profile.identity;
+        if let Evidence::Promotion(admission) = &decision.evidence {
+            let identity = self.lineage.origin(admission.profile.identity);
             let inherited =
-                self.blocs.get(&admission.inviter).filter(|_| !self.starts_bloc(admission));
+                self.bloc_of(&admission.inviter).filter(|_| !self.starts_bloc(admission));
             let bloc = inherited.copied().unwrap_or(identity);
             self.blocs.entry(identity).or_insert(bloc);
             self.seats.push(Admitted::new(admission.clone()));
+        } else if let Evidence::Replacement { admission, replacement } = &decision.evidence
+            && let Some(seat) =
+                self.seats.iter_mut().find(|seat| Some(seat.id) == replacement.replaced())
+        {
+            self.lineage.record(seat, replacement);
+            self.ended.insert(seat.id, self.ids.len());
+            *seat = Admitted::new(admission.clone());
         } else if let Change::Remove(member) = decision.change {
             self.seats.retain(|seat| seat.id != member);
             self.ended.insert(member, self.ids.len());
@@ -146,25 +215,22 @@ impl Council {
         };
         let mut other = Self::new(self.charter.clone());
         self.decisions.iter().take(fork).for_each(|decision| other.apply(decision.clone()));
-        let (had_sole_voter, mut signers) = (other.seats.len() <= 1, BTreeSet::new());
-        for decision in branch {
-            if !other.verify(crypto, &decision) {
-                break;
-            }
-            let seats = decision.approvals.iter().map(|(seat, _)| usize::from(*seat));
-            signers.extend(seats.filter_map(|seat| other.seats.get(seat)).map(Admitted::identity));
-            other.apply(decision);
-        }
+        let had_sole_voter = other.seats.len() <= 1;
+        let signers = other.extend(crypto, branch);
         // G6. Without the condition on the signers, the founder could rewrite the chain from the
         // time when it was the only voter. Half of the seats suffice when two majorities have
         // competed, which a sole voter's decisions never do: it may be one of two seats now.
-        let ours = self.seats.iter().filter(|seat| signers.contains(&seat.identity())).count();
+        let has_signed = |seat: &&Admitted| {
+            signers.contains(&seat.identity())
+                || signers.contains(&self.lineage.origin(seat.identity()))
+        };
+        let ours = self.seats.iter().filter(has_signed).count();
         let is_half = !had_sole_voter && ours >= self.seats.len().div_ceil(2);
         // Competing promotions can add seats faster than the branches meet, until the voters whom
         // they share are a minority on both. Removals get no such benefit: a departure approves one
         // on every base, so a single voter could sign it.
-        let only_promotes =
-            other.decisions.iter().skip(fork).all(|decision| decision.admission.is_some());
+        let is_promotion = |decision: &Decision| matches!(decision.change, Change::Promote(_));
+        let only_promotes = other.decisions.iter().skip(fork).all(is_promotion);
         let is_provisional = !had_sole_voter && only_promotes && fork >= final_height;
         let credible = fork == self.ids.len()
             || is_provisional
@@ -177,10 +243,40 @@ impl Council {
         credible && better
     }
 
+    /// Appends the decisions of `branch` as far as they verify, and returns their signers (G25).
+    fn extend(&mut self, crypto: &Crypto, branch: Vec<Decision>) -> BTreeSet<NodeId> {
+        // A seat that only this branch has could be a copy, with a successor that it has deceived.
+        let shared: BTreeSet<_> =
+            self.seats.iter().map(|seat| self.lineage.origin(seat.identity())).collect();
+        let mut signers = BTreeSet::new();
+        let mut replaced = BTreeSet::new();
+        let mut only_replaces = true;
+        for decision in branch {
+            if !self.verify(crypto, &decision) {
+                break;
+            }
+            let signer = |seat: &Admitted| {
+                let origin = self.lineage.origin(seat.identity());
+                if shared.contains(&origin) { origin } else { seat.identity() }
+            };
+            let seats = decision.approvals.iter().map(|(seat, _)| usize::from(*seat));
+            signers.extend(seats.filter_map(|seat| self.seats.get(seat)).map(signer));
+            match decision.replacement() {
+                Some(replacement) => replaced.extend(self.replaced_seat(replacement).map(signer)),
+                None => only_replaces = false,
+            }
+            self.apply(decision);
+        }
+        if only_replaces {
+            signers.append(&mut replaced);
+        }
+        signers
+    }
+
     /// Whether the inviter's bloc stays a minority with one more seat. Seats that were given up
     /// count too, or a bloc could replace its members without end.
     fn bloc_has_room(&self, inviter: &NodeId) -> bool {
-        let bloc = self.blocs.get(inviter);
+        let bloc = self.bloc_of(inviter);
         let given = self.blocs.values().filter(|other| Some(*other) == bloc).count();
         given.saturating_add(1).saturating_mul(2) <= self.seats.len()
     }
@@ -189,15 +285,15 @@ impl Council {
     /// descends from the founder, so its invitees do once the other operators have vouched for
     /// them, which is the only way to a seat for which its bloc has no room.
     fn starts_bloc(&self, guest: &Admission) -> bool {
-        self.seats.len() <= 1
-            || (guest.inviter == self.charter.founder && !self.bloc_has_room(&guest.inviter))
+        let is_founders = self.lineage.origin(guest.inviter) == self.charter.founder;
+        self.seats.len() <= 1 || (is_founders && !self.bloc_has_room(&guest.inviter))
     }
 
     /// G7: whether a voter approves this guest's promotion without an operator's vote. A sole voter
     /// is a majority already, and the second seat can only end that.
     pub(crate) fn promotes_by_default(&self, guest: &Admission) -> bool {
         let had_seat = |it: &Admission| it.profile.overlaps(&guest.profile);
-        let returning = self.decisions.iter().filter_map(|it| it.admission.as_ref()).any(had_seat);
+        let returning = self.decisions.iter().filter_map(Decision::admission).any(had_seat);
         self.seats.len() == 1 || (!returning && self.bloc_has_room(&guest.inviter))
     }
 }

@@ -31,6 +31,7 @@ pub(crate) enum Purpose {
     Vote,
     Certificate,
     Inviter,
+    Replacement,
 }
 
 /// G1: a version 1 statement begins with its version byte, so none has these bytes.

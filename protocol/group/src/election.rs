@@ -4,13 +4,13 @@
 //! stored and no vote is locked.
 
 use crate::announcements::Rules;
-use crate::council::is_majority;
+use crate::council::{Admitted, is_majority};
 use crate::crypto::{Crypto, Purpose, digest};
 use crate::limits::{CLOCK_TOLERANCE_MS, FAILED_ELECTIONS, LAPSE_EPOCHS, REST_EPOCHS, ROUNDS};
 use crate::roster::{Member, Merged, Roster};
 use debal_crypto::{Digest, NodeId, Signature, VrfKey, VrfPreout, VrfProof};
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 /// Results kept for `debal certificate`.
@@ -97,8 +97,14 @@ pub(crate) struct Ballots {
 }
 
 impl Ballots {
-    /// The winner of a round, if a member of the electorate has a majority of it.
-    fn tally(&self, epoch: u64, round: u8, electorate: &[NodeId]) -> Option<Tally> {
+    /// The winner of a round, if a candidate has a majority of the electorate.
+    fn tally(
+        &self,
+        epoch: u64,
+        round: u8,
+        electorate: &[NodeId],
+        barred: &BTreeSet<NodeId>,
+    ) -> Option<Tally> {
         if !is_majority(self.votes.len(), electorate.len()) {
             return None;
         }
@@ -109,7 +115,8 @@ impl Ballots {
             *count = count.saturating_add(1);
         }
         let (leader, _) = votes.into_iter().find(|(_, n)| is_majority(*n, electorate.len()))?;
-        let (ticket, _) = self.tickets.get(&leader).filter(|_| electorate.contains(&leader))?;
+        let is_candidate = candidates(electorate, barred).contains(&leader);
+        let (ticket, _) = self.tickets.get(&leader).filter(|_| is_candidate)?;
         let signature = |voter: &NodeId| {
             vote(voter).filter(|vote| vote.leader == leader).map(|vote| vote.signature)
         };
@@ -134,6 +141,23 @@ pub(crate) struct Election {
     failures: BTreeMap<NodeId, u32>,
     /// The voters who were left out when the last leader was elected.
     pub(crate) bypassed: Vec<NodeId>,
+    /// The voters who may not lead this epoch.
+    barred: BTreeSet<NodeId>,
+}
+
+/// G26: the voters whose seats have been replaced repeatedly, within a week before `epoch`.
+pub(crate) fn barred_voters(roster: &Roster, epoch: u64) -> BTreeSet<NodeId> {
+    let council = &roster.council;
+    let start_ms = council.charter.start_ms(epoch);
+    let voters = council.seats.iter().map(Admitted::identity);
+    voters.filter(|voter| start_ms < council.lineage.candidate_from_ms(voter)).collect()
+}
+
+/// The members of the electorate that can be elected.
+pub(crate) fn candidates(electorate: &[NodeId], barred: &BTreeSet<NodeId>) -> Vec<NodeId> {
+    let allowed: Vec<_> =
+        electorate.iter().copied().filter(|voter| !barred.contains(voter)).collect();
+    if allowed.is_empty() { electorate.to_vec() } else { allowed }
 }
 
 impl Election {
@@ -144,7 +168,9 @@ impl Election {
             rounds_passed == ROUNDS && result.is_none_or(|(tally, _)| tally.round == LAST_ROUND);
         let electorate = if has_failed { self.electorate(roster) } else { Vec::new() };
         let record = |member: NodeId| {
-            let earlier = self.failures.get(&member).copied().unwrap_or(0);
+            let mut identities = roster.council.lineage.identities(member);
+            let earlier = identities.find_map(|identity| self.failures.get(&identity));
+            let earlier = earlier.copied().unwrap_or(0);
             let withheld =
                 member != me && electorate.contains(&member) && self.withheld(member, &electorate);
             (member, (earlier << 1) | u32::from(withheld))
@@ -157,7 +183,7 @@ impl Election {
         let rank = self.ballots(self.epoch).and_then(|ballots| {
             let vote = ballots.votes.get(&(FIRST_ROUND_WITHOUT_REST, voter))?;
             let (_, rank) = ballots.tickets.get(&vote.leader)?;
-            electorate.contains(&vote.leader).then_some(*rank)
+            candidates(electorate, &self.barred).contains(&vote.leader).then_some(*rank)
         });
         rank.is_none_or(|rank| self.rank_to_beat.is_some_and(|lowest| rank > lowest))
     }
@@ -306,7 +332,8 @@ impl Election {
             self.results.iter().any(|(tally, _)| tally.epoch >= since && tally.leader == *candidate)
         };
         let ranked = |it: &NodeId| Some((rests(it), ballots.tickets.get(it)?.1, *it));
-        electorate.iter().filter_map(ranked).min().map(|(_, _, candidate)| candidate)
+        let candidates = candidates(electorate, &self.barred);
+        candidates.iter().filter_map(ranked).min().map(|(_, _, candidate)| candidate)
     }
 
     /// Looks for a majority, and keeps the first that it finds in an epoch.
@@ -315,13 +342,17 @@ impl Election {
         else {
             return;
         };
+        self.barred = barred_voters(roster, self.epoch);
         if rounds_passed < FIRST_ROUND_WITHOUT_REST {
-            let tickets = electorate.iter().filter_map(|voter| ballots.tickets.get(voter));
+            let candidates = candidates(electorate, &self.barred);
+            let tickets = candidates.iter().filter_map(|voter| ballots.tickets.get(voter));
             self.rank_to_beat = tickets.map(|(_, rank)| *rank).min();
         }
-        let mut won = (0..ROUNDS).find_map(|round| ballots.tally(self.epoch, round, electorate));
+        let tally = |round, electorate| ballots.tally(self.epoch, round, electorate, &self.barred);
+        let mut won = (0..ROUNDS).find_map(|round| tally(round, electorate));
         if won.is_none() && rounds_passed == ROUNDS {
-            won = ballots.tally(self.epoch, LAST_ROUND, &self.cooperating(electorate));
+            let cooperating = self.cooperating(electorate);
+            won = ballots.tally(self.epoch, LAST_ROUND, &cooperating, &self.barred);
         }
         let Some(tally) = won else { return };
         let is_counted = |voter: &NodeId| tally.counted.iter().any(|(counted, _)| counted == voter);

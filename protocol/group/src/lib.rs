@@ -30,6 +30,7 @@ mod machine;
 mod message;
 mod motions;
 mod records;
+mod replacement;
 mod roster;
 #[cfg(test)]
 mod tests;
@@ -42,3 +43,5 @@ pub use invitation::{Invitation, InvitationError};
 pub use machine::ballots::Ballot;
 pub use machine::{Effect, Group, MemberStatus, Standing, Verdict};
 pub use records::{Charter, Profile};
+#[doc(hidden)]
+pub use replacement::ReplacementRefusal;

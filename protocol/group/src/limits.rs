@@ -64,3 +64,11 @@ pub(crate) const PROVISIONAL_MS: u64 = 600_000;
 pub(crate) const CLOCK_DISPUTE_MS: u64 = 3_600_000;
 /// A voter that failed this many of the last 32 elections can be left out of the last round.
 pub(crate) const FAILED_ELECTIONS: u32 = 2;
+/// Replacements of one seat's identity.
+pub(crate) const REPLACEMENTS_PER_SEAT: u8 = 16;
+/// A replacement is approved within this time of its signature. A partition can roll one back.
+pub(crate) const REPLACEMENT_VALID_MS: u64 = 86_400_000;
+/// After a repeated replacement, a voter is no candidate for this long.
+pub(crate) const CANDIDACY_PAUSE_MS: u64 = 7 * 86_400_000;
+/// Members that a refusal names.
+pub(crate) const NAMES_LISTED: usize = 8;

@@ -3,7 +3,8 @@
 use crate::election::{Ticket, Vote};
 use crate::error::JoinRefusal;
 use crate::limits::{DECISIONS, INVENTORY, MEMBERS, MESSAGE_BYTES};
-use crate::records::{Decision, Profile, Record};
+use crate::records::{Decision, Profile, ProfileName, Record};
+use crate::replacement::{ReplacementRefusal, SignedTerms};
 use debal_crypto::NodeId;
 use debal_types::{Bounded, codec};
 use serde::{Deserialize, Serialize};
@@ -63,6 +64,19 @@ pub(crate) enum Message {
         epoch: u64,
         votes: Bounded<(NodeId, Vote), MEMBERS>,
     },
+
+    // Direct, and unknown to agents without the capability `replacement`.
+    /// An answer to `Join`: the node must sign a replacement of this profile.
+    SignReplacement {
+        replaced: Option<ProfileName>,
+    },
+    /// `Join` with that replacement.
+    Rejoin {
+        secret: [u8; 16],
+        profile: Profile,
+        replacement: SignedTerms,
+    },
+    ReplacementRefused(ReplacementRefusal),
 }
 
 impl Message {
@@ -72,5 +86,20 @@ impl Message {
 
     pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
         codec::decode(bytes, MESSAGE_BYTES).ok()
+    }
+
+    /// Whether only agents with the capability `replacement` can decode it.
+    pub(crate) fn concerns_replacement(&self) -> bool {
+        match self {
+            Self::SignReplacement { .. } | Self::Rejoin { .. } | Self::ReplacementRefused(_) => {
+                true
+            }
+            Self::Record(record) => record.concerns_replacement(),
+            Self::Page { decisions, records, .. } => {
+                decisions.iter().any(|decision| decision.replacement().is_some())
+                    || records.iter().any(Record::concerns_replacement)
+            }
+            _ => false,
+        }
     }
 }

@@ -1,8 +1,8 @@
 //! Approvals that have not yet become a decision.
 
-use crate::council::{Admitted, is_majority};
+use crate::council::{Admitted, has_approved_by, is_majority};
 use crate::limits::{DECISIONS, MOTIONS_PER_VOTER};
-use crate::records::{Change, Decision, Motion};
+use crate::records::{Change, Decision, Evidence, Motion};
 use crate::roster::Roster;
 use debal_crypto::{Digest, NodeId, Signature};
 use debal_types::Bounded;
@@ -47,7 +47,11 @@ impl Motions {
     /// The seats that approve `change` now, with their signatures.
     pub(crate) fn approvals(&self, roster: &Roster, change: Change) -> Vec<(u8, Signature)> {
         let head = roster.council.head();
+        let replacement = roster.pending_replacement(change).map(|pending| pending.replacement);
         let approval = |(number, seat): (u8, &Admitted)| {
+            if has_approved_by(replacement, seat) {
+                return None;
+            }
             let departure =
                 roster.departure(&seat.id).filter(|_| change == Change::Remove(seat.id));
             let motion = self.of(&seat.identity(), head).find(|it| it.change == change).copied();
@@ -65,23 +69,30 @@ impl Motions {
             let count = tally.entry(motion.change).or_default();
             *count = count.saturating_add(1);
         }
-        // A departure may supply the last approval.
+        // A departure or a replacement may supply the last approval.
         tally.retain(|_, count| is_majority(count.saturating_add(1), council.seats.len()));
         tally.into_keys().find_map(|change| {
-            let admission = match change {
+            let evidence = match change {
                 Change::Promote(digest) => {
                     let mut members = roster.members().iter().map(|member| &member.admitted);
                     let guest =
                         members.find(|it| it.digest == digest && council.may_promote(it))?;
-                    Some(guest.admission.clone())
+                    Evidence::Promotion(guest.admission.clone())
                 }
-                Change::Remove(member) => council.may_remove(&member).then_some(None)?,
+                Change::Remove(member) => council.may_remove(&member).then_some(Evidence::None)?,
+                Change::Replace(_) => {
+                    let pending = roster.pending_replacement(change)?;
+                    Evidence::Replacement {
+                        admission: pending.successor.admission.clone(),
+                        replacement: pending.replacement.clone(),
+                    }
+                }
             };
             let approvals = Bounded::first_of(self.approvals(roster, change));
-            is_majority(approvals.len(), council.seats.len()).then_some(Decision {
+            council.has_majority(approvals.len(), change).then_some(Decision {
                 base,
                 change,
-                admission,
+                evidence,
                 approvals,
             })
         })

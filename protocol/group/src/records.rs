@@ -6,6 +6,7 @@ use crate::limits::{
     ADDRESS_BYTES, ADDRESSES, EPOCH_MS, GUESTS_OF_FOUNDER, GUESTS_PER_VOTER, MEMBERS, NAME_BYTES,
     NODE_SIGNATURE_BYTES, ROUND_MS,
 };
+use crate::replacement::Replacement;
 use debal_crypto::{Digest, NodeId, Signature, VrfKey};
 use debal_cycles::NodeKey;
 use debal_types::Bounded;
@@ -133,7 +134,11 @@ impl Profile {
     /// Leaves out the signatures: a node's signature has several spellings, and a removed member
     /// must not come back under another.
     pub(crate) fn id(&self) -> Digest {
-        digest(Purpose::Profile, &(self.node, self.identity, self.nonce))
+        self.name().id(self.node)
+    }
+
+    pub(crate) const fn name(&self) -> ProfileName {
+        ProfileName { identity: self.identity, nonce: self.nonce }
     }
 
     pub(crate) fn verify(&self, crypto: &Crypto, group: &Digest) -> bool {
@@ -145,6 +150,19 @@ impl Profile {
 
     pub(crate) fn overlaps(&self, other: &Self) -> bool {
         self.node == other.node || self.identity == other.identity
+    }
+}
+
+/// Tells a profile from the others of its node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ProfileName {
+    pub(crate) identity: NodeId,
+    nonce: u64,
+}
+
+impl ProfileName {
+    pub(crate) fn id(self, node: NodeKey) -> Digest {
+        digest(Purpose::Profile, &(node, self.identity, self.nonce))
     }
 }
 
@@ -247,6 +265,8 @@ pub(crate) enum Change {
     Promote(Digest),
     /// End the membership of the profile with this id.
     Remove(Digest),
+    /// Pass a seat to its node's successor; see [`Replacement::change`].
+    Replace(Digest),
 }
 
 /// One voter's approval of a change. It holds only on top of the decision `base`.
@@ -270,13 +290,21 @@ impl Motion {
     }
 }
 
+/// The records that a decision rests on. The first two variants have the encoding of the `Option`
+/// that released agents read.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Evidence {
+    None,
+    Promotion(Admission),
+    Replacement { admission: Admission, replacement: Replacement },
+}
+
 /// A change with the approvals of a majority.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Decision {
     pub(crate) base: Digest,
     pub(crate) change: Change,
-    /// Present in a promotion.
-    pub(crate) admission: Option<Admission>,
+    pub(crate) evidence: Evidence,
     /// By ascending number of the seat.
     pub(crate) approvals: Bounded<(u8, Signature), MEMBERS>,
 }
@@ -285,6 +313,23 @@ impl Decision {
     /// Leaves out the approvals, of which members hold different majorities.
     pub(crate) fn id(&self) -> Digest {
         digest(Purpose::Motion, &(self.base, self.change))
+    }
+
+    /// The admission that gets a seat by this decision.
+    pub(crate) const fn admission(&self) -> Option<&Admission> {
+        match &self.evidence {
+            Evidence::None => None,
+            Evidence::Promotion(admission) | Evidence::Replacement { admission, .. } => {
+                Some(admission)
+            }
+        }
+    }
+
+    pub(crate) const fn replacement(&self) -> Option<&Replacement> {
+        match &self.evidence {
+            Evidence::Replacement { replacement, .. } => Some(replacement),
+            _ => None,
+        }
     }
 }
 
@@ -295,6 +340,7 @@ pub(crate) enum Record {
     Departure(Departure),
     Contact(Contact),
     Motion(Motion),
+    Replacement(Replacement),
 }
 
 impl Record {
@@ -304,8 +350,17 @@ impl Record {
             Self::Admission(Admission { signature, .. })
             | Self::Departure(Departure { signature, .. })
             | Self::Contact(Contact { signature, .. })
-            | Self::Motion(Motion { signature, .. }) => signature,
+            | Self::Motion(Motion { signature, .. })
+            | Self::Replacement(Replacement { signature, .. }) => signature,
         };
         checksum(&signature.to_bytes())
+    }
+
+    /// Whether only agents with the capability `replacement` can decode it.
+    pub(crate) const fn concerns_replacement(&self) -> bool {
+        matches!(
+            self,
+            Self::Replacement(_) | Self::Motion(Motion { change: Change::Replace(_), .. })
+        )
     }
 }

@@ -3,7 +3,8 @@
 use crate::council::{Admitted, Council};
 use crate::crypto::{Crypto, Purpose, digest};
 use crate::limits::MEMBERS;
-use crate::records::{Admission, Charter, Contact, Decision, Departure, Record};
+use crate::records::{Admission, Change, Charter, Contact, Decision, Departure, Record};
+use crate::replacement::Replacement;
 use debal_crypto::{Digest, NodeId};
 use debal_cycles::NodeKey;
 use serde::{Deserialize, Serialize};
@@ -34,6 +35,18 @@ pub(crate) enum Merged {
     Forged,
 }
 
+/// A seat that waits for the decision on its successor (G24).
+pub(crate) struct PendingReplacement<'a> {
+    pub(crate) successor: &'a Admitted,
+    pub(crate) replacement: &'a Replacement,
+}
+
+impl PendingReplacement<'_> {
+    pub(crate) fn change(&self) -> Change {
+        self.replacement.change(&self.successor.admission)
+    }
+}
+
 /// A roster as it is stored.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct StoredRoster {
@@ -49,6 +62,8 @@ pub(crate) struct Roster {
     slots: BTreeMap<(u8, NodeId), Admitted>,
     departures: BTreeMap<Digest, Departure>,
     contacts: BTreeMap<Digest, Contact>,
+    /// The newest of each node.
+    replacements: BTreeMap<NodeKey, Replacement>,
     /// Voters by seniority, then guests.
     members: Vec<Member>,
     positions: BTreeMap<NodeId, usize>,
@@ -56,8 +71,15 @@ pub(crate) struct Roster {
 
 impl Roster {
     pub(crate) fn new(charter: Charter) -> Self {
-        let (slots, departures, contacts, members, positions) = Default::default();
-        Self { council: Council::new(charter), slots, departures, contacts, members, positions }
+        Self {
+            council: Council::new(charter),
+            slots: BTreeMap::new(),
+            departures: BTreeMap::new(),
+            contacts: BTreeMap::new(),
+            replacements: BTreeMap::new(),
+            members: Vec::new(),
+            positions: BTreeMap::new(),
+        }
     }
 
     /// From our own storage, so without verifying.
@@ -73,10 +95,11 @@ impl Roster {
         let admissions = self.slots.values().map(|it| Record::Admission(it.admission.clone()));
         let departures = self.departures.values().copied().map(Record::Departure);
         let contacts = self.contacts.values().cloned().map(Record::Contact);
+        let replacements = self.replacements.values().cloned().map(Record::Replacement);
         StoredRoster {
             charter: self.council.charter.clone(),
             decisions: self.council.decisions.clone(),
-            records: admissions.chain(departures).chain(contacts).collect(),
+            records: admissions.chain(departures).chain(contacts).chain(replacements).collect(),
         }
     }
 
@@ -90,9 +113,48 @@ impl Roster {
 
     pub(crate) fn guests_of(&self, inviter: NodeId) -> impl Iterator<Item = NodeId> {
         let guests = self.members.iter().filter(|member| !member.voter);
-        guests
-            .filter(move |guest| guest.admitted.admission.inviter == inviter)
-            .map(Member::identity)
+        guests.filter(move |guest| self.inviter_of(guest) == inviter).map(Member::identity)
+    }
+
+    /// The present identity of the voter that admitted a member.
+    pub(crate) fn inviter_of(&self, member: &Member) -> NodeId {
+        let inviter = member.admitted.admission.inviter;
+        if !self.council.lineage.is_replaced(&inviter) {
+            return inviter;
+        }
+        self.council.seat(&inviter).map_or(inviter, Admitted::identity)
+    }
+
+    pub(crate) fn member_of_node(&self, node: NodeKey) -> Option<&Member> {
+        self.members.iter().find(|member| member.node() == node)
+    }
+
+    pub(crate) fn replacement(&self, node: NodeKey) -> Option<&Replacement> {
+        self.replacements.get(&node)
+    }
+
+    /// The replacements of the chain, oldest first, and then each node's newest.
+    pub(crate) fn replacements(&self) -> impl Iterator<Item = &Replacement> {
+        let decided = self.council.decisions.iter().filter_map(Decision::replacement);
+        decided.chain(self.replacements.values())
+    }
+
+    pub(crate) fn pending_replacements(&self) -> impl Iterator<Item = PendingReplacement<'_>> {
+        self.replacements.values().filter_map(|replacement| {
+            let successor =
+                self.admissions().find(|admitted| replacement.belongs_to(&admitted.admission))?;
+            let seat = self.council.seat_to_replace(&successor.admission, replacement)?;
+            self.departure(&seat.id)
+                .is_none()
+                .then_some(PendingReplacement { successor, replacement })
+        })
+    }
+
+    pub(crate) fn pending_replacement(&self, change: Change) -> Option<PendingReplacement<'_>> {
+        if !matches!(change, Change::Replace(_)) {
+            return None;
+        }
+        self.pending_replacements().find(|pending| pending.change() == change)
     }
 
     pub(crate) fn contact(&self, member: &Digest) -> Option<&Contact> {
@@ -103,14 +165,40 @@ impl Roster {
         self.departures.get(member)
     }
 
+    /// The identities of one seat share its slots.
     pub(crate) fn slot(&self, slot: u8, inviter: NodeId) -> Option<&Admitted> {
-        self.slots.get(&(slot, inviter))
+        let identities = self.council.lineage.identities(inviter);
+        let held = identities.filter_map(|identity| self.slots.get(&(slot, identity)));
+        held.max_by_key(|admitted| (admitted.admission.admitted_ms, admitted.digest))
     }
 
     /// Admissions whose inviter has a seat, lowest slots first.
     fn admissions(&self) -> impl Iterator<Item = &Admitted> {
-        let seated: BTreeSet<_> = self.council.seats.iter().map(Admitted::identity).collect();
-        self.slots.values().filter(move |it| seated.contains(&it.admission.inviter))
+        let lineage = &self.council.lineage;
+        let seated: BTreeSet<_> =
+            self.council.seats.iter().map(|seat| lineage.origin(seat.identity())).collect();
+        self.slots.values().filter(move |admitted| {
+            let Admission { slot, inviter, .. } = admitted.admission;
+            let shares_slots = lineage.is_replaced(&inviter) || lineage.is_successor(&inviter);
+            let is_newest = |newest: &Admitted| newest.digest == admitted.digest;
+            seated.contains(&lineage.origin(inviter))
+                && (!shares_slots || self.slot(slot, inviter).is_some_and(is_newest))
+        })
+    }
+
+    /// Whether a replacement is a voter's, and concerns a seat or an admission.
+    fn is_relevant(&self, replacement: &Replacement) -> bool {
+        let mut all = self.council.seats.iter().chain(self.admissions());
+        self.council.has_had_seat(&replacement.inviter)
+            && all.any(|admitted| admitted.admission.profile.node == replacement.node())
+    }
+
+    /// G23: whether the node's replacement rules this admission out.
+    fn is_superseded(&self, admitted: &Admitted) -> bool {
+        self.replacement(admitted.admission.profile.node).is_some_and(|replacement| {
+            !replacement.belongs_to(&admitted.admission)
+                || replacement.replaced().is_some_and(|id| self.council.ended.contains_key(&id))
+        })
     }
 
     /// Seats and admissions that no decision has ended.
@@ -125,7 +213,10 @@ impl Roster {
         let standing: BTreeSet<_> = self.standing().map(|it| it.id).collect();
         let departures = standing.into_iter().filter_map(|id| self.departure(&id).copied());
         let contacts = self.members.iter().filter_map(|it| self.contact(&it.admitted.id).cloned());
-        admissions.chain(departures.map(Record::Departure)).chain(contacts.map(Record::Contact))
+        admissions
+            .chain(self.replacements.values().cloned().map(Record::Replacement))
+            .chain(departures.map(Record::Departure))
+            .chain(contacts.map(Record::Contact))
     }
 
     /// Equal at two members if and only if they have the same voters and guests.
@@ -159,8 +250,7 @@ impl Roster {
         let group = &self.council.group;
         let valid = match record {
             Record::Admission(new) => self.is_wanted(new).then(|| {
-                new.slot < self.council.charter.guest_slots(&new.inviter)
-                    && new.verify(crypto, group)
+                new.slot < self.council.guest_slots(&new.inviter) && new.verify(crypto, group)
             }),
             Record::Departure(new) => self
                 .standing()
@@ -174,6 +264,11 @@ impl Roster {
                 let newer = self.contact(&new.member).is_none_or(|old| order(old) < order(new));
                 let member = self.members.iter().find(|it| newer && it.admitted.id == new.member);
                 member.map(|it| new.verify(crypto, group, &it.identity()))
+            }
+            Record::Replacement(new) => {
+                let is_newer =
+                    self.replacement(new.node()).is_none_or(|old| new.is_newer_than(old));
+                (is_newer && self.is_relevant(new)).then(|| new.verify(crypto, group))
             }
             Record::Motion(_) => None,
         };
@@ -204,6 +299,9 @@ impl Roster {
             }
             Record::Departure(it) => drop(self.departures.insert(it.member, it)),
             Record::Contact(it) => drop(self.contacts.insert(it.member, it)),
+            Record::Replacement(replacement) => {
+                self.replacements.insert(replacement.node(), replacement);
+            }
             Record::Motion(_) => {}
         }
     }
@@ -211,7 +309,8 @@ impl Roster {
     /// G4: any voter can copy a guest's profile into an admission of its own. For each profile, the
     /// admission that applies is the named inviter's, or else the earliest.
     fn rightful_admissions(&self) -> BTreeSet<Digest> {
-        let mut admissions: Vec<_> = self.admissions().collect();
+        let mut admissions: Vec<_> =
+            self.admissions().filter(|admitted| !self.is_superseded(admitted)).collect();
         admissions.sort_by_key(|admitted| (!admitted.is_named, admitted.admission.admitted_ms));
         let mut profiles = BTreeSet::new();
         admissions.retain(|admitted| profiles.insert(admitted.id));
@@ -221,6 +320,9 @@ impl Roster {
     /// Derives the members: one per Lightning node and identity (G3), and when the group is full,
     /// every inviter's first guests before anybody's later ones.
     fn refresh(&mut self) {
+        let mut replacements = std::mem::take(&mut self.replacements);
+        replacements.retain(|_, replacement| self.is_relevant(replacement));
+        self.replacements = replacements;
         let (mut members, mut positions, mut nodes) =
             (Vec::new(), BTreeMap::new(), BTreeSet::new());
         let seats: BTreeSet<_> = self.council.seats.iter().map(|seat| seat.id).collect();
@@ -252,7 +354,7 @@ impl Roster {
 
     /// Former members, each with the number of decisions that show it that it is none (G9).
     pub(crate) fn former(&self) -> BTreeMap<NodeId, (NodeKey, usize)> {
-        let promoted = self.council.decisions.iter().filter_map(|it| it.admission.as_ref());
+        let promoted = self.council.decisions.iter().filter_map(Decision::admission);
         let mut former = BTreeMap::<NodeId, (NodeKey, usize)>::new();
         for Admission { profile, inviter, .. } in
             promoted.chain(self.slots.values().map(|it| &it.admission))

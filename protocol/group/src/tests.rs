@@ -5,6 +5,7 @@ mod capabilities;
 mod dishonest;
 mod forks;
 mod released;
+mod replacement;
 
 use crate::certificate::{self, CertificateError};
 use crate::invitation::with_checksum;
@@ -279,7 +280,8 @@ fn an_invitation_works_once_expires_and_admits_a_node_once() {
     let mut world = World::of(2);
     let (first, second) = (world.invite(0).unwrap(), world.invite(0).unwrap());
     let refused = Standing::Refused;
-    assert_eq!(world.join(&first, 2, node(1)), refused(JoinRefusal::AlreadyMember));
+    world.old.insert(9);
+    assert_eq!(world.join(&first, 9, node(1)), refused(JoinRefusal::AlreadyMember));
     assert_eq!(world.join(&first, 2, node(2)), Standing::Member);
     assert_eq!(world.join(&first, 3, node(3)), refused(JoinRefusal::Used));
     assert_eq!(world.join(&first, 2, node(2)), Standing::Member, "it may have missed the answer");

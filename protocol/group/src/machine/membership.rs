@@ -1,6 +1,7 @@
 //! Founding, inviting, joining, promoting, removing and leaving.
 
-use super::Group;
+use super::replacing::ReplacementObstacle;
+use super::{Effect, Group};
 use crate::council::Admitted;
 use crate::crypto::{Crypto, checksum};
 use crate::error::{GroupError, JoinRefusal};
@@ -9,10 +10,12 @@ use crate::invitation::Invitation;
 use crate::limits::{INVITATIONS, MEMBERS, MOTIONS_PER_VOTER, NAME_BYTES};
 use crate::message::Message;
 use crate::records::{
-    self, Admission, Change, Charter, Contact, Decision, Departure, Motion, Profile, Record,
+    self, Addresses, Admission, Change, Charter, Contact, Decision, Departure, Evidence, Motion,
+    Profile, Record,
 };
+use crate::replacement::SignedTerms;
 use crate::roster::{Member, Roster};
-use debal_crypto::Digest;
+use debal_crypto::{Digest, NodeId};
 use debal_cycles::NodeKey;
 use debal_types::{Bounded, Now};
 use serde::{Deserialize, Serialize};
@@ -26,6 +29,31 @@ pub(super) struct Issued {
     used: bool,
 }
 
+/// The addresses by which this node has reached its inviter. The inviter may announce none.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct OwnInvitation {
+    inviter: NodeKey,
+    addresses: Addresses,
+}
+
+/// A newcomer's request.
+pub(super) struct JoinRequest {
+    pub(super) secret: [u8; 16],
+    pub(super) profile: Profile,
+    pub(super) replacement: Option<SignedTerms>,
+}
+
+enum AdmissionError {
+    Refused(JoinRefusal),
+    Replacement(ReplacementObstacle),
+}
+
+impl From<JoinRefusal> for AdmissionError {
+    fn from(refusal: JoinRefusal) -> Self {
+        Self::Refused(refusal)
+    }
+}
+
 impl Group {
     /// A new group whose only member is this node.
     ///
@@ -35,8 +63,8 @@ impl Group {
         let base = charter.id();
         let admission = Admission::new(&crypto, &base, profile.clone(), 0, charter.created_ms);
         let change = Change::Promote(admission.digest());
-        let first =
-            Decision { base, change, admission: Some(admission), approvals: Bounded::new() };
+        let evidence = Evidence::Promotion(admission);
+        let first = Decision { base, change, evidence, approvals: Bounded::new() };
         let mut roster = Roster::new(charter);
         if !roster.merge_decisions(&crypto, vec![first], 0) {
             return Err(GroupError::Binding);
@@ -62,8 +90,9 @@ impl Group {
             let majority = (0..=u8::MAX).zip(&members).take((seats / 2).saturating_add(1));
             let approvals =
                 majority.map(|(seat, it)| (seat, Motion::new(&it.0, base, change).signature));
-            let (admission, approvals) = (Some(admission), Bounded::first_of(approvals));
-            Arc::make_mut(&mut roster).decide(Decision { base, change, admission, approvals });
+            let evidence = Evidence::Promotion(admission);
+            let approvals = Bounded::first_of(approvals);
+            Arc::make_mut(&mut roster).decide(Decision { base, change, evidence, approvals });
         }
         let member = |(crypto, profile)| Self {
             unsaved: true,
@@ -87,7 +116,19 @@ impl Group {
         }
         let profile = profile.naming(&crypto, &roster.council.group, &invitation.inviter);
         let joining = Some((invitation.inviter, invitation.secret));
-        Ok(Self { joining, ..Self::new(crypto, profile, roster) })
+        let own_invitation = Some(OwnInvitation {
+            inviter: invitation.inviter_node,
+            addresses: invitation.addresses.clone(),
+        });
+        Ok(Self { joining, own_invitation, ..Self::new(crypto, profile, roster) })
+    }
+
+    /// The addresses of `node` in the invitation that admitted this member, if it was the inviter.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn invitation_addresses(&self, node: NodeKey) -> &[String] {
+        let invitation = self.own_invitation.as_ref().filter(|own| own.inviter == node);
+        invitation.map_or(&[], |own| &own.addresses)
     }
 
     fn is_voter(&self) -> bool {
@@ -149,16 +190,30 @@ impl Group {
                 (!occupied).then_some((held.admission.admitted_ms, slot))
             }
         };
-        let slots = self.charter().guest_slots(&self.profile.identity);
+        let slots = self.roster.council.guest_slots(&self.profile.identity);
         (0..slots).filter_map(last_used).min().ok_or(JoinRefusal::TooManyGuests)
     }
 
-    pub(super) fn admit(
-        &mut self,
-        secret: [u8; 16],
-        profile: Profile,
-        now: Now,
-    ) -> Result<(), JoinRefusal> {
+    pub(super) fn answer_join(&mut self, from: NodeId, request: JoinRequest, now: Now) {
+        let answers = match self.admit(request, now) {
+            Ok(()) => return self.greet(from, now),
+            Err(AdmissionError::Refused(refusal)) => vec![Message::Refused(refusal)],
+            // An earlier agent reads only the second message.
+            Err(AdmissionError::Replacement(obstacle)) => {
+                let first = match obstacle {
+                    ReplacementObstacle::Unsigned { replaced } => {
+                        Message::SignReplacement { replaced }
+                    }
+                    ReplacementObstacle::Refused(refusal) => Message::ReplacementRefused(refusal),
+                };
+                vec![first, Message::Refused(JoinRefusal::AlreadyMember)]
+            }
+        };
+        self.effects.extend(answers.iter().map(|answer| Effect::Send(from, answer.encode())));
+    }
+
+    fn admit(&mut self, request: JoinRequest, now: Now) -> Result<(), AdmissionError> {
+        let JoinRequest { secret, profile, replacement } = request;
         let (secret, time_ms) = (checksum(&secret), self.clock.time_ms(now));
         let is_it = |issued: &Issued| issued.secret == secret && issued.expires_ms > time_ms;
         let issued = self.invitations.iter().find(|it| is_it(it)).ok_or(JoinRefusal::Expired)?;
@@ -167,22 +222,33 @@ impl Group {
             return Ok(());
         }
         if issued.used {
-            return Err(JoinRefusal::Used);
+            let is_repeated = self.awaits_seat(&profile.identity, now);
+            return if is_repeated { Ok(()) } else { Err(JoinRefusal::Used.into()) };
         }
         if !profile.verify(&self.crypto, &self.group_id()) {
-            return Err(JoinRefusal::Binding);
+            return Err(JoinRefusal::Binding.into());
         }
-        if self.roster.members().iter().any(|it| it.admitted.admission.profile.overlaps(&profile)) {
-            return Err(JoinRefusal::AlreadyMember);
+        let needs_replacement = self.needs_replacement(profile.node);
+        let may_replace =
+            profile.node != self.profile.node && self.knows_replacement(&self.profile.identity);
+        if self.roster.member(&profile.identity).is_some() || (needs_replacement && !may_replace) {
+            return Err(JoinRefusal::AlreadyMember.into());
         }
         if !self.is_voter() {
-            return Err(JoinRefusal::NotAVoter);
+            return Err(JoinRefusal::NotAVoter.into());
         }
+        let replacement = needs_replacement
+            .then(|| self.check_replacement(&profile, replacement, now))
+            .transpose()
+            .map_err(AdmissionError::Replacement)?;
         let (last_used_ms, slot) = self.free_slot()?;
         self.invitations.iter_mut().filter(|it| is_it(it)).for_each(|it| it.used = true);
         let admitted_ms = time_ms.max(last_used_ms.saturating_add(1));
         let admission = Admission::new(&self.crypto, &self.group_id(), profile, slot, admitted_ms);
         self.announce(Record::Admission(admission), now);
+        if let Some(replacement) = replacement {
+            self.announce(Record::Replacement(replacement), now);
+        }
         Ok(())
     }
 
@@ -194,6 +260,7 @@ impl Group {
         if let Some(me) = me.filter(|_| self.joining.is_some()) {
             (self.id, self.profile) = (me.admitted.id, me.admitted.admission.profile.clone());
             (self.joining, self.unsaved) = (None, true);
+            self.rejoining = None;
             // Or the group's former majorities could each replace a newcomer's chain.
             self.finality = Finality::new(self.roster.council.ids.len());
         }
@@ -245,7 +312,7 @@ impl Group {
         if !self.is_voter() {
             return Err(GroupError::NotAVoter);
         }
-        self.roster.members().iter().find(|it| it.node() == node).ok_or(GroupError::UnknownMember)
+        self.roster.member_of_node(node).ok_or(GroupError::UnknownMember)
     }
 
     fn wish(&mut self, change: Change, now: Now) {
@@ -277,7 +344,7 @@ impl Group {
             }
             let (me, head) = (self.profile.identity, self.roster.council.head());
             let room = MOTIONS_PER_VOTER.saturating_sub(self.motions.of(&me, head).count());
-            let mut wanted = if self.is_voter() { self.wanted_changes() } else { Vec::new() };
+            let mut wanted = if self.is_voter() { self.wanted_changes(now) } else { Vec::new() };
             wanted.retain(|change| !self.motions.has(&me, head, *change));
             for change in wanted.into_iter().take(room) {
                 self.announce(Record::Motion(Motion::new(&self.crypto, head, change)), now);
@@ -285,15 +352,16 @@ impl Group {
         }
     }
 
-    /// The operator's votes, and one default change. Voters with the same state choose the same
-    /// default, so decisions seldom compete.
-    fn wanted_changes(&self) -> Vec<Change> {
+    /// The operator's votes, the replacements, and one default change. Voters with the same state
+    /// choose the same default, so decisions seldom compete.
+    fn wanted_changes(&self, now: Now) -> Vec<Change> {
         let council = &self.roster.council;
         let members = || self.roster.members().iter();
         let guests = || members().filter(|it| !it.voter && council.may_promote(&it.admitted));
         let is_open = |wish: &&Change| match wish {
             Change::Promote(digest) => guests().any(|it| it.admitted.digest == *digest),
             Change::Remove(id) => members().any(|it| it.admitted.id == *id),
+            Change::Replace(_) => false,
         };
         let mut wanted: Vec<_> = self.wishes.iter().filter(is_open).copied().collect();
         let deserves_seat = |guest: &&Admitted| {
@@ -308,6 +376,7 @@ impl Group {
         let default = promotion.map(|guest| Change::Promote(guest.digest));
         let default = default.or_else(|| vacated().map(|seat| Change::Remove(seat.id)));
         wanted.extend(default.filter(|change| !self.wishes.contains(change)));
+        wanted.extend(self.approved_replacements(now));
         wanted
     }
 }

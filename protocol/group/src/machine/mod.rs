@@ -4,6 +4,7 @@ pub(crate) mod ballots;
 mod capabilities;
 mod membership;
 mod receive;
+mod replacing;
 mod storage;
 mod sync;
 
@@ -12,7 +13,7 @@ use crate::budgets::Budgets;
 use crate::certificate;
 use crate::clock::{Clock, Timekeepers};
 use crate::crypto::Crypto;
-use crate::election::{Election, Ticket, Vote};
+use crate::election::{Election, Ticket, Vote, barred_voters};
 use crate::error::JoinRefusal;
 use crate::finality::Finality;
 use crate::limits::{LAPSE_EPOCHS, ROUNDS};
@@ -23,7 +24,8 @@ use crate::roster::{Member, Roster};
 use debal_crypto::{Digest, NodeId};
 use debal_cycles::{Capabilities, Capability, NodeKey};
 use debal_types::Now;
-use membership::Issued;
+use membership::{Issued, OwnInvitation};
+use replacing::Rejoining;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -100,6 +102,9 @@ pub struct MemberStatus {
     pub removal_votes: usize,
     /// The capabilities that it announces; `None` until they are known.
     pub capabilities: Option<Capabilities>,
+    /// Whether it cannot be elected, because its identity was replaced again within a week.
+    #[doc(hidden)]
+    pub barred: bool,
 }
 
 /// One node's part in one group.
@@ -121,6 +126,9 @@ pub struct Group {
     /// The inviter and the secret, until this node is admitted.
     joining: Option<(NodeId, [u8; 16])>,
     refusal: Option<JoinRefusal>,
+    /// Set once the inviter has found this node on the roster under another identity.
+    rejoining: Option<Rejoining>,
+    own_invitation: Option<OwnInvitation>,
     neighbours: BTreeSet<NodeId>,
     budgets: Budgets,
     /// Cached; see `sync`.
@@ -156,6 +164,8 @@ impl Group {
             invitations: Vec::new(),
             joining: None,
             refusal: None,
+            rejoining: None,
+            own_invitation: None,
             neighbours: BTreeSet::new(),
             budgets: Budgets::default(),
             inventory: None,
@@ -330,7 +340,11 @@ impl Group {
     pub fn standing(&self) -> Standing {
         let roster = &self.roster;
         if self.joining.is_some() {
-            self.refusal.map_or(Standing::Joining, Standing::Refused)
+            // An inviter that requests a replacement also refuses, for the sake of earlier agents.
+            let is_final = |refusal: &JoinRefusal| {
+                *refusal != JoinRefusal::AlreadyMember || !self.is_replacing()
+            };
+            self.refusal.filter(is_final).map_or(Standing::Joining, Standing::Refused)
         } else if roster.member(&self.profile.identity).is_some_and(|me| me.admitted.id == self.id)
         {
             Standing::Member
@@ -413,6 +427,7 @@ impl Group {
         let votes = |change| {
             pending.get(&change).map_or(0, |_| self.motions.approvals(&self.roster, change).len())
         };
+        let barred = barred_voters(&self.roster, self.epoch());
         let status = |member: &Member| {
             let contact = self.roster.contact(&member.admitted.id);
             MemberStatus {
@@ -421,7 +436,7 @@ impl Group {
                 alias: contact.map(|it| it.alias.clone()).unwrap_or_default(),
                 has_contact: contact.is_some(),
                 addresses: contact.map(|it| it.addresses.to_vec()).unwrap_or_default(),
-                inviter: member.admitted.admission.inviter,
+                inviter: self.roster.inviter_of(member),
                 voter: member.voter,
                 online: self.is_online(&member.identity()),
                 lapsed: self.election.has_lapsed(&member.identity()),
@@ -429,6 +444,7 @@ impl Group {
                 promotion_votes: votes(Change::Promote(member.admitted.digest)),
                 removal_votes: votes(Change::Remove(member.admitted.id)),
                 capabilities: self.announcements.capabilities(&member.identity()),
+                barred: barred.contains(&member.identity()),
             }
         };
         self.roster.members().iter().map(status).collect()

@@ -1,5 +1,7 @@
 //! Handling of peers' messages, and the limits on each peer (G17).
 
+use super::membership::JoinRequest;
+use super::replacing::Rejoining;
 use super::{Effect, Group, Verdict};
 use crate::budgets::Delivery;
 use crate::election::{Ticket, Vote};
@@ -36,6 +38,12 @@ impl Group {
         self.neighbours.remove(peer);
     }
 
+    /// A simulated agent without a capability cannot read its messages, as a real one cannot.
+    fn decode(&self, bytes: &[u8]) -> Option<Message> {
+        let reads_all = self.knows_replacement(&self.profile.identity);
+        Message::decode(bytes).filter(|message| reads_all || !message.concerns_replacement())
+    }
+
     /// Whether a signed message is current, new and within its author's budget; charges it if so.
     fn admit_signed(&mut self, author: NodeId, epoch: u64, by: Delivery, bytes: &[u8]) -> bool {
         self.election.is_near(epoch) && self.budgets.of(author, epoch, by).admit(bytes)
@@ -49,7 +57,7 @@ impl Group {
             self.greet_soon(now);
             return Verdict::Ignore;
         };
-        let message = Message::decode(bytes);
+        let message = self.decode(bytes);
         // A ticket of a distant epoch still shows a member that its own clock is wrong.
         if let Some(Message::Ticket { clock_ms, state, .. }) = message {
             self.clock.observe_gossip(source, clock_ms, now);
@@ -118,7 +126,7 @@ impl Group {
         let sender = self.roster.member(&from).map(Member::node);
         let is_inviter = self.joining.is_some_and(|(inviter, _)| inviter == from);
         let trusted = sender.is_some() || is_inviter;
-        let message = Message::decode(bytes);
+        let message = self.decode(bytes);
         // Payloads are also relayed, so they may be replays.
         if let Some(Message::Payload { epoch, bytes: payload, .. }) = message {
             if let Some(sender) = sender
@@ -134,16 +142,21 @@ impl Group {
         let Some(message) = message else { return };
         match message {
             Message::Join { secret, profile } if profile.identity == from => {
-                match self.admit(secret, profile, now) {
-                    Ok(()) => self.greet(from, now),
-                    Err(why) => {
-                        self.effects.push(Effect::Send(from, Message::Refused(why).encode()))
-                    }
-                }
+                self.answer_join(from, JoinRequest { secret, profile, replacement: None }, now);
+            }
+            Message::Rejoin { secret, profile, replacement } if profile.identity == from => {
+                let replacement = Some(replacement);
+                self.answer_join(from, JoinRequest { secret, profile, replacement }, now);
             }
             Message::Hello { decisions, .. } if !trusted => self.notify_former(from, decisions),
             _ if !trusted => {}
             Message::Refused(why) if is_inviter => self.refusal = Some(why),
+            Message::SignReplacement { replaced } if is_inviter => {
+                self.take_replacement_request(replaced, now);
+            }
+            Message::ReplacementRefused(refusal) if is_inviter => {
+                self.rejoining = Some(Rejoining::Refused(refusal));
+            }
             Message::Hello { clock_ms, state, undecided, .. } => {
                 self.election.heard(from);
                 self.clock.observe(from, clock_ms, now);

@@ -1,6 +1,6 @@
 //! A member's persistent state (G18): a version byte, the content and its digest.
 
-use super::{Group, Issued};
+use super::{Group, Issued, OwnInvitation};
 use crate::announcements::Known;
 use crate::crypto::{Crypto, checksum};
 use crate::error::GroupError;
@@ -12,9 +12,10 @@ use debal_types::codec;
 use serde::{Deserialize, Serialize};
 
 const VERSION: u8 = 1;
-/// Ends the list of lapsed members. The entries after it hold the [`Known`] capabilities: a length
-/// of four bytes, their encoding and zeros. Release 4d07068 refuses any other addition to the
-/// format but ignores entries that are not members, so an operator can go back to it.
+/// Ends the list of lapsed members. The entries after it hold the sections of an [`Appendix`], each
+/// as a length of four bytes and its encoding, and then zeros. Release 4d07068 refuses any other
+/// addition to the format but ignores entries that are not members, and later ones ignore further
+/// sections, so an operator can go back to them.
 const APPENDIX: NodeId = NodeId([0xff; 32]);
 
 #[derive(Serialize, Deserialize)]
@@ -29,26 +30,55 @@ struct Snapshot {
     lapsed: Vec<NodeId>,
 }
 
-fn write_appendix(known: &Known) -> Vec<NodeId> {
-    if *known == Known::default() {
-        return Vec::new();
-    }
-    let content = codec::encode(known).unwrap_or_default();
-    let mut bytes = u32::try_from(content.len()).unwrap_or(0).to_be_bytes().to_vec();
-    bytes.extend(content);
-    bytes.resize(bytes.len().next_multiple_of(APPENDIX.0.len()), 0);
-    let entries = bytes.as_chunks().0.iter().copied().map(NodeId);
-    std::iter::once(APPENDIX).chain(entries).collect()
+#[derive(Default)]
+struct Appendix {
+    known: Known,
+    own_invitation: Option<OwnInvitation>,
 }
 
-fn read_appendix(entries: &[NodeId]) -> Option<Known> {
-    if entries.is_empty() {
-        return Some(Known::default());
-    }
-    let bytes: Vec<u8> = entries.iter().flat_map(|entry| entry.0).collect();
-    let (length, rest) = bytes.split_first_chunk()?;
+fn write_section(bytes: &mut Vec<u8>, section: &impl Serialize) {
+    let content = codec::encode(section).unwrap_or_default();
+    bytes.extend(u32::try_from(content.len()).unwrap_or(0).to_be_bytes());
+    bytes.extend(content);
+}
+
+/// Takes the next section off `bytes`. It is empty at their end, and `None` if it is cut short.
+fn read_section<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let Some((length, rest)) = bytes.split_first_chunk() else { return Some(&[]) };
     let length = usize::try_from(u32::from_be_bytes(*length)).ok()?;
-    codec::decode_record(rest.get(..length)?).ok()
+    let (section, rest) = rest.split_at_checked(length)?;
+    *bytes = rest;
+    Some(section)
+}
+
+impl Appendix {
+    fn write(&self) -> Vec<NodeId> {
+        if self.known == Known::default() && self.own_invitation.is_none() {
+            return Vec::new();
+        }
+        let mut bytes = Vec::new();
+        write_section(&mut bytes, &self.known);
+        if let Some(invitation) = &self.own_invitation {
+            write_section(&mut bytes, invitation);
+        }
+        bytes.resize(bytes.len().next_multiple_of(APPENDIX.0.len()), 0);
+        let entries = bytes.as_chunks().0.iter().copied().map(NodeId);
+        std::iter::once(APPENDIX).chain(entries).collect()
+    }
+
+    fn read(entries: &[NodeId]) -> Option<Self> {
+        if entries.is_empty() {
+            return Some(Self::default());
+        }
+        let bytes: Vec<u8> = entries.iter().flat_map(|entry| entry.0).collect();
+        let mut rest = bytes.as_slice();
+        let known = codec::decode_record(read_section(&mut rest)?).ok()?;
+        let own_invitation = match read_section(&mut rest)? {
+            [] => None,
+            section => Some(codec::decode_record(section).ok()?),
+        };
+        Some(Self { known, own_invitation })
+    }
 }
 
 impl Group {
@@ -62,6 +92,10 @@ impl Group {
     pub fn snapshot(&self) -> Vec<u8> {
         let members = self.roster.members().iter().map(Member::identity);
         let lapsed = members.filter(|member| self.election.has_lapsed(member));
+        let appendix = Appendix {
+            known: self.announcements.known.clone(),
+            own_invitation: self.own_invitation.clone(),
+        };
         let snapshot = Snapshot {
             version: VERSION,
             profile: self.profile.clone(),
@@ -69,7 +103,7 @@ impl Group {
             motions: self.motions.on(self.roster.council.head()).copied().collect(),
             wishes: self.wishes.clone(),
             invitations: self.invitations.clone(),
-            lapsed: lapsed.chain(write_appendix(&self.announcements.known)).collect(),
+            lapsed: lapsed.chain(appendix.write()).collect(),
         };
         let mut bytes = codec::encode(&snapshot).unwrap_or_default();
         bytes.extend(checksum(&bytes).0);
@@ -94,8 +128,10 @@ impl Group {
         let mut parts = lapsed.splitn(2, |entry| *entry == APPENDIX);
         let lapsed = parts.next().unwrap_or_default();
         group.election.silence = lapsed.iter().map(|member| (*member, LAPSE_EPOCHS)).collect();
-        let appendix = parts.next().unwrap_or_default();
-        group.announcements.known = read_appendix(appendix).ok_or(GroupError::Damaged)?;
+        let appendix = Appendix::read(parts.next().unwrap_or_default());
+        let appendix = appendix.ok_or(GroupError::Damaged)?;
+        group.announcements.known = appendix.known;
+        group.own_invitation = appendix.own_invitation;
         Ok(group)
     }
 }

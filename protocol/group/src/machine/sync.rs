@@ -34,6 +34,18 @@ fn page<T: Serialize, const MAX: usize>(
     }))
 }
 
+fn first_page<'a>(
+    decisions: impl Iterator<Item = &'a Decision>,
+    records: impl Iterator<Item = &'a Record>,
+) -> Option<Message> {
+    let mut room = PAGE_BYTES;
+    let mut more = false;
+    let decisions = page(decisions.cloned(), (&mut room, &mut more));
+    let records = page(records.cloned(), (&mut room, &mut more));
+    let is_empty = decisions.is_empty() && records.is_empty();
+    (!is_empty).then_some(Message::Page { decisions, records, more })
+}
+
 impl Group {
     pub(super) fn send(&mut self, to: NodeId, message: &Message) {
         let bytes = message.encode();
@@ -69,9 +81,7 @@ impl Group {
 
     pub(super) fn greet(&mut self, peer: NodeId, now: Now) {
         let message = match self.joining {
-            Some((inviter, secret)) if inviter == peer => {
-                Message::Join { secret, profile: self.profile.clone() }
-            }
+            Some((inviter, secret)) if inviter == peer => self.join_request(secret),
             None if self.roster.member(&peer).is_some() => Message::Hello {
                 clock_ms: now.wall_ms,
                 state: self.state(),
@@ -113,16 +123,28 @@ impl Group {
         let lacks = |id: &Digest| !theirs.contains(&short(id, word));
         let council = &self.roster.council;
         let decisions = council.ids.iter().zip(&council.decisions).skip_while(|(id, _)| !lacks(id));
-        let (mut room, mut more) = (PAGE_BYTES, false);
-        let decisions = page(decisions.map(|(_, it)| it.clone()), (&mut room, &mut more));
-        let records = page(self.records().filter(|it| lacks(&it.id())), (&mut room, &mut more));
-        if !decisions.is_empty() || !records.is_empty() {
-            self.send(peer, &Message::Page { decisions, records, more });
+        let decisions: Vec<_> = decisions.map(|(_, decision)| decision).collect();
+        let records: Vec<_> = self.records().filter(|record| lacks(&record.id())).collect();
+        for page in self.pages_for(peer, &decisions, &records) {
+            self.send(peer, &page);
         }
         let ours: BTreeSet<u64> = self.inventory().iter().map(|id| short(id, word)).collect();
         if reply && !theirs.is_subset(&ours) {
             self.send_inventory(peer, false);
         }
+    }
+
+    /// The first page of these, if there are any. An earlier agent drops a whole page over one
+    /// replacement, so a peer that may be one also gets a page without any (G27).
+    fn pages_for(&self, peer: NodeId, decisions: &[&Decision], records: &[Record]) -> Vec<Message> {
+        let mut pages = Vec::from_iter(first_page(decisions.iter().copied(), records.iter()));
+        if !self.knows_replacement(&peer) && pages.iter().any(Message::concerns_replacement) {
+            let decisions = decisions.iter().copied();
+            let released = decisions.take_while(|decision| decision.replacement().is_none());
+            let records = records.iter().filter(|record| !record.concerns_replacement());
+            pages.extend(first_page(released, records));
+        }
+        pages
     }
 
     pub(super) fn take_page(
@@ -188,6 +210,7 @@ impl Group {
     pub(super) fn roster_changed(&mut self, now: Now) {
         self.finality.observe(self.roster.council.ids.len(), now);
         self.motions.prune(&self.roster);
+        self.pass_on_removal_votes();
         (self.inventory, self.former) = (None, None);
         (self.unsaved, self.motions_changed) = (true, true);
         self.greet_soon(now);

@@ -2,7 +2,9 @@
 
 use super::*;
 use crate::election::{Ticket, Vote};
-use crate::records::{self, Admission, Change, Contact, Decision, Departure, Motion, Record};
+use crate::records::{
+    self, Admission, Change, Contact, Decision, Departure, Evidence, Motion, Record,
+};
 use data_encoding::HEXLOWER;
 use debal_types::{Bounded, codec};
 
@@ -37,7 +39,7 @@ fn messages(ticket: Ticket) -> Vec<(&'static str, Message)> {
     let decision = Decision {
         base: group,
         change: Change::Promote(admission.digest()),
-        admission: Some(admission.clone()),
+        evidence: Evidence::Promotion(admission.clone()),
         approvals: Bounded::first_of([(0, motion.signature)]),
     };
     let page = Message::Page {

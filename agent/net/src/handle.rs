@@ -228,6 +228,13 @@ impl NetHandle {
         let _ = stopped.wait_for(|stopped| *stopped).await;
     }
 
+    /// Whether every message that was handed over has been delivered or has failed.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_flushed(&self) -> bool {
+        self.shared.budget.available_permits() == crate::limits::OUTBOUND_BYTES
+    }
+
     fn reserve(&self, bytes: usize) -> Result<OwnedSemaphorePermit, SendRefused> {
         let bytes = u32::try_from(bytes).map_err(|_| SendRefused::QueueFull)?;
         Arc::clone(&self.shared.budget)

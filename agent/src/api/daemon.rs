@@ -142,6 +142,11 @@ impl DaemonApi {
                 events::report(&self.feed, "dismissed", text);
                 json!({ "id": id, "kind": "advice", "what": item.title, "approved": false })
             }
+            Some(item)
+                if self.cycles.as_ref().is_some_and(|cycles| cycles.decide_rebate(id, approve)) =>
+            {
+                json!({ "id": id, "kind": "rebates", "what": item.title, "approved": approve })
+            }
             _ if approve => common::decide_any(&self.manager, &Op::Approve { which })?,
             _ => common::decide_any(&self.manager, &Op::Decline { which })?,
         };

@@ -4,7 +4,7 @@ use super::args::Target;
 use super::show::{indented, text};
 use super::{Failure, Shown, client, typed};
 use crate::api::Op;
-use debal_liquidity::status::todo::{DISMISSED_DAYS, TodoKind};
+use debal_liquidity::status::todo::{DISMISSED_DAYS, TodoItem, TodoKind};
 use debal_liquidity::status::{Proposals, Status};
 use debal_web::words::line;
 use serde_json::Value;
@@ -28,7 +28,9 @@ pub fn list(target: &Target) -> Result<Shown, Failure> {
             out += &indented(6, "", &line(&item.reason));
         }
     }
-    let next = match (proposals.approvals.is_empty(), proposals.would.is_empty()) {
+    let is_empty =
+        proposals.approvals.is_empty() && !status.todo.iter().any(TodoItem::needs_approval);
+    let next = match (is_empty, proposals.would.is_empty()) {
         (false, _) => "Decide with `debal approve ID` or `debal decline ID`.\n",
         (_, false) if proposals.cycles_run => {
             "Only the group's cycles run. `debal set mode suggest` lets you approve these\nactions too, and `debal set mode act` runs them unattended.\n"
@@ -47,7 +49,11 @@ pub fn decide(target: &Target, id: String, yes: bool) -> Result<Shown, Failure> 
     let op = if yes { Op::Approve { which: id } } else { Op::Decline { which: id } };
     let answer = client::ask(target, &op)?;
     let what = line(answer["title"].as_str().unwrap_or(text(&answer, "what")));
-    let text = if yes && answer["kind"] == "fee" {
+    let text = if answer["kind"] == "rebates" {
+        let label = if yes { "approved:" } else { "declined:" };
+        let outcome = if yes { "`debal events` shows the payment" } else { "They are disputed" };
+        indented(9, label, &format!("{what}. {outcome}"))
+    } else if yes && answer["kind"] == "fee" {
         indented(9, "approved:", &format!("{what}. `debal events` shows when it is applied"))
     } else if yes {
         let price = line(text(&answer, "price"));

@@ -234,7 +234,7 @@ fn leave(target: &Target, yes: bool) -> Result<Shown, Failure> {
     let answer = client::ask(target, &Request::Leave {})?;
     let mut text = "Left the group. The agent continues in standalone mode.\n".to_owned();
     if number(&answer, "members_told") == 0 {
-        text += "No member was connected. Remaining members will see this node as offline.\n";
+        text += "No member has confirmed that. The others may list this node as offline until\nthe voters remove it.\n";
     }
     text.extend(unsettled(&answer["cycles"]));
     Ok(Shown::new(answer, text))
@@ -249,7 +249,7 @@ fn join(pasted: &str, yes: bool, entry: &Entry) -> Result<Shown, Failure> {
     if !yes && !confirm("Join?") {
         return Err(Failure::failed("not joined; the invitation is still valid"));
     }
-    let status = client::ask(&entry.target, &Request::Join { invitation })?;
+    let status = super::join_progress::join(&entry.target, invitation)?;
     let members = status["members"].as_array().map_or(0, Vec::len);
     let text = format!("Joined group {name} of {members} members; see `debal group status`.\n");
     Ok(Shown::new(status, text))

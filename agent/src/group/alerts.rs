@@ -4,6 +4,7 @@ use super::status::{list, name_of};
 use crate::events::report;
 use crate::events::{Entry, Feed, FeedEvent};
 use crate::node::NodeClient;
+use debal_crypto::NodeId;
 use debal_cycles::NodeKey;
 use debal_group::{Group, MemberStatus};
 use debal_types::Now;
@@ -15,8 +16,16 @@ const NO_LEADER: &str = "group_no_leader";
 pub(super) const PROBLEM: &str = "group_problem";
 /// The kind of news about members.
 pub(super) const NEWS: &str = "group";
+/// The kind of the warning that a member has a new identity.
+const REPLACED: &str = "group_member_replaced";
 /// One epoch without a leader is a restart or a lost message.
 const LEADERLESS_EPOCHS: u32 = 2;
+
+struct KnownMember {
+    identity: NodeId,
+    /// `None` until it is known.
+    name: Option<String>,
+}
 
 pub(super) struct Alerts {
     feed: Feed,
@@ -25,8 +34,7 @@ pub(super) struct Alerts {
     epoch: Option<(u64, bool)>,
     /// Whole epochs in a row without a leader.
     pub(super) leaderless: u32,
-    /// Members by name; without a name until it is known.
-    members: Option<BTreeMap<NodeKey, Option<String>>>,
+    members: Option<BTreeMap<NodeKey, KnownMember>>,
     isolated: bool,
     clock_is_off: bool,
 }
@@ -98,15 +106,24 @@ impl Alerts {
         let mut before = self.members.take().unwrap_or_default();
         let mut current = BTreeMap::new();
         for member in members {
-            let was_reported = first_look || before.remove(&member.node).flatten().is_some();
+            let known = before.remove(&member.node);
+            if let Some(known) = known.as_ref().filter(|known| known.identity != member.identity) {
+                let name = known.name.clone().unwrap_or_else(|| name_of(member));
+                let text = format!(
+                    "{name} has returned with a new identity, signed by its node. If its operator \
+                     has not reinstalled the agent, vote to remove it"
+                );
+                report(&self.feed, REPLACED, text);
+            }
+            let was_reported = first_look || known.is_some_and(|known| known.name.is_some());
             // The alias arrives just after the admission.
             let name = (was_reported || member.has_contact).then(|| name_of(member));
             if let Some(name) = name.as_ref().filter(|_| !was_reported) {
                 report(&self.feed, NEWS, format!("{name} has joined the group"));
             }
-            current.insert(member.node, name);
+            current.insert(member.node, KnownMember { identity: member.identity, name });
         }
-        for name in before.into_values().flatten() {
+        for name in before.into_values().filter_map(|known| known.name) {
             report(&self.feed, NEWS, format!("{name} is no longer a member of the group"));
         }
         self.members = Some(current);

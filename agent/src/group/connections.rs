@@ -2,6 +2,7 @@
 //! message, so it keeps a few, and prefers members whose nodes are its node's peers anyway.
 
 use super::addresses::AddressPolicy;
+use super::node_dial::{KnownAddresses, NodeDialer};
 use crate::discovery::transport::SUBSCRIBE_PAUSE;
 use debal_crypto::NodeId;
 use debal_cycles::NodeKey;
@@ -31,20 +32,44 @@ const TICK: Duration = Duration::from_secs(1);
 pub(super) struct Peer {
     pub(super) identity: NodeId,
     pub(super) node: NodeKey,
-    pub(super) addresses: Vec<String>,
+    pub(super) addresses: KnownAddresses,
     pub(super) online: bool,
     pub(super) connected: bool,
-    /// Whether `addresses` come from an invitation.
-    pub(super) is_inviter: bool,
 }
 
-/// Dials since a member was last connected, and the time of the last.
-type Attempts = BTreeMap<NodeId, (u32, Instant)>;
+/// The dials since a member was last connected.
+#[derive(Clone, Copy)]
+struct Attempts {
+    count: u32,
+    /// The start of the last dial while it runs, and then its end.
+    at: Instant,
+    is_running: bool,
+}
+
+/// The result of the newest dial that has ended.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) enum LastDial {
+    #[default]
+    None,
+    /// Only the agents' handshake remained.
+    Reached,
+    /// Our node could not connect to the member's node, for this reason.
+    Failed(String),
+}
+
+impl LastDial {
+    pub(super) fn error(&self) -> Option<String> {
+        match self {
+            Self::Failed(error) => Some(error.clone()),
+            Self::None | Self::Reached => None,
+        }
+    }
+}
 
 struct Policy {
     /// Longest pause between two dials of a member.
     max_retry: Duration,
-    attempts: Attempts,
+    attempts: BTreeMap<NodeId, Attempts>,
     next_probe: Instant,
     /// Makes members prefer different peers.
     order: RandomState,
@@ -53,7 +78,7 @@ struct Policy {
 impl Policy {
     fn new(epoch: Duration, now: Instant) -> Self {
         let max_retry = epoch.clamp(FIRST_RETRY, Duration::from_secs(600));
-        Self { max_retry, attempts: Attempts::new(), next_probe: now, order: RandomState::new() }
+        Self { max_retry, attempts: BTreeMap::new(), next_probe: now, order: RandomState::new() }
     }
 
     /// The members that could be dialled now; none if no connection is missing.
@@ -66,13 +91,16 @@ impl Policy {
         let connected = peers.iter().filter(|peer| peer.connected).count();
         let absent = || peers.iter().filter(|peer| !peer.connected);
         // A connection that ends at once is no reason to hurry.
-        self.attempts.retain(|identity, (_, at)| {
-            now - *at < PENDING || absent().any(|peer| peer.identity == *identity)
+        self.attempts.retain(|identity, attempts| {
+            attempts.is_running
+                || now - attempts.at < PENDING
+                || absent().any(|peer| peer.identity == *identity)
         });
         let max = if connected == 0 { self.max_retry.min(ISOLATED_RETRY) } else { self.max_retry };
         let is_due = |peer: &&Peer| {
-            self.attempts.get(&peer.identity).is_none_or(|(count, at)| {
-                now - *at >= FIRST_RETRY.saturating_mul(1 << (count - 1).min(16)).min(max)
+            self.attempts.get(&peer.identity).is_none_or(|attempts| {
+                let pause = FIRST_RETRY.saturating_mul(1 << (attempts.count - 1).min(16));
+                !attempts.is_running && now - attempts.at >= pause.min(max)
             })
         };
         let is_needed = |peer: &&Peer| {
@@ -93,11 +121,12 @@ impl Policy {
     ) -> Vec<(&'a Peer, u32)> {
         let attempts = |peer: &Peer| self.attempts.get(&peer.identity).copied();
         due.sort_by_key(|peer| {
-            let tried = attempts(peer).map(|(_, at)| at);
+            let tried = attempts(peer).map(|attempts| attempts.at);
             (tried, !near.contains(&peer.node), !peer.online, self.order.hash_one(peer.identity))
         });
-        let is_pending =
-            |peer: &Peer| attempts(peer).is_some_and(|it| it.0 == 1 && now - it.1 < PENDING);
+        let is_pending = |peer: &Peer| {
+            attempts(peer).is_some_and(|first| first.count == 1 && now - first.at < PENDING)
+        };
         let expected = peers.iter().filter(|peer| peer.connected || is_pending(peer)).count();
         let missing = if peers.len() <= LINKS { LINKS } else { LINKS.saturating_sub(expected) };
         // A member that seems offline may be on the other side of a partition.
@@ -109,11 +138,20 @@ impl Policy {
             *rank < missing || Some(*rank) == probe || wanted.contains(&peer.identity)
         });
         let record = |(_, peer): (usize, &'a Peer)| {
-            let (count, at) = self.attempts.entry(peer.identity).or_insert((0, now));
-            (*count, *at) = (count.saturating_add(1), now);
-            (peer, *count)
+            let earlier = self.attempts.get(&peer.identity).map_or(0, |attempts| attempts.count);
+            let count = earlier.saturating_add(1);
+            self.attempts.insert(peer.identity, Attempts { count, at: now, is_running: true });
+            (peer, count)
         };
         chosen.map(record).collect()
+    }
+
+    /// The pause before the next dial counts from here.
+    fn end_dial(&mut self, identity: NodeId, now: Instant) {
+        if let Some(attempts) = self.attempts.get_mut(&identity) {
+            attempts.at = now;
+            attempts.is_running = false;
+        }
     }
 }
 
@@ -123,8 +161,8 @@ pub(super) struct Dialer {
     pub(super) node: Option<Arc<dyn PeerLink>>,
     pub(super) tcp: bool,
     pub(super) address_policy: AddressPolicy,
-    /// Why the node's last attempt to connect to a member's node failed, if it did.
-    pub(super) last_error: watch::Sender<Option<String>>,
+    pub(super) nodes: Arc<NodeDialer>,
+    pub(super) last_dial: watch::Sender<LastDial>,
 }
 
 impl Dialer {
@@ -150,12 +188,14 @@ impl Dialer {
                     policy.choose(&current, due, (&wanted, &near), Instant::now())
                 {
                     let is_near = near.contains(&peer.node);
-                    dials.spawn(self.clone().dial(peer.clone(), is_near, attempt).boxed());
+                    let identity = peer.identity;
+                    let dial = self.clone().dial(peer.clone(), is_near, attempt);
+                    dials.spawn(dial.map(move |()| identity).boxed());
                 }
             }
             wanted.clear();
-            while dials.try_join_next().is_some() {}
             tokio::select! {
+                Some(Ok(identity)) = dials.join_next() => policy.end_dial(identity, Instant::now()),
                 changed = peers.changed() => if changed.is_err() { return },
                 Some(recipient) = recipients.recv() => drop(wanted.insert(recipient)),
                 () = tokio::time::sleep(TICK) => {}
@@ -170,10 +210,10 @@ impl Dialer {
 
     /// Where both transports are possible, they take turns.
     async fn dial(self, peer: Peer, is_near: bool, attempt: u32) {
-        let (agent, hosts): (Vec<_>, Vec<_>) =
-            peer.addresses.iter().cloned().partition(|address| address.starts_with('/'));
-        let tcp: Vec<Multiaddr> =
-            agent.iter().filter(|_| self.tcp).filter_map(|text| text.parse().ok()).collect();
+        let mut tcp: Vec<Multiaddr> = Vec::new();
+        for text in peer.addresses.announced.iter().chain(&peer.addresses.invited) {
+            tcp.extend(text.parse().ok().filter(|address| self.tcp && !tcp.contains(address)));
+        }
         let identity = PeerKey(peer.identity.0);
         let Some(node) =
             self.node.as_deref().filter(|_| tcp.is_empty() || attempt.is_multiple_of(2))
@@ -181,46 +221,13 @@ impl Dialer {
             return self.net.dial_only(identity, tcp);
         };
         let key = LightningKey(peer.node.into());
-        if !is_near {
-            let policy = self.address_policy;
-            let host_policy = if peer.is_inviter { policy.for_invitation() } else { policy };
-            let error = connect_nodes(node, key, hosts, host_policy, policy).await.err();
-            self.last_error.send_replace(error);
-        }
+        let result = match is_near {
+            true => Ok(()),
+            false => self.nodes.connect(node, key, peer.addresses, self.address_policy).await,
+        };
+        self.last_dial.send_replace(result.map_or_else(LastDial::Failed, |()| LastDial::Reached));
         self.net.dial_only(identity, vec![LightningPeer::new(key.0).address()]);
     }
-}
-
-/// Tries `hosts`, then the addresses in the channel graph. The error is for the operator.
-pub(super) async fn connect_nodes(
-    node: &dyn PeerLink,
-    key: LightningKey,
-    hosts: Vec<String>,
-    host_policy: AddressPolicy,
-    policy: AddressPolicy,
-) -> Result<(), String> {
-    let mut in_graph = node.addresses_of(key).await.unwrap_or_default();
-    in_graph.retain(|address| !hosts.contains(address));
-    in_graph.truncate(debal_group::limits::ADDRESSES);
-    let hosts = hosts.into_iter().map(|host| (host, host_policy));
-    let in_graph = in_graph.into_iter().map(|host| (host, policy));
-    let candidates: Vec<_> = hosts.chain(in_graph).collect();
-    let mut node_error = None;
-    let mut skipped = None;
-    for (address, policy) in candidates {
-        let targets = policy.targets(&address).await.unwrap_or_else(|reason| {
-            skipped = Some(format!("{address} is not dialled: {reason}"));
-            Vec::new()
-        });
-        for target in targets {
-            let Err(error) = node.connect_to(key, &target).await else { return Ok(()) };
-            node_error = Some(format!("{target}: {error}"));
-        }
-    }
-    let reason = node_error.or(skipped).unwrap_or_else(|| "it has no known address".to_owned());
-    let reason = debal_text::visible(&reason);
-    tracing::debug!(%key, %reason, "a member's node is unreachable");
-    Err(format!("node {key} is unreachable ({reason})"))
 }
 
 #[cfg(test)]
@@ -231,10 +238,9 @@ mod tests {
         let peer = |number| Peer {
             identity: NodeId([number; 32]),
             node: [number; 33].into(),
-            addresses: Vec::new(),
+            addresses: KnownAddresses::default(),
             online: true,
             connected: false,
-            is_inviter: false,
         };
         (0..count).map(peer).collect()
     }
@@ -262,5 +268,18 @@ mod tests {
         assert!(dialled(&mut policy, &peers, &[], later + PENDING).is_empty());
         let second = dialled(&mut policy, &peers, &[], later + Duration::from_secs(150));
         assert!(matches!([first, second].concat()[..], [3, 4] | [4, 3]));
+    }
+
+    #[test]
+    fn a_member_is_not_dialled_again_until_a_pause_after_the_last_dial_has_ended() {
+        let start = Instant::now();
+        let peers = peers(1);
+        let mut policy = Policy::new(Duration::from_secs(600), start);
+        assert_eq!(dialled(&mut policy, &peers, &[], start), [0]);
+        let end = start + Duration::from_secs(100);
+        assert!(dialled(&mut policy, &peers, &[], end).is_empty());
+        policy.end_dial(peers[0].identity, end);
+        assert!(dialled(&mut policy, &peers, &[], end + TICK).is_empty());
+        assert_eq!(dialled(&mut policy, &peers, &[], end + FIRST_RETRY), [0]);
     }
 }

@@ -5,9 +5,9 @@
 //! authenticates them. Only a node with an open account is heard.
 
 use super::addresses::AddressPolicy;
-use super::connections::connect_nodes;
 use super::link::Inbound;
 use super::node::Node;
+use super::node_dial::{KnownAddresses, NodeDialer};
 use super::settings::Settings;
 use crate::discovery::transport::RETRY_AFTER;
 use debal_cycles::NodeKey;
@@ -77,6 +77,8 @@ pub(crate) struct DirectLink {
     outbound: mpsc::Sender<Outbound>,
     outbound_receiver: tokio::sync::Mutex<mpsc::Receiver<Outbound>>,
     listeners: watch::Sender<Listeners>,
+    /// Shared with the group's session, which may dial the same nodes.
+    pub(super) node_dialer: Arc<NodeDialer>,
 }
 
 /// Core Lightning's plugin gives each frame to one subscriber, so there must never be two.
@@ -107,6 +109,7 @@ impl DirectLink {
         let (outbound, outbound_receiver) = mpsc::channel(QUEUE);
         Arc::new(Self {
             contacts: Mutex::default(),
+            node_dialer: Arc::default(),
             inbound,
             inbound_receiver: Mutex::new(Some(inbound_receiver)),
             outbound,
@@ -167,6 +170,13 @@ impl DirectLink {
             contact.next_ping.is_some() && contact.heard_at.is_none() && contact.error.is_none()
         });
         silent.inspect(|(node, _)| self.enqueue(**node, vec![PING])).count()
+    }
+
+    /// Whether the node is connecting to one of the nodes that are sought.
+    pub(super) fn is_dialling(&self) -> bool {
+        let contacts = self.contacts();
+        let mut sought = contacts.iter().filter(|(_, contact)| contact.next_ping.is_some());
+        sought.any(|(node, _)| self.node_dialer.is_dialling(LightningKey((*node).into())))
     }
 
     /// Sends a payload, best effort.
@@ -260,7 +270,7 @@ impl DirectLink {
             if !self.take_dial(to) {
                 return;
             }
-            sent = match dial(settings, peers, to).await {
+            sent = match dial(&self.node_dialer, settings, peers, to).await {
                 Ok(()) => send_frame(peers, to, &frame).await,
                 Err(error) => Err(error),
             };
@@ -285,12 +295,17 @@ async fn send_frame(peers: &dyn PeerLink, to: NodeKey, frame: &[u8]) -> Result<(
 }
 
 /// Connects to a node at its addresses in the channel graph.
-async fn dial(settings: &Settings, peers: &dyn PeerLink, node: NodeKey) -> Result<(), String> {
+async fn dial(
+    dialer: &NodeDialer,
+    settings: &Settings,
+    peers: &dyn PeerLink,
+    node: NodeKey,
+) -> Result<(), String> {
     let own = Node::connect(&settings.node).await.map_err(|error| error.to_string())?;
     let mut own_addresses = peers.addresses_of(own.info.key).await.unwrap_or_default();
     own_addresses.extend_from_slice(&settings.transport.announce);
     let policy = AddressPolicy::new(settings.transport.is_local_group, &own_addresses);
-    connect_nodes(peers, LightningKey(node.into()), Vec::new(), policy, policy).await
+    dialer.connect(peers, LightningKey(node.into()), KnownAddresses::default(), policy).await
 }
 
 #[cfg(test)]

@@ -27,6 +27,8 @@ pub(crate) struct GroupView {
     pub(crate) leader: Option<NodeKey>,
     /// Everybody who takes part in cycles, this node included.
     pub(crate) members: Vec<MemberView>,
+    /// The time at which this agent replaced an earlier identity of its node, if it did.
+    pub(crate) replaced_at_ms: Option<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

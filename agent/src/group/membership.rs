@@ -1,6 +1,7 @@
 //! The life of a membership: created or joined, resumed after a restart, and left.
 
 use super::alerts::{NEWS, PROBLEM};
+use super::joining::await_admission;
 use super::link::{GroupLink, LinkEnd};
 use super::node::{self, Keys, Node, NodeError};
 use super::session::{Parts, Session, SessionHandle};
@@ -12,23 +13,19 @@ use crate::events::report;
 use crate::node::Marker;
 use crate::store::{DataDir, StateFile};
 use crate::supervisor::Task;
-use debal_group::{Charter, Group, GroupError, Invitation, Standing};
+use debal_group::{Charter, Group, GroupError, Invitation};
 use debal_liquidity::status::{GroupState, GroupStatus};
+use debal_net::{NetCounters, NetHandle};
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::sleep;
 
-/// A connection over Tor, a handshake and the roster take less.
-const JOIN_DEADLINE: Duration = Duration::from_secs(90);
-const JOIN_POLL: Duration = Duration::from_millis(100);
 /// Retry delay while the node is offline.
 const RETRY_OFFLINE: Duration = Duration::from_secs(2);
 /// The same after any other failure.
 const RETRY_FAILED: Duration = Duration::from_secs(30);
-/// The time that `leave` waits for rebates to be paid.
-const SETTLE_DEADLINE: Duration = Duration::from_secs(60);
 /// The inviter checks the expiry. Our clock may be wrong, so we reject only a long-expired
 /// invitation.
 const EXPIRY_SLACK_MS: u64 = 3_600_000;
@@ -301,36 +298,18 @@ impl Membership {
         Self::check_invitation(&invitation, &node)?;
         let profile = node.profile(&keys, &invitation.charter.id()).await?;
         let group = Group::join(keys.crypto(), &invitation, profile).map_err(group_error)?;
-        let session = self.start(node, keys, group, Some(invitation.clone())).await?;
-        let deadline = Instant::now() + JOIN_DEADLINE;
-        let error = loop {
-            let look = session.call(|it| (it.group.standing(), it.filter.problem())).await;
-            match look {
-                Some((Standing::Member, _)) => {
-                    let name = debal_text::visible(&invitation.charter.name);
-                    report(&self.feed, NEWS, format!("Joined group {name}"));
-                    return self.call(|_| Ok(())).await;
-                }
-                Some((Standing::Refused(why), _)) => {
-                    break ApiError::new("refused", why.to_string());
-                }
-                Some((_, Some(problem))) if self.settings.transport.listen.is_empty() => {
-                    break ApiError::failed(format!(
-                        "custom messages cannot be received: {problem}"
-                    ));
-                }
-                Some(_) if Instant::now() < deadline => sleep(JOIN_POLL).await,
-                _ => {
-                    let cause = session.call(|session| session.dial_error.borrow().clone()).await;
-                    break unanswered(&invitation, cause.flatten());
-                }
-            }
-        };
-        self.stop().await;
-        Err(error)
+        let session =
+            self.start(node.clone(), keys.clone(), group, Some(invitation.clone())).await?;
+        if let Err(error) = await_admission(&session, &invitation, &node, &keys).await {
+            self.stop().await;
+            return Err(error);
+        }
+        let name = debal_text::visible(&invitation.charter.name);
+        report(&self.feed, NEWS, format!("Joined group {name}"));
+        self.call(|_| Ok(())).await
     }
 
-    /// Returns how many members were notified directly, and the rebates that stay open.
+    /// Returns how many members have acknowledged the departure, and the rebates that stay open.
     pub(crate) async fn leave(&self) -> Result<Value, ApiError> {
         if !self.file.exists() {
             return Err(self.no_session());
@@ -339,14 +318,10 @@ impl Membership {
         let mut told = 0;
         if let Some(session) = self.session() {
             // Debts that stay open stay in the books.
-            let _ = timeout(SETTLE_DEADLINE, self.link.settle()).await;
-            let leave = |session: &mut Session| {
-                session.group.leave(session.clock.now());
-                let members = session.group.members();
-                members.iter().filter(|it| session.connected.contains_key(&it.identity)).count()
-            };
-            told = session.call(leave).await.unwrap_or(0);
+            self.link.settle().await;
+            let departure = session.call(Departure::send).await;
             self.stop().await;
+            told = departure.map_or(0, |departure| departure.acknowledgements());
         }
         self.file.remove().map_err(ApiError::failed)?;
         report(&self.feed, NEWS, "This node has left its group".to_owned());
@@ -354,20 +329,33 @@ impl Membership {
     }
 }
 
+/// The notice that this node has left, on its way to the connected members.
+struct Departure {
+    net: NetHandle,
+    before: NetCounters,
+    recipients: u64,
+}
+
+impl Departure {
+    fn send(session: &mut Session) -> Self {
+        let before = session.net.counters();
+        session.group.leave(session.clock.now());
+        let members = session.group.members().into_iter();
+        let connected = members.filter(|member| session.connected.contains_key(&member.identity));
+        Self { net: session.net.clone(), before, recipients: connected.count() as u64 }
+    }
+
+    /// After the session has ended. Any failure may have been that of a departure.
+    fn acknowledgements(&self) -> u64 {
+        let after = self.net.counters();
+        let failures = after.send_failures.saturating_sub(self.before.send_failures);
+        let delivered = after.direct_out.saturating_sub(self.before.direct_out);
+        self.recipients.saturating_sub(failures).min(delivered)
+    }
+}
+
 async fn release(marker: Option<Marker>) {
     if let Some(marker) = marker {
         marker.release().await;
     }
-}
-
-pub(super) fn unanswered(invitation: &Invitation, cause: Option<String>) -> ApiError {
-    let cause = cause.map(|cause| format!(": {cause}")).unwrap_or_default();
-    let node = invitation.inviter_node;
-    let text = format!(
-        "the inviter did not respond within {} s{cause}. Its agent must be running and the \
-         invitation still valid. If its node has no address that yours can reach, connect the \
-         two nodes manually (`lncli connect {node}@HOST:PORT`, or the other way round) and try again",
-        JOIN_DEADLINE.as_secs()
-    );
-    ApiError::new("unavailable", text)
 }

@@ -28,6 +28,7 @@ pub(super) enum NodeError {
     Taken(String),
 }
 
+#[derive(Clone)]
 pub(super) struct Node {
     pub(super) client: Arc<dyn HtlcNode>,
     pub(super) info: LightningNode,

@@ -2,11 +2,12 @@
 
 use super::addresses::AddressPolicy;
 use super::alerts::{Alerts, PROBLEM};
-use super::connections::{Dialer, Peer};
+use super::connections::{Dialer, LastDial, Peer};
 use super::election::ElectionReporter;
 use super::frames::{FrameFilter, UNKNOWN_NODE_TIMEOUT};
 use super::link::{GroupView, Inbound, LinkEnd, MemberView, Outbound};
 use super::node::Keys;
+use super::node_dial::KnownAddresses;
 use super::settings::TransportSettings;
 use super::status::name_of;
 use crate::clock::Clock;
@@ -35,6 +36,9 @@ const TICK: Duration = Duration::from_secs(1);
 const SAVE_EVERY: Duration = Duration::from_secs(1);
 /// Network events handled before their results are processed.
 const BATCH: usize = 64;
+/// The longest wait for a departure to be acknowledged. A message fails sooner.
+const DEPARTURE_DEADLINE: Duration = Duration::from_secs(20);
+const DEPARTURE_POLL: Duration = Duration::from_millis(50);
 /// Excludes a peer from gossip.
 const EXCLUDED: f64 = -1_000.0;
 
@@ -108,7 +112,8 @@ pub(super) struct Session {
     pub(super) alerts: Alerts,
     /// Peers, members or not, and since when.
     pub(super) connected: BTreeMap<NodeId, Instant>,
-    invitation: Option<Invitation>,
+    /// The invitation, until it has admitted this node.
+    pub(super) invitation: Option<Invitation>,
     alias: String,
     node_addresses: Vec<String>,
     transport: TransportSettings,
@@ -119,7 +124,7 @@ pub(super) struct Session {
     members: BTreeMap<NodeKey, NodeId>,
     peers: watch::Sender<Vec<Peer>>,
     recipients: mpsc::Sender<NodeId>,
-    pub(super) dial_error: watch::Receiver<Option<String>>,
+    pub(super) last_dial: watch::Receiver<LastDial>,
     unsaved: bool,
     saved_at: Instant,
     /// The error of the last save, if it failed.
@@ -168,8 +173,15 @@ impl Session {
         let epoch = Duration::from_millis(group.charter().epoch_ms);
         let own_addresses = [transport.announce.as_slice(), &parts.node_addresses].concat();
         let address_policy = AddressPolicy::new(transport.is_local_group, &own_addresses);
-        let (last_error, dial_error) = watch::channel(None);
-        let dialer = Dialer { net: net.clone(), node, tcp, address_policy, last_error };
+        let dialer = Dialer {
+            net: net.clone(),
+            node,
+            tcp,
+            address_policy,
+            nodes: Arc::clone(&link.direct.node_dialer),
+            last_dial: watch::Sender::default(),
+        };
+        let last_dial = dialer.last_dial.subscribe();
         let dial = dialer.run(epoch, peers_receiver, recipients_receiver);
         tasks.spawn(parts.supervisor.supervised(Task::GroupDialer, dial));
         let session = Self {
@@ -190,7 +202,7 @@ impl Session {
             members: BTreeMap::new(),
             peers,
             recipients,
-            dial_error,
+            last_dial,
             unsaved: false,
             saved_at: Instant::now(),
             save_error: None,
@@ -247,11 +259,19 @@ impl Session {
         if self.group.standing() == Standing::Ended {
             if !self.group.has_left() {
                 let name = debal_text::visible(&self.group.charter().name);
-                let text = format!("The voters of group {name} have removed this node");
+                let text = if self.group.is_replaced() {
+                    format!("Another agent of this node has replaced this one in group {name}")
+                } else {
+                    format!("The voters of group {name} have removed this node")
+                };
                 report(&self.feed, PROBLEM, text);
             }
             if let Err(error) = self.file.remove() {
                 tracing::warn!(%error, "failed to delete the previous group's state");
+            }
+            let deadline = Instant::now() + DEPARTURE_DEADLINE;
+            while self.group.has_left() && !self.net.is_flushed() && Instant::now() < deadline {
+                tokio::time::sleep(DEPARTURE_POLL).await;
             }
         } else {
             // The set of lapsed voters changes without triggering a save.
@@ -406,20 +426,31 @@ impl Session {
         let peer = |identity, node, addresses: &[String], online| Peer {
             identity,
             node,
-            addresses: addresses.to_vec(),
+            addresses: KnownAddresses {
+                invited: self.group.invitation_addresses(node).to_vec(),
+                announced: addresses.to_vec(),
+            },
             online,
             connected: self.connected.contains_key(&identity),
-            is_inviter: self.invitation.is_some(),
         };
         let others = members.iter().filter(|it| it.node != self.group.profile().node);
         let peers: Vec<_> = match &self.invitation {
-            Some(it) => vec![peer(it.inviter, it.inviter_node, it.addresses(), true)],
+            Some(it) => vec![peer(it.inviter, it.inviter_node, &[], true)],
             None => others.map(|it| peer(it.identity, it.node, &it.addresses, it.online)).collect(),
         };
         let known = peers.iter().map(|peer| peer.node).chain(self.group.former_nodes());
         // A used invitation counts too, so that a second user is told why it is refused.
         self.filter.set(known.collect(), self.group.invitations(self.clock.now()).1 > 0);
         self.peers.send_if_modified(|known| std::mem::replace(known, peers) != *known);
+    }
+
+    /// Whether the agent has a port of its own.
+    pub(super) fn listens(&self) -> bool {
+        !self.transport.listen.is_empty()
+    }
+
+    pub(super) fn is_dialling(&self, node: NodeKey) -> bool {
+        self.link.direct.node_dialer.is_dialling(debal_htlc::LightningKey(node.into()))
     }
 
     fn view(&self, members: &[MemberStatus]) -> GroupView {
@@ -445,6 +476,7 @@ impl Session {
             me: group.profile().node,
             leader: group.leader(),
             members: members.iter().map(member).collect(),
+            replaced_at_ms: group.replaced_at_ms(),
         }
     }
 }

@@ -106,8 +106,8 @@ fn start_epochs(group: &Group) -> BTreeMap<String, Option<u64>> {
 impl Session {
     fn problems(&self) -> Vec<String> {
         let unlisted = (self.group.standing() == Standing::Unlisted).then(|| {
-            "This node is not on the roster: its inviter is no longer a voter. Run `debal \
-             group leave`, then join with a new invitation"
+            "This node is not on the roster: its inviter is no longer a voter, or it is listed \
+             with another identity. Run `debal group leave`, then join with a new invitation"
                 .to_owned()
         });
         let receive_error =
@@ -133,6 +133,7 @@ impl Session {
                 online: member.online,
                 lapsed: member.lapsed,
                 bypassed: member.bypassed,
+                barred: member.barred,
                 connected: self.connected.contains_key(&member.identity),
                 invited_by: inviter.filter(|inviter| inviter.node != member.node).map(name_of),
                 promotion_votes: member.promotion_votes,
@@ -166,7 +167,8 @@ impl Session {
             open_invitations: group.invitations(now).0,
             clock_correction_ms: group.clock_correction_ms(),
             listening: self.net.addresses().iter().map(ToString::to_string).collect(),
-            connect_error: self.dial_error.borrow().clone(),
+            connect_error: self.last_dial.borrow().error(),
+            join_progress: self.join_stage().map(|stage| stage.progress().to_owned()),
             bytes_sent: counters.bytes_out,
             bytes_received: counters.bytes_in,
             problems: self.problems(),

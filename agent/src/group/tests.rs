@@ -35,6 +35,9 @@ struct Wires {
     /// Whether nodes have addresses.
     can_connect: bool,
     delay: Duration,
+    /// The time that a node takes to connect, as over Tor.
+    setup: Duration,
+    dials: usize,
     subscribers: BTreeMap<u8, mpsc::UnboundedSender<Frame>>,
     bytes_to: BTreeMap<u8, usize>,
 }
@@ -94,6 +97,12 @@ impl PeerLink for WiredNode {
     }
 
     async fn connect_to(&self, node: LightningKey, _: &str) -> Result<()> {
+        let setup = {
+            let mut wires = self.1.lock().unwrap();
+            wires.dials += 1;
+            wires.setup
+        };
+        tokio::time::sleep(setup).await;
         let mut wires = self.1.lock().unwrap();
         if !wires.can_connect {
             return Err(Error::Refused("connection reset by peer".into()));
@@ -246,10 +255,28 @@ async fn a_failed_join_gives_the_reason_why_the_node_cannot_connect() {
     let (crypto, profile) = candidate(1, &charter);
     let group = Group::join(crypto, &invitation, profile).unwrap();
     let member = Member::start(1, (group, Some(invitation.clone())), Some(&Arc::default())).await;
-    let mut error = member.session.call(|session| session.dial_error.clone()).await.unwrap();
-    let cause = timeout(LIMIT, error.wait_for(Option::is_some)).await.unwrap().unwrap().clone();
-    let text = super::membership::unanswered(&invitation, cause).message;
+    let mut last_dial = member.session.call(|session| session.last_dial.clone()).await.unwrap();
+    let failed = last_dial.wait_for(|dial| dial.error().is_some());
+    let cause = timeout(LIMIT, failed).await.unwrap().unwrap().error();
+    let stage = member.session.call(|session| session.join_stage()).await.flatten().unwrap();
+    let text = super::joining::unanswered(&invitation, stage, cause).message;
     assert!(text.contains("127.0.0.1:9735") && text.contains("connection reset by peer"), "{text}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_takes_25_s_to_connect_joins_with_one_dial() {
+    let setup = Duration::from_secs(25);
+    let wires = Arc::new(Mutex::new(Wires { can_connect: true, setup, ..Wires::default() }));
+    let charter = charter(600_000);
+    let (crypto, profile) = candidate(0, &charter);
+    let mut group = Group::found(crypto, charter.clone(), profile).unwrap();
+    let invitation = group.invite([1; 16], 600_000, &[], Clock::start().now()).unwrap();
+    let _founder = Member::start(0, (group, None), Some(&wires)).await;
+    let (crypto, profile) = candidate(1, &charter);
+    let group = Group::join(crypto, &invitation, profile).unwrap();
+    let member = Member::start(1, (group, Some(invitation)), Some(&wires)).await;
+    member.view_when(|view| view.members.len() == 2).await;
+    assert_eq!(wires.lock().unwrap().dials, 1);
 }
 
 /// `DEBAL_GROUP_DELAY_MS=1500` runs it with round trips of 3 s.

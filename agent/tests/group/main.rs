@@ -16,6 +16,7 @@ mod onchain;
 mod own_payments;
 mod prices;
 mod proxy;
+mod reinstall;
 mod released;
 mod requests;
 mod shop;

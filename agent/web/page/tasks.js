@@ -36,6 +36,7 @@ function remedies({ id, kind, peer, remedy }) {
   switch (remedy.action) {
     case "approve_rebalance":
     case "approve_fee":
+    case "approve_rebates":
       return [["Approve", sending({ op: "approve", id }, "Approved.")], ["Decline", sending({ op: "decline", id }, "Declined.")]];
     case "resume":
       return [["Resume", sending({ op: "set_rebalancing", enabled: true }, "Rebalancing resumed.")]];

@@ -32,7 +32,7 @@ static METHODS: [Method; 7] = [
     read(FRAMES, 16 * MIB, 4),
     read(GET_INFO, MIB, 1),
     read(LIST_NODES, MIB, 1),
-    Method { kind: Kind::Repeatable, ..read(CONNECT, MIB, 2) },
+    Method { kind: Kind::Repeatable, ..read(CONNECT, MIB, 4) },
 ];
 
 /// Names of the methods by which a [`Peers`] exchanges messages.

@@ -19,7 +19,7 @@ const SUBSCRIBE: &str = "/lnrpc.Lightning/SubscribeCustomMessages";
 pub(crate) const CONNECT: &str = "/lnrpc.Lightning/ConnectPeer";
 
 /// Seconds that a connection may take, over Tor too.
-const CONNECT_S: u64 = 30;
+const CONNECT_S: u64 = 90;
 /// Longest `host:port`.
 const MAX_ADDRESS: usize = 261;
 /// The methods from this index on are for connecting to a peer.
@@ -33,7 +33,7 @@ static METHODS: [Method; 5] = [
     // It needs `peers:write`, which the released `Permission` cannot name.
     Method {
         kind: Kind::Repeatable,
-        patience: 2,
+        patience: 4,
         ..read(CONNECT, Post("/v1/peers"), PeersRead, "connect to a member's node")
     },
 ];

@@ -61,6 +61,8 @@ pub struct GroupStatus {
     pub listening: Vec<String>,
     /// The last failure to connect to a member.
     pub connect_error: Option<String>,
+    /// What a node that is joining waits for.
+    pub join_progress: Option<String>,
     /// The traffic to members.
     pub bytes_sent: u64,
     /// The traffic from members.
@@ -93,6 +95,8 @@ pub struct GroupMember {
     pub lapsed: bool,
     /// The same, because it withholds its vote.
     pub bypassed: bool,
+    /// Whether it cannot lead, because its identity was replaced again within a week.
+    pub barred: bool,
     /// Whether this agent has a connection to it.
     pub connected: bool,
     /// Its inviter's alias.
@@ -138,6 +142,8 @@ pub struct CycleStatus {
     pub disputed_msat: u64,
     /// The part of `owed_to_us_msat` that is late.
     pub overdue_msat: u64,
+    /// The rebates that members bill from before this node lost its data.
+    pub unverified: Vec<UnverifiedRebate>,
     /// Why cycles have stopped.
     pub failure: Option<String>,
     /// The record of the route estimators.
@@ -164,6 +170,18 @@ pub struct CycleTotals {
     pub without_quote: u64,
     /// The time of the first committed cycle. A start of the agent drops those over 30 days old.
     pub since_unix_ms: Option<u64>,
+}
+
+/// A debt that the node has no record of, and that awaits the operator's decision.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct UnverifiedRebate {
+    /// The id by which it is approved or declined.
+    pub id: String,
+    /// The creditor's alias.
+    pub alias: String,
+    /// The amount.
+    pub amount_msat: u64,
 }
 
 /// A cycle in the status.

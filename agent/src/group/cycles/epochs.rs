@@ -8,8 +8,9 @@ use crate::clock;
 use crate::events::report;
 use crate::group::link::Topic;
 use debal_cycles::{
-    AmountTag, CycleId, Epoch, EpochEffect, EpochInput, EpochView, Extension as _, Input, Message,
-    NodeKey, NodeState, Observation, Offers, OwnCycle, PartyRole, Plan, PlanRequest, Urgency,
+    AmountTag, CycleId, CycleLimit, Epoch, EpochEffect, EpochInput, EpochView, Extension as _,
+    Input, Message, NodeKey, NodeState, Observation, Offers, OwnCycle, PartyRole, Plan,
+    PlanRequest, Urgency,
 };
 use debal_liquidity::Mode;
 use debal_rebalance::pay::{Order, Preimage};
@@ -66,6 +67,7 @@ impl Service<'_> {
         let suspensions = state.member.suspensions(group.epoch);
         let openers = suspensions.filter(|suspension| suspension.role == PartyRole::Opener);
         view.suspended_openers = openers.map(|suspension| suspension.member).collect();
+        view.cycle_limits = state.member.cycle_limits(group.epoch);
         drop(state);
         self.drive_epoch(EpochInput::Tick(view));
     }
@@ -223,6 +225,10 @@ impl Service<'_> {
         let urgency = Urgency::new(view.epoch, pass.offers.urgent.iter().copied().map(ChannelId));
         epochs.offered = Some(pass);
         // The leader may plan as soon as it has the summary.
+        if let Some(limit) = CycleLimit::new(view.epoch, config.cycles_per_plan) {
+            self.handle.link.publish(Topic::Summaries, limit.to_payload());
+            self.handle.state().member.set_cycle_limit(view.me, limit);
+        }
         if let Some(urgency) = &urgency {
             self.handle.link.publish(Topic::Summaries, urgency.to_payload());
             self.drive_epoch(EpochInput::Urgency(view.me, urgency.clone()));

@@ -211,6 +211,7 @@ impl Handle {
         conditions.paused = self.desk.is_paused() || *self.stop.borrow();
         conditions.read_only = self.is_read_only();
         conditions.online = self.online();
+        conditions.has_lost_records = self.has_lost_records();
         self.desk.book(|book| {
             let mut state = self.state();
             let mirror = |book: &mut debal_keeper::Book, state: &State| {

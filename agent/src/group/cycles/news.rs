@@ -73,6 +73,15 @@ pub(super) fn rebate_news(
                 ),
             )
         }
+        Event::DebtUnverified(member, msat) => (
+            "rebate_unverified",
+            format!(
+                "{} bills {} sat of rebates from before this node lost its data; see `debal \
+                 approvals`",
+                who(member),
+                sat(*msat)
+            ),
+        ),
         Event::Overdue(member, msat) => {
             let (who, amount) = (who(member), sat(*msat));
             (

@@ -106,8 +106,7 @@ impl Planning {
         self.query(move |worker, now_s| {
             // Without randomness amounts may repeat, which members refuse.
             let entropy = getrandom::u64().unwrap_or(now_s);
-            let PlanRequest { offers, urgent, avoid, .. } = &request;
-            worker.planner.plan_with_urgency(offers, urgent, avoid, entropy, now_s)
+            worker.planner.plan_request(&request, entropy, now_s)
         })
     }
 

@@ -1,22 +1,31 @@
 //! The rebate accounts as the operator sees and settles them, in a group or after leaving it.
 
 use super::Handle;
+use crate::clock;
 use crate::error::ApiError;
 use debal_cycles::{Balance, Input, NodeKey};
 use debal_liquidity::Mode;
+use debal_liquidity::status::UnverifiedRebate;
 use serde::Serialize;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 /// Less is never billed.
 const MIN_PAYMENT_MSAT: u64 = 1_000;
-const PING_PAUSE: Duration = Duration::from_millis(500);
-/// How long `--settle` waits for an agent outside the group to reply, and then for the payments.
-const REPLY_DEADLINE: Duration = Duration::from_secs(5);
-const PAYMENT_DEADLINE: Duration = Duration::from_secs(15);
-const PAYMENT_POLL: Duration = Duration::from_millis(250);
+const PING_PAUSE: Duration = Duration::from_secs(1);
+/// How long `--settle` waits for an agent outside the group to reply, once the nodes are connected.
+const REPLY_DEADLINE: Duration = Duration::from_secs(10);
+/// The same with the time to connect them.
+const CONNECT_DEADLINE: Duration = Duration::from_secs(120);
+/// The wait for the payments lasts an epoch, within these bounds: short epochs need fast links.
+const PAYMENT_DEADLINE: RangeInclusive<Duration> =
+    Duration::from_secs(15)..=Duration::from_secs(60);
+const POLL: Duration = Duration::from_millis(250);
+/// For this long after a replacement, a creditor may bill rebates from before it (D10).
+const LOST_RECORDS_MS: u64 = 30 * 86_400_000;
 
 /// Why an account is not settled.
 #[derive(Debug, Serialize, thiserror::Error)]
@@ -42,6 +51,11 @@ enum Unsettled {
 
 const fn is_payable(balance: &Balance) -> bool {
     balance.net_msat.unsigned_abs() >= MIN_PAYMENT_MSAT
+}
+
+/// Long enough that a member cannot grind a node key with another's id.
+fn approval_id(creditor: NodeKey) -> String {
+    format!("rebate-{:.20}", creditor.to_string())
 }
 
 impl Handle {
@@ -72,23 +86,68 @@ impl Handle {
         self.link.direct.set_contacts(&balances.iter().map(contact).collect());
     }
 
-    /// Bills and pays all open rebates, and waits for that for a few seconds.
+    /// Bills and pays all open rebates, and waits for that for up to three minutes.
     pub(crate) async fn settle(&self) {
         self.state().unroutable.clear();
         self.update_contacts();
         self.link.direct.reset();
-        let deadline = Instant::now() + REPLY_DEADLINE;
-        while self.link.direct.ping_silent() > 0 && Instant::now() < deadline {
-            sleep(PING_PAUSE).await;
-        }
+        self.await_replies().await;
+        let requested_ms = clock::unix_ms();
         self.order(Input::SettleAll).await;
-        let deadline = Instant::now() + PAYMENT_DEADLINE;
+        let epoch = self.view().map_or(Duration::MAX, |view| Duration::from_millis(view.epoch_ms));
+        let deadline =
+            Instant::now() + epoch.clamp(*PAYMENT_DEADLINE.start(), *PAYMENT_DEADLINE.end());
+        // A later cycle may have opened the account again.
         let is_under_way = |balance: &Balance| {
-            matches!(self.unsettled(balance), Some(Unsettled::Pending | Unsettled::Incomplete))
+            balance.oldest_ms <= requested_ms
+                && matches!(
+                    self.unsettled(balance),
+                    Some(Unsettled::Pending | Unsettled::Incomplete)
+                )
         };
         while self.balances().iter().any(is_under_way) && Instant::now() < deadline {
-            sleep(PAYMENT_POLL).await;
+            sleep(POLL).await;
         }
+    }
+
+    async fn await_replies(&self) {
+        let direct = &self.link.direct;
+        let started = Instant::now();
+        let mut connected = started;
+        while direct.ping_silent() > 0 && connected.elapsed() < REPLY_DEADLINE {
+            sleep(PING_PAUSE).await;
+            while direct.is_dialling() && started.elapsed() < CONNECT_DEADLINE {
+                sleep(POLL).await;
+                connected = Instant::now();
+            }
+        }
+    }
+
+    pub(super) fn has_lost_records(&self) -> bool {
+        let replaced_at_ms =
+            self.link.view().borrow().as_ref().and_then(|view| view.replaced_at_ms);
+        replaced_at_ms.is_some_and(|at_ms| clock::unix_ms().saturating_sub(at_ms) < LOST_RECORDS_MS)
+    }
+
+    /// The debts from before this node lost its data, which await the operator's decision.
+    pub(crate) fn unverified_rebates(&self) -> Vec<UnverifiedRebate> {
+        let debts: Vec<_> = self.state().member.unverified_debts().collect();
+        let describe = |(creditor, amount_msat)| UnverifiedRebate {
+            id: approval_id(creditor),
+            alias: self.alias(creditor),
+            amount_msat,
+        };
+        debts.into_iter().map(describe).collect()
+    }
+
+    /// Returns whether `id` names such a debt.
+    pub(crate) fn decide_rebate(&self, id: &str, approve: bool) -> bool {
+        let member = &mut self.state().member;
+        let found = member.unverified_debts().find(|(creditor, _)| approval_id(*creditor) == id);
+        if let Some((creditor, _)) = found {
+            member.decide_unverified_debt(creditor, approve);
+        }
+        found.is_some()
     }
 
     fn unsettled(&self, balance: &Balance) -> Option<Unsettled> {

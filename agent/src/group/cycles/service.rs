@@ -15,8 +15,8 @@ use crate::metrics::Metrics;
 use crate::node::NodeClient;
 use crate::supervisor;
 use debal_cycles::{
-    CycleId, Effect, EpochInput, Event, Extension as _, Input, Message, NodeKey, NodeState,
-    Observation, Outcome, PaymentHash, Plan, RefusedChannels, Task, Urgency,
+    CycleId, CycleLimit, Effect, EpochInput, Event, Extension as _, Input, Message, NodeKey,
+    NodeState, Observation, Outcome, PaymentHash, Plan, RefusedChannels, Task, Urgency,
 };
 use debal_joint::Planner;
 use debal_rebalance::node::{Graph, Node};
@@ -246,6 +246,10 @@ impl<'a> Service<'a> {
         }
         if let Some(urgency) = Urgency::from_payload(&payload) {
             self.drive_epoch(EpochInput::Urgency(from, urgency));
+            return Ok(());
+        }
+        if let Some(limit) = CycleLimit::from_payload(&payload) {
+            self.handle.state().member.set_cycle_limit(from, limit);
             return Ok(());
         }
         let Ok(messages) = Message::decode(&payload) else {

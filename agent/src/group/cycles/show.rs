@@ -70,6 +70,7 @@ impl Handle {
         let (view, mode, paused) =
             (self.view(), self.desk.policy().group_mode, self.desk.is_paused());
         let awaits_approval = self.desk.book(|book| book.read().waiting().next().is_some());
+        let unverified = self.unverified_rebates();
         let state = self.state();
         let (balances, totals) = (state.member.balances(clock::unix_ms()), state.log.totals);
         if view.is_none() && balances.is_empty() && state.log.entries.is_empty() {
@@ -115,6 +116,7 @@ impl Handle {
             owed_by_us_msat: by_us,
             disputed_msat: disputed,
             overdue_msat: sum(&balances, overdue),
+            unverified,
             failure: state.failure.clone(),
             estimator: state.calibration.map(scores),
         })

@@ -75,7 +75,8 @@ pub fn group_lines(status: &Status, verbose: bool) -> Vec<(&'static str, String)
                 lines.push(("cycles", line(state)));
             }
         } else if group.state == GroupState::Joining {
-            lines.push(("group", format!("{name}, waiting for the inviter")));
+            let progress = group.join_progress.as_deref().unwrap_or("waiting for the inviter");
+            lines.push(("group", format!("{name}, {}", line(progress))));
         }
         if verbose {
             lines.extend(group.problems.iter().map(|problem| ("problem", line(problem))));

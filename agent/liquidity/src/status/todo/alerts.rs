@@ -3,7 +3,7 @@
 use super::{MODE_KEY, Priority, Remedy, Rules, TodoItem, TodoKind, counted, sat};
 use crate::capacity::Direction;
 use crate::fee_text;
-use crate::status::{Htlc, Scid, Shortage};
+use crate::status::{Htlc, Scid, Shortage, UnverifiedRebate};
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
 
@@ -149,6 +149,22 @@ impl Rules<'_> {
             });
         }
         items
+    }
+
+    pub(super) fn unverified_rebates(&self) -> Vec<TodoItem> {
+        let Some(cycles) = &self.status.cycles else { return Vec::new() };
+        let item = |debt: &UnverifiedRebate| {
+            let title = format!("Pay {} of rebates to {}", fee_text(debt.amount_msat), debt.alias);
+            TodoItem {
+                stake_msat: debt.amount_msat,
+                remedy: Remedy::ApproveRebates { amount_msat: debt.amount_msat },
+                detail: "They are from before this node lost its data, so the agent cannot verify \
+                         them. Approve only if you trust this member"
+                    .to_owned(),
+                ..TodoItem::new(TodoKind::UnverifiedRebates, &debt.id, title)
+            }
+        };
+        cycles.unverified.iter().map(item).collect()
     }
 
     pub(super) fn overdue_rebates(&self) -> Option<TodoItem> {

@@ -71,6 +71,8 @@ pub enum TodoKind {
     LowFee,
     /// Members have not paid their rebates in time.
     OverdueRebates,
+    /// A member bills rebates from before the node lost its data.
+    UnverifiedRebates,
     /// A channel has been idle for months.
     Close,
     /// A channel holds much capital, and earns little with it.
@@ -128,6 +130,12 @@ pub enum Remedy {
         old_ppm: u64,
         /// The proposed rate.
         new_ppm: u64,
+    },
+    /// Approve or decline the payment of rebates that the agent cannot verify.
+    #[non_exhaustive]
+    ApproveRebates {
+        /// The amount.
+        amount_msat: u64,
     },
     /// Swap out, or get an inbound channel.
     #[non_exhaustive]
@@ -194,7 +202,12 @@ impl TodoItem {
     /// Whether it is a proposal that awaits approval.
     #[must_use]
     pub const fn needs_approval(&self) -> bool {
-        matches!(self.remedy, Remedy::ApproveRebalance { .. } | Remedy::ApproveFee { .. })
+        matches!(
+            self.remedy,
+            Remedy::ApproveRebalance { .. }
+                | Remedy::ApproveFee { .. }
+                | Remedy::ApproveRebates { .. }
+        )
     }
 }
 

@@ -87,6 +87,7 @@ impl Status {
         items.extend(rules.mode(&observed));
         items.extend(rules.limits());
         items.extend(rules.overdue_rebates());
+        items.extend(rules.unverified_rebates());
         items.extend(self.group.as_ref().and_then(GroupStatus::third_voter_todo));
         items.extend(rules.idle_capital());
         items.retain(|item| !(item.dismissible && findings.dismissed.contains(&item.id)));

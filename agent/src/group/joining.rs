@@ -1,0 +1,160 @@
+//! The wait for an inviter's answer: its stages, their deadlines, and the reason for a failure.
+
+use super::connections::LastDial;
+use super::node::{Keys, Node};
+use super::session::{Session, SessionHandle};
+use crate::error::ApiError;
+use debal_crypto::Digest;
+use debal_group::{Invitation, JoinRefusal, Standing};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// The time for each stage. Over Tor, each takes a few round trips of several seconds.
+const STAGE_DEADLINE: Duration = Duration::from_secs(90);
+/// The time for all stages, and for a dial that is still running. Commands wait for 300 s.
+const TOTAL_DEADLINE: Duration = Duration::from_secs(280);
+/// An inviter's request for a replacement can arrive after its refusal for earlier agents.
+const REPLACEMENT_WAIT: Duration = Duration::from_secs(10);
+const POLL: Duration = Duration::from_millis(100);
+
+/// What a joining node waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Stage {
+    InvitersNode,
+    InvitersAgent,
+    Admission,
+    Replacement,
+}
+
+impl Stage {
+    pub(super) const fn progress(self) -> &'static str {
+        match self {
+            Self::InvitersNode => {
+                "connecting to the inviter's node, which can take a minute over Tor"
+            }
+            Self::InvitersAgent => "waiting for the inviter's agent",
+            Self::Admission => "waiting for the admission and the roster",
+            Self::Replacement => "replacing this node's earlier identity",
+        }
+    }
+}
+
+/// A session's state while it joins.
+struct Progress {
+    standing: Standing,
+    stage: Stage,
+    is_dialling: bool,
+    dial_error: Option<String>,
+    receive_error: Option<String>,
+    replacement_to_sign: Option<Digest>,
+    replacement_refusal: Option<String>,
+}
+
+impl Session {
+    /// `None` once this node is admitted.
+    pub(super) fn join_stage(&self) -> Option<Stage> {
+        let invitation = self.invitation.as_ref()?;
+        Some(if self.group.is_replacing() {
+            Stage::Replacement
+        } else if self.connected.contains_key(&invitation.inviter) {
+            Stage::Admission
+        } else if *self.last_dial.borrow() == LastDial::Reached {
+            Stage::InvitersAgent
+        } else {
+            Stage::InvitersNode
+        })
+    }
+
+    fn join_progress(&self) -> Progress {
+        let inviter = self.invitation.as_ref().map(|invitation| invitation.inviter_node);
+        Progress {
+            standing: self.group.standing(),
+            stage: self.join_stage().unwrap_or(Stage::Admission),
+            is_dialling: inviter.is_some_and(|node| self.is_dialling(node)),
+            dial_error: self.last_dial.borrow().error(),
+            // With a port of its own, the agent does not depend on custom messages.
+            receive_error: self.filter.problem().filter(|_| !self.listens()),
+            replacement_to_sign: self.group.replacement_to_sign(),
+            replacement_refusal: self.group.replacement_refusal().map(ToString::to_string),
+        }
+    }
+}
+
+/// Waits until the session's node is a member. `node` and `keys` sign a replacement if necessary.
+pub(super) async fn await_admission(
+    session: &SessionHandle,
+    invitation: &Invitation,
+    node: &Node,
+    keys: &Keys,
+) -> Result<(), ApiError> {
+    let started = Instant::now();
+    let mut furthest = Stage::InvitersNode;
+    let mut advanced = started;
+    let mut refused = None;
+    loop {
+        let progress = session.call(|session| session.join_progress()).await;
+        let progress = progress.ok_or_else(|| ApiError::failed("the agent has stopped joining"))?;
+        if progress.stage > furthest {
+            furthest = progress.stage;
+            advanced = Instant::now();
+        }
+        if let Some(refusal) = &progress.replacement_refusal {
+            let refusal = debal_text::visible(refusal);
+            let text = format!("this node's earlier identity cannot be replaced: {refusal}");
+            return Err(ApiError::new("refused", text));
+        }
+        match progress.standing {
+            Standing::Member => return Ok(()),
+            Standing::Refused(JoinRefusal::AlreadyMember) => {
+                if refused.get_or_insert_with(Instant::now).elapsed() >= REPLACEMENT_WAIT {
+                    return Err(ApiError::new("refused", INVITER_CANNOT_REPLACE));
+                }
+            }
+            Standing::Refused(refusal) => {
+                return Err(ApiError::new("refused", refusal.to_string()));
+            }
+            _ => {}
+        }
+        if let Some(subject) = progress.replacement_to_sign {
+            let proof = node.profile(keys, &subject).await?;
+            // It fails only if the inviter has named another profile meanwhile, which is signed next.
+            session
+                .call(|session| session.group.sign_replacement(proof, session.clock.now()))
+                .await;
+        }
+        if let Some(error) = &progress.receive_error {
+            return Err(ApiError::failed(format!("custom messages cannot be received: {error}")));
+        }
+        let is_late = advanced.elapsed() >= STAGE_DEADLINE && !progress.is_dialling;
+        if is_late || started.elapsed() >= TOTAL_DEADLINE {
+            return Err(unanswered(invitation, progress.stage, progress.dial_error));
+        }
+        sleep(POLL).await;
+    }
+}
+
+const INVITER_CANNOT_REPLACE: &str = "this node is still on the roster. Its inviter must upgrade \
+    to replace the earlier identity, or the voters must remove it first";
+
+pub(super) fn unanswered(
+    invitation: &Invitation,
+    stage: Stage,
+    dial_error: Option<String>,
+) -> ApiError {
+    let node = invitation.inviter_node;
+    let text = match stage {
+        Stage::InvitersNode => format!(
+            "the inviter did not respond: {}. Its agent must be running. If its node has no \
+             address that yours can reach, connect the two nodes manually (`lncli connect \
+             {node}@HOST:PORT`, or the other way round) and try again",
+            dial_error.as_deref().unwrap_or("no connection was made in time")
+        ),
+        Stage::InvitersAgent | Stage::Admission => "the inviter did not respond, although the two \
+            nodes are connected. Its agent must be running and the invitation still valid"
+            .to_owned(),
+        Stage::Replacement => "the voters have not confirmed this node's new identity. More than \
+            half of them must be online, counting this node; then join again with this invitation"
+            .to_owned(),
+    };
+    ApiError::new("unavailable", text)
+}

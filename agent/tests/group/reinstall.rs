@@ -1,0 +1,70 @@
+//! One of two voters loses its data directory while it owes rebates.
+
+use crate::common::Agent;
+use crate::cycles::{owned_msat, total};
+use crate::harness::{Harness, ring};
+use debal_test_support::needs;
+use serde_json::{Value, json};
+
+const CREDITOR: usize = 0;
+const DEBTOR: usize = 1;
+const MEMBERS: [usize; 2] = [CREDITOR, DEBTOR];
+
+fn accounts(harness: &Harness, node: usize) -> Value {
+    harness.json(node, &["rebates"])["accounts"].clone()
+}
+
+fn debtor_on_roster(harness: &Harness) -> Value {
+    harness.group_status(CREDITOR)["members"][1].clone()
+}
+
+#[needs(lnd)]
+#[test]
+fn a_voter_returns_with_a_new_identity_and_pays_its_debt_once_that_is_approved() {
+    let mut harness = Harness::new(3, &ring(3, 400));
+    harness.configure(CREDITOR, "group", &harness.targets(DEBTOR, 2));
+    // Without credit to give, it opens no cycle.
+    let settings = harness.targets(2, CREDITOR) + "[group]\ncredit_member_sat = 0\n";
+    harness.configure(DEBTOR, "group", &settings);
+    MEMBERS.into_iter().for_each(|member| harness.start(member));
+    harness.form_group(&MEMBERS, 600_000);
+    harness.until("a debt", || total(&harness, DEBTOR, "owed_by_us_msat") >= 1_000);
+    MEMBERS.into_iter().for_each(|member| _ = harness.text(member, &["drain"]));
+    let debt_msat = harness.until("equal accounts", || {
+        let [claim, debt] =
+            MEMBERS.map(|member| accounts(&harness, member)[0]["net_msat"].as_i64());
+        claim.filter(|_| claim == debt.map(|msat| -msat))
+    });
+    let lost = debtor_on_roster(&harness);
+    let owned_before_msat = owned_msat(&harness, CREDITOR);
+
+    harness.agents[DEBTOR].stop();
+    harness.agents[DEBTOR] = Agent::new();
+    harness.configure(DEBTOR, "group", "");
+    harness.start(DEBTOR);
+    harness.text(DEBTOR, &["group", "join", &harness.invite(CREDITOR)]);
+    let returned = debtor_on_roster(&harness);
+    assert_eq!([&returned["key"], &returned["role"]], [&lost["key"], &json!("voter")]);
+    assert_ne!(returned["identity"], lost["identity"]);
+    assert!(harness.log(CREDITOR).contains("has returned with a new identity"));
+
+    let item = std::thread::scope(|scope| {
+        // It waits for the payment, which waits for the operator.
+        scope.spawn(|| harness.run(CREDITOR, &["rebates", "--settle"]));
+        let item = harness.until("the debt in the to-do list", || {
+            let todo = harness.json(DEBTOR, &["status"])["todo"].as_array().unwrap().clone();
+            todo.into_iter().find(|item| item["kind"] == "unverified_rebates")
+        });
+        assert_eq!(owned_msat(&harness, CREDITOR), owned_before_msat);
+        let id = item["id"].as_str().unwrap();
+        assert!(harness.text(DEBTOR, &["approvals"]).contains(id));
+        harness.text(DEBTOR, &["approve", id]);
+        item
+    });
+    assert_eq!(item["stake_msat"], debt_msat);
+    harness.until("the creditor to see the payment", || accounts(&harness, CREDITOR) == json!([]));
+    harness.until("the creditor's balance", || {
+        owned_msat(&harness, CREDITOR) - owned_before_msat == debt_msat
+    });
+    assert_eq!(harness.json(DEBTOR, &["group", "leave"])["members_told"], 1);
+}

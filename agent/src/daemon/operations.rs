@@ -76,6 +76,7 @@ impl Daemon {
     ///
     /// # Errors
     /// This node is not a voter, or `member` does not name exactly one other member.
+    /// [`Error::Refused`] also if that is a voter already: some guests are promoted automatically.
     pub async fn promote(&self, member: &str) -> Result<Vote, Error> {
         let tally = self.vote(Request::Promote { member: member.to_owned() }).await?;
         Ok(match tally.role.as_deref() {
@@ -90,7 +91,7 @@ impl Daemon {
     /// Votes to remove a member from the group. `member` is its node key or alias.
     ///
     /// # Errors
-    /// As for [`Daemon::promote`].
+    /// This node is not a voter, or `member` does not name exactly one other member.
     pub async fn remove(&self, member: &str) -> Result<Vote, Error> {
         let tally = self.vote(Request::Remove { member: member.to_owned() }).await?;
         Ok(match tally.removal_votes {

@@ -4,7 +4,7 @@ use crate::cycles::has_htlcs;
 use crate::harness::{Harness, ring};
 use debal::Daemon;
 use debal::daemon::{ChannelId, Error, EventKind, Events, Mode, Request, Status, Vote};
-use debal_test_support::needs;
+use debal_test_support::{needs, wait_for_async};
 use std::time::Duration;
 
 const LIMIT: Duration = Duration::from_secs(120);
@@ -27,6 +27,28 @@ async fn next_of(events: &mut Events, is_wanted: impl Fn(EventKind) -> bool) {
 
 fn emptiest(status: &Status) -> ChannelId {
     status.channels.iter().min_by_key(|channel| channel.local_sat).unwrap().id
+}
+
+async fn two_voters_remove_a_guest(harness: &Harness, founder: &Daemon, second: &Daemon) {
+    // A sole voter promotes its first guest by itself, but a further one needs both voters (G7).
+    let is_voter = async || second.invite(Duration::from_secs(600)).await;
+    wait_for_async("the promotion", LIMIT, is_voter).await;
+    let guest = start(harness, 2).await;
+    guest.join(founder.invite(Duration::from_secs(600)).await.unwrap()).await.unwrap();
+    let refused = guest.remove(harness.key(0)).await;
+    assert!(matches!(refused, Err(Error::Refused(_))), "{refused:?}");
+    assert!(founder.promote("nobody").await.is_err());
+
+    for vote in [founder.promote(harness.key(2)).await, founder.remove(harness.key(2)).await] {
+        assert!(matches!(vote, Ok(Vote::Pending { votes: 1, majority: 2, .. })), "{vote:?}");
+    }
+    wait_for_async("the second vote", LIMIT, async || second.remove(harness.key(2)).await).await;
+    let is_removed = async || {
+        let group = founder.request_rebalance().await.unwrap().group;
+        group.unwrap().members.len() == 2
+    };
+    wait_for_async("the removal", LIMIT, is_removed).await;
+    guest.stop().await;
 }
 
 #[needs(lnd)]
@@ -61,13 +83,7 @@ fn a_program_forms_a_group_follows_its_events_and_rebalances() {
         assert_eq!(status.spent_day_msat, moved.fee_msat);
         assert!(!status.requests.contains(&Request::Outbound(depleted)), "{status:?}");
 
-        let third = start(&harness, 2).await;
-        third.join(founder.invite(Duration::from_secs(600)).await.unwrap()).await.unwrap();
-        assert!(matches!(guest.remove(harness.key(0)).await, Err(Error::Refused(_))));
-        assert!(founder.promote("nobody").await.is_err());
-        assert_eq!(founder.remove(harness.key(2)).await.unwrap(), Vote::Passed);
-        assert_eq!(founder.promote(harness.key(1)).await.unwrap(), Vote::Passed);
-        third.stop().await;
+        two_voters_remove_a_guest(&harness, &founder, &guest).await;
 
         guest.leave_group().await.unwrap();
         assert!(guest.status().group.is_none());

@@ -40,8 +40,8 @@ fn a_member_that_left_while_its_creditor_was_offline_pays_after_a_restart() {
     });
     let debt = accounts(&harness, DEBTOR)[0].clone();
 
-    harness.until("the cycle in the totals", || {
-        harness.text(DEBTOR, &["group", "status"]).contains(" committed since 20")
+    harness.until("the cycle in the statement", || {
+        harness.group_status(DEBTOR)["statement"]["cycles"].as_u64() > Some(0)
     });
 
     harness.agents[CREDITOR].stop();

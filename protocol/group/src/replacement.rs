@@ -31,7 +31,7 @@ impl Terms {
 pub(crate) struct SignedTerms {
     pub(crate) terms: Terms,
     /// A profile for the terms' digest instead of the group's id. The node's signature in an
-    /// ordinary profile never expires, so an earlier identity could take the membership back with it.
+    /// ordinary profile never expires, so an earlier identity could return with it.
     pub(crate) proof: Profile,
 }
 

@@ -129,6 +129,13 @@ impl Roster {
         self.members.iter().find(|member| member.node() == node)
     }
 
+    /// The node of a non-member's admission, if it is on the roster under another identity.
+    pub(crate) fn node_with_other_identity(&self, identity: &NodeId) -> Option<NodeKey> {
+        let admissions = self.slots.values().filter(|admitted| admitted.identity() == *identity);
+        let mut nodes = admissions.map(|admitted| admitted.admission.profile.node);
+        nodes.find(|node| self.replacement(*node).is_some() && self.member_of_node(*node).is_some())
+    }
+
     pub(crate) fn replacement(&self, node: NodeKey) -> Option<&Replacement> {
         self.replacements.get(&node)
     }

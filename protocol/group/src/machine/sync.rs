@@ -15,6 +15,9 @@ use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+/// The newest decisions of a superseded agent that may have been rolled back.
+const FORK_DEPTH: usize = 8;
+
 /// One quarter of an id. The quarter changes with the epoch, so no collision lasts.
 fn short(id: &Digest, word: u8) -> u64 {
     let (words, _) = id.0.as_chunks::<8>();
@@ -225,8 +228,22 @@ impl Group {
         self.former().values().map(|(node, _)| *node).collect()
     }
 
+    /// Shows an agent that its node is on the roster under another identity. It may be the newer
+    /// one, whose replacement has lost to one on the other side of a partition.
+    fn notify_superseded(&mut self, peer: NodeId, node: NodeKey, known: u32) {
+        let shared = usize::try_from(known).unwrap_or(usize::MAX).saturating_sub(FORK_DEPTH);
+        let replacement = self.roster.replacement(node).cloned().map(Record::Replacement);
+        let decisions = self.roster.council.decisions.iter().skip(shared);
+        if let Some(page) = first_page(decisions, replacement.iter()) {
+            self.send(peer, &page);
+        }
+    }
+
     /// Shows a removed member the decisions up to its removal, and none after it.
     pub(super) fn notify_former(&mut self, peer: NodeId, known: u32) {
+        if let Some(node) = self.roster.node_with_other_identity(&peer) {
+            return self.notify_superseded(peer, node, known);
+        }
         let Some(&(_, height)) = self.former().get(&peer) else { return };
         // Its last decision may be one that was rolled back.
         let known = usize::try_from(known.saturating_sub(1)).unwrap_or(usize::MAX);

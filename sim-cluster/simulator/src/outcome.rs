@@ -34,8 +34,19 @@ pub(crate) fn hunt_in<M: Copy + Sync>(
     seeds_max: u64,
     threads: usize,
 ) -> Option<(u64, Violation)> {
+    hunt_where(run, planted, seeds_max, threads, |violation| violation.rule == "funds")
+}
+
+/// The same for any violation that `counts`.
+pub(crate) fn hunt_where<M: Copy + Sync>(
+    run: fn(u64, Option<M>) -> Outcome,
+    planted: M,
+    seeds_max: u64,
+    threads: usize,
+    counts: fn(&Violation) -> bool,
+) -> Option<(u64, Violation)> {
     let shows = |seed| {
-        let loss = run(seed, Some(planted)).violations.into_iter().find(|it| it.rule == "funds");
+        let loss = run(seed, Some(planted)).violations.into_iter().find(counts);
         loss.filter(|_| run(seed, None).violations.is_empty())
     };
     let mut found = None;

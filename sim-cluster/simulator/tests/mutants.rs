@@ -91,3 +91,11 @@ fn every_planted_bug_of_rebates_costs_an_honest_member_funds_within_500_seeds() 
         debal_simulator::forwarded::ALL_MUTANTS.iter().copied().filter_map(hunt).collect();
     assert!(missed.is_empty(), "not found: {missed:?}");
 }
+
+#[test]
+fn a_replaced_identity_that_votes_beside_its_successor_is_found_within_500_seeds() {
+    let mutant = debal_cycles::mutant::Mutant::ReplacedIdentityVotes;
+    let (seed, violation) = debal_simulator::groups::hunt(mutant, SEEDS, default_threads())
+        .unwrap_or_else(|| panic!("not found"));
+    assert!(violation.detail.contains("replaced a seat"), "seed {seed}: {violation:?}");
+}

@@ -92,7 +92,7 @@ fn groups_outlive_absent_members_partitions_and_cheats() {
 
 #[test]
 fn partitions_heal_in_seeds_that_once_failed() {
-    for seed in [930_092, 930_417, 930_710, 930_769, 932_425] {
+    for seed in [266, 930_092, 930_417, 930_710, 930_769, 932_425] {
         assert_eq!(debal_simulator::groups::run(seed).violations, [], "seed {seed}");
     }
 }

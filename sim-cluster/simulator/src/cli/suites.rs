@@ -40,12 +40,12 @@ pub(super) const FORWARDED: Suite<debal_cycles::mutant::Mutant> = Suite {
     planted: debal_cycles::mutant::COMPILED,
 };
 
-pub(super) const GROUPS: Suite<()> = Suite {
+pub(super) const GROUPS: Suite<debal_cycles::mutant::Mutant> = Suite {
     flag: "--groups",
-    run: |seed, _| groups::run(seed),
-    hunt: |(), _, _| None,
-    mutants: &[],
-    planted: false,
+    run: groups::run_with,
+    hunt: groups::hunt,
+    mutants: groups::MUTANTS,
+    planted: debal_cycles::mutant::COMPILED,
 };
 
 /// `simulate --group-traffic`.

@@ -1,13 +1,16 @@
-//! Groups by seed: half of the members gone, a partition that heals, and members that cheat,
-//! the founder of a new group among them.
+//! Groups by seed: half of the members gone, a partition that heals, lost identities, and members
+//! that cheat, the founder of a new group among them.
 //!
 //! Every run has hops of up to 1.5 s, lost messages, and one member whose clock is 5 minutes off.
-//! In every other seed, about half of the members are old agents without capabilities.
+//! In every other seed, about half of the members are old agents without capabilities, except where
+//! identities are replaced.
 
+mod reinstall;
 mod world;
 
 use crate::outcome::{Outcome, Violation};
 use crate::streams::stream;
+use debal_cycles::mutant::Mutant;
 use debal_group::{Capability, Group, NodeKey, Standing};
 use rand::Rng;
 use rand::seq::{IndexedRandom, SliceRandom};
@@ -26,7 +29,7 @@ type Scenario = fn(&mut World) -> Result<u64, String>;
 /// Builds a group from a seed.
 type Setup = fn(u64) -> Option<World>;
 
-const SCENARIOS: [(&str, Setup, Scenario); 7] = [
+const SCENARIOS: [(&str, Setup, Scenario); 8] = [
     ("absence", all_voters, absence),
     ("absence in a new group", newly_founded, absence),
     ("partition", all_voters, partition),
@@ -34,7 +37,26 @@ const SCENARIOS: [(&str, Setup, Scenario); 7] = [
     ("a cheating founder", newly_founded, cheating_founder),
     ("promotion of all guests", newly_founded, promotion),
     ("upgrade", founded_with_old_agents, upgrade),
+    ("reinstall", upgraded, reinstall::scenario),
 ];
+
+/// The planted bugs, by name.
+pub(crate) const MUTANTS: &[(&str, Mutant)] = &[("double-vote", Mutant::ReplacedIdentityVotes)];
+
+/// The first seed that breaks a rule with the bug, and none without it. A planted bug has an effect
+/// only with the feature `mutants`.
+#[doc(hidden)]
+#[must_use]
+pub fn hunt(planted: Mutant, seeds_max: u64, threads: usize) -> Option<(u64, Violation)> {
+    crate::outcome::hunt_where(run_with, planted, seeds_max, threads, |_| true)
+}
+
+pub(crate) fn run_with(seed: u64, planted: Option<Mutant>) -> Outcome {
+    debal_cycles::mutant::plant(planted);
+    let outcome = run(seed);
+    debal_cycles::mutant::plant(None);
+    outcome
+}
 
 /// Runs each scenario on a group of 4 to 12 members.
 #[must_use]
@@ -72,6 +94,14 @@ fn all_voters(seed: u64) -> Option<World> {
 
 fn newly_founded(seed: u64) -> Option<World> {
     invite_all(World::new(seed, 1, old_agents(seed))?, seed)
+}
+
+/// Without old agents: all are voters, or only the first two.
+fn upgraded(seed: u64) -> Option<World> {
+    if seed.is_multiple_of(2) {
+        return World::new(seed, size(seed), BTreeSet::new()).map(degrade);
+    }
+    invite_all(World::new(seed, 1, BTreeSet::new())?, seed)
 }
 
 fn founded_with_old_agents(seed: u64) -> Option<World> {

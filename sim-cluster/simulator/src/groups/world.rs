@@ -4,10 +4,10 @@
 //! seems offline.
 
 use crate::suite::FastSuite;
-use debal_crypto::{NodeId, Signature, Suite};
+use debal_crypto::{Digest, NodeId, Signature, Suite};
 use debal_group::limits::LINKS;
 use debal_group::{
-    Capabilities, Charter, Crypto, Effect, Group, NodeKey, Profile, Standing, Verdict,
+    Capabilities, Charter, Crypto, Effect, Group, NodeKey, Profile, Standing, Verdict, certificate,
 };
 use debal_types::Now;
 use rand::seq::IndexedRandom;
@@ -42,6 +42,8 @@ enum Event {
 pub(super) struct Host {
     /// The owner of its keys; a cheating voter runs two hosts with the same.
     pub(super) keys: usize,
+    /// Its Lightning node, which is that of `keys` unless it has replaced another host.
+    pub(super) node: NodeKey,
     pub(super) identity: NodeId,
     pub(super) group: Group,
     pub(super) running: bool,
@@ -84,6 +86,11 @@ fn crypto(seed: u64, keys: usize) -> Crypto {
     Crypto::new(Arc::new(FastSuite::new(seed, keys)), |_, _| true)
 }
 
+fn sign(crypto: &Crypto, subject: &Digest, node: NodeKey, at_ms: u64) -> Profile {
+    let signatures = (String::new(), Signature::from_bytes(&[0; 64]));
+    Profile::new(crypto, subject, node, signatures, at_ms)
+}
+
 impl World {
     /// A group of `members` voters; host 0 is the founder.
     pub(super) fn new(seed: u64, members: usize, old: BTreeSet<usize>) -> Option<Self> {
@@ -101,7 +108,9 @@ impl World {
             queue: BTreeMap::new(),
             sequence: 0,
         };
-        let founders = (0..members).map(|keys| (crypto(seed, keys), world.profile(keys))).collect();
+        let founders = (0..members)
+            .map(|keys| (crypto(seed, keys), world.profile(keys, node(keys))))
+            .collect();
         for (keys, group) in
             Group::found_together(&world.charter, founders).ok()?.into_iter().enumerate()
         {
@@ -110,15 +119,8 @@ impl World {
         Some(world)
     }
 
-    fn profile(&self, keys: usize) -> Profile {
-        let signatures = (String::new(), Signature::from_bytes(&[0; 64]));
-        Profile::new(
-            &crypto(self.seed, keys),
-            &self.charter.id(),
-            node(keys),
-            signatures,
-            self.now_ms,
-        )
+    fn profile(&self, keys: usize, node: NodeKey) -> Profile {
+        sign(&crypto(self.seed, keys), &self.charter.id(), node, self.now_ms)
     }
 
     fn installed(&self, keys: usize, mut group: Group) -> Group {
@@ -133,6 +135,7 @@ impl World {
         let (identity, host) = (group.profile().identity, self.hosts.len());
         self.hosts.push(Host {
             keys,
+            node: group.profile().node,
             identity,
             group,
             running: true,
@@ -169,6 +172,11 @@ impl World {
         let now = self.now(host);
         let it = &mut self.hosts[host];
         let result = call(&mut it.group, now);
+        if let Some(subject) = it.group.replacement_to_sign() {
+            let proof = sign(&crypto(self.seed, it.keys), &subject, it.node, now.wall_ms);
+            // A failure shows as a member that does not return.
+            let _ = it.group.sign_replacement(proof, now);
+        }
         if it.group.take_unsaved() || it.roster.is_empty() {
             it.roster = it.group.members().iter().map(|member| member.identity).collect();
         }
@@ -358,6 +366,12 @@ impl World {
         Some(self.add(keys, group, side))
     }
 
+    /// The nodes that the newest certificate of a host counts, if it verifies.
+    pub(super) fn counted_nodes(&self, host: usize) -> Option<Vec<NodeKey>> {
+        let (_, file) = self.hosts[host].group.certificate(None)?;
+        Some(certificate::verify(&crypto(self.seed, 0), &file).ok()?.counted)
+    }
+
     /// Restarts it from its stored state.
     pub(super) fn restart(&mut self, host: usize) -> Option<()> {
         self.unlink(host, |_, _| false);
@@ -371,9 +385,16 @@ impl World {
 
     /// A newcomer on the inviter's side tries to join for 90 s; returns it if it is admitted.
     pub(super) fn admit(&mut self, inviter: usize) -> Option<usize> {
-        let (secret, keys) = (self.rng.random(), self.hosts.len());
+        let keys = self.hosts.len();
+        self.join(inviter, keys, node(keys))
+    }
+
+    /// The same for any node, with the identity of `keys`.
+    pub(super) fn join(&mut self, inviter: usize, keys: usize, node: NodeKey) -> Option<usize> {
+        let secret = self.rng.random();
         let invitation = self.act(inviter, |it, now| it.invite(secret, EPOCH_MS, &[], now)).ok()?;
-        let group = Group::join(crypto(self.seed, keys), &invitation, self.profile(keys)).ok()?;
+        let profile = self.profile(keys, node);
+        let group = Group::join(crypto(self.seed, keys), &invitation, profile).ok()?;
         let host = self.add(keys, group, self.hosts[inviter].side);
         self.link(host, inviter);
         for _ in 0..9 {

@@ -90,6 +90,7 @@ fn members(status: &GroupStatus) -> String {
             (votes @ 1.., _) => format!("removal: {votes}/{majority}"),
             (_, votes @ 1..) => format!("promotion: {votes}/{majority}"),
             _ if member.bypassed => "withholds its vote".to_owned(),
+            _ if member.barred => "may not lead yet".to_owned(),
             _ => String::new(),
         };
         rows.add_row([

@@ -117,7 +117,7 @@ pub(super) async fn await_admission(
         }
         if let Some(subject) = progress.replacement_to_sign {
             let proof = node.profile(keys, &subject).await?;
-            // It fails only if the inviter has named another profile meanwhile, which is signed next.
+            // It fails only if the inviter has named another profile, which is signed next.
             session
                 .call(|session| session.group.sign_replacement(proof, session.clock.now()))
                 .await;

@@ -28,6 +28,11 @@ pub(super) fn suspended(suspension: &Suspension, view: Option<&GroupView>) -> St
     format!("{name} is suspended as {role} until epoch {}: {reason}", suspension.until_epoch)
 }
 
+fn unverified(creditor: &str, msat: u64) -> String {
+    let amount = sat(msat);
+    format!("{creditor} bills {amount} sat of rebates from before this node lost its data")
+}
+
 pub(super) fn rebate_news(
     event: &Event,
     who: impl Fn(&NodeKey) -> String,
@@ -73,15 +78,9 @@ pub(super) fn rebate_news(
                 ),
             )
         }
-        Event::DebtUnverified(member, msat) => (
-            "rebate_unverified",
-            format!(
-                "{} bills {} sat of rebates from before this node lost its data; see `debal \
-                 approvals`",
-                who(member),
-                sat(*msat)
-            ),
-        ),
+        Event::DebtUnverified(member, msat) => {
+            ("rebate_unverified", unverified(&who(member), *msat))
+        }
         Event::Overdue(member, msat) => {
             let (who, amount) = (who(member), sat(*msat));
             (

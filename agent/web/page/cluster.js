@@ -97,10 +97,11 @@ function settled({ nodes, cycles }) {
   part(".cycles").replaceChildren(...(items.length ? items.reverse() : [el("li", { class: "soft" }, "None yet.")]));
 }
 
-function about({ arms, slowdown }) {
+function about({ arms, slowdown, members }) {
   const ways = arms.map(arm => ARMS[arm.name]).join(", then ");
   const slowed = slowdown > 1 ? ` Everything runs ${slowdown} times slower than normal, so that this machine keeps up.` : "";
-  return `${arms.length > 1 ? "The same payments run over the same channels" : "Customers pay each other over real Lightning nodes,"} ${ways}.${slowed}`;
+  const cycles = members ? " Payments drain channels, and the group's elected leader rebalances them with circular payments, called cycles." : "";
+  return `${arms.length > 1 ? "The same payments run over the same channels" : "Customers pay each other over real Lightning nodes,"} ${ways}.${cycles}${slowed}`;
 }
 
 function leadership(cluster) {

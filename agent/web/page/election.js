@@ -20,7 +20,7 @@ function output(rank) {
 
 /** @param {Election} election @param {(key: string) => string} nameOf */
 function result({ claims, quorum, leader, round }, nameOf) {
-  if (!leader) return `No leader: that takes ${quorum} of ${counted(claims.length, "vote")} for one member.`;
+  if (!leader) return `No leader: no member has the ${quorum} of ${counted(claims.length, "vote")} that it takes.`;
   const votes = claims.filter(claim => claim.voted_for === leader).length;
   const inRound = round ? ` in round ${round + 1}` : "";
   const passedOver = claims[0]?.key === leader ? "" : " Lower draws came from recent leaders, or too late.";
@@ -33,16 +33,16 @@ function verification({ valid, votes, error }) {
   return el("p", { class: "verified" }, `✓ Certificate verified: the VRF proof and ${counted(votes, "signed vote")}.`);
 }
 
-/** @param {Election} election @returns {HTMLElement} */
-export function drawElection(election) {
+/** @param {Election} election @param {(claim: Claim) => string} remarkOn @returns {HTMLElement} */
+export function drawElection(election, remarkOn = () => "") {
   const { claims, leader, certificate } = election;
   /** @param {string} key */
   const nameOf = key => claims.find(claim => claim.key === key)?.alias || short(key);
   const shown = claims.filter((claim, index) => index < ROWS_MAX || claim.key === leader);
-  const rows = shown.map(({ key, rank, voted_for }) => el("tr", { class: key === leader && "elected" },
-    el("td", {}, nameOf(key), key === leader ? " ★" : null),
-    el("td", {}, rank ? output(rank) : el("span", { class: "soft" }, "no claim")),
-    el("td", {}, voted_for ? nameOf(voted_for) : "–")));
+  const rows = shown.map(claim => el("tr", { class: claim.key === leader && "elected" },
+    el("td", {}, nameOf(claim.key), claim.key === leader ? " ★" : null),
+    el("td", {}, claim.rank ? output(claim.rank) : el("span", { class: "soft" }, "no claim"), el("span", { class: "soft" }, remarkOn(claim))),
+    el("td", {}, claim.voted_for ? nameOf(claim.voted_for) : "–")));
   const heads = ["Member", "VRF draw", "Voted for"].map(head => el("th", { scope: "col" }, head));
   const omitted = claims.length - shown.length;
   return el("div", { class: "election" },

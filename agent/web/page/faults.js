@@ -25,7 +25,7 @@ async function inject({ value }) {
 /** @param {Cluster} cluster */
 function hint({ takes_faults, scheduled = [] }) {
   const planned = scheduled.map(({ fault, at_s }) => `${fault} at ${at_s} s`).join(", ");
-  const state = takes_faults ? "A killed agent's node keeps forwarding. Heal undoes kills and partitions." : "Faults are possible while the members run together.";
+  const state = takes_faults ? "Kills and partitions stop a member's part in the group; its Lightning node keeps running. Heal undoes both." : "Faults are possible while the members run together.";
   return planned ? `${state} This run injects on purpose: ${planned}.` : state;
 }
 

@@ -36,10 +36,10 @@ let pinned = null;
 
 /** @param {string} selector */
 const part = selector => /** @type {HTMLElement} */ (document.querySelector(selector));
-/** @param {number} node */
-const alias = node => cluster.nodes[node].alias;
+/** A name stays on one line. @param {number} node */
+const alias = node => cluster.nodes[node].alias.replaceAll(" ", "\u00a0");
 /** @param {number} ppm */
-const chance = ppm => `${Math.round(ppm / 10_000)} %`;
+const chance = ppm => `${Math.round(ppm / 10_000)}\u00a0%`;
 /** @param {string} text */
 const soft = text => el("p", { class: "soft" }, text);
 /** @param {string} title @param {(Node | null)[]} content */
@@ -52,7 +52,7 @@ function cycleItem(cycle) {
     `${index === failed_hop ? "✕" : "→"}${probability_ppm == null ? "" : ` (${chance(probability_ppm)})`} ${alias(to)}`);
   const cause = injected ? "failed on purpose" : reason;
   return el("li", {}, el("div", {},
-    el("b", { class: outcome }, OUTCOMES[outcome]), ` ${sat(amount_msat)} · ${cycle.scorer === "model" ? "GNN" : "prior"} score ${chance(cycle.probability_ppm)}`,
+    el("b", { class: outcome }, OUTCOMES[outcome]), ` ${sat(amount_msat)} · ${cycle.scorer === "model" ? "GNN" : "prior"}\u00a0score\u00a0${chance(cycle.probability_ppm)}`,
     el("span", { class: "soft" }, `Plan ${cycle.round + 1}: ${alias(route[0].from)} ${hops.join(" ")}${cause ? `; ${cause}` : ""}`)));
 }
 
@@ -82,7 +82,7 @@ function rollbackSteps({ epoch, cycle, next_plan }) {
   const replanned = next_plan?.epoch === epoch ? "The leader learned of the failure, and planned again in the same epoch." : `The next cycles were planned in epoch ${next_plan?.epoch}.`;
   return [
     step("1. A hop fails",
-      soft(`In epoch ${epoch}, ${route[0].alias} sent this cycle as one payment. It stopped at the hop from ${alias(failed.from)} to ${alias(failed.to)}${cause}.`),
+      soft(`In epoch ${epoch}, ${route[0].alias} sent this cycle as one payment to itself. It stopped at the hop from ${alias(failed.from)} to ${alias(failed.to)}${cause}.`),
       el("div", { class: "drawing" }, picture({ ...cycle, route }))),
     step("2. The earlier hops are undone", ...balances(cycle)),
     step("3. The new plan", ...(next_plan ? [soft(replanned), cycleList(next_plan.cycles)] : [soft("No cycle has been planned since.")])),
@@ -96,14 +96,25 @@ function requestList(requests) {
     const causes = requests.filter(request => request.node === node).map(({ cause, peer }) => CAUSES[cause]?.(peer == null ? "" : alias(peer)) ?? cause);
     return el("li", {}, el("div", {}, el("b", {}, alias(node)), ` ${causes.join(", ")}`));
   });
-  return el("ul", { class: "items" }, ...items);
+  return el("div", {}, soft("Members report channels that are nearly empty or full."), el("ul", { class: "items" }, ...items));
+}
+
+/** The table of an election, with the last epoch that each passed-over member led.
+ * @param {Election} election @param {number} epoch */
+function explained(election, epoch) {
+  const winning = election.claims.find(claim => claim.key === election.leader)?.rank;
+  return drawElection(election, ({ key, rank }) => {
+    if (!rank || !winning || rank >= winning) return "";
+    const led = cluster.timeline?.epochs.findLast(record => record.epoch < epoch && record.election?.leader === key);
+    return led ? `led epoch ${led.epoch}` : "";
+  });
 }
 
 /** @param {Epoch} record */
-function elections({ election, minority_election: minority }) {
-  const main = election ? drawElection(election) : soft("No election was observed.");
+function elections({ epoch, election, minority_election: minority }) {
+  const main = election ? explained(election, epoch) : soft("No election was observed.");
   if (!minority || (minority.leader && minority.leader === election?.leader)) return [main];
-  return [main, el("h4", {}, "On the side that is cut off"), drawElection(minority)];
+  return [main, el("h4", {}, "On the side that is cut off"), explained(minority, epoch)];
 }
 
 /** @param {Epoch} record */
@@ -111,7 +122,7 @@ function plans({ cycles, empty_reason }) {
   if (!cycles.length) return [soft(empty_reason ? `The plan is empty. ${capitalized(empty_reason)}.` : "No plan has arrived.")];
   const rolledBack = cycles.filter(cycle => cycle.outcome === "rolled_back");
   return [
-    soft("A score is the estimated chance that a cycle succeeds. Members vouch for their own channels; other hops show their estimate."),
+    soft("A score is the chance that a cycle succeeds, as the leader's graph neural network (GNN) or a fixed prior estimates it. Members vouch for their own channels; other hops show their estimate."),
     cycleList(cycles),
     ...rolledBack.map(cycle => el("details", {}, el("summary", {}, `Balances around the rollback of ${sat(cycle.amount_msat)}`), ...balances(cycle))),
   ];

@@ -68,7 +68,7 @@ pub(super) async fn run(command: &GroupCommand) -> Result<(), ClusterError> {
 }
 
 /// Returns when the user aborts. Once an interactive group runs, the first Ctrl-C only ends its
-/// payments, so that it is audited.
+/// payments, and the second skips the audit. Both leave a report.
 async fn attend(
     command: &GroupCommand,
     controls: &Controls,
@@ -88,7 +88,11 @@ async fn attend(
             .suspend(|| if command.run.json { eprintln!("{text}") } else { println!("{text}") });
     }
     interrupts.next().await;
-    progress.notice("Stopping, after an audit. Press Ctrl-C again to skip it.");
+    progress.notice(
+        "Stopping. The audit waits for pending payments and cycles; press Ctrl-C again to skip it.",
+    );
     controls.stop.send_replace(true);
+    interrupts.next().await;
+    controls.skip_audit.notify_one();
     interrupts.next().await;
 }

@@ -19,8 +19,6 @@ use tokio::time::sleep;
 
 /// At normal speed: the time for rebates to be paid, and after which HTLCs count as stuck.
 const SETTLE_LIMIT: Duration = Duration::from_secs(45);
-/// A user who stops the cluster waits at most this long for its audit.
-const STOP_LIMIT: Duration = Duration::from_secs(15);
 /// Samples of the balances per epoch. Payments that take longer than one are falling behind.
 const SAMPLES_PER_EPOCH: u32 = 5;
 /// The live page stays current in long epochs too.
@@ -54,13 +52,9 @@ pub(super) async fn run(
     if session.experiment.is_interactive {
         session.controls.entrances.send_replace(Some(testbed.entrances().await?));
     }
-    let impatience = async {
-        stopped(session).await;
-        sleep(STOP_LIMIT).await;
-    };
     let result = tokio::select! {
         result = pay_and_audit(&testbed, sent) => result,
-        () = impatience => Err(ArmError::Stopped),
+        () = session.controls.skip_audit.notified() => Err(ArmError::Stopped),
     };
     match result {
         Ok(_) => testbed.stop().await,

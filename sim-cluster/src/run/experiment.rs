@@ -16,7 +16,7 @@ use futures::stream::FuturesUnordered;
 use serde::{Deserialize, Serialize};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -70,6 +70,8 @@ pub(crate) struct Controls {
     pub(crate) faults: FaultHandle,
     /// Ends the payments early.
     pub(crate) stop: watch::Sender<bool>,
+    /// Ends the arm at once, with a report of its timeline only.
+    pub(crate) skip_audit: Notify,
     /// Set once an interactive group runs.
     pub(crate) entrances: watch::Sender<Option<Entrances>>,
 }
@@ -79,7 +81,7 @@ pub(crate) struct Controls {
 pub(crate) enum ArmError {
     #[error("the machine could not keep up")]
     Overloaded,
-    #[error("it was stopped with payments or cycles still pending, so it has no audit")]
+    #[error("it was stopped before its audit")]
     Stopped,
     #[error(transparent)]
     Cluster(#[from] ClusterError),

@@ -106,9 +106,10 @@ mod tests {
 
     use super::*;
 
+    /// Markets differ widely in revenue, so with only a few the interval exceeds the gain.
     #[test]
     fn the_agents_learner_beats_a_tuned_fixed_rate_on_a_busy_channel() {
-        let contest = run(Size { markets: 6, tuning: 2, days: 60, seed: 5 }).unwrap();
+        let contest = run(Size { markets: 40, tuning: 10, days: 60, seed: 5 }).unwrap();
         assert!(contest.over_fixed.mean - contest.over_fixed.ci95 > 1.0, "{contest:?}");
     }
 }

@@ -19,12 +19,12 @@ use crate::control::ControlError;
 use crate::error::ClusterError;
 use crate::launch::Agent;
 use futures::future::try_join_all;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Time for all members to see each other online, and then to become voters, besides three epochs.
+/// Time for all members to see each other online, and then for each promotion, besides three epochs.
 const FORM_LIMIT: Duration = Duration::from_secs(120);
 const POLL: Duration = Duration::from_millis(250);
 
@@ -47,20 +47,29 @@ pub(crate) async fn form(agents: &[Arc<Agent>], epoch_ms: u64) -> Result<(), Clu
     promote_all(agents, limit).await
 }
 
-/// Has the voters approve all guests, so that every member can lead.
-async fn promote_all(agents: &[Arc<Agent>], limit: Duration) -> Result<(), ClusterError> {
-    let deadline = Instant::now() + limit;
-    while Instant::now() < deadline {
+/// Has the voters approve all guests, so that every member can lead. The roster changes by one
+/// member at a time, so `patience` is the limit for each change.
+async fn promote_all(agents: &[Arc<Agent>], patience: Duration) -> Result<(), ClusterError> {
+    let mut approved = vec![BTreeSet::new(); agents.len()];
+    let mut fewest_guests = usize::MAX;
+    let mut last_change = Instant::now();
+    while last_change.elapsed() < patience {
         let mut guests = 0;
-        for agent in agents {
+        for (agent, approved) in agents.iter().zip(&mut approved) {
             for guest in agent.group_status().await.map_err(failed(agent))?.guests() {
                 guests += 1;
                 // An agent that is still a guest itself refuses.
-                drop(agent.promote(guest).await);
+                if !approved.contains(guest) && agent.promote(guest).await.is_ok() {
+                    approved.insert(guest.to_owned());
+                }
             }
         }
         if guests == 0 {
             return Ok(());
+        }
+        if guests < fewest_guests {
+            fewest_guests = guests;
+            last_change = Instant::now();
         }
         sleep(POLL).await;
     }

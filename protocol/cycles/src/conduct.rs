@@ -85,6 +85,7 @@ struct Standing {
     suspensions: u32,
     until_epoch: u64,
     outage: Option<Outage>,
+    has_committed: bool,
 }
 
 impl Standing {
@@ -96,6 +97,25 @@ impl Standing {
         });
         self.outage = Some(Outage { epoch, round, is_excused });
         is_excused
+    }
+
+    /// Returns the end of the suspension that these strikes begin, if they do.
+    fn strike(&mut self, strikes: u8, epoch: u64) -> Option<u64> {
+        if epoch < self.until_epoch {
+            return None;
+        }
+        if self.balance_msat < 0 {
+            self.strikes = self.strikes.saturating_add(strikes);
+        }
+        if self.strikes < STRIKES {
+            return None;
+        }
+        let epochs = SUSPENSION_EPOCHS.saturating_mul(2_u64.saturating_pow(self.suspensions));
+        self.until_epoch =
+            epoch.saturating_add(1).saturating_add(epochs.min(SUSPENSION_EPOCHS_MAX));
+        self.suspensions = self.suspensions.saturating_add(1);
+        self.strikes = 0;
+        Some(self.until_epoch)
     }
 }
 
@@ -112,6 +132,7 @@ impl Conduct {
         if standing.balance_msat >= 0 {
             *standing = Standing { balance_msat: standing.balance_msat, ..Standing::default() };
         }
+        standing.has_committed = true;
     }
 
     /// Returns the suspension that this incident begins, if any.
@@ -134,23 +155,26 @@ impl Conduct {
         let wasted_msat = amount_msat.saturating_mul(waste.strikes().into());
         let wasted_msat = wasted_msat.div_ceil(STRIKES.into());
         standing.balance_msat = standing.balance_msat.saturating_sub(signed(wasted_msat));
-        let is_excused = waste != Waste::Failed && standing.excuses_outage(epoch, round);
-        // The amount counts even then, or a small cycle would shield the large ones of its plan.
-        if is_excused || epoch < standing.until_epoch {
+        // The amount counts even without strikes, or a small cycle would shield the large ones of
+        // its plan.
+        if waste != Waste::Failed && standing.excuses_outage(epoch, round) {
             return None;
         }
-        if standing.balance_msat < 0 {
-            standing.strikes = standing.strikes.saturating_add(waste.strikes());
-        }
-        if standing.strikes < STRIKES {
-            return None;
-        }
-        let epochs = SUSPENSION_EPOCHS.saturating_mul(2_u64.saturating_pow(standing.suspensions));
-        standing.until_epoch =
-            epoch.saturating_add(1).saturating_add(epochs.min(SUSPENSION_EPOCHS_MAX));
-        standing.suspensions = standing.suspensions.saturating_add(1);
-        standing.strikes = 0;
-        Some(Suspension { member, role, until_epoch: standing.until_epoch })
+        let until_epoch = standing.strike(waste.strikes(), epoch)?;
+        Some(Suspension { member, role, until_epoch })
+    }
+
+    /// An opener has neither paid nor reported in the time that a restart takes. Unless it has ever
+    /// committed a cycle, its outage is no longer excused: any new guest could claim one.
+    pub(crate) fn abandoned(&mut self, member: NodeKey) -> Option<Suspension> {
+        let role = PartyRole::Opener;
+        let standing =
+            self.0.get_mut(&(member, role)).filter(|standing| !standing.has_committed)?;
+        let outage = standing.outage.as_mut().filter(|outage| outage.is_excused)?;
+        outage.is_excused = false;
+        let epoch = outage.epoch;
+        let until_epoch = standing.strike(Waste::Unpaid.strikes(), epoch)?;
+        Some(Suspension { member, role, until_epoch })
     }
 
     pub(crate) fn is_suspended(&self, member: NodeKey, role: PartyRole, epoch: u64) -> bool {

@@ -47,6 +47,12 @@ impl Turn<'_> {
         }
     }
 
+    pub(super) fn note_abandonment(&mut self, opener: NodeKey) {
+        if let Some(suspension) = self.member.conduct.abandoned(opener) {
+            self.event(Event::Suspended(suspension));
+        }
+    }
+
     pub(super) fn note_success(&mut self, attempt: &Attempt) {
         let conduct = &mut self.member.conduct;
         let amount_msat = attempt.cycle.amount_msat();

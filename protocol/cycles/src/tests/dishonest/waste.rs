@@ -5,9 +5,9 @@ use super::*;
 #[test]
 fn an_opener_that_never_pays_is_suspended_for_twice_as_long_each_time() {
     let mut b = Victim::new(1_000_000, 0);
-    let consented: Vec<u64> = (1..=34).filter(|_| b.stall(500_000)).collect();
-    assert_eq!(consented, [1, 2, 7, 16, 33]);
-    let suspension = Suspension { member: key(A), role: PartyRole::Opener, until_epoch: 66 };
+    let consented: Vec<u64> = (1..=33).filter(|_| b.stall(500_000)).collect();
+    assert_eq!(consented, [1, 6, 15, 32]);
+    let suspension = Suspension { member: key(A), role: PartyRole::Opener, until_epoch: 65 };
     assert_eq!(b.member.suspensions(b.epoch).collect::<Vec<_>>(), [suspension]);
     let (id, effects) = b.plan(0, through_b(key(A), b.tagged_msat(500_000), 0, 0));
     assert_eq!(effects, [declined(id), Effect::Event(Event::Declined(id, key(B)))]);
@@ -22,6 +22,23 @@ fn committed_cycles_excuse_stalled_ones_only_up_to_their_amount() {
         assert!(b.stall(500_000) && b.stall(500_000));
         assert_eq!(b.member.suspensions(b.epoch).count() == 0, is_excused);
     }
+}
+
+#[test]
+fn one_restart_of_an_opener_suspends_nobody_but_a_second_does() {
+    let mut b = Victim::new(1_000_000, 0);
+    for suspensions in [0, 1] {
+        let id = b.request(0, through_b(key(A), b.tagged_msat(500_000), 0, 0)).unwrap();
+        b.now_ms += 75_000;
+        b.read();
+        b.give(Input::Message(key(A), Message::Report(id, FAILED)));
+        b.next_epoch();
+        assert_eq!(b.member.suspensions(b.epoch).count(), suspensions);
+    }
+
+    let mut b = Victim::new(1_000_000, 0);
+    b.owe(key(A), 50_000, 0);
+    assert!(b.stall(500_000) && b.stall(500_000), "a long outage after a committed cycle");
 }
 
 #[test]

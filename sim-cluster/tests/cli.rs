@@ -3,6 +3,7 @@
 //! Refusals must come before anything starts; they are tested without a network.
 #![allow(clippy::unwrap_used, clippy::expect_used, clippy::panic, clippy::indexing_slicing)]
 
+mod faults;
 mod released;
 
 use std::path::Path;

@@ -13,6 +13,8 @@ use std::time::Duration;
 
 /// Joining waits for the founder's answer.
 const JOIN_LIMIT: Duration = Duration::from_secs(120);
+/// An agent waits up to a minute for the payments of rebates before it responds.
+const SETTLE_LIMIT: Duration = Duration::from_secs(120);
 /// More cycles than an agent keeps.
 const ALL_CYCLES: usize = 100_000;
 
@@ -233,6 +235,7 @@ impl Agent {
 
     /// The member's accounts. With `settle`, all its debts and claims fall due now.
     pub(crate) async fn rebates(&self, settle: bool) -> Result<Rebates> {
-        self.call("rebates", json!({ "settle": settle }), READ_LIMIT).await
+        let limit = if settle { SETTLE_LIMIT } else { READ_LIMIT };
+        self.call("rebates", json!({ "settle": settle }), limit).await
     }
 }

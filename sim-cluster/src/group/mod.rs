@@ -24,7 +24,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Time for all members to see each other online, and then for each promotion, besides three epochs.
+/// Time for all members to see each other online, and for each promotion, besides three epochs.
 const FORM_LIMIT: Duration = Duration::from_secs(120);
 const POLL: Duration = Duration::from_millis(250);
 

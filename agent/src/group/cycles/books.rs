@@ -9,6 +9,7 @@ use crate::store::HistoryWriter;
 use crate::store::reader::REBATES;
 use debal_cycles::{Attempt, Event, Member};
 use debal_store::history::{EventRow, MoveKind, MoveRow};
+use std::collections::BTreeSet;
 
 /// The totals begin this long before the agent started.
 const TOTALS_MS: u64 = 30 * DAY_MS;
@@ -36,12 +37,23 @@ impl Books {
         Self(history)
     }
 
-    pub(super) fn read(&self) -> Log {
+    /// Also writes the entries of the commits that a crash kept from the history.
+    pub(super) fn read(&self, member: &Member) -> Log {
         let (mut log, now_ms) = (Log::default(), clock::unix_ms());
         let span = now_ms.saturating_sub(TOTALS_MS)..now_ms.saturating_add(DAY_MS);
+        let mut committed = BTreeSet::new();
         for row in self.0.events(span).into_iter().filter(|row| row.kind == CYCLE_EVENT) {
-            if let Ok(entry) = serde_json::from_value(row.detail) {
+            if let Ok(entry) = serde_json::from_value::<Entry>(row.detail)
+                && (entry.cost_msat.is_none() || committed.insert(entry.id.clone()))
+            {
                 log.restore(entry);
+            }
+        }
+        for (committed_ms, attempt) in member.commits() {
+            if !committed.contains(&attempt.id.to_string())
+                && let Some(entry) = log.restore_commit(attempt, committed_ms)
+            {
+                self.write_entry(&entry);
             }
         }
         log

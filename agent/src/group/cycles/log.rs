@@ -46,6 +46,14 @@ impl Log {
         self.push(entry);
     }
 
+    /// Takes a commit that only the journal has, and returns its entry.
+    pub(super) fn restore_commit(&mut self, attempt: &Attempt, committed_ms: u64) -> Option<Entry> {
+        let entry = self.of(attempt)?;
+        entry.unix_ms = attempt.started_ms;
+        entry.duration_ms = Some(committed_ms.saturating_sub(attempt.started_ms));
+        self.committed(attempt).ended
+    }
+
     fn push(&mut self, entry: Entry) {
         if self.entries.len() >= ENTRIES {
             self.entries.pop_front();

@@ -144,7 +144,7 @@ impl Handle {
             journal::Journal::open(store.directory.cycle_journal(), config.borrow().credit)
                 .map_err(invalid)?;
         let books = books::Books::open(store.history.clone(), &member);
-        let mut log = books.read();
+        let mut log = books.read(&member);
         log.resume(&member);
         let state = State::new(member, log);
         let ((commands, received), (ending, ended)) = (mpsc::channel(8), watch::channel(false));

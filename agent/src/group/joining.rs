@@ -106,7 +106,8 @@ pub(super) async fn await_admission(
         match progress.standing {
             Standing::Member => return Ok(()),
             Standing::Refused(JoinRefusal::AlreadyMember) => {
-                if refused.get_or_insert_with(Instant::now).elapsed() >= REPLACEMENT_WAIT {
+                let since = *refused.get_or_insert_with(Instant::now);
+                if since.elapsed() >= REPLACEMENT_WAIT {
                     return Err(ApiError::new("refused", INVITER_CANNOT_REPLACE));
                 }
             }

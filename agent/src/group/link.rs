@@ -36,6 +36,8 @@ pub(crate) struct MemberView {
     pub(crate) key: NodeKey,
     pub(crate) alias: String,
     pub(crate) online: bool,
+    /// Whether this agent has a connection to it.
+    pub(crate) connected: bool,
     /// Its own claim; none until it has announced them.
     pub(crate) capabilities: Capabilities,
 }

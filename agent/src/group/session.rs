@@ -465,6 +465,7 @@ impl Session {
             key: member.node,
             alias: name_of(member),
             online: member.online,
+            connected: self.connected.contains_key(&member.identity),
             capabilities: member.capabilities.unwrap_or_default(),
         };
         GroupView {

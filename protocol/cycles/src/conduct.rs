@@ -66,6 +66,8 @@ pub(crate) struct Incident {
     pub(crate) amount_msat: u64,
     pub(crate) epoch: u64,
     pub(crate) round: u8,
+    /// Whether we had no connection to the member at some time during the cycle.
+    pub(crate) was_disconnected: bool,
 }
 
 /// The last plan in which a member was silent or did not pay.
@@ -90,11 +92,16 @@ struct Standing {
 
 impl Standing {
     /// Notes an outage, and returns whether a single restart of the member's node explains it.
-    fn excuses_outage(&mut self, epoch: u64, round: u8) -> bool {
-        let is_excused = self.outage.is_none_or(|last| {
-            let is_same_plan = last.epoch == epoch && last.round == round;
-            (is_same_plan && last.is_excused) || epoch.saturating_sub(last.epoch) >= OUTAGE_EPOCHS
-        });
+    fn excuses_outage(&mut self, incident: Incident) -> bool {
+        let Incident { waste, epoch, round, was_disconnected, .. } = incident;
+        // Or every new guest could hold our offers for one more epoch without any effort.
+        let is_plausible = waste == Waste::Silent || was_disconnected || self.has_committed;
+        let is_excused = is_plausible
+            && self.outage.is_none_or(|last| {
+                let is_same_plan = last.epoch == epoch && last.round == round;
+                (is_same_plan && last.is_excused)
+                    || epoch.saturating_sub(last.epoch) >= OUTAGE_EPOCHS
+            });
         self.outage = Some(Outage { epoch, round, is_excused });
         is_excused
     }
@@ -142,7 +149,7 @@ impl Conduct {
         role: PartyRole,
         incident: Incident,
     ) -> Option<Suspension> {
-        let Incident { waste, amount_msat, epoch, round } = incident;
+        let Incident { waste, amount_msat, epoch, round, .. } = incident;
         let standing = self.0.entry((member, role)).or_default();
         // The leader chooses the cycles, and could fill one plan with hopeless ones.
         let is_repeated = standing
@@ -157,23 +164,10 @@ impl Conduct {
         standing.balance_msat = standing.balance_msat.saturating_sub(signed(wasted_msat));
         // The amount counts even without strikes, or a small cycle would shield the large ones of
         // its plan.
-        if waste != Waste::Failed && standing.excuses_outage(epoch, round) {
+        if waste != Waste::Failed && standing.excuses_outage(incident) {
             return None;
         }
         let until_epoch = standing.strike(waste.strikes(), epoch)?;
-        Some(Suspension { member, role, until_epoch })
-    }
-
-    /// An opener has neither paid nor reported in the time that a restart takes. Unless it has ever
-    /// committed a cycle, its outage is no longer excused: any new guest could claim one.
-    pub(crate) fn abandoned(&mut self, member: NodeKey) -> Option<Suspension> {
-        let role = PartyRole::Opener;
-        let standing =
-            self.0.get_mut(&(member, role)).filter(|standing| !standing.has_committed)?;
-        let outage = standing.outage.as_mut().filter(|outage| outage.is_excused)?;
-        outage.is_excused = false;
-        let epoch = outage.epoch;
-        let until_epoch = standing.strike(Waste::Unpaid.strikes(), epoch)?;
         Some(Suspension { member, role, until_epoch })
     }
 
@@ -203,9 +197,9 @@ mod tests {
             amount_msat: sat * 1_000,
             epoch,
             round: 0,
+            was_disconnected: false,
         };
         let mut conduct = Conduct::default();
-        conduct.wasted(member, PartyRole::Opener, unpaid(50_000, 0));
         conduct.wasted(member, PartyRole::Opener, unpaid(50_000, 1));
         conduct.wasted(member, PartyRole::Opener, unpaid(2_000_000, 1));
         conduct.committed(member, PartyRole::Opener, 50_000_000);
@@ -218,7 +212,13 @@ mod tests {
         let member = NodeKey::from([2; 33]);
         let mut conduct = Conduct::default();
         let mut suspends = |epoch, round| {
-            let incident = Incident { waste: Waste::Unpaid, amount_msat: 1 << 30, epoch, round };
+            let incident = Incident {
+                waste: Waste::Unpaid,
+                amount_msat: 1 << 30,
+                epoch,
+                round,
+                was_disconnected: true,
+            };
             conduct.wasted(member, PartyRole::Opener, incident).is_some()
         };
         for epoch in [1, 1, 1, 145, 289] {

@@ -49,8 +49,6 @@ pub const INVOICE_BYTES: usize = 2_048;
 pub const CONSENT_WAIT_MS: u64 = 30_000;
 /// An opener hands the payment to its node within this time after its first request.
 pub const START_WITHIN_MS: u64 = 45_000;
-/// An opener whose node has restarted is back, and has reported its failure, within this time.
-pub(crate) const RESTART_WITHIN_MS: u64 = 90_000;
 /// An opener fails back a payment that has not come back to it this long after it left.
 pub const ARRIVE_WITHIN_MS: u64 = 60_000;
 /// Before a consent lapses, the node shows neither its HTLC nor its forward for this long. lnd

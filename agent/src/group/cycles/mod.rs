@@ -211,6 +211,9 @@ impl Handle {
         conditions.paused = self.desk.is_paused() || *self.stop.borrow();
         conditions.read_only = self.is_read_only();
         conditions.online = self.online();
+        let members = self.view().into_iter().flat_map(|view| view.members);
+        conditions.disconnected =
+            members.filter(|member| !member.connected).map(|member| member.key).collect();
         conditions.has_lost_records = self.has_lost_records();
         self.desk.book(|book| {
             let mut state = self.state();

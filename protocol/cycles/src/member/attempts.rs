@@ -3,9 +3,7 @@
 use super::{Effect, Event, Member, Turn};
 use crate::conduct::Waste;
 use crate::key::NodeKey;
-use crate::limits::{
-    ARRIVE_WITHIN_MS, CONSENT_WAIT_MS, NODE_CLOCK_MS, QUIET_MS, RESTART_WITHIN_MS, START_WITHIN_MS,
-};
+use crate::limits::{ARRIVE_WITHIN_MS, CONSENT_WAIT_MS, NODE_CLOCK_MS, QUIET_MS, START_WITHIN_MS};
 use crate::message::{Consent, Message};
 use crate::mutant::{Mutant, planted};
 use crate::node::{Forward, NodeState};
@@ -272,7 +270,6 @@ impl Turn<'_> {
     pub(super) fn read_node(&mut self, node: NodeState) {
         let mut forwarded = Vec::new();
         let mut unpaid = Vec::new();
-        let mut abandoned = Vec::new();
         let mut lapsed = Vec::new();
         for (id, attempt) in &self.member.state.open {
             let Role::Forwarder { max_expiry } = attempt.role else { continue };
@@ -280,13 +277,14 @@ impl Turn<'_> {
                 forwarded.push((*id, forward.settled_ms));
                 continue;
             }
-            let pending = attempt.is_pending(&node);
-            let waited_ms = self.now_ms.saturating_sub(attempt.started_ms);
-            if !pending && waited_ms >= START_WITHIN_MS {
-                unpaid.extend(attempt.opener().map(|opener| (opener, *id)));
+            if let Some(planned) = self.member.planned.get_mut(id) {
+                let disconnected = &self.member.conditions.disconnected;
+                planned.lost_opener |=
+                    attempt.opener().is_some_and(|opener| disconnected.contains(&opener));
             }
-            if !pending && waited_ms >= RESTART_WITHIN_MS {
-                abandoned.extend(attempt.opener());
+            let pending = attempt.is_pending(&node);
+            if !pending && self.now_ms.saturating_sub(attempt.started_ms) >= START_WITHIN_MS {
+                unpaid.extend(attempt.opener().map(|opener| (opener, *id)));
             }
             if (pending || self.now_ms < attempt.deadline_ms()) && node.height <= max_expiry {
                 self.member.quiet_ms.remove(id);
@@ -304,7 +302,6 @@ impl Turn<'_> {
             self.book(id, Change::Forwarded { id, at_ms: self.now_ms, settled_ms });
         }
         unpaid.into_iter().for_each(|(opener, id)| self.note_waste(opener, id, Waste::Unpaid));
-        abandoned.into_iter().for_each(|opener| self.note_abandonment(opener));
         lapsed.into_iter().for_each(|id| self.release(id));
     }
 

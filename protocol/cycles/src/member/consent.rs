@@ -60,6 +60,7 @@ impl Turn<'_> {
                 outcome: None,
                 is_declined: false,
                 is_wasted: false,
+                lost_opener: false,
                 beyond_limit: take_room(&mut room, cycle),
             };
             self.member.planned.insert(id, planned);

@@ -48,6 +48,9 @@ pub struct Conditions {
     /// Whether the node has recently lost an earlier journal (D10).
     #[doc(hidden)]
     pub has_lost_records: bool,
+    /// The members to which this agent has no connection of its own (F11).
+    #[doc(hidden)]
+    pub disconnected: BTreeSet<NodeKey>,
 }
 
 /// The most that further cycles may cost before forwards have recovered earlier ones (F4).

@@ -43,6 +43,8 @@ struct Planned {
     is_declined: bool,
     /// Whether it has counted against a member.
     is_wasted: bool,
+    /// Whether we had no connection to its opener while our consent was open.
+    lost_opener: bool,
     /// The parties whose limits the earlier cycles of its plan have reached.
     beyond_limit: BTreeSet<NodeKey>,
 }

@@ -41,14 +41,9 @@ impl Turn<'_> {
             amount_msat: planned.cycle.amount_msat(),
             epoch: planned.epoch,
             round: planned.round,
+            was_disconnected: opens && planned.lost_opener,
         };
         if let Some(suspension) = self.member.conduct.wasted(member, role, incident) {
-            self.event(Event::Suspended(suspension));
-        }
-    }
-
-    pub(super) fn note_abandonment(&mut self, opener: NodeKey) {
-        if let Some(suspension) = self.member.conduct.abandoned(opener) {
             self.event(Event::Suspended(suspension));
         }
     }

@@ -19,6 +19,7 @@ pub(super) struct Victim {
     offer_sat: u64,
     bid_ppm: u32,
     online: BTreeSet<NodeKey>,
+    disconnected: BTreeSet<NodeKey>,
     hashes: u32,
 }
 
@@ -44,6 +45,7 @@ impl Victim {
             offer_sat,
             bid_ppm,
             online: (0..=u8::MAX).map(key).collect(),
+            disconnected: BTreeSet::new(),
             hashes: 0,
         };
         victim.next_epoch();
@@ -87,6 +89,7 @@ impl Victim {
         self.member.set_conditions(Conditions {
             budget_msat: self.budget_msat(),
             online: self.online.clone(),
+            disconnected: self.disconnected.clone(),
             ..Conditions::default()
         });
         self.member.handle(input, self.now_ms).effects

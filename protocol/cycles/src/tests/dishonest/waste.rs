@@ -29,6 +29,9 @@ fn one_restart_of_an_opener_suspends_nobody_but_a_second_does() {
     let mut b = Victim::new(1_000_000, 0);
     for suspensions in [0, 1] {
         let id = b.request(0, through_b(key(A), b.tagged_msat(500_000), 0, 0)).unwrap();
+        b.disconnected.insert(key(A));
+        b.read();
+        b.disconnected.clear();
         b.now_ms += 75_000;
         b.read();
         b.give(Input::Message(key(A), Message::Report(id, FAILED)));

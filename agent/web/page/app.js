@@ -98,7 +98,7 @@ function head() {
   // The to-do list has the button that resumes.
   byId("pause").hidden = status.rebalancing !== true || status.mode === "observe" || status.read_only;
   byId("whole").hidden = !member;
-  for (const select of document.querySelectorAll(".period")) [select.hidden, select.value] = [!known.money, days];
+  for (const select of document.querySelectorAll(".period")) select.hidden = !known.money;
   views.offer(status.cluster ? null : { fees: known.feeChanges || known.settings, settings: known.settings || status.messages?.length });
 }
 
@@ -325,8 +325,11 @@ document.addEventListener("changed", async () => {
 });
 for (const select of document.querySelectorAll(".period")) {
   select.append(...PERIODS.map(value => el("option", { value }, `${value} days`)));
+  select.value = days;
   select.addEventListener("change", () => {
     [days, known.returns] = [Number(select.value), null];
+    // Not on every render, which would undo a choice that is being made.
+    for (const other of document.querySelectorAll(".period")) other.value = days;
     panels.changed();
   });
 }

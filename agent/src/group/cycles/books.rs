@@ -40,7 +40,8 @@ impl Books {
     /// Also writes the entries of the commits that a crash kept from the history.
     pub(super) fn read(&self, member: &Member) -> Log {
         let (mut log, now_ms) = (Log::default(), clock::unix_ms());
-        let span = now_ms.saturating_sub(TOTALS_MS)..now_ms.saturating_add(DAY_MS);
+        let since_ms = now_ms.saturating_sub(TOTALS_MS);
+        let span = since_ms..now_ms.saturating_add(DAY_MS);
         let mut committed = BTreeSet::new();
         for row in self.0.events(span).into_iter().filter(|row| row.kind == CYCLE_EVENT) {
             if let Ok(entry) = serde_json::from_value::<Entry>(row.detail)
@@ -49,12 +50,10 @@ impl Books {
                 log.restore(entry);
             }
         }
-        for (committed_ms, attempt) in member.commits() {
-            if !committed.contains(&attempt.id.to_string())
-                && let Some(entry) = log.restore_commit(attempt, committed_ms)
-            {
-                self.write_entry(&entry);
-            }
+        let missing =
+            member.commits().filter(|(_, attempt)| !committed.contains(&attempt.id.to_string()));
+        for entry in log.restore_commits(missing, since_ms) {
+            self.write_entry(&entry);
         }
         log
     }

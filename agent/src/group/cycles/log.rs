@@ -46,8 +46,20 @@ impl Log {
         self.push(entry);
     }
 
-    /// Takes a commit that only the journal has, and returns its entry.
-    pub(super) fn restore_commit(&mut self, attempt: &Attempt, committed_ms: u64) -> Option<Entry> {
+    /// Takes the commits that the history since `since_ms` lacks, and returns their entries.
+    pub(super) fn restore_commits<'a>(
+        &mut self,
+        commits: impl Iterator<Item = (u64, &'a Attempt)>,
+        since_ms: u64,
+    ) -> Vec<Entry> {
+        // The journal drops a commit only at a later one, so a quiet node's may be of any age.
+        commits
+            .filter(|(committed_ms, _)| *committed_ms >= since_ms)
+            .filter_map(|(committed_ms, attempt)| self.restore_commit(attempt, committed_ms))
+            .collect()
+    }
+
+    fn restore_commit(&mut self, attempt: &Attempt, committed_ms: u64) -> Option<Entry> {
         let entry = self.of(attempt)?;
         entry.unix_ms = attempt.started_ms;
         entry.duration_ms = Some(committed_ms.saturating_sub(attempt.started_ms));
@@ -272,6 +284,39 @@ mod tests {
         let text = format!("{cycle} failed: the payment failed");
         assert_eq!(log.reported(id, failed, true, None).news, Some(("cycle_failed", text)));
         assert_eq!((log.entries[0].round, log.entries[0].failed_hop), (Some(0), Some(1)));
+    }
+
+    /// Our part in a cycle that began at 5 s and cost 700 msat.
+    fn attempt() -> Attempt {
+        let hops =
+            vec![Hop::new(ChannelId(1), 1_000_700, 80), Hop::new(ChannelId(2), 1_000_000, 80)];
+        let mut party = Party::new(ME.into(), 0, 0, 0);
+        party.share_msat = 700;
+        let cycle = Cycle::new(hops, vec![party], 900_000, Scorer::Model).unwrap();
+        let stored = serde_json::json!({
+            "id": log_of_one_cycle().1, "epoch": 7, "party": cycle.parties[0], "cycle": cycle,
+            "channels": [ChannelId(2), ChannelId(1)], "peers": ([NodeKey::from([3; 33]); 2]),
+            "amounts_msat": [1_000_000, 1_000_700], "lone_cost_msat": null, "started_ms": 5_000,
+            "role": { "Forwarder": { "max_expiry": 900_000 } },
+        });
+        serde_json::from_value(stored).unwrap()
+    }
+
+    #[test]
+    fn a_commit_that_a_crash_kept_from_the_history_is_restored_with_its_times() {
+        let mut log = Log::default();
+        let entries = log.restore_commits([(7_000, &attempt())].into_iter(), 7_000);
+        let [entry] = &entries[..] else { panic!("{} entries", entries.len()) };
+        assert_eq!(entry.outcome, Stage::Committed);
+        assert_eq!((entry.unix_ms, entry.duration_ms), (5_000, Some(2_000)));
+        assert_eq!((log.totals.committed, log.totals.cost_msat), (1, 700));
+    }
+
+    #[test]
+    fn a_commit_from_before_the_totals_began_is_not_counted_again() {
+        let mut log = Log::default();
+        assert!(log.restore_commits([(7_000, &attempt())].into_iter(), 7_001).is_empty());
+        assert_eq!(log.totals.committed, 0);
     }
 
     #[test]

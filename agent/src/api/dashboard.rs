@@ -8,7 +8,7 @@ use crate::error::{ApiError, no_node};
 use crate::liquidity::LiquidityManager;
 use crate::liquidity::manual::{Manual, Order};
 use crate::store::DataDir;
-use crate::store::reader::{ON_CHAIN, ReadError, Selection, net_msat};
+use crate::store::reader::{HistoryReader, ON_CHAIN, ReadError, Selection, net_msat};
 use debal_fees_history::{FailedForward, FeeHistory};
 use debal_store::history::{MoveKind, MoveRow};
 use debal_types::ChannelId;
@@ -107,7 +107,7 @@ fn activity(directory: &Path, kind: Activity, selection: &Selection) -> Result {
     if kind == Activity::FailedForwards {
         return failed_forwards(directory, selection);
     }
-    let records = history::records(directory)?;
+    let records = HistoryReader::open_with_manual(directory)?;
     let rows = match kind {
         Activity::Forwards => records.forwards(selection)?,
         _ => records.rebalances(selection, |row| activity_of(row) == kind)?,

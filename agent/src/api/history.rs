@@ -6,11 +6,10 @@ use crate::books::returns::ChannelReturn;
 use crate::books::totals::{Statement, Totals};
 use crate::books::{Books, DAY_MS, Part};
 use crate::error::ApiError;
-use crate::store::reader::{HistoryReader, ReadError};
-use crate::store::{DataDir, manual};
+use crate::store::DataDir;
+use crate::store::reader::ReadError;
 use crate::{clock, task};
 use debal_fees_history::FeeHistory;
-use debal_rebalance::run::usual_state;
 use debal_types::ChannelId;
 use serde_json::{Value, json};
 use std::ops::Range;
@@ -28,15 +27,6 @@ const BUDGET_MIN_SAT: u64 = 100;
 
 pub(super) type Result<T = Value> = std::result::Result<T, ApiError>;
 
-/// The books of the agent in `directory`.
-pub(super) fn records(directory: &Path) -> Result<HistoryReader> {
-    let records = HistoryReader::open(directory)?;
-    if manual::own_nodes(directory).is_empty() {
-        return Ok(records);
-    }
-    Ok(records.with_manual(manual::payments(Some(directory), &usual_state())))
-}
-
 /// Passes go on adding earnings while the updates of the costs fail.
 const COSTS_MAX_AGE_MS: u64 = 3_600_000;
 
@@ -51,7 +41,7 @@ pub(crate) struct Period {
 pub(crate) async fn last_days(directory: &Path, days: u64) -> Result<Period> {
     let directory = directory.to_owned();
     blocking(move || {
-        let books = Books::new(records(&directory)?)?;
+        let books = Books::open(&directory)?;
         let period = books.last_days(days, clock::unix_ms())?;
         let stale_ms = clock::unix_ms().saturating_sub(COSTS_MAX_AGE_MS);
         let missing = Part::COSTS.into_iter().filter_map(|part| match books.read_ms(part) {
@@ -112,7 +102,7 @@ pub(super) async fn returns(directory: &Path, days: u32) -> Result {
     let directory = directory.to_owned();
     blocking(move || {
         let now_ms = clock::unix_ms();
-        let books = Books::new(records(&directory)?)?;
+        let books = Books::open(&directory)?;
         let period = books.last_days(days.clamp(1, MONEY_DAYS_MAX).into(), now_ms)?;
         let returns = books.returns(&period, now_ms)?;
         let net_yield_ppm = returns.capital.yield_ppm(books.statement(&period)?.node.net());
@@ -135,7 +125,7 @@ pub(super) async fn returns(directory: &Path, days: u32) -> Result {
 
 /// The statement of the cycles in the books of the agent in `directory`.
 pub(crate) fn group_statement(directory: &Path, period: &Range<u64>) -> Result<GroupStatement> {
-    Ok(Books::new(records(directory)?)?.group_statement(period)?)
+    Ok(Books::open(directory)?.group_statement(period)?)
 }
 
 /// The same for the last days, with only the newest purchases.
@@ -166,7 +156,7 @@ pub(super) async fn timeline(
     let directory = directory.to_owned();
     let days = days.clamp(1, MONEY_DAYS_MAX).into();
     blocking(move || {
-        let books = Books::new(records(&directory)?)?;
+        let books = Books::open(&directory)?;
         Ok(json!({ "steps": books.timeline(channel, local_msat, days, clock::unix_ms())? }))
     })
     .await

@@ -24,6 +24,7 @@ use debal_fees_history::books::{ChannelRow, Entry, Forwards};
 use debal_types::ChannelId;
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::path::Path;
 
 pub(crate) const DAY_MS: u64 = 86_400_000;
 const DAY_S: u64 = 86_400;
@@ -97,6 +98,11 @@ pub(crate) struct Books {
 }
 
 impl Books {
+    /// The books of the agent in `directory`.
+    pub(crate) fn open(directory: &Path) -> Result<Self> {
+        Self::new(HistoryReader::open_with_manual(directory)?)
+    }
+
     pub(crate) fn new(reader: HistoryReader) -> Result<Self> {
         let mut channels = BTreeMap::new();
         let mut read_ms = BTreeMap::new();

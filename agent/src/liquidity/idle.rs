@@ -7,7 +7,7 @@ use crate::books::commands::Commands;
 use crate::books::update::{OpenChannel, Updated};
 use crate::clock;
 use crate::node::Identity;
-use crate::store::reader::{HistoryReader, ReadError};
+use crate::store::reader::ReadError;
 use debal_liquidity::Settings;
 use debal_liquidity::status::todo::IdleChannel;
 use std::sync::{MutexGuard, PoisonError};
@@ -70,7 +70,7 @@ impl LiquidityManager {
         if updated.failures.contains_key(&crate::books::Part::Forwards) {
             return Ok(Vec::new());
         }
-        let books = Books::new(HistoryReader::open(self.shared.context.store.directory.path())?)?;
+        let books = Books::open(self.shared.context.store.directory.path())?;
         let is_excluded = |open: &OpenChannel| is_excluded_by(settings, open.id, &open.peer);
         let advice = books.advice(updated, &is_excluded, clock::unix_ms())?;
         Ok(advice.idle_channels(&Commands::of(self.node(), identity)))

@@ -3,10 +3,11 @@
 //! A Lightning node's forwards are in the fee history, manual payments in their own logs, and all
 //! else in the agent's history. Commands and the dashboard both read them here, so that they agree.
 
-use super::DataDir;
+use super::{DataDir, manual};
 use debal_fees::ids::IdMap;
 use debal_fees_history::books::{Forwards, Tables};
 use debal_fees_history::{FeeHistory, ForwardRow};
+use debal_rebalance::run::usual_state;
 use debal_store::history::{ChannelPeerRow, MoveKind, MoveRow};
 use debal_store::{History, HistoryError};
 use debal_types::ChannelId;
@@ -115,6 +116,15 @@ impl HistoryReader {
             reader.ids.merge(budget.channel_ids().map());
         }
         Ok(reader)
+    }
+
+    /// The same with the manual payments of the agent's node.
+    pub(crate) fn open_with_manual(directory: &Path) -> Result<Self> {
+        let reader = Self::open(directory)?;
+        if manual::own_nodes(directory).is_empty() {
+            return Ok(reader);
+        }
+        Ok(reader.with_manual(manual::payments(Some(directory), &usual_state())))
     }
 
     /// Opens only the node's own records in a directory.

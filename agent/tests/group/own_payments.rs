@@ -56,6 +56,30 @@ fn neither_an_own_payment_nor_a_new_data_directory_renews_the_payback_limit() {
     assert_eq!(harness.json(0, &["profit", "--by", "node"])[0]["payment_fees_msat"], fee_msat);
 }
 
+/// Only payments from before the agent's first second of paying can be an earlier agent's.
+fn wait_for_next_second(harness: &Harness) {
+    let now_s = || UNIX_EPOCH.elapsed().unwrap().as_secs();
+    let paid_s = now_s();
+    harness.until("the next second", || now_s() > paid_s);
+}
+
+#[needs(lnd)]
+#[test]
+fn a_manual_rebalance_is_not_taken_for_another_tools() {
+    let mut harness = Harness::new(3, &ring(3, 400));
+    harness.configure(0, "group", "");
+    harness.start(0);
+    let route = format!("--from {} --to {}", harness.key(1), harness.key(2));
+    harness.agents[0].text(&format!("rebalance {route} --amount 50k"));
+    assert!(routing_fees_msat(&harness) >= 1_000);
+    wait_for_next_second(&harness);
+    harness.agents[0].stop();
+
+    harness.configure(0, "group", ACT);
+    harness.start(0);
+    assert_eq!(harness.next_pass(0)["warnings"], json!([]));
+}
+
 #[needs(lnd)]
 #[test]
 fn an_unmarked_circular_payment_causes_only_a_warning() {
@@ -68,10 +92,7 @@ fn an_unmarked_circular_payment_causes_only_a_warning() {
     let pay = ["payinvoice", "--allow_self_payment", "--force", "--json"];
     harness.lncli(0, &[&pay[..], &[&source, &last_hop, request]].concat());
     assert!(routing_fees_msat(&harness) >= 1_000);
-    // Only payments from before the agent's first second can be an earlier agent's.
-    let now_s = || UNIX_EPOCH.elapsed().unwrap().as_secs();
-    let paid_s = now_s();
-    harness.until("the next second", || now_s() > paid_s);
+    wait_for_next_second(&harness);
 
     harness.configure(0, "group", ACT);
     harness.start(0);

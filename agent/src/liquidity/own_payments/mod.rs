@@ -9,7 +9,7 @@ use super::{LiquidityManager, Shared};
 use crate::books::Books;
 use crate::books::update::{Update, UpdateError};
 use crate::node::RecordError;
-use crate::store::reader::{HistoryReader, ReadError};
+use crate::store::reader::ReadError;
 use debal_fees_history::FeeHistory;
 use debal_fees_history::books::Tables;
 use debal_fees_learn::traffic::NodeDemand;
@@ -244,7 +244,7 @@ fn unknown_fees_msat(
     if unmarked_msat == 0 {
         return Ok(0);
     }
-    let books = Books::new(HistoryReader::open(shared.context.store.directory.path())?)?;
+    let books = Books::open(shared.context.store.directory.path())?;
     let period_ms = until_s.saturating_sub(TRIAL_S) * 1_000..until_s.saturating_mul(1_000);
     Ok(unmarked_msat.min(books.statement(&period_ms)?.node.other_rebalances.unsigned_abs()))
 }

@@ -23,3 +23,4 @@ mod shop;
 mod soak;
 mod statement;
 mod tutorial;
+mod upgrade;

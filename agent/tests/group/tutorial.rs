@@ -123,7 +123,7 @@ pub fn pay_through_node_0(harness: &Harness, count: usize) {
     let listed = harness.lncli(2, &["listchannels", "--peer", harness.key(0)]);
     let via = format!("--outgoing_chan_id={}", listed["channels"][0]["scid"].as_str().unwrap());
     let to = format!("--dest={}", harness.key(1));
-    let pay = ["sendpayment", "--keysend", "--force", "--json", "--amt=80000", "--fee_limit=100"];
+    let pay = ["sendpayment", "--keysend", "--force", "--json", "--amt=80000", "--fee_limit=400"];
     for _ in 0..count {
         assert_eq!(harness.lncli(2, &[&pay[..], &[&to, &via]].concat())["status"], "SUCCEEDED");
     }

@@ -65,6 +65,12 @@ depends() {
   printf 'passwd'
 }
 
+# The pages of the repository's root join those of docs in one directory, so their links change.
+install_manual() { # DIRECTORY
+  cp -r --no-preserve=mode docs/* contrib/grafana SECURITY.md CHANGELOG.md "$1"
+  find "$1" -name '*.md' -exec sed -i -E 's,\]\(docs/,](,g; s,\.\./(SECURITY|CHANGELOG)\.md,\1.md,g' {} +
+}
+
 # Lays everything out as it is installed: TREE PREFIX PROGRAMS TEXTS ZSH
 lay_out() {
   tree=$1$2 from=$3 texts=$4
@@ -74,7 +80,7 @@ lay_out() {
   install -D -m 755 "$from/debal-hold" "$tree/libexec/debal/debal-hold-2"
   install -d "$tree/lib/systemd/system" "$tree/share/doc/debal" "$tree/share/man/man1"
   install -m 644 packaging/debal.service packaging/debal-fees.service "$tree/lib/systemd/system"
-  cp -r --no-preserve=mode docs/* contrib/grafana "$tree/share/doc/debal"
+  install_manual "$tree/share/doc/debal"
   install -m 644 LICENSE "$tree/share/doc/debal/copyright"
   install -m 644 "$texts"/man/*.1 "$tree/share/man/man1"
   gzip -9n "$tree"/share/man/man1/*.1

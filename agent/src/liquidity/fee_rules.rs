@@ -235,6 +235,8 @@ impl<'a> FeeRules<'a> {
     pub(super) async fn read(&mut self, now_s: u64) -> Result<FeeReading<'a>, ReadError> {
         let now_s = i64::try_from(now_s).unwrap_or(i64::MAX);
         self.faults.clear();
+        // Before the rules, so that a later mode never applies to earlier rules.
+        let mode = self.shared.approvals.policy().mode;
         let (rules, digest) = self.read_rules()?;
         let options = self.shared.reloaded.borrow().fee_options.clone();
         self.warn_of_keys(&rules, &options);
@@ -279,7 +281,6 @@ impl<'a> FeeRules<'a> {
         };
         self.recent = std::mem::take(manager.recent_forwards());
         self.read_sales(manager.history(), now_s)?;
-        let mode = self.shared.approvals.policy().mode;
         if let Some(approved) = self.approvals.approved(&digest, now_s.unsigned_abs()) {
             manager.only_approved(approved);
         }
@@ -323,9 +324,11 @@ impl<'a> FeeRules<'a> {
             // A fee was set by hand during this pass, and that starts another.
             return;
         }
+        let is_outdated = self.shared.approvals.policy().mode != reading.mode
+            || self.shared.rules() != self.rules;
         let runs = match reading.plan.take() {
-            // The operator changed it during the route search, and that starts another pass.
-            Some(_) if self.shared.approvals.policy().mode != reading.mode => return,
+            // The operator changed the mode or the rule file meanwhile, which starts another pass.
+            Some(_) if is_outdated => return,
             Some(plan) => self.execute(&mut reading, plan).await,
             None => Ok(Vec::new()),
         };

@@ -129,7 +129,11 @@ impl Reloader<'_> {
     fn apply(&self, config: &AgentConfig, fresh: &LiquidityConfig, changed: &[&str]) {
         let Shared { approvals, context, methods, .. } = self.shared;
         let keeping = fresh.of_member(config, Duration::MAX);
+        let rules = config.fees.as_ref().map(|fees| fees.rules.clone());
+        let fee_options = fresh.fee_options.clone();
         approvals.update_policy(|policy| {
+            // Under the policy's lock, so that a pass sees the mode and the rules change together.
+            self.shared.reloaded.send_replace(Reloaded { mode: fresh.mode(), rules, fee_options });
             let of_methods = methods.iter().filter_map(|method| method.reconfigure(config, fresh));
             *policy = fresh.policy(&keeping, of_methods.last().unwrap_or(keeping.terms.mode));
         });
@@ -139,9 +143,6 @@ impl Reloader<'_> {
         if changed.contains(&"rebalancing.enabled") {
             approvals.pause(!config.rebalancing || context.store.directory.is_paused());
         }
-        let rules = config.fees.as_ref().map(|fees| fees.rules.clone());
-        let fee_options = fresh.fee_options.clone();
-        self.shared.reloaded.send_replace(Reloaded { mode: fresh.mode(), rules, fee_options });
         approvals.wake();
     }
 

@@ -3,10 +3,11 @@
 use super::{fee_changes, found, now_s, wait_for_polls};
 use crate::common::Agent;
 use debal_fees_history::{ChangeState, FeeHistory, Intent, Origin, Policy};
-use debal_lnd_fake::{Fake, OWN_KEY, chan_id, lopsided};
+use debal_lnd_fake::{Fake, Fault, OWN_KEY, chan_id, lopsided};
 use debal_settle::permission::Task;
 use debal_test_support::wait_for;
 use serde_json::json;
+use std::time::Duration;
 
 const DAY_S: u64 = 86_400;
 const RULES: &str = "[default]\nstrategy = static\nfee_ppm = 2000\nenable_auto_rollback = true\n";
@@ -105,6 +106,29 @@ async fn the_fee_daemon_and_the_agent_revert_a_change_that_cost_revenue_and_do_n
         let changes = history.confirmed(chan_id(0), 9).unwrap();
         assert_eq!((changes.len(), changes[0].origin), (2, Origin::Rollback));
         assert_eq!(changes[0].reason.as_deref(), Some("revenue fell by 100 %"));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rules_that_are_replaced_during_a_pass_set_no_fee() {
+    const FORWARDS: &str = "/lnrpc.Lightning/ForwardingHistory";
+    for first_mode in ["observe", "act"] {
+        let mut operator = Operator::new().await;
+        operator.agent.write("rules.conf", "[default]\nstrategy = static\nfee_ppm = 1\n");
+        operator.agent.write("other.conf", "[default]\nstrategy = static\nfee_ppm = 900\n");
+        operator.configure(first_mode, "");
+        operator.lnd.forget_calls();
+        // A save takes up to two seconds to come into force.
+        operator.lnd.fail(FORWARDS, 1, Fault::Slow(Duration::from_secs(8)));
+        operator.agent.spawn_agent(&[]);
+        let limit = operator.agent.limit;
+        wait_for("the first reading", limit, || operator.lnd.count(FORWARDS) > 0);
+
+        let config = operator.agent.read("debal.toml");
+        let config = config.replace("rules.conf", "other.conf").replace("\"observe\"", "\"act\"");
+        operator.agent.write("debal.toml", &config);
+        wait_for("a fee change", limit, || operator.fee_ppm() != 2_000);
+        assert_eq!(operator.fee_ppm(), 900, "after {first_mode} mode");
     }
 }
 

@@ -1,4 +1,4 @@
-//! The last release fills a data directory beside a real lnd, and the current program takes it over.
+//! The current program takes over a data directory of the last release, beside a real lnd.
 
 use crate::common::{Agent, CURRENT_PROGRAM, free_address, old_program};
 use crate::harness::Harness;

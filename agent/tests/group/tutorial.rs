@@ -120,10 +120,16 @@ pub fn used_ring() -> Harness {
 
 /// Payments of 80,000 sat from node 2 to node 1.
 pub fn pay_through_node_0(harness: &Harness, count: usize) {
+    pay_through_node_0_within(harness, count, 100);
+}
+
+/// The same with another fee limit for each payment.
+pub fn pay_through_node_0_within(harness: &Harness, count: usize, fee_limit_sat: u64) {
+    let fee_limit = format!("--fee_limit={fee_limit_sat}");
     let listed = harness.lncli(2, &["listchannels", "--peer", harness.key(0)]);
     let via = format!("--outgoing_chan_id={}", listed["channels"][0]["scid"].as_str().unwrap());
     let to = format!("--dest={}", harness.key(1));
-    let pay = ["sendpayment", "--keysend", "--force", "--json", "--amt=80000", "--fee_limit=400"];
+    let pay = ["sendpayment", "--keysend", "--force", "--json", "--amt=80000", &fee_limit];
     for _ in 0..count {
         assert_eq!(harness.lncli(2, &[&pay[..], &[&to, &via]].concat())["status"], "SUCCEEDED");
     }

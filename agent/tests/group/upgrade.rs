@@ -2,7 +2,7 @@
 
 use crate::common::{Agent, CURRENT_PROGRAM, free_address, old_program};
 use crate::harness::Harness;
-use crate::tutorial::{pay_through_node_0, used_ring};
+use crate::tutorial::{pay_through_node_0_within, used_ring};
 use debal_fees_history::FeeHistory;
 use debal_test_support::needs;
 use serde_json::{Value, json};
@@ -172,7 +172,8 @@ fn upgrade(deletes_payments: bool) {
 
     // Sales recover the old purchase, and the old macaroon still pays for the next one.
     let spent_msat = released["spent_msat"].as_u64();
-    pay_through_node_0(&harness, 3);
+    // The learned rate is near 2,000 ppm.
+    pay_through_node_0_within(&harness, 3, 400);
     let agent = &mut harness.agents[0];
     agent.until("status", |status| status["payback"]["unrecovered_msat"] == 0);
     agent.text("resume");

@@ -130,9 +130,7 @@ impl Chain {
             return refused("bad-txns-in-belowout");
         };
         #[cfg(feature = "consensus")]
-        transaction
-            .verify(|at| inputs.get(at).cloned())
-            .map_err(|error| Refused(format!("script: {error}")))?;
+        verify_scripts(&transaction, &inputs)?;
         self.replace(&transaction, fee)?;
         self.waiting.push((id, transaction));
         Ok(id)
@@ -237,4 +235,23 @@ fn spent(transaction: &Transaction) -> impl Iterator<Item = OutPoint> {
 fn outputs(id: Txid, transaction: &Transaction) -> impl Iterator<Item = (OutPoint, &TxOut)> {
     let numbered = (0..).zip(&transaction.output);
     numbered.map(move |(number, output)| (OutPoint::new(id, number), output))
+}
+
+/// Checks each input with Bitcoin Core's script interpreter.
+#[cfg(feature = "consensus")]
+fn verify_scripts(
+    transaction: &Transaction,
+    spent: &HashMap<OutPoint, TxOut>,
+) -> Result<(), Refused> {
+    let serialized = bitcoin::consensus::serialize(transaction);
+
+    for (index, input) in transaction.input.iter().enumerate() {
+        let output = spent
+            .get(&input.previous_output)
+            .ok_or_else(|| Refused(format!("script: input {index} spends an unknown output")))?;
+        let script = output.script_pubkey.as_bytes();
+        bitcoinconsensus::verify(script, output.value.to_sat(), &serialized, index)
+            .map_err(|error| Refused(format!("script: input {index}: {error}")))?;
+    }
+    Ok(())
 }

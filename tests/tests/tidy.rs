@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 
 /// Hard cap on a source file, inline tests included.
 const FILE_MAX_LINES: usize = 800;
-/// Hard cap on a function.
+/// Hard cap on a function, without blank lines and comments.
 const FUNCTION_MAX_LINES: usize = 70;
 /// Columns of a source line.
 const LINE_MAX_COLUMNS: usize = 100;
@@ -89,7 +89,11 @@ fn no_file_line_or_function_is_over_its_cap() {
     assert_none("over the cap", &offenders);
 }
 
-/// First line and length of every function, by the indentation rustfmt gives its closing brace.
+fn lines_of_code<'a>(lines: impl Iterator<Item = &'a str>) -> usize {
+    lines.map(str::trim_start).filter(|line| !line.is_empty() && !line.starts_with("//")).count()
+}
+
+/// First line and lines of code of every function, by the indentation of its closing brace.
 fn functions(text: &str) -> Vec<(usize, usize)> {
     let lines: Vec<&str> = text.lines().collect();
     let mut found = Vec::new();
@@ -109,7 +113,8 @@ fn functions(text: &str) -> Vec<(usize, usize)> {
         let closing = format!("{}}}", " ".repeat(indent));
         let end = lines.iter().skip(index).position(|line| *line == closing);
         if let Some(length) = end {
-            found.push((index + 1, length + 1));
+            let function = lines[index..=index + length].iter().copied();
+            found.push((index + 1, lines_of_code(function)));
         }
     }
     found

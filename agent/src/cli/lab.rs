@@ -8,8 +8,8 @@ use std::process::{Command, ExitCode};
 /// The program.
 const LAB: &str = "debal-lab";
 
-/// Runs `debal-lab WORDS`: the one beside this program, or the one on the path. Under `cargo run` a
-/// missing one is built; otherwise the command that builds it is named.
+/// Runs `debal-lab WORDS`: the one beside this program, or the one on the path. Under `cargo run` it
+/// is built first; otherwise the command that builds a missing one is named.
 #[must_use]
 pub fn run(words: impl IntoIterator<Item = OsString>) -> ExitCode {
     let own = std::env::current_exe().unwrap_or_default();
@@ -18,9 +18,11 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> ExitCode {
     // The features of the whole workspace are those of the first run, whose build is then reused.
     let build =
         if release { "build --release -p debal-lab" } else { "build --workspace --bin debal-lab" };
-    if !beside.exists() {
-        build_under_cargo(build);
+    if let Err(error) = build_under_cargo(build, &own) {
+        eprintln!("cannot build {LAB}: {error}");
+        return ExitCode::from(1);
     }
+
     let program = if beside.exists() { beside } else { PathBuf::from(LAB) };
     match Command::new(&program).args(words).status() {
         // A signal has no code: that is a failure too.
@@ -42,14 +44,20 @@ pub fn run(words: impl IntoIterator<Item = OsString>) -> ExitCode {
     }
 }
 
-/// `cargo run` tells its program where cargo and the source are.
-fn build_under_cargo(build: &str) {
-    let (Some(cargo), Some(source)) =
-        (std::env::var_os("CARGO"), std::env::var_os("CARGO_MANIFEST_DIR"))
-    else {
-        return;
-    };
-    eprintln!("building {LAB} once (cargo {build})");
-    // What goes wrong is on the screen; the program is then missing, and that is said.
-    let _ = Command::new(cargo).args(build.split(' ')).current_dir(Path::new(&source)).status();
+/// Brings the lab up to date, so that no benchmark measures the code from before an edit.
+fn build_under_cargo(build: &str, own: &Path) -> std::io::Result<()> {
+    // `cargo run` tells its program where cargo and the source are.
+    let Some(cargo) = std::env::var_os("CARGO") else { return Ok(()) };
+    let Some(source) = std::env::var_os("CARGO_MANIFEST_DIR") else { return Ok(()) };
+
+    // An installed program inherits these variables when another project's program starts it.
+    if !own.with_file_name("deps").is_dir() {
+        return Ok(());
+    }
+
+    let status = Command::new(cargo).args(build.split(' ')).current_dir(source).status()?;
+    if !status.success() {
+        return Err(std::io::Error::other(format!("`cargo {build}` failed")));
+    }
+    Ok(())
 }

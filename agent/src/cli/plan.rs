@@ -55,15 +55,43 @@ pub(super) fn cycle(id: &str, asked: &Rows) -> Result<Shown, Failure> {
     Ok(Shown::new(newest, text))
 }
 
+/// The route decides, because the history of earlier releases names the GNN for every cycle.
+fn score_source(cycle: &Value) -> &'static str {
+    let route = list(cycle, "route");
+    let is_party = |hop: &Value| hop["member"] == true;
+    let mut hops = route.iter().zip(route.iter().cycle().skip(1));
+
+    if route.iter().all(is_party) {
+        "the members' summaries"
+    } else if hops.all(|(from, to)| is_party(from) || is_party(to)) {
+        "the members' summaries, and a fixed chance that other nodes are online"
+    } else if cycle["scorer"] == "model" {
+        "the leader's GNN"
+    } else {
+        "the leader's observations or fallback prior"
+    }
+}
+
+/// A hop's probability with its source.
+fn hop_probability(hop: &Value) -> Option<String> {
+    let source = match text(hop, "source") {
+        "model" => " GNN",
+        "fallback" => " prior",
+        "observed" | "summary" => " known",
+        _ => "",
+    };
+    Some(percent(hop["probability_ppm"].as_u64()?) + source)
+}
+
 fn details(cycle: &Value) -> String {
     let time = clock::date_time(number(cycle, "unix_ms"));
-    let scorer = if cycle["scorer"] == "model" { "GNN" } else { "fallback prior" };
+    let source = score_source(cycle);
     let probability = percent(number(cycle, "probability_ppm"));
     let reason = cycle["reason"].as_str().map(|reason| format!(": {}", line(reason)));
     let mut out = labelled("cycle", text(cycle, "id"));
     out += &labelled("planned", &format!("{time} UTC, in epoch {}", number(cycle, "epoch")));
     out += &labelled("amount", &format!("{} sat", sat(number(cycle, "amount_msat"))));
-    out += &labelled("scored", &format!("probability {probability}, by the leader's {scorer}"));
+    out += &labelled("scored", &format!("probability {probability}, by {source}"));
     out += &labelled("outcome", &(outcome(cycle) + &reason.unwrap_or_default()));
     let hops = list(cycle, "route");
     if !hops.is_empty() {
@@ -89,7 +117,7 @@ fn hop_table(hops: &[Value]) -> String {
             msat.saturating_mul(1_000_000).saturating_add(amount_msat / 2).checked_div(amount_msat)
         };
         let is_offered = hop["member"] == true || next["member"] == true;
-        let probability = hop["probability_ppm"].as_u64().map(percent);
+        let probability = hop_probability(hop);
         shown.add_row([
             name(&sender(hop)),
             name(&sender(next)),

@@ -16,6 +16,15 @@ export function state({ outcome, reason, expiry_height }) {
   return `${OUTCOMES[outcome] ?? spaced(outcome)}${reason ? `: ${reason}` : expiry}`;
 }
 
+const HOP_SOURCES = { summary: "a member's summary", observed: "recent HTLCs", model: "the GNN", fallback: "a fallback prior" };
+
+/** The source of a cycle's probability. */
+export function scoreSource({ route, scorer, hidden_hops }) {
+  if (scorer === "model") return "the leader's GNN";
+  if (hidden_hops > 0) return "the leader's observations or fallback prior";
+  return `the members' summaries${route.every(hop => hop.member) ? "" : ", and a fixed chance that other nodes are online"}`;
+}
+
 export const nameOf = ({ alias, node }) => alias || (node ? short(node) : "?");
 const chance = ppm => `${Math.round(ppm / 10_000)} %`;
 const point = (angle, radius) => [WIDTH / 2 + radius * Math.sin(angle), HEIGHT / 2 - radius * Math.cos(angle)];
@@ -54,7 +63,7 @@ function hopItem(hop, index) {
   const facts = [
     index === 0 && "opener",
     fee_msat != null && `fee ${decimal(fee_msat)} sat (${number(Math.round((1e6 * fee_msat) / amount_msat))} ppm)`,
-    probability_ppm != null && `probability ${chance(probability_ppm)}`,
+    probability_ppm != null && `probability ${chance(probability_ppm)}${hop.source ? `, by ${HOP_SOURCES[hop.source]}` : ""}`,
     share_msat != null && `price ${decimal(price_msat)} sat, share ${decimal(share_msat)} sat`,
   ];
   return el("li", {}, el("div", {}, el(hop.member ? "b" : "span", {}, nameOf(hop)), el("span", { class: "soft" }, facts.filter(Boolean).join(" · "))));
@@ -62,9 +71,8 @@ function hopItem(hop, index) {
 
 export function open(cycle) {
   const dialog = byId("cycle");
-  const scorer = cycle.scorer === "model" ? "GNN" : "fallback prior";
   put(byId("cycle-head"), `Cycle ${(cycle.id ?? "").slice(0, 8)}`);
-  put(dialog.querySelector(".outcome"), `${state(cycle)}. The leader's ${scorer} gave it a probability of ${chance(cycle.probability_ppm)}.`);
+  put(dialog.querySelector(".outcome"), `${state(cycle)}. Its probability was ${chance(cycle.probability_ppm)}, by ${scoreSource(cycle)}.`);
   dialog.querySelector(".drawing").replaceChildren(picture(cycle));
   dialog.querySelector(".items").replaceChildren(...cycle.route.map(hopItem));
   dialog.showModal();

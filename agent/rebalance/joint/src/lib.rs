@@ -15,6 +15,7 @@
 //! | `check` | the opener's check of a route |
 //! | `refusals` | the routes that failed an opener's check |
 //! | `explain` | for the operator: each hop's probability, and the bid that a need lacked |
+//! | `source` | for the operator: where each hop's probability comes from |
 //! | `empty` | for the operator: why a plan has no cycle |
 
 #![cfg_attr(test, allow(clippy::unwrap_used, clippy::expect_used, clippy::panic))]
@@ -30,6 +31,7 @@ mod market;
 mod network;
 mod refusals;
 mod search;
+mod source;
 mod terms;
 #[cfg(test)]
 mod tests;
@@ -38,6 +40,8 @@ pub use check::RouteError;
 pub use debal_rebalance::belief::{Calibration, Prior};
 #[doc(hidden)]
 pub use empty::EmptyPlan;
+#[doc(hidden)]
+pub use source::HopSource;
 
 use debal_cycles::limits::PLAN_CYCLES;
 use debal_cycles::{Cycle, NodeKey, Observation, PlanRequest, Summary, Urgency};
@@ -249,7 +253,8 @@ impl Planner {
                 }
             }
         }
-        let (cycles, risks) = (std::mem::take(&mut market.cycles), search.finish(&market));
+        let cycles = self.take_cycles(&mut market);
+        let risks = search.finish(&market);
         if Arc::ptr_eq(&network, &self.network) {
             self.risks = risks;
         }

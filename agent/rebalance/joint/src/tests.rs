@@ -195,6 +195,20 @@ fn an_empty_plan_names_the_condition_that_the_offers_miss() {
 }
 
 #[test]
+fn only_a_hop_between_two_non_members_is_estimated() {
+    let world = apart(90);
+    let mut planner = world.planner(1, None);
+    let cycle = &world.plan(&mut planner, &world.offers(1))[0];
+
+    let sources = planner.hop_sources(cycle, NOW_S);
+    assert_eq!(sources.len(), cycle.hops.len());
+    for (hop, source) in cycle.hops.iter().zip(sources) {
+        let is_hidden = [1, 5, 6].contains(&hop.channel.0);
+        assert_eq!(source, if is_hidden { HopSource::Model } else { HopSource::Summary });
+    }
+}
+
+#[test]
 fn a_ring_of_members_is_balanced_for_nothing_within_their_credit() {
     let ring = [(1, 2, 90, 60, 60), (2, 3, 90, 2_500, 1), (3, 4, 90, 3_000, 1), (4, 1, 90, 800, 1)];
     let mut world = World::new(&ring, &[1, 2, 3, 4].map(|node| (node, 0, 0)));
@@ -202,6 +216,7 @@ fn a_ring_of_members_is_balanced_for_nothing_within_their_credit() {
     assert!(done.len() > 1, "one opener's credit does not cover it");
     for (cycle, outcome) in done {
         assert_eq!((outcome, cycle.probability_ppm), (Outcome::Committed, 1_000_000));
+        assert_eq!(cycle.scorer, Scorer::Bounds, "the GNN has estimated no hop");
         assert!(cycle.parties.iter().all(|it| it.share_msat == 0 && it.price_msat == 0));
     }
     assert!(

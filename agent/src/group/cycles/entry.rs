@@ -4,6 +4,7 @@ use super::news::{name, sat};
 use super::planning::Route;
 use crate::clock;
 use debal_cycles::{Cycle, CycleId, HopFailure, NodeKey, Scorer};
+use debal_joint::HopSource;
 use serde::{Deserialize, Serialize};
 
 /// The digits of a cycle's id that messages show.
@@ -23,6 +24,7 @@ pub(super) struct Sender {
     fee_msat: Option<u64>,
     /// This node's own estimate.
     probability_ppm: Option<u32>,
+    source: Option<HopSource>,
     price_msat: Option<u64>,
     share_msat: Option<u64>,
 }
@@ -42,6 +44,7 @@ fn senders(cycle: &Cycle, route: Option<&Route>) -> Vec<Sender> {
             amount_msat: Some(hop.amount_msat),
             fee_msat: incoming.map(|into| into.amount_msat.saturating_sub(hop.amount_msat)),
             probability_ppm: route.and_then(|route| *route.probabilities_ppm.get(index)?),
+            source: route.and_then(|route| route.sources.get(index).copied()),
             price_msat: party.map(|party| party.price_msat),
             share_msat: party.map(|party| party.share_msat),
         }
@@ -80,6 +83,9 @@ pub(super) struct Entry {
     pub(super) hops: usize,
     members: usize,
     through_non_members: bool,
+    /// The hops between two nodes that are no parties. Only those can need an estimate.
+    #[serde(default)]
+    hidden_hops: usize,
     probability_ppm: u32,
     scorer: Scorer,
     pub(super) outcome: Stage,
@@ -121,6 +127,7 @@ impl Entry {
             hops: cycle.hops.len(),
             members: cycle.parties.len(),
             through_non_members: cycle.passes_non_members(),
+            hidden_hops: 0,
             probability_ppm: cycle.probability_ppm.min(1_000_000),
             scorer: cycle.scorer,
             outcome: Stage::Pending,
@@ -137,6 +144,17 @@ impl Entry {
             is_resumed: false,
             awaits_report: false,
         }
+        .with_true_scorer()
+    }
+
+    /// Earlier releases name the GNN for every cycle, as leaders and in their history.
+    pub(super) fn with_true_scorer(mut self) -> Self {
+        let hops = self.route.iter().zip(self.route.iter().cycle().skip(1));
+        self.hidden_hops = hops.filter(|(from, to)| !from.member && !to.member).count();
+        if self.hidden_hops == 0 {
+            self.scorer = Scorer::Bounds;
+        }
+        self
     }
 
     /// Adds what our own graph and node know of a planned cycle.
@@ -183,7 +201,9 @@ impl Entry {
             return "the payment failed".to_owned();
         };
         match failure {
-            HopFailure::Liquidity => format!("insufficient liquidity from {from} to {to}"),
+            HopFailure::Liquidity => {
+                format!("insufficient liquidity from {from} to {to}, or another temporary failure")
+            }
             HopFailure::Policy(_) => format!("{from} has changed its policy towards {to}"),
             HopFailure::Offline => format!("the channel from {from} to {to} is offline"),
             _ => "the payment failed".to_owned(),

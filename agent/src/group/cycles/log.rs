@@ -43,7 +43,7 @@ impl Log {
         // A stuck cycle is stored again when it ends.
         self.entries.retain(|it| it.outcome != Stage::Stuck || it.id != entry.id);
         add_to_totals(&mut self.totals, &entry);
-        self.push(entry);
+        self.push(entry.with_true_scorer());
     }
 
     /// Takes the commits that the history since `since_ms` lacks, and returns their entries.
@@ -317,6 +317,13 @@ mod tests {
         let mut log = Log::default();
         assert!(log.restore_commits([(7_000, &attempt())].into_iter(), 7_001).is_empty());
         assert_eq!(log.totals.committed, 0);
+    }
+
+    #[test]
+    fn an_earlier_leader_cannot_name_the_gnn_for_a_cycle_without_a_hidden_hop() {
+        let shown = serde_json::json!(log_of_one_cycle().0.entries[0]);
+        assert_eq!(shown["scorer"], "bounds");
+        assert_eq!(shown["hidden_hops"], 0);
     }
 
     #[test]

@@ -5,7 +5,7 @@ use crate::supervisor::{Supervisor, Task};
 use debal_cycles::{
     Cycle, CycleId, NodeKey, Observation, Outcome, Plan, PlanRequest, RefusedChannels, Summary,
 };
-use debal_joint::{Calibration, EmptyPlan, Planner};
+use debal_joint::{Calibration, EmptyPlan, HopSource, Planner};
 use debal_rebalance::map::Hop;
 use debal_rebalance::node::Graph;
 use debal_types::ChannelId;
@@ -28,6 +28,7 @@ pub(super) struct Route {
     pub(super) senders: Vec<(NodeKey, String)>,
     /// Our own estimate for each hop that no party has offered.
     pub(super) probabilities_ppm: Vec<Option<u32>>,
+    pub(super) sources: Vec<HopSource>,
     /// The payment to send, if we open the cycle and the route passes our checks.
     pub(super) hops: Option<Vec<Hop>>,
     /// The channel at which it fails them.
@@ -149,7 +150,9 @@ impl Worker {
         let senders = self.planner.nodes(cycle).into_iter().flatten().map(named).collect();
         let opened = cycle.opener().filter(|opener| opener.node == me);
         let probabilities_ppm = self.planner.hop_probabilities_ppm(cycle, now_s);
-        let mut route = Route { senders, probabilities_ppm, hops: None, refused_channel: None };
+        let sources = self.planner.hop_sources(cycle, now_s);
+        let mut route =
+            Route { senders, probabilities_ppm, sources, hops: None, refused_channel: None };
         match opened.map(|_| self.planner.route(cycle)) {
             Some(Ok(hops)) => route.hops = Some(hops),
             Some(Err(error)) => {

@@ -343,7 +343,7 @@ fn lists(browser: &mut Browser, page: &Page, fake: &Fake) {
 
 fn cycle_picture(browser: &mut Browser, page: &Page, shot: &str) {
     browser.click(page, "#activity tbody button");
-    browser.shows(page, "#cycle", "Settled. The leader's GNN gave it a probability of 83 %.");
+    browser.shows(page, "#cycle", "Settled. Its probability was 83 %, by the leader's GNN.");
     browser.shows(page, "#cycle", "grace\nfee 6 sat (50 ppm) · probability 85 %");
     browser.shows(page, "#cycle", "opener · price 1.2 sat, share 5.2 sat");
     assert_eq!(browser.eval(page, "document.querySelectorAll('#cycle circle').length"), 5);

@@ -120,6 +120,7 @@ fn run(input: &[u8]) {
         view.remaining_ms = EPOCH_MS - now_ms % EPOCH_MS;
         epoch.handle(EpochInput::Tick(view.clone()), now_ms);
         RefusedChannels::from_payload(step.bytes);
+        lending::Lending::from_payload(step.bytes);
         if let Some(urgency) = Urgency::from_payload(step.bytes) {
             epoch.handle(EpochInput::Urgency(key(3), urgency), now_ms);
         }

@@ -3,6 +3,7 @@
 
 use crate::key::NodeKey;
 use crate::leader::Leader;
+use crate::lending::Lending;
 use crate::limits::{ROUNDS, START_WITHIN_MS};
 use crate::message::Message;
 use crate::plan::{CycleId, Plan};
@@ -69,10 +70,13 @@ pub enum EpochInput {
     Reported(CycleId, Outcome),
     /// The member's [`crate::Event::Declined`].
     Declined(CycleId, NodeKey),
+    /// A member's loans, which may be our own.
+    #[doc(hidden)]
+    Lending(NodeKey, Lending),
 }
 
 /// The inputs of the planner for one round.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct PlanRequest {
     /// The epoch.
@@ -88,6 +92,12 @@ pub struct PlanRequest {
     /// The most cycles of the members that accept fewer than the default.
     #[doc(hidden)]
     pub cycle_limits: BTreeMap<NodeKey, usize>,
+    /// The members' loans, after the cycles of earlier rounds.
+    #[doc(hidden)]
+    pub lending: BTreeMap<NodeKey, Lending>,
+    /// All members, including those without a summary.
+    #[doc(hidden)]
+    pub members: BTreeSet<NodeKey>,
 }
 
 /// An action for the caller of an [`Epoch`].
@@ -146,6 +156,8 @@ pub struct Epoch {
     summaries: BTreeMap<NodeKey, Summary>,
     /// Each member's newest urgency.
     urgent: BTreeMap<NodeKey, Urgency>,
+    /// The members' loans, by epoch: this one and the next.
+    lending: BTreeMap<u64, BTreeMap<NodeKey, Lending>>,
     /// The leaders of this epoch and the last.
     leaders: BTreeMap<u64, NodeKey>,
     /// By sender and round.
@@ -182,6 +194,7 @@ impl Epoch {
             has_offers: false,
             summaries: BTreeMap::new(),
             urgent: BTreeMap::new(),
+            lending: BTreeMap::new(),
             leaders: BTreeMap::new(),
             parked: BTreeMap::new(),
             accepted: BTreeSet::new(),
@@ -200,6 +213,7 @@ impl Epoch {
             EpochInput::Accepted(plan) => self.end_turn_after(&plan),
             EpochInput::Summary(from, summary) => self.receive_summary(from, summary),
             EpochInput::Urgency(from, urgency) => _ = self.urgent.insert(from, urgency),
+            EpochInput::Lending(from, lending) => self.receive_lending(from, lending),
             EpochInput::Plan(from, plan) => self.park(from, plan, now_ms),
             EpochInput::Reported(id, outcome) => {
                 if let Some(leader) = self.leader() {
@@ -213,6 +227,13 @@ impl Epoch {
             }
         }
         std::mem::take(&mut self.effects)
+    }
+
+    /// The certified leader of this epoch or the last.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn leader_of(&self, epoch: u64) -> Option<NodeKey> {
+        self.leaders.get(&epoch).copied()
     }
 
     fn leader(&mut self) -> Option<&mut Leader> {
@@ -251,6 +272,7 @@ impl Epoch {
         self.accepted.retain(|(epoch, _)| recent.contains(epoch));
         self.summaries.retain(|member, _| view.members.contains(member));
         self.urgent.retain(|member, _| view.members.contains(member));
+        self.lending.retain(|epoch, _| (view.epoch..=view.epoch.saturating_add(1)).contains(epoch));
     }
 
     fn request_summary(&mut self, view: &EpochView) {
@@ -294,6 +316,14 @@ impl Epoch {
         self.summaries.insert(from, summary);
     }
 
+    /// As with summaries, a member's first one of an epoch stands.
+    fn receive_lending(&mut self, from: NodeKey, lending: Lending) {
+        let Some(current) = &self.current else { return };
+        if (current.epoch..=current.epoch.saturating_add(1)).contains(&lending.epoch()) {
+            self.lending.entry(lending.epoch()).or_default().entry(from).or_insert(lending);
+        }
+    }
+
     fn lead(&mut self, view: &EpochView, now_ms: u64) {
         let Some(current) = self.current.as_mut().filter(|current| !current.planning) else {
             return;
@@ -323,6 +353,9 @@ impl Epoch {
         }
         let mut urgent = self.urgent.clone();
         urgent.retain(|_, urgency| urgency.epoch() == view.epoch);
+        let lending = (self.lending.get(&view.epoch).into_iter().flatten())
+            .map(|(member, loans)| (*member, leader.remaining_loans(*member, loans.clone())))
+            .collect();
         self.effects.push(EpochEffect::Plan(PlanRequest {
             epoch: view.epoch,
             round,
@@ -330,6 +363,8 @@ impl Epoch {
             avoid: leader.stuck_channels().clone(),
             urgent,
             cycle_limits: view.cycle_limits.clone(),
+            lending,
+            members: view.members.clone(),
         }));
     }
 

@@ -31,6 +31,9 @@ pub enum Capability {
     /// Publishes a low limit on its cycles in one plan, and keeps such limits as the leader.
     #[doc(hidden)]
     CycleLimit = 5,
+    /// Lends to trusted members under the goal `balance`, and plans such loans as the leader.
+    #[doc(hidden)]
+    Lending = 6,
 }
 
 impl Capability {
@@ -42,6 +45,7 @@ impl Capability {
         Self::Urgency,
         Self::Replacement,
         Self::CycleLimit,
+        Self::Lending,
     ];
 
     /// Its number on the wire.
@@ -60,6 +64,7 @@ impl Capability {
             Self::Urgency => "urgency",
             Self::Replacement => "replacement",
             Self::CycleLimit => "cycle_limit",
+            Self::Lending => "lending",
         }
     }
 

@@ -1,6 +1,7 @@
 //! The leader's bookkeeping in one epoch: the remaining offers and the time of the next plan (F8).
 
 use crate::key::NodeKey;
+use crate::lending::Lending;
 use crate::limits::{REDUCED_CREDITS, ROUNDS, START_WITHIN_MS};
 use crate::plan::{Cycle, CycleId, Plan};
 use crate::report::{Outcome, Refusal};
@@ -51,6 +52,37 @@ impl Leader {
     #[must_use]
     pub const fn offers(&self) -> &BTreeMap<NodeKey, Summary> {
         &self.offers
+    }
+
+    /// A member's published loans, after the cycles of earlier rounds.
+    pub(crate) fn remaining_loans(&self, member: NodeKey, mut lending: Lending) -> Lending {
+        let Some(summary) = self.published.get(&member) else { return lending };
+        let mut cycles: Vec<&Planned> = self.cycles.values().collect();
+        cycles.sort_by_key(|planned| planned.round);
+
+        for Planned { cycle, outcome, .. } in cycles {
+            let Some((into, out)) = cycle.party(member).and_then(|party| cycle.hops_of(party))
+            else {
+                continue;
+            };
+            let target = summary.first_parallel(into.channel);
+            let source = summary.first_parallel(out.channel);
+            match *outcome {
+                Some(Outcome::Committed | Outcome::Stuck) => {
+                    lending.use_up(cycle, member, summary);
+                }
+                // Payments have moved one of the two balances since the summary.
+                Some(Outcome::Refused { node, reason: Refusal::Amount }) if node == member => {
+                    let half_sat = out.amount_msat / 2_000;
+                    lending.change_loan(target, |loan| {
+                        loan.receive_sat = loan.receive_sat.min(half_sat);
+                    });
+                    lending.change_loan(source, |loan| loan.send_sat = loan.send_sat.min(half_sat));
+                }
+                _ => {}
+            }
+        }
+        lending
     }
 
     /// The channels of cycles that are stuck.

@@ -26,6 +26,8 @@ mod epoch;
 mod extension;
 mod key;
 mod leader;
+#[doc(hidden)]
+pub mod lending;
 pub mod limits;
 mod member;
 mod message;

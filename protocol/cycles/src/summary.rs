@@ -188,6 +188,12 @@ impl Summary {
         Self { sequence: tag.append_to(self.sequence), ..self }
     }
 
+    /// The channel that carries the offer for the peer of `channel`.
+    pub(crate) fn first_parallel(&self, channel: ChannelId) -> ChannelId {
+        let mut before = self.channels.iter().rev().skip_while(|listed| listed.channel != channel);
+        before.find(|listed| !listed.parallel).map_or(channel, |first| first.channel)
+    }
+
     /// Changes the offer for the peer of `channel`.
     pub(crate) fn change_offer(
         &mut self,

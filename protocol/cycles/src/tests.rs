@@ -4,6 +4,7 @@ mod clock;
 mod dishonest;
 mod epoch;
 mod exposure;
+mod lending;
 mod unverified;
 
 use crate::limits::{ARRIVE_WITHIN_MS, DUE_AFTER_MS, QUIET_MS, START_WITHIN_MS};

@@ -123,12 +123,6 @@ impl Member {
         let sizes = self.offers.min_amount_sat..=self.offers.max_amount_sat;
         let sized = |hop: &Hop| sizes.contains(&(hop.amount_msat / 1_000));
         require(sized(into) && sized(out), Refusal::Amount)?;
-        let target = self.available(from);
-        let bid_msat = target.receive.price_msat(into.amount_msat).ok_or(Refusal::Amount)?;
-        let ask_msat =
-            self.available(to).send.price_msat(out.amount_msat).ok_or(Refusal::Amount)?;
-        let fair = party.share_msat <= bid_msat && party.price_msat >= ask_msat;
-        require(fair || planted(Mutant::AnyShare), Refusal::Price)?;
         let attempt = Attempt {
             id,
             epoch,
@@ -137,10 +131,14 @@ impl Member {
             channels: [into.channel, out.channel],
             peers,
             amounts_msat: [into.amount_msat, out.amount_msat],
-            lone_cost_msat: target.lone.price_msat(into.amount_msat),
+            lone_cost_msat: self.available(from).lone.price_msat(into.amount_msat),
             started_ms: now_ms,
             role,
         };
+        match self.check_offers(&attempt) {
+            Err(_) if self.lends_to(cycle, epoch) => self.check_loans(&attempt)?,
+            verdict => verdict?,
+        }
         require(attempt.budget_msat() <= self.cycle_budget_msat(), Refusal::Budget)?;
         require(self.conditions.payback.allows(from, attempt.budget_msat()), Refusal::Budget)?;
         self.check_credit(&attempt)?;
@@ -153,6 +151,17 @@ impl Member {
             require(!self.resembles_customer(&attempt), Refusal::Amount)?;
         }
         Ok(attempt)
+    }
+
+    fn check_offers(&self, attempt: &Attempt) -> Result<(), Refusal> {
+        let [from, to] = attempt.peers;
+        let [received_msat, sent_msat] = attempt.amounts_msat;
+        let bid_msat =
+            self.available(from).receive.price_msat(received_msat).ok_or(Refusal::Amount)?;
+        let ask_msat = self.available(to).send.price_msat(sent_msat).ok_or(Refusal::Amount)?;
+
+        let fair = attempt.party.share_msat <= bid_msat && attempt.party.price_msat >= ask_msat;
+        require(fair || planted(Mutant::AnyShare), Refusal::Price)
     }
 
     fn has_suspended_party(&self, cycle: &Cycle, ours: &Party, epoch: u64) -> bool {

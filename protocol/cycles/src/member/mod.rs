@@ -6,6 +6,7 @@ mod clock;
 mod consent;
 mod customers;
 mod io;
+mod loans;
 mod paying;
 mod unverified;
 mod view;
@@ -89,6 +90,11 @@ pub struct Member {
     unverified: BTreeMap<NodeKey, UnverifiedDebt>,
     /// Each member's newest.
     cycle_limits: BTreeMap<NodeKey, CycleLimit>,
+    loans: Option<loans::Loans>,
+    /// The last epoch in which a threshold was crossed.
+    request_epoch: Option<u64>,
+    /// The author of the plan that is being handled.
+    leader: Option<NodeKey>,
 }
 
 /// A member during one input.
@@ -127,6 +133,9 @@ impl Member {
             warned: BTreeSet::new(),
             unverified: BTreeMap::new(),
             cycle_limits: BTreeMap::new(),
+            loans: None,
+            request_epoch: None,
+            leader: None,
         }
     }
 
@@ -149,6 +158,7 @@ impl Member {
     /// Replaces the offers. Cycles that are reserved or open keep their terms.
     pub fn set_offers(&mut self, offers: Offers) {
         self.previous_tag = std::mem::replace(&mut self.offers, offers).tag;
+        self.loans = None;
     }
 
     /// The offers in force.

@@ -1,0 +1,150 @@
+//! The loans that a member has published, and its check of a cycle against them (L1, L2, L5).
+
+use super::Member;
+use crate::key::NodeKey;
+use crate::lending::{Band, Lending, LendingLimits, Loan, REQUEST_EPOCHS};
+use crate::node::ChannelState;
+use crate::plan::Cycle;
+use crate::report::Refusal;
+use crate::state::Attempt;
+use std::collections::BTreeMap;
+
+/// The loans of one epoch.
+#[derive(Clone, Debug)]
+pub(super) struct Loans {
+    epoch: u64,
+    made_ms: u64,
+    limits: LendingLimits,
+    by_peer: BTreeMap<NodeKey, Loan>,
+}
+
+/// The amounts that cycles move on the channels with one peer.
+#[derive(Default)]
+struct Moved {
+    received_msat: u64,
+    sent_msat: u64,
+}
+
+impl Moved {
+    fn by<'a>(attempts: impl Iterator<Item = &'a Attempt>, peer: NodeKey) -> Self {
+        let mut moved = Self::default();
+        for attempt in attempts {
+            let [from, to] = attempt.peers;
+            let [received_msat, sent_msat] = attempt.amounts_msat;
+            if from == peer {
+                moved.received_msat = moved.received_msat.saturating_add(received_msat);
+            }
+            if to == peer {
+                moved.sent_msat = moved.sent_msat.saturating_add(sent_msat);
+            }
+        }
+        moved
+    }
+}
+
+impl Member {
+    /// Makes the loans of an epoch from the last reading of the node, and returns the extension to
+    /// publish. They end with the offers of [`Self::set_offers`], which comes first.
+    #[doc(hidden)]
+    pub fn lend(&mut self, epoch: u64, limits: LendingLimits, now_ms: u64) -> Lending {
+        if limits.has_request {
+            self.request_epoch = Some(epoch);
+        }
+        let age = self.request_epoch.and_then(|requested| epoch.checked_sub(requested));
+        let has_request = age.is_some_and(|epochs| epochs < REQUEST_EPOCHS);
+
+        let by_peer: BTreeMap<NodeKey, Loan> = (limits.bands.iter())
+            .filter_map(|(peer, band)| Some((*peer, self.new_loan(epoch, *peer, *band)?)))
+            .collect();
+
+        let lending = Lending::new(epoch, has_request, &limits.trusted, by_peer.values().copied());
+        self.loans = Some(Loans { epoch, made_ms: now_ms, limits, by_peer });
+        lending
+    }
+
+    /// Names the author of the plans that follow.
+    #[doc(hidden)]
+    pub const fn set_leader(&mut self, leader: Option<NodeKey>) {
+        self.leader = leader;
+    }
+
+    fn new_loan(&self, epoch: u64, peer: NodeKey, band: Band) -> Option<Loan> {
+        // The balance may or may not show a cycle of the last epoch yet, so the leader could plan
+        // the same correction again.
+        let is_unsettled = |attempt: &Attempt| {
+            attempt.peers.contains(&peer) && attempt.epoch.saturating_add(1) >= epoch
+        };
+        if self.in_flight().any(is_unsettled) {
+            return None;
+        }
+
+        let channel = *self.available(peer).channels.first()?;
+        let capacity_sat = self.sum_with(peer, |channel| channel.capacity_sat);
+        let local_sat = self.sum_with(peer, |channel| channel.local_sat);
+        Some(self.unreserved(Loan::new(channel, capacity_sat, local_sat, band), peer))
+    }
+
+    fn sum_with(&self, peer: NodeKey, amount: fn(&ChannelState) -> u64) -> u64 {
+        let channels = self.node.channels.iter().filter(|channel| channel.peer == peer);
+        channels.map(amount).fold(0, u64::saturating_add)
+    }
+
+    /// The part of a loan that neither an open cycle nor another method holds.
+    fn unreserved(&self, mut loan: Loan, peer: NodeKey) -> Loan {
+        let open = Moved::by(self.in_flight(), peer);
+        loan.send_sat = loan.send_sat.saturating_sub(open.sent_msat / 1_000);
+        loan.receive_sat = loan.receive_sat.saturating_sub(open.received_msat / 1_000);
+        if self.conditions.busy.contains(&peer) {
+            loan.receive_sat = 0;
+        }
+        loan
+    }
+
+    /// The rest of a published loan, as far as the current balance allows.
+    fn remaining_loan(&self, peer: NodeKey) -> Option<Loan> {
+        let loans = self.loans.as_ref()?;
+        let band = loans.limits.bands.get(&peer)?;
+        let mut loan = *loans.by_peer.get(&peer)?;
+        if self.available(peer).channels.is_empty() {
+            return None;
+        }
+
+        let committed = Moved::by(self.committed_since(loans.made_ms), peer);
+        loan.sent(committed.sent_msat);
+        loan.received(committed.received_msat);
+
+        let local_sat = self.sum_with(peer, |channel| channel.local_sat);
+        loan.send_sat = loan.send_sat.min(local_sat.saturating_sub(band.floor_sat));
+        loan.receive_sat = loan.receive_sat.min(band.ceiling_sat.saturating_sub(local_sat));
+        Some(self.unreserved(loan, peer))
+    }
+
+    /// Whether a cycle may use our loans. The leader counts, because it can put any node on the
+    /// route without naming it as a party.
+    pub(super) fn lends_to(&self, cycle: &Cycle, epoch: u64) -> bool {
+        let Some(loans) = &self.loans else { return false };
+        let is_trusted = |node: NodeKey| node == self.me || loans.limits.trusted.contains(&node);
+        loans.epoch == epoch
+            && self.leader.is_some_and(is_trusted)
+            && cycle.parties.iter().all(|party| is_trusted(party.node))
+    }
+
+    pub(super) fn check_loans(&self, attempt: &Attempt) -> Result<(), Refusal> {
+        let [from, to] = attempt.peers;
+        let [received_msat, sent_msat] = attempt.amounts_msat;
+        let target = self.remaining_loan(from).ok_or(Refusal::Amount)?;
+        let source = self.remaining_loan(to).ok_or(Refusal::Amount)?;
+        if received_msat.div_ceil(1_000) > target.receive_sat
+            || sent_msat.div_ceil(1_000) > source.send_sat
+        {
+            return Err(Refusal::Amount);
+        }
+
+        let bids = self.available(from).receive;
+        let covered_msat = received_msat.min(bids.total_sat().saturating_mul(1_000));
+        if attempt.party.share_msat > bids.price_msat(covered_msat).unwrap_or(0) {
+            return Err(Refusal::Price);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,106 @@
+//! Member b lends on its channels with x and y, which its ordinary offers sell at 10 ppm.
+
+use super::*;
+use crate::lending::{Band, Lending, LendingLimits, Loan};
+
+const BAND: Band = Band { floor_sat: 600_000, ceiling_sat: 1_400_000 };
+const GUEST: u8 = 3;
+
+fn limits(has_request: bool) -> LendingLimits {
+    let bands = [(key(X), BAND), (key(Y), BAND)].into();
+    LendingLimits { trusted: [key(A)].into(), bands, has_request }
+}
+
+fn lender(leader: u8) -> Member {
+    let mut lender = Pair::new().b;
+    lender.lend(1, limits(true), NOW);
+    lender.set_leader(Some(key(leader)));
+    lender
+}
+
+/// A cycle in which b gets no price, and pays x a fee of `share_sat`.
+fn loan(opener: u8, sat: u64, share_sat: u64) -> Cycle {
+    let amounts = [sat + share_sat, sat, sat, sat];
+    let hops = (1..).zip(amounts).map(|(id, sat)| Hop::new(ChannelId(id), sat * 1_000, 40));
+    let parties =
+        vec![Party::new(key(opener), 0, 0, 0), Party::new(key(B), 2, 0, share_sat * 1_000)];
+    Cycle::new(hops.collect(), parties, 0, Scorer::Bounds).unwrap()
+}
+
+fn accepted(mut lender: Member, epoch: u64, cycles: &[Cycle]) -> usize {
+    let plan = Plan::new(epoch, 0, cycles.iter().cloned());
+    let _ = lender.handle(Input::Plan(plan, BTreeMap::new()), NOW);
+    lender.in_flight().count()
+}
+
+#[test]
+fn a_loan_needs_a_trusted_leader_and_trusted_parties() {
+    assert_eq!(accepted(lender(A), 1, &[loan(A, 500_000, 0)]), 1);
+    assert_eq!(accepted(lender(B), 1, &[loan(A, 500_000, 0)]), 1);
+    assert_eq!(accepted(lender(A), 1, &[loan(GUEST, 500_000, 0)]), 0);
+    assert_eq!(accepted(lender(GUEST), 1, &[loan(A, 500_000, 0)]), 0);
+}
+
+#[test]
+fn loans_end_with_their_epoch_and_with_the_offers() {
+    assert_eq!(accepted(lender(A), 2, &[loan(A, 500_000, 0)]), 0);
+
+    let mut renewed = lender(A);
+    renewed.set_offers(renewed.offers().clone());
+    assert_eq!(accepted(renewed, 1, &[loan(A, 500_000, 0)]), 0);
+}
+
+#[test]
+fn the_cycles_of_a_plan_stay_within_the_published_loan() {
+    assert_eq!(accepted(lender(A), 1, &[loan(A, 700_000, 0), loan(A, 680_000, 0)]), 2);
+    assert_eq!(accepted(lender(A), 1, &[loan(A, 700_000, 0), loan(A, 680_001, 0)]), 1);
+}
+
+#[test]
+fn no_loan_goes_below_the_floor_after_customers_have_moved_the_balance() {
+    let mut node = Pair::new().node_b;
+    node.channels[1].local_sat = 1_000_000;
+    let mut drained = lender(A);
+    let _ = drained.handle(Input::Node(node), NOW);
+
+    assert_eq!(accepted(drained.clone(), 1, &[loan(A, 400_000, 0)]), 1);
+    assert_eq!(accepted(drained, 1, &[loan(A, 400_001, 0)]), 0);
+}
+
+#[test]
+fn a_lender_pays_only_for_the_amount_that_it_has_bid_for() {
+    assert_eq!(accepted(lender(A), 1, &[loan(A, 1_300_000, 200)]), 1);
+    assert_eq!(accepted(lender(A), 1, &[loan(A, 1_300_000, 201)]), 0);
+}
+
+#[test]
+fn a_request_stays_open_for_three_epochs() {
+    let mut lender = Pair::new().b;
+    let is_open = |epoch| lender.lend(epoch, limits(epoch == 2), NOW).has_request();
+    assert_eq!([1, 2, 3, 4, 5].map(is_open), [false, true, true, true, false]);
+}
+
+#[test]
+fn a_later_round_is_planned_on_the_balances_after_the_earlier_ones() {
+    let mut lender = Pair::new().b;
+    let published = lender.lend(1, limits(true), NOW);
+    let plan = Plan::new(1, 0, [loan(A, 500_000, 0)]);
+    let mut leader = Leader::default();
+    leader.add(key(B), lender.summary(1, 0));
+    leader.planned(&plan, 0);
+    leader.ended(plan.identified().next().unwrap().0, Outcome::Committed);
+
+    let remaining = leader.remaining_loans(key(B), published);
+    let [target, source] = remaining.loans() else { panic!("{remaining:?}") };
+    assert_eq!([target.local_sat, target.receive_sat], [500_000, 880_000]);
+    assert_eq!([source.local_sat, source.send_sat], [1_500_000, 880_000]);
+}
+
+#[test]
+fn the_extension_keeps_its_encoding() {
+    let loan = Loan::new(ChannelId(7), 200, 181, Band { floor_sat: 60, ceiling_sat: 140 });
+    let lending = Lending::new(9, true, &[key(A)].into(), [loan]);
+    let bytes = [&[0xff, 6, 9, 1, 1][..], &[A; 8], &[1, 7, 200, 180, 120, 0]].concat();
+    assert_eq!(lending.to_payload(), bytes);
+    assert_eq!(Lending::from_payload(&bytes), Some(lending));
+}
